@@ -16,7 +16,7 @@ NAMESPACE = Kind("Namespace", "", "namespaces", ("v1",))
 T = TypeVar("T")
 
 
-class Reader(Protocol):
+class ObjectReader(Protocol):
     """The part of an API client that a check uses."""
 
     def now(self) -> datetime: ...
@@ -31,7 +31,7 @@ def kind_of(check: ObjectCheck) -> Kind:
     return Kind(check.kind, group, check.resource, (version,))
 
 
-def evaluate(check: ObjectCheck, expression: Expression, client: Reader, namespace: str) -> CheckOutcome:
+def evaluate(check: ObjectCheck, expression: Expression, client: ObjectReader, namespace: str) -> CheckOutcome:
     """Return a passing outcome if all Kubernetes objects that the check selects satisfy the CEL expression.
 
     Raise KubeError if they cannot be read.
@@ -70,7 +70,7 @@ def evaluate(check: ObjectCheck, expression: Expression, client: Reader, namespa
     return CheckOutcome(CheckState.PASSING, f"all {len(results)} {check.kind} objects")
 
 
-def _outcome_without_objects(check: ObjectCheck, client: Reader, namespace: str) -> CheckOutcome:
+def _outcome_without_objects(check: ObjectCheck, client: ObjectReader, namespace: str) -> CheckOutcome:
     """Return the outcome of a health check that matches no objects.
 
     The check passes only if it sets `allowEmpty` and its namespace exists.

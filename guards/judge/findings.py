@@ -1,7 +1,7 @@
 """The output of the rules, and the form of a rule.
 
 A rule examines the machine that a pool would create next, and yields a `RuleFinding` for each fault. The same rules
-serve runs and the *offline* commands, such as `verify`, which read only files. A finding's `Level` determines whether
+serve runs and the *offline* commands, such as `verify`, which read only files. A finding's `RuleLevel` determines whether
 the caller refuses the change, warns about it, or only notes that something was not checked.
 """
 
@@ -11,12 +11,12 @@ from enum import StrEnum
 
 from guards.core.wording import join_truncated
 from guards.judge.successor import ConfigObject, Successor
-from guards.shared.located import Node
+from guards.shared.located import YamlNode
 from guards.shared.preconditions import is_waived, waiver_instructions
 from guards.shared.rules import RuleId
 
 
-class Level(StrEnum):
+class RuleLevel(StrEnum):
     """How serious a finding is."""
 
     ERROR = "error"
@@ -33,10 +33,10 @@ class Level(StrEnum):
 class RuleFinding:
     """What a rule reports about one value in a pool's configuration."""
 
-    level: Level
+    level: RuleLevel
     part: ConfigObject
     """The object to correct. Commands put its name before the text."""
-    node: Node
+    node: YamlNode
     """The value to correct, for its file and line."""
     text: str
     """The cause and the fix. It reaches logs and notifications, so it quotes nothing that may be secret."""
@@ -70,15 +70,15 @@ class Rule:
         return self.find.__name__
 
 
-def format_for_offline(rule: Rule, finding: RuleFinding, waivers: Collection[str]) -> tuple[Level, str]:
+def format_for_offline(rule: Rule, finding: RuleFinding, waivers: Collection[str]) -> tuple[RuleLevel, str]:
     """Return a finding's level and text for the commands that read files. Only ERROR refuses."""
-    if finding.level is Level.UNKNOWN:
-        return Level.WARNING, finding.text
-    if finding.level is not Level.ERROR:
+    if finding.level is RuleLevel.UNKNOWN:
+        return RuleLevel.WARNING, finding.text
+    if finding.level is not RuleLevel.ERROR:
         return finding.level, finding.text
     if is_waived(waivers, rule.precondition, finding.waiver_name):
-        return Level.WARNING, f"waived: {finding.text}"
-    return Level.ERROR, f"{finding.text}; {waiver_instructions(rule.precondition, finding.waiver_name)}"
+        return RuleLevel.WARNING, f"waived: {finding.text}"
+    return RuleLevel.ERROR, f"{finding.text}; {waiver_instructions(rule.precondition, finding.waiver_name)}"
 
 
 def summarize_unchecked(findings: Iterable[RuleFinding]) -> list[str]:

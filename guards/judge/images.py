@@ -9,19 +9,19 @@ from dataclasses import replace
 
 from guards.core.outcomes import Status
 from guards.core.preconditions.images import Image, ImageProblem, image_from_reference, merge_problems
-from guards.judge.findings import Level, RuleFinding
+from guards.judge.findings import RuleFinding, RuleLevel
 from guards.judge.os_images import RequiredImage, find_os_images
 from guards.judge.successor import ConfigObject, Successor
 from guards.judge.talos_images import component_images, find_installer_image, require_images
-from guards.shared.located import Node
+from guards.shared.located import YamlNode
 from guards.talos.versions import parse_minor_version
 
 OFFLINE_MESSAGE = "whether the images exist; a run looks them up if preconditions.images is on"
 _TEMPLATES_WITH_A_TALOS_IMAGE = ("Metal3MachineTemplate", "MetalMachineTemplate")
 _WORDING_BY_STATUS = {
-    Status.FAILED: (Level.ERROR, "does not exist", "publish it, or correct the address in git"),
-    Status.UNKNOWN: (Level.UNKNOWN, "may be missing", "make it reachable from the step pods"),
-    Status.SKIPPED: (Level.NOT_CHECKED, "cannot be looked up", ""),
+    Status.FAILED: (RuleLevel.ERROR, "does not exist", "publish it, or correct the address in git"),
+    Status.UNKNOWN: (RuleLevel.UNKNOWN, "may be missing", "make it reachable from the step pods"),
+    Status.SKIPPED: (RuleLevel.NOT_CHECKED, "cannot be looked up", ""),
 }
 """For each result of a lookup: the finding's level, the image's state, and the default fix."""
 
@@ -55,7 +55,7 @@ def installer_image(successor: Successor) -> Iterator[RuleFinding]:
     except ValueError as error:
         if successor.capabilities.look_up_image:
             text = f"{error}; correct them in git"
-            yield RuleFinding(Level.UNKNOWN, config, config.spec, text, name=successor.pool.name)
+            yield RuleFinding(RuleLevel.UNKNOWN, config, config.spec, text, name=successor.pool.name)
         return
 
     if installer := find_installer_image(successor):
@@ -90,7 +90,7 @@ def _kubeadm_images(successor: Successor) -> Iterator[RequiredImage]:
     yield from _kubeadm_image(config, etcd_registry, "etcd", cluster.text("etcd", "local", "imageTag"))
 
 
-def _kubeadm_image(config: ConfigObject, registry: Node | None, name: str, tag: str) -> Iterator[RequiredImage]:
+def _kubeadm_image(config: ConfigObject, registry: YamlNode | None, name: str, tag: str) -> Iterator[RequiredImage]:
     """Yield the image `REGISTRY/NAME:TAG`, unless a part of it is unset or is a variable yet to be replaced."""
     if registry is None or not registry.text() or not tag:
         return
@@ -132,14 +132,14 @@ def _make_finding(required: RequiredImage, problem: ImageProblem) -> RuleFinding
     level, state, fix = _WORDING_BY_STATUS[problem.status]
     if problem.fix:
         fix = problem.fix
-        if level is Level.ERROR:
+        if level is RuleLevel.ERROR:
             state = "cannot be used"
-    elif level is Level.ERROR and not required.is_explicit:
+    elif level is RuleLevel.ERROR and not required.is_explicit:
         fix = "correct the version in git, or wait until it is published"
 
     # An image that the machine may never pull must not hold a run.
-    if not (required.certain and required.part.certain) and level in (Level.ERROR, Level.UNKNOWN):
-        level = Level.WARNING
+    if not (required.certain and required.part.certain) and level in (RuleLevel.ERROR, RuleLevel.UNKNOWN):
+        level = RuleLevel.WARNING
         fix = f"if a new machine pulls it, {fix}"
 
     text = f"{required.role} {required.image.label} {state}: {problem.cause}"
@@ -151,6 +151,6 @@ def _make_finding(required: RequiredImage, problem: ImageProblem) -> RuleFinding
 def _unchecked_finding(successor: Successor, text: str) -> RuleFinding:
     pool = successor.pool
     if successor.capabilities.look_up_image:
-        return RuleFinding(Level.NOT_CHECKED, pool, pool.spec, text)
+        return RuleFinding(RuleLevel.NOT_CHECKED, pool, pool.spec, text)
     # Offline no image is checked, so one message stands for all of them.
-    return RuleFinding(Level.NOT_CHECKED, pool, pool.spec, OFFLINE_MESSAGE, topic="whether the images exist")
+    return RuleFinding(RuleLevel.NOT_CHECKED, pool, pool.spec, OFFLINE_MESSAGE, topic="whether the images exist")

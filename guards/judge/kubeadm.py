@@ -10,10 +10,10 @@ upgrade. With an older provider, the rollout gets stuck.
 import re
 from collections.abc import Iterable, Iterator
 
-from guards.judge.findings import Level, RuleFinding
+from guards.judge.findings import RuleFinding, RuleLevel
 from guards.judge.successor import ConfigObject, Successor
 from guards.judge.versions import parse_version_numbers, versions_agree
-from guards.shared.located import Node
+from guards.shared.located import YamlNode
 
 _VERSION_IN_SCRIPT = re.compile(
     r"(?:(?:kubernetes|k8s|kube|kubelet|kubeadm)_?version=|\bkube(?:let|adm)[=-]|/core:/stable:/|dl\.k8s\.io/(?:release/)?)"
@@ -48,11 +48,11 @@ def commands_of_another_version(successor: Successor) -> Iterator[RuleFinding]:
                     f"{field} names Kubernetes v{script_version}, but {successor.pool} has version "
                     f"{successor.version.text()}; if it installs Kubernetes, change the version there too"
                 )
-                yield RuleFinding(Level.WARNING, config, script, text)
+                yield RuleFinding(RuleLevel.WARNING, config, script, text)
                 return
 
 
-def _boot_scripts(config: ConfigObject) -> Iterator[tuple[str, Node]]:
+def _boot_scripts(config: ConfigObject) -> Iterator[tuple[str, YamlNode]]:
     """Yield the field name and the content of each command or file that could install Kubernetes."""
     for index, command in enumerate(config.spec.items("preKubeadmCommands")):
         yield f"preKubeadmCommands[{index}]", command
@@ -81,7 +81,7 @@ def provider_too_old(successor: Successor) -> Iterator[RuleFinding]:
             "create the ClusterRoleBinding kubeadm:apiserver-kubelet-client; first upgrade the kubeadm control-plane "
             f"provider to {fixed_release} or later, or create that binding"
         )
-        yield RuleFinding(Level.WARNING, successor.pool, successor.version, text)
+        yield RuleFinding(RuleLevel.WARNING, successor.pool, successor.version, text)
 
 
 def needs_kubelet_binding(old_version: str, new_version: str) -> bool:

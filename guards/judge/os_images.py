@@ -12,7 +12,7 @@ from urllib.parse import unquote, urlsplit
 
 from guards.core.preconditions.images import Image, image_from_url, parse_url_host
 from guards.judge.successor import ConfigObject
-from guards.shared.located import Node
+from guards.shared.located import YamlNode
 
 _ADDRESS_FIELD = re.compile(r"(image|url|uri|checksum)$", re.IGNORECASE)
 _DISK_IMAGE_FIELD = re.compile(r"(containerDisk\.image|source\.(http|registry)\.url|customImage)$")
@@ -36,7 +36,7 @@ class RequiredImage:
     """The image's role in messages, such as `OS image`."""
     part: ConfigObject
     """The object that names the image."""
-    node: Node
+    node: YamlNode
     """The value in that object, for its file and line."""
     image: Image
     is_explicit: bool = True
@@ -51,7 +51,7 @@ class ImageName(NamedTuple):
     """A field of a template that names an image."""
 
     field: str
-    node: Node
+    node: YamlNode
     versions: list[tuple[int, ...]]
     """The versions 1.Y or 1.Y.Z in that name."""
 
@@ -85,7 +85,7 @@ def _is_image_url(field: str, value: str) -> bool:
     return "image" in field.lower() and bool(_ADDRESS_FIELD.search(field)) and "://" in value
 
 
-def _files_at_url(template: ConfigObject, field: str, node: Node) -> Iterator[RequiredImage]:
+def _files_at_url(template: ConfigObject, field: str, node: YamlNode) -> Iterator[RequiredImage]:
     """Yield the OS image or the checksum file at a URL."""
     is_metal3 = template.kind == "Metal3MachineTemplate"
     if not field.endswith("checksum"):
@@ -126,7 +126,7 @@ def _tinkerbell_images(template: ConfigObject, version: str) -> Iterator[Require
             yield RequiredImage(role="OS image", part=template, node=node, image=image, certain=certain)
 
 
-def _tinkerbell_address(spec: Node, version: str) -> str:
+def _tinkerbell_address(spec: YamlNode, version: str) -> str:
     """Fill in the lookup format. A variable without a value stays as it is."""
     values = {
         "BaseRegistry": spec.text("imageLookupBaseRegistry"),
@@ -160,7 +160,7 @@ def _versions_in(text: str) -> list[tuple[int, ...]]:
     return versions
 
 
-def _string_fields(node: Node, field: str = "") -> Iterator[tuple[str, Node]]:
+def _string_fields(node: YamlNode, field: str = "") -> Iterator[tuple[str, YamlNode]]:
     """Yield each string below `node` with its dotted path, such as `image.url`. Paths omit list indexes."""
     if isinstance(node.value, str):
         yield field, node

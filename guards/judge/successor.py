@@ -4,7 +4,7 @@ Commands know different amounts: `verify` has the files in git, while a run has 
 describes the machine as a `Successor`. It has a `ConfigObject` for each object that the command could read (that is
 *at hand*), and the command's `Capabilities`, such as running talosctl.
 
-A `Node` here is a YAML value with its file and line, not a Kubernetes Node.
+A `YamlNode` here is a YAML value with its file and line, not a Kubernetes Node.
 """
 
 import re
@@ -17,7 +17,7 @@ from guards.core.model import Pool, Strategy
 from guards.core.preconditions.images import Image, ImageProblem
 from guards.parameters import Scope
 from guards.shared import yaml_reading
-from guards.shared.located import Node, SourceLocation
+from guards.shared.located import SourceLocation, YamlNode
 from guards.talos.versions import MinorVersion
 
 if TYPE_CHECKING:
@@ -63,7 +63,7 @@ class ConfigObject:
 
     kind: str
     name: str
-    spec: Node
+    spec: YamlNode
     """What applies to one machine: a template's `spec.template.spec`, a control plane's bootstrap configuration, or the
     `spec` of any other object.
     """
@@ -98,7 +98,7 @@ class NotYaml(ValueError):
         self.place = place
 
 
-def parse_patch_text(text: Node) -> list[Node]:
+def parse_patch_text(text: YamlNode) -> list[YamlNode]:
     """Return the YAML documents in a string. Raises NotYaml."""
     try:
         return list(yaml_reading.parse_documents(text.value, text.place.path, text.place.line))
@@ -111,7 +111,7 @@ def parse_patch_text(text: Node) -> list[Node]:
 class Capabilities:
     """What a command can do beyond reading the objects. A rule that lacks a capability reports "not checked"."""
 
-    parse_documents: Callable[[Node], list[Node]] = parse_patch_text
+    parse_documents: Callable[[YamlNode], list[YamlNode]] = parse_patch_text
     """Parses a patch. Commands that read files supply one that keeps the lines."""
     talosctl: "Callable[[], Talosctl] | None" = None
     """Returns talosctl, or raises TalosctlUnavailable."""
@@ -133,7 +133,7 @@ class Successor:
 
     pool: ConfigObject
     is_control_plane: bool
-    version: Node
+    version: YamlNode
     """The Kubernetes version. Its text is empty if the pool sets none."""
     bootstrap_kind: str = ""
     """`TalosConfig`, `KubeadmConfig` or another kind. Empty if it is unknown."""
@@ -149,7 +149,7 @@ class Successor:
     """One of `servers`, while a rule is applied to it (servers.py)."""
     environments: Mapping[str, ConfigObject] = field(default_factory=dict)
     """The Sidero Environments that are at hand, by name."""
-    network: Node | None = None
+    network: YamlNode | None = None
     """The Cluster's `spec.clusterNetwork`."""
     provider: str = ""
     """The cluster's `controlPlaneProvider`, such as `talos-community`. Empty if it is unknown."""

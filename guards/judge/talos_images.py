@@ -14,7 +14,7 @@ from guards.judge.os_images import RequiredImage, is_literal_image
 from guards.judge.successor import Successor
 from guards.judge.talos.merging import MAIN_DOCUMENT, UNNAMED
 from guards.judge.talos.rendering import Rendering, is_generated, render_config
-from guards.shared.located import Node
+from guards.shared.located import YamlNode
 
 _Documents = dict[tuple[str, str], Any]
 """Talos config documents by (kind, name). Both are empty for the main machine config."""
@@ -160,7 +160,7 @@ def _runs_on(successor: Successor, component: _Component, settings: dict[str, An
     return successor.is_control_plane or component.section[0] != "cluster"
 
 
-def _image_node(rendering: Rendering, component: _Component) -> Node:
+def _image_node(rendering: Rendering, component: _Component) -> YamlNode:
     """Return the YAML value that sets the component's image, for its file and line."""
     document = rendering.documents.get((component.kind, UNNAMED)) if component.kind else None
     node = document.at(*component.path_in_kind, "image") if document else None

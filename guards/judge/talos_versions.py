@@ -17,7 +17,7 @@ from dataclasses import dataclass, replace
 from typing import NamedTuple
 
 from guards.core.preconditions.images import redact_url
-from guards.judge.findings import Level, RuleFinding
+from guards.judge.findings import RuleFinding, RuleLevel
 from guards.judge.os_images import RequiredImage, find_image_versions
 from guards.judge.successor import ConfigObject, Successor
 from guards.judge.talos.releases import format_minor
@@ -25,7 +25,7 @@ from guards.judge.talos.rendering import is_generated
 from guards.judge.talos.reporting import is_metal
 from guards.judge.talos_images import find_installer_image, image_tag, kubernetes_images
 from guards.judge.versions import MIN_KUBERNETES_IN_NAMES, version_waiver_name
-from guards.shared.located import Node
+from guards.shared.located import YamlNode
 from guards.talos.versions import MinorVersion, parse_minor_version
 
 KUBERNETES_RANGE_BY_TALOS: dict[MinorVersion, tuple[MinorVersion, MinorVersion]] = {
@@ -74,7 +74,7 @@ class _KubernetesVersion(NamedTuple):
     version: MinorVersion
     description: str
     part: ConfigObject
-    node: Node
+    node: YamlNode
 
 
 def talos_version_format(successor: Successor) -> Iterator[RuleFinding]:
@@ -87,7 +87,7 @@ def talos_version_format(successor: Successor) -> Iterator[RuleFinding]:
         return  # the variable is yet to be replaced
     if not (isinstance(node.value, str) and _TALOS_VERSION_FORMAT.match(node.value)):
         text = "talosVersion is not a version such as v1.12, so a new machine gets no configuration; correct it in git"
-        yield RuleFinding(Level.ERROR, config, node, text)
+        yield RuleFinding(RuleLevel.ERROR, config, node, text)
 
 
 def kubernetes_too_old(successor: Successor) -> Iterator[RuleFinding]:
@@ -158,11 +158,13 @@ def installer_beside_the_factory(successor: Successor) -> Iterator[RuleFinding]:
         return
     if installer := find_installer_image(successor):
         text = "imageFactory and a patch both set the installer, and only one can apply; remove it from the patch"
-        yield RuleFinding(Level.WARNING, installer.part, installer.node, text)
+        yield RuleFinding(RuleLevel.WARNING, installer.part, installer.node, text)
 
 
-def _make_finding(successor: Successor, talos: _TalosVersion, part: ConfigObject, node: Node, text: str) -> RuleFinding:
-    level = Level.ERROR if talos.certain else Level.WARNING
+def _make_finding(
+    successor: Successor, talos: _TalosVersion, part: ConfigObject, node: YamlNode, text: str
+) -> RuleFinding:
+    level = RuleLevel.ERROR if talos.certain else RuleLevel.WARNING
     return RuleFinding(level, part, node, text, name=version_waiver_name(successor))
 
 
@@ -196,7 +198,7 @@ def _kubernetes_versions(successor: Successor) -> Iterator[_KubernetesVersion]:
             )
 
 
-def _talos_version_node(successor: Successor) -> Node | None:
+def _talos_version_node(successor: Successor) -> YamlNode | None:
     """Return the value of `talosVersion`, if it is set and has an effect."""
     config = successor.talos_config
     if config is None or not is_generated(config):
@@ -290,5 +292,5 @@ def _boot_talos(successor: Successor) -> _TalosVersion | None:
     return _TalosVersion(version, source, certain=is_server_known and bool(official_path))
 
 
-def _format_location(node: Node) -> str:
+def _format_location(node: YamlNode) -> str:
     return f" ({node.place.path}:{node.place.line})" if node.place.path else ""

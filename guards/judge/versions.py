@@ -10,7 +10,7 @@ from dataclasses import replace
 
 from guards.core.gate.conditions.upgrade_path import check_version_change
 from guards.core.gate.machines.versions import describe_version_skew
-from guards.judge.findings import Level, RuleFinding
+from guards.judge.findings import RuleFinding, RuleLevel
 from guards.judge.os_images import find_image_versions
 from guards.judge.successor import BLANK_POOL, Successor
 from guards.judge.talos_images import image_tag, kubernetes_images
@@ -46,19 +46,19 @@ def version_format(successor: Successor) -> Iterator[RuleFinding]:
     # separate rule for the API server's rejection of such a version when it is newly set.
     may_omit_patch = not successor.is_control_plane and not successor.uses_talos
     if may_omit_patch and _VERSION_WITHOUT_PATCH.fullmatch(version):
-        yield RuleFinding(Level.WARNING, successor.pool, successor.version, text)
+        yield RuleFinding(RuleLevel.WARNING, successor.pool, successor.version, text)
     else:
         text += ", so a new machine gets no Kubernetes; correct it in git"
-        yield RuleFinding(Level.ERROR, successor.pool, successor.version, text, name=version_waiver_name(successor))
+        yield RuleFinding(RuleLevel.ERROR, successor.pool, successor.version, text, name=version_waiver_name(successor))
 
 
 def minor_skip(successor: Successor) -> Iterator[RuleFinding]:
     """Report a control plane that goes up by more than one minor version."""
     if successor.is_control_plane and successor.before_change is None:
         text = "whether the version is a supported step from the running one; run capi-rollout plan"
-        yield RuleFinding(Level.NOT_CHECKED, successor.pool, successor.version, text, topic="the version step")
+        yield RuleFinding(RuleLevel.NOT_CHECKED, successor.pool, successor.version, text, topic="the version step")
     elif text := _step_violation(successor, "minor-skip"):
-        yield RuleFinding(Level.ERROR, successor.pool, successor.version, text)
+        yield RuleFinding(RuleLevel.ERROR, successor.pool, successor.version, text)
 
 
 def downgrade(successor: Successor) -> Iterator[RuleFinding]:
@@ -72,9 +72,9 @@ def downgrade(successor: Successor) -> Iterator[RuleFinding]:
     is_one_minor_back = old is not None and new == (old[0], old[1] - 1)
     if is_one_minor_back:
         text += ". If this reverts an unfinished upgrade, a run accepts it. `plan --context` tells whether it does"
-        yield RuleFinding(Level.WARNING, successor.pool, successor.version, text)
+        yield RuleFinding(RuleLevel.WARNING, successor.pool, successor.version, text)
     else:
-        yield RuleFinding(Level.ERROR, successor.pool, successor.version, text)
+        yield RuleFinding(RuleLevel.ERROR, successor.pool, successor.version, text)
 
 
 def _step_violation(successor: Successor, rule: str) -> str:
@@ -109,7 +109,7 @@ def worker_skew(successor: Successor) -> Iterator[RuleFinding]:
     )
     if cause := describe_version_skew(workers, control_plane.version.text(), str(control_plane.pool)):
         text = f"{cause}, or Cluster API creates no replacement; correct it in git"
-        yield RuleFinding(Level.ERROR, successor.pool, successor.version, text)
+        yield RuleFinding(RuleLevel.ERROR, successor.pool, successor.version, text)
 
 
 def image_of_another_version(successor: Successor) -> Iterator[RuleFinding]:
@@ -126,7 +126,7 @@ def image_of_another_version(successor: Successor) -> Iterator[RuleFinding]:
                 f"the image in {field} is named after v{image_version}, but {successor.pool} has "
                 f"version {successor.version.text()}; unless it installs Kubernetes at boot, change the image too"
             )
-            yield RuleFinding(Level.WARNING, successor.infrastructure, node, text)
+            yield RuleFinding(RuleLevel.WARNING, successor.infrastructure, node, text)
 
 
 def pinned_component(successor: Successor) -> Iterator[RuleFinding]:
@@ -143,7 +143,7 @@ def pinned_component(successor: Successor) -> Iterator[RuleFinding]:
                 f"the {required.role} is pinned to {tag}, so version {successor.version.text()} of "
                 f"{successor.pool} does not change it; change its tag too, or remove it from the patch"
             )
-            yield RuleFinding(Level.WARNING, required.part, required.node, text)
+            yield RuleFinding(RuleLevel.WARNING, required.part, required.node, text)
 
 
 def _is_parsable(version: str) -> bool:

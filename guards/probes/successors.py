@@ -11,7 +11,7 @@ from contextlib import contextmanager
 from guards.core.gate.machines.versions import parse_version_numbers
 from guards.core.model import Pool
 from guards.core.outcomes import Outcome, Status
-from guards.judge.findings import Level, Rule
+from guards.judge.findings import Rule, RuleLevel
 from guards.judge.kubeadm import needs_kubelet_binding
 from guards.judge.rules import GATE_VERSION_RULES, RULES, judge
 from guards.judge.successor import NO_LOCATION, Capabilities, ConfigObject, Successor
@@ -24,14 +24,14 @@ from guards.parameters import Scope
 from guards.probes import talos_inputs
 from guards.probes.context import ProbeContext
 from guards.probes.kubeadm_inputs import read_kubeadm_release
-from guards.shared.located import Node, to_node
+from guards.shared.located import YamlNode, to_node
 from guards.shared.preconditions import Probe, parse_probes
 from guards.shared.text import printable
 from guards.shared.values import Reference
 
 IMAGE_RULES = tuple(rule for rule in RULES if rule.precondition == "missing-image")
 CONFIGURATION_RULES = tuple(rule for rule in RULES if rule not in (*IMAGE_RULES, *GATE_VERSION_RULES))
-_STATUS_BY_LEVEL = {Level.ERROR: Status.FAILED, Level.UNKNOWN: Status.UNKNOWN}
+_STATUS_BY_LEVEL = {RuleLevel.ERROR: Status.FAILED, RuleLevel.UNKNOWN: Status.UNKNOWN}
 _TEMPLATE_SPEC_PATH = ("spec", "template", "spec")
 
 
@@ -61,7 +61,7 @@ def evaluate_rules(pool: Pool, successor: Successor, rules: Iterable[Rule]) -> I
             pool=pool.reference,
             name=finding.waiver_name,
             text=printable(message, 900),
-            is_warning=finding.level is Level.WARNING,
+            is_warning=finding.level is RuleLevel.WARNING,
         )
         results.append(outcome)
     return iter(dict.fromkeys(results))
@@ -97,7 +97,7 @@ def read_successor(context: ProbeContext, pool: Pool, capabilities: Capabilities
     return Successor(
         pool=pool_config,
         is_control_plane=is_control_plane,
-        version=Node(pool.version, NO_LOCATION),
+        version=YamlNode(pool.version, NO_LOCATION),
         bootstrap_kind=bootstrap_kind,
         bootstrap=bootstrap,
         infrastructure_kind=reference.kind,
@@ -109,7 +109,7 @@ def read_successor(context: ProbeContext, pool: Pool, capabilities: Capabilities
         provider_talos=context.read_once(talos_inputs.read_provider_talos) if runs_talosctl else None,
         provider=context.parameters.control_plane_provider,
         kubeadm_provider=context.read_once(read_kubeadm_release) if needs_provider else "",
-        before_change=Successor(pool_config, is_control_plane, Node(oldest_version, NO_LOCATION)),
+        before_change=Successor(pool_config, is_control_plane, YamlNode(oldest_version, NO_LOCATION)),
         capabilities=capabilities,
     )
 
@@ -182,11 +182,11 @@ def _to_config_object(kind: str, name: str, item: Object | None, *path: str) -> 
     return None if item is None else ConfigObject(kind, name, to_node(get_dict(item, *path), NO_LOCATION))
 
 
-def _read_network(context: ProbeContext) -> Node:
+def _read_network(context: ProbeContext) -> YamlNode:
     """Return the Cluster's network, to which a JSON6902 patch may refer."""
     key = "successor", "network"
     if key not in context.process_cache:
         cluster = context.cluster.get(CLUSTER, context.namespace, context.snapshot.cluster.name)
         context.process_cache[key] = to_node(get_dict(cluster, "spec", "clusterNetwork"), NO_LOCATION)
-    network: Node = context.process_cache[key]
+    network: YamlNode = context.process_cache[key]
     return network

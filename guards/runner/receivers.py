@@ -39,7 +39,7 @@ _GREEN = 0x2DA44E
 
 
 @dataclass(frozen=True, slots=True)
-class Request:
+class HttpRequest:
     """An HTTP POST request with a JSON body."""
 
     url: str
@@ -47,7 +47,7 @@ class Request:
     headers: dict[str, str] = field(default_factory=dict)
 
 
-def build_request(receiver: Notify, url: str, key: str, message: Message) -> Request:
+def build_request(receiver: Notify, url: str, key: str, message: Message) -> HttpRequest:
     """Build the request that delivers a message to a receiver. Raise ValueError if `url` or `key` is malformed.
 
     `url` may contain a username and password. `key` signs the request, unless it is empty.
@@ -59,19 +59,19 @@ def build_request(receiver: Notify, url: str, key: str, message: Message) -> Req
         **_signature_headers(key, formatted.body, message),
         **base_request.headers,
     }
-    return Request(formatted.url, formatted.body, headers)
+    return HttpRequest(formatted.url, formatted.body, headers)
 
 
-def build_ping_request(url: str) -> Request:
+def build_ping_request(url: str) -> HttpRequest:
     """Build a request without a body, with the URL's login as a header. Raise ValueError if `url` is malformed."""
     parts = urlsplit(url)
     if parts.scheme not in ("http", "https") or not parts.hostname:
         raise ValueError("is not a URL like https://…")
     url_without_login, login = split_login(url)
-    return Request(url_without_login, b"", {"Authorization": login} if login else {})
+    return HttpRequest(url_without_login, b"", {"Authorization": login} if login else {})
 
 
-def _ntfy_request(url: str, message: Message) -> Request:
+def _ntfy_request(url: str, message: Message) -> HttpRequest:
     """Build an ntfy request. JSON is posted to the server's root, with the topic in the body."""
     parts = urlsplit(url)
     body = {
@@ -85,7 +85,7 @@ def _ntfy_request(url: str, message: Message) -> Request:
         body["message"] = _format_text(message, limit)
         if len(json.dumps(body)) <= NTFY_JSON_LIMIT:
             break
-    return Request(urlunsplit(parts._replace(path="/")), body)
+    return HttpRequest(urlunsplit(parts._replace(path="/")), body)
 
 
 def _ntfy_priority(message: Message) -> int:
@@ -94,7 +94,7 @@ def _ntfy_priority(message: Message) -> int:
     return _NTFY_PRIORITY_LOW if message.event is NotificationEvent.HELD else _NTFY_PRIORITY_DEFAULT
 
 
-def _slack_request(url: str, message: Message) -> Request:
+def _slack_request(url: str, message: Message) -> HttpRequest:
     """Build a Slack request. `&`, `<` and `>` are escaped, and backticks, which cannot be, are replaced.
 
     See https://docs.slack.dev/messaging/formatting-message-text.
@@ -104,10 +104,10 @@ def _slack_request(url: str, message: Message) -> Request:
         return text.replace("&", "&amp;").replace("<", "&lt;").replace(">", "&gt;").replace("`", "'")
 
     text = _format_text(message, escape=escaped, format_command=lambda command: f"```{escaped(command)}```")
-    return Request(url, {"text": f"*{escaped(_title(message))}*\n{text}"})
+    return HttpRequest(url, {"text": f"*{escaped(_title(message))}*\n{text}"})
 
 
-def _discord_request(url: str, message: Message) -> Request:
+def _discord_request(url: str, message: Message) -> HttpRequest:
     """Build a Discord request, with Markdown escaped and mentions disabled."""
     escape = partial(re.sub, r"([\\*_~`|<>\[\]#])", r"\\\1")
     embed = {
@@ -119,16 +119,18 @@ def _discord_request(url: str, message: Message) -> Request:
     # Without `wait=true`, Discord answers with 2xx even if it drops the message.
     query = [argument for argument in parts.query.split("&") if argument and argument.partition("=")[0] != "wait"]
     url = urlunsplit(parts._replace(query="&".join([*query, "wait=true"])))
-    return Request(url, {"embeds": [embed], "allowed_mentions": {"parse": []}})
+    return HttpRequest(url, {"embeds": [embed], "allowed_mentions": {"parse": []}})
 
 
-def _webhook_request(url: str, message: Message) -> Request:
+def _webhook_request(url: str, message: Message) -> HttpRequest:
     """Build a generic webhook request with all fields of the message, as described in docs/alerts.md."""
     body = {name: value for name, value in asdict(message).items() if name not in ("cause", "advice")}
-    return Request(url, {**body, "at": message.at.isoformat(), "remedies": list(map(remedy_to_json, message.remedies))})
+    return HttpRequest(
+        url, {**body, "at": message.at.isoformat(), "remedies": list(map(remedy_to_json, message.remedies))}
+    )
 
 
-def _alertmanager_request(url: str, message: Message) -> Request:
+def _alertmanager_request(url: str, message: Message) -> HttpRequest:
     """Build an Alertmanager API v2 request. Equal labels identify one alert, so a repeated message is deduplicated."""
     namespace, _, cluster = message.cluster.partition("/")
     lifetime = URGENT_ALERT_LIFETIME if message.urgent else ALERT_LIFETIME
@@ -144,7 +146,7 @@ def _alertmanager_request(url: str, message: Message) -> Request:
         "startsAt": message.at.isoformat(),
         "endsAt": (message.at + lifetime).isoformat(),
     }
-    return Request(url, [alert])
+    return HttpRequest(url, [alert])
 
 
 def _severity(message: Message) -> str:
@@ -153,7 +155,7 @@ def _severity(message: Message) -> str:
     return "warning" if message.urgent else "info"
 
 
-REQUEST_BUILDERS: dict[Notify, Callable[[str, Message], Request]] = {
+REQUEST_BUILDERS: dict[Notify, Callable[[str, Message], HttpRequest]] = {
     Notify.NTFY: _ntfy_request,
     Notify.SLACK: _slack_request,
     Notify.DISCORD: _discord_request,

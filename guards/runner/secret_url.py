@@ -8,7 +8,7 @@ from guards.kube.api.endpoint import Endpoint
 from guards.kube.api.proxies import is_supported
 from guards.kube.api.transport import Limits, Transport, describe_failure_kind
 from guards.kube.errors import KubeError
-from guards.runner.receivers import Request, build_ping_request
+from guards.runner.receivers import HttpRequest, build_ping_request
 
 
 @dataclass(frozen=True)
@@ -27,7 +27,7 @@ class SecretUrl:
     def ping(self) -> str | None:
         return self.send("GET", lambda url, _: build_ping_request(url))
 
-    def send(self, method: str, build: Callable[[str, str], Request]) -> str | None:
+    def send(self, method: str, build: Callable[[str, str], HttpRequest]) -> str | None:
         """Send the request that `build(url, signing_key)` returns. Return None after a 2xx, or else the error."""
         try:
             url = self._read_key("url")
@@ -41,7 +41,7 @@ class SecretUrl:
         except (OSError, ValueError) as error:  # some of these errors quote the URL
             return f"Secret {self.secret} holds no URL, or an invalid key ({type(error).__name__})"
 
-    def _exchange(self, method: str, request: Request, proxy: str) -> str | None:
+    def _exchange(self, method: str, request: HttpRequest, proxy: str) -> str | None:
         endpoint = Endpoint(request.url, proxy=proxy or None)
         transport = Transport(endpoint, Limits(connect=self.timeout_seconds, read=self.timeout_seconds, body=1 << 20))
         try:

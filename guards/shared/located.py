@@ -16,7 +16,7 @@ class SourceLocation:
 
 
 @dataclass(frozen=True, slots=True)
-class Node:
+class YamlNode:
     """A YAML value with its source location: that of its key, its list item or the start of its document."""
 
     value: Any
@@ -38,12 +38,12 @@ class Node:
     def is_quoted(self) -> bool:
         return self.style in ("'", '"')
 
-    def at(self, *path: str | int) -> "Node | None":
+    def at(self, *path: str | int) -> "YamlNode | None":
         """Return the node at the path, or None if it is absent or null."""
         node, missing_path = self.find_nearest(*path)
         return None if missing_path or node.value is None else node
 
-    def find_nearest(self, *path: str | int) -> tuple["Node", tuple[str | int, ...]]:
+    def find_nearest(self, *path: str | int) -> tuple["YamlNode", tuple[str | int, ...]]:
         """Return the deepest existing node on the path and the rest of the path, to locate an absent field."""
         node = self
         for depth, key in enumerate(path):
@@ -58,12 +58,12 @@ class Node:
         node = self.at(*path)
         return "" if node is None or isinstance(node.value, dict | list) else str(node.value)
 
-    def entries(self, *path: str | int) -> dict[str, "Node"]:
+    def entries(self, *path: str | int) -> dict[str, "YamlNode"]:
         """Return the mapping at the path. Empty if it is absent or not a mapping."""
         node = self.at(*path)
         return node.value if node and isinstance(node.value, dict) else {}
 
-    def items(self, *path: str | int) -> list["Node"]:
+    def items(self, *path: str | int) -> list["YamlNode"]:
         """Return the list at the path. Empty if it is absent or not a list."""
         node = self.at(*path)
         return node.value if node and isinstance(node.value, list) else []
@@ -76,7 +76,7 @@ class Node:
             return [node.to_python() for node in self.value]
         return self.value
 
-    def map_scalars(self, transform: Callable[["Node"], "Node"]) -> "Node":
+    def map_scalars(self, transform: Callable[["YamlNode"], "YamlNode"]) -> "YamlNode":
         """Return a copy with `transform` applied to every scalar, or this node if nothing changed."""
         if isinstance(self.value, dict):
             content: Any = {key: node.map_scalars(transform) for key, node in self.value.items()}
@@ -86,24 +86,24 @@ class Node:
             unchanged = all(map(is_, content, self.value))
         else:
             return transform(self)
-        return self if unchanged else Node(content, self.place)
+        return self if unchanged else YamlNode(content, self.place)
 
 
-def _child(value: Any, key: str | int) -> Node | None:
+def _child(value: Any, key: str | int) -> YamlNode | None:
     """Return the entry of a mapping or the item of a list, or None if `value` has no such key or index."""
     if isinstance(value, dict):
-        entry: Node | None = value.get(key)
+        entry: YamlNode | None = value.get(key)
         return entry
     if isinstance(value, list) and isinstance(key, int) and 0 <= key < len(value):
-        item: Node = value[key]
+        item: YamlNode = value[key]
         return item
     return None
 
 
-def to_node(content: Any, place: SourceLocation) -> Node:
+def to_node(content: Any, place: SourceLocation) -> YamlNode:
     """Convert plain data to nodes that all have the same source location."""
     if isinstance(content, dict):
-        return Node({key: to_node(value, place) for key, value in content.items()}, place)
+        return YamlNode({key: to_node(value, place) for key, value in content.items()}, place)
     if isinstance(content, list):
-        return Node([to_node(value, place) for value in content], place)
-    return Node(content, place)
+        return YamlNode([to_node(value, place) for value in content], place)
+    return YamlNode(content, place)

@@ -14,7 +14,7 @@ from typing import Any
 
 import yaml
 
-from guards.shared.located import Node, SourceLocation
+from guards.shared.located import SourceLocation, YamlNode
 
 _LOADER: Any = getattr(yaml, "CSafeLoader", yaml.SafeLoader)
 _CORE_TAG_PREFIX = "tag:yaml.org,2002:"
@@ -67,7 +67,7 @@ class ValueQuota:
         self.remaining = MAX_YAML_VALUES
 
 
-def parse_documents(text: str, path: str, line_offset: int = 0, budget: ValueQuota | None = None) -> Iterator[Node]:
+def parse_documents(text: str, path: str, line_offset: int = 0, budget: ValueQuota | None = None) -> Iterator[YamlNode]:
     """Yield the non-empty YAML documents in `text`. `line_offset` is the number of lines before it in its file.
 
     Raises `InvalidYaml` at the first invalid document, after yielding the earlier ones. Raises `YamlLimitExceeded`
@@ -115,22 +115,22 @@ class _DocumentBuilder:
         self._max_size = max_size
         self._path = path
         self._line_offset = line_offset
-        self._anchors: dict[str, tuple[Node, int] | None] = {}
+        self._anchors: dict[str, tuple[YamlNode, int] | None] = {}
         """Each anchor's node and expanded size, by name. None while the anchor is still being parsed."""
         self.size = 0
         self._aliased_values = 0
         self._depth = 0
 
-    def root(self) -> Node:
+    def root(self) -> YamlNode:
         event = next(self._events)
         return self._build_node(event, event.start_mark.line)
 
-    def _build_node(self, event: Any, line: int) -> Node:
+    def _build_node(self, event: Any, line: int) -> YamlNode:
         """Build the node that starts with this event. `line` is that of its key, or its own if it has no key."""
         place = SourceLocation(self._path, self._line_offset + line + 1)
         if isinstance(event, yaml.AliasEvent):
             node = self._resolve_alias(event)
-            return Node(node.value, place, style=node.style, raw_text=node.raw_text, tag=node.tag)
+            return YamlNode(node.value, place, style=node.style, raw_text=node.raw_text, tag=node.tag)
 
         if event.anchor:
             self._anchors[event.anchor] = None
@@ -143,16 +143,16 @@ class _DocumentBuilder:
         if isinstance(event, yaml.ScalarEvent):
             node = _build_scalar(event, place)
         elif isinstance(event, yaml.MappingStartEvent):
-            node = Node(self._build_mapping(), place)
+            node = YamlNode(self._build_mapping(), place)
         else:
-            node = Node(self._build_sequence(), place)
+            node = YamlNode(self._build_sequence(), place)
 
         self._depth -= 1
         if event.anchor:
             self._anchors[event.anchor] = node, self.size - size_before
         return node
 
-    def _resolve_alias(self, event: Any) -> Node:
+    def _resolve_alias(self, event: Any) -> YamlNode:
         """Return the node that an alias refers to, within the expansion limits."""
         if event.anchor not in self._anchors:
             raise _syntax_error(event, "undefined alias")
@@ -173,16 +173,16 @@ class _DocumentBuilder:
         if self.size > self._max_size:
             raise YamlLimitExceeded(f"{MAX_YAML_VALUES:,} values")
 
-    def _build_sequence(self) -> list[Node]:
+    def _build_sequence(self) -> list[YamlNode]:
         elements = []
         while not isinstance(event := next(self._events), yaml.SequenceEndEvent):
             elements.append(self._build_node(event, event.start_mark.line))
         return elements
 
-    def _build_mapping(self) -> dict[str, Node]:
+    def _build_mapping(self) -> dict[str, YamlNode]:
         """Consume the events of a mapping and return its entries, including those merged in with `<<`."""
-        entries: dict[str, Node] = {}
-        merged: list[Node] = []
+        entries: dict[str, YamlNode] = {}
+        merged: list[YamlNode] = []
         while not isinstance(key := next(self._events), yaml.MappingEndEvent):
             name = self._read_key(key)
             value = self._build_node(next(self._events), key.start_mark.line)
@@ -206,12 +206,12 @@ class _DocumentBuilder:
         if not isinstance(event, yaml.ScalarEvent):
             raise _syntax_error(event, "a key that is not text")
         if event.anchor:
-            node = Node(event.value, SourceLocation(self._path, self._line_offset + 1))
+            node = YamlNode(event.value, SourceLocation(self._path, self._line_offset + 1))
             self._anchors[event.anchor] = node, 1
         return str(event.value)
 
 
-def _mappings_to_merge(key: Any, value: Node) -> list[Node]:
+def _mappings_to_merge(key: Any, value: YamlNode) -> list[YamlNode]:
     """Return the mappings that a `<<` key merges. Earlier ones take precedence."""
     nodes = value.value if isinstance(value.value, list) else [value]
     if not all(isinstance(node.value, dict) for node in nodes):
@@ -228,13 +228,13 @@ def _is_plain(event: Any) -> bool:
     return bool(event.implicit[0])
 
 
-def _build_scalar(event: Any, place: SourceLocation) -> Node:
+def _build_scalar(event: Any, place: SourceLocation) -> YamlNode:
     value = _scalar_value(event)
     raw_text = event.value if event.tag is None and isinstance(value, int | float) else ""
     tag = (event.tag or "").replace(_CORE_TAG_PREFIX, "!!")
     if not tag.startswith("!") or tag.removeprefix("!!") in (*_TYPES_BY_TAG, "str"):
         tag = ""  # only a local tag is kept; the type of the value shows a core tag
-    return Node(value, place, style=event.style or "", raw_text=raw_text, tag=tag)
+    return YamlNode(value, place, style=event.style or "", raw_text=raw_text, tag=tag)
 
 
 def _scalar_value(event: Any) -> Any:

@@ -10,6 +10,6 @@ a record, and `schedule_reconcile` to wake a pool's controller.
 
 from guards.simulator.simulation import Simulation
 from guards.simulator.talos import SimulatedTalos
-from guards.simulator.timing import LAB, METAL, Plan, Timings
+from guards.simulator.timing import LAB, METAL, MachineTimings, Timings
 
-__all__ = ["LAB", "METAL", "Plan", "SimulatedTalos", "Simulation", "Timings"]
+__all__ = ["LAB", "METAL", "MachineTimings", "SimulatedTalos", "Simulation", "Timings"]

@@ -6,7 +6,7 @@ from datetime import datetime, timedelta
 from enum import StrEnum
 
 from guards.core.evidence import NoAnswerReason
-from guards.simulator.timing import Plan
+from guards.simulator.timing import MachineTimings
 
 
 @dataclass(slots=True, kw_only=True, eq=False)
@@ -189,7 +189,7 @@ class MachineRecord(ObjectRecord):
 
     pool: PoolRecord
     template: Template
-    plan: Plan
+    plan: MachineTimings
     """How long each step of this machine's lifecycle takes."""
     config: ObjectRecord
     """The Machine's bootstrap configuration object."""

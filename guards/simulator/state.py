@@ -12,7 +12,7 @@ from guards.simulator.engine import Engine
 from guards.simulator.etcd import Etcd
 from guards.simulator.records import ClusterRecord, MachineRecord, ObjectRecord, PoolRecord
 from guards.simulator.servers import Servers
-from guards.simulator.timing import Plan, Timings, sample_plan
+from guards.simulator.timing import MachineTimings, Timings, sample_plan
 
 PAUSED_ANNOTATION = "cluster.x-k8s.io/paused"
 SIDEROLABS = "talos"
@@ -38,7 +38,7 @@ class ClusterState(ABC):
         self.engine = Engine(start)
         self.ahead = timedelta(0)
         """How far the clocks of the management cluster are ahead of true time."""
-        self.plans: dict[str, Plan] = {}
+        self.plans: dict[str, MachineTimings] = {}
         """The durations that a test or a fault has set for individual machines, by Machine name."""
         self.changed: set[str] = set()
         """The kinds of objects that have changed since `Simulation.wait` last reported changes."""
@@ -130,7 +130,7 @@ class ClusterState(ABC):
         self._last_machine_numbers[pool.name] = self._last_machine_numbers.get(pool.name, 0) + 1
         return f"{pool.name}-{self._last_machine_numbers[pool.name]}"
 
-    def default_plan(self, machine: str) -> Plan:
+    def default_plan(self, machine: str) -> MachineTimings:
         """Return how long each lifecycle step of a simulated machine takes by default. The machine need not exist yet.
 
         If its pool has its own timings, those are used.

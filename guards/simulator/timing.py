@@ -105,7 +105,7 @@ LAB = Timings(
 
 
 @dataclass(frozen=True, slots=True)
-class Plan:
+class MachineTimings:
     """How long each lifecycle step takes for one simulated machine, in seconds.
 
     The fields are those of Timings, except `latency`. A step whose duration is NEVER does not complete.
@@ -122,7 +122,7 @@ class Plan:
     finalize: float
     reboot: float
 
-    def without_boot_hangs(self, fresh: "Plan") -> "Plan":
+    def without_boot_hangs(self, fresh: "MachineTimings") -> "MachineTimings":
         """Return a copy of these durations in which the machine no longer hangs during boot.
 
         Each boot step with an infinite duration (NEVER) takes its duration from `fresh`.
@@ -131,11 +131,11 @@ class Plan:
         return replace(self, **{step: getattr(fresh, step) for step in steps if getattr(self, step) == NEVER})
 
 
-def sample_plan(timings: Timings, seed: int, machine: str) -> Plan:
+def sample_plan(timings: Timings, seed: int, machine: str) -> MachineTimings:
     """Return one machine's durations, which depend only on the timings, the seed and its name."""
     random = Random(f"{seed}/{machine}")  # noqa: S311 - a rehearsal, not a secret; a str seed ignores PYTHONHASHSEED
     durations = {}
-    for step in fields(Plan):  # their order determines what a seed gives
+    for step in fields(MachineTimings):  # their order determines what a seed gives
         shortest, longest = getattr(timings, step.name)
         durations[step.name] = round(random.uniform(shortest, longest), 3)
-    return Plan(**durations)
+    return MachineTimings(**durations)

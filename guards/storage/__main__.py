@@ -3,7 +3,7 @@
 import os
 import sys
 
-from guards.storage.pod import Pod
+from guards.storage.pod import StepPod
 
 if __name__ == "__main__":
-    sys.exit(Pod().main(" ".join(sys.argv[1:]), os.environ.get("ROLLOUT_VALUES", "")))
+    sys.exit(StepPod().main(" ".join(sys.argv[1:]), os.environ.get("ROLLOUT_VALUES", "")))

@@ -48,7 +48,7 @@ def _sleep(seconds: float) -> None:
 
 
 @dataclass(frozen=True, slots=True)
-class Pod:
+class StepPod:
     """The files and the clock of a step's pod."""
 
     secrets: Path = Path(SECRETS_FOLDER)

@@ -22,7 +22,7 @@ _AFTER_MACHINE_RETRY_SECONDS = 600
 
 
 @dataclass(frozen=True, slots=True)
-class Step:
+class StepProfile:
     """A storage step, which runs as a hook."""
 
     summary: str
@@ -36,7 +36,7 @@ class Profile:
     """The health checks, steps, waivers and permissions that one `storage` entry stands for."""
 
     checks: tuple[Check, ...]
-    steps: Mapping[Phase, Step] = field(default_factory=dict)
+    steps: Mapping[Phase, StepProfile] = field(default_factory=dict)
     waivers: tuple[str, ...] = ()
     """Waivers for the PodDisruptionBudgets that the system's operator lifts by itself."""
     reads: tuple[AccessRule, ...] = ()

@@ -25,9 +25,9 @@ from guards.storage.retry import retry
 from guards.storage.rules import NodeState, ReplacementNodes, expects_disks_back, find_discard_objection
 from guards.storage.steps import (
     MAX_EVIDENCE_AGE_SECONDS,
-    Action,
     Refused,
     StepContext,
+    StorageAction,
     StorageRecord,
     StorageSystem,
     find_node,
@@ -145,7 +145,7 @@ class StepSequence:
         `first_seen` collects, across attempts, when each state of the new Node was first read.
         """
 
-        def remaining_actions(call: StepContext, record: StorageRecord) -> list[Action]:
+        def remaining_actions(call: StepContext, record: StorageRecord) -> list[StorageAction]:
             old_node = self._read_node(receipt.node)
             new_node = self._read_node(call.values["successor_node"])
             now = call.reader.now()
@@ -196,7 +196,7 @@ class StepSequence:
             return Refused(cause, command=refusal.command, remedies=refusal.remedies)
         return refusal
 
-    def _apply_actions(self, decide: Callable[[StepContext, T], list[Action]], record: T) -> list[Action]:
+    def _apply_actions(self, decide: Callable[[StepContext, T], list[StorageAction]], record: T) -> list[StorageAction]:
         """Apply and return the actions of `decide`. Raises Refused once their evidence is stale."""
         started_at = self.monotonic()
         actions = decide(self.call, record)

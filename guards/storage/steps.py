@@ -2,7 +2,7 @@
 
 A storage step is a built-in hook that runs before or after a machine. `sequence` owns the order and the retries, and
 each system implements `StorageSystem`. Its functions read the system's current state, the *evidence*, and return
-changes as `Action` objects instead of making them. The step can thus log each change, and drop it if the evidence is
+changes as `StorageAction` objects instead of making them. The step can thus log each change, and drop it if the evidence is
 too old.
 """
 
@@ -63,7 +63,7 @@ class StepContext:
 
 
 @dataclass(frozen=True, slots=True)
-class Action:
+class StorageAction:
     """One change to a storage system. It names its object by identity, and is safe to repeat."""
 
     text: str
@@ -83,10 +83,10 @@ class StorageSystem(Protocol):
     def describe(self, record: StorageRecord) -> str:
         """Name what `discard` would destroy, for a drill."""
 
-    def prepare(self, call: StepContext, record: StorageRecord) -> list[Action]:
+    def prepare(self, call: StepContext, record: StorageRecord) -> list[StorageAction]:
         """Before the machine goes: return actions such as setting Ceph's `noout`. They never destroy data."""
 
-    def discard(self, call: StepContext, record: StorageRecord) -> list[Action]:
+    def discard(self, call: StepContext, record: StorageRecord) -> list[StorageAction]:
         """With wiped disks: return what is left to do for the recorded copies, on evidence read by this call.
 
         It is called once the Machine is gone and the grace period has passed, and never after an in-place update. The
@@ -99,10 +99,10 @@ class StorageSystem(Protocol):
     def capacity(self, call: StepContext, record: StorageRecord) -> list[Capacity]:
         """After `discard` or `await_return`: count the successor's usable disks. Not called after a scale-down."""
 
-    def prompt(self, call: StepContext, record: StorageRecord) -> list[Action]:
+    def prompt(self, call: StepContext, record: StorageRecord) -> list[StorageAction]:
         """If capacity stays missing: return actions that make the system rescan the new disks. Called at most once."""
 
-    def release(self, call: StepContext, record: StorageRecord | None) -> list[Action]:
+    def release(self, call: StepContext, record: StorageRecord | None) -> list[StorageAction]:
         """Return the actions that undo `prepare`.
 
         It is called after the machine, even if that step fails, and at the end of a run with `record=None`.

@@ -9,7 +9,7 @@ from contextlib import ExitStack
 from dataclasses import dataclass, field
 from typing import NamedTuple
 
-from guards.judge.findings import Level, RuleFinding, format_for_offline, summarize_unchecked
+from guards.judge.findings import RuleFinding, RuleLevel, format_for_offline, summarize_unchecked
 from guards.judge.rules import judge
 from guards.judge.successor import Capabilities
 from guards.judge.talos.rules import rejected_by_talosctl
@@ -228,8 +228,8 @@ def _apply_rules(site: Site, pools: Sequence[_PoolPatches], findings: _Findings)
                     if capabilities.talosctl is None:
                         continue  # `validation` says so once for all pools
                     validation = ""
-                if level is Level.NOT_CHECKED:
+                if level is RuleLevel.NOT_CHECKED:
                     findings.not_checked.append(finding)
                 else:
-                    findings.add(patches.pool, finding.node.place, text, error=level is Level.ERROR)
+                    findings.add(patches.pool, finding.node.place, text, error=level is RuleLevel.ERROR)
     return validation

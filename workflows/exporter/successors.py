@@ -12,7 +12,7 @@ from guards.kube.capi.control_planes.talos import TALOS, Talos
 from workflows.manifests import cluster as manifests
 from workflows.site import Cluster, ControlPlane, Pool, Site
 from workflows.site.patch_source import PatchSource
-from workflows.yamls.located import Node, SourceLocation, to_node
+from workflows.yamls.located import SourceLocation, YamlNode, to_node
 
 CONFIG_FILE_LOCATION = SourceLocation("", 0)
 """The location of a key of the config file. Only patches keep their lines, so findings name the pool instead."""
@@ -38,12 +38,12 @@ def build_successor(
 
     # The rules get the patches as they were read, so that a finding names the user's file and line.
     config_spec = dict(to_node(config, CONFIG_FILE_LOCATION).entries(*config_path))
-    patch_nodes = [Node(patch.text, patch.place) for patch in patches]
+    patch_nodes = [YamlNode(patch.text, patch.place) for patch in patches]
     if patch_nodes:
-        config_spec["strategicPatches"] = Node(patch_nodes, CONFIG_FILE_LOCATION)
+        config_spec["strategicPatches"] = YamlNode(patch_nodes, CONFIG_FILE_LOCATION)
     documents_by_node_id = {id(text): list(patch.documents) for text, patch in zip(patch_nodes, patches, strict=True)}
 
-    def parse_documents(text: Node) -> list[Node]:
+    def parse_documents(text: YamlNode) -> list[YamlNode]:
         """Return the YAML documents in a text. The user's patches were already parsed, with their lines."""
         if id(text) in documents_by_node_id:
             return documents_by_node_id[id(text)]
@@ -53,9 +53,9 @@ def build_successor(
     successor = Successor(
         pool=ConfigObject(manifest["kind"], pool.name, to_node(manifest["spec"], CONFIG_FILE_LOCATION)),
         is_control_plane=is_control_plane,
-        version=Node(pool.version, CONFIG_FILE_LOCATION),
+        version=YamlNode(pool.version, CONFIG_FILE_LOCATION),
         bootstrap_kind=talos.bootstrap.name,
-        bootstrap=ConfigObject(config["kind"], config["metadata"]["name"], Node(config_spec, CONFIG_FILE_LOCATION)),
+        bootstrap=ConfigObject(config["kind"], config["metadata"]["name"], YamlNode(config_spec, CONFIG_FILE_LOCATION)),
         infrastructure_kind=cluster.infrastructure[0].templates,
         provider=talos.provider,
         capabilities=replace(capabilities, parse_documents=parse_documents),

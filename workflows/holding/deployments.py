@@ -19,7 +19,7 @@ Version = tuple[int, int, int]
 
 
 @dataclass(frozen=True, slots=True)
-class Controller:
+class ProviderController:
     """The controller of a control-plane provider."""
 
     name: str
@@ -29,12 +29,12 @@ class Controller:
     """The ServiceAccount that it authenticates as, in the form NAMESPACE/NAME. Empty if that is unknown."""
 
 
-def read_controller(deployment: Object, adapter: Adapter) -> Controller:
+def read_controller(deployment: Object, adapter: Adapter) -> ProviderController:
     """Describe the control-plane provider's controller that runs in this Deployment."""
     # The account is unknown if a manifest from git omits its namespace, or if --kubeconfig supplies other credentials.
     has_namespace = bool(get_str(deployment, "metadata", "namespace"))
     is_account_known = has_namespace and not read_flag(deployment, "kubeconfig", image=adapter.image)
-    return Controller(
+    return ProviderController(
         name=describe_object(deployment),
         version=read_image_version(deployment, adapter.image),
         service_account=read_service_account(deployment) if is_account_known else "",

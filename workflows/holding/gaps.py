@@ -21,7 +21,7 @@ from guards.kube.ports import Object
 from guards.parameters import Role, Scope
 from guards.shared.canary import pool_key
 from guards.shared.naming import CONTROL_PLANE_LABEL
-from workflows.holding.deployments import Controller, format_version
+from workflows.holding.deployments import ProviderController, format_version
 from workflows.holding.policy import GatePolicy
 
 EXPORT_HINT = "in rollout.yaml, then capi-rollout export"
@@ -55,7 +55,7 @@ class GateEvidence:
     exempt: tuple[str, ...] | None = None
     """The keys of the pools that are configured as exempt. None if they are unknown."""
     policy: GatePolicy | None = None
-    controllers: tuple[Controller, ...] = ()
+    controllers: tuple[ProviderController, ...] = ()
     is_account_missing: bool = False
     """Whether the ServiceAccount that the policy names is known not to exist."""
     annotations: Mapping[str, frozenset[str]] = field(default_factory=dict)

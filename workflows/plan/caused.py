@@ -10,7 +10,7 @@ from copy import copy
 from typing import NamedTuple
 
 from workflows.plan import rolling
-from workflows.verify.findings import Level, VerifyFinding
+from workflows.verify.findings import Severity, VerifyFinding
 from workflows.verify.judge import FILE_RULES, OBJECT_RULES
 from workflows.verify.objects import group_pairs
 from workflows.verify.rules import groups, uncovered
@@ -36,7 +36,7 @@ def find_new_findings(after: Tree, before: Tree) -> Iterator[VerifyFinding]:
     current_files = {*after.paths, *after.used_files}
 
     for rule in (*OBJECT_RULES, *FILE_RULES):
-        findings = [finding for finding in rule(after) if finding.level is Level.ERROR or rule in MACHINE_RULES]
+        findings = [finding for finding in rule(after) if finding.level is Severity.ERROR or rule in MACHINE_RULES]
         if not findings:
             continue
 
@@ -60,7 +60,7 @@ def _scratch_copy(tree: Tree) -> Tree:
 
 def _is_same_finding(finding: VerifyFinding, old: VerifyFinding, current_files: set[str]) -> bool:
     """Return whether two findings with equal fingerprints are the same. A warning that has become an error is new."""
-    if finding.level is Level.ERROR and old.level is not Level.ERROR:
+    if finding.level is Severity.ERROR and old.level is not Severity.ERROR:
         return False
     # Two folders can have objects of the same name, so the file counts, unless the old one was renamed.
     return old.place.path == finding.place.path or old.place.path not in current_files

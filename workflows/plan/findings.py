@@ -18,7 +18,7 @@ from workflows.plan.relevance import classify_build_problems
 from workflows.plan.rolling import Candidate, verify_rollouts
 from workflows.plan.templates import MissingTemplate
 from workflows.verify.appliers.model import Applier
-from workflows.verify.findings import Level, VerifyFinding
+from workflows.verify.findings import Severity, VerifyFinding
 from workflows.verify.judge import CHANGE_RULES, check_build_errors
 from workflows.verify.rules import appliers, gate, groups, pruned, uncovered
 from workflows.verify.tree import Tree
@@ -115,7 +115,7 @@ def _new_candidates(after: Tree, before: Tree, candidates: list[Candidate]) -> I
         if _finding_key(finding) in shown:
             continue
         if finding in build_findings:  # `classify_build_problems` has kept each build error that can affect a machine
-            finding = replace(finding, level=Level.WARNING)
+            finding = replace(finding, level=Severity.WARNING)
         yield Candidate(finding, is_relevant=True)
 
 

@@ -21,7 +21,7 @@ from workflows.verify.objects import Object, may_be_same_namespace
 from workflows.verify.rules.changes import find_template_edits, is_immutable, pair_with_earlier
 from workflows.verify.rules.references import (
     TEMPLATE_SPEC_PATH,
-    Reference,
+    TemplateReference,
     list_references,
     list_secret_names,
     resolve_references,
@@ -155,7 +155,7 @@ def _warn_of_unused_templates(after: Tree, pairs: Iterable[ObjectChange]) -> Ite
     if not templates:
         return
 
-    references: list[Reference] = []
+    references: list[TemplateReference] = []
     for _, item in after.applied_objects:
         references += list_references(item)
 

@@ -22,8 +22,7 @@ from workflows.plan.removals import deleted_pool_notices
 from workflows.plan.rolling import STRATEGY_RULE_IDS, object_name_of
 from workflows.plan.versions import delayed_worker_notices
 from workflows.verify import shell
-from workflows.verify.findings import Level as Severity
-from workflows.verify.findings import VerifyFinding
+from workflows.verify.findings import Severity, VerifyFinding
 from workflows.verify.rules.pruned import has_machines
 from workflows.verify.tree import Tree
 

@@ -17,7 +17,7 @@ from workflows.plan.accounting.kinds import Role, role_of
 from workflows.plan.caused import fingerprint
 from workflows.plan.rolling import Candidate
 from workflows.verify.appliers.model import Applier
-from workflows.verify.findings import Level, VerifyFinding
+from workflows.verify.findings import Severity, VerifyFinding
 from workflows.verify.inputs import find_referenced_objects, is_incomplete, read_applier_inputs
 from workflows.verify.judge import check_build_errors
 from workflows.verify.objects import Object
@@ -165,7 +165,7 @@ def classify_build_problems(
         if problem in range_problems:
             yield Candidate(problem, is_relevant=True)
         elif problem in supplier_errors:  # an old error there neither starts nor stops this rollout
-            yield Candidate(replace(problem, level=Level.WARNING), is_relevant=True)
+            yield Candidate(replace(problem, level=Severity.WARNING), is_relevant=True)
         else:
             yield Candidate(problem, is_relevant=False)
 
@@ -186,7 +186,7 @@ def _applier_problems(
         changes_machines = applier.label in with_changed_machines
         is_changed = changes_machines or applier.label in with_changed_files
         for problem in _problems_of(after, applier):
-            if problem.level is Level.ERROR:
+            if problem.level is Severity.ERROR:
                 if is_changed or fingerprint(problem) not in old_problems:
                     yield problem
             elif changes_machines and fingerprint(problem).text not in old_unread_texts:
@@ -196,7 +196,7 @@ def _applier_problems(
 def _errors_of_suppliers(tree: Tree, appliers: list[Applier]) -> Iterator[VerifyFinding]:
     for applier in appliers:
         if not any(map(has_machines, applier.objects)):  # an applier with pools of its own is not a mere supplier
-            yield from (problem for problem in _problems_of(tree, applier) if problem.level is Level.ERROR)
+            yield from (problem for problem in _problems_of(tree, applier) if problem.level is Severity.ERROR)
 
 
 def _problems_of(tree: Tree, applier: Applier) -> Iterator[VerifyFinding]:

@@ -24,7 +24,7 @@ from workflows.verify.rules import pruned, teardown, topology
 from workflows.verify.rules.changes import pair_with_earlier
 from workflows.verify.rules.losses import find_teardowns
 from workflows.verify.tree import Tree
-from workflows.yamls.located import Node
+from workflows.yamls.located import YamlNode
 
 
 class _DeclaredPool(NamedTuple):
@@ -206,11 +206,11 @@ def _topology_pools(cluster: Object) -> Iterator[_DeclaredPool]:
             yield _DeclaredPool(kind, name, Scope.WORKERS, replicas=_parse_count(entry.at("replicas")))
 
 
-def _autoscaler_maximum(item: Object) -> Node | None:
+def _autoscaler_maximum(item: Object) -> YamlNode | None:
     return item.annotation(f"{AUTOSCALER_PREFIX}-max-size")
 
 
-def _parse_count(node: Node | None, default: int | None = None) -> int | None:
+def _parse_count(node: YamlNode | None, default: int | None = None) -> int | None:
     """Return the node's whole number, `default` if the node is absent, or None for a value such as `${COUNT}`."""
     if node is None:
         return default

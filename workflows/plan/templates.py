@@ -14,13 +14,13 @@ from guards.shared.preconditions import is_waived, waiver_instructions
 from workflows.plan.changes import ClusterKey, cluster_key_of
 from workflows.plan.enforced import read_list_parameter
 from workflows.verify.appliers.model import Applier
-from workflows.verify.findings import Level, VerifyFinding, make_error
+from workflows.verify.findings import Severity, VerifyFinding, make_error
 from workflows.verify.inputs import is_incomplete
 from workflows.verify.objects import Object, may_be_same_namespace
 from workflows.verify.rules import topology
 from workflows.verify.rules.changes import pair_with_earlier
 from workflows.verify.rules.pruned import has_machines
-from workflows.verify.rules.references import Reference, list_references, report_unchecked_reference
+from workflows.verify.rules.references import TemplateReference, list_references, report_unchecked_reference
 from workflows.verify.tree import CLUSTERCTL_VARIABLE, Tree
 
 RULE = "missing-template"
@@ -32,7 +32,7 @@ class MissingTemplate:
     """A template that a pool or a ClusterClass refers to, but that the repository does not apply."""
 
     cluster_key: ClusterKey
-    reference: Reference
+    reference: TemplateReference
     finding: VerifyFinding
     """An error if the template is certainly missing, or a warning if it may be applied from elsewhere."""
     is_new: bool
@@ -80,10 +80,12 @@ def find_missing_templates(
             yield MissingTemplate(cluster_key, reference, problem, is_new=not was_missing)
 
 
-def _apply_waiver(tree: Tree, cluster_key: ClusterKey, reference: Reference, problem: VerifyFinding) -> VerifyFinding:
+def _apply_waiver(
+    tree: Tree, cluster_key: ClusterKey, reference: TemplateReference, problem: VerifyFinding
+) -> VerifyFinding:
     """Lower the finding to a warning if the cluster's `waive` parameter covers this template."""
     if is_waived(read_list_parameter(tree, cluster_key, "waive"), RULE, reference.name):
-        return replace(problem, level=Level.WARNING, text=f"waived: {problem.text}")
+        return replace(problem, level=Severity.WARNING, text=f"waived: {problem.text}")
     return problem
 
 
@@ -95,7 +97,9 @@ def _used_templates(tree: Tree, applier: Applier, item: Object) -> dict[str, _Te
 
 
 def _predecessors(
-    reference: Reference, old_templates: Mapping[str, _Template], references_by_name: Mapping[str, Reference]
+    reference: TemplateReference,
+    old_templates: Mapping[str, _Template],
+    references_by_name: Mapping[str, TemplateReference],
 ) -> list[_Template]:
     """Return the templates of the earlier commit that the template `reference` may have replaced.
 
@@ -109,7 +113,7 @@ def _predecessors(
     ]
 
 
-def _template_references(tree: Tree, applier: Applier, item: Object) -> list[Reference]:
+def _template_references(tree: Tree, applier: Applier, item: Object) -> list[TemplateReference]:
     """Return the references to bootstrap and infrastructure templates in a pool's manifest.
 
     If the manifest is a Cluster, return the template references in its ClusterClass.
@@ -124,12 +128,14 @@ def _template_references(tree: Tree, applier: Applier, item: Object) -> list[Ref
     return templates
 
 
-def _appliers_of(tree: Tree, applier: Applier, reference: Reference) -> list[Applier]:
+def _appliers_of(tree: Tree, applier: Applier, reference: TemplateReference) -> list[Applier]:
     """Return the Applications, Kustomizations or folders that deploy the template. Empty if it is missing."""
     return [owner for owner, _ in tree.resolve_reference(applier, reference.name, reference.points_to)]
 
 
-def _is_certainly_missing(tree: Tree, applier: Applier, reference: Reference, predecessors: list[_Template]) -> bool:
+def _is_certainly_missing(
+    tree: Tree, applier: Applier, reference: TemplateReference, predecessors: list[_Template]
+) -> bool:
     """Return whether a template that the repository lacks is certainly missing, rather than deployed from elsewhere.
 
     This requires that the pool's templates are normally kept in this repository, and that all their sources were read.
@@ -145,11 +151,11 @@ def _is_certainly_missing(tree: Tree, applier: Applier, reference: Reference, pr
     return bool(former_owners) or any(_has_same_kind_and_namespace(reference, item) for item in applier.objects)
 
 
-def _has_same_kind_and_namespace(reference: Reference, item: Object) -> bool:
+def _has_same_kind_and_namespace(reference: TemplateReference, item: Object) -> bool:
     return reference.matches_kind(item) and may_be_same_namespace(reference.namespace, item.namespace)
 
 
-def _missing_template_error(tree: Tree, reference: Reference) -> VerifyFinding:
+def _missing_template_error(tree: Tree, reference: TemplateReference) -> VerifyFinding:
     alternatives = {
         item.name
         for applier, item in tree.applied_objects

@@ -11,7 +11,7 @@ from typing import NamedTuple
 
 from guards.checks.expression import CelMissing, Expression
 from guards.shared.check_specs import ObjectCheck
-from workflows.yamls.located import Node
+from workflows.yamls.located import YamlNode
 
 _NAMESPACED = {
     "": "configmaps endpoints events limitranges persistentvolumeclaims pods podtemplates replicationcontrollers "
@@ -81,7 +81,7 @@ class _Mistake(NamedTuple):
     fix: str
 
 
-def find_lost_negations(node: Node) -> Iterator[str]:
+def find_lost_negations(node: YamlNode) -> Iterator[str]:
     """Yield an error for each unquoted CEL expression or label selector that starts with `!`.
 
     YAML reads the `!` as a tag and drops it, which can turn a check into its opposite.

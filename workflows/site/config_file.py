@@ -3,7 +3,7 @@
 from pathlib import Path
 
 from workflows.yamls.input_files import OverLimit, parse, read_text
-from workflows.yamls.located import Node
+from workflows.yamls.located import YamlNode
 from workflows.yamls.reading import InvalidYaml
 
 
@@ -17,7 +17,7 @@ def format_errors(path: Path, errors: list[str]) -> str:
     return "\n  ".join([f"{path}: {len(errors)} {noun}", *errors])
 
 
-def read_document(path: Path) -> Node:
+def read_document(path: Path) -> YamlNode:
     """Return the file's only YAML document, in which each value knows its line. Raises SiteError."""
     try:
         documents = parse(read_text(path), str(path))

@@ -5,7 +5,7 @@ from pathlib import Path
 
 from workflows.yamls import plain as yamls
 from workflows.yamls.input_files import BOM, parse, read_text
-from workflows.yamls.located import Node, SourceLocation
+from workflows.yamls.located import SourceLocation, YamlNode
 
 KEEP_BOM_KEY = "keepBom"
 """The key beside `file` that keeps the file's byte order mark (BOM) in the patch, as earlier releases did."""
@@ -21,7 +21,7 @@ class PatchSource:
     The Talos providers compare it byte by byte, so any change replaces machines.
     """
     place: SourceLocation
-    documents: tuple[Node, ...]
+    documents: tuple[YamlNode, ...]
     serialized: bool = False
     """True if the user wrote the patch as a YAML mapping or list, so that `text` was generated from it."""
     dropped_bom: bool = False
@@ -40,7 +40,7 @@ class PatchSources:
     """Each pool's Talos patches as the user wrote them, keyed by (namespace, cluster, pool)."""
 
 
-def read_patch(entry: Node, folder: Path) -> PatchSource:
+def read_patch(entry: YamlNode, folder: Path) -> PatchSource:
     """Read one `strategicPatches` entry.
 
     Raises InvalidYaml or OverLimit, and for a file also OSError or UnicodeDecodeError.

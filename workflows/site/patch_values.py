@@ -12,7 +12,7 @@ from collections.abc import Iterator
 from dataclasses import dataclass
 
 from workflows.yamls import plain as yamls
-from workflows.yamls.located import Node, SourceLocation
+from workflows.yamls.located import SourceLocation, YamlNode
 
 NON_STRING_FIELDS = re.compile(
     r"permissions|mode|defaultMode|mtu|port|debug|persist|wipe|dhcp|ignore|rbac|stableHostname|insecureSkipVerify"
@@ -38,7 +38,7 @@ class AlteredScalar:
     serialized: str
 
 
-def find_altered_scalars(document: Node) -> Iterator[AlteredScalar]:
+def find_altered_scalars(document: YamlNode) -> Iterator[AlteredScalar]:
     """Yield the unquoted values of a patch that serializing would change, as it turns `off` into `false`."""
     if document.entries():
         yield from _find_altered_below(document, ())
@@ -52,7 +52,7 @@ def find_altered_scalars(document: Node) -> Iterator[AlteredScalar]:
             yield from _find_altered_below(value, keys)
 
 
-def _find_altered_below(node: Node, keys: tuple[str, ...]) -> Iterator[AlteredScalar]:
+def _find_altered_below(node: YamlNode, keys: tuple[str, ...]) -> Iterator[AlteredScalar]:
     for key, child in node.entries().items():
         yield from _find_altered_below(child, (*keys, key))
     for child in node.items():

@@ -12,14 +12,16 @@ from pathlib import Path
 from guards.judge.talos.patches import find_patch_faults
 from workflows.site.patch_source import PatchSource, PatchSources, read_patch
 from workflows.yamls.input_files import OverLimit
-from workflows.yamls.located import Node, SourceLocation
+from workflows.yamls.located import SourceLocation, YamlNode
 from workflows.yamls.reading import InvalidYaml
 
 POOL_PATHS = (("controlPlane",), ("workers", "*"))
 PATCHES_KEY = "strategicPatches"
 
 
-def expand_shorthands(root: Node, folder: Path, mistakes: list[str], sources: PatchSources | None = None) -> Node:
+def expand_shorthands(
+    root: YamlNode, folder: Path, mistakes: list[str], sources: PatchSources | None = None
+) -> YamlNode:
     """Return the config file's YAML with its `defaults` applied to every pool, and every Talos patch converted to text.
 
     Patch files are looked up relative to `folder`. Each invalid patch is reported once in `mistakes`. The patches in
@@ -29,12 +31,12 @@ def expand_shorthands(root: Node, folder: Path, mistakes: list[str], sources: Pa
     reader = _PatchReader(folder, mistakes)
     by_pool = sources.by_pool if sources else {}
 
-    def expand_pool(cluster: Node, pool: Node) -> Node:
+    def expand_pool(cluster: YamlNode, pool: YamlNode) -> YamlNode:
         pool = _with_defaults(pool, defaults)
         key = cluster.text("namespace") or "default", cluster.text("name"), pool.text("name")
         return reader.expand_patches(pool, by_pool.setdefault(key, []))
 
-    def expand_cluster(cluster: Node) -> Node:
+    def expand_cluster(cluster: YamlNode) -> YamlNode:
         for path in POOL_PATHS:
             cluster = _apply_at(cluster, path, partial(expand_pool, cluster))
         return cluster
@@ -43,7 +45,7 @@ def expand_shorthands(root: Node, folder: Path, mistakes: list[str], sources: Pa
     return _apply_at(root, ("clusters", "*"), expand_cluster)
 
 
-def _with_defaults(pool: Node, defaults: dict[str, Node]) -> Node:
+def _with_defaults(pool: YamlNode, defaults: dict[str, YamlNode]) -> YamlNode:
     """Return the pool merged over the defaults.
 
     Its own values win, and its patches follow the default ones, in the order Talos applies them.
@@ -53,11 +55,11 @@ def _with_defaults(pool: Node, defaults: dict[str, Node]) -> Node:
     values = pool.value
     patches = values.get(PATCHES_KEY)
     if patches and PATCHES_KEY in defaults and isinstance(patches.value, list):
-        values = values | {PATCHES_KEY: Node(defaults[PATCHES_KEY].items() + patches.items(), patches.place)}
-    return Node(defaults | values, pool.place)
+        values = values | {PATCHES_KEY: YamlNode(defaults[PATCHES_KEY].items() + patches.items(), patches.place)}
+    return YamlNode(defaults | values, pool.place)
 
 
-def _apply_at(node: Node, path: tuple[str, ...], change: Callable[[Node], Node]) -> Node:
+def _apply_at(node: YamlNode, path: tuple[str, ...], change: Callable[[YamlNode], YamlNode]) -> YamlNode:
     """Return a copy with `change` applied at `path`, where `*` means every list item.
 
     A missing path changes nothing.
@@ -66,9 +68,9 @@ def _apply_at(node: Node, path: tuple[str, ...], change: Callable[[Node], Node])
         return change(node)
     key, *rest = path
     if key == "*" and isinstance(node.value, list):
-        return Node([_apply_at(item, tuple(rest), change) for item in node.value], node.place)
+        return YamlNode([_apply_at(item, tuple(rest), change) for item in node.value], node.place)
     if isinstance(node.value, dict) and key in node.value:
-        return Node(node.value | {key: _apply_at(node.value[key], tuple(rest), change)}, node.place)
+        return YamlNode(node.value | {key: _apply_at(node.value[key], tuple(rest), change)}, node.place)
     return node
 
 
@@ -81,23 +83,23 @@ class _PatchReader:
         # The key is the identity of the patch's node, and the Talos version for which the patch was validated.
         self._cache: dict[tuple[int, str], PatchSource] = {}
 
-    def expand_patches(self, pool: Node, sources: list[PatchSource]) -> Node:
+    def expand_patches(self, pool: YamlNode, sources: list[PatchSource]) -> YamlNode:
         """Return the pool with its versions and its patches as text. Append the patches to `sources`."""
 
-        def to_text_node(entry: Node) -> Node:
+        def to_text_node(entry: YamlNode) -> YamlNode:
             talos_version = pool.text("talosVersion")
             key = id(entry), talos_version
             if key not in self._cache:
                 self._cache[key] = self._read_and_validate(entry, talos_version)
             sources.append(self._cache[key])
-            return Node(self._cache[key].text, entry.place)
+            return YamlNode(self._cache[key].text, entry.place)
 
         # YAML reads `1.10` as a number. With its original text, the error says that the leading v is missing.
         for name in ("version", "talosVersion"):
-            pool = _apply_at(pool, (name,), lambda node: Node(node.raw_text, node.place) if node.raw_text else node)
+            pool = _apply_at(pool, (name,), lambda node: YamlNode(node.raw_text, node.place) if node.raw_text else node)
         return _apply_at(pool, (PATCHES_KEY, "*"), to_text_node)
 
-    def _read_and_validate(self, entry: Node, talos_version: str) -> PatchSource:
+    def _read_and_validate(self, entry: YamlNode, talos_version: str) -> PatchSource:
         """Read a patch and report its mistakes. An unreadable patch is returned as an empty one."""
         source = PatchSource("", entry.place, ())
         try:

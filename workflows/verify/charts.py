@@ -15,7 +15,7 @@ from workflows.verify.files import FileReader, UnreadableFile, Worktree, is_with
 from workflows.verify.findings import VerifyFinding, build_and_verify_command, make_error, make_warning
 from workflows.verify.kustomize.build import Build
 from workflows.verify.objects import objects_in
-from workflows.yamls.located import Node, SourceLocation, to_node
+from workflows.yamls.located import SourceLocation, YamlNode, to_node
 from workflows.yamls.reading import InvalidYaml, parse_documents
 
 HELM_TIMEOUT_SECONDS = 120
@@ -49,7 +49,7 @@ class Release:
     name: str
     namespace: str
     values: tuple[str, ...]
-    node: Node
+    node: YamlNode
     """The YAML node that declares the release."""
     set_arguments: tuple[str, ...] = ()
     """`key=value` arguments for `--set`."""
@@ -242,7 +242,7 @@ def _render_failure(folder: str, release: Release | None, place: SourceLocation,
     return make_error("build", place.path, place, f"the chart {folder} cannot be rendered: {error}", next=template)
 
 
-def serialize_values(values: Node) -> str:
+def serialize_values(values: YamlNode) -> str:
     """Serialize Helm values as JSON, which is valid YAML."""
     return json.dumps(values.to_python())
 

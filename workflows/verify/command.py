@@ -133,7 +133,7 @@ def _print_and_exit(
     The command fails if the report has errors, or if the requested files or changes could not be verified. `has_since`
     is true if the user passed --since.
     """
-    from workflows.verify.findings import Level
+    from workflows.verify.findings import Severity
     from workflows.verify.render import format_summary, render_report
 
     folder_arg = shell.quote_path(folder)
@@ -153,7 +153,7 @@ def _print_and_exit(
         print_message(shell.escape_unprintable(note))
     print_message(format_summary(report))
 
-    if report.count(Level.ERROR):
+    if report.count(Severity.ERROR):
         raise typer.Exit(Exit.REFUSED)
     if comparison_error:
         message = f"--since {options.since}: {comparison_error}, nothing was compared with it"

@@ -5,16 +5,16 @@ from collections.abc import Iterable, Iterator
 from dataclasses import dataclass
 
 from workflows.verify.generated import CONFIG_FILE
-from workflows.yamls.located import Node
+from workflows.yamls.located import YamlNode
 
 
 @dataclass(frozen=True, slots=True)
 class ClusterEntry:
     """One item of the `clusters` list in a rollout.yaml."""
 
-    file: Node
+    file: YamlNode
     """The whole document, whose top-level keys are the defaults for every cluster."""
-    node: Node
+    node: YamlNode
 
     @property
     def name(self) -> str:
@@ -27,7 +27,7 @@ class ClusterEntry:
     def __str__(self) -> str:
         return f"{self.namespace}/{self.name}"
 
-    def setting(self, *path: str) -> Node | None:
+    def setting(self, *path: str) -> YamlNode | None:
         """Return the cluster's value of a key, or else the top-level one."""
         return self.node.at(*path) or self.file.at(*path)
 
@@ -36,7 +36,7 @@ class ClusterEntry:
         return setting is not None and bool(setting.value)
 
 
-def find_cluster_entries(documents: Iterable[Node]) -> Iterator[ClusterEntry]:
+def find_cluster_entries(documents: Iterable[YamlNode]) -> Iterator[ClusterEntry]:
     """Yield the named clusters of every rollout.yaml.
 
     A file of that name with a `kind` is a manifest, and is skipped.

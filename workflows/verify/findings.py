@@ -8,7 +8,7 @@ from workflows.verify.objects import Object
 from workflows.yamls.located import SourceLocation
 
 
-class Level(StrEnum):
+class Severity(StrEnum):
     ERROR = "error"
     WARNING = "warning"
     """A problem that cannot be confirmed from the tree, or that applies only sometimes.
@@ -22,7 +22,7 @@ class VerifyFinding:
     """A violation of one of the `RULES`, at a line of a file in the repository."""
 
     rule: str
-    level: Level
+    level: Severity
     place: SourceLocation
     object: str
     """The affected object as `Kind namespace/name`, or the path of the affected file."""
@@ -43,7 +43,7 @@ def make_error(rule: str, subject: Object | str, place: SourceLocation, text: st
 
     `next` is the command suggested to the user; by default it opens the file at the line.
     """
-    return VerifyFinding(rule, Level.ERROR, place, str(subject), text, next or edit_command(place))
+    return VerifyFinding(rule, Severity.ERROR, place, str(subject), text, next or edit_command(place))
 
 
 def edit_command(place: SourceLocation) -> str:
@@ -53,7 +53,7 @@ def edit_command(place: SourceLocation) -> str:
 def make_warning(
     rule: str, subject: Object | str, place: SourceLocation, text: str, *, next: str = ""
 ) -> VerifyFinding:
-    return replace(make_error(rule, subject, place, text, next=next), level=Level.WARNING)
+    return replace(make_error(rule, subject, place, text, next=next), level=Severity.WARNING)
 
 
 def build_and_verify_command(build_command: str) -> str:

@@ -19,7 +19,7 @@ from workflows.verify.kustomize.build import Build
 from workflows.verify.kustomize.limits import HELM_CHART_KEYS
 from workflows.verify.objects import Object
 from workflows.verify.tree import Tree, name_of
-from workflows.yamls.located import Node
+from workflows.yamls.located import YamlNode
 
 _VALUES_SUFFIXES = (".yaml", ".yml", ".json")
 _PATH_PREFIX = re.compile(r"^(\$[\w-]+/|\.{0,2}/)+")
@@ -72,7 +72,7 @@ def find_chart_inputs(tree: Tree, build: Build) -> Iterator[str]:
             yield os.path.normpath(f"{folder}/{path}")
 
 
-def _paths_in(settings: Node) -> Iterator[str]:
+def _paths_in(settings: YamlNode) -> Iterator[str]:
     for node in _walk_nodes(settings):
         for key, value in node.entries().items():
             if key in _HELM_PATH_KEYS:
@@ -116,7 +116,7 @@ def find_referenced_objects(tree: Tree, manifest: Object) -> Iterator[Object]:
             yield from deployed or (item for _, item in tree.find_by_name(name) if item.kind == kind)
 
 
-def _walk_nodes(node: Node) -> Iterator[Node]:
+def _walk_nodes(node: YamlNode) -> Iterator[YamlNode]:
     yield node
     for child in (*node.entries().values(), *node.items()):
         yield from _walk_nodes(child)

@@ -9,7 +9,7 @@ from functools import partial
 from guards.judge.findings import summarize_unchecked
 from workflows.verify.commits import Commit
 from workflows.verify.files import FilteredFiles, Worktree
-from workflows.verify.findings import Level, VerifyFinding
+from workflows.verify.findings import Severity, VerifyFinding
 from workflows.verify.generated import redirect_to_config_file
 from workflows.verify.git import NoCommit, Repository
 from workflows.verify.loading import load_tree
@@ -153,7 +153,7 @@ class Report:
     unset_safeguards: tuple[str, ...] = ()
     """Lines about the safeguards that a config file does not mention."""
 
-    def count(self, level: Level) -> int:
+    def count(self, level: Severity) -> int:
         return sum(1 for finding in self.findings if finding.level is level)
 
 
@@ -245,9 +245,9 @@ def _run_rules(tree: Tree, rules: Iterable[Rule]) -> Iterator[VerifyFinding]:
 
 
 def _as_warning(finding: VerifyFinding) -> VerifyFinding:
-    if finding.level is Level.WARNING:
+    if finding.level is Severity.WARNING:
         return finding
-    return replace(finding, level=Level.WARNING, text=f"{finding.text}{NOT_APPLIED_SUFFIX}")
+    return replace(finding, level=Severity.WARNING, text=f"{finding.text}{NOT_APPLIED_SUFFIX}")
 
 
 def _checked_objects(tree: Tree, *, deployed: bool) -> set[tuple[str, ...]]:
@@ -264,7 +264,7 @@ def _sort_and_deduplicate(findings: list[VerifyFinding]) -> list[VerifyFinding]:
     Duplicates arise because a kustomize base produces the same finding in each overlay that uses it.
     """
     unique: dict[tuple[object, ...], VerifyFinding] = {}
-    for finding in sorted(dict.fromkeys(findings), key=lambda finding: finding.level is Level.WARNING):
+    for finding in sorted(dict.fromkeys(findings), key=lambda finding: finding.level is Severity.WARNING):
         text = finding.text.removesuffix(NOT_APPLIED_SUFFIX)
         unique.setdefault((finding.rule, finding.place, finding.object, text), finding)
     return sorted(unique.values(), key=lambda finding: (finding.place, finding.rule, finding.text))

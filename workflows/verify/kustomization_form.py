@@ -3,7 +3,7 @@
 from collections.abc import Iterator
 from typing import Any
 
-from workflows.yamls.located import Node, SourceLocation
+from workflows.yamls.located import SourceLocation, YamlNode
 
 # The names of the basic types, as error messages print them.
 TEXT = "text"
@@ -72,12 +72,14 @@ API_VERSIONS = {"Kustomization": "kustomize.config.k8s.io/v1beta1", "Component":
 SchemaViolation = tuple[SourceLocation, str]
 
 
-def normalize_keys(content: Node) -> Node:
+def normalize_keys(content: YamlNode) -> YamlNode:
     """Return the kustomization with its top-level keys in canonical case. kustomize ignores the case of keys."""
-    return Node({_CANONICAL_KEYS.get(key.lower(), key): node for key, node in content.entries().items()}, content.place)
+    return YamlNode(
+        {_CANONICAL_KEYS.get(key.lower(), key): node for key, node in content.entries().items()}, content.place
+    )
 
 
-def find_violations(content: Node) -> Iterator[SchemaViolation]:
+def find_violations(content: YamlNode) -> Iterator[SchemaViolation]:
     """Yield the reasons why kustomize would reject this normalized kustomization."""
     yield from _check_value(content, KUSTOMIZATION_SCHEMA, "")
 
@@ -92,7 +94,7 @@ def find_violations(content: Node) -> Iterator[SchemaViolation]:
         yield content.place, "is empty"
 
 
-def _check_value(node: Node, shape: Shape, path: str) -> Iterator[SchemaViolation]:
+def _check_value(node: YamlNode, shape: Shape, path: str) -> Iterator[SchemaViolation]:
     if node.value is None or shape == ANY:
         return
     if isinstance(shape, dict):
@@ -107,7 +109,7 @@ def _check_value(node: Node, shape: Shape, path: str) -> Iterator[SchemaViolatio
         yield node.place, f"{path} is {_describe(node)}, expected {shape}"
 
 
-def _check_mapping(node: Node, shape: dict[str, Shape], path: str) -> Iterator[SchemaViolation]:
+def _check_mapping(node: YamlNode, shape: dict[str, Shape], path: str) -> Iterator[SchemaViolation]:
     if not isinstance(node.value, dict):
         yield node.place, f"{path} is {_describe(node)}, expected a mapping"
         return
@@ -122,7 +124,7 @@ def _check_mapping(node: Node, shape: dict[str, Shape], path: str) -> Iterator[S
             yield from _check_value(child, field_shape, field)
 
 
-def _has_type(node: Node, shape: str) -> bool:
+def _has_type(node: YamlNode, shape: str) -> bool:
     value = node.value
     if shape == TEXT_MAP:
         return isinstance(value, dict) and all(isinstance(child.value, str | None) for child in value.values())
@@ -131,7 +133,7 @@ def _has_type(node: Node, shape: str) -> bool:
     return isinstance(value, bool if shape == BOOLEAN else str)
 
 
-def _describe(node: Node) -> str:
+def _describe(node: YamlNode) -> str:
     if isinstance(node.value, dict | list):
         return "a mapping" if isinstance(node.value, dict) else "a list"
     return repr(node.value)[:60]

@@ -18,7 +18,7 @@ from guards.kube.access import (
 )
 from guards.kube.capi.control_planes import registry
 from guards.kube.capi.control_planes.adapter import Adapter
-from workflows.yamls.located import Node, SourceLocation
+from workflows.yamls.located import SourceLocation, YamlNode
 
 K = TypeVar("K")
 T = TypeVar("T")
@@ -83,7 +83,7 @@ ObjectKey = tuple[str, str, str, str]
 class Object:
     """A Kubernetes object as it would be applied: read from a file and patched by its kustomizations."""
 
-    root: Node
+    root: YamlNode
     former_names: tuple[tuple[str, str], ...] = ()
     """The object's earlier (namespace, name) pairs, before kustomizations changed them. The first is the original."""
 
@@ -169,7 +169,7 @@ class Object:
         """Return whether this is an infrastructure machine template, such as MetalMachineTemplate."""
         return self.kind.endswith("MachineTemplate") and self.group.startswith("infrastructure.")
 
-    def annotation(self, key: str) -> Node | None:
+    def annotation(self, key: str) -> YamlNode | None:
         return self.root.at("metadata", "annotations", key)
 
     def label(self, key: str) -> str:
@@ -179,7 +179,7 @@ class Object:
         """Return the source location of the value at the path, or of its nearest parent if it is absent."""
         return self.root.find_nearest(*path)[0].place
 
-    def with_root(self, root: Node) -> "Object":
+    def with_root(self, root: YamlNode) -> "Object":
         """Return a copy of the object whose YAML content is replaced by `root`.
 
         The object's current namespace and name are added to the copy's list of former names (`former_names`).
@@ -195,7 +195,7 @@ def group_pairs(pairs: Iterable[tuple[K, T]]) -> dict[K, list[T]]:
     return groups
 
 
-def objects_in(document: Node) -> list[Object]:
+def objects_in(document: YamlNode) -> list[Object]:
     """Return the document's object, or the items of a List. Empty if it lacks kind or apiVersion."""
     if not document.text("kind") or not document.text("apiVersion"):
         return []

@@ -9,14 +9,14 @@ from typing import TYPE_CHECKING, Any
 from urllib.parse import quote
 
 from guards.core.wording import format_count
-from workflows.verify.findings import RULES, Level, VerifyFinding
+from workflows.verify.findings import RULES, Severity, VerifyFinding
 from workflows.verify.form import ReportFormat
 from workflows.verify.shell import escape_unprintable
 
 if TYPE_CHECKING:
     from workflows.verify.judge import Report
 
-LEVEL_SYMBOLS = {Level.ERROR: "✖", Level.WARNING: "⚠"}
+LEVEL_SYMBOLS = {Severity.ERROR: "✖", Severity.WARNING: "⚠"}
 SARIF_SCHEMA = "https://docs.oasis-open.org/sarif/sarif/v2.1.0/errata01/os/schemas/sarif-schema-2.1.0.json"
 
 
@@ -39,8 +39,8 @@ def render_report(report: "Report", form: ReportFormat, comparison_error: str = 
 
 
 def format_summary(report: "Report") -> str:
-    errors = report.count(Level.ERROR)
-    warnings = report.count(Level.WARNING)
+    errors = report.count(Severity.ERROR)
+    warnings = report.count(Severity.WARNING)
     parts = [f"{format_count(errors, 'error')}, {format_count(warnings, 'warning')} in {_checked_counts(report)}"]
     if report.undeployed_objects:
         parts.append(f"{format_count(report.undeployed_objects, 'object')} not applied")
@@ -97,8 +97,8 @@ def to_json_document(report: "Report") -> dict[str, Any]:
             }
             for finding in report.findings
         ],
-        "errors": report.count(Level.ERROR),
-        "warnings": report.count(Level.WARNING),
+        "errors": report.count(Severity.ERROR),
+        "warnings": report.count(Severity.WARNING),
         "files": report.files,
         "objects": report.objects,
         "unreached": report.undeployed_objects,

@@ -5,7 +5,7 @@ from typing import NamedTuple
 
 from guards.shared.text import did_you_mean
 from workflows.verify.files import FileReader, UnreadableFile
-from workflows.yamls.located import Node
+from workflows.yamls.located import YamlNode
 from workflows.yamls.reading import InvalidYaml, parse_documents
 
 SETTINGS_FILE = ".capi-rollout-verify.yaml"
@@ -37,7 +37,7 @@ def read_settings(files: FileReader, folder: str) -> Settings:
     return _parse_settings(content, path) if content is not None else Settings()
 
 
-def _parse_settings(content: Node, path: str) -> Settings:
+def _parse_settings(content: YamlNode, path: str) -> Settings:
     if not isinstance(content.value, dict):
         raise BadSettings(f"{path}: is not a mapping, expected `exclude: [samples]`")
 

@@ -9,9 +9,9 @@ from typing import NamedTuple
 from workflows.manifests.kustomize import FILE_NAMES
 from workflows.verify import kustomization_form
 from workflows.verify.files import JSON_SUFFIX, JSONNET_SUFFIX, FileReader, UnreadableFile
-from workflows.verify.findings import Level, VerifyFinding, make_error
+from workflows.verify.findings import Severity, VerifyFinding, make_error
 from workflows.verify.objects import FLUX_KUSTOMIZE_GROUP, Object, objects_in
-from workflows.yamls.located import Node, SourceLocation
+from workflows.yamls.located import SourceLocation, YamlNode
 from workflows.yamls.reading import MAX_YAML_DEPTH, InvalidYaml, ValueQuota, parse_documents
 
 IsSame = Callable[[str], bool]
@@ -26,7 +26,7 @@ class ParseFailure(NamedTuple):
 
     place: SourceLocation
     text: str
-    level: Level = Level.ERROR
+    level: Severity = Severity.ERROR
 
 
 class Sources:
@@ -44,10 +44,10 @@ class Sources:
         self._other_cache = known
         self._is_same = is_same
         self._budget = ValueQuota()
-        self._documents: dict[str, list[Node] | None] = {}
-        self._kustomizations: dict[str, Node | None] = {}
+        self._documents: dict[str, list[YamlNode] | None] = {}
+        self._kustomizations: dict[str, YamlNode | None] = {}
 
-    def documents(self, path: str) -> list[Node] | None:
+    def documents(self, path: str) -> list[YamlNode] | None:
         """Return a file's documents, or None if it does not exist. Unreadable parts are reported once and omitted."""
         if path not in self._documents:
             self._documents[path] = self._parse_file(path)
@@ -83,23 +83,23 @@ class Sources:
             return True
         return all(word in text for word in MANIFEST_KEYS)
 
-    def parse_inline(self, scalar: Node) -> list[Node]:
+    def parse_inline(self, scalar: YamlNode) -> list[YamlNode]:
         """Parse the YAML documents embedded in a scalar, and record any parse error as a finding."""
         return self._record_error(*self.try_parse_inline(scalar))
 
-    def try_parse_inline(self, scalar: Node) -> tuple[list[Node], ParseFailure | None]:
+    def try_parse_inline(self, scalar: YamlNode) -> tuple[list[YamlNode], ParseFailure | None]:
         """Parse the YAML documents embedded in a scalar, and return them with any error for the caller to report."""
         # A block scalar's text starts on the line after its `|`. Any other starts on the scalar's own line.
         line_offset = scalar.place.line if scalar.is_block else scalar.place.line - 1
         return self._parse_text(str(scalar.value), scalar.place.path, line_offset)
 
-    def kustomization(self, folder: str) -> Node | None:
+    def kustomization(self, folder: str) -> YamlNode | None:
         """Return a folder's kustomization with its keys in canonical case, or None."""
         if folder not in self._kustomizations:
             self._kustomizations[folder] = next(iter(self.kustomizations(folder).values()), None)
         return self._kustomizations[folder]
 
-    def kustomizations(self, folder: str) -> dict[str, Node]:
+    def kustomizations(self, folder: str) -> dict[str, YamlNode]:
         """Return the parsed kustomization files of a folder, by file name.
 
         kustomize itself fails if there are several, or if the content is not a mapping.
@@ -109,12 +109,12 @@ class Sources:
             parsed = self.documents(path)
             if parsed is None or path in self.problems:
                 continue
-            content = parsed[0] if parsed else Node({}, SourceLocation(path, 1))
+            content = parsed[0] if parsed else YamlNode({}, SourceLocation(path, 1))
             if not content.text("apiVersion").startswith(FLUX_KUSTOMIZE_GROUP):
                 by_path[path] = kustomization_form.normalize_keys(content)
         return by_path
 
-    def _parse_file(self, path: str) -> list[Node] | None:
+    def _parse_file(self, path: str) -> list[YamlNode] | None:
         if self._other_cache is not None and self._is_same(path):
             parsed = self._other_cache.documents(path)
             if path in self._other_cache.problems:
@@ -132,25 +132,25 @@ class Sources:
             text = text.replace("\t", " ")  # apart from tabs, JSON is valid YAML
         return self._record_error(*self._parse_text(text, path, line_offset=0))
 
-    def _parse_text(self, text: str, path: str, line_offset: int) -> tuple[list[Node], ParseFailure | None]:
+    def _parse_text(self, text: str, path: str, line_offset: int) -> tuple[list[YamlNode], ParseFailure | None]:
         """Return the documents up to the first error, and that error.
 
         `line_offset` is the number of lines that precede the text in its file.
         """
-        parsed: list[Node] = []
+        parsed: list[YamlNode] = []
         try:
             parsed.extend(parse_documents(text, path, line_offset, self._budget))
         except InvalidYaml as error:
             index = error.place.line - line_offset - 1
             is_template = any(map(TEMPLATE_PLACEHOLDER.search, text.split("\n")[index : index + 1]))
-            level = Level.WARNING if is_template else Level.ERROR
+            level = Severity.WARNING if is_template else Severity.ERROR
             return parsed, ParseFailure(error.place, f"is not YAML: {error}", level)
         except RecursionError:
             message = f"is nested too deeply, at most {MAX_YAML_DEPTH} levels are read"
             return parsed, ParseFailure(SourceLocation(path, line_offset + 1), message)
         return parsed, None
 
-    def _record_error(self, parsed: list[Node], failure: ParseFailure | None) -> list[Node]:
+    def _record_error(self, parsed: list[YamlNode], failure: ParseFailure | None) -> list[YamlNode]:
         if failure:
             place, text, level = failure
             not_yaml = make_error("not-yaml", place.path, place, f"{text}; nothing after it is verified")

@@ -18,7 +18,7 @@ from workflows.verify.edits.effect import Consequence, Effect, predict_consequen
 from workflows.verify.edits.values import FieldPath
 from workflows.verify.objects import Object, group_pairs, objects_in
 from workflows.verify.sources import Sources
-from workflows.yamls.located import Node
+from workflows.yamls.located import YamlNode
 
 BUILD_OPTIONS_KEY = "kustomize.buildOptions"
 CLUSTERCTL_VARIABLE = "${"
@@ -59,7 +59,7 @@ class Tree:
 
     folder: str
     paths: list[str]
-    documents: list[Node]
+    documents: list[YamlNode]
     """All YAML documents as written, including patches and Helm values."""
     sources: Sources
     kustomize_folders: set[str]

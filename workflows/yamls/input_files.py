@@ -6,7 +6,7 @@ from pathlib import Path
 
 from guards.shared.files import MIB as MIB
 from guards.shared.files import read_limited
-from workflows.yamls.located import Node, SourceLocation
+from workflows.yamls.located import SourceLocation, YamlNode
 from workflows.yamls.reading import InvalidYaml, ValueQuota, YamlLimitExceeded, parse_documents
 
 MAX_BYTES = 4 * MIB
@@ -31,7 +31,7 @@ def read_text(path: Path) -> str:
     return re.sub(r"\r\n?", "\n", data.decode("utf-16" if utf16 else "utf-8"))
 
 
-def parse(text: str, path: str, before: int = 0) -> list[Node]:
+def parse(text: str, path: str, before: int = 0) -> list[YamlNode]:
     """Parse `text` into YAML documents. Raises InvalidYaml or OverLimit.
 
     `before` is the number of lines that precede the text in its file, and is added to the line numbers.
@@ -73,14 +73,14 @@ def _explain(error: InvalidYaml, line: str) -> str | None:
     return None
 
 
-def _check_expanded(level: list[Node], start: SourceLocation) -> None:
+def _check_expanded(level: list[YamlNode], start: SourceLocation) -> None:
     """Raise OverLimit if expanding the YAML aliases makes the documents too large or too deep.
 
     Even a small file can do that.
     """
     characters = 0
     for _ in range(MAX_LEVELS):
-        children: list[Node] = []
+        children: list[YamlNode] = []
         for node in level:
             children += [*node.entries().values(), *node.items()]
             if isinstance(node.value, str):

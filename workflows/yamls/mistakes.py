@@ -7,7 +7,7 @@ from typing import Any
 from pydantic import BaseModel, ValidationError
 
 from guards.shared.text import did_you_mean
-from workflows.yamls.located import Node, SourceLocation
+from workflows.yamls.located import SourceLocation, YamlNode
 
 Keys = Sequence[str | int]
 
@@ -24,7 +24,7 @@ EXPECTED_BY_ERROR_TYPE = {
 
 
 def format_validation_errors(
-    root: Node,
+    root: YamlNode,
     model: type[BaseModel],
     error: ValidationError,
     forms: Mapping[str, str],
@@ -51,7 +51,7 @@ def format_validation_errors(
 
 
 def _describe_error(
-    problem: Any, node: Node, model: type[BaseModel], forms: Mapping[str, str], nested: Mapping[str, str]
+    problem: Any, node: YamlNode, model: type[BaseModel], forms: Mapping[str, str], nested: Mapping[str, str]
 ) -> str:
     kind = problem["type"]
     context = problem.get("ctx", {})
@@ -95,7 +95,7 @@ def _describe_value(value: object) -> str:
     return repr(value)
 
 
-def _locate(root: Node, keys: Keys) -> tuple[Node, str]:
+def _locate(root: YamlNode, keys: Keys) -> tuple[YamlNode, str]:
     """Return the YAML node nearest to a pydantic error location, and its dotted path.
 
     A list index that does not exist in the file is left out of the path. This happens if the user wrote a single value

@@ -33,7 +33,7 @@ class RemediationOrder:
 
 
 @dataclass(frozen=True, slots=True)
-class Advice:
+class RemediationAdvice:
     """The decision, at one poll, on whether to reboot or delete a stuck machine of the control plane or the workers."""
 
     order: RemediationOrder | None = None
@@ -42,7 +42,7 @@ class Advice:
     """Whether the run has no reboot or delete left that could help. The run then ends and reports `findings`."""
 
 
-NO_ADVICE = Advice()
+NO_ADVICE = RemediationAdvice()
 
 
 def find_down_machines(snapshot: Snapshot, scope: Scope) -> tuple[Machine, ...]:
@@ -99,14 +99,14 @@ def find_stuck_machine(poll: Poll, lease_state: LeaseState, scope: Scope) -> Mac
     return None
 
 
-def decide_remediation(poll: Poll, lease_state: LeaseState, scope: Scope, answers: TalosAnswers) -> Advice:
+def decide_remediation(poll: Poll, lease_state: LeaseState, scope: Scope, answers: TalosAnswers) -> RemediationAdvice:
     """Decide whether to reboot or delete a stuck machine, given a poll and the machines' Talos API responses.
 
     The caller must first update the run state with this poll and these responses.
     """
     pending = find_unconfirmed_action(lease_state)
     if pending is not None:
-        return Advice(findings=(Finding("act", f"{pending}: waiting for confirmation"),))
+        return RemediationAdvice(findings=(Finding("act", f"{pending}: waiting for confirmation"),))
     stuck = find_stuck_machine(poll, lease_state, scope)
     if stuck is None:
         return NO_ADVICE
@@ -116,18 +116,18 @@ def decide_remediation(poll: Poll, lease_state: LeaseState, scope: Scope, answer
     next_action = choose_escalation_step(stuck, poll, lease_state, answers)
     if isinstance(next_action, Finding):
         findings = _explain_inaction(stuck, poll, lease_state, [next_action])
-        return Advice(findings=findings, exhausted=not is_tolerated)
+        return RemediationAdvice(findings=findings, exhausted=not is_tolerated)
 
     case = RemediationCase(stuck, next_action, poll, lease_state, answers)
     over_budget = list(_check_remediation_budget(poll, lease_state))
     if over_budget and not may_still_be_booting(case):
         findings = _explain_inaction(stuck, poll, lease_state, over_budget)
-        return Advice(findings=findings, exhausted=not is_tolerated)
+        return RemediationAdvice(findings=findings, exhausted=not is_tolerated)
 
     reasons_to_wait = list(find_action_objections(case)) or over_budget
     if reasons_to_wait:
-        return Advice(findings=_explain_inaction(stuck, poll, lease_state, reasons_to_wait))
-    return Advice(RemediationOrder(next_action, stuck, describe_evidence(case)))
+        return RemediationAdvice(findings=_explain_inaction(stuck, poll, lease_state, reasons_to_wait))
+    return RemediationAdvice(RemediationOrder(next_action, stuck, describe_evidence(case)))
 
 
 def _makes_progress(poll: Poll, scope: Scope) -> bool:

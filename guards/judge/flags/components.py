@@ -9,7 +9,7 @@ from guards.judge.talos.merging import MAIN_DOCUMENT, UNNAMED
 from guards.judge.talos.rendering import Rendering, render_config
 from guards.judge.talos_images import image_tag, images_by_component
 from guards.judge.versions import MIN_KUBERNETES_IN_NAMES
-from guards.shared.located import Node
+from guards.shared.located import YamlNode
 from guards.talos.versions import MinorVersion, parse_minor_version
 
 _CONTROL_PLANE_KEYS = {API_SERVER: "apiServer", CONTROLLER_MANAGER: "controllerManager", SCHEDULER: "scheduler"}
@@ -28,7 +28,7 @@ class Setting:
     """A flag, or a feature gate of the kubelet's configuration file. Its value can be a secret."""
 
     name: str
-    value: Node
+    value: YamlNode
     part: ConfigObject
     field: str
     """The path of the setting in its object, for messages."""
@@ -79,7 +79,7 @@ def _kubeadm_flags(config: ConfigObject, *path: str) -> Iterator[Setting]:
         if value.value is not None:
             yield Setting(name=_normalize_flag_name(name), value=value, part=config, field=field)
     for entry in config.spec.items(*path):
-        value = Node(entry.text("value"), entry.place)
+        value = YamlNode(entry.text("value"), entry.place)
         yield Setting(name=_normalize_flag_name(entry.text("name")), value=value, part=config, field=field)
 
 

@@ -9,7 +9,7 @@ import re
 from collections.abc import Iterator
 from dataclasses import replace
 
-from guards.judge.findings import Level, RuleFinding
+from guards.judge.findings import RuleFinding, RuleLevel
 from guards.judge.flags import table
 from guards.judge.flags.components import Component, Setting, find_components
 from guards.judge.flags.labels import is_forbidden_label
@@ -42,17 +42,17 @@ def removed_flag(successor: Successor) -> Iterator[RuleFinding]:
             f"which flags and feature gates Kubernetes {format_minor(newest)} has removed; "
             f"this release knows them up to {format_minor(table.NEWEST)}, so read the release notes of Kubernetes"
         )
-        yield RuleFinding(Level.NOT_CHECKED, successor.pool, successor.version, text)
+        yield RuleFinding(RuleLevel.NOT_CHECKED, successor.pool, successor.version, text)
 
 
 def _make_finding(component: Component, setting: Setting, description: str) -> RuleFinding:
-    level = Level.ERROR
+    level = RuleLevel.ERROR
     text = (
         f"{component.name} {format_minor(component.version)} does not start with {description}; "
         f"remove it from {setting.field} in git"
     )
     if not (component.certain and setting.part.certain):
-        level = Level.WARNING
+        level = RuleLevel.WARNING
         text = f"if a new machine gets this version and this setting, {text}"
     return RuleFinding(level, setting.part, setting.value, text, name=f"{component.name}/{setting.name}")
 

@@ -8,7 +8,7 @@ import posixpath
 import re
 from collections.abc import Iterator
 
-from guards.judge.findings import Level, RuleFinding
+from guards.judge.findings import RuleFinding, RuleLevel
 from guards.judge.successor import ConfigObject, Successor
 from guards.judge.talos.merging import MAIN_DOCUMENT, UNNAMED
 from guards.judge.talos.patches import find_patch_faults
@@ -22,7 +22,7 @@ from guards.judge.talos.rendering import (
     is_generated,
 )
 from guards.judge.talos.reporting import make_finding, patch_finding, soften_unless_metal, value_finding
-from guards.shared.located import Node
+from guards.shared.located import YamlNode
 from guards.talos.versions import parse_minor_version
 
 MACHINE_TYPES = {
@@ -52,7 +52,7 @@ def unusable_spec(successor: Successor, rendering: Rendering) -> Iterator[RuleFi
         for key in PATCH_LISTS:
             node = part.spec.at(key)
             if node and not isinstance(node.value, list):
-                yield make_finding(Level.ERROR, part, node, f"{key} is not a list; {_FIX}")
+                yield make_finding(RuleLevel.ERROR, part, node, f"{key} is not a list; {_FIX}")
     if successor.talos_config:
         yield from _check_talos_config(successor.talos_config, live=successor.capabilities.live)
 
@@ -60,7 +60,7 @@ def unusable_spec(successor: Successor, rendering: Rendering) -> Iterator[RuleFi
 def _check_talos_config(config: ConfigObject, *, live: bool) -> Iterator[RuleFinding]:
     """Report an invalid `generateType` or `hostname.source`, and missing `data`."""
 
-    def is_invalid(node: Node, allowed: tuple[str, ...]) -> bool:
+    def is_invalid(node: YamlNode, allowed: tuple[str, ...]) -> bool:
         is_final = live or not config.placeholder.search(node.text())
         return is_final and node.text() not in allowed
 
@@ -68,15 +68,15 @@ def _check_talos_config(config: ConfigObject, *, live: bool) -> Iterator[RuleFin
     generate_type = config.spec.at("generateType")
     if generate_type and is_invalid(generate_type, (*MACHINE_TYPES, "none")):
         text = f"generateType is not controlplane, worker or none, {consequence}"
-        yield make_finding(Level.ERROR, config, generate_type, text)
+        yield make_finding(RuleLevel.ERROR, config, generate_type, text)
 
     source = config.spec.at("hostname", "source")
     if source and is_invalid(source, _HOSTNAME_SOURCES):
         text = f"hostname.source is not MachineName or InfrastructureName, {consequence}"
-        yield make_finding(Level.ERROR, config, source, text)
+        yield make_finding(RuleLevel.ERROR, config, source, text)
 
     if not is_generated(config) and not config.spec.text(DATA_FIELD):
-        level = Level.ERROR if config.certain else Level.WARNING  # a ClusterClass may add the data
+        level = RuleLevel.ERROR if config.certain else RuleLevel.WARNING  # a ClusterClass may add the data
         yield make_finding(level, config, config.spec, f"generateType is none and data is empty, {consequence}")
 
 
@@ -87,7 +87,9 @@ def malformed_patch(successor: Successor, rendering: Rendering) -> Iterator[Rule
         if patch.name == DATA_FIELD and patch.part.placeholder.match(patch.text):
             continue
         if patch.parse_error:
-            yield patch_finding(patch, Node(None, patch.parse_error.place), f"the patch {patch.parse_error}; {_FIX}")
+            yield patch_finding(
+                patch, YamlNode(None, patch.parse_error.place), f"the patch {patch.parse_error}; {_FIX}"
+            )
         for document in patch.documents:
             for node, text in find_patch_faults(document, version):
                 yield patch_finding(patch, node, f"{text}; {_FIX}")
@@ -131,11 +133,11 @@ def conflicting_documents(successor: Successor, rendering: Rendering) -> Iterato
             yield from _report_conflict(successor, rendering, field, node, kind)
         elif kind == "KubeletConfig" and (rendering.contract or TESTED_TALOS) > TESTED_TALOS:
             text = f"a bootstrap provider built on Talos 1.14 generates a {kind}, which conflicts with {field}"
-            yield value_finding(successor, rendering, node, f"{text}; then move the setting into it", Level.WARNING)
+            yield value_finding(successor, rendering, node, f"{text}; then move the setting into it", RuleLevel.WARNING)
 
 
 def _report_conflict(
-    successor: Successor, rendering: Rendering, field: str, node: Node, kind: str
+    successor: Successor, rendering: Rendering, field: str, node: YamlNode, kind: str
 ) -> Iterator[RuleFinding]:
     """Report a field of the main document beside the document `kind`. The fix depends on what has set the field."""
     document = rendering.documents[kind, UNNAMED]
@@ -217,7 +219,7 @@ def unwritable_file(successor: Successor, rendering: Rendering) -> Iterator[Rule
             yield value_finding(successor, rendering, file, text)
         elif verb != "create" and is_in_var and path not in created_paths:
             text = f"machine.files has `op: {verb}` under /var, where a new machine may lack the file; use `op: create`"
-            yield value_finding(successor, rendering, file, text, Level.WARNING)
+            yield value_finding(successor, rendering, file, text, RuleLevel.WARNING)
         created_paths.add(path)
 
 
@@ -238,13 +240,13 @@ def retired_installer(successor: Successor, rendering: Rendering) -> Iterator[Ru
         yield soften_unless_metal(successor, value_finding(successor, rendering, node, text))
 
 
-def find_installer_node(rendering: Rendering) -> Node | None:
+def find_installer_node(rendering: Rendering) -> YamlNode | None:
     """Return the configuration's installer image, or None if no patch sets one."""
     unattended = rendering.documents.get(("UnattendedInstallConfig", UNNAMED))
     return (unattended and unattended.at("installer", "image")) or rendering.main.at("machine", "install", "image")
 
 
-def _describe_document(successor: Successor, rendering: Rendering, kind: str, document: Node) -> str:
+def _describe_document(successor: Successor, rendering: Rendering, kind: str, document: YamlNode) -> str:
     """Name a document and where it comes from.
 
     The kind is quoted only if it looks like a Talos kind, because any other text from a patch could be a secret.

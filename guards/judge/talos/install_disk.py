@@ -6,7 +6,7 @@ the pool, the ServerClass or each Server. A missing disk is therefore an error o
 
 from collections.abc import Iterator
 
-from guards.judge.findings import Level, RuleFinding
+from guards.judge.findings import RuleFinding, RuleLevel
 from guards.judge.successor import ConfigObject, Successor
 from guards.judge.talos.merging import MAIN_DOCUMENT, UNNAMED, Documents
 from guards.judge.talos.releases import TESTED_TALOS
@@ -38,7 +38,9 @@ def no_install_disk(successor: Successor) -> Iterator[RuleFinding]:
     elif not _has_disk(pool_rendering.documents) and _drops_the_disk(pool_rendering):
         # It is only a warning, because a machine that boots from a disk image installs nothing.
         text = f"a patch replaces machine.install or removes its disk, and then {_NO_DISK}"
-        yield RuleFinding(Level.WARNING, config, config.spec, f"{text}; a server that boots from the network needs one")
+        yield RuleFinding(
+            RuleLevel.WARNING, config, config.spec, f"{text}; a server that boots from the network needs one"
+        )
 
 
 def _check_sidero_servers(
@@ -61,15 +63,15 @@ def _check_sidero_servers(
     if not has_all_patches:
         if not _has_disk(pool_rendering.documents):
             text = f"the install disk, because {_NO_DISK} and the ServerClass or its Servers are not at hand"
-            yield RuleFinding(Level.NOT_CHECKED, config, config.spec, text, topic="the install disk")
+            yield RuleFinding(RuleLevel.NOT_CHECKED, config, config.spec, text, topic="the install disk")
         return
 
     fix = "Talos cannot be installed; set one in the pool's patches, its ServerClass or its Servers"
     if len(servers_without_disk) == known_server_count:  # one error for the pool replaces one for every Server
-        yield make_finding(Level.ERROR, config, config.spec, f"{_NO_DISK}, so {fix}")
+        yield make_finding(RuleLevel.ERROR, config, config.spec, f"{_NO_DISK}, so {fix}")
         return
     for server in servers_without_disk:
-        yield make_finding(Level.ERROR, server, server.spec, f"{_NO_DISK} for it, so {fix}")
+        yield make_finding(RuleLevel.ERROR, server, server.spec, f"{_NO_DISK} for it, so {fix}")
 
 
 def _has_disk(documents: Documents) -> bool:

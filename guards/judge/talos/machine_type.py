@@ -10,7 +10,7 @@ Sources: bootControlPlane of that provider, genConfigs of the bootstrap provider
 from collections.abc import Iterator
 from dataclasses import replace
 
-from guards.judge.findings import Level, RuleFinding
+from guards.judge.findings import RuleFinding, RuleLevel
 from guards.judge.successor import ConfigObject, Successor
 from guards.judge.talos.checks import MACHINE_TYPES
 from guards.judge.talos.rendering import Rendering, is_generated
@@ -24,7 +24,7 @@ def wrong_machine_type(successor: Successor, rendering: Rendering) -> Iterator[R
         return
     for check in (_wrong_generate_type, _wrong_type_field):
         for finding in check(successor, rendering, config):
-            yield finding if finding.part.certain else replace(finding, level=Level.WARNING)
+            yield finding if finding.part.certain else replace(finding, level=RuleLevel.WARNING)
 
 
 def _wrong_generate_type(successor: Successor, rendering: Rendering, config: ConfigObject) -> Iterator[RuleFinding]:
@@ -39,7 +39,7 @@ def _wrong_generate_type(successor: Successor, rendering: Rendering, config: Con
     if successor.is_control_plane and is_init_overridden:
         return
     if fault := _describe_mismatch(successor, node.text()):
-        yield make_finding(Level.ERROR, config, node, f"generateType {fault}")
+        yield make_finding(RuleLevel.ERROR, config, node, f"generateType {fault}")
 
 
 def _wrong_type_field(successor: Successor, rendering: Rendering, config: ConfigObject) -> Iterator[RuleFinding]:
@@ -56,7 +56,7 @@ def _wrong_type_field(successor: Successor, rendering: Rendering, config: Config
     if not successor.capabilities.live and config.placeholder.search(config.spec.text("data")):
         return  # it may be filled in later
     if fault := _describe_mismatch(successor, machine_type=""):
-        yield make_finding(Level.ERROR, config, config.spec, f"data: machine.type {fault}")
+        yield make_finding(RuleLevel.ERROR, config, config.spec, f"data: machine.type {fault}")
 
 
 def _describe_mismatch(successor: Successor, machine_type: str) -> str:

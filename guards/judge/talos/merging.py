@@ -1,7 +1,7 @@
 """Apply Talos patches to the part of a configuration that is known without generating it.
 
 Talos has two forms of patch: a *strategic merge* patch is a partial configuration, and a *JSON6902* patch is a list of
-operations. A `Node` is a YAML value with its file and line. Unchanged values keep their Node, so each value of the
+operations. A `YamlNode` is a YAML value with its file and line. Unchanged values keep their Node, so each value of the
 result can be traced to the patch that set it. Patching an absent path is no error here, because Talos may generate it.
 
 Source: configpatcher and merge in talos/pkg/machinery/config.
@@ -10,9 +10,9 @@ Source: configpatcher and merge in talos/pkg/machinery/config.
 from collections.abc import Mapping, Sequence
 from typing import TypeVar
 
-from guards.shared.located import Node
+from guards.shared.located import YamlNode
 
-Documents = Mapping[tuple[str, str], Node]
+Documents = Mapping[tuple[str, str], YamlNode]
 """The documents of a configuration by kind and name."""
 MAIN_DOCUMENT = "", ""
 """The key of the main document, which has neither a kind nor a name."""
@@ -26,14 +26,14 @@ class UnpredictablePatch(Exception):
     """The result of a patch depends on generated values, or the patch is malformed."""
 
 
-def apply_talos_patch(documents: Documents, patch: Node) -> Documents:
+def apply_talos_patch(documents: Documents, patch: YamlNode) -> Documents:
     """Return the documents after one document of a patch. Raises UnpredictablePatch."""
     kind = patch.text("kind")
     key = (kind, patch.text("name")) if kind else MAIN_DOCUMENT
     document = documents.get(key)
     if isinstance(patch.value, list):
         for operation in patch.items():
-            document = _apply_operation(document or Node({}, patch.place), operation)
+            document = _apply_operation(document or YamlNode({}, patch.place), operation)
     elif isinstance(patch.value, dict):
         document = _merge(document, patch)
     else:
@@ -44,7 +44,7 @@ def apply_talos_patch(documents: Documents, patch: Node) -> Documents:
     return result
 
 
-def _merge(base: Node | None, patch: Node, field: str = "") -> Node | None:
+def _merge(base: YamlNode | None, patch: YamlNode, field: str = "") -> YamlNode | None:
     """Apply a strategic merge patch to the value of `field`. None stands for an absent value."""
     if _is_deletion(patch):
         return None
@@ -55,7 +55,7 @@ def _merge(base: Node | None, patch: Node, field: str = "") -> Node | None:
     return base if patch.value in (None, "") else patch
 
 
-def _merge_mapping(base: Node | None, patch: Node, field: str) -> Node | None:
+def _merge_mapping(base: YamlNode | None, patch: YamlNode, field: str) -> YamlNode | None:
     entries = dict(base.entries()) if base else {}
     for key, value in patch.entries().items():
         if field == "extraArgs" and not _is_deletion(value):
@@ -64,10 +64,10 @@ def _merge_mapping(base: Node | None, patch: Node, field: str) -> Node | None:
             _set_or_delete(entries, key, _merge(entries.get(key), value, key))
     if base is None and patch.value and not entries:
         return None  # a patch that only deletes does not create the parent of what it deletes
-    return Node(entries, patch.place)
+    return YamlNode(entries, patch.place)
 
 
-def _merge_list(base: Node | None, patch: Node) -> Node:
+def _merge_list(base: YamlNode | None, patch: YamlNode) -> YamlNode:
     """Append the patch's items, and remove those that match an item with `$patch: delete` in its first key."""
     items = list(base.items()) if base else []
     items += [item for item in patch.items() if not _is_deletion(item)]
@@ -75,14 +75,14 @@ def _merge_list(base: Node | None, patch: Node) -> Node:
         if _is_deletion(selector):
             key = next((name for name in selector.entries() if name != "$patch"), "")
             items = [item for item in items if item.text(key) != selector.text(key)]
-    return Node(items, patch.place)
+    return YamlNode(items, patch.place)
 
 
-def _is_deletion(node: Node) -> bool:
+def _is_deletion(node: YamlNode) -> bool:
     return node.text("$patch") == "delete"
 
 
-def _apply_operation(document: Node, operation: Node) -> Node:
+def _apply_operation(document: YamlNode, operation: YamlNode) -> YamlNode:
     """Apply one JSON6902 operation. Raises UnpredictablePatch."""
     verb = operation.text("op")
     if verb == "test":
@@ -92,7 +92,7 @@ def _apply_operation(document: Node, operation: Node) -> Node:
         raise UnpredictablePatch
 
     if verb in ("add", "replace"):
-        value = operation.entries().get("value") or Node(None, operation.place)
+        value = operation.entries().get("value") or YamlNode(None, operation.place)
         return _with_value(document, path, value, operation)
     if verb == "remove":
         return _with_value(document, path, None, operation)
@@ -101,7 +101,7 @@ def _apply_operation(document: Node, operation: Node) -> Node:
     raise UnpredictablePatch
 
 
-def _move_or_copy(document: Node, path: Sequence[str], operation: Node) -> Node:
+def _move_or_copy(document: YamlNode, path: Sequence[str], operation: YamlNode) -> YamlNode:
     source = _split_pointer(operation.text("from"))
     value = _value_at(document, source) if source else None
     if value is None:
@@ -110,7 +110,7 @@ def _move_or_copy(document: Node, path: Sequence[str], operation: Node) -> Node:
         is_whole_section = len(path) <= 2
         if is_whole_section or any(key in ("image", "registries", "files") for key in path):
             raise UnpredictablePatch
-        value = Node("generated", operation.place)
+        value = YamlNode("generated", operation.place)
     elif operation.text("op") == "move":
         document = _with_value(document, source, None, operation)
     return _with_value(document, path, value, operation)
@@ -129,7 +129,7 @@ def _list_index(key: str, length: int) -> int | None:
     return None
 
 
-def _value_at(node: Node | None, path: Sequence[str]) -> Node | None:
+def _value_at(node: YamlNode | None, path: Sequence[str]) -> YamlNode | None:
     for key in path:
         if node is None:
             return None
@@ -138,7 +138,7 @@ def _value_at(node: Node | None, path: Sequence[str]) -> Node | None:
     return node
 
 
-def _with_value(node: Node | None, path: Sequence[str], value: Node | None, operation: Node) -> Node:
+def _with_value(node: YamlNode | None, path: Sequence[str], value: YamlNode | None, operation: YamlNode) -> YamlNode:
     """Return `node` with the value at the path, or without it if `value` is None."""
     key, *rest = path
     if rest:
@@ -153,7 +153,7 @@ def _with_value(node: Node | None, path: Sequence[str], value: Node | None, oper
     if index is None or not may_be_a_list:
         entries = dict(node.entries()) if node else {}
         _set_or_delete(entries, key, value)
-        return Node(entries, operation.place)
+        return YamlNode(entries, operation.place)
 
     # Slices tolerate an index beyond the end, which may be that of a generated item.
     if value is None:
@@ -162,10 +162,10 @@ def _with_value(node: Node | None, path: Sequence[str], value: Node | None, oper
         items[index : index + 1] = [value]
     else:
         items.insert(index, value)
-    return Node(items, operation.place)
+    return YamlNode(items, operation.place)
 
 
-def _set_or_delete(entries: dict[_Key, Node], key: _Key, value: Node | None) -> None:
+def _set_or_delete(entries: dict[_Key, YamlNode], key: _Key, value: YamlNode | None) -> None:
     if value is None:
         entries.pop(key, None)
     else:

@@ -10,7 +10,7 @@ import re
 from collections.abc import Collection, Iterator
 
 from guards.judge.talos.releases import SECTION_FIELDS, TESTED_TALOS
-from guards.shared.located import Node
+from guards.shared.located import YamlNode
 from guards.talos.versions import parse_minor_version
 
 JSON6902_VERBS = ("add", "replace", "remove", "move", "copy", "test")
@@ -21,11 +21,11 @@ _ROOT_PATHS = ("", "/", "/machine", "/cluster")
 _REMOVES_CONFIG_TEXT = "removes the generated configuration, so no machine could boot"
 _PLAUSIBLE_KEY = re.compile(r"[a-z][A-Za-z]{0,39}")
 
-Fault = tuple[Node, str]
+Fault = tuple[YamlNode, str]
 """A faulty value, and the description of what is wrong with it."""
 
 
-def find_patch_faults(document: Node, talos_version: str) -> Iterator[Fault]:
+def find_patch_faults(document: YamlNode, talos_version: str) -> Iterator[Fault]:
     """Yield the errors in a partial machine configuration, or in a list of JSON6902 operations."""
     if isinstance(document.value, list):
         for operation in document.items():
@@ -36,7 +36,7 @@ def find_patch_faults(document: Node, talos_version: str) -> Iterator[Fault]:
         yield from _strategic_faults(document, check_keys=version <= TESTED_TALOS)
 
 
-def _strategic_faults(document: Node, *, check_keys: bool) -> Iterator[Fault]:
+def _strategic_faults(document: YamlNode, *, check_keys: bool) -> Iterator[Fault]:
     """Yield the faults of a strategic merge patch. `check_keys` also checks the keys within each section."""
     keys = document.entries()
     if not keys:
@@ -55,7 +55,7 @@ def _strategic_faults(document: Node, *, check_keys: bool) -> Iterator[Fault]:
                 yield from _section_faults(key, node, check_keys=check_keys)
 
 
-def _section_faults(name: str, section: Node, *, check_keys: bool) -> Iterator[Fault]:
+def _section_faults(name: str, section: YamlNode, *, check_keys: bool) -> Iterator[Fault]:
     """Yield the faults of the section `machine` or `cluster` of a patch."""
     if section.text("$patch"):
         yield section, f"$patch of {name} {_REMOVES_CONFIG_TEXT}"
@@ -69,7 +69,7 @@ def _section_faults(name: str, section: Node, *, check_keys: bool) -> Iterator[F
             yield node, f"unknown key {name}.{_mask_key(key, node)}{_closest_key_hint(key, SECTION_FIELDS[name])}"
 
 
-def _mask_key(key: str, node: Node) -> str:
+def _mask_key(key: str, node: YamlNode) -> str:
     """Mask a key that may be part of a value: in `{token: a,b}` and `token:a: b`, YAML reads the value as a key."""
     return key if _PLAUSIBLE_KEY.fullmatch(key) and node.value is not None else "*"
 
@@ -79,7 +79,7 @@ def _closest_key_hint(key: str, valid_keys: Collection[str]) -> str:
     return f"; the closest is {closest[0]}" if closest else ""
 
 
-def _operation_faults(entry: Node) -> Iterator[Fault]:
+def _operation_faults(entry: YamlNode) -> Iterator[Fault]:
     """Yield the first fault of one JSON6902 operation, if it has any."""
     verb = entry.text("op")
     path = entry.text("path")

@@ -8,13 +8,13 @@ import re
 from collections.abc import Iterator
 from typing import NamedTuple
 
-from guards.judge.findings import Level, RuleFinding
+from guards.judge.findings import RuleFinding, RuleLevel
 from guards.judge.successor import Successor
 from guards.judge.talos.checks import find_installer_node
 from guards.judge.talos.releases import NEW_KEYS, NEW_KINDS, format_minor
 from guards.judge.talos.rendering import Patch, Rendering, is_generated
 from guards.judge.talos.reporting import patch_finding, soften_unless_metal, value_finding
-from guards.shared.located import Node
+from guards.shared.located import YamlNode
 from guards.talos.versions import MinorVersion, parse_minor_version
 
 _OFFICIAL_INSTALLER = re.compile(r".*(?:siderolabs/installer|installer[\w-]*/[0-9a-f]{64}):(v1\.\d+)\.\d.*")
@@ -27,7 +27,7 @@ class Feature(NamedTuple):
     name: str
     since: MinorVersion
     patch: Patch
-    node: Node
+    node: YamlNode
 
 
 def too_new_for_the_provider(successor: Successor, rendering: Rendering) -> Iterator[RuleFinding]:
@@ -49,10 +49,10 @@ def too_new_for_the_provider(successor: Successor, rendering: Rendering) -> Iter
     elif features:
         newest = max(features, key=lambda feature: feature.since)
         text = f"{_PROVIDER_VERSION}; for {newest.name} it must be built on {format_minor(newest.since)}"
-        yield RuleFinding(Level.NOT_CHECKED, config, newest.node, text)
+        yield RuleFinding(RuleLevel.NOT_CHECKED, config, newest.node, text)
     elif rendering.contract is None and is_generated(config) and not config.spec.text("talosVersion"):
         text = f"{_PROVIDER_VERSION}, which is the default of talosVersion"
-        yield RuleFinding(Level.NOT_CHECKED, config, config.spec, text)
+        yield RuleFinding(RuleLevel.NOT_CHECKED, config, config.spec, text)
 
 
 def _report_unknown_features(features: list[Feature], provider: MinorVersion) -> Iterator[RuleFinding]:

@@ -17,7 +17,7 @@ from typing import Any
 from guards.judge.successor import NO_LOCATION, ConfigObject, NotYaml, Successor
 from guards.judge.talos.merging import MAIN_DOCUMENT, UNNAMED, Documents, UnpredictablePatch, apply_talos_patch
 from guards.judge.talos.releases import HOSTNAME_CONFIG_SINCE, TESTED_TALOS
-from guards.shared.located import Node, to_node
+from guards.shared.located import YamlNode, to_node
 from guards.talos.talosctl import TalosctlUnavailable
 from guards.talos.versions import MinorVersion, parse_minor_version
 
@@ -35,10 +35,10 @@ class Patch:
     part: ConfigObject
     name: str
     """Such as `strategicPatches[1]`."""
-    node: Node
+    node: YamlNode
     text: str
     """What talosctl is given. It can contain secrets."""
-    documents: tuple[Node, ...] = ()
+    documents: tuple[YamlNode, ...] = ()
     parse_error: NotYaml | None = None
 
     @property
@@ -76,14 +76,14 @@ class Rendering:
     server: ConfigObject | None = None
 
     @property
-    def main(self) -> Node:
-        return self.documents.get(MAIN_DOCUMENT) or Node({}, NO_LOCATION)
+    def main(self) -> YamlNode:
+        return self.documents.get(MAIN_DOCUMENT) or YamlNode({}, NO_LOCATION)
 
     @property
     def patches(self) -> list[Patch]:
         return [step.patch for step in self.steps]
 
-    def find_source_patch(self, node: Node) -> Patch | None:
+    def find_source_patch(self, node: YamlNode) -> Patch | None:
         """Return the patch that gave the configuration this value; None for a generated value."""
         for step in self.steps:
             if _contains(step.after, node):
@@ -212,7 +212,7 @@ def _provider_patches(successor: Successor, config: ConfigObject, contract: Mino
         yield from _patches_of(successor, config)
 
 
-def _implied_patch(config: ConfigObject, name: str, node: Node, content: dict[str, Any]) -> Patch:
+def _implied_patch(config: ConfigObject, name: str, node: YamlNode, content: dict[str, Any]) -> Patch:
     """Return a patch that stands for something that the provider sets itself."""
     return Patch(config, name, node=node, text=json.dumps(content), documents=(to_node(content, node.place),))
 
@@ -232,14 +232,16 @@ def _patches_of(successor: Successor, part: ConfigObject) -> Iterator[Patch]:
     """Yield an object's JSON6902 patches and then its strategic patches."""
     for index, entry in enumerate(part.spec.items("configPatches")):
         # The API server drops a null value, and the controllers send null for an absent one.
-        operation = Node({"value": Node(None, entry.place), **entry.entries()}, entry.place)
+        operation = YamlNode({"value": YamlNode(None, entry.place), **entry.entries()}, entry.place)
         text = json.dumps([operation.to_python()], ensure_ascii=False)
-        yield Patch(part, f"configPatches[{index}]", node=entry, text=text, documents=(Node([operation], entry.place),))
+        yield Patch(
+            part, f"configPatches[{index}]", node=entry, text=text, documents=(YamlNode([operation], entry.place),)
+        )
     for index, entry in enumerate(part.spec.items("strategicPatches")):
         yield _parse_patch(successor, part, f"strategicPatches[{index}]", entry)
 
 
-def _parse_patch(successor: Successor, part: ConfigObject, name: str, entry: Node) -> Patch:
+def _parse_patch(successor: Successor, part: ConfigObject, name: str, entry: YamlNode) -> Patch:
     """Parse the text of a patch. A syntax error is stored in the result, so that a rule can report it."""
     try:
         if not isinstance(entry.value, str):
@@ -250,7 +252,7 @@ def _parse_patch(successor: Successor, part: ConfigObject, name: str, entry: Nod
         return Patch(part, name, node=entry, text=entry.text(), parse_error=error)
 
 
-def _contains(documents: Documents, target: Node) -> bool:
+def _contains(documents: Documents, target: YamlNode) -> bool:
     """Return whether this very Node object, and not merely an equal value, is part of the documents."""
     pending = list(documents.values())
     while pending:

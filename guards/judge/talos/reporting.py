@@ -9,10 +9,10 @@ from collections.abc import Callable, Iterable, Iterator
 from dataclasses import replace
 from functools import wraps
 
-from guards.judge.findings import Level, RuleFinding
+from guards.judge.findings import RuleFinding, RuleLevel
 from guards.judge.successor import ConfigObject, Successor
 from guards.judge.talos.rendering import Patch, Rendering, render_config, render_per_server
-from guards.shared.located import Node
+from guards.shared.located import YamlNode
 
 RenderingCheck = Callable[[Successor, Rendering], Iterable[RuleFinding]]
 
@@ -30,23 +30,23 @@ def is_metal(successor: Successor) -> bool:
     return successor.infrastructure_kind in _METAL_TEMPLATES
 
 
-def make_finding(level: Level, part: ConfigObject, node: Node, text: str) -> RuleFinding:
+def make_finding(level: RuleLevel, part: ConfigObject, node: YamlNode, text: str) -> RuleFinding:
     """Return a finding about the value `node` in the object `part`.
 
     Correcting a ServerClass or a Server triggers no run, so an error in either also says how to start one.
     """
-    if level is Level.ERROR and part.kind in ("ServerClass", "Server"):
+    if level is RuleLevel.ERROR and part.kind in ("ServerClass", "Server"):
         text += ", and if a run has failed, start another with `capi-rollout submit`"
     return RuleFinding(level, part, node, text)
 
 
-def patch_finding(patch: Patch, node: Node, text: str, level: Level = Level.ERROR) -> RuleFinding:
+def patch_finding(patch: Patch, node: YamlNode, text: str, level: RuleLevel = RuleLevel.ERROR) -> RuleFinding:
     """Return a finding about the value `node` in a patch. Its text begins with the patch's name."""
     return make_finding(level, patch.part, node, f"{patch.name}: {text}")
 
 
 def value_finding(
-    successor: Successor, rendering: Rendering, node: Node, text: str, level: Level = Level.ERROR
+    successor: Successor, rendering: Rendering, node: YamlNode, text: str, level: RuleLevel = RuleLevel.ERROR
 ) -> RuleFinding:
     """Return a finding about the value `node` of the rendering, attributed to the patch that set it.
 
@@ -60,9 +60,9 @@ def value_finding(
 
 def soften_unless_metal(successor: Successor, finding: RuleFinding) -> RuleFinding:
     """Turn an error that occurs only in metal mode into a warning, unless the pool is known to use that mode."""
-    if is_metal(successor) or finding.level is not Level.ERROR:
+    if is_metal(successor) or finding.level is not RuleLevel.ERROR:
         return finding
-    return replace(finding, level=Level.WARNING, text=f"if the machines run Talos for bare metal, {finding.text}")
+    return replace(finding, level=RuleLevel.WARNING, text=f"if the machines run Talos for bare metal, {finding.text}")
 
 
 def for_each_server(check: RenderingCheck) -> Callable[[Successor], Iterator[RuleFinding]]:

@@ -9,7 +9,7 @@ patches in which those checks find no error.
 
 from collections.abc import Iterator
 
-from guards.judge.findings import Level, Rule, RuleFinding
+from guards.judge.findings import Rule, RuleFinding, RuleLevel
 from guards.judge.successor import Successor
 from guards.judge.talos import checks, readers
 from guards.judge.talos.install_disk import no_install_disk
@@ -53,7 +53,7 @@ def rejected_by_talosctl(successor: Successor, rendering: Rendering) -> Iterator
 def _built_in_errors(successor: Successor, rendering: Rendering) -> Iterator[RuleFinding]:
     for check in _BUILT_IN_CHECKS:
         for finding in check(successor, rendering):
-            if finding.level is Level.ERROR:
+            if finding.level is RuleLevel.ERROR:
                 yield finding
 
 
@@ -74,7 +74,7 @@ def unseen_sidero_patches(successor: Successor) -> Iterator[RuleFinding]:
         missing.append("Servers")
     if missing:
         text = f"the Talos patches of Sidero's {' and '.join(missing)}; a run reads them if preconditions.hosts is on"
-        yield RuleFinding(Level.NOT_CHECKED, config, config.spec, text, topic="Sidero's patches")
+        yield RuleFinding(RuleLevel.NOT_CHECKED, config, config.spec, text, topic="Sidero's patches")
 
 
 _PER_SERVER = [for_each_server(check) for check in (*_BUILT_IN_CHECKS, rejected_by_talosctl)]

@@ -11,7 +11,7 @@ from collections.abc import Iterator, Sequence
 from dataclasses import dataclass
 from hashlib import sha256
 
-from guards.judge.findings import Level, RuleFinding
+from guards.judge.findings import RuleFinding, RuleLevel
 from guards.judge.successor import ConfigObject, Successor
 from guards.judge.talos.checks import MACHINE_TYPES
 from guards.judge.talos.placeholders import blank_placeholders, find_certain_rejection
@@ -61,7 +61,7 @@ def validate_with_talosctl(successor: Successor, rendering: Rendering) -> Iterat
         return  # that version is unusable, so what the provider would generate is unknown
     if reason := _reason_to_skip(successor, config, rendering):
         if any(not patch.is_implied for patch in rendering.patches):
-            yield RuleFinding(Level.NOT_CHECKED, config, config.spec, reason)
+            yield RuleFinding(RuleLevel.NOT_CHECKED, config, config.spec, reason)
         return
 
     patches = _patches_to_apply(rendering)
@@ -75,12 +75,12 @@ def validate_with_talosctl(successor: Successor, rendering: Rendering) -> Iterat
         blanked_texts = [blank_placeholders(patch.text, patch.part.placeholder) for patch in inputs]
     if blanked_texts != originals:
         text = "the values in Talos patches that are placeholders or encrypted"
-        yield RuleFinding(Level.NOT_CHECKED, config, config.spec, text)
+        yield RuleFinding(RuleLevel.NOT_CHECKED, config, config.spec, text)
 
     try:
         verdict = _cached_verdict(successor, base, originals, blanked_texts)
     except TalosctlUnavailable as error:
-        yield RuleFinding(Level.UNKNOWN, config, config.spec, str(error))
+        yield RuleFinding(RuleLevel.UNKNOWN, config, config.spec, str(error))
         return
     if verdict.cause:
         rejected_patch = inputs[verdict.patch_index + 1]  # the base comes first, and has the index -1 in a verdict
@@ -125,7 +125,7 @@ def _note_older_provider(
                 "keys of Talos documents that are newer than the bootstrap provider; "
                 f"use talosctl {format_minor(provider)} ({_TALOSCTL_SETTING})"
             )
-            yield RuleFinding(Level.NOT_CHECKED, config, config.spec, text)
+            yield RuleFinding(RuleLevel.NOT_CHECKED, config, config.spec, text)
             return
 
 
@@ -188,12 +188,12 @@ def _rejection_finding(successor: Successor, rendering: Rendering, patch: Patch,
     needs_unknown_network = successor.network is None and _SUBNET_PATH.search(patch.text)
     if verdict.cause == FAILED_TEST or needs_unknown_network:
         text = f"{rejection}, but it may pass with the values that the provider generates"
-        return RuleFinding(Level.NOT_CHECKED, patch.part, patch.node, text)
+        return RuleFinding(RuleLevel.NOT_CHECKED, patch.part, patch.node, text)
 
     if verdict.may_be_newer and _newest_talos_version(successor, rendering, patch) > talosctl_version:
         fix = f"correct it in git, or use their talosctl ({_TALOSCTL_SETTING})"
         text = f"{rejection}, but the machines run a newer Talos; {fix}"
-        return RuleFinding(Level.UNKNOWN, patch.part, patch.node, text)
+        return RuleFinding(RuleLevel.UNKNOWN, patch.part, patch.node, text)
 
     text = f"{rejection}; a new machine would not start, so correct it in git"
     if verdict.may_be_newer:
@@ -206,7 +206,7 @@ def _rejection_finding(successor: Successor, rendering: Rendering, patch: Patch,
             f"config test https://test:6443 --talos-version {contract} -t {kind} -o test.yaml "
             "--config-patch @patch.yaml && talosctl validate -m metal -c test.yaml`"
         )
-    return make_finding(Level.ERROR, patch.part, patch.node, text)
+    return make_finding(RuleLevel.ERROR, patch.part, patch.node, text)
 
 
 def _newest_talos_version(successor: Successor, rendering: Rendering, patch: Patch) -> MinorVersion:

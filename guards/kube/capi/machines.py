@@ -16,7 +16,7 @@ from guards.kube.capi.conditions import (
     conditions_by_type,
     get_condition,
 )
-from guards.kube.capi.control_planes.adapter import Member
+from guards.kube.capi.control_planes.adapter import ControlPlaneMachine
 from guards.kube.capi.drains import read_drain_timeout
 from guards.kube.capi.machine_health import (
     Health,
@@ -94,7 +94,7 @@ class MachineRow(MachineFacts):
     """The name of the Machine's bootstrap configuration."""
     infrastructure: Reference
     labels: Mapping[str, str]
-    member: Member | None = field(default=None, compare=False, repr=False)
+    member: ControlPlaneMachine | None = field(default=None, compare=False, repr=False)
     """The Machine as input for the control-plane adapter. None for a worker."""
 
 
@@ -205,9 +205,9 @@ def _sidero_server(item: Object) -> str:
     return match[1] if match else ""
 
 
-def _parse_member(item: Object, version: str) -> Member:
+def _parse_member(item: Object, version: str) -> ControlPlaneMachine:
     """Parse the fields of a control-plane Machine that the provider's adapter needs."""
-    return Member(
+    return ControlPlaneMachine(
         name=require_str(item, "metadata", "name"),
         created_at=creation_time(item),
         version=get_str(item, "spec", "version"),

@@ -8,7 +8,7 @@ from guards.shared.check_specs import Check, ObjectCheck
 from guards.shared.hooks import Phase
 from guards.shared.storage import Disks, StorageEntry
 from guards.shared.workload_access import HEARTBEAT_ACCESS, KUBECONFIGS_SECRET, LOCAL_VOLUME_ACCESS, AccessRule
-from guards.storage.profile import Profile, Step
+from guards.storage.profile import Profile, StepProfile
 
 GROUP = "postgresql.cnpg.io"
 HIBERNATION = "cnpg.io/hibernation"
@@ -50,9 +50,9 @@ def profile(entry: StorageEntry) -> Profile:
     )
 
     if wiped:
-        after_step = Step("delete the wiped instances, and wait until new ones have their volumes", changes=True)
+        after_step = StepProfile("delete the wiped instances, and wait until new ones have their volumes", changes=True)
     else:
-        after_step = Step("wait until the instances are Ready again")
+        after_step = StepProfile("wait until the instances are Ready again")
 
     reads: tuple[AccessRule, ...] = (
         *LOCAL_VOLUME_ACCESS,
@@ -69,7 +69,10 @@ def profile(entry: StorageEntry) -> Profile:
     return Profile(
         # An instance on a broken machine fails the check until that machine is replaced. `last-copy` guards a repair.
         checks=(Check("clusters", stable_seconds=30, source=clusters_check, skip_for_repair=True),),
-        steps={Phase.BEFORE_MACHINE: Step("record the instances on the Node's disks"), Phase.AFTER_MACHINE: after_step},
+        steps={
+            Phase.BEFORE_MACHINE: StepProfile("record the instances on the Node's disks"),
+            Phase.AFTER_MACHINE: after_step,
+        },
         reads=reads,
         changes=_deletion_grants(entry.namespace) if wiped else (),
         without_drain="a primary there gets no switchover, and asynchronous replicas can lack its last commits",

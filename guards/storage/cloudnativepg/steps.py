@@ -18,7 +18,7 @@ from guards.storage.capacity import Capacity
 from guards.storage.cloudnativepg import rules, successor
 from guards.storage.cloudnativepg.model import InstanceObject, PostgresState, RecordedInstance
 from guards.storage.cloudnativepg.objects import JOB, list_instance_objects, read_state
-from guards.storage.steps import Action, Refused, StepContext, StorageRecord
+from guards.storage.steps import Refused, StepContext, StorageAction, StorageRecord
 from guards.storage.unguarded.reading import read_volumes_on_disks
 from guards.storage.volumes import NODE, POD, VOLUME, Volume, read_node, read_volume
 
@@ -43,17 +43,17 @@ def describe(record: StorageRecord) -> str:
     return f"the instances {names} with their volumes"
 
 
-def prepare(call: StepContext, record: StorageRecord) -> list[Action]:
+def prepare(call: StepContext, record: StorageRecord) -> list[StorageAction]:
     """Return no actions, because the operator switches the primary over when its Node is cordoned."""
     return []
 
 
-def prompt(call: StepContext, record: StorageRecord) -> list[Action]:
+def prompt(call: StepContext, record: StorageRecord) -> list[StorageAction]:
     """Return no actions, because the operator creates a missing instance without being asked."""
     return []
 
 
-def release(call: StepContext, record: StorageRecord | None) -> list[Action]:
+def release(call: StepContext, record: StorageRecord | None) -> list[StorageAction]:
     """Return no actions, because `prepare` leaves nothing to undo."""
     return []
 
@@ -73,7 +73,7 @@ def capacity(call: StepContext, record: StorageRecord) -> list[Capacity]:
     return list(successor.measure_capacities(state, lost_instances, volumes))
 
 
-def discard(call: StepContext, record: StorageRecord) -> list[Action]:
+def discard(call: StepContext, record: StorageRecord) -> list[StorageAction]:
     """Return the next deletions for the recorded instances."""
     lost_instances = _parse_record(record)
     state = _read_state(call)
@@ -83,7 +83,7 @@ def discard(call: StepContext, record: StorageRecord) -> list[Action]:
         live_nodes = _nodes_with_heartbeat(call, primary_nodes)
         state = _read_state(call)  # it may have changed during that wait
 
-    actions: list[Action] = []
+    actions: list[StorageAction] = []
     refusals: list[Refused] = []
     for recorded in lost_instances:
         try:
@@ -114,7 +114,7 @@ def _plan_deletions(
     recorded: RecordedInstance,
     lost_instances: Collection[RecordedInstance],
     live_nodes: Collection[str],
-) -> Iterator[Action]:
+) -> Iterator[StorageAction]:
     """Yield the next deletions: Jobs, claims and the pod, then the volumes that the claims have released."""
     instance = recorded.instance
     claims = rules.find_intact_claims(state, recorded)
@@ -139,7 +139,9 @@ def _plan_deletions(
         yield from _plan_volume_deletions(call, state, recorded)
 
 
-def _plan_volume_deletions(call: StepContext, state: PostgresState, recorded: RecordedInstance) -> Iterator[Action]:
+def _plan_volume_deletions(
+    call: StepContext, state: PostgresState, recorded: RecordedInstance
+) -> Iterator[StorageAction]:
     """Yield the deletions of the instance's PersistentVolumes. Raise Refused until its claims are gone."""
     for claim in state.claims:
         if claim.uid in recorded.claims:
@@ -151,7 +153,7 @@ def _plan_volume_deletions(call: StepContext, state: PostgresState, recorded: Re
         yield _delete_action(call, VOLUME, volume)
 
 
-def _delete_action(call: StepContext, kind: Kind, item: InstanceObject | Volume) -> Action:
+def _delete_action(call: StepContext, kind: Kind, item: InstanceObject | Volume) -> StorageAction:
     """Return the action that deletes an object, unless the object has changed since it was read."""
     namespace = item.instance.namespace if isinstance(item, InstanceObject) else ""
     subject = f"{kind} {item if namespace else item.name}"
@@ -163,7 +165,7 @@ def _delete_action(call: StepContext, kind: Kind, item: InstanceObject | Volume)
         except Conflict as error:
             raise Refused(f"{subject} has changed since it was read") from error
 
-    return Action(f"delete {subject}", apply)
+    return StorageAction(f"delete {subject}", apply)
 
 
 def _nodes_with_heartbeat(call: StepContext, awaited_nodes: set[str]) -> set[str]:

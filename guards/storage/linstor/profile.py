@@ -8,7 +8,7 @@ from guards.shared.check_specs import LINSTOR_SERVICE, Check, LinstorCheck
 from guards.shared.hooks import Phase
 from guards.shared.storage import StorageEntry
 from guards.shared.workload_access import KUBECONFIGS_SECRET, AccessRule
-from guards.storage.profile import Profile, Step
+from guards.storage.profile import Profile, StepProfile
 
 _PROXY_ACCESS_WARNING = (
     "it cannot change LINSTOR, but without apiTLS it can read all of its API, which includes DRBD's shared secrets "
@@ -25,8 +25,8 @@ def profile(entry: StorageEntry) -> Profile:
     return Profile(
         checks=(volumes_check,),
         steps={
-            Phase.BEFORE_MACHINE: Step("record the Node's storage pools"),
-            Phase.AFTER_MACHINE: Step("wait for those storage pools on the successor"),
+            Phase.BEFORE_MACHINE: StepProfile("record the Node's storage pools"),
+            Phase.AFTER_MACHINE: StepProfile("wait for those storage pools on the successor"),
         },
         reads=(
             AccessRule(

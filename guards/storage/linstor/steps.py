@@ -7,7 +7,7 @@ afterwards wait until the successor has the same pools.
 from guards.checks.linstor.reading import read_state
 from guards.storage.capacity import Capacity
 from guards.storage.linstor.successor import measure_capacity, require_no_leftover
-from guards.storage.steps import Action, Refused, StepContext, StorageRecord
+from guards.storage.steps import Refused, StepContext, StorageAction, StorageRecord
 
 
 def record(call: StepContext) -> StorageRecord:
@@ -20,12 +20,12 @@ def describe(record: StorageRecord) -> str:
     return f"the storage pools {', '.join(_parse_pool_names(record))}"
 
 
-def prepare(call: StepContext, record: StorageRecord) -> list[Action]:
+def prepare(call: StepContext, record: StorageRecord) -> list[StorageAction]:
     """Return no actions, because LINSTOR needs no preparation for a machine's removal."""
     return []
 
 
-def discard(call: StepContext, record: StorageRecord) -> list[Action]:
+def discard(call: StepContext, record: StorageRecord) -> list[StorageAction]:
     """Wait until Piraeus has dropped or moved the old Node's replicas, as its `deletionPolicy` says."""
     await_return(call, record)
     return []
@@ -47,12 +47,12 @@ def capacity(call: StepContext, record: StorageRecord) -> list[Capacity]:
     return [measure_capacity(state, _parse_pool_names(record), call.values["successor_node"])]
 
 
-def prompt(call: StepContext, record: StorageRecord) -> list[Action]:
+def prompt(call: StepContext, record: StorageRecord) -> list[StorageAction]:
     """Return no actions, because Piraeus sets up the successor's storage pools without being asked."""
     return []
 
 
-def release(call: StepContext, record: StorageRecord | None) -> list[Action]:
+def release(call: StepContext, record: StorageRecord | None) -> list[StorageAction]:
     """Return no actions, because `prepare` leaves nothing to undo."""
     return []
 

@@ -10,7 +10,7 @@ from guards.shared.check_specs import Check, ObjectCheck
 from guards.shared.hooks import Phase
 from guards.shared.storage import Disks, StorageEntry
 from guards.shared.workload_access import HEARTBEAT_ACCESS, KUBECONFIGS_SECRET, AccessRule
-from guards.storage.profile import Profile, Step
+from guards.storage.profile import Profile, StepProfile
 
 GROUP = "longhorn.io"
 VERSION = "v1beta2"
@@ -51,8 +51,8 @@ def profile(entry: StorageEntry) -> Profile:
     return Profile(
         checks=_health_checks(namespace),
         steps={
-            Phase.BEFORE_MACHINE: Step("record the Node's Longhorn disks and tags"),
-            Phase.AFTER_MACHINE: Step(after_summary, changes=wiped),
+            Phase.BEFORE_MACHINE: StepProfile("record the Node's Longhorn disks and tags"),
+            Phase.AFTER_MACHINE: StepProfile(after_summary, changes=wiped),
         },
         waivers=(f"disruption-budget/{namespace}/instance-manager-*",),
         reads=tuple(_reader_grants(namespace, wiped=wiped)),

@@ -17,7 +17,7 @@ from guards.storage.longhorn.record import make_record, parse_record
 from guards.storage.longhorn.state import Replica
 from guards.storage.longhorn.successor import measure_capacity
 from guards.storage.longhorn.wiped import plan_next_changes
-from guards.storage.steps import Action, StepContext, StorageRecord
+from guards.storage.steps import StepContext, StorageAction, StorageRecord
 
 
 def record(call: StepContext) -> StorageRecord:
@@ -33,12 +33,12 @@ def describe(record: StorageRecord) -> str:
     return f"the replicas on the disks {disks}" if disks else "its Longhorn Node, which has no disk"
 
 
-def prepare(call: StepContext, record: StorageRecord) -> list[Action]:
+def prepare(call: StepContext, record: StorageRecord) -> list[StorageAction]:
     """Longhorn needs nothing before a drain."""
     return []
 
 
-def discard(call: StepContext, record: StorageRecord) -> list[Action]:
+def discard(call: StepContext, record: StorageRecord) -> list[StorageAction]:
     """Return the next changes that remove the wiped replicas and disks, and set up the successor's disks."""
     recorded = parse_record(record)
     namespace = call.entry.namespace
@@ -57,7 +57,7 @@ def discard(call: StepContext, record: StorageRecord) -> list[Action]:
         confirmed_state = replace(state, reporting_nodes=state.reporting_nodes & live_nodes)
         changes = plan_next_changes(confirmed_state, recorded, successor)
 
-    return [Action(change.text, partial(_apply_change, call, change)) for change in changes]
+    return [StorageAction(change.text, partial(_apply_change, call, change)) for change in changes]
 
 
 def await_return(call: StepContext, record: StorageRecord) -> None:
@@ -72,12 +72,12 @@ def capacity(call: StepContext, record: StorageRecord) -> list[Capacity]:
     return [measure_capacity(state, parse_record(record), call.values["successor_node"])]
 
 
-def prompt(call: StepContext, record: StorageRecord) -> list[Action]:
+def prompt(call: StepContext, record: StorageRecord) -> list[StorageAction]:
     """Return no actions, because Longhorn reads the successor's disks without being asked."""
     return []
 
 
-def release(call: StepContext, record: StorageRecord | None) -> list[Action]:
+def release(call: StepContext, record: StorageRecord | None) -> list[StorageAction]:
     """Return no actions, because `prepare` leaves nothing to undo."""
     return []
 

@@ -18,7 +18,7 @@ from functools import partial
 from guards.kube.ports import Object
 from guards.storage.rook.maps import Osd, OsdMap
 from guards.storage.rook.toolbox import Toolbox
-from guards.storage.steps import Action
+from guards.storage.steps import StorageAction
 
 MARK_PREFIX = "capi-rollout/noout/"
 """The prefix of the keys. The OSD's UUID follows."""
@@ -26,26 +26,28 @@ MUTE_DURATION = "24h"
 """The mute expires, so that a flag which a killed run has left behind shows in Ceph's health again."""
 
 
-def plan_set_flags(toolbox: Toolbox, current_map: OsdMap, uuids: Collection[str]) -> list[Action]:
+def plan_set_flags(toolbox: Toolbox, current_map: OsdMap, uuids: Collection[str]) -> list[StorageAction]:
     """Return the actions that set `noout` on the OSDs with these UUIDs, and mute Ceph's warning about the flag."""
     # A flag that somebody else has set gets no mark, so that it is not cleared later.
     unflagged = [osd for osd in current_map.find_osds(uuids) if not osd.noout]
-    actions = [Action(f"set noout on {osd} ({osd.uuid})", partial(_set_flag, toolbox, osd)) for osd in unflagged]
+    actions = [StorageAction(f"set noout on {osd} ({osd.uuid})", partial(_set_flag, toolbox, osd)) for osd in unflagged]
 
     flagged_earlier = [osd for osd in current_map.find_osds(_read_marked_uuids(toolbox)) if osd.noout]
     # An earlier attempt may have ended between setting the flag and muting the warning.
     if unflagged or (flagged_earlier and not _read_flag_warning(toolbox).get("muted")):
         expected_messages = {f"{osd} has flags noout" for osd in (*flagged_earlier, *unflagged)}
-        actions.append(Action("mute the warning about it", partial(_mute_warning, toolbox, expected_messages)))
+        actions.append(StorageAction("mute the warning about it", partial(_mute_warning, toolbox, expected_messages)))
     return actions
 
 
-def plan_clear_flags(toolbox: Toolbox, current_map: OsdMap, uuids: Collection[str] | None) -> list[Action]:
+def plan_clear_flags(toolbox: Toolbox, current_map: OsdMap, uuids: Collection[str] | None) -> list[StorageAction]:
     """Return the actions that clear our `noout` from the OSDs with these UUIDs, or from all if `uuids` is None."""
     marked = _read_marked_uuids(toolbox)
     if uuids is not None:
         marked = [uuid for uuid in marked if uuid in uuids]
-    return [Action(f"clear noout of OSD {uuid}", partial(_clear_flag, toolbox, current_map, uuid)) for uuid in marked]
+    return [
+        StorageAction(f"clear noout of OSD {uuid}", partial(_clear_flag, toolbox, current_map, uuid)) for uuid in marked
+    ]
 
 
 def _read_marked_uuids(toolbox: Toolbox) -> list[str]:

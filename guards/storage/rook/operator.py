@@ -14,7 +14,7 @@ from guards.kube.errors import KubeError
 from guards.kube.fields import get_str
 from guards.kube.ports import Object
 from guards.shared.text import printable
-from guards.storage.steps import Action, StepContext
+from guards.storage.steps import StepContext, StorageAction
 from guards.storage.volumes import POD
 
 OPERATOR_SELECTOR = "app=rook-ceph-operator"
@@ -46,7 +46,7 @@ def _parse_pod(item: Object) -> _Pod:
     )
 
 
-def plan_restart(call: StepContext) -> list[Action]:
+def plan_restart(call: StepContext) -> list[StorageAction]:
     """Return what restarts the operator. Empty if it is in another namespace, or is preparing the successor now."""
     namespace = call.entry.namespace
     if any(pod.phase == "Running" for pod in _list_prepare_pods(call)):
@@ -55,7 +55,7 @@ def plan_restart(call: StepContext) -> list[Action]:
     actions = []
     for pod in call.reader.list(POD, namespace, OPERATOR_SELECTOR, _parse_pod):
         delete = partial(call.changer().delete, POD, namespace, pod.name, pod.uid, pod.version)
-        actions.append(Action(f"restart Rook's operator by deleting Pod {namespace}/{pod.name}", delete))
+        actions.append(StorageAction(f"restart Rook's operator by deleting Pod {namespace}/{pod.name}", delete))
     return actions
 
 

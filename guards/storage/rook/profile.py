@@ -6,7 +6,7 @@ from guards.shared.check_specs import Check, ObjectCheck
 from guards.shared.hooks import Phase
 from guards.shared.storage import Disks, StorageEntry
 from guards.shared.workload_access import KUBECONFIGS_SECRET, AccessRule
-from guards.storage.profile import Profile, Step
+from guards.storage.profile import Profile, StepProfile
 
 UNSAFE_HEALTH_CODES = (
     "MGR_DOWN",
@@ -111,13 +111,13 @@ def profile(entry: StorageEntry) -> Profile:
 
 
 _STEPS_FOR_WIPED_DISKS = {
-    Phase.BEFORE_MACHINE: Step("record the OSDs, and confirm that their data has other copies", changes=True),
-    Phase.AFTER_MACHINE: Step("purge the recorded OSDs, and wait for as many new ones", changes=True),
+    Phase.BEFORE_MACHINE: StepProfile("record the OSDs, and confirm that their data has other copies", changes=True),
+    Phase.AFTER_MACHINE: StepProfile("purge the recorded OSDs, and wait for as many new ones", changes=True),
 }
 _STEPS_FOR_KEPT_DISKS = {
-    Phase.BEFORE_MACHINE: Step("record the OSDs, and set noout on them", changes=True),
-    Phase.AFTER_MACHINE: Step(
+    Phase.BEFORE_MACHINE: StepProfile("record the OSDs, and set noout on them", changes=True),
+    Phase.AFTER_MACHINE: StepProfile(
         "wait for the OSDs, which you must move if the Node's name changes, and clear noout", changes=True
     ),
-    Phase.AFTER_ROLLOUT: Step("clear any noout that is left", changes=True),
+    Phase.AFTER_ROLLOUT: StepProfile("clear any noout that is left", changes=True),
 }

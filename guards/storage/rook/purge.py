@@ -14,7 +14,7 @@ from guards.storage.rook.evidence import find_removal_risk, read_osd_map
 from guards.storage.rook.maps import Osd, OsdMap, find_other_down_osds, format_osds
 from guards.storage.rook.objects import DEPLOYMENT, OsdDeployment, RecordedOsds
 from guards.storage.rook.toolbox import Toolbox
-from guards.storage.steps import MAX_EVIDENCE_AGE_SECONDS, Action, Refused, StepContext
+from guards.storage.steps import MAX_EVIDENCE_AGE_SECONDS, Refused, StepContext, StorageAction
 
 
 def leaving_osd_uuids(call: StepContext, recorded: RecordedOsds) -> list[str]:
@@ -31,7 +31,7 @@ def plan_purges(
     current_map: OsdMap,
     recorded: RecordedOsds,
     deployments: Sequence[OsdDeployment],
-) -> list[Action]:
+) -> list[StorageAction]:
     """Return actions to purge the recorded OSDs that Ceph still has. Raise Refused if one may be needed."""
     osds = current_map.find_osds(recorded.osds)
     not_purged = f"{format_osds(osds)} in {toolbox.namespace} not purged"
@@ -55,7 +55,9 @@ def plan_purges(
             f"{not_purged}: its claim must go too, and the step deletes none. Next: run `kubectl rook-ceph -n "
             f"{toolbox.namespace} rook purge-osd {','.join(str(osd.number) for osd in osds)} --force`"
         )
-    return [Action(f"purge {osd} ({osd.uuid})", partial(_purge, call, toolbox, recorded, osd)) for osd in purgeable]
+    return [
+        StorageAction(f"purge {osd} ({osd.uuid})", partial(_purge, call, toolbox, recorded, osd)) for osd in purgeable
+    ]
 
 
 def _purge(call: StepContext, toolbox: Toolbox, recorded: RecordedOsds, osd: Osd) -> None:
@@ -85,7 +87,7 @@ def plan_cleanup(
     current_map: OsdMap,
     recorded: RecordedOsds,
     deployments: Sequence[OsdDeployment],
-) -> Iterator[Action]:
+) -> Iterator[StorageAction]:
     """Yield the actions that remove the CRUSH hosts, Deployments and keys of purged OSDs."""
     # The hosts go first, because deleting a Deployment makes Rook's operator prepare the empty disks.
     hosts_in_use = {deployment.host for deployment in deployments if deployment.uuid not in recorded.osds}
@@ -96,12 +98,12 @@ def plan_cleanup(
         if deployment.uuid in recorded.osds:
             client = call.changer()
             delete = partial(client.delete, DEPLOYMENT, namespace, deployment.name, deployment.uid, deployment.version)
-            yield Action(f"delete Deployment {namespace}/{deployment.name}", delete)
+            yield StorageAction(f"delete Deployment {namespace}/{deployment.name}", delete)
 
     yield from plan_key_removals(toolbox, current_map, recorded)
 
 
-def _plan_host_cleanup(toolbox: Toolbox, current_map: OsdMap, unused_hosts: set[str]) -> Iterator[Action]:
+def _plan_host_cleanup(toolbox: Toolbox, current_map: OsdMap, unused_hosts: set[str]) -> Iterator[StorageAction]:
     """Yield the actions that remove each unused CRUSH host, or clear its `noout` if it still has OSDs."""
     for bucket in toolbox.read("osd", "tree")["nodes"]:
         host = bucket["name"]
@@ -109,13 +111,13 @@ def _plan_host_cleanup(toolbox: Toolbox, current_map: OsdMap, unused_hosts: set[
             continue
         if not bucket["children"]:  # its flags go with it
             remove_host = partial(_run_osd_command, toolbox, "crush", "rm", host)
-            yield Action(f"remove the empty CRUSH host {host}", remove_host)
+            yield StorageAction(f"remove the empty CRUSH host {host}", remove_host)
         elif host in current_map.noout_buckets:  # Rook clears its own flag only from a host that has a Deployment
             clear_flag = partial(_run_osd_command, toolbox, "unset-group", "noout", host)
-            yield Action(f"clear noout of CRUSH host {host}", clear_flag)
+            yield StorageAction(f"clear noout of CRUSH host {host}", clear_flag)
 
 
-def plan_key_removals(toolbox: Toolbox, current_map: OsdMap, recorded: RecordedOsds) -> Iterator[Action]:
+def plan_key_removals(toolbox: Toolbox, current_map: OsdMap, recorded: RecordedOsds) -> Iterator[StorageAction]:
     """Yield the actions that remove the keys of the numbers that the successor's OSDs will get.
 
     A purged OSD's pod recreates its key whenever it restarts, and Ceph then refuses a new OSD with the same number.
@@ -123,7 +125,9 @@ def plan_key_removals(toolbox: Toolbox, current_map: OsdMap, recorded: RecordedO
     keys = {key["entity"] for key in toolbox.read("auth", "ls")["auth_dump"]}
     for number in current_map.next_numbers(len(recorded.osds)):
         if f"osd.{number}" in keys:
-            yield Action(f"remove the key of the purged osd.{number}", partial(_remove_key, toolbox, recorded, number))
+            yield StorageAction(
+                f"remove the key of the purged osd.{number}", partial(_remove_key, toolbox, recorded, number)
+            )
 
 
 def _remove_key(toolbox: Toolbox, recorded: RecordedOsds, number: int) -> None:

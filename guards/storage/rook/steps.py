@@ -30,7 +30,7 @@ from guards.storage.rook.objects import (
 )
 from guards.storage.rook.toolbox import Toolbox, open_toolbox, require_toolbox
 from guards.storage.rules import expects_disks_back
-from guards.storage.steps import Action, Refused, StepContext, StorageRecord, find_node
+from guards.storage.steps import Refused, StepContext, StorageAction, StorageRecord, find_node
 
 
 def record(call: StepContext) -> StorageRecord:
@@ -62,7 +62,7 @@ def describe(record: StorageRecord) -> str:
     return f"the OSDs {', '.join(_parse_record(record).osds)}"
 
 
-def prepare(call: StepContext, record: StorageRecord) -> list[Action]:
+def prepare(call: StepContext, record: StorageRecord) -> list[StorageAction]:
     """With kept disks, return the actions that set `noout`. Otherwise raise Refused if Ceph needs the OSDs."""
     recorded = _parse_record(record)
     toolbox = open_toolbox(call)
@@ -78,7 +78,7 @@ def prepare(call: StepContext, record: StorageRecord) -> list[Action]:
     return []
 
 
-def discard(call: StepContext, record: StorageRecord) -> list[Action]:
+def discard(call: StepContext, record: StorageRecord) -> list[StorageAction]:
     """Return the actions that purge the recorded OSDs or, once all are purged, remove their leftovers."""
     recorded = _parse_record(record)
     toolbox = open_toolbox(call)
@@ -118,7 +118,7 @@ def capacity(call: StepContext, record: StorageRecord) -> list[Capacity]:
     return [osds]
 
 
-def prompt(call: StepContext, record: StorageRecord) -> list[Action]:
+def prompt(call: StepContext, record: StorageRecord) -> list[StorageAction]:
     """Return the actions that make Rook look at the successor's empty disks again."""
     recorded = _parse_record(record)
     toolbox = open_toolbox(call)
@@ -128,7 +128,7 @@ def prompt(call: StepContext, record: StorageRecord) -> list[Action]:
     return [*key_removals, *operator.plan_restart(call)]
 
 
-def release(call: StepContext, record: StorageRecord | None) -> list[Action]:
+def release(call: StepContext, record: StorageRecord | None) -> list[StorageAction]:
     """Return the actions that clear our `noout` from the recorded OSDs, or from all if `record` is None."""
     if call.entry.disks is Disks.WIPED or record == {}:  # `prepare` has set no flag
         return []

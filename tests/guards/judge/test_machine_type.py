@@ -2,7 +2,7 @@
 
 import pytest
 
-from guards.judge.findings import Level
+from guards.judge.findings import RuleLevel
 from guards.judge.rules import judge
 from guards.judge.successor import NO_LOCATION, ConfigObject, Successor
 from guards.shared.located import to_node
@@ -34,7 +34,7 @@ WRONG = [
 @pytest.mark.parametrize("source", SOURCES)
 @pytest.mark.parametrize(("pool", "value"), WRONG)
 def test_type_that_does_not_fit_is_an_error(pool, value, source):
-    assert levels(pool, SOURCES[source](value)) == [Level.ERROR]
+    assert levels(pool, SOURCES[source](value)) == [RuleLevel.ERROR]
 
 
 @pytest.mark.parametrize("source", SOURCES)
@@ -45,19 +45,19 @@ def test_type_that_fits_passes(pool, value, source):
 
 @pytest.mark.parametrize("spec", [{"generateType": ""}, {"generateType": "none", "data": "machine: {token: a}"}])
 def test_empty_type_means_worker(spec):
-    assert levels(CONTROL_PLANE, spec) == [Level.ERROR]
+    assert levels(CONTROL_PLANE, spec) == [RuleLevel.ERROR]
     assert levels(WORKERS, spec) == []
 
 
-@pytest.mark.parametrize(("generated", "expected"), [("init", []), ("worker", [Level.ERROR])])
+@pytest.mark.parametrize(("generated", "expected"), [("init", []), ("worker", [RuleLevel.ERROR])])
 def test_patch_corrects_only_a_type_that_has_the_keys_of_a_member(generated, expected):
     assert levels(CONTROL_PLANE, strategic("machine: {type: controlplane}", generateType=generated)) == expected
 
 
 def test_patch_of_a_server_class_counts():
     server_class = ConfigObject("ServerClass", "any", to_node(strategic("machine: {type: init}"), NO_LOCATION))
-    assert levels(CONTROL_PLANE, {}, server_class=server_class) == [Level.ERROR]
+    assert levels(CONTROL_PLANE, {}, server_class=server_class) == [RuleLevel.ERROR]
 
 
 def test_template_that_a_cluster_class_may_patch_gets_a_warning():
-    assert levels(CONTROL_PLANE, {"generateType": "worker"}, certain=False) == [Level.WARNING]
+    assert levels(CONTROL_PLANE, {"generateType": "worker"}, certain=False) == [RuleLevel.WARNING]

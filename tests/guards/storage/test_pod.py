@@ -20,7 +20,7 @@ from guards.shared.text import printable
 from guards.shared.workload_access import KUBECONFIGS_SECRET, AccessRule, storage_secret_name
 from guards.storage import pod, trial
 from guards.storage.accounts import Accounts
-from guards.storage.profile import Profile, Step
+from guards.storage.profile import Profile, StepProfile
 from guards.storage.steps import Refused, StepContext
 from tests.guards.storage.test_sequence import MACHINE, WIPED, node
 from tests.support.api.faulty import reply
@@ -29,7 +29,7 @@ from tests.support.checks.sources import KEY, TOKEN, Source
 CHANGER = storage_secret_name(WIPED.kind)
 PROFILE = Profile(
     (),
-    {Phase.BEFORE_MACHINE: Step("record"), Phase.AFTER_MACHINE: Step("purge", changes=True)},
+    {Phase.BEFORE_MACHINE: StepProfile("record"), Phase.AFTER_MACHINE: StepProfile("purge", changes=True)},
     reads=(
         AccessRule("", ("configmaps",), ("list",), "rook-ceph", advisory=True),  # which the account never has
         AccessRule("apps", ("deployments",), ("list",), "rook-ceph"),
@@ -57,7 +57,7 @@ class Workload(Source):
             json.dumps(MACHINE | {STORAGE_ENTRY_INPUT: encode_storage([WIPED])} | values).encode()
         ).decode()
         log = self.folder / "termination-log"
-        code = pod.Pod(self.folder, self.folder / "outputs", log, sleep).main(verb, encoded)
+        code = pod.StepPod(self.folder, self.folder / "outputs", log, sleep).main(verb, encoded)
         return code, log.read_text() if log.exists() else ""
 
 
@@ -92,7 +92,7 @@ def test_step_that_changes_nothing_cannot_get_the_other_client(workload):
 
 @pytest.mark.thorough
 def test_step_that_may_change_gets_the_other_client_and_repeats_a_refused_attempt(workload, monkeypatch):
-    monkeypatch.setitem(PROFILE.steps, Phase.BEFORE_MACHINE, Step("set a flag", changes=True))
+    monkeypatch.setitem(PROFILE.steps, Phase.BEFORE_MACHINE, StepProfile("set a flag", changes=True))
     workload.system.record = lambda call: {"is_reader": call.changer() is call.reader}
     workload.system.prepare = Mock(side_effect=[Refused("no manager"), []])
     assert workload.run("beforeMachine", sleep=lambda _: None) == (Exit.DONE, "")
@@ -198,7 +198,9 @@ def offline(tmp_path, monkeypatch):
     encoded = base64.b64encode(
         json.dumps(MACHINE | {STORAGE_ENTRY_INPUT: encode_storage([WIPED]), "nodes": "a"}).encode()
     ).decode()
-    parts.run = lambda verb: pod.Pod(tmp_path, parts.outputs, parts.log, pytest.fail, lambda: 1000).main(verb, encoded)
+    parts.run = lambda verb: pod.StepPod(tmp_path, parts.outputs, parts.log, pytest.fail, lambda: 1000).main(
+        verb, encoded
+    )
     return parts
 
 
@@ -242,7 +244,7 @@ def test_log_is_not_buffered_and_a_pause_ends(monkeypatch):
     monkeypatch.setattr("sys.stdout", stdout := Mock())
     monkeypatch.setattr(pod, "threading", threading := Mock())
     pod._log("purge osd.0")
-    pod.Pod().sleep(5)
+    pod.StepPod().sleep(5)
     stdout.flush.assert_called_once()
     threading.Event().wait.assert_called_once_with(5)
 

@@ -14,14 +14,14 @@ from guards.shared.hooks import GONE_AT_INPUT, HOOK_INPUTS, OTHER_RECORDS_INPUT,
 from guards.shared.remedies import Risk, inspection_remedy, safe_remedy
 from guards.shared.storage import Disks, StorageEntry, StorageKind
 from guards.storage.capacity import Capacity, find_capacity_shortage
-from guards.storage.profile import Profile, Step, retry_timeout_seconds
+from guards.storage.profile import Profile, StepProfile, retry_timeout_seconds
 from guards.storage.sequence import StepSequence
-from guards.storage.steps import MAX_EVIDENCE_AGE_SECONDS, Action, Refused, StepContext
+from guards.storage.steps import MAX_EVIDENCE_AGE_SECONDS, Refused, StepContext, StorageAction
 
 START = datetime(2030, 1, 1, tzinfo=UTC)
 WIPED = StorageEntry(StorageKind.ROOK, Disks.WIPED, "rook-ceph", 300)
 KEPT = replace(WIPED, disks=Disks.KEPT)
-PROFILE = Profile((), {phase: Step("", changes=True) for phase in Phase}, manual="purge them yourself")
+PROFILE = Profile((), {phase: StepProfile("", changes=True) for phase in Phase}, manual="purge them yourself")
 MACHINE = {"namespace": "default", "cluster": "homelab", "machine": "w-1", "node": "host"}
 FULL = Capacity(
     "disks", 2, 2, (inspection_remedy("see the likeliest cause", "look"), safe_remedy("fix the other", "fix"))
@@ -103,17 +103,17 @@ class World:
         return {"disks": list(self.disks)} if self.disks else {}
 
     def prepare(self, call, record):
-        return [Action("set the flag", lambda: setattr(self, "flagged", True))]
+        return [StorageAction("set the flag", lambda: setattr(self, "flagged", True))]
 
     def release(self, call, record):
-        return [Action("clear the flag", lambda: setattr(self, "flagged", False))]
+        return [StorageAction("clear the flag", lambda: setattr(self, "flagged", False))]
 
     def await_return(self, call, record):
         if not self.back:
             raise Refused("disk a is not back")
 
     def prompt(self, call, record):
-        return [Action("look again", lambda: self.prompts.append(self.seconds))]
+        return [StorageAction("look again", lambda: self.prompts.append(self.seconds))]
 
     def capacity(self, call, record):
         return [self.room]
@@ -124,8 +124,10 @@ class World:
         if self.errors:
             raise self.errors.pop(0)
 
-        def purge(disk: str) -> Action:
-            return Action(f"purge {disk}", lambda: self.discarded.update({disk: (self.seconds, self.seconds - read)}))
+        def purge(disk: str) -> StorageAction:
+            return StorageAction(
+                f"purge {disk}", lambda: self.discarded.update({disk: (self.seconds, self.seconds - read)})
+            )
 
         return [purge(disk) for disk in record["disks"] if disk not in self.discarded]
 
@@ -409,7 +411,7 @@ def test_failed_preparation_is_undone():
         raise Refused("no quorum", final=True)
 
     world = World(KEPT)
-    world.prepare = lambda call, record: [*World.prepare(world, call, record), Action("set another", fail)]
+    world.prepare = lambda call, record: [*World.prepare(world, call, record), StorageAction("set another", fail)]
     with pytest.raises(Refused, match="no quorum"):
         world.before()
     assert not world.flagged

@@ -6,7 +6,7 @@ from typing import Any
 
 import pytest
 
-from guards.judge.findings import Level
+from guards.judge.findings import RuleLevel
 from guards.judge.rules import judge
 from guards.judge.successor import NO_LOCATION, Capabilities, ConfigObject, Successor
 from guards.judge.talos import validation
@@ -55,14 +55,14 @@ def machine(
     )
 
 
-def said(successor: Successor, level: Level = Level.ERROR) -> list[tuple[str, str]]:
+def said(successor: Successor, level: RuleLevel = RuleLevel.ERROR) -> list[tuple[str, str]]:
     """Return the rule and the object of each finding of one level."""
     found = list(judge(successor, RULES))
     assert not any(SECRET in each.text for _, each in found)
     return [(rule.name, str(each.part)) for rule, each in found if each.level is level]
 
 
-def rules(successor: Successor, level: Level = Level.ERROR) -> list[str]:
+def rules(successor: Successor, level: RuleLevel = RuleLevel.ERROR) -> list[str]:
     return [rule for rule, _ in said(successor, level)]
 
 
@@ -79,12 +79,12 @@ def test_known_fault_is_refused_without_talosctl(rule: str) -> None:
 
 @pytest.mark.parametrize("case", HEALTHY)
 def test_healthy_configuration_is_neither_refused_nor_warned_about(case: str) -> None:
-    assert rules(machine(HEALTHY[case])) == rules(machine(HEALTHY[case]), Level.WARNING) == []
+    assert rules(machine(HEALTHY[case])) == rules(machine(HEALTHY[case]), RuleLevel.WARNING) == []
 
 
 @pytest.mark.thorough
 def test_talosctl_agrees_with_the_built_in_rules(real: Capabilities) -> None:
-    def verdict(spec: Spec) -> list[Level]:
+    def verdict(spec: Spec) -> list[RuleLevel]:
         successor = machine(spec, capabilities=real)
         return [each.level for each in validation.validate_with_talosctl(successor, render_config(successor))]
 
@@ -99,14 +99,14 @@ def test_talosctl_agrees_with_the_built_in_rules(real: Capabilities) -> None:
         )
     ]
     for spec in predicted:
-        assert (verdict(spec), len(rules(machine(spec)))) == ([Level.ERROR], 1), spec
+        assert (verdict(spec), len(rules(machine(spec)))) == ([RuleLevel.ERROR], 1), spec
 
 
 @pytest.mark.thorough
 @pytest.mark.parametrize("kind", ["Metal3MachineTemplate", "AWSMachineTemplate", ""])
 def test_rule_of_metal_mode_only_warns_where_the_platform_is_unknown(kind: str, real: Capabilities) -> None:
     successor = machine(strategic(ARGUMENTS), kind, capabilities=real)
-    assert (rules(successor), rules(successor, Level.WARNING)) == ([], ["kernel_arguments"])
+    assert (rules(successor), rules(successor, RuleLevel.WARNING)) == ([], ["kernel_arguments"])
 
 
 @pytest.mark.parametrize("kind", [SIDERO, "DevMachineTemplate"])
@@ -117,14 +117,14 @@ def test_kernel_arguments_are_refused_on_metal(kind: str) -> None:
 @pytest.mark.parametrize(
     ("verb", "path", "level"),
     [
-        ("create", "/variant/a", Level.ERROR),
-        ("create", "/etc/cri/conf.d/30-other.part", Level.ERROR),
-        ("create", "/etc/kubernetes/manifests/below/a.yaml", Level.ERROR),
-        ("''", "/var/a", Level.ERROR),
-        ("overwrite", "/var/a", Level.WARNING),
+        ("create", "/variant/a", RuleLevel.ERROR),
+        ("create", "/etc/cri/conf.d/30-other.part", RuleLevel.ERROR),
+        ("create", "/etc/kubernetes/manifests/below/a.yaml", RuleLevel.ERROR),
+        ("''", "/var/a", RuleLevel.ERROR),
+        ("overwrite", "/var/a", RuleLevel.WARNING),
     ],
 )
-def test_file_that_talos_cannot_write_is_reported_on_any_platform(verb: str, path: str, level: Level) -> None:
+def test_file_that_talos_cannot_write_is_reported_on_any_platform(verb: str, path: str, level: RuleLevel) -> None:
     assert rules(machine(strategic(file(verb, path)), "AWSMachineTemplate"), level) == ["unwritable_file"]
 
 
@@ -150,7 +150,7 @@ def test_unknown_provider_is_not_checked_where_it_matters() -> None:
     cautious = machine(NAMED, capabilities=Capabilities(assumes_provider=False))
     assert rules(cautious) == []
     for successor, matters in ((cautious, True), (machine(strategic(LINK)), True), (machine(strategic(DISK)), False)):
-        assert ("too_new_for_the_provider" in rules(successor, Level.NOT_CHECKED)) is matters
+        assert ("too_new_for_the_provider" in rules(successor, RuleLevel.NOT_CHECKED)) is matters
 
 
 @pytest.mark.parametrize(
@@ -191,13 +191,16 @@ def test_patches_of_sidero_come_last(spec: Spec, of_class: Spec, servers: list[S
 @pytest.mark.parametrize(("of_class", "servers"), [(None, None), ({}, None), (None, [{}])])
 def test_missing_disk_is_not_checked_while_an_unseen_patch_may_set_it(of_class: Any, servers: Any) -> None:
     successor = machine(strategic(), SIDERO, of_class, servers)
-    assert (rules(successor), rules(successor, Level.NOT_CHECKED)) == ([], ["no_install_disk", "unseen_sidero_patches"])
+    assert (rules(successor), rules(successor, RuleLevel.NOT_CHECKED)) == (
+        [],
+        ["no_install_disk", "unseen_sidero_patches"],
+    )
 
 
 def test_other_providers_need_no_disk_but_dropping_it_is_a_warning() -> None:
     assert list(judge(machine(strategic(), "AWSMachineTemplate"), RULES)) == []
     dropped = machine(operations(("add", "/machine/install", {"wipe": True})), "Metal3MachineTemplate")
-    assert (rules(dropped), rules(dropped, Level.WARNING)) == ([], ["no_install_disk"])
+    assert (rules(dropped), rules(dropped, RuleLevel.WARNING)) == ([], ["no_install_disk"])
 
 
 @pytest.mark.thorough
@@ -206,7 +209,7 @@ def test_talosctl_validates_a_limited_number_of_servers(real: Capabilities, monk
     bad = [strategic(f"machine: {{install: {{wipe: {SECRET}{number}}}}}") for number in (0, 0, 1, 2)]
     successor = machine(strategic(DISK), SIDERO, {}, bad, capabilities=real)
     assert said(successor) == [("rejected_by_talosctl", f"Server s{number}") for number in range(3)]
-    assert said(successor, Level.NOT_CHECKED) == [("rejected_by_talosctl", "Server s3")]
+    assert said(successor, RuleLevel.NOT_CHECKED) == [("rejected_by_talosctl", "Server s3")]
 
 
 @pytest.mark.thorough

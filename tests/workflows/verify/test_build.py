@@ -4,12 +4,12 @@ for each problem.
 
 import pytest
 
-from workflows.verify.findings import Level, VerifyFinding, build_and_verify_command
+from workflows.verify.findings import Severity, VerifyFinding, build_and_verify_command
 from workflows.verify.kustomize.build import Build
 from workflows.verify.kustomize.merge import KustomizeError, MissingTarget
 from workflows.verify.kustomize.transforms import NamespaceMove
 from workflows.verify.objects import Object
-from workflows.yamls.located import Node, SourceLocation, to_node
+from workflows.yamls.located import SourceLocation, YamlNode, to_node
 
 FILE = "lab/kustomization.yaml"
 HERE = SourceLocation(FILE, 3)
@@ -22,7 +22,7 @@ def part(name: str) -> Build:
         name,
         [POOL],
         [Object(POOL.root)],
-        [NamespaceMove(POOL, Node("lab", HERE))],
+        [NamespaceMove(POOL, YamlNode("lab", HERE))],
         folders={name},
         files={f"{name}/x.yaml"},
     )
@@ -66,12 +66,14 @@ def test_build_error_suggests_kustomize_build_or_an_editor_command(
 ) -> None:
     build = Build("lab", files={FILE}, build_command=prints)
     build.add_error(place, "is empty")
-    assert build.problems == [VerifyFinding("build", Level.ERROR, place, place.path, "is empty", command)]
+    assert build.problems == [VerifyFinding("build", Severity.ERROR, place, place.path, "is empty", command)]
 
 
 @pytest.mark.parametrize("prints", ["", "helm template lab"])
-@pytest.mark.parametrize("level", Level)
-def test_finding_for_unverifiable_content_suggests_a_command_to_render_and_verify_it(level: Level, prints: str) -> None:
+@pytest.mark.parametrize("level", Severity)
+def test_finding_for_unverifiable_content_suggests_a_command_to_render_and_verify_it(
+    level: Severity, prints: str
+) -> None:
     """An `unread` warning means that external objects were not loaded, so it marks the build as
     incomplete (`partial`).
     """
@@ -79,9 +81,9 @@ def test_finding_for_unverifiable_content_suggests_a_command_to_render_and_verif
     build.add_unsupported(HERE, "is a chart", level)
     command = build_and_verify_command(prints or "kustomize build lab")
     assert build.problems == [VerifyFinding("unread", level, HERE, FILE, "is a chart", command)]
-    assert build.is_partial is (level is Level.WARNING)
+    assert build.is_partial is (level is Severity.WARNING)
     build.add_unsupported(HERE, "may change it")
-    assert (build.problems[1].level, build.is_partial) == (Level.ERROR, level is Level.WARNING)
+    assert (build.problems[1].level, build.is_partial) == (Severity.ERROR, level is Severity.WARNING)
 
 
 @pytest.mark.parametrize(

@@ -8,7 +8,7 @@ from tests.support.verify.trees import built
 from workflows.manifests.kustomize import FILE_NAMES
 from workflows.verify.files import Worktree
 from workflows.verify.kustomize.build import Build
-from workflows.verify.kustomize.reader import Reader, folder_contains
+from workflows.verify.kustomize.reader import KustomizationReader, folder_contains
 from workflows.verify.sources import Sources
 
 POOL = "apiVersion: g.io/v1\nkind: Pool\nmetadata: {name: x}\n"
@@ -116,4 +116,4 @@ def test_path_counts_as_inside_a_folder_only_if_it_is_that_folder_or_below_it(
 
 def test_empty_env_file_of_a_kustomize_generator_gives_empty_text(tmp_path: Path) -> None:
     (tmp_path / "a.env").touch()
-    assert Reader(Sources(Worktree()), restricted=True).read_text(str(tmp_path), "a.env") == ""
+    assert KustomizationReader(Sources(Worktree()), restricted=True).read_text(str(tmp_path), "a.env") == ""

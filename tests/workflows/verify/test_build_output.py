@@ -11,7 +11,7 @@ import pytest
 
 from tests.support.verify.trees import built, written
 from workflows.verify.files import Worktree
-from workflows.verify.findings import Level
+from workflows.verify.findings import Severity
 from workflows.verify.kustomize.builder import Builder
 from workflows.verify.sources import Sources
 from workflows.yamls.reading import parse_documents
@@ -149,7 +149,7 @@ def test_ksops_generator_is_recognized_and_unknown_generator_gives_a_warning(inl
     build = built(tmp_path, {"kustomization.yaml": f"generators:\n{entries}", "ksops.yaml": KSOPS, "other.yaml": other})
     assert [(item.group, item.kind) for item in build.generators] == [("viaduct.ai", "ksops")]
     assert [(each.rule, each.level, each.text) for each in build.problems] == [
-        ("unread", Level.WARNING, "generator ksops s: what it makes is not verified")
+        ("unread", Severity.WARNING, "generator ksops s: what it makes is not verified")
     ]
     read = {"kustomization.yaml", "secret.yaml", *(() if inline else ("ksops.yaml", "other.yaml"))}
     assert build.files == {f"{tmp_path}/{name}" for name in read}

@@ -15,9 +15,9 @@ from workflows.verify import charts
 from workflows.verify.charts import Charts, Release
 from workflows.verify.findings import VerifyFinding
 from workflows.verify.kustomize.build import Build
-from workflows.yamls.located import Node, SourceLocation
+from workflows.yamls.located import SourceLocation, YamlNode
 
-AT = Node({}, SourceLocation("apps/lab.yaml", 7))
+AT = YamlNode({}, SourceLocation("apps/lab.yaml", 7))
 RELEASE = Release("lab", "", (), AT)
 
 

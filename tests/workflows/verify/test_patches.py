@@ -8,7 +8,7 @@ from workflows.verify.kustomize.merge import KustomizeError, strategic_merge
 from workflows.verify.kustomize.operations import apply_operations
 from workflows.verify.kustomize.selectors import matches_target
 from workflows.verify.objects import Object
-from workflows.yamls.located import Node, SourceLocation, to_node
+from workflows.yamls.located import SourceLocation, YamlNode, to_node
 
 HERE, THERE = SourceLocation("f", 1), SourceLocation("p", 7)
 DOCUMENT = {"a": [1, {"b": 2}, 3], "c": {"d": None, "~1": 4}, "e": True}
@@ -115,7 +115,7 @@ def test_number_or_boolean_that_a_merge_patch_writes_over_a_quoted_value_becomes
     style: str, new: Any, value: Any, quoted: bool
 ) -> None:
     """As in kustomize, a number merged into a quoted value becomes a string."""
-    found = strategic_merge(Node("old", HERE, style), Node(new, THERE))
+    found = strategic_merge(YamlNode("old", HERE, style), YamlNode(new, THERE))
     assert found is not None
     assert (found.value, found.is_quoted, found.place) == (value, quoted, THERE)
 
@@ -134,7 +134,7 @@ def test_merge_patch_fails_if_it_changes_a_fields_type_such_as_from_a_list_to_a_
 ) -> None:
     with pytest.raises(KustomizeError, match=why):
         strategic_merge(to_node(below, HERE), to_node(patch, THERE))
-    found = strategic_merge(Node(None, HERE), to_node(patch, THERE))
+    found = strategic_merge(YamlNode(None, HERE), to_node(patch, THERE))
     assert found is not None
     assert found.to_python() == patch
 

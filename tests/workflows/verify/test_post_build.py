@@ -12,7 +12,7 @@ from tests.support.verify.trees import (
 )
 from workflows.verify.appliers.substitution import Variables
 from workflows.verify.objects import Object
-from workflows.yamls.located import Node
+from workflows.yamls.located import YamlNode
 from workflows.yamls.reading import parse_documents
 
 
@@ -84,7 +84,7 @@ GIVEN = """spec: {postBuild: {substitute: {A: MiXed, L: mixed, B: true, N: "a\\n
 def test_variable_expression_gives_the_same_result_as_flux_envsubst(text: str) -> None:
     (node,) = parse_documents(GIVEN, "f")
     variables = Variables(node)
-    item = Object(Node({"a": Node(text, node.place)}, node.place))
+    item = Object(YamlNode({"a": YamlNode(text, node.place)}, node.place))
     assert (variables.substitute(item).plain, variables.invalid_nodes) == ({"a": SUBSTITUTED[text]}, [])
 
 

@@ -5,11 +5,11 @@ from pathlib import Path
 import pytest
 
 from workflows.verify.judge import verify_folder
-from workflows.yamls.located import Node
+from workflows.yamls.located import YamlNode
 from workflows.yamls.reading import parse_documents
 
 
-def one(text: str) -> Node:
+def one(text: str) -> YamlNode:
     (found,) = parse_documents(text, "f")
     return found
 

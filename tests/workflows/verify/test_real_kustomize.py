@@ -17,7 +17,7 @@ from hypothesis import strategies as st
 from tests.workflows.verify import machines
 from tests.workflows.verify.random_trees import tree, write
 from workflows.verify.files import Worktree
-from workflows.verify.findings import Level, VerifyFinding
+from workflows.verify.findings import Severity, VerifyFinding
 from workflows.verify.judge import verify_folder
 from workflows.verify.kustomization_form import KUSTOMIZATION_SCHEMA
 from workflows.verify.kustomize.build import Build
@@ -46,7 +46,7 @@ def read(folder: Path) -> tuple[Build, list[VerifyFinding]]:
     sources = Sources(Worktree())
     build = Builder(sources).build(str(folder))
     problems = [*build.problems, *(each for several in sources.problems.values() for each in several)]
-    return build, [each for each in problems if each.level is Level.ERROR]
+    return build, [each for each in problems if each.level is Severity.ERROR]
 
 
 def custom(items: list[dict[str, Any]]) -> dict[tuple[str, ...], dict[str, Any]]:

@@ -6,7 +6,7 @@ from typing import Any
 
 import pytest
 
-from workflows.verify.findings import RULES, Level, VerifyFinding, make_error, make_warning
+from workflows.verify.findings import RULES, Severity, VerifyFinding, make_error, make_warning
 from workflows.verify.form import ReportFormat
 from workflows.verify.judge import Report
 from workflows.verify.render import SARIF_SCHEMA, format_summary, render_report
@@ -34,13 +34,13 @@ REPORT = Report(
 @pytest.mark.parametrize("command", [{}, {"next": "kubectl get sensors.argoproj.io"}])
 def test_warning_and_error_findings_have_the_same_fields_except_for_the_level(command: dict[str, str]) -> None:
     about = ("lock", "Sensor s", SourceLocation("x.yaml", 3), "takes no lock")
-    assert make_warning(*about, **command) == replace(make_error(*about, **command), level=Level.WARNING)
+    assert make_warning(*about, **command) == replace(make_error(*about, **command), level=Severity.WARNING)
 
 
 def test_finding_without_its_own_fix_command_suggests_opening_the_file_at_its_line_in_an_editor() -> None:
     found = make_error("lock", "Sensor s", SourceLocation("-x.yaml", 3), "takes no lock")
     assert found == VerifyFinding(
-        "lock", Level.ERROR, found.place, "Sensor s", found.text, "${EDITOR:-vi} +3 ./-x.yaml"
+        "lock", Severity.ERROR, found.place, "Sensor s", found.text, "${EDITOR:-vi} +3 ./-x.yaml"
     )
     assert (
         make_error("lock", "Sensor s", found.place, "", next="kubectl get sensors.argoproj.io").next

@@ -8,7 +8,7 @@ from pathlib import Path
 import pytest
 
 from tests.support.verify.trees import application, flux, line_of, part, ruled
-from workflows.verify.findings import Level
+from workflows.verify.findings import Severity
 from workflows.verify.rules.secrets import check_decryption
 
 SECRET = "apiVersion: v1\nkind: Secret\nmetadata: {name: s}\nstringData: {a: 'ENC[x]'}\nsops: {mac: 'ENC[y]'}\n"
@@ -101,13 +101,13 @@ def test_verify_reports_an_encrypted_secret_that_argo_cd_or_flux_would_apply_wit
 @pytest.mark.parametrize(
     ("options", "expected"),
     [
-        ("", ("ksops g", Level.WARNING, "apiVersion: viaduct.ai/v1")),
-        (OPTIONS, ("argocd-cm", Level.ERROR, "  kustomize.buildOptions: --enable-alpha-plugins")),
+        ("", ("ksops g", Severity.WARNING, "apiVersion: viaduct.ai/v1")),
+        (OPTIONS, ("argocd-cm", Severity.ERROR, "  kustomize.buildOptions: --enable-alpha-plugins")),
         (f"{OPTIONS} --enable-exec", None),
     ],
 )
 def test_verify_reports_that_argo_cd_lacks_the_kustomize_build_options_that_ksops_needs(
-    options: str, expected: tuple[str, Level, str] | None, tmp_path: Path
+    options: str, expected: tuple[str, Severity, str] | None, tmp_path: Path
 ) -> None:
     """Without `--enable-alpha-plugins --enable-exec`, the ksops Secrets are silently omitted from the build.
 

@@ -7,7 +7,7 @@ import pytest
 from tests.support.verify.trees import written
 from workflows.verify.files import Worktree
 from workflows.verify.sources import Sources
-from workflows.yamls.located import Node, SourceLocation
+from workflows.yamls.located import SourceLocation, YamlNode
 
 MANIFEST = "apiVersion: g.io/v1\nkind: Pool\nmetadata: {name: x}\n"
 
@@ -51,7 +51,7 @@ def test_inline_patch_error_has_the_line_number_of_the_enclosing_file(
     style: str, text: str, line: int, level: str
 ) -> None:
     sources = Sources(Worktree())
-    assert sources.parse_inline(Node(text, SourceLocation("kustomization.yaml", 7), style)) == []
+    assert sources.parse_inline(YamlNode(text, SourceLocation("kustomization.yaml", 7), style)) == []
     assert [each[:2] for each in problems(sources)] == [(line, level)]
 
 
@@ -59,7 +59,7 @@ def test_objects_and_inline_documents_keep_their_line_numbers(tmp_path: Path) ->
     sources = Sources(Worktree())
     path = f"{written(tmp_path, {'x.yaml': f'---{chr(10)}{MANIFEST}'})}/x.yaml"
     assert [(item.name, item.place("metadata")) for item in sources.objects(path)] == [("x", SourceLocation(path, 4))]
-    (found,) = sources.parse_inline(Node("a:\n  b: 1\n", SourceLocation("kustomization.yaml", 7), "|"))
+    (found,) = sources.parse_inline(YamlNode("a:\n  b: 1\n", SourceLocation("kustomization.yaml", 7), "|"))
     assert found.find_nearest("a", "b")[0].place == SourceLocation("kustomization.yaml", 9)
 
 
@@ -83,7 +83,7 @@ def test_json_file_indented_with_tabs_is_parsed(tmp_path: Path) -> None:
 
 def test_excessive_nesting_is_reported_at_the_line_where_it_begins() -> None:
     sources = Sources(Worktree())
-    sources.parse_inline(Node("[" * 900 + "]" * 900, SourceLocation("x.yaml", 7), "|"))
+    sources.parse_inline(YamlNode("[" * 900 + "]" * 900, SourceLocation("x.yaml", 7), "|"))
     assert problems(sources) == [(8, "error", "is nested too deeply, at most 200 levels are read")]
 
 

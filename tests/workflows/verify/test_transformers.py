@@ -7,7 +7,7 @@ import pytest
 from workflows.verify.kustomize import generators, transforms
 from workflows.verify.kustomize.merge import KustomizeError, MissingTarget
 from workflows.verify.objects import Object
-from workflows.yamls.located import Node, SourceLocation, to_node
+from workflows.yamls.located import SourceLocation, YamlNode, to_node
 from workflows.yamls.reading import parse_documents
 
 HERE, THERE = SourceLocation("lab/f.yaml", 1), SourceLocation("lab/kustomization.yaml", 7)
@@ -18,7 +18,7 @@ def item(kind: str, name: str = "x", version: str = "v1", **more: Any) -> Object
     return Object(to_node({"apiVersion": version, "kind": kind, "metadata": metadata, **more}, HERE))
 
 
-def entry(content: Any) -> Node:
+def entry(content: Any) -> YamlNode:
     return to_node(content, THERE)
 
 
@@ -110,7 +110,7 @@ def test_duplicate_object_is_kept_once_and_reported_with_first_location() -> Non
 def test_kustomize_namespace_transformer_records_each_object_that_it_moves_out_of_another_namespace(
     thing: Object, after: dict[str, str], told: bool
 ) -> None:
-    (found,), moves = transforms.set_namespace([thing], Node("lab", THERE))
+    (found,), moves = transforms.set_namespace([thing], YamlNode("lab", THERE))
     assert found.plain["metadata"] == after
     assert [move.item for move in moves] == [thing] * told
 

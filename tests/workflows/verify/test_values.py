@@ -5,7 +5,7 @@ from typing import Any
 
 import pytest
 
-from workflows.yamls.located import Node, SourceLocation, to_node
+from workflows.yamls.located import SourceLocation, YamlNode, to_node
 from workflows.yamls.reading import parse_documents, parse_plain_scalar
 
 VALUES: dict[str, Any] = {
@@ -62,8 +62,8 @@ def test_looking_up_a_missing_yaml_path_returns_the_deepest_existing_node_and_th
 
 
 def test_transforming_the_scalars_of_a_yaml_tree_reuses_its_unchanged_nodes() -> None:
-    def louder(node: Node) -> Node:
-        return Node("X", node.place) if node.value == "x" else node
+    def louder(node: YamlNode) -> YamlNode:
+        return YamlNode("X", node.place) if node.value == "x" else node
 
     changed = NODE.map_scalars(louder)
     assert changed.to_python() == {"a": {"b": ["X", None, {"c": 1}]}, "empty": {}, "none": None}

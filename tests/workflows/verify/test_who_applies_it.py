@@ -7,7 +7,7 @@ from pathlib import Path
 import pytest
 
 from tests.support.verify.trees import CLUSTER, KUSTOMIZED, application, flux, report, said, texts, told, written
-from workflows.verify.findings import Level
+from workflows.verify.findings import Severity
 
 CLASSY = "apiVersion: cluster.x-k8s.io/v1beta2\nkind: Cluster\nmetadata: {name: classy}\nspec: {topology: {class: x}}\n"
 OTHER = "apiVersion: apps/v1\nkind: Deployment\nmetadata: {{name: {0}, namespace: a}}\n"
@@ -63,7 +63,7 @@ def test_verify_warns_about_manifests_that_it_cannot_read_and_suggests_a_command
     files: dict[str, str], command: str, tmp_path: Path
 ) -> None:
     (found,) = (each for each in report(written(tmp_path, KUSTOMIZED | files)).findings if each.rule == "unread")
-    assert found.level == Level.WARNING
+    assert found.level == Severity.WARNING
     assert command in found.next
 
 

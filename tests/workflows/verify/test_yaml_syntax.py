@@ -5,11 +5,11 @@ from typing import Any
 import pytest
 
 from guards.shared import yaml_reading as reading
-from workflows.yamls.located import Node
+from workflows.yamls.located import YamlNode
 from workflows.yamls.reading import InvalidYaml, ValueQuota, YamlLimitExceeded, parse_documents
 
 
-def one(text: str, before: int = 0) -> Node:
+def one(text: str, before: int = 0) -> YamlNode:
     (found,) = parse_documents(text, "f", before)
     return found
 

@@ -27,7 +27,7 @@ from workflows.doctor.facts import DoctorFacts
 from workflows.doctor.kinds import ALL_NAMESPACES, DEPLOYMENT, POLICY, SERVICE_ACCOUNT
 from workflows.doctor.rows import ResultRow, Severity, failure_row, good, warning_row
 from workflows.holding.deployments import (
-    Controller,
+    ProviderController,
     find_container,
     find_provider_deployments,
     format_version,
@@ -224,12 +224,12 @@ def check_watch_mode_providers(facts: DoctorFacts) -> Iterator[ResultRow]:
                 yield row.for_cluster(f"{cluster.namespace}/{cluster.name}")
 
 
-def _find_controllers(facts: DoctorFacts, cluster: Cluster, adapter: Adapter) -> tuple[Controller, ...]:
+def _find_controllers(facts: DoctorFacts, cluster: Cluster, adapter: Adapter) -> tuple[ProviderController, ...]:
     deployments = find_provider_deployments(adapter, facts.list_objects(DEPLOYMENT, ALL_NAMESPACES), cluster.namespace)
     return tuple(read_controller(deployment, adapter) for deployment in deployments)
 
 
-def report_controllers(adapter: Adapter, controllers: tuple[Controller, ...]) -> Iterator[ResultRow]:
+def report_controllers(adapter: Adapter, controllers: tuple[ProviderController, ...]) -> Iterator[ResultRow]:
     """Yield a row for each controller of a provider that has no known gap.
 
     A gate on DELETE requests depends on the controller's ServiceAccount, and any other gate on its version. The row is

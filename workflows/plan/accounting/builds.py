@@ -14,14 +14,14 @@ from workflows.plan.accounting.fields import plain_at, walk_leaves
 from workflows.plan.accounting.model import BlindSpot, GitRange, Paths
 from workflows.plan.accounting.readers import ApplierChange, value_references
 from workflows.verify.appliers.model import Applier
-from workflows.verify.findings import Level
+from workflows.verify.findings import Severity
 from workflows.verify.kustomize import generators
 from workflows.verify.kustomize.build import Build
 from workflows.verify.kustomize.limits import UNSUPPORTED_KEYS, may_rewrite
 from workflows.verify.objects import Object
 from workflows.verify.tree import AppliedObject, Tree
 from workflows.yamls.ambiguous import find_ambiguous_change
-from workflows.yamls.located import Node, SourceLocation
+from workflows.yamls.located import SourceLocation, YamlNode
 
 _SUPPORTED_KEYS = {
     "apiVersion",
@@ -83,7 +83,7 @@ def copies_values(tree: Tree, build: Build) -> bool:
     return any(any(map(content.at, _VALUE_COPYING_KEYS)) for _, content in read_kustomizations(tree, build))
 
 
-def read_kustomizations(tree: Tree, build: Build) -> Iterator[tuple[str, Node]]:
+def read_kustomizations(tree: Tree, build: Build) -> Iterator[tuple[str, YamlNode]]:
     """Yield the folder and the parsed content of each kustomization in the build."""
     for folder in sorted(build.folders):
         if content := tree.sources.kustomization(folder):
@@ -105,7 +105,7 @@ def _build_failures(
         parse_error = tree.sources.problems[path][0]
         yield only_file, BlindSpot(name=path, location=parse_error.place, text="cannot be parsed", files=files)
 
-    errors = [problem for problem in applier.problems if problem.level is Level.ERROR and problem.rule != "unread"]
+    errors = [problem for problem in applier.problems if problem.level is Severity.ERROR and problem.rule != "unread"]
     if errors:
         text = "does not build" if tree is commits.after else "did not build before, so earlier changes may be pending"
         yield None, BlindSpot(name=applier.label, location=errors[0].place, text=text, files=files)
@@ -172,7 +172,7 @@ def _files_under_keys(tree: Tree, build: Build, keys: set[str]) -> Iterator[str]
     """Yield every value of these keys as a path, because any of them may name a file."""
     for folder, content in read_kustomizations(tree, build):
         for key in keys:
-            for _, value in walk_leaves(content.at(key) or Node("", content.place)):
+            for _, value in walk_leaves(content.at(key) or YamlNode("", content.place)):
                 yield os.path.normpath(f"{folder}/{value}")
 
 
@@ -206,7 +206,7 @@ def _generated_objects(
                     yield item, blind_spot
 
 
-def _generator_entries(tree: Tree, build: Build) -> Iterator[tuple[str, str, Node]]:
+def _generator_entries(tree: Tree, build: Build) -> Iterator[tuple[str, str, YamlNode]]:
     """Yield the folder, the generated kind and the YAML of each `configMapGenerator` or `secretGenerator` entry."""
     for folder, content in read_kustomizations(tree, build):
         for key, kind in generators.GENERATED_KINDS.items():
@@ -214,7 +214,7 @@ def _generator_entries(tree: Tree, build: Build) -> Iterator[tuple[str, str, Nod
                 yield folder, kind, entry
 
 
-def _unread_inputs(commits: GitRange, tree: Tree, folder: str, kind: str, entry: Node) -> Paths:
+def _unread_inputs(commits: GitRange, tree: Tree, folder: str, kind: str, entry: YamlNode) -> Paths:
     """Return the changed files of a generator entry that the build did not read.
 
     The built-in build reads no file of a Secret, and none that is not text.
@@ -227,7 +227,7 @@ def _unread_inputs(commits: GitRange, tree: Tree, folder: str, kind: str, entry:
     return commits.filter_changed(paths)
 
 
-def _has_generator_entry_changed(commits: GitRange, folder: str, entry: Node) -> bool:
+def _has_generator_entry_changed(commits: GitRange, folder: str, entry: YamlNode) -> bool:
     """Return whether one of the two commits lacks this exact `secretGenerator` entry."""
     for tree in commits.trees:
         content = tree.sources.kustomization(folder)

@@ -23,7 +23,7 @@ from workflows.verify.kustomize.limits import HELM_CHART_KEYS
 from workflows.verify.objects import Object
 from workflows.verify.rules.topology import TOPOLOGY_PATH
 from workflows.verify.tree import APPLIER_KIND_PATTERN, AppliedObject, Tree, name_of
-from workflows.yamls.located import Node
+from workflows.yamls.located import YamlNode
 
 _MACHINE_HINTS_IN_CONTENT = re.compile(
     # Names of providers and of host management
@@ -104,11 +104,11 @@ class ChartClassifier:
             has_chart |= build.is_chart
         return has_chart or any(self._inflated_charts(applier))
 
-    def _kustomizations(self, applier: Applier) -> Iterator[Node]:
+    def _kustomizations(self, applier: Applier) -> Iterator[YamlNode]:
         for build in applier.builds:
             yield from (content for _, content in read_kustomizations(self._tree, build))
 
-    def _inflated_charts(self, applier: Applier) -> Iterator[Node]:
+    def _inflated_charts(self, applier: Applier) -> Iterator[YamlNode]:
         """Yield the kustomization entries that add objects which were not rendered, such as those of `helmCharts`."""
         for content in self._kustomizations(applier):
             for key in HELM_CHART_KEYS:

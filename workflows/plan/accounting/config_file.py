@@ -17,7 +17,7 @@ from workflows.verify.generated import CONFIG_FILE, export_command, is_generated
 from workflows.verify.objects import Object
 from workflows.verify.rules.references import BOOTSTRAP_REF_PATH, list_references
 from workflows.verify.tree import Tree
-from workflows.yamls.located import Node, SourceLocation
+from workflows.yamls.located import SourceLocation, YamlNode
 
 PoolSettings = dict[tuple[str, str, str], Any]
 """The settings that shape machines, by namespace, pool and the part of the pool's manifest that shows them."""
@@ -54,13 +54,13 @@ def _account_for_config(commits: GitRange, path: str) -> Iterator[FileAccount | 
             yield make_warning("unread", path, config.place, text, next=export_command(path))
 
 
-def _config_in(tree: Tree, path: str) -> Node:
+def _config_in(tree: Tree, path: str) -> YamlNode:
     """Return the parsed config file, or an empty mapping if this commit does not have it."""
     documents = tree.sources.documents(path)
-    return documents[0] if documents else Node({}, SourceLocation(path, 1))
+    return documents[0] if documents else YamlNode({}, SourceLocation(path, 1))
 
 
-def _unexported_setting(commits: GitRange, config: Node, old_config: Node) -> str:
+def _unexported_setting(commits: GitRange, config: YamlNode, old_config: YamlNode) -> str:
     """Name the first setting of machines that has changed while its manifest has not. Empty if there is none."""
     configured = _configured_values(commits.after, config)
     configured_before = _configured_values(commits.before, old_config)
@@ -76,7 +76,7 @@ def _unexported_setting(commits: GitRange, config: Node, old_config: Node) -> st
     return ""
 
 
-def _is_config(document: Node) -> bool:
+def _is_config(document: YamlNode) -> bool:
     """Return whether a YAML document is a config file of this tool.
 
     A chart's values can have a `clusters` list too. So a file that is not named `rollout.yaml` counts only if one of
@@ -88,7 +88,7 @@ def _is_config(document: Node) -> bool:
     return any(has_default_name or entry.at("infrastructure", "machines") for entry in document.items("clusters"))
 
 
-def _referenced_files(config: Node) -> Iterator[str]:
+def _referenced_files(config: YamlNode) -> Iterator[str]:
     """Yield the files of its patches and of its Python hooks."""
     for path, value in walk_leaves(config):
         if not isinstance(value, str):
@@ -100,11 +100,11 @@ def _referenced_files(config: Node) -> Iterator[str]:
             yield _resolve_path(config, hook_file)
 
 
-def _resolve_path(config: Node, name: str) -> str:
+def _resolve_path(config: YamlNode, name: str) -> str:
     return os.path.normpath(os.path.join(os.path.dirname(config.place.path), name))
 
 
-def _configured_values(tree: Tree, config: Node) -> PoolSettings:
+def _configured_values(tree: Tree, config: YamlNode) -> PoolSettings:
     """Return the settings of each exported pool according to the config file."""
     values: PoolSettings = {}
     for cluster in config.items("clusters"):
@@ -117,7 +117,7 @@ def _configured_values(tree: Tree, config: Node) -> PoolSettings:
     return values
 
 
-def _configured_parts(tree: Tree, config: Node, cluster: Node, pool: Node) -> dict[str, Any]:
+def _configured_parts(tree: Tree, config: YamlNode, cluster: YamlNode, pool: YamlNode) -> dict[str, Any]:
     """Return one pool's settings with the defaults filled in, under the same keys as `_exported_parts`."""
     settings = {key: node.to_python() for key, node in (config.entries("defaults") | pool.entries()).items()}
 

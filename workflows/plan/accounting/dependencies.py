@@ -15,7 +15,7 @@ from workflows.verify.kustomize.generators import HASH_SUFFIX
 from workflows.verify.objects import Object
 from workflows.verify.rules.references import list_secret_names
 from workflows.verify.tree import AppliedObject
-from workflows.yamls.located import Node
+from workflows.yamls.located import YamlNode
 
 _DATA_FIELDS = ("data", "stringData", "binaryData")
 _NON_DATA_REFERENCES = {"metadata", "selector", "clusterName", "serverClassRef", "serverRef", "environmentRef"}
@@ -62,7 +62,7 @@ def is_rendered_with(source: Object | None, item: Object) -> bool:
     """Return whether `source`, from which the build took its values, is a ConfigMap with the same data as `item`."""
     if source is None or source.kind != item.kind or item.kind != "ConfigMap":  # a build reads no Secret
         return False
-    absent = Node(None, item.root.place)
+    absent = YamlNode(None, item.root.place)
     return has_same_content(source.root.at("data") or absent, item.root.at("data") or absent)
 
 

@@ -12,7 +12,7 @@ from typing import Any
 from workflows.plan.accounting.kinds import MACHINE_DOMAINS, is_in_domains
 from workflows.verify.edits.values import FieldPath
 from workflows.verify.objects import Object
-from workflows.yamls.located import Node
+from workflows.yamls.located import YamlNode
 
 _DIRECTIVE_DOMAINS = (*MACHINE_DOMAINS, "fluxcd.io", "argoproj.io", "helm.sh")
 """The domains of the labels and annotations on which a controller of machines, or an applier, may act."""
@@ -40,7 +40,7 @@ _HARMLESS_SYNC_OPTIONS = ("Prune=", "Delete=", "PruneLast=", "SkipDryRunOnMissin
 _UNAPPLIED_FIELDS = ("status", "sops")
 
 
-def has_same_content(new_node: Node, old_node: Node) -> bool:
+def has_same_content(new_node: YamlNode, old_node: YamlNode) -> bool:
     """Return whether two nodes have the same content. Unlike `==`, this ignores locations, and tells 1 from true."""
     new, old = new_node.value, old_node.value
     if new is old:
@@ -54,22 +54,22 @@ def has_same_content(new_node: Node, old_node: Node) -> bool:
     return bool(new == old)
 
 
-def plain_at(node: Node, *path: str) -> Any:
+def plain_at(node: YamlNode, *path: str) -> Any:
     """Return the value at the path as plain Python data, or None if there is none."""
     child = node.at(*path)
     return child.to_python() if child else None
 
 
-def walk_leaves(node: Node, path: FieldPath = ()) -> Iterator[tuple[FieldPath, Any]]:
+def walk_leaves(node: YamlNode, path: FieldPath = ()) -> Iterator[tuple[FieldPath, Any]]:
     """Yield each scalar, empty list and empty mapping with its path."""
-    children: list[tuple[str | int, Node]] = [*node.entries().items(), *enumerate(node.items())]
+    children: list[tuple[str | int, YamlNode]] = [*node.entries().items(), *enumerate(node.items())]
     if not children:
         yield path, node.value
     for key, child in children:
         yield from walk_leaves(child, (*path, key))
 
 
-def diff_leaves(new: Node, old: Node) -> dict[FieldPath, tuple[Any, Any]]:
+def diff_leaves(new: YamlNode, old: YamlNode) -> dict[FieldPath, tuple[Any, Any]]:
     """Return the new and old value of each leaf that differs. A null differs from an absent field, as in Helm."""
     after = dict(walk_leaves(new))
     before = dict(walk_leaves(old))

@@ -21,7 +21,7 @@ from workflows.verify.inputs import find_chart_inputs
 from workflows.verify.kustomize.build import Build
 from workflows.verify.objects import APPLIER_KINDS, Object, group_pairs, objects_in
 from workflows.verify.tree import Tree
-from workflows.yamls.located import Node, SourceLocation
+from workflows.yamls.located import SourceLocation, YamlNode
 
 _KEYS_WITH_FILES = ("replacements", "transformers", "validators", "generators")
 """The kustomization keys whose files a build does not record, because it does not follow them."""
@@ -127,7 +127,7 @@ def has_chart(applier: Applier) -> bool:
     return any(build.is_chart for build in applier.builds)
 
 
-def value_references(applier: Applier) -> Iterator[tuple[Node, Object | None]]:
+def value_references(applier: Applier) -> Iterator[tuple[YamlNode, Object | None]]:
     """Yield each `substituteFrom` or `valuesFrom` entry, with its object if the tree has it."""
     for build in applier.builds:
         yield from build.value_sources

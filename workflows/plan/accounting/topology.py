@@ -22,7 +22,7 @@ from workflows.verify.rules.changes import pair_with_earlier
 from workflows.verify.rules.class_changes import TopologyCluster
 from workflows.verify.rules.references import class_inline_templates, class_template_refs
 from workflows.verify.tree import Tree
-from workflows.yamls.located import Node
+from workflows.yamls.located import YamlNode
 
 _UPGRADE_DELAY_ANNOTATIONS = (
     "topology.cluster.x-k8s.io/defer-upgrade",
@@ -88,22 +88,22 @@ def diff_topology(item: Object, old: Object) -> dict[FieldPath, tuple[Any, Any]]
     return changed_leaves
 
 
-def _shared_pools(item: Object, other: Object, path: tuple[str, ...]) -> dict[str, Node]:
+def _shared_pools(item: Object, other: Object, path: tuple[str, ...]) -> dict[str, YamlNode]:
     """Return the pools of `item` that `other` has too, by name."""
     names = {_pool_name(pool) for pool in other.root.items(*path)}
     return {_pool_name(pool): pool for pool in item.root.items(*path) if _pool_name(pool) in names}
 
 
-def _pool_name(pool: Node) -> str:
+def _pool_name(pool: YamlNode) -> str:
     return pool.text("name") or pool.text("class")  # in a ClusterClass, it has only the latter
 
 
-def _replace_at(node: Node, path: tuple[str, ...], content: dict[str, Node]) -> Node:
+def _replace_at(node: YamlNode, path: tuple[str, ...], content: dict[str, YamlNode]) -> YamlNode:
     """Return a copy of the node that has `content` at the path."""
     if not path:
-        return Node(content, node.place)
-    child = node.at(path[0]) or Node({}, node.place)
-    return Node(node.entries() | {path[0]: _replace_at(child, path[1:], content)}, node.place)
+        return YamlNode(content, node.place)
+    child = node.at(path[0]) or YamlNode({}, node.place)
+    return YamlNode(node.entries() | {path[0]: _replace_at(child, path[1:], content)}, node.place)
 
 
 def is_sized_outside_git(old: Object, path: FieldPath) -> bool:
@@ -166,7 +166,7 @@ def _rollout_inputs(revision: TopologyCluster) -> dict[str, Any]:
     return inputs
 
 
-def _topology_inputs(revision: TopologyCluster, spec: Node) -> dict[str, Any]:
+def _topology_inputs(revision: TopologyCluster, spec: YamlNode) -> dict[str, Any]:
     """Return the unevaluated parts of `spec.topology` and of its class, by the name that a message gives them."""
     cluster_class = topology.find_cluster_class(revision.tree, revision.applier, revision.cluster)
     inputs = {"topology.variables": plain_at(spec, "variables")}
@@ -188,7 +188,7 @@ def _topology_inputs(revision: TopologyCluster, spec: Node) -> dict[str, Any]:
     return inputs | _class_inputs(revision, spec, cluster_class)
 
 
-def _class_inputs(revision: TopologyCluster, spec: Node, cluster_class: Object) -> dict[str, Any]:
+def _class_inputs(revision: TopologyCluster, spec: YamlNode, cluster_class: Object) -> dict[str, Any]:
     """Return the unevaluated parts of the ClusterClass, such as its patches and variables."""
     paths = ("patches",), ("variables",), ("workers", "machinePools")
     unevaluated = [plain_at(cluster_class.root, "spec", *path) for path in paths]

@@ -27,10 +27,10 @@ from workflows.verify.appliers.parameters import (
 from workflows.verify.appliers.pruning import CASCADE_FINALIZER
 from workflows.verify.findings import make_error
 from workflows.verify.objects import Object
-from workflows.yamls.located import Node, SourceLocation
+from workflows.yamls.located import SourceLocation, YamlNode
 
 KeyPath = tuple[str | int, ...]
-RenderOption = tuple[KeyPath, Node]
+RenderOption = tuple[KeyPath, YamlNode]
 """The key path and YAML node of an option such as `kustomize` or `helm`, in a source of the template."""
 RENDER_OPTION_KEYS = ("kustomize", "directory", "plugin", "helm")
 """The keys of an Application source that affect how its manifests are rendered."""
@@ -48,7 +48,7 @@ def expand_application_set(app_set: Object, context: RenderContext) -> Iterator[
         for _, open_options in generated:
             unknown += _unresolved_parts(app_set, open_options)
         for place, text in dict.fromkeys(unknown):
-            source = ExternalSource(app_set, text, Node(None, place), next_command=_generate_command(app_set))
+            source = ExternalSource(app_set, text, YamlNode(None, place), next_command=_generate_command(app_set))
             context.external_sources.append(source)
 
     return (_report_unresolved(app_set, open_options, applier) for applier, open_options in generated)
@@ -76,7 +76,7 @@ def _generate_applications(app_set: Object, context: RenderContext) -> Iterator[
             yield applier, open_options
 
 
-def _templates_with_values(app_set: Object, context: RenderContext) -> list[tuple[Node, TemplateValues]]:
+def _templates_with_values(app_set: Object, context: RenderContext) -> list[tuple[YamlNode, TemplateValues]]:
     """Return the template and the parameters of each Application that the set generates. Raises YamlLimitExceeded."""
     common_template = app_set.root.at("spec", "template")
     if common_template is None:
@@ -118,14 +118,14 @@ def _report_unresolved(app_set: Object, open_options: list[RenderOption], applie
     return applier
 
 
-def _source_paths(template: Node) -> Iterator[KeyPath]:
+def _source_paths(template: YamlNode) -> Iterator[KeyPath]:
     """Yield the YAML path of `spec.source` and of each `spec.sources` entry in an ApplicationSet's template."""
     yield "spec", "source"
     for number, _ in enumerate(template.items("spec", "sources")):
         yield "spec", "sources", number
 
 
-def _find_open_options(template: Node) -> list[RenderOption]:
+def _find_open_options(template: YamlNode) -> list[RenderOption]:
     """Return the source options (`kustomize`, `helm` and so on) that still contain a `{{ }}` placeholder."""
     options: list[RenderOption] = []
     for source in _source_paths(template):
@@ -136,25 +136,25 @@ def _find_open_options(template: Node) -> list[RenderOption]:
     return options
 
 
-def _without_options(template: Node, options: list[RenderOption]) -> Node:
+def _without_options(template: YamlNode, options: list[RenderOption]) -> YamlNode:
     for keys, node in options:
-        template = _replace_at(template, keys, Node(None, node.place))
+        template = _replace_at(template, keys, YamlNode(None, node.place))
     return template
 
 
-def _make_application(app_set: Object, template: Node) -> Object:
+def _make_application(app_set: Object, template: YamlNode) -> Object:
     """Return the Application that Argo CD would make from a filled template, including its default finalizer."""
     place = app_set.root.place
-    metadata = {"name": Node(app_set.name, place), **template.entries("metadata")}
+    metadata = {"name": YamlNode(app_set.name, place), **template.entries("metadata")}
     preserves_resources = app_set.root.text("spec", "syncPolicy", "preserveResourcesOnDeletion") == "True"
     if not (preserves_resources or template.items("metadata", "finalizers")):
-        metadata["finalizers"] = Node([Node(CASCADE_FINALIZER, place)], place)
+        metadata["finalizers"] = YamlNode([YamlNode(CASCADE_FINALIZER, place)], place)
 
-    type_meta = {"apiVersion": app_set.root.value["apiVersion"], "kind": Node("Application", place)}
-    return Object(Node({**template.entries(), **type_meta, "metadata": Node(metadata, place)}, place))
+    type_meta = {"apiVersion": app_set.root.value["apiVersion"], "kind": YamlNode("Application", place)}
+    return Object(YamlNode({**template.entries(), **type_meta, "metadata": YamlNode(metadata, place)}, place))
 
 
-def _effective_template(template: Node, generator: Node) -> Node:
+def _effective_template(template: YamlNode, generator: YamlNode) -> YamlNode:
     """Return the ApplicationSet's template, merged with the generator's own template if it has one."""
     for settings in generator.entries().values():
         if override := settings.at("template"):
@@ -162,7 +162,7 @@ def _effective_template(template: Node, generator: Node) -> Node:
     return template
 
 
-def _merge(base: Node, override: Node) -> Node:
+def _merge(base: YamlNode, override: YamlNode) -> YamlNode:
     """Merge two YAML trees. Values in `override` replace those in `base`, unless they are empty.
 
     Empty values are ignored because Argo CD's own commands write them into templates.
@@ -170,10 +170,10 @@ def _merge(base: Node, override: Node) -> Node:
     if not isinstance(override.value, dict) or not isinstance(base.value, dict):
         return override if override.value else base
     merged = {key: _merge(base.value[key], node) if key in base.value else node for key, node in override.value.items()}
-    return Node(base.value | merged, base.place)
+    return YamlNode(base.value | merged, base.place)
 
 
-def _expand_open_path(template: Node, context: RenderContext) -> Iterator[tuple[str, Node]]:
+def _expand_open_path(template: YamlNode, context: RenderContext) -> Iterator[tuple[str, YamlNode]]:
     """Yield a copy of the template for each folder that its unresolved source path could name.
 
     For example, `clusters/{{name}}` matches the folders `clusters/*`. Yield (folder, copy with that folder as its
@@ -189,14 +189,14 @@ def _expand_open_path(template: Node, context: RenderContext) -> Iterator[tuple[
         matches = context.repo_paths.match_folders(PLACEHOLDER_PATTERN.sub("*", path))
         if matches:
             for folder, _ in matches:
-                yield folder, _replace_at(template, (*keys, "path"), Node(folder, template.place))
+                yield folder, _replace_at(template, (*keys, "path"), YamlNode(folder, template.place))
             return
     yield "", template
 
 
-def _replace_at(node: Node, keys: KeyPath, value: Node) -> Node:
+def _replace_at(node: YamlNode, keys: KeyPath, value: YamlNode) -> YamlNode:
     if not keys:
         return value
     content: Any = copy(node.value)
     content[keys[0]] = _replace_at(content[keys[0]], keys[1:], value)
-    return Node(content, node.place)
+    return YamlNode(content, node.place)

@@ -13,7 +13,7 @@ from pathlib import PurePath
 
 from workflows.verify.appliers.model import Applier
 from workflows.verify.objects import Object, may_be_same_namespace
-from workflows.yamls.located import Node
+from workflows.yamls.located import YamlNode
 
 ARGO_CD_CONFIG_MAP = "argocd-cm"
 
@@ -66,9 +66,9 @@ class ArgoCd:
 class ArgoCdInstances:
     """The Argo CD instances that a GitOps repository configures."""
 
-    def __init__(self, appliers: list[Applier], documents: list[Node], raw_objects: list[Object]) -> None:
+    def __init__(self, appliers: list[Applier], documents: list[YamlNode], raw_objects: list[Object]) -> None:
         self._appliers = appliers
-        self._settings: dict[tuple[ArgoCd | None, str], list[Node]] = {}
+        self._settings: dict[tuple[ArgoCd | None, str], list[YamlNode]] = {}
 
         patches = [item for item in raw_objects if _is_argocd_cm(item)]
         self.instances: list[ArgoCd] = []
@@ -105,7 +105,7 @@ class ArgoCdInstances:
 
         return [*_best_matches(self.instances, rank)]
 
-    def settings(self, instance: ArgoCd | None, key: str) -> list[Node]:
+    def settings(self, instance: ArgoCd | None, key: str) -> list[YamlNode]:
         """Return every definition of the setting `key` for an instance, those in its argocd-cm first."""
         if (instance, key) not in self._settings:
             if instance is None:
@@ -167,15 +167,15 @@ def _find_config_maps(applier: Applier, patches: list[Object]) -> list[Object]:
     return [*filter(_is_argocd_cm, applier.objects)] or [item for item in patches if item.path in applier.files]
 
 
-def find_setting_nodes(documents: list[Node], key: str) -> list[Node]:
+def find_setting_nodes(documents: list[YamlNode], key: str) -> list[YamlNode]:
     """Return every definition of an Argo CD setting in the documents: ConfigMaps, patches and Helm values."""
-    definitions: list[Node] = []
+    definitions: list[YamlNode] = []
     for document in documents:
         definitions += _find_values(document, key)
     return definitions
 
 
-def _find_values(node: Node, key: str) -> Iterator[Node]:
+def _find_values(node: YamlNode, key: str) -> Iterator[YamlNode]:
     if isinstance(node.value, dict) and key in node.value:
         yield node.value[key]
     children = node.value.values() if isinstance(node.value, dict) else node.items()

@@ -16,12 +16,12 @@ from workflows.verify.appliers.context import DEFAULT_REVISIONS, RenderContext
 from workflows.verify.appliers.model import Applier, Engine, ExternalSource
 from workflows.verify.charts import Release, serialize_values
 from workflows.verify.files import paths_below
-from workflows.verify.findings import Level, VerifyFinding, build_and_verify_command, make_error
+from workflows.verify.findings import Severity, VerifyFinding, build_and_verify_command, make_error
 from workflows.verify.kustomize.build import Build, Overlay
 from workflows.verify.kustomize.generators import add_unique_objects
 from workflows.verify.kustomize.transforms import Identity
 from workflows.verify.objects import Object
-from workflows.yamls.located import Node
+from workflows.yamls.located import YamlNode
 from workflows.yamls.reading import YamlLimitExceeded
 
 SKIP_FILE_MARKER = "+argocd:skip-file-rendering"
@@ -98,13 +98,13 @@ def _without_replaced(builds: list[Build]) -> list[Build]:
     return reduced
 
 
-def _sources(spec: Node) -> list[Node]:
+def _sources(spec: YamlNode) -> list[YamlNode]:
     """Return the Application's sources: `sources`, else `source` as in Argo CD, else the hydrator's dry source."""
     single = spec.at("source") or spec.at("sourceHydrator", "drySource")
     return spec.items("sources") or ([single] if single else [])
 
 
-def _build_source(app: Object, source: Node, spec: Node, context: RenderContext) -> Build | None:
+def _build_source(app: Object, source: YamlNode, spec: YamlNode, context: RenderContext) -> Build | None:
     """Render one source of an Application. Return None if it has no manifests in this repository."""
     url = source.text("repoURL")
     path = source.text("path")
@@ -143,16 +143,16 @@ def _build_source(app: Object, source: Node, spec: Node, context: RenderContext)
     return build
 
 
-def _merge_patch(base: Node, patch: Node) -> Node:
+def _merge_patch(base: YamlNode, patch: YamlNode) -> YamlNode:
     """Apply a JSON merge patch, which is how .argocd-source files override the options of a source."""
     if not isinstance(patch.value, dict):
         return patch
     entries = base.entries()
     changed = {key: _merge_patch(entries[key], node) if key in entries else node for key, node in patch.value.items()}
-    return Node(entries | changed, base.place)
+    return YamlNode(entries | changed, base.place)
 
 
-def _render_source(app: Object, source: Node, spec: Node, folder: str, context: RenderContext) -> Build:
+def _render_source(app: Object, source: YamlNode, spec: YamlNode, folder: str, context: RenderContext) -> Build:
     """Render the source's local folder as a Helm chart, a kustomization or plain files."""
     kind = _source_type(source, folder, context)
     if kind == "helm" and folder in context.charts.folders:
@@ -169,7 +169,7 @@ def _render_source(app: Object, source: Node, spec: Node, folder: str, context: 
     return build
 
 
-def _source_type(source: Node, folder: str, context: RenderContext) -> str:
+def _source_type(source: YamlNode, folder: str, context: RenderContext) -> str:
     """Return the type of an Application source as Argo CD detects it: "kustomize", "helm" or "directory".
 
     The source's options decide first, then the folder's content. If the folder lacks the kustomization or chart for
@@ -181,7 +181,7 @@ def _source_type(source: Node, folder: str, context: RenderContext) -> str:
     return "kustomize" if context.has_kustomization(folder) else "helm"
 
 
-def _kustomize_overrides(source: Node, folder: str, context: RenderContext) -> Overlay | None:
+def _kustomize_overrides(source: YamlNode, folder: str, context: RenderContext) -> Overlay | None:
     overlay = {}
     for key in KUSTOMIZE_OVERRIDE_KEYS:
         if node := source.at("kustomize", key):
@@ -191,7 +191,7 @@ def _kustomize_overrides(source: Node, folder: str, context: RenderContext) -> O
     return overlay or None
 
 
-def _build_directory(app: Object, source: Node, folder: str, context: RenderContext) -> Build:
+def _build_directory(app: Object, source: YamlNode, folder: str, context: RenderContext) -> Build:
     """Build a directory source from plain files. For a duplicate object, Argo CD applies the last one and warns."""
     selection = _FileSelection(
         folder,
@@ -223,7 +223,7 @@ def _invalid_manifest_errors(path: str, context: RenderContext) -> Iterator[Veri
     Argo CD fails on such a file. That includes a file with template syntax, because Argo CD does not render plain
     files.
     """
-    errors = [replace(problem, level=Level.ERROR) for problem in context.sources.problems.get(path, [])]
+    errors = [replace(problem, level=Severity.ERROR) for problem in context.sources.problems.get(path, [])]
     for document in context.sources.documents(path) or []:
         missing_keys = [key for key in ("apiVersion", "kind") if not document.text(key)]
         if missing_keys and document.at("metadata"):
@@ -269,7 +269,7 @@ def _matches_glob(pattern: str, path: str) -> bool:
     return any(fnmatchcase(path, "".join(choice)) for choice in product(*parts))
 
 
-def _helm_release(app: Object, source: Node, spec: Node, folder: str, context: RenderContext) -> Release:
+def _helm_release(app: Object, source: YamlNode, spec: YamlNode, folder: str, context: RenderContext) -> Release:
     """Return the release that Argo CD renders for a Helm source. Inline values override those from files."""
     entries = source.items("helm", "valueFiles")
     files = [(entry, _resolve_values_file(str(entry.value), folder, spec, context)) for entry in entries]
@@ -285,7 +285,7 @@ def _helm_release(app: Object, source: Node, spec: Node, folder: str, context: R
     return Release(name, namespace, values=tuple(filter(None, texts)), node=source, set_arguments=settings, files=paths)
 
 
-def _format_set_argument(parameter: Node) -> str:
+def _format_set_argument(parameter: YamlNode) -> str:
     """Return a Helm parameter as `name=value`, with commas escaped as Argo CD does, except in a `{a,b}` list."""
     value = parameter.text("value")
     if not _BRACES.fullmatch(value):
@@ -293,7 +293,7 @@ def _format_set_argument(parameter: Node) -> str:
     return f"{parameter.text('name')}={value}"
 
 
-def _resolve_values_file(name: str, folder: str, spec: Node, context: RenderContext) -> str | None:
+def _resolve_values_file(name: str, folder: str, spec: YamlNode, context: RenderContext) -> str | None:
     """Resolve the path of a Helm values file. Return None if it is outside the tree.
 
     `$ref/path` is relative to the source named ref, and `/path` to the root of the same repository.
@@ -313,7 +313,7 @@ def _manifests_command(item: Object) -> str:
     return f"argocd app manifests {shell.name_or_placeholder(item.name, 'APPLICATION')}"
 
 
-def _unread_findings(build: Build, app: Object, node: Node, text: str) -> list[VerifyFinding]:
+def _unread_findings(build: Build, app: Object, node: YamlNode, text: str) -> list[VerifyFinding]:
     """Return an error about a feature that `verify` cannot evaluate, if the build has objects that it checks."""
     affected = [str(built) for built in build.objects if built.is_checked_kind]
     message = f"{text} ({join_truncated(affected)}), and verify does not follow it"

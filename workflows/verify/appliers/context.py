@@ -15,7 +15,7 @@ from workflows.verify.kustomize.build import Build
 from workflows.verify.kustomize.builder import Builder
 from workflows.verify.objects import FLUX_SOURCE_GROUP, Object, group_pairs
 from workflows.verify.sources import Sources
-from workflows.yamls.located import Node
+from workflows.yamls.located import YamlNode
 
 DEFAULT_REVISIONS = ("", "HEAD", "main", "master")
 """The git revisions of a source that are assumed to mean the checkout being verified, now or once it is merged."""
@@ -55,13 +55,13 @@ class RenderContext:
     """
     _indexes: dict[int, tuple[list[Object], dict[tuple[str, ...], list[Object]]]] = field(default_factory=dict)
 
-    def _find_by_name(self, items: list[Object], entry: Node) -> list[Object]:
+    def _find_by_name(self, items: list[Object], entry: YamlNode) -> list[Object]:
         """Return the objects with the `kind` and `name` of the entry. Each list is indexed on its first use."""
         if id(items) not in self._indexes:  # the index keeps the list, so its id is not reused
             self._indexes[id(items)] = items, group_pairs(((item.kind, item.name), item) for item in items)
         return self._indexes[id(items)][1].get((entry.text("kind"), entry.text("name")), [])
 
-    def find_values_source(self, entry: Node, owner: Object, siblings: list[Object]) -> Object | None:
+    def find_values_source(self, entry: YamlNode, owner: Object, siblings: list[Object]) -> Object | None:
         """Return the ConfigMap or Secret that `entry` names, or None.
 
         `entry` is an item of a list such as `valuesFrom` in the Flux object `owner`. Several clusters may each have an
@@ -119,7 +119,7 @@ class RenderContext:
         """
         return not url or "{{" in url or not self.remotes or normalize_repo_url(url) in self.remotes
 
-    def report_missing_path(self, item: Object, path_node: Node, url: str) -> Build | None:
+    def report_missing_path(self, item: Object, path_node: YamlNode, url: str) -> Build | None:
         """Return a failed Build if an Argo CD or Flux object refers to a path that is missing from this repository.
 
         `path_node` is the YAML node that holds the path. `url` is the object's source repository. Return None if
@@ -135,7 +135,7 @@ class RenderContext:
         return Build(os.path.normpath(path), problems=[make_error("build", item, path_node.place, text)])
 
     def read_values_files(
-        self, owner: Object, files: list[tuple[Node, str | None]], next_command: str, *, optional: bool
+        self, owner: Object, files: list[tuple[YamlNode, str | None]], next_command: str, *, optional: bool
     ) -> list[str]:
         """Return the text of each Helm values file.
 
@@ -153,7 +153,7 @@ class RenderContext:
                 )
         return texts
 
-    def existing_components(self, components: Node, folder: str) -> Node:
+    def existing_components(self, components: YamlNode, folder: str) -> YamlNode:
         """Return the kustomize `components` list without the folders that have no kustomization file.
 
         This implements the option `ignoreMissingComponents`.
@@ -162,7 +162,7 @@ class RenderContext:
         for entry in components.items():
             if self.has_kustomization(os.path.normpath(f"{folder}/{entry.value}")):
                 existing.append(entry)
-        return Node(existing, components.place)
+        return YamlNode(existing, components.place)
 
     def has_kustomization(self, folder: str) -> bool:
         return self.sources.kustomization(folder) is not None

@@ -17,7 +17,7 @@ from workflows.verify.findings import build_and_verify_command, make_error, make
 from workflows.verify.kustomize import transforms
 from workflows.verify.kustomize.build import Build, Overlay
 from workflows.verify.objects import FLUX_KUSTOMIZE_GROUP, Object
-from workflows.yamls.located import Node, to_node
+from workflows.yamls.located import YamlNode, to_node
 
 KUSTOMIZE_KEYS = {
     "targetNamespace": "namespace",
@@ -137,12 +137,12 @@ def _kustomize_overrides(manifest: Object) -> Overlay:
         if node := manifest.root.at("spec", flux_key):
             overlay[kustomize_key] = node
     if strategic := manifest.root.at("spec", "patchesStrategicMerge"):  # Flux has objects here, kustomize has strings
-        inline = [Node({"patch": patch}, patch.place) for patch in strategic.items()]
-        overlay["patches"] = Node([*manifest.root.items("spec", "patches"), *inline], strategic.place)
+        inline = [YamlNode({"patch": patch}, patch.place) for patch in strategic.items()]
+        overlay["patches"] = YamlNode([*manifest.root.items("spec", "patches"), *inline], strategic.place)
     return overlay
 
 
-def _default_kustomization(manifest: Object, folder: str, context: RenderContext) -> Node:
+def _default_kustomization(manifest: Object, folder: str, context: RenderContext) -> YamlNode:
     """Return the kustomization that Flux generates for a folder that has none.
 
     It lists all YAML files. A subfolder with its own kustomization is listed as one entry, in place of its files.
@@ -231,7 +231,7 @@ def render_helm_release(manifest: Object, siblings: list[Object], context: Rende
 
 
 def _helm_release(
-    manifest: Object, namespace: str, chart: Node, siblings: list[Object], context: RenderContext
+    manifest: Object, namespace: str, chart: YamlNode, siblings: list[Object], context: RenderContext
 ) -> Release:
     """Return the Helm release with its values. Unlike in Argo CD, values files are relative to the repository root."""
     files = [(entry, context.repo_paths.find_file(str(entry.value))) for entry in chart.items("valuesFiles")]

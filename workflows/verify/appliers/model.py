@@ -9,7 +9,7 @@ from guards.judge.successor import VARIABLE_PATTERN
 from workflows.verify.findings import VerifyFinding
 from workflows.verify.kustomize.build import Build
 from workflows.verify.objects import Object
-from workflows.yamls.located import Node
+from workflows.yamls.located import YamlNode
 
 
 class Engine(StrEnum):
@@ -161,7 +161,7 @@ class ExternalSource:
     """The Argo CD or Flux object that refers to the source."""
     description: str
     """The source as messages name it, such as "chart cilium"."""
-    node: Node
+    node: YamlNode
     next_command: str = field(default="")
     """A command with which the user can inspect the source."""
     is_chart: bool = False

@@ -12,7 +12,7 @@ from typing import Any
 
 from guards.shared.labels import SELECTOR_OPERATORS, meets_expression
 from workflows.verify.appliers.context import RenderContext
-from workflows.yamls.located import Node, SourceLocation
+from workflows.yamls.located import SourceLocation, YamlNode
 from workflows.yamls.reading import YamlLimitExceeded
 
 TemplateValues = dict[str, Any]
@@ -22,12 +22,12 @@ MAX_APPLICATIONS = 5_000
 PLACEHOLDER_PATTERN = re.compile(r"\{\{.*?\}\}", re.DOTALL)
 _FIELD = re.compile(r"\{\{-?\s*\.?([\w.\[\]-]+)\s*-?\}\}")
 """Matches a plain placeholder such as `{{name}}` or `{{ .path.basename }}`."""
-_EMPTY_MAPPING = Node({}, SourceLocation("", 0))
+_EMPTY_MAPPING = YamlNode({}, SourceLocation("", 0))
 _INDEXED = re.compile(r"\{\{-?\s*index \.([\w.]+) (\d+)\s*-?\}\}")
 """Matches a Go template lookup such as `{{ index .path.segments 1 }}`."""
 
 
-def evaluate_generator(generator: Node, inherited: TemplateValues, context: RenderContext) -> list[TemplateValues]:
+def evaluate_generator(generator: YamlNode, inherited: TemplateValues, context: RenderContext) -> list[TemplateValues]:
     """Return one set of template parameters for each Application that an ApplicationSet generator produces.
 
     If the repository alone does not determine the parameters, return a single empty set.
@@ -40,7 +40,7 @@ def evaluate_generator(generator: Node, inherited: TemplateValues, context: Rend
     return [values for values in parameter_sets if not values or _matches_selector(selector, values)]
 
 
-def _matches_selector(selector: Node, values: TemplateValues) -> bool:
+def _matches_selector(selector: YamlNode, values: TemplateValues) -> bool:
     """Return whether the values match the generator's label selector."""
     expressions = [(key, "In", [node]) for key, node in selector.entries("matchLabels").items()]
     for entry in selector.items("matchExpressions"):
@@ -55,7 +55,7 @@ def _matches_selector(selector: Node, values: TemplateValues) -> bool:
     return True
 
 
-def _unfiltered_values(generator: Node, inherited: TemplateValues, context: RenderContext) -> list[TemplateValues]:
+def _unfiltered_values(generator: YamlNode, inherited: TemplateValues, context: RenderContext) -> list[TemplateValues]:
     """Return the parameter sets that an ApplicationSet generator produces, before its selector filters them.
 
     Inside a matrix generator, `inherited` holds the parameters from the previous child generator.
@@ -75,7 +75,7 @@ def _unfiltered_values(generator: Node, inherited: TemplateValues, context: Rend
     return [{}]
 
 
-def _list_values(entries: Node, context: RenderContext) -> list[TemplateValues]:
+def _list_values(entries: YamlNode, context: RenderContext) -> list[TemplateValues]:
     """Return the parameter sets of an ApplicationSet's list generator, from `elements` and `elementsYaml`.
 
     If `elementsYaml` has an unresolved variable, such as another generator's output, return one empty set.
@@ -91,7 +91,7 @@ def _list_values(entries: Node, context: RenderContext) -> list[TemplateValues]:
     return [element.to_python() for element in elements if element.entries()]
 
 
-def _directory_values(git: Node, context: RenderContext) -> Iterator[TemplateValues]:
+def _directory_values(git: YamlNode, context: RenderContext) -> Iterator[TemplateValues]:
     """Yield the template parameters for each folder that a git directory generator selects."""
     included, excluded = _split_patterns(git.items("directories"))
     excluded_folders = set(_folders_matching(excluded, context))
@@ -107,7 +107,7 @@ def _folders_matching(patterns: list[str], context: RenderContext) -> Iterator[s
             yield path
 
 
-def _file_values(git: Node, context: RenderContext) -> Iterator[TemplateValues]:
+def _file_values(git: YamlNode, context: RenderContext) -> Iterator[TemplateValues]:
     """Yield the template parameters that an ApplicationSet's git file generator produces.
 
     Each mapping in a matching file gives one set: its own keys, plus parameters such as `path.basename`. An empty file
@@ -133,14 +133,14 @@ def _path_matching(file: str, patterns: list[str], context: RenderContext) -> st
     return None
 
 
-def _split_patterns(entries: list[Node]) -> tuple[list[str], list[str]]:
+def _split_patterns(entries: list[YamlNode]) -> tuple[list[str], list[str]]:
     """Split a git generator's path patterns into two lists: included and excluded."""
     included = [entry.text("path") for entry in entries if entry.text("exclude") != "True"]
     excluded = [entry.text("path") for entry in entries if entry.text("exclude") == "True"]
     return included, excluded
 
 
-def _path_values(git: Node, path: str, **more: str) -> TemplateValues:
+def _path_values(git: YamlNode, path: str, **more: str) -> TemplateValues:
     """Return a git generator's `path` parameters. The key "" holds the value of a plain `{{path}}`."""
     more["basename"] = os.path.basename(path)
     more |= {f"{key}Normalized": re.sub("[^-a-z0-9.]", "-", name.lower()).strip("-.") for key, name in more.items()}
@@ -149,7 +149,7 @@ def _path_values(git: Node, path: str, **more: str) -> TemplateValues:
     return {prefix: {"path": names}} if prefix else {"path": names}
 
 
-def _with_extra_values(values: TemplateValues, generator: Node) -> TemplateValues:
+def _with_extra_values(values: TemplateValues, generator: YamlNode) -> TemplateValues:
     """Add the generator's own `values` to a parameter set. They may refer to the other parameters."""
     extra = {
         key: _format_value(fill_placeholders(node, values).value) for key, node in generator.entries("values").items()
@@ -157,7 +157,7 @@ def _with_extra_values(values: TemplateValues, generator: Node) -> TemplateValue
     return {**values, "values": extra} if extra else values
 
 
-def _matrix_values(generators: list[Node], context: RenderContext) -> list[TemplateValues]:
+def _matrix_values(generators: list[YamlNode], context: RenderContext) -> list[TemplateValues]:
     """Return all parameter combinations of a matrix generator's child generators.
 
     The second child may use the first one's values, which take precedence.
@@ -178,7 +178,7 @@ def check_application_limit(applications: Sized) -> None:
         raise YamlLimitExceeded(f"{MAX_APPLICATIONS:,} Applications in one ApplicationSet")
 
 
-def _merge_values(merge: Node, context: RenderContext) -> list[TemplateValues]:
+def _merge_values(merge: YamlNode, context: RenderContext) -> list[TemplateValues]:
     """Evaluate an ApplicationSet's merge generator, and return its parameter sets.
 
     Each set of the first child generator is merged with the other children's sets that have the same values for
@@ -211,13 +211,13 @@ def _deep_merge(base: TemplateValues, override: TemplateValues) -> TemplateValue
     return merged
 
 
-def fill_placeholders(node: Node, values: TemplateValues) -> Node:
+def fill_placeholders(node: YamlNode, values: TemplateValues) -> YamlNode:
     """Replace the `{{ }}` placeholders in a scalar with their values. Unknown placeholders stay as they are."""
     if not isinstance(node.value, str) or "{{" not in node.value:
         return node
     text = _INDEXED.sub(lambda match: _resolve_placeholder(match, values, f"{match[1]}[{match[2]}]"), node.value)
     text = _FIELD.sub(lambda match: _resolve_placeholder(match, values, match[1]), text)
-    return Node(text, node.place, node.style)
+    return YamlNode(text, node.place, node.style)
 
 
 def _resolve_placeholder(match: re.Match[str], values: TemplateValues, path: str) -> str:

@@ -9,7 +9,7 @@ from collections.abc import Iterable
 from fnmatch import fnmatchcase
 
 from workflows.verify.objects import Object, ObjectKey
-from workflows.yamls.located import Node
+from workflows.yamls.located import YamlNode
 from workflows.yamls.reading import parse_plain_scalar
 
 _ARGUMENT = r"(?:[^$}]|\$(?!\{))"
@@ -29,21 +29,21 @@ _UNRESOLVED_DOLLAR = "\1"
 """Placeholders during substitution for a literal `$` and for the `$` of an unresolved variable."""
 _OPT_OUT_KEY = "kustomize.toolkit.fluxcd.io/substitute"
 
-VariableSource = tuple[Node, Object | None]
+VariableSource = tuple[YamlNode, Object | None]
 """A Flux `substituteFrom` entry, and the ConfigMap or Secret that it names (None if that is not in the repository)."""
 
 
 class Variables:
     """The postBuild variables of a Flux Kustomization, and the problems found while substituting them."""
 
-    def __init__(self, kustomization: Node, sources: Iterable[VariableSource] = ()) -> None:
+    def __init__(self, kustomization: YamlNode, sources: Iterable[VariableSource] = ()) -> None:
         self.values: dict[str, str] = {}
         self.unreadable_sources: list[str] = []
         self.uncertain_names: set[str] = set()
         """The variables of checked objects that an unreadable `substituteFrom` source, such as a Secret, may set."""
-        self.invalid_nodes: list[Node] = []
+        self.invalid_nodes: list[YamlNode] = []
         """Strings with invalid variable syntax, on which Flux fails."""
-        self.unset: dict[str, Node] = {}
+        self.unset: dict[str, YamlNode] = {}
         """Variables without a value or a default, and where each is first used."""
         self.unresolved: set[ObjectKey] = set()
         """The objects in which a variable is left, because only an unreadable source can have its value."""
@@ -56,7 +56,7 @@ class Variables:
                 self._add_values(source.root.entries("data"))
         self._add_values(kustomization.entries("spec", "postBuild", "substitute"))
 
-    def _add_values(self, pairs: dict[str, Node]) -> None:
+    def _add_values(self, pairs: dict[str, YamlNode]) -> None:
         self.values |= {key: _format_scalar(node).replace("\n", "") for key, node in pairs.items()}
 
     def substitute(self, item: Object) -> Object:
@@ -74,7 +74,7 @@ class Variables:
             self.unresolved.add(filled.key)
         return filled
 
-    def _substitute_scalar(self, node: Node) -> Node:
+    def _substitute_scalar(self, node: YamlNode) -> YamlNode:
         """Substitute the variables in a scalar.
 
         Flux reparses the YAML afterwards, so a quoted number becomes a number.
@@ -88,9 +88,9 @@ class Variables:
         if "${" in text:
             self.invalid_nodes.append(node)
         text = text.replace(_LITERAL_DOLLAR, "$").replace(_UNRESOLVED_DOLLAR, "$")
-        return Node(parse_plain_scalar(text), node.place, node.style)
+        return YamlNode(parse_plain_scalar(text), node.place, node.style)
 
-    def _expand_variable(self, match: re.Match[str], node: Node) -> str:
+    def _expand_variable(self, match: re.Match[str], node: YamlNode) -> str:
         """Return the text that replaces one match of `_VARIABLE`, and record the variable if it has no known value."""
         name, case, default_operator, default, function, argument = match.groups()
         if name is None:
@@ -142,7 +142,7 @@ def _substring(value: str, start: str, length: str) -> str:
     return rest[: int(length)] if length else rest
 
 
-def _format_scalar(node: Node) -> str:
+def _format_scalar(node: YamlNode) -> str:
     if isinstance(node.value, bool):
         return str(node.value).lower()
     return "" if node.value is None else str(node.value)

@@ -3,13 +3,13 @@
 from dataclasses import dataclass, field, replace
 
 from workflows.verify import shell
-from workflows.verify.findings import Level, VerifyFinding, build_and_verify_command, make_error
+from workflows.verify.findings import Severity, VerifyFinding, build_and_verify_command, make_error
 from workflows.verify.kustomize.merge import KustomizeError, MissingTarget
 from workflows.verify.kustomize.transforms import NamespaceMove
 from workflows.verify.objects import Object, ObjectKey
-from workflows.yamls.located import Node, SourceLocation
+from workflows.yamls.located import SourceLocation, YamlNode
 
-Overlay = dict[str, Node]
+Overlay = dict[str, YamlNode]
 """Fields that an Application or Flux Kustomization writes into the kustomization before the build, by key."""
 
 
@@ -47,7 +47,7 @@ class Build:
     """The objects before Flux substitutes its variables, in the order of `objects`. Empty if there are no variables."""
     unresolved: set[ObjectKey] = field(default_factory=set)
     """The objects that still have a variable for Flux to substitute."""
-    value_sources: list[tuple[Node, Object | None]] = field(default_factory=list)
+    value_sources: list[tuple[YamlNode, Object | None]] = field(default_factory=list)
     """Each `substituteFrom` or `valuesFrom` entry, with the object that was taken for it, if any."""
     build_command: str = ""
     """The shell command that reproduces this build's output. Empty if that is plain `kustomize build` of the folder."""
@@ -83,8 +83,8 @@ class Build:
         if not (isinstance(error, MissingTarget) and self.is_partial):
             self.add_error(place, f"{prefix}{error}")
 
-    def add_unsupported(self, place: SourceLocation, text: str, level: Level = Level.ERROR) -> None:
+    def add_unsupported(self, place: SourceLocation, text: str, level: Severity = Severity.ERROR) -> None:
         """Record a feature or source that `verify` cannot evaluate. A warning also marks the build as partial."""
-        self.is_partial |= level is Level.WARNING
+        self.is_partial |= level is Severity.WARNING
         command = build_and_verify_command(self.build_command or f"kustomize build {shell.quote_path(self.folder)}")
         self.problems.append(replace(make_error("unread", place.path, place, text, next=command), level=level))

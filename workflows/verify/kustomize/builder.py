@@ -9,15 +9,15 @@ from dataclasses import replace
 from functools import partial
 
 from workflows.verify import kustomization_form
-from workflows.verify.findings import Level
+from workflows.verify.findings import Severity
 from workflows.verify.kustomize import fallback, generators, limits, transforms
 from workflows.verify.kustomize.build import Build, Overlay
 from workflows.verify.kustomize.merge import KustomizeError
 from workflows.verify.kustomize.private_copy import PrivateCopy
-from workflows.verify.kustomize.reader import Reader, folder_contains
+from workflows.verify.kustomize.reader import KustomizationReader, folder_contains
 from workflows.verify.objects import Object, objects_in
 from workflows.verify.sources import Sources
-from workflows.yamls.located import Node
+from workflows.yamls.located import YamlNode
 
 
 class Builder:
@@ -31,13 +31,13 @@ class Builder:
         self.sources = sources
         self._restricted = restricted
         self._kustomize_command = kustomize
-        self._reader = Reader(sources, restricted=restricted)
+        self._reader = KustomizationReader(sources, restricted=restricted)
         self._builtin_builds: dict[str, Build] = {}
         self._final_builds: dict[str, Build] = {}
         self._in_progress: list[str] = []
 
     def build(
-        self, folder: str, overlay: Overlay | None = None, content: Node | None = None, command: str = ""
+        self, folder: str, overlay: Overlay | None = None, content: YamlNode | None = None, command: str = ""
     ) -> Build:
         """Build the kustomization in `folder`, and let the real kustomize take over if that gives errors.
 
@@ -59,7 +59,7 @@ class Builder:
         return build
 
     def build_without_fallback(
-        self, folder: str, overlay: Overlay | None = None, content: Node | None = None, command: str = ""
+        self, folder: str, overlay: Overlay | None = None, content: YamlNode | None = None, command: str = ""
     ) -> Build:
         """Build the kustomization with this reimplementation only, never with the real kustomize."""
         is_cacheable = overlay is None
@@ -79,7 +79,7 @@ class Builder:
             self._builtin_builds[folder] = build
         return build
 
-    def apply_transformers(self, build: Build, content: Node) -> Build:
+    def apply_transformers(self, build: Build, content: YamlNode) -> Build:
         """Apply the transformers of the kustomization `content` to existing objects, such as a rendered Helm chart.
 
         Return the result as a new Build.
@@ -88,7 +88,7 @@ class Builder:
         self._transform(build.folder, content, copy)
         return copy
 
-    def _accumulate(self, folder: str, content: Node, build: Build) -> None:
+    def _accumulate(self, folder: str, content: YamlNode, build: Build) -> None:
         """Add the objects of one kustomization or component to `build`, and apply its transformers."""
         by_identity = {transforms.object_identity(item): item for item in build.objects}
         inherited_count = len(by_identity)
@@ -110,7 +110,7 @@ class Builder:
         limits.report_unsupported_features(self.sources, folder, content, build)
         self._transform(folder, content, build)
 
-    def _read_kustomization(self, folder: str, build: Build, kind: str) -> Node | None:
+    def _read_kustomization(self, folder: str, build: Build, kind: str) -> YamlNode | None:
         """Return the folder's kustomization, and record an error if it is invalid or not of the expected `kind`."""
         by_path = self.sources.kustomizations(folder)
         build.folders.add(folder)
@@ -131,7 +131,7 @@ class Builder:
             build.add_error(content.place, f"is a {actual_kind}, used as a {kind}; it must be in `{expected_list}`")
         return content
 
-    def _load_resource(self, folder: str, entry: Node, build: Build) -> list[Object]:
+    def _load_resource(self, folder: str, entry: YamlNode, build: Build) -> list[Object]:
         """Return the objects of one `resources` entry, which names a file or another kustomization."""
         path = self._reader.resolve_path(folder, entry, build)
         if path is None:
@@ -139,14 +139,14 @@ class Builder:
         items = None if self.sources.kustomizations(path) else self._reader.read_resource(folder, path, entry, build)
         return self._build_base(path, entry, build) if items is None else items
 
-    def _build_base(self, path: str, entry: Node, build: Build) -> list[Object]:
+    def _build_base(self, path: str, entry: YamlNode, build: Build) -> list[Object]:
         if not self._check_folder(path, entry, build):
             return []
         base = self.build_without_fallback(path)
         build.merge_details(base)
         return base.objects
 
-    def _apply_component(self, folder: str, entry: Node, build: Build) -> None:
+    def _apply_component(self, folder: str, entry: YamlNode, build: Build) -> None:
         path = self._reader.resolve_path(folder, entry, build)
         if path is not None and self._check_folder(path, entry, build):
             self._in_progress.append(path)
@@ -154,7 +154,7 @@ class Builder:
                 self._accumulate(path, content, build)
             self._in_progress.pop()
 
-    def _check_folder(self, path: str, entry: Node, build: Build) -> bool:
+    def _check_folder(self, path: str, entry: YamlNode, build: Build) -> bool:
         """Return whether the path is a usable kustomization folder, and record a build error if not."""
         if not self.sources.kustomizations(path):
             build.add_error(entry.place, f"{entry.value} is neither a file nor a kustomization folder in this tree")
@@ -167,7 +167,7 @@ class Builder:
             return False
         return True
 
-    def _generate(self, folder: str, kind: str, entry: Node, options: Node | None, build: Build) -> None:
+    def _generate(self, folder: str, kind: str, entry: YamlNode, options: YamlNode | None, build: Build) -> None:
         """Add the object of one `configMapGenerator` or `secretGenerator` entry to the build."""
         if not entry.text("name"):
             build.add_error(entry.place, f"a {kind} to generate has no name")
@@ -183,7 +183,7 @@ class Builder:
         except KustomizeError as error:
             build.add_kustomize_error(entry.place, error)
 
-    def _add_generator_plugin(self, folder: str, entry: Node, build: Build) -> None:
+    def _add_generator_plugin(self, folder: str, entry: YamlNode, build: Build) -> None:
         """Record an entry of `generators`. ksops is understood, and any other plugin gets a warning."""
         path = entry.place.path if entry.is_block else self._reader.resolve_path(folder, entry, build)
         if path is None:
@@ -203,15 +203,17 @@ class Builder:
                 build.generators.append(config)
                 build.files.update(path for _, path in generators.encrypted_files(config))
             else:
-                build.add_unsupported(entry.place, f"generator {config}: what it makes is not verified", Level.WARNING)
+                build.add_unsupported(
+                    entry.place, f"generator {config}: what it makes is not verified", Severity.WARNING
+                )
 
-    def _check_files(self, folder: str, content: Node, build: Build) -> None:
+    def _check_files(self, folder: str, content: YamlNode, build: Build) -> None:
         for entry in (*content.items("configurations"), *content.items("crds")):
             self._reader.require_file(folder, str(entry.value), entry, build)
         if path := content.at("openapi", "path"):
             self._reader.require_file(folder, str(path.value), path, build)
 
-    def _transform(self, folder: str, content: Node, build: Build) -> None:
+    def _transform(self, folder: str, content: YamlNode, build: Build) -> None:
         """Apply the kustomization's patches, metadata and replica counts, in the order in which kustomize does."""
         for entry in content.items("patchesStrategicMerge"):
             self._apply_patch(folder, entry, build, stringify=True)
@@ -228,7 +230,7 @@ class Builder:
         for replica in content.items("replicas"):
             self._try_transform(build, replica, partial(transforms.set_replicas, replica=replica))
 
-    def _set_metadata(self, content: Node, build: Build) -> None:
+    def _set_metadata(self, content: YamlNode, build: Build) -> None:
         namespace = content.at("namespace")
         if namespace and namespace.value:
             self._try_transform(build, namespace, lambda items: self._set_namespace(build, items, namespace))
@@ -242,19 +244,19 @@ class Builder:
         annotations = content.entries("commonAnnotations")
         build.objects = [transforms.add_metadata_entries(item, "annotations", annotations) for item in build.objects]
 
-    def _set_namespace(self, build: Build, items: list[Object], namespace: Node) -> list[Object]:
+    def _set_namespace(self, build: Build, items: list[Object], namespace: YamlNode) -> list[Object]:
         objects, moves = transforms.set_namespace(items, namespace)
         build.namespace_moves += moves
         return objects
 
-    def _try_transform(self, build: Build, node: Node, change: Callable[[list[Object]], list[Object]]) -> None:
+    def _try_transform(self, build: Build, node: YamlNode, change: Callable[[list[Object]], list[Object]]) -> None:
         """Apply `change` to the build's objects. If it fails, keep them and record an error at `node`."""
         try:
             build.objects = change(build.objects)
         except KustomizeError as error:
             build.add_kustomize_error(node.place, error)
 
-    def _apply_patch(self, folder: str, entry: Node, build: Build, *, stringify: bool = False) -> None:
+    def _apply_patch(self, folder: str, entry: YamlNode, build: Build, *, stringify: bool = False) -> None:
         """Apply one patch entry. With `stringify`, its labels and annotations become strings even without a target."""
         target = entry.at("target")
         options = entry.at("options")
@@ -269,14 +271,14 @@ class Builder:
                 build.add_kustomize_error(patch.place, error, "the patch does not fit: ")
 
 
-def _with_overlay(content: Node, overlay: Overlay) -> Node:
+def _with_overlay(content: YamlNode, overlay: Overlay) -> YamlNode:
     """Merge the overlay into the kustomization: append lists, merge mappings and replace everything else."""
     result = dict(content.value)
     for key, node in overlay.items():
         old = result.get(key)
         if old is not None and isinstance(node.value, list) and isinstance(old.value, list):
-            node = Node([*old.value, *node.value], node.place)
+            node = YamlNode([*old.value, *node.value], node.place)
         elif old is not None and isinstance(node.value, dict) and isinstance(old.value, dict):
-            node = Node(old.value | node.value, node.place)
+            node = YamlNode(old.value | node.value, node.place)
         result[key] = node
-    return Node(result, content.place)
+    return YamlNode(result, content.place)

@@ -7,24 +7,24 @@
 from collections.abc import Sequence
 from dataclasses import replace
 
-from workflows.verify.findings import Level, VerifyFinding
+from workflows.verify.findings import Severity, VerifyFinding
 from workflows.verify.kustomize import program
 from workflows.verify.kustomize.build import Build
 from workflows.verify.kustomize.private_copy import CopyError, PrivateCopy
 from workflows.verify.kustomize.transforms import object_identity
 from workflows.verify.objects import Object, group_pairs, objects_in
-from workflows.yamls.located import Node, SourceLocation, to_node
+from workflows.yamls.located import SourceLocation, YamlNode, to_node
 from workflows.yamls.reading import InvalidYaml, parse_documents
 
 INSTALL_HINT = "install kustomize or kubectl, and it is built with that"
 
 
-def rebuild_with_kustomize(build: Build, content: Node, copy: PrivateCopy, command: Sequence[str]) -> Build:
+def rebuild_with_kustomize(build: Build, content: YamlNode, copy: PrivateCopy, command: Sequence[str]) -> Build:
     """Return the build with kustomize's objects in place of its errors. If that fails too, the errors stay.
 
     `content` is the kustomization that was built. `command` is empty if no program is installed.
     """
-    errors = [problem for problem in build.problems if problem.level is Level.ERROR]
+    errors = [problem for problem in build.problems if problem.level is Severity.ERROR]
     if not errors:
         return build
 
@@ -42,12 +42,12 @@ def rebuild_with_kustomize(build: Build, content: Node, copy: PrivateCopy, comma
     for document in output:
         real += objects_in(document)
     objects = restore_locations(real, build.objects, errors[0].place)
-    warnings = [problem for problem in build.problems if problem.level is not Level.ERROR]
+    warnings = [problem for problem in build.problems if problem.level is not Severity.ERROR]
     return replace(build, objects=objects, problems=warnings, files=build.files | copy.source_paths, by_kustomize=True)
 
 
 def _with_hint(problem: VerifyFinding, text: str) -> VerifyFinding:
-    return replace(problem, text=f"{problem.text}; {text}") if problem.level is Level.ERROR else problem
+    return replace(problem, text=f"{problem.text}; {text}") if problem.level is Severity.ERROR else problem
 
 
 def restore_locations(real: list[Object], built: list[Object], error_place: SourceLocation) -> list[Object]:
@@ -72,7 +72,7 @@ def restore_locations(real: list[Object], built: list[Object], error_place: Sour
     return objects
 
 
-def _copy_locations(real: Node, counterpart: Node | None, error_place: SourceLocation) -> Node:
+def _copy_locations(real: YamlNode, counterpart: YamlNode | None, error_place: SourceLocation) -> YamlNode:
     """Return kustomize's value with the locations of `counterpart`, the same value in the built-in build."""
     if counterpart is None or type(real.value) is not type(counterpart.value):
         return to_node(real.to_python(), error_place)
@@ -80,8 +80,8 @@ def _copy_locations(real: Node, counterpart: Node | None, error_place: SourceLoc
         fields = {
             key: _copy_locations(node, counterpart.value.get(key), error_place) for key, node in real.value.items()
         }
-        return Node(fields, counterpart.place)
+        return YamlNode(fields, counterpart.place)
     if isinstance(real.value, list):
         items = [_copy_locations(node, counterpart.at(index), error_place) for index, node in enumerate(real.value)]
-        return Node(items, counterpart.place)
-    return counterpart if real.value == counterpart.value else Node(real.value, error_place)
+        return YamlNode(items, counterpart.place)
+    return counterpart if real.value == counterpart.value else YamlNode(real.value, error_place)

@@ -7,7 +7,7 @@ from collections.abc import Callable, Iterator
 from workflows.verify.kustomize.merge import KustomizeError, MissingTarget
 from workflows.verify.kustomize.transforms import Identity, all_identities, object_identity
 from workflows.verify.objects import Object
-from workflows.yamls.located import Node
+from workflows.yamls.located import YamlNode
 from workflows.yamls.reading import YamlLimitExceeded
 
 KSOPS_KIND = ("ksops", "viaduct.ai")
@@ -25,7 +25,7 @@ HASH_SUFFIX = "-<hash>"
 """A placeholder for the content hash that kustomize appends to a generated object's name."""
 
 
-def list_source_files(entry: Node) -> Iterator[tuple[Node, str, str]]:
+def list_source_files(entry: YamlNode) -> Iterator[tuple[YamlNode, str, str]]:
     """Yield (entry, key, file) for each of a generator's `files` and `envs`. The key is empty for an env file."""
     for node in entry.items("files"):
         key, _, file = str(node.value).rpartition("=")
@@ -37,7 +37,7 @@ def list_source_files(entry: Node) -> Iterator[tuple[Node, str, str]]:
 
 
 def generate_object(
-    kind: str, entry: Node, options: Node | None, read: Callable[[str], str] = lambda file: ""
+    kind: str, entry: YamlNode, options: YamlNode | None, read: Callable[[str], str] = lambda file: ""
 ) -> Object:
     """Return the ConfigMap or Secret that one kustomize generator entry produces. Raises KustomizeError.
 
@@ -48,24 +48,24 @@ def generate_object(
 
     name = entry.text("name")
     suffix = HASH_SUFFIX if _gets_hash(entry, options) else ""
-    metadata = {"name": Node(name + suffix, entry.place)}
+    metadata = {"name": YamlNode(name + suffix, entry.place)}
     if namespace := entry.at("namespace"):
         metadata["namespace"] = namespace
 
     fields = {"apiVersion": "v1", "kind": kind, "metadata": metadata, "data": _generate_data(kind, entry, read)}
-    root = Node({key: Node(value, entry.place) for key, value in fields.items()}, entry.place)
+    root = YamlNode({key: YamlNode(value, entry.place) for key, value in fields.items()}, entry.place)
     # Patches and later generators refer to it by the name without the hash.
     return Object(root, former_names=((entry.text("namespace"), name),))
 
 
-def _require_unique_keys(kind: str, entry: Node) -> None:
+def _require_unique_keys(kind: str, entry: YamlNode) -> None:
     keys = [str(literal.value).partition("=")[0] for literal in entry.items("literals")]
     keys += [key for _, key, _ in list_source_files(entry) if key]
     if duplicate := next((key for key in keys if keys.count(key) > 1), None):
         raise KustomizeError(f"{kind} {entry.text('name')} has the key {duplicate!r} twice")
 
 
-def _gets_hash(entry: Node, common_options: Node | None) -> bool:
+def _gets_hash(entry: YamlNode, common_options: YamlNode | None) -> bool:
     """Return whether kustomize appends a content hash to the generated object's name."""
     for options in (common_options, entry.at("options")):
         if options and options.text("disableNameSuffixHash") == "True":
@@ -73,19 +73,19 @@ def _gets_hash(entry: Node, common_options: Node | None) -> bool:
     return entry.text("behavior") != "merge"
 
 
-def _generate_data(kind: str, entry: Node, read: Callable[[str], str]) -> dict[str, Node]:
+def _generate_data(kind: str, entry: YamlNode, read: Callable[[str], str]) -> dict[str, YamlNode]:
     data = {}
     for literal in entry.items("literals"):
         key, _, value = str(literal.value).partition("=")
-        data[key] = Node(value, literal.place)
+        data[key] = YamlNode(value, literal.place)
 
     for source, key, file in list_source_files(entry):
         text = read(file) if kind == "ConfigMap" else ""
         if key:
-            data[key] = Node(text, source.place)
+            data[key] = YamlNode(text, source.place)
         else:
             for name, value in _ENV_LINE.findall(text):
-                data[name] = Node(value, source.place)
+                data[name] = YamlNode(value, source.place)
     return data
 
 
@@ -108,11 +108,11 @@ def add_generated_object(items: list[Object], new: Object, behavior: str) -> lis
 def _with_generated_data(item: Object, new: Object, behavior: str) -> Object:
     data = new.root.value["data"]
     if behavior == "merge":
-        data = Node(item.root.entries("data") | data.value, data.place)
-    return Object(Node({**item.root.value, "data": data}, item.root.place), item.former_names)
+        data = YamlNode(item.root.entries("data") | data.value, data.place)
+    return Object(YamlNode({**item.root.value, "data": data}, item.root.place), item.former_names)
 
 
-def encrypted_files(generator: Object) -> Iterator[tuple[Node, str]]:
+def encrypted_files(generator: Object) -> Iterator[tuple[YamlNode, str]]:
     """Yield each file entry of a ksops generator with its path, resolved relative to the generator's file."""
     folder = os.path.dirname(generator.path) or "."
     for section in (generator.root, *generator.root.items("secretFrom")):

@@ -3,13 +3,13 @@
 import os
 
 from guards.core.wording import join_truncated
-from workflows.verify.findings import Level
+from workflows.verify.findings import Severity
 from workflows.verify.kustomize.build import Build
 from workflows.verify.kustomize.merge import KustomizeError
 from workflows.verify.kustomize.selectors import matches_target
 from workflows.verify.objects import Object
 from workflows.verify.sources import Sources
-from workflows.yamls.located import Node
+from workflows.yamls.located import YamlNode
 
 UNSUPPORTED_KEYS = ("vars", "transformers")
 """Unsupported kustomization keys that may change any field of any object."""
@@ -31,19 +31,21 @@ If kustomize's `nameReference` is configured, references to those objects are re
 """
 
 
-def report_unsupported_features(sources: Sources, folder: str, content: Node, build: Build) -> None:
+def report_unsupported_features(sources: Sources, folder: str, content: YamlNode, build: Build) -> None:
     """Add a finding to `build` for each feature in use that `verify` cannot evaluate and that may affect objects."""
     checked = [item for item in build.objects if item.is_checked_kind]
     _report_copied_values(sources, folder, content, build, checked)
     for key in HELM_CHART_KEYS:
         node = content.at(key)
         if node and node.value:  # only a warning, because a chart changes none of the other objects
-            build.add_unsupported(node.place, f"{key}: what the charts hold is not verified", Level.WARNING)
+            build.add_unsupported(node.place, f"{key}: what the charts hold is not verified", Severity.WARNING)
     if checked:
         _report_custom_fields(sources, folder, content, build, checked)
 
 
-def _report_copied_values(sources: Sources, folder: str, content: Node, build: Build, checked: list[Object]) -> None:
+def _report_copied_values(
+    sources: Sources, folder: str, content: YamlNode, build: Build, checked: list[Object]
+) -> None:
     """Report the `replacements`, `vars` and `transformers` that may change one of the checked objects."""
     targets = []
     for entry in content.items("replacements"):
@@ -65,7 +67,9 @@ def _report_copied_values(sources: Sources, folder: str, content: Node, build: B
             build.add_unsupported(node.place, f"{key} may change {names}: their values are not known here")
 
 
-def _report_custom_fields(sources: Sources, folder: str, content: Node, build: Build, checked: list[Object]) -> None:
+def _report_custom_fields(
+    sources: Sources, folder: str, content: YamlNode, build: Build, checked: list[Object]
+) -> None:
     """Report the settings that make a known feature write other fields than usual."""
     names = join_truncated(list(map(str, checked)))
     for key in find_customized_keys(sources, folder, content, build):
@@ -95,7 +99,7 @@ def may_rewrite(sources: Sources, build: Build, item: Object) -> bool:
     return False
 
 
-def _replacement_targets(sources: Sources, folder: str, entry: Node) -> list[Node]:
+def _replacement_targets(sources: Sources, folder: str, entry: YamlNode) -> list[YamlNode]:
     """Return the `targets` of a kustomize `replacements` entry, which may be inline or in a file.
 
     If it has none, return one target that matches every object.
@@ -109,16 +113,16 @@ def _replacement_targets(sources: Sources, folder: str, entry: Node) -> list[Nod
     return targets or [entry]
 
 
-def _is_target(target: Node, item: Object) -> bool:
+def _is_target(target: YamlNode, item: Object) -> bool:
     """Return whether a replacement's target selects the object. An invalid selector is assumed to select it."""
     try:
-        selected = matches_target(target.at("select") or Node({}, target.place), item)
+        selected = matches_target(target.at("select") or YamlNode({}, target.place), item)
         return selected and not any(matches_target(rejected, item) for rejected in target.items("reject"))
     except KustomizeError:
         return True
 
 
-def find_customized_keys(sources: Sources, folder: str, content: Node, build: Build) -> list[str]:
+def find_customized_keys(sources: Sources, folder: str, content: YamlNode, build: Build) -> list[str]:
     """Return the kustomization's keys, such as `namePrefix`, whose effect is customized by a `configurations` file.
 
     Such a file makes the key change additional fields. The `configurations` files of the kustomization's bases count
@@ -141,7 +145,7 @@ def find_customized_keys(sources: Sources, folder: str, content: Node, build: Bu
     return [key for key in sorted(keys) if content.at(key)]
 
 
-def _configured_sections(sources: Sources, folder: str, kustomization: Node) -> set[str]:
+def _configured_sections(sources: Sources, folder: str, kustomization: YamlNode) -> set[str]:
     sections: set[str] = set()
     for entry in kustomization.items("configurations"):
         for document in sources.documents(os.path.normpath(f"{folder}/{entry.value}")) or []:

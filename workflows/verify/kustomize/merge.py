@@ -1,6 +1,6 @@
 """Strategic merge patches, as kustomize applies them to custom resources: no list has merge keys there."""
 
-from workflows.yamls.located import Node
+from workflows.yamls.located import YamlNode
 
 
 class KustomizeError(Exception):
@@ -11,7 +11,7 @@ class MissingTarget(KustomizeError):
     """Raised if a target object is missing from the build. It may come from a source that verify does not read."""
 
 
-def strategic_merge(base: Node, patch: Node) -> Node | None:
+def strategic_merge(base: YamlNode, patch: YamlNode) -> YamlNode | None:
     """Apply a strategic merge patch to a value. Return None if the patch deletes it. Raises KustomizeError."""
     if not isinstance(patch.value, dict):
         if patch.value is not None and base.value is not None and _type_name(patch) != _type_name(base):
@@ -30,31 +30,31 @@ def strategic_merge(base: Node, patch: Node) -> Node | None:
     if base.value is not None and not isinstance(base.value, dict):
         raise KustomizeError(f"the patch has a mapping at line {patch.place.line}, the object has {_type_name(base)}")
     if directive == "replace":
-        return Node(content, patch.place)
+        return YamlNode(content, patch.place)
     return _merge_fields(base, content)
 
 
-def _merge_fields(base: Node, fields: dict[str, Node]) -> Node:
+def _merge_fields(base: YamlNode, fields: dict[str, YamlNode]) -> YamlNode:
     result = dict(base.value or {})
     for key, node in fields.items():
         old = result.pop(key, None)
         if node.value is None:  # null deletes the field
             continue
         # A new field is merged too, which drops the nulls and the directives in it.
-        new = strategic_merge(old or Node(None, node.place), node)
+        new = strategic_merge(old or YamlNode(None, node.place), node)
         if new is not None:
             result[key] = new
-    return Node(result, base.place)
+    return YamlNode(result, base.place)
 
 
-def _to_quoted_string(patch: Node) -> Node:
+def _to_quoted_string(patch: YamlNode) -> YamlNode:
     """Convert a scalar to a string, as kustomize does when it patches a quoted value."""
     if patch.value is None or isinstance(patch.value, str | list):
         return patch
-    return Node(str(patch.value).lower(), patch.place, '"')
+    return YamlNode(str(patch.value).lower(), patch.place, '"')
 
 
-def _type_name(node: Node) -> str:
+def _type_name(node: YamlNode) -> str:
     if isinstance(node.value, dict | list):
         return "a mapping" if isinstance(node.value, dict) else "a list"
     return "a single value"

@@ -4,7 +4,7 @@ from typing import Any
 
 from guards.judge.talos.patches import JSON6902_VERBS
 from workflows.verify.kustomize.merge import KustomizeError
-from workflows.yamls.located import Node
+from workflows.yamls.located import YamlNode
 from workflows.yamls.reading import YamlLimitExceeded
 
 MAX_COPIED_VALUES = 100_000
@@ -14,14 +14,14 @@ Without a limit, repeatedly copying a value into itself would double its size ea
 """
 
 
-def apply_operations(target: Node, operations: Node) -> Node:
+def apply_operations(target: YamlNode, operations: YamlNode) -> YamlNode:
     """Apply JSON6902 operations to an object and return the result. Raises KustomizeError."""
     for operation in operations.value:
         target = _apply(target, operation)
     return target
 
 
-def _apply(target: Node, operation: Node) -> Node:
+def _apply(target: YamlNode, operation: YamlNode) -> YamlNode:
     verb = operation.text("op")
     if verb not in JSON6902_VERBS or "path" not in operation.entries():
         raise KustomizeError(
@@ -29,7 +29,7 @@ def _apply(target: Node, operation: Node) -> Node:
         )
 
     path = _parse_pointer(operation.text("path"))
-    value = operation.entries().get("value", Node(None, operation.place))
+    value = operation.entries().get("value", YamlNode(None, operation.place))
 
     if verb in ("move", "copy"):
         origin = _parse_pointer(operation.text("from"))
@@ -50,7 +50,7 @@ def _apply(target: Node, operation: Node) -> Node:
     return _set(target, path, None if verb == "remove" else value, add=verb == "add")
 
 
-def _size(node: Node) -> int:
+def _size(node: YamlNode) -> int:
     return 1 + sum(map(_size, node.items() or node.entries().values()))
 
 
@@ -58,19 +58,19 @@ def _parse_pointer(path: str) -> list[str]:
     return [part.replace("~1", "/").replace("~0", "~") for part in path.split("/")[1:]]
 
 
-def _get(node: Node, path: list[str]) -> Node:
+def _get(node: YamlNode, path: list[str]) -> YamlNode:
     """Return the node at the path. A missing last key gives null, as in evanphx/json-patch."""
     for i, key in enumerate(path):
         if isinstance(node.value, list):
             node = node.value[_parse_index(node, key)]
         elif isinstance(node.value, dict) and (key in node.value or i == len(path) - 1):
-            node = node.value.get(key, Node(None, node.place))
+            node = node.value.get(key, YamlNode(None, node.place))
         else:
             raise KustomizeError(f"there is nothing at {key!r}")
     return node
 
 
-def _parse_index(node: Node, key: str, *, allow_end: bool = False) -> int:
+def _parse_index(node: YamlNode, key: str, *, allow_end: bool = False) -> int:
     """Parse a list index; negative ones count from the end. `allow_end` admits the position after the last item."""
     size = len(node.value) + 1 if allow_end else len(node.value)
     try:
@@ -82,7 +82,7 @@ def _parse_index(node: Node, key: str, *, allow_end: bool = False) -> int:
     return index % size
 
 
-def _set(node: Node, path: list[str], value: Node | None, *, add: bool = False) -> Node:
+def _set(node: YamlNode, path: list[str], value: YamlNode | None, *, add: bool = False) -> YamlNode:
     """Return a copy of the YAML node with `value` set at `path`. If `value` is None, remove the entry at `path`.
 
     As in evanphx/json-patch, the JSON patch operation `replace` also works on a key that does not exist.
@@ -102,10 +102,10 @@ def _set(node: Node, path: list[str], value: Node | None, *, add: bool = False) 
         del content[key]
     else:
         content[key] = value
-    return Node(content, node.place)
+    return YamlNode(content, node.place)
 
 
-def _set_item(node: Node, key: str, rest: list[str], value: Node | None, add: bool) -> Node:
+def _set_item(node: YamlNode, key: str, rest: list[str], value: YamlNode | None, add: bool) -> YamlNode:
     """Do what `_set` does, for a list. With `add`, insert the value instead of replacing an item."""
     content = list(node.value)
     if rest:
@@ -118,10 +118,10 @@ def _set_item(node: Node, key: str, rest: list[str], value: Node | None, add: bo
         content.insert(index, value)
     else:
         content[_parse_index(node, key)] = value
-    return Node(content, node.place)
+    return YamlNode(content, node.place)
 
 
-def _is_json_equal(node: Node, other: Node) -> bool:
+def _is_json_equal(node: YamlNode, other: YamlNode) -> bool:
     """Return whether two nodes are equal as JSON, where 1 differs from true."""
     return bool(_tag_booleans(node.to_python()) == _tag_booleans(other.to_python()))
 

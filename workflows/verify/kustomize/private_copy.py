@@ -15,7 +15,7 @@ from workflows.verify.kustomize.limits import HELM_CHART_KEYS
 from workflows.verify.kustomize.reader import folder_contains, is_inline, is_remote
 from workflows.verify.objects import objects_in
 from workflows.verify.sources import Sources
-from workflows.yamls.located import Node
+from workflows.yamls.located import YamlNode
 
 MAX_COPY_CHARS = 64 * 2**20
 """The maximum size of one copy, in characters."""
@@ -30,7 +30,7 @@ BUILTIN_TRANSFORMERS = frozenset(
 )
 """The transformers that are part of kustomize, and whose keys `_rewrite_transformer` knows."""
 
-Rewrite = Callable[[Node], Any]
+Rewrite = Callable[[YamlNode], Any]
 
 
 class CopyError(Exception):
@@ -54,7 +54,7 @@ class PrivateCopy:
         self._in_progress: list[str] = []
         self._size = 0
 
-    def add_kustomization(self, folder: str, content: Node | None = None) -> str:
+    def add_kustomization(self, folder: str, content: YamlNode | None = None) -> str:
         """Copy a kustomization, or `content` in its place, and return its folder in the copy. Raises CopyError."""
         if any(folder_contains(folder, including) for including in self._in_progress):
             raise CopyError(f"{folder} contains itself")
@@ -92,7 +92,7 @@ class _Folder:
         self._folder = folder
         self._name = name
 
-    def rewrite(self, content: Node) -> dict[str, Any]:
+    def rewrite(self, content: YamlNode) -> dict[str, Any]:
         """Copy the files that the kustomization names, and return it with their new paths."""
         # Generators are plugins, so they are left out of the copy. Their files must still exist.
         for entry in content.items("generators"):
@@ -120,26 +120,26 @@ class _Folder:
         )
         return rewrite(_without(content, *OMITTED_KEYS, "generators"))
 
-    def _copy_resources(self, entries: Node) -> list[str]:
+    def _copy_resources(self, entries: YamlNode) -> list[str]:
         """Copy the local resources and return their new paths. Remote ones are left out, and `Builder` reports them."""
         return [self._copy_resource(entry) for entry in entries.items() if not is_remote(entry.text())]
 
-    def _copy_resource(self, entry: Node) -> str:
+    def _copy_resource(self, entry: YamlNode) -> str:
         path = self._resolve_path(entry)
         if self._sources.kustomizations(path):
             return f"../{self._copy.add_kustomization(path)}"
         return self._copy_file(entry)
 
-    def _copy_replacements(self, entries: Node) -> list[Any]:
+    def _copy_replacements(self, entries: YamlNode) -> list[Any]:
         return _list_rewriter(_mapping_rewriter("source sourceValue targets", path=self._copy_file))(entries)
 
-    def _copy_patch(self, entry: Node) -> str:
+    def _copy_patch(self, entry: YamlNode) -> str:
         return self._store(entry.text()) if is_inline(entry) else self._copy_file(entry)
 
-    def _copy_transformers(self, entry: Node) -> str:
+    def _copy_transformers(self, entry: YamlNode) -> str:
         """Copy the transformer configurations of one `transformers` entry, and return the new file's name."""
         text = entry.text() if is_inline(entry) else self._read_if_allowed(self._resolve_path(entry))
-        documents, broken = self._sources.try_parse_inline(Node(text, entry.place))
+        documents, broken = self._sources.try_parse_inline(YamlNode(text, entry.place))
         per_document = [objects_in(document) for document in documents if document.value]
         if broken or not all(per_document):
             raise CopyError(f"the transformer at {_format_location(entry)} is invalid")
@@ -149,7 +149,7 @@ class _Folder:
             texts += [_to_json(self._rewrite_transformer(item.root)) for item in transformers]
         return self._store("\n---\n".join(texts))
 
-    def _rewrite_transformer(self, config: Node) -> dict[str, Any]:
+    def _rewrite_transformer(self, config: YamlNode) -> dict[str, Any]:
         if config.text("apiVersion") != "builtin" or config.text("kind") not in BUILTIN_TRANSFORMERS:
             raise CopyError(f"the transformer {config.text('kind')} is not run")
         rewrite = _mapping_rewriter(
@@ -162,18 +162,18 @@ class _Folder:
         )
         return rewrite(config)
 
-    def _copy_keyed_file(self, entry: Node) -> str:
+    def _copy_keyed_file(self, entry: YamlNode) -> str:
         """Rewrite a generator's `KEY=FILE` or `FILE`."""
         key, _, file = entry.text().rpartition("=")
-        return f"{key or os.path.basename(file)}={self._copy_file(Node(file, entry.place))}"
+        return f"{key or os.path.basename(file)}={self._copy_file(YamlNode(file, entry.place))}"
 
-    def _copy_files(self, entries: Node) -> list[Any]:
+    def _copy_files(self, entries: YamlNode) -> list[Any]:
         return _list_rewriter(self._copy_file)(entries)
 
-    def _copy_file(self, entry: Node) -> str:
+    def _copy_file(self, entry: YamlNode) -> str:
         return self._store(self._read_if_allowed(self._resolve_path(entry)))
 
-    def _resolve_path(self, entry: Node) -> str:
+    def _resolve_path(self, entry: YamlNode) -> str:
         text = entry.text()
         if not text or text.startswith("/") or is_remote(text):
             raise CopyError(f"{_format_location(entry)} names no file of this tree")
@@ -201,14 +201,14 @@ class _Folder:
         return name
 
 
-def _mapping_rewriter(plain: str, **rewritten: Rewrite) -> Callable[[Node], dict[str, Any]]:
+def _mapping_rewriter(plain: str, **rewritten: Rewrite) -> Callable[[YamlNode], dict[str, Any]]:
     """Return a function that rewrites a YAML mapping, and refuses an unknown key.
 
     The space-separated keys in `plain` are copied unchanged. Each keyword argument gives the function for its key.
     """
-    known: Mapping[str, Rewrite] = dict.fromkeys(plain.split(), Node.to_python) | rewritten
+    known: Mapping[str, Rewrite] = dict.fromkeys(plain.split(), YamlNode.to_python) | rewritten
 
-    def rewrite(node: Node) -> dict[str, Any]:
+    def rewrite(node: YamlNode) -> dict[str, Any]:
         if not isinstance(node.value, dict) or node.value.keys() - known.keys():
             raise CopyError(f"{_format_location(node)} has an unknown key")
         return {key: known[key](child) for key, child in node.value.items() if child.value not in (None, "")}
@@ -216,8 +216,8 @@ def _mapping_rewriter(plain: str, **rewritten: Rewrite) -> Callable[[Node], dict
     return rewrite
 
 
-def _list_rewriter(rewrite: Rewrite) -> Callable[[Node], list[Any]]:
-    def rewrite_list(node: Node) -> list[Any]:
+def _list_rewriter(rewrite: Rewrite) -> Callable[[YamlNode], list[Any]]:
+    def rewrite_list(node: YamlNode) -> list[Any]:
         if not isinstance(node.value, list):
             raise CopyError(f"{_format_location(node)} is not a list")
         return [rewrite(item) for item in node.value]
@@ -225,11 +225,11 @@ def _list_rewriter(rewrite: Rewrite) -> Callable[[Node], list[Any]]:
     return rewrite_list
 
 
-def _without(node: Node, *keys: str) -> Node:
-    return Node({key: child for key, child in node.entries().items() if key not in keys}, node.place)
+def _without(node: YamlNode, *keys: str) -> YamlNode:
+    return YamlNode({key: child for key, child in node.entries().items() if key not in keys}, node.place)
 
 
-def _patch_text(node: Node) -> str:
+def _patch_text(node: YamlNode) -> str:
     """Return a patch as text, which kustomize requires. Older Flux Kustomizations have it as an object."""
     return node.text() or _to_json(node.to_python())
 
@@ -238,5 +238,5 @@ def _to_json(content: Any) -> str:
     return json.dumps(content, ensure_ascii=False, default=str)
 
 
-def _format_location(node: Node) -> str:
+def _format_location(node: YamlNode) -> str:
     return f"{node.place.path}:{node.place.line}"

@@ -4,19 +4,19 @@ import json
 import os
 import re
 
-from workflows.verify.findings import Level
+from workflows.verify.findings import Severity
 from workflows.verify.kustomize.build import Build
 from workflows.verify.kustomize.transforms import stringify_metadata
 from workflows.verify.objects import Object
 from workflows.verify.sources import Sources
-from workflows.yamls.located import Node, SourceLocation
+from workflows.yamls.located import SourceLocation, YamlNode
 
 REMOTE_PREFIXES = ("github.com", "git@", "gitlab.com", "bitbucket.org", "ssh.")
 MANIFEST_SUFFIXES = (".yaml", ".yml", ".json")
 _SEPARATOR_WITH_CONTENT = re.compile(r"^---[ \t]+[^#\s]", re.MULTILINE)
 
 
-class Reader:
+class KustomizationReader:
     """A reader of the files that a kustomization refers to.
 
     If `restricted` is true, the files must be in or below the kustomization's folder, as kustomize requires by default.
@@ -26,7 +26,7 @@ class Reader:
         self.sources = sources
         self._restricted = restricted
 
-    def resolve_path(self, folder: str, entry: Node, build: Build) -> str | None:
+    def resolve_path(self, folder: str, entry: YamlNode, build: Build) -> str | None:
         """Return the local path that an entry names. If it is empty or remote, record a problem and return None."""
         text = str(entry.value or "")
         if not text:
@@ -35,12 +35,12 @@ class Reader:
         if is_remote(text):
             build.has_remote_source = True
             build.add_unsupported(
-                entry.place, f"{text} is not on this disk; its objects are not verified", Level.WARNING
+                entry.place, f"{text} is not on this disk; its objects are not verified", Severity.WARNING
             )
             return None
         return os.path.normpath(f"{folder}/{text}") if not text.startswith("/") else text
 
-    def read_resource(self, folder: str, path: str, entry: Node, build: Build) -> list[Object] | None:
+    def read_resource(self, folder: str, path: str, entry: YamlNode, build: Build) -> list[Object] | None:
         """Return the objects in a resource file, or None if the file does not exist."""
         if path.endswith(MANIFEST_SUFFIXES) and not self.check_load_allowed(folder, path, entry, build):
             return []
@@ -59,7 +59,7 @@ class Reader:
             build.add_error(SourceLocation(path, line), "`---` is not alone on its line")
         return [Object(stringify_metadata(item.root, "annotations")) for item in self.sources.objects(path)]
 
-    def check_load_allowed(self, folder: str, path: str, entry: Node, build: Build) -> bool:
+    def check_load_allowed(self, folder: str, path: str, entry: YamlNode, build: Build) -> bool:
         """Return whether kustomize may load the file, and record a build error if not.
 
         Unless its load restrictions are off, kustomize loads only files in or below the kustomization's folder.
@@ -71,10 +71,12 @@ class Reader:
             return False
         return True
 
-    def require_file(self, folder: str, file: str, entry: Node, build: Build) -> None:
+    def require_file(self, folder: str, file: str, entry: YamlNode, build: Build) -> None:
         """Record a file as an input of the build, or record why it cannot be loaded."""
         path = os.path.normpath(f"{folder}/{file}")
-        if _report_if_url(file, entry, build, Level.WARNING) or not self.check_load_allowed(folder, path, entry, build):
+        if _report_if_url(file, entry, build, Severity.WARNING) or not self.check_load_allowed(
+            folder, path, entry, build
+        ):
             return
         if self.sources.text(path) is None:
             build.add_error(entry.place, f"{file} does not exist")
@@ -84,14 +86,14 @@ class Reader:
     def read_text(self, folder: str, file: str) -> str:
         return self.sources.text(os.path.normpath(f"{folder}/{file}")) or ""
 
-    def _record_input(self, path: str, entry: Node, build: Build) -> None:
+    def _record_input(self, path: str, entry: YamlNode, build: Build) -> None:
         build.files.add(path)
         for problem in self.sources.problems.get(path, []):
             # A parse error at a placeholder is only a warning, since the file may be a template. kustomize fails on it.
-            if problem.level is Level.WARNING:
+            if problem.level is Severity.WARNING:
                 build.add_error(entry.place, f"{entry.value} {problem.text}")
 
-    def read_patch(self, folder: str, entry: Node, build: Build) -> list[Node]:
+    def read_patch(self, folder: str, entry: YamlNode, build: Build) -> list[YamlNode]:
         """Return the documents of a patch entry, inline or from its file. Record an error if the entry is invalid."""
         if not entry.entries():  # `patchesStrategicMerge` has the text or the path itself
             if is_inline(entry):
@@ -110,15 +112,15 @@ class Reader:
         build.add_error(entry.place, "a patch has neither `patch` nor `path`")
         return []
 
-    def _read_inline_patch(self, patch: Node, build: Build) -> list[Node]:
+    def _read_inline_patch(self, patch: YamlNode, build: Build) -> list[YamlNode]:
         if isinstance(patch.value, dict | list):
             return [patch]  # the format of older Flux Kustomizations
         _check_json_patch(str(patch.value).lstrip(), patch.place, build)
         return self.sources.parse_inline(patch)
 
-    def _read_patch_file(self, folder: str, entry: Node, path: Node, build: Build) -> list[Node]:
+    def _read_patch_file(self, folder: str, entry: YamlNode, path: YamlNode, build: Build) -> list[YamlNode]:
         file = os.path.normpath(f"{folder}/{path.value}")
-        level = Level.ERROR if any(item.is_checked_kind for item in build.objects) else Level.WARNING
+        level = Severity.ERROR if any(item.is_checked_kind for item in build.objects) else Severity.WARNING
         if _report_if_url(str(path.value), path, build, level):
             return []
         if not self.check_load_allowed(folder, file, path, build):
@@ -140,14 +142,14 @@ def is_remote(entry: str) -> bool:
     return "://" in entry or "?ref=" in entry or entry.startswith(REMOTE_PREFIXES)
 
 
-def _report_if_url(file: str, entry: Node, build: Build, level: Level) -> bool:
+def _report_if_url(file: str, entry: YamlNode, build: Build, level: Severity) -> bool:
     """Return whether the file is a URL, and if so record that it was not read. kustomize would download it."""
     if remote := file.startswith(("http://", "https://")):
         build.add_unsupported(entry.place, f"{file} is not on this disk, and is not read", level)
     return remote
 
 
-def is_inline(entry: Node) -> bool:
+def is_inline(entry: YamlNode) -> bool:
     return entry.is_block or "\n" in str(entry.value)
 
 
@@ -172,7 +174,7 @@ def folder_contains(folder: str, path: str) -> bool:
     )
 
 
-def _check_resources(documents: list[Node], entry: Node, build: Build) -> None:
+def _check_resources(documents: list[YamlNode], entry: YamlNode, build: Build) -> None:
     """Record a build error for each resource document that is not an object with a kind and a name."""
     for document in documents:
         for item in _unpack_list(document):
@@ -181,13 +183,13 @@ def _check_resources(documents: list[Node], entry: Node, build: Build) -> None:
                 build.add_error(item.place, f"{reason}, and is in `resources` at {entry.place.path}:{entry.place.line}")
 
 
-def _unpack_list(document: Node) -> list[Node]:
+def _unpack_list(document: YamlNode) -> list[YamlNode]:
     """Return the items of a List, or else the document itself."""
     is_list = document.text("kind").endswith("List") and isinstance(document.find_nearest("items")[0].value, list)
     return document.items("items") if is_list else [document]
 
 
-def _why_invalid(document: Node) -> str | None:
+def _why_invalid(document: YamlNode) -> str | None:
     if not isinstance(document.value, dict):
         return "is not an object"
     if not document.text("kind"):

@@ -5,7 +5,7 @@ import re
 from guards.shared.labels import meets_host_requirement
 from workflows.verify.kustomize.merge import KustomizeError
 from workflows.verify.objects import Object
-from workflows.yamls.located import Node
+from workflows.yamls.located import YamlNode
 
 CLUSTER_SCOPED = frozenset(
     {
@@ -47,7 +47,7 @@ def effective_namespace(item: Object, namespace: str) -> str:
     return "_non_namespaceable_" if (item.group, item.kind) in CLUSTER_SCOPED else namespace or "default"
 
 
-def matches_target(target: Node, item: Object) -> bool:
+def matches_target(target: YamlNode, item: Object) -> bool:
     """Return whether a patch target selects the object. Raises KustomizeError for an invalid selector.
 
     Fields are anchored regular expressions, and an absent field matches everything.
@@ -80,14 +80,14 @@ def _matches_pattern(pattern: str, values: list[str]) -> bool:
         raise KustomizeError(f"target {pattern!r} is not a regular expression") from error
 
 
-def _matches_selector(selector: str, labels: dict[str, Node]) -> bool:
+def _matches_selector(selector: str, labels: dict[str, YamlNode]) -> bool:
     if not selector:
         return True
     terms = re.split(r",(?![^(]*\))", selector)  # not at the commas of `in (a,b)`
     return all(_matches_term(selector, term, labels) for term in terms)
 
 
-def _matches_term(selector: str, term: str, labels: dict[str, Node]) -> bool:
+def _matches_term(selector: str, term: str, labels: dict[str, YamlNode]) -> bool:
     match = _SELECTOR_TERM.fullmatch(term)
     if match is None:
         raise KustomizeError(f"selector {selector!r} is not valid")

@@ -7,7 +7,7 @@ from workflows.verify.kustomize.merge import KustomizeError, MissingTarget, stra
 from workflows.verify.kustomize.operations import apply_operations
 from workflows.verify.kustomize.selectors import CLUSTER_SCOPED, effective_namespace, matches_target
 from workflows.verify.objects import Object
-from workflows.yamls.located import Node
+from workflows.yamls.located import YamlNode
 
 CLUSTER_SCOPED_CUSTOM_KINDS = frozenset(("ServerClass", "Server", "Environment", "ClusterIssuer"))
 """Cluster-scoped custom resources. The API server drops the namespace that kustomize sets on them."""
@@ -21,7 +21,7 @@ class NamespaceMove:
     """A record that a kustomization's `namespace:` overrode an object's explicit namespace."""
 
     item: Object
-    namespace: Node
+    namespace: YamlNode
 
 
 Identity = tuple[str, str, str, str, str]
@@ -42,7 +42,12 @@ def _identity(item: Object, namespace: str, name: str) -> Identity:
 
 
 def apply_patch(
-    items: list[Object], target: Node | None, patch: Node, options: Node | None = None, *, stringify: bool = False
+    items: list[Object],
+    target: YamlNode | None,
+    patch: YamlNode,
+    options: YamlNode | None = None,
+    *,
+    stringify: bool = False,
 ) -> list[Object]:
     """Apply a patch, and return all objects except those that `$patch: delete` removes. Raises KustomizeError.
 
@@ -78,16 +83,16 @@ def require_unique(items: list[Object]) -> list[Object]:
     return items
 
 
-def stringify_metadata(root: Node, *fields: str) -> Node:
+def stringify_metadata(root: YamlNode, *fields: str) -> YamlNode:
     """Convert the values of the given metadata fields to strings, as kustomize does: -1 to "-1", and null to "null"."""
     metadata = dict(root.entries("metadata"))
     for field in fields:
         if pairs := root.entries("metadata", field):
-            content = {key: Node(_format_scalar(node.value), node.place) for key, node in pairs.items()}
-            metadata[field] = Node(content, metadata[field].place)
+            content = {key: YamlNode(_format_scalar(node.value), node.place) for key, node in pairs.items()}
+            metadata[field] = YamlNode(content, metadata[field].place)
     if not metadata:
         return root
-    return Node({**root.value, "metadata": Node(metadata, root.value["metadata"].place)}, root.place)
+    return YamlNode({**root.value, "metadata": YamlNode(metadata, root.value["metadata"].place)}, root.place)
 
 
 def _format_scalar(value: Any) -> str:
@@ -96,7 +101,7 @@ def _format_scalar(value: Any) -> str:
     return str(value)
 
 
-def _apply_json_patch(items: list[Object], target: Node | None, patch: Node) -> list[Object]:
+def _apply_json_patch(items: list[Object], target: YamlNode | None, patch: YamlNode) -> list[Object]:
     if target is None:
         raise KustomizeError("it is a list of operations, and there is no target")
 
@@ -123,7 +128,7 @@ def _find_patch_target(items: list[Object], patch: Object) -> list[Object]:
     raise MissingTarget(f"there is no {patch.root.text('apiVersion')} {patch} to patch{hint}")
 
 
-def _apply_merge_patch(item: Object, patch: Node, options: Node | None) -> Object | None:
+def _apply_merge_patch(item: Object, patch: YamlNode, options: YamlNode | None) -> Object | None:
     """Return the patched object, or None if the patch deletes it."""
     allowed = () if options is None else tuple(key for key in ("allowNameChange", "allowKindChange") if options.at(key))
     root = strategic_merge(item.root, _without_identity(patch, allowed))
@@ -133,7 +138,7 @@ def _apply_merge_patch(item: Object, patch: Node, options: Node | None) -> Objec
     return item.with_root(root) if allowed else Object(root, item.former_names)
 
 
-def _without_identity(patch: Node, allowed: tuple[str, ...]) -> Node:
+def _without_identity(patch: YamlNode, allowed: tuple[str, ...]) -> YamlNode:
     """Return the patch without its apiVersion, kind, namespace and name, which only select the object to patch.
 
     The kind stays if `allowed` contains `allowKindChange`, and the name if it contains `allowNameChange`.
@@ -143,11 +148,11 @@ def _without_identity(patch: Node, allowed: tuple[str, ...]) -> Node:
     if metadata := patch.entries("metadata"):
         names = {"namespace"} | (set() if "allowNameChange" in allowed else {"name"})
         rest = {key: node for key, node in metadata.items() if key not in names}
-        content["metadata"] = Node(rest, patch.value["metadata"].place)
-    return Node(content, patch.place)
+        content["metadata"] = YamlNode(rest, patch.value["metadata"].place)
+    return YamlNode(content, patch.place)
 
 
-def set_namespace(items: list[Object], namespace: Node) -> tuple[list[Object], list[NamespaceMove]]:
+def set_namespace(items: list[Object], namespace: YamlNode) -> tuple[list[Object], list[NamespaceMove]]:
     """Apply a kustomization's `namespace` field to the objects.
 
     Return the updated objects, and a NamespaceMove for each one that had specified a different namespace. As in
@@ -171,17 +176,17 @@ def add_name_affixes(item: Object, prefix: str, suffix: str) -> Object:
     old = item.root.at("metadata", "name")
     if item.kind in NEVER_RENAMED_KINDS or old is None:
         return item
-    return item.with_root(_with_metadata(item, "name", Node(f"{prefix}{old.value}{suffix}", old.place)))
+    return item.with_root(_with_metadata(item, "name", YamlNode(f"{prefix}{old.value}{suffix}", old.place)))
 
 
-def set_replicas(items: list[Object], replica: Node) -> list[Object]:
+def set_replicas(items: list[Object], replica: YamlNode) -> list[Object]:
     """Apply one entry of a kustomization's `replicas:` list.
 
     Raises KustomizeError if no object that kustomize can scale has the entry's name. kustomize cannot scale
     MachineDeployments.
     """
     name = replica.text("name")
-    count = replica.entries().get("count", Node(0, replica.place))
+    count = replica.entries().get("count", YamlNode(0, replica.place))
     selected = [item for item in items if item.kind in SCALABLE_KINDS and _has_had_name(item, name)]
     if not selected:
         raise MissingTarget(
@@ -190,31 +195,31 @@ def set_replicas(items: list[Object], replica: Node) -> list[Object]:
     return [_with_replicas(item, count) if item in selected else item for item in items]
 
 
-def _with_replicas(item: Object, count: Node) -> Object:
-    old_spec = item.root.at("spec") or Node({}, item.root.place)
-    spec = Node({**old_spec.value, "replicas": count}, old_spec.place)
-    return Object(Node({**item.root.value, "spec": spec}, item.root.place), item.former_names)
+def _with_replicas(item: Object, count: YamlNode) -> Object:
+    old_spec = item.root.at("spec") or YamlNode({}, item.root.place)
+    spec = YamlNode({**old_spec.value, "replicas": count}, old_spec.place)
+    return Object(YamlNode({**item.root.value, "spec": spec}, item.root.place), item.former_names)
 
 
 def _has_had_name(item: Object, name: str) -> bool:
     return name == item.name or any(name == earlier for _, earlier in item.former_names)
 
 
-def add_labels(item: Object, content: Node) -> Object:
+def add_labels(item: Object, content: YamlNode) -> Object:
     for entry in content.items("labels"):
         item = add_metadata_entries(item, "labels", entry.entries("pairs"))
     return add_metadata_entries(item, "labels", content.entries("commonLabels"))
 
 
-def add_metadata_entries(item: Object, field: str, pairs: dict[str, Node]) -> Object:
+def add_metadata_entries(item: Object, field: str, pairs: dict[str, YamlNode]) -> Object:
     """Return the object with `pairs` added to a metadata field, which is "labels" or "annotations"."""
     if not pairs:
         return item
     old = item.root.entries("metadata", field)
-    return Object(_with_metadata(item, field, Node(old | pairs, item.place("metadata", field))), item.former_names)
+    return Object(_with_metadata(item, field, YamlNode(old | pairs, item.place("metadata", field))), item.former_names)
 
 
-def _with_metadata(item: Object, key: str, value: Node) -> Node:
+def _with_metadata(item: Object, key: str, value: YamlNode) -> YamlNode:
     old = item.root.at("metadata")
-    metadata = Node({**item.root.entries("metadata"), key: value}, old.place if old else item.root.place)
-    return Node({**item.root.value, "metadata": metadata}, item.root.place)
+    metadata = YamlNode({**item.root.entries("metadata"), key: value}, old.place if old else item.root.place)
+    return YamlNode({**item.root.value, "metadata": metadata}, item.root.place)

@@ -20,7 +20,7 @@ from workflows.verify.findings import VerifyFinding, make_error, make_warning
 from workflows.verify.objects import Object, ObjectKey, group_pairs, objects_in
 from workflows.verify.rules import topology
 from workflows.verify.tree import Tree, folders_above, is_component
-from workflows.yamls.located import Node, SourceLocation
+from workflows.yamls.located import SourceLocation, YamlNode
 
 UNSUPPORTED_APPLIER_KINDS = frozenset(
     {
@@ -59,7 +59,7 @@ def check_forced_namespaces(tree: Tree) -> Iterator[VerifyFinding]:
         yield _namespace_finding(moves[0].namespace, list(dict.fromkeys(str(move.item) for move in moves)))
 
 
-def _namespace_finding(target: Node, names: list[str]) -> VerifyFinding:
+def _namespace_finding(target: YamlNode, names: list[str]) -> VerifyFinding:
     text = (
         f"`{target.value}` is forced on {join_truncated(names)}, must not be: "
         "permissions and references would point to another namespace; write metadata.namespace into each object instead"

@@ -9,7 +9,7 @@ from workflows.verify.appliers.model import Applier
 from workflows.verify.findings import VerifyFinding, make_error, make_warning
 from workflows.verify.objects import EVENT_SOURCE, SENSOR, Object
 from workflows.verify.tree import Tree
-from workflows.yamls.located import Node
+from workflows.yamls.located import YamlNode
 
 EXPORT_COMMAND = "capi-rollout export"
 MUTEXES_PATH = ("spec", "synchronization", "mutexes")
@@ -42,7 +42,7 @@ def _check_template_mutex(item: Object) -> Iterator[VerifyFinding]:
         yield make_warning("lock", item, item.place(*MUTEXES_PATH, 0), text, next=EXPORT_COMMAND)
 
 
-def _is_per_cluster(entry: Node) -> bool:
+def _is_per_cluster(entry: YamlNode) -> bool:
     return all(part in entry.text("name").replace(" ", "") for part in CLUSTER_PARAMETERS)
 
 
@@ -62,7 +62,7 @@ def check_worker_triggers(tree: Tree) -> Iterator[VerifyFinding]:
                     yield make_error("md-upsert", item, entry.place, text, next=EXPORT_COMMAND)
 
 
-def _watches_workers(tree: Tree, applier: Applier, dependency: Node) -> bool:
+def _watches_workers(tree: Tree, applier: Applier, dependency: YamlNode) -> bool:
     """Return whether a Sensor dependency refers to an EventSource that watches MachineDeployments."""
     sources = tree.resolve_reference(applier, dependency.text("eventSourceName"), lambda item: item.is_a(EVENT_SOURCE))
     return any(

@@ -19,7 +19,7 @@ from workflows.verify.rules.references import TEMPLATE_SPEC_PATH, class_template
 from workflows.verify.tree import AppliedObject, Tree
 
 
-class Pool(NamedTuple):
+class PoolNeed(NamedTuple):
     """A control plane or a worker pool, with its number of machines and its infrastructure template."""
 
     name: str
@@ -50,7 +50,7 @@ class Pool(NamedTuple):
 class HostDemand(NamedTuple):
     """Some pools, and the only hosts on which their machines can run."""
 
-    pools: list[Pool]
+    pools: list[PoolNeed]
     hosts: set[str]
 
     @property
@@ -62,7 +62,7 @@ class HostDemand(NamedTuple):
         return f"the {format_count(self.machine_count, 'machine')} of {join_truncated(pool_names)}"
 
 
-def find_pools_and_hosts(tree: Tree, applied: AppliedObject) -> tuple[list[Pool], list[Object]]:
+def find_pools_and_hosts(tree: Tree, applied: AppliedObject) -> tuple[list[PoolNeed], list[Object]]:
     """Return the pools that compete for the given host, and all hosts of the same kind and namespace."""
     applier, host = applied
     is_cluster_scoped = host.kind == "Server"
@@ -81,7 +81,7 @@ def find_pools_and_hosts(tree: Tree, applied: AppliedObject) -> tuple[list[Pool]
     return pools, hosts
 
 
-def compute_demands(pools: Sequence[Pool], hosts: Sequence[Object]) -> Iterator[HostDemand]:
+def compute_demands(pools: Sequence[PoolNeed], hosts: Sequence[Object]) -> Iterator[HostDemand]:
     """Yield the demand on the hosts that each pool selects, and then on all hosts.
 
     For example, if pool A selects the hosts 1 to 4 and pool B only 1 and 2, then A's four hosts must hold the machines
@@ -101,7 +101,7 @@ def compute_demands(pools: Sequence[Pool], hosts: Sequence[Object]) -> Iterator[
     yield HostDemand(list(pools), {host.name for host in hosts})
 
 
-def _find_pools(tree: Tree, applied: AppliedObject, machine_kind: str) -> Iterator[Pool]:
+def _find_pools(tree: Tree, applied: AppliedObject, machine_kind: str) -> Iterator[PoolNeed]:
     """Yield each pool that the object defines on hosts for `machine_kind`."""
     applier, item = applied
     if item.is_a(CLUSTER) and (cluster_class := topology.find_cluster_class(tree, applier, item)):
@@ -122,4 +122,4 @@ def _find_pools(tree: Tree, applied: AppliedObject, machine_kind: str) -> Iterat
         if reference.kind.removesuffix("Template") == machine_kind:
             # Nine digits are enough, and `int` rejects a very long number.
             replicas = int(size[:9]) if size.isdecimal() else 1
-            yield Pool(item.name, replicas, template=topology.find_target(tree, applier, reference))
+            yield PoolNeed(item.name, replicas, template=topology.find_target(tree, applier, reference))

@@ -14,9 +14,9 @@ from workflows.verify.appliers.model import Applier
 from workflows.verify.objects import Object
 from workflows.verify.rules import topology
 from workflows.verify.rules.changes import find_forbidden_edits, find_template_edits
-from workflows.verify.rules.references import Reference, class_template_refs
+from workflows.verify.rules.references import TemplateReference, class_template_refs
 from workflows.verify.tree import Tree
-from workflows.yamls.located import Node, SourceLocation
+from workflows.yamls.located import SourceLocation, YamlNode
 
 CONCURRENCY_ANNOTATION = "topology.cluster.x-k8s.io/upgrade-concurrency"
 
@@ -30,16 +30,16 @@ class TopologyCluster:
     cluster: Object
 
     @property
-    def version(self) -> Node:
+    def version(self) -> YamlNode:
         return self.cluster.root.find_nearest(*topology.TOPOLOGY_PATH, "version")[0]
 
-    def failure_domain(self, pool: Node) -> Node:
+    def failure_domain(self, pool: YamlNode) -> YamlNode:
         """Return the pool's `failureDomain`, or else that of its class. The node's value is None if neither has one."""
         cluster_class = topology.find_cluster_class(self.tree, self.applier, self.cluster)
         pool_class = topology.find_pool_class(cluster_class, pool)
-        return pool.at("failureDomain") or (pool_class and pool_class.at("failureDomain")) or Node(None, pool.place)
+        return pool.at("failureDomain") or (pool_class and pool_class.at("failureDomain")) or YamlNode(None, pool.place)
 
-    def find_template(self, pool: Node, role: str) -> tuple[Reference | None, Object | None]:
+    def find_template(self, pool: YamlNode, role: str) -> tuple[TemplateReference | None, Object | None]:
         """Return the ClusterClass's reference to a pool's template, and the template itself.
 
         Either is None if it is not found in the repository.
@@ -58,11 +58,11 @@ def find_rolling_pools(after: TopologyCluster, before: TopologyCluster) -> Itera
         if not old or pool.text("replicas") == "0":
             continue
         if place := next(_find_rollout_causes(after, pool, before, old), None):
-            yield topology.make_deployment(after.cluster, pool, Node(None, pool.place)), place
+            yield topology.make_deployment(after.cluster, pool, YamlNode(None, pool.place)), place
 
 
 def _find_rollout_causes(
-    after: TopologyCluster, pool: Node, before: TopologyCluster, old: Node
+    after: TopologyCluster, pool: YamlNode, before: TopologyCluster, old: YamlNode
 ) -> Iterator[SourceLocation]:
     """Yield the file and line of each change that starts a rollout of the pool."""
     if pool.text("rollout", "after") not in ("", old.text("rollout", "after")):
@@ -84,7 +84,10 @@ def _find_rollout_causes(
 
 
 def _find_template_change(
-    reference: Reference | None, template: Object | None, old_reference: Reference | None, old: Object | None
+    reference: TemplateReference | None,
+    template: Object | None,
+    old_reference: TemplateReference | None,
+    old: Object | None,
 ) -> Iterator[SourceLocation]:
     """Yield the file and line of a change to a ClusterClass template, if that change rolls out the pool.
 

@@ -13,7 +13,7 @@ from workflows.verify.files import UnreadableFile
 from workflows.verify.findings import VerifyFinding, make_error, make_warning
 from workflows.verify.generated import CONFIG_FILE
 from workflows.verify.tree import Tree
-from workflows.yamls.located import Node, SourceLocation
+from workflows.yamls.located import SourceLocation, YamlNode
 
 _CONFIG_KEY = re.compile(r"^(clusters|enforce):", re.MULTILINE)
 _MANIFEST_KEY = re.compile(r"^kind:", re.MULTILINE)
@@ -49,7 +49,7 @@ def _is_config(tree: Tree, path: str) -> bool:
     return bool(_CONFIG_KEY.search(text)) and not _MANIFEST_KEY.search(text)
 
 
-def _check_patch_files(tree: Tree, config: Node) -> Iterator[VerifyFinding]:
+def _check_patch_files(tree: Tree, config: YamlNode) -> Iterator[VerifyFinding]:
     """Yield a finding for each patch file that is missing, unreadable or outside the repository."""
     folder = Path(config.place.path).parent
     for entry in _find_patch_entries(config):
@@ -65,7 +65,7 @@ def _check_patch_files(tree: Tree, config: Node) -> Iterator[VerifyFinding]:
             yield make_warning("unread", "config file", entry.place, text)
 
 
-def _find_patch_entries(node: Node) -> Iterator[Node]:
+def _find_patch_entries(node: YamlNode) -> Iterator[YamlNode]:
     yield from node.items(PATCHES_KEY)
     for child in (*node.entries().values(), *node.items()):
         yield from _find_patch_entries(child)

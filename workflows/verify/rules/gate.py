@@ -16,7 +16,12 @@ from guards.kube.capi.control_planes import registry
 from guards.kube.errors import Malformed
 from guards.parameters import Scope
 from guards.shared.naming import GATE_DISABLED, GATE_LABEL, permit_name, policy_name
-from workflows.holding.deployments import Controller, find_provider_deployments, parse_image_version, read_controller
+from workflows.holding.deployments import (
+    ProviderController,
+    find_provider_deployments,
+    parse_image_version,
+    read_controller,
+)
 from workflows.holding.gaps import Gap, GatedPool, GateEvidence, find_gap
 from workflows.holding.policy import POLICY, read_policy
 from workflows.verify.appliers.model import Applier
@@ -183,7 +188,7 @@ def _find_objects(tree: Tree, applier: Applier, kind: str, name: str) -> list[Ob
     return [item for owner, item in candidates if owner.destination == applier.destination and item.kind == kind]
 
 
-def _find_controllers(tree: Tree, applier: Applier, item: Object, pool: GatedPool) -> Iterator[Controller]:
+def _find_controllers(tree: Tree, applier: Applier, item: Object, pool: GatedPool) -> Iterator[ProviderController]:
     """Yield the provider's controllers, if the tree installs them itself or through the Cluster API Operator."""
     adapter = registry.adapter_for_provider(pool.providers[0]) if pool.providers else None
     if adapter is None:
@@ -191,7 +196,7 @@ def _find_controllers(tree: Tree, applier: Applier, item: Object, pool: GatedPoo
 
     for provider in _find_objects(tree, applier, "ControlPlaneProvider", adapter.provider):
         version = provider.root.text("spec", "version")
-        yield Controller(str(provider), parse_image_version(f":{version}"), service_account="")
+        yield ProviderController(str(provider), parse_image_version(f":{version}"), service_account="")
 
     for owner, deployment in tree.index_visible_objects(applier, _provider_image).get(adapter.image, []):
         if owner.destination != applier.destination:

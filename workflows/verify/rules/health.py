@@ -21,7 +21,7 @@ from workflows.verify.findings import VerifyFinding, make_error, make_warning
 from workflows.verify.objects import Object
 from workflows.verify.rules.pairs import find_ordered_pairs, get_sync_wave, waits_for
 from workflows.verify.tree import Tree
-from workflows.yamls.located import Node
+from workflows.yamls.located import YamlNode
 
 _HEALTH_PATCH = argocd.health_patch()
 HEALTH_KEY: str = next(key for key in _HEALTH_PATCH["data"] if key.endswith(f"_{MACHINE_DEPLOYMENT.name}"))
@@ -36,7 +36,7 @@ LEGACY_HEALTH_KEY = f"{MACHINE_DEPLOYMENT.group}/{MACHINE_DEPLOYMENT.name}"
 
 def check_sync_deadlock(tree: Tree) -> Iterator[VerifyFinding]:
     """Yield a finding wherever the control plane is applied only after its MachineDeployments are healthy."""
-    checks: dict[ArgoCd | None, Node | None] = {}
+    checks: dict[ArgoCd | None, YamlNode | None] = {}
     for (workers_applier, workers), (control_plane_applier, control_plane) in find_ordered_pairs(tree):
         if not workers.is_a(MACHINE_DEPLOYMENT):
             continue
@@ -69,7 +69,7 @@ def _check_flux_wait(tree: Tree, workers_applier: Applier, control_plane_applier
 
 
 def _check_argo_cd_wait(
-    tree: Tree, applier: Applier, workers: Object, checks: dict[ArgoCd | None, Node | None]
+    tree: Tree, applier: Applier, workers: Object, checks: dict[ArgoCd | None, YamlNode | None]
 ) -> Iterator[VerifyFinding]:
     """Yield findings if Argo CD would wait for a MachineDeployment to be healthy before it applies the control plane.
 
@@ -97,30 +97,30 @@ def _check_argo_cd_wait(
             yield make_warning("health-override", workers, place, text, next=inspect_command)
 
 
-def _find_health_check(tree: Tree, argo_cd: ArgoCd | None) -> Node | None:
+def _find_health_check(tree: Tree, argo_cd: ArgoCd | None) -> YamlNode | None:
     """Return the Lua script with which this Argo CD assesses MachineDeployments, or None if it has no custom one."""
     checks = tree.argo_cds.settings(argo_cd, HEALTH_KEY)
     return next(iter(checks or _legacy_checks(tree, argo_cd) or _operator_checks(tree, argo_cd)), None)
 
 
-def _legacy_checks(tree: Tree, argo_cd: ArgoCd | None) -> list[Node]:
+def _legacy_checks(tree: Tree, argo_cd: ArgoCd | None) -> list[YamlNode]:
     """Return the health checks in the pre-2.0 `resource.customizations` key, which Argo CD still reads.
 
     Its entries may have wildcards.
     """
-    exact: list[Node] = []
-    by_wildcard: list[Node] = []
+    exact: list[YamlNode] = []
+    by_wildcard: list[YamlNode] = []
     for setting in tree.argo_cds.settings(argo_cd, "resource.customizations"):
         for document in tree.sources.parse_inline(setting):
             for pattern, entry in document.entries().items():
                 script = entry.text("health.lua")
                 if script and fnmatchcase(LEGACY_HEALTH_KEY, pattern):
                     matches = exact if pattern == LEGACY_HEALTH_KEY else by_wildcard
-                    matches.append(Node(script, setting.place))
+                    matches.append(YamlNode(script, setting.place))
     return exact + by_wildcard  # an exact match takes precedence
 
 
-def _operator_checks(tree: Tree, argo_cd: ArgoCd | None) -> list[Node]:
+def _operator_checks(tree: Tree, argo_cd: ArgoCd | None) -> list[YamlNode]:
     """Return the MachineDeployment health checks in the Argo CD operator's ArgoCD resource."""
     checks = []
     for setting in tree.argo_cds.settings(argo_cd, "resourceHealthChecks"):

@@ -12,12 +12,12 @@ from workflows.verify.objects import Object
 from workflows.verify.rules.references import TEMPLATE_SPEC_PATH
 from workflows.verify.rules.talos_inputs import deployed_images, find_objects_of_kind
 from workflows.verify.tree import Tree
-from workflows.yamls.located import Node
+from workflows.yamls.located import YamlNode
 
 _OPERATOR_GROUP = "operator.cluster.x-k8s.io"
 
 
-def find_kubeadm_config(template: Object) -> Node | None:
+def find_kubeadm_config(template: Object) -> YamlNode | None:
     """Return the KubeadmConfig spec in a bootstrap template, or in the control-plane template of a ClusterClass."""
     if template.is_a(KUBEADM.bootstrap_template):
         return template.root.at(*TEMPLATE_SPEC_PATH)

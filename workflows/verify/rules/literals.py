@@ -9,7 +9,7 @@ from collections.abc import Iterator
 from contextlib import suppress
 
 from workflows.verify.objects import Object, objects_in
-from workflows.yamls.located import Node, SourceLocation
+from workflows.yamls.located import SourceLocation, YamlNode
 from workflows.yamls.reading import InvalidYaml, parse_documents
 
 SECRET_KIND_LINE = re.compile(r"""^kind: *["']?Secret\b""", re.MULTILINE)
@@ -39,12 +39,12 @@ def find_literal_secrets(template: str, path: str) -> Iterator[Object]:
         line_offset += part.count("\n")
 
 
-def _literal_fields(text: str, path: str, line_offset: int) -> Node:
+def _literal_fields(text: str, path: str, line_offset: int) -> YamlNode:
     """Parse a YAML mapping from a Helm template, omitting values that contain `{{ }}`.
 
     Entries are parsed one by one, because the whole template is rarely valid YAML.
     """
-    fields: dict[str, Node] = {}
+    fields: dict[str, YamlNode] = {}
     for entry in MAPPING_ENTRY.finditer(text):
         line = line_offset + text.count("\n", 0, entry.start())
         first_line, _, nested_lines = entry[0].partition("\n")
@@ -55,4 +55,4 @@ def _literal_fields(text: str, path: str, line_offset: int) -> Node:
             with suppress(InvalidYaml):
                 for document in parse_documents(entry[0], path, line):
                     fields |= document.entries()
-    return Node(fields, SourceLocation(path, line_offset + 1))
+    return YamlNode(fields, SourceLocation(path, line_offset + 1))

@@ -12,7 +12,7 @@ from workflows.verify.appliers.model import Applier
 from workflows.verify.objects import BOOTSTRAP_TEMPLATES, Object, may_be_same_namespace
 from workflows.verify.rules.references import declared_cluster_name, list_references, resolve_references
 from workflows.verify.tree import CLUSTERCTL_VARIABLE, AppliedObject, Tree, closest_candidates
-from workflows.yamls.located import Node
+from workflows.yamls.located import YamlNode
 
 SKIPPED_KEY = "\0"
 """A dummy key for the objects to skip when objects are grouped by name. It matches no real name.
@@ -93,7 +93,7 @@ def get_sync_wave(item: Object) -> int | None:
     return parse_int_annotation(annotation) if annotation else 0
 
 
-def parse_int_annotation(annotation: Node) -> int | None:
+def parse_int_annotation(annotation: YamlNode) -> int | None:
     """Parse an annotation as an integer.
 
     Return None if it is invalid or unquoted, since annotations must be strings.

@@ -14,7 +14,7 @@ from workflows.verify.objects import Object, objects_in
 from workflows.verify.rules.literals import find_literal_secrets
 from workflows.verify.rules.provider_settings import is_provider_setting
 from workflows.verify.tree import Tree
-from workflows.yamls.located import Node, SourceLocation
+from workflows.yamls.located import SourceLocation, YamlNode
 from workflows.yamls.reading import InvalidYaml, parse_documents
 
 SECRET_PLACEHOLDER = re.compile(
@@ -75,7 +75,7 @@ def check_plaintext_secrets(tree: Tree) -> Iterator[VerifyFinding]:
             yield from _check_secret(tree, item, seen, is_raw=False)
 
 
-def _outside_kustomizations(tree: Tree) -> Iterator[Node]:
+def _outside_kustomizations(tree: Tree) -> Iterator[YamlNode]:
     """Yield the kustomizations that a build uses, but that are not among the verified files."""
     folders = set()
     for applier in tree.appliers:
@@ -125,7 +125,7 @@ def _plaintext_keys(item: Object) -> Iterator[tuple[str, SourceLocation]]:
                 yield key, node.place
 
 
-def _holds_only_manifests(secret: Node, text: str) -> bool:
+def _holds_only_manifests(secret: YamlNode, text: str) -> bool:
     """Return whether this is a ClusterResourceSet Secret that holds only manifests without plaintext secrets."""
     if secret.text("type") != RESOURCE_SET_TYPE:
         return False
@@ -168,7 +168,7 @@ def _decode_base64(text: str) -> str:
 
 
 def _check_generator(
-    tree: Tree, entry: Node, subject: str, seen: set[SourceLocation], secret_files: set[str]
+    tree: Tree, entry: YamlNode, subject: str, seen: set[SourceLocation], secret_files: set[str]
 ) -> Iterator[VerifyFinding]:
     """Yield an error for each plaintext literal or file of a generator.
 
@@ -198,7 +198,7 @@ def _check_generator(
             yield make_error("plaintext-secret", subject, node.place, f"{name} {PLAINTEXT_MESSAGE}", next=command)
 
 
-def list_generator_files(entry: Node) -> list[tuple[Node, str]]:
+def list_generator_files(entry: YamlNode) -> list[tuple[YamlNode, str]]:
     """Return (node, path) for each file that a secretGenerator entry reads."""
     folder = os.path.dirname(entry.place.path) or "."
     return [(node, os.path.normpath(f"{folder}/{name}")) for node, _, name in list_source_files(entry)]

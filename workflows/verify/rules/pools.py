@@ -15,7 +15,7 @@ from guards.kube.fields import get_replicas
 from guards.parameters import Scope
 from guards.shared import sentences
 from workflows.verify.appliers.model import Applier
-from workflows.verify.findings import Level, VerifyFinding, make_error, make_warning
+from workflows.verify.findings import Severity, VerifyFinding, make_error, make_warning
 from workflows.verify.objects import AUTOSCALER_PREFIX, Object
 from workflows.verify.rules.exempt import is_exempt
 from workflows.verify.rules.gate import is_gated
@@ -62,7 +62,7 @@ def _pool_findings(tree: Tree, applier: Applier, item: Object, pool: Object) -> 
 
         is_worker_strategy = problem.rule == "strategy" and pool.is_a(MACHINE_DEPLOYMENT)
         if is_worker_strategy and is_gated(tree, applier, item) and parse_pool(pool).strategy.type == "OnDelete":
-            yield replace(problem, level=Level.WARNING, text=ON_DELETE_WARNING)
+            yield replace(problem, level=Severity.WARNING, text=ON_DELETE_WARNING)
         else:
             yield problem
 

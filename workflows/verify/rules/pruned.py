@@ -10,7 +10,7 @@ from collections.abc import Iterator
 from guards.kube.access import CLUSTER
 from workflows.verify.appliers.model import Applier
 from workflows.verify.appliers.pruning import PRUNE_FIELDS, PruneOutcome, predict_pruning
-from workflows.verify.findings import Level, VerifyFinding, make_warning
+from workflows.verify.findings import Severity, VerifyFinding, make_warning
 from workflows.verify.objects import Object, may_be_same_namespace
 from workflows.verify.rules.changes import git_diff_command
 from workflows.verify.tree import Tree, name_of
@@ -80,7 +80,7 @@ def find_broken_appliers(tree: Tree) -> set[str]:
     """Return the identities of the appliers whose build has an error."""
     identities = set()
     for applier in tree.appliers:
-        if any(problem.level is Level.ERROR for problem in applier.problems):
+        if any(problem.level is Severity.ERROR for problem in applier.problems):
             identities.add(applier.identity)
     return identities
 

@@ -8,7 +8,7 @@ from guards.kube.access import BOOTSTRAP_GROUP, CLUSTER, CONTROL_PLANE_GROUP
 from guards.shared.naming import CLUSTER_LABEL
 from workflows.verify import shell
 from workflows.verify.appliers.model import Applier
-from workflows.verify.findings import Level, VerifyFinding, make_error, make_warning
+from workflows.verify.findings import Severity, VerifyFinding, make_error, make_warning
 from workflows.verify.objects import CLUSTER_CLASS, Object, may_be_same_namespace
 from workflows.verify.tree import AppliedObject, Tree
 from workflows.yamls.located import SourceLocation
@@ -19,7 +19,7 @@ INFRASTRUCTURE_REF_PATH = (*TEMPLATE_SPEC_PATH, "infrastructureRef")
 
 
 @dataclass(frozen=True, slots=True)
-class Reference:
+class TemplateReference:
     """A reference from one object to another that must exist. `place` is where the reference is written."""
 
     referrer: Object
@@ -42,7 +42,7 @@ class Reference:
         return f"{self.kind} {self.namespace}/{self.name}" if self.namespace else f"{self.kind} {self.name}"
 
 
-def list_references(item: Object) -> Iterator[Reference]:
+def list_references(item: Object) -> Iterator[TemplateReference]:
     """Yield the references of a pool, a Machine, a Cluster or a ClusterClass. Other kinds have none."""
     if item.is_machine_kind:
         spec = ("spec",) if item.kind == "Machine" else TEMPLATE_SPEC_PATH
@@ -68,7 +68,7 @@ def resolve_references(tree: Tree, applier: Applier, item: Object) -> list[Appli
     return targets
 
 
-def class_template_refs(cluster_class: Object) -> dict[tuple[str, str], Reference]:
+def class_template_refs(cluster_class: Object) -> dict[tuple[str, str], TemplateReference]:
     """Return a ClusterClass's template references, keyed by worker class and role.
 
     For example, ("gpu", "bootstrap") is the bootstrap template of the worker class `gpu`. Templates that belong to no
@@ -120,18 +120,18 @@ def declared_cluster_name(item: Object) -> str:
     return item.root.text("spec", "clusterName") or item.label(CLUSTER_LABEL)
 
 
-def _cluster_references(item: Object) -> Iterator[Reference]:
+def _cluster_references(item: Object) -> Iterator[TemplateReference]:
     """Yield one reference for each distinct Cluster name in the object."""
     seen = {""}
     for path in (("spec", "clusterName"), (*TEMPLATE_SPEC_PATH, "clusterName"), ("metadata", "labels", CLUSTER_LABEL)):
         if (name := item.root.text(*path)) not in seen:
             seen.add(name)
-            yield Reference(
+            yield TemplateReference(
                 item, item.place(*path), group=CLUSTER.group, kind=CLUSTER.name, namespace=item.namespace, name=name
             )
 
 
-def _read_reference(item: Object, *path: str | int) -> Iterator[Reference]:
+def _read_reference(item: Object, *path: str | int) -> Iterator[TemplateReference]:
     """Yield the reference at the path: an ObjectReference (v1beta1) or a ContractVersionedObjectReference (v1beta2)."""
     node = item.root.at(*path)
     if node is None:
@@ -144,7 +144,7 @@ def _read_reference(item: Object, *path: str | int) -> Iterator[Reference]:
     if loses_namespace and item.namespace:
         namespace = item.namespace
 
-    yield Reference(
+    yield TemplateReference(
         item,
         item.place(*path, "name"),
         group=node.text("apiGroup") or node.text("apiVersion").rpartition("/")[0],
@@ -161,7 +161,7 @@ def check_references(tree: Tree) -> Iterator[VerifyFinding]:
     `replacements` or name references, may rewrite the referenced names.
     """
     for applier in tree.checked_appliers:
-        if any(problem.rule == "unread" and problem.level is Level.ERROR for problem in applier.problems):
+        if any(problem.rule == "unread" and problem.level is Severity.ERROR for problem in applier.problems):
             continue
         for item in applier.objects:
             for reference in list_references(item):
@@ -169,7 +169,7 @@ def check_references(tree: Tree) -> Iterator[VerifyFinding]:
                     yield replace(_dangling_finding(tree, reference), missing_kind=reference.kind)
 
 
-def _dangling_finding(tree: Tree, reference: Reference) -> VerifyFinding:
+def _dangling_finding(tree: Tree, reference: TemplateReference) -> VerifyFinding:
     """Return an error if the missing target belongs in this repository, and a warning if it may come from elsewhere."""
     if unapplied := next((item for _, item in tree.applied_objects if reference.points_to(item)), None):
         where = f"{unapplied.root.place.path}:{unapplied.root.place.line}"
@@ -185,7 +185,7 @@ def _dangling_finding(tree: Tree, reference: Reference) -> VerifyFinding:
     return report_unchecked_reference(reference, f"no {reference.kind} is in this tree")
 
 
-def report_unchecked_reference(reference: Reference, why: str) -> VerifyFinding:
+def report_unchecked_reference(reference: TemplateReference, why: str) -> VerifyFinding:
     """Return a warning that the reference cannot be checked offline, with a command that looks for its target."""
     kind = shell.name_or_placeholder(f"{reference.kind.lower()}.{reference.group}".removesuffix("."), "KIND")
     namespace = shell.name_or_placeholder(reference.namespace, "NAMESPACE")

@@ -17,14 +17,14 @@ from workflows.verify.rules import kubeadm_inputs, talos_inputs, topology
 from workflows.verify.rules.pairs import cluster_of_control_plane
 from workflows.verify.rules.references import (
     TEMPLATE_SPEC_PATH,
-    Reference,
+    TemplateReference,
     class_template_refs,
     declared_cluster_name,
     list_references,
 )
 from workflows.verify.rules.talos import find_talos_configs
 from workflows.verify.tree import Tree, closest_candidates
-from workflows.yamls.located import Node
+from workflows.yamls.located import YamlNode
 
 
 @dataclass
@@ -79,7 +79,7 @@ class SuccessorReader:
         if id(item) in self._used_objects:
             return
 
-        no_version = Node("", item.root.place)
+        no_version = YamlNode("", item.root.place)
         for part in (self._make_part(item, spec) for spec in find_talos_configs(item)):
             yield Successor(
                 part,
@@ -125,7 +125,7 @@ class SuccessorReader:
         applier: Applier,
         item: Object,
         version_path: tuple[str, ...],
-        references: Iterable[Reference],
+        references: Iterable[TemplateReference],
         *,
         is_control_plane: bool,
         certain: bool = True,
@@ -216,7 +216,7 @@ class SuccessorReader:
         pool = ConfigObject(item.kind, item.name, _node_at(item, "spec"))
         return Successor(pool, is_control_plane=True, version=_node_at(item, *item.adapter.version_path))
 
-    def _make_part(self, item: Object, spec: Node, *, certain: bool = True) -> ConfigObject:
+    def _make_part(self, item: Object, spec: YamlNode, *, certain: bool = True) -> ConfigObject:
         """Wrap one spec of a manifest for the rules, and remember the manifest for `owner_of`."""
         configs = item.root.at("spec", "controlPlaneConfig")
         # `init` configures only the first machine, unless a YAML alias gives `controlplane` the same spec.
@@ -234,7 +234,7 @@ class SuccessorReader:
         return part
 
 
-def _find_bootstrap_config(template: Object | None) -> tuple[str, Node] | None:
+def _find_bootstrap_config(template: Object | None) -> tuple[str, YamlNode] | None:
     """Return the kind and the spec of the bootstrap configuration in a template."""
     if template and (specs := find_talos_configs(template)):
         return "TalosConfig", specs[0]
@@ -246,6 +246,6 @@ def _cluster_label(item: Object) -> str:
     return declared_cluster_name(item) if item.adapter else ""
 
 
-def _node_at(item: Object, *path: str) -> Node:
+def _node_at(item: Object, *path: str) -> YamlNode:
     """Return the value at the path, or an empty one where it would be."""
-    return item.root.at(*path) or Node(None, item.place(*path))
+    return item.root.at(*path) or YamlNode(None, item.place(*path))

@@ -23,7 +23,7 @@ from workflows.verify.rules.changes import pair_with_earlier
 from workflows.verify.rules.exempt import find_run_parameters
 from workflows.verify.rules.successor_reader import SuccessorReader
 from workflows.verify.tree import ObjectChange, Tree
-from workflows.yamls.located import Node
+from workflows.yamls.located import YamlNode
 
 TALOSCTL_BUDGET_SECONDS = 120
 """How long talosctl may validate the configurations of one repository, which may have thousands."""
@@ -89,7 +89,7 @@ def _chains_upgrades(cluster_class: Object | None) -> bool:
 def _open_tools(tree: Tree) -> Iterator[Capabilities]:
     """Provide the rules with a YAML parser and, if it is installed, with talosctl."""
 
-    def documents(text: Node) -> list[Node]:
+    def documents(text: YamlNode) -> list[YamlNode]:
         parsed, broken = tree.sources.try_parse_inline(text)
         if broken:
             raise NotYaml(broken.text, broken.place)
@@ -130,7 +130,7 @@ class _Evaluator:
             if not successor.servers:
                 continue
             problems = judge(successor, talos_rules.RULES)
-            broken = {id(problem.part) for _, problem in problems if problem.level is findings.Level.ERROR}
+            broken = {id(problem.part) for _, problem in problems if problem.level is findings.RuleLevel.ERROR}
             usable = [server for server in successor.servers if id(server) not in broken]
             self._usable_servers |= {id(self.reader.owner_of(server)) for server in usable}
 
@@ -140,19 +140,19 @@ class _Evaluator:
         """Evaluate the rules for each successor, and attribute each finding to the object with the faulty part."""
         for successor in successors:
             for rule, problem in judge(successor, selected_rules):
-                waivers = self._waivers(applier, item) if problem.level is findings.Level.ERROR else []
+                waivers = self._waivers(applier, item) if problem.level is findings.RuleLevel.ERROR else []
                 level, text = findings.format_for_offline(rule, problem, waivers)
 
                 # A Server that suits another pool may never be given to this one.
                 suits_other_pool = (
                     not problem.part.certain and id(self.reader.owner_of(problem.part)) in self._usable_servers
                 )
-                if level is findings.Level.ERROR and suits_other_pool:
-                    level = findings.Level.WARNING
+                if level is findings.RuleLevel.ERROR and suits_other_pool:
+                    level = findings.RuleLevel.WARNING
                     text = f"if {item.kind} {item.name} is given it: {problem.text}"
 
-                if level is not findings.Level.NOT_CHECKED:
-                    report = make_error if level is findings.Level.ERROR else make_warning
+                if level is not findings.RuleLevel.NOT_CHECKED:
+                    report = make_error if level is findings.RuleLevel.ERROR else make_warning
                     rule_id = rule.verify_id or rule.precondition
                     yield report(rule_id, self.reader.owner_of(problem.part), problem.node.place, text)
                 elif applier.is_deployed:

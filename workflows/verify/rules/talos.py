@@ -4,10 +4,10 @@ from guards.kube.access import TALOS_CONFIG_TEMPLATE, TALOS_CONTROL_PLANE
 from guards.kube.capi.control_planes.talos import TALOS
 from workflows.verify.objects import Object
 from workflows.verify.rules.references import TEMPLATE_SPEC_PATH
-from workflows.yamls.located import Node
+from workflows.yamls.located import YamlNode
 
 
-def find_talos_configs(item: Object) -> list[Node]:
+def find_talos_configs(item: Object) -> list[YamlNode]:
     """Return the TalosConfig specs in an object."""
     if item.is_a(TALOS_CONFIG_TEMPLATE):
         specs = [item.root.at("spec", "template", "spec")]

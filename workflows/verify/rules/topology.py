@@ -12,9 +12,9 @@ from guards.kube.capi.control_planes import registry
 from guards.kube.capi.rows import deployment_strategy_path
 from workflows.verify.appliers.model import Applier
 from workflows.verify.objects import CLUSTER_CLASS, CONTROL_PLANE_TEMPLATES, Object
-from workflows.verify.rules.references import Reference, class_inline_templates, class_template_refs
+from workflows.verify.rules.references import TemplateReference, class_inline_templates, class_template_refs
 from workflows.verify.tree import Tree
-from workflows.yamls.located import Node, to_node
+from workflows.yamls.located import YamlNode, to_node
 
 TOPOLOGY_PATH = ("spec", "topology")
 WORKER_POOLS_PATH = ("workers", "machineDeployments")
@@ -27,7 +27,7 @@ HARMLESS_PATCH_TARGETS = {"infrastructureCluster", "machinePoolClass"}
 """ClusterClass patch targets that do not affect the control plane or MachineDeployments."""
 
 
-def list_worker_pools(cluster: Object) -> list[Node]:
+def list_worker_pools(cluster: Object) -> list[YamlNode]:
     return cluster.root.items(*TOPOLOGY_PATH, *WORKER_POOLS_PATH)
 
 
@@ -36,19 +36,19 @@ def find_cluster_class(tree: Tree, applier: Applier, cluster: Object) -> Object 
     topology = cluster.root.at(*TOPOLOGY_PATH) or cluster.root
     name = topology.text("classRef", "name") or topology.text("class")
     namespace = topology.text("classRef", "namespace") or topology.text("classNamespace") or cluster.namespace
-    reference = Reference(
+    reference = TemplateReference(
         cluster, topology.place, group=CLUSTER.group, kind=CLUSTER_CLASS.name, namespace=namespace, name=name
     )
     return find_target(tree, applier, reference)
 
 
-def find_pool_class(cluster_class: Object | None, pool: Node) -> Node | None:
+def find_pool_class(cluster_class: Object | None, pool: YamlNode) -> YamlNode | None:
     """Return the ClusterClass's MachineDeployment class for a pool, or None."""
     classes = cluster_class.root.items("spec", *WORKER_POOLS_PATH) if cluster_class else []
     return next((entry for entry in classes if entry.text("class") == pool.text("class")), None)
 
 
-def find_target(tree: Tree, applier: Applier, reference: Reference) -> Object | None:
+def find_target(tree: Tree, applier: Applier, reference: TemplateReference) -> Object | None:
     """Return the object that a reference points to, or None if the tree does not have it."""
     return next((item for _, item in tree.resolve_reference(applier, reference.name, reference.points_to)), None)
 
@@ -76,7 +76,7 @@ def explain_unverified(tree: Tree, applier: Applier, cluster: Object) -> Iterato
         yield f"patches of {cluster_class} may change templates and strategies ({join_truncated(patches)})"
 
 
-def _touches_machines(patch: Node) -> bool:
+def _touches_machines(patch: YamlNode) -> bool:
     """Return whether a ClusterClass patch may affect machines. An external patch always may."""
     matches = [definition.entries("selector", "matchResources") for definition in patch.items("definitions")]
     return not matches or any(targets.keys() - HARMLESS_PATCH_TARGETS for targets in matches)
@@ -92,9 +92,9 @@ def derive_deployments(tree: Tree, applier: Applier, cluster: Object) -> Iterato
         class_settings = find_pool_class(cluster_class, pool)
         strategy = _strategy(pool, cluster.version)
         if strategy is None and pool.entries("rollout"):
-            strategy = Node(None, pool.value["rollout"].place)
+            strategy = YamlNode(None, pool.value["rollout"].place)
         if strategy is None and cluster_class and class_settings:
-            strategy = _strategy(class_settings, cluster_class.version) or Node(None, pool.place)
+            strategy = _strategy(class_settings, cluster_class.version) or YamlNode(None, pool.place)
         if strategy is not None:  # else the class is missing, which a separate rule reports
             yield make_deployment(cluster, pool, strategy)
 
@@ -113,7 +113,7 @@ def derive_control_plane(tree: Tree, applier: Applier, cluster: Object) -> Itera
     strategy = template.root.at("spec", "template", *adapter.strategy_path) if template else None
     if strategy is None:
         if template and cluster_class and not cluster_class.root.items("spec", "patches"):
-            strategy = Node(None, template.place("spec"))  # the provider's default
+            strategy = YamlNode(None, template.place("spec"))  # the provider's default
         else:  # the template is missing, or a patch may set it
             strategy = to_node(NO_SURGE, replicas.place)
 
@@ -122,12 +122,12 @@ def derive_control_plane(tree: Tree, applier: Applier, cluster: Object) -> Itera
     strategy_field = _nest_under(adapter.strategy_path[1:], strategy)
     content = replicas_field.value | strategy_field.value
     version = f"{adapter.kind.group}/{adapter.version}"
-    yield _make_derived_object(cluster, adapter.kind, "control-plane", version, Node(content, replicas.place))
+    yield _make_derived_object(cluster, adapter.kind, "control-plane", version, YamlNode(content, replicas.place))
 
 
-def _nest_under(path: tuple[str, ...], content: Node) -> Node:
+def _nest_under(path: tuple[str, ...], content: YamlNode) -> YamlNode:
     for key in reversed(path):
-        content = Node({key: content}, content.place)
+        content = YamlNode({key: content}, content.place)
     return content
 
 
@@ -138,7 +138,7 @@ def derive_health_checks(tree: Tree, applier: Applier, cluster: Object) -> Itera
     """
     cluster_class = find_cluster_class(tree, applier, cluster)
     # Each pool's name, its settings in the Cluster, and its settings in the ClusterClass.
-    parts: list[tuple[str, Node | None, Node | None]] = [
+    parts: list[tuple[str, YamlNode | None, YamlNode | None]] = [
         (pool.text("name"), pool, find_pool_class(cluster_class, pool)) for pool in list_worker_pools(cluster)
     ]
     class_settings = cluster_class.root.at("spec", "controlPlane") if cluster_class else None
@@ -160,34 +160,34 @@ def derive_health_checks(tree: Tree, applier: Applier, cluster: Object) -> Itera
 
         if source and check:
             version = source.root.text("apiVersion")
-            spec = Node(content or check.entries(), check.place)
+            spec = YamlNode(content or check.entries(), check.place)
             yield _make_derived_object(cluster, MACHINE_HEALTH_CHECK, name, version, spec)
 
 
-def _health_check(part: Node | None) -> Node | None:
+def _health_check(part: YamlNode | None) -> YamlNode | None:
     for key in HEALTH_CHECK_KEYS:
         if part and (check := part.at(key)):
             return check
     return None
 
 
-def _strategy(pool: Node, version: str) -> Node | None:
+def _strategy(pool: YamlNode, version: str) -> YamlNode | None:
     return pool.at(*deployment_strategy_path(version)[1:])
 
 
-def make_deployment(cluster: Object, pool: Node, strategy: Node) -> Object:
+def make_deployment(cluster: Object, pool: YamlNode, strategy: YamlNode) -> Object:
     """Return the MachineDeployment that Cluster API creates for a topology pool."""
     content = _nest_under(deployment_strategy_path(cluster.version)[1:], strategy)
-    replicas = pool.at("replicas") or Node(None, pool.place)
-    spec = Node({"replicas": replicas, **content.value}, replicas.place)
+    replicas = pool.at("replicas") or YamlNode(None, pool.place)
+    spec = YamlNode({"replicas": replicas, **content.value}, replicas.place)
     return _make_derived_object(cluster, MACHINE_DEPLOYMENT, pool.text("name"), cluster.root.text("apiVersion"), spec)
 
 
-def _make_derived_object(cluster: Object, kind: Kind, name: str, version: str, spec: Node) -> Object:
+def _make_derived_object(cluster: Object, kind: Kind, name: str, version: str, spec: YamlNode) -> Object:
     """Return a stand-in for an object that Cluster API creates from the Cluster's topology.
 
     The values in `spec` keep their files and lines.
     """
     metadata = {"name": f"{cluster.name}-{name}", "namespace": cluster.namespace}
     head = to_node({"apiVersion": version, "kind": kind.name, "metadata": metadata}, spec.place)
-    return Object(Node({**head.value, "spec": spec}, spec.place))
+    return Object(YamlNode({**head.value, "spec": spec}, spec.place))

@@ -12,7 +12,7 @@ from guards.kube.access import CLUSTER
 from workflows.verify.appliers.model import Applier
 from workflows.verify.configs import find_cluster_entries
 from workflows.verify.files import FilteredFiles
-from workflows.verify.findings import Level, VerifyFinding, edit_command, make_error, make_warning
+from workflows.verify.findings import Severity, VerifyFinding, edit_command, make_error, make_warning
 from workflows.verify.generated import export_command, is_generated
 from workflows.verify.inputs import is_incomplete, read_applier_inputs, read_object_inputs
 from workflows.verify.objects import may_be_same_namespace
@@ -107,7 +107,7 @@ def _may_be_in_unread_source(tree: Tree, name: str) -> bool:
 
 def _may_create_cluster(tree: Tree, applier: Applier, name: str) -> bool:
     """Return whether the part of an Application or Kustomization that was not rendered may define this cluster."""
-    has_error = any(problem.level is Level.ERROR for problem in applier.problems)
+    has_error = any(problem.level is Severity.ERROR for problem in applier.problems)
     if has_error or any(build.has_remote_source for build in applier.builds):
         return True
     if not is_incomplete(applier):

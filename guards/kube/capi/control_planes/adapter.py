@@ -82,7 +82,7 @@ class ControlPlaneState:
 
 
 @dataclass(frozen=True, slots=True)
-class Member:
+class ControlPlaneMachine:
     """One Machine of the control plane."""
 
     name: str
@@ -120,7 +120,7 @@ class ControlPlane:
 
     name: str
     state: ControlPlaneState
-    members: Sequence[Member]
+    members: Sequence[ControlPlaneMachine]
     now: datetime
     """The time of the poll on the API server's clock."""
     failure_domains: Sequence[str] = ()
@@ -229,7 +229,7 @@ class Adapter(ABC):
         """Return the Kubernetes kinds of this provider that the workflow's pods get RBAC permission to read."""
         return (*self.kinds, self.bootstrap_template) if self.compares_origins else self.kinds
 
-    def explaining_event(self, member: Member) -> str:
+    def explaining_event(self, member: ControlPlaneMachine) -> str:
         """Return the `reason` of the Kubernetes Event that `assess` needs to explain this Machine's state.
 
         Empty if it needs no Event.

@@ -15,9 +15,9 @@ from guards.kube.capi.control_planes.adapter import (
     Adapter,
     Assessment,
     ControlPlane,
+    ControlPlaneMachine,
     ControlPlaneState,
     DeleteGate,
-    Member,
 )
 from guards.kube.capi.references import parse_reference
 from guards.kube.fields import get_dict, get_int, get_time, require_str
@@ -89,11 +89,11 @@ def _health_problems(conditions: Mapping[str, Condition]) -> Iterator[str]:
             yield f"{name} is {condition.status}: {detail}"
 
 
-def _status(member: Member, condition_type: str) -> Ready:
+def _status(member: ControlPlaneMachine, condition_type: str) -> Ready:
     return member.conditions.get(condition_type, MISSING_CONDITION).status
 
 
-def _why_outdated(member: Member, control_plane: ControlPlane) -> tuple[str, ...]:
+def _why_outdated(member: ControlPlaneMachine, control_plane: ControlPlane) -> tuple[str, ...]:
     """Return why KCP will replace the Machine. Empty if it is up to date.
 
     The version and rollout.after are also compared here, because the UpToDate condition lags by one reconcile.
@@ -123,7 +123,7 @@ def _reasons_for_uncertainty(control_plane: ControlPlane) -> Iterator[str]:
         yield "RollingOut is True, but no Machine has UpToDate False"
 
 
-def _is_expendable(member: Member, control_plane: ControlPlane) -> bool:
+def _is_expendable(member: ControlPlaneMachine, control_plane: ControlPlane) -> bool:
     """Return whether the control plane can safely lose this Machine.
 
     It needs at least two other Machines, whose etcd members must be healthy unless etcd is external. The Machine's own
@@ -151,7 +151,9 @@ def _removal_order(control_plane: ControlPlane, outdated: Mapping[str, tuple[str
         yield chosen.name
 
 
-def _removal_candidates(members: list[Member], outdated: Mapping[str, tuple[str, ...]]) -> list[Member]:
+def _removal_candidates(
+    members: list[ControlPlaneMachine], outdated: Mapping[str, tuple[str, ...]]
+) -> list[ControlPlaneMachine]:
     """Return the group from which KCP picks: the first one, in its order of preference, that is not empty."""
     old = [member for member in members if outdated[member.name]]
     marked = [member for member in members if DELETE_MACHINE in member.annotations]
@@ -160,11 +162,13 @@ def _removal_candidates(members: list[Member], outdated: Mapping[str, tuple[str,
     return marked_and_old or marked or unhealthy_and_old or old or members
 
 
-def _is_unhealthy(member: Member) -> bool:
+def _is_unhealthy(member: ControlPlaneMachine) -> bool:
     return any(_status(member, condition_type) is Ready.FALSE for condition_type in _MACHINE_HEALTH)
 
 
-def _pick_from_fullest_domain(eligible: list[Member], members: Collection[Member], domains: tuple[str, ...]) -> Member:
+def _pick_from_fullest_domain(
+    eligible: list[ControlPlaneMachine], members: Collection[ControlPlaneMachine], domains: tuple[str, ...]
+) -> ControlPlaneMachine:
     """Return the oldest eligible machine in the failure domain that KubeadmControlPlane (KCP) shrinks next.
 
     If several domains tie, choose the last one listed, which KCP picks most often. KCP picks at random (by Go's map

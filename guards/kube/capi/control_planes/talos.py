@@ -11,8 +11,8 @@ from guards.kube.capi.control_planes.adapter import (
     AnnotationGate,
     Assessment,
     ControlPlane,
+    ControlPlaneMachine,
     ControlPlaneState,
-    Member,
 )
 from guards.kube.capi.references import describe_mismatch, parse_reference
 from guards.kube.capi.templates import find_empty_field_mismatches, talos_differences, talos_fingerprints
@@ -85,7 +85,7 @@ def _health_problems(item: Object) -> Iterator[str]:
                 yield f"{name} is False: {printable(health.message or health.reason, MAX_REASON_CHARS)}"
 
 
-def _why_outdated(member: Member, desired: ControlPlaneState) -> Iterator[str]:
+def _why_outdated(member: ControlPlaneMachine, desired: ControlPlaneState) -> Iterator[str]:
     """Yield how the Machine differs from the control plane's spec.
 
     As in the provider, a missing TalosConfig or infrastructure machine counts as equal.

@@ -11,7 +11,7 @@ from datetime import timedelta
 
 from guards.kube.access import EVENT, Kind
 from guards.kube.capi.conditions import MISSING_CONDITION
-from guards.kube.capi.control_planes.adapter import Assessment, ControlPlane, DeleteGate, Member
+from guards.kube.capi.control_planes.adapter import Assessment, ControlPlane, ControlPlaneMachine, DeleteGate
 from guards.kube.capi.control_planes.talos import TALOS, Talos
 from guards.shared.values import Deletion, DeletionStage
 
@@ -56,7 +56,7 @@ class TalosCommunity(Talos):
         deletions = tuple(_assess_deletion(member, control_plane) for member in control_plane.members)
         return replace(super().assess(control_plane), deletions=deletions, ungated=_why_ungated(control_plane))
 
-    def explaining_event(self, member: Member) -> str:
+    def explaining_event(self, member: ControlPlaneMachine) -> str:
         return "EtcdQuorumAtRisk" if _is_at_hook(member) else ""
 
 
@@ -73,7 +73,7 @@ def _why_ungated(control_plane: ControlPlane) -> str:
     )
 
 
-def _assess_deletion(member: Member, control_plane: ControlPlane) -> Deletion:
+def _assess_deletion(member: ControlPlaneMachine, control_plane: ControlPlane) -> Deletion:
     stage, detail = _deletion_stage(member, control_plane)
     risks = "; ".join(_deletion_risks(member, control_plane))
     return Deletion(
@@ -85,7 +85,7 @@ def _assess_deletion(member: Member, control_plane: ControlPlane) -> Deletion:
     )
 
 
-def _deletion_risks(member: Member, control_plane: ControlPlane) -> Iterator[str]:
+def _deletion_risks(member: ControlPlaneMachine, control_plane: ControlPlane) -> Iterator[str]:
     """Yield the reasons why deleting this Machine now would not remove its etcd member safely."""
     if CLEANUP_HOOK not in member.annotations:
         yield f"it lacks the annotation {CLEANUP_HOOK}, so it would be wiped while it is still an etcd member"
@@ -94,16 +94,16 @@ def _deletion_risks(member: Member, control_plane: ControlPlane) -> Iterator[str
             yield f"the provider is removing the etcd member of {peer.name}"
 
 
-def _deletion_reason(member: Member) -> str:
+def _deletion_reason(member: ControlPlaneMachine) -> str:
     return member.conditions.get("Deleting", MISSING_CONDITION).reason if member.deleting else ""
 
 
-def _is_at_hook(member: Member) -> bool:
+def _is_at_hook(member: ControlPlaneMachine) -> bool:
     """Return whether the Machine's deletion is waiting for the provider's pre-terminate hook."""
     return _deletion_reason(member) == _HOOK_STAGE and CLEANUP_HOOK in member.annotations
 
 
-def _deletion_stage(member: Member, control_plane: ControlPlane) -> tuple[DeletionStage | None, str]:
+def _deletion_stage(member: ControlPlaneMachine, control_plane: ControlPlane) -> tuple[DeletionStage | None, str]:
     """Return the stage that the Machine's deletion has reached, and an explanation if it is stuck there.
 
     At the pre-terminate hook there are three stages: the provider is removing the etcd member (`etcd-hook`), is waiting
@@ -131,7 +131,7 @@ def _deletion_stage(member: Member, control_plane: ControlPlane) -> tuple[Deleti
     return "unserved-hook", "the provider has neither released the hook nor reported a quorum hold"
 
 
-def _why_hook_is_delayed(member: Member, control_plane: ControlPlane) -> str:
+def _why_hook_is_delayed(member: ControlPlaneMachine, control_plane: ControlPlane) -> str:
     """Return why the provider does not run this deleting Machine's pre-terminate hook yet. Empty if it is its turn.
 
     The provider handles one deletion at a time, oldest first. If any deleting Machine lacks the hook, the provider
@@ -144,7 +144,7 @@ def _why_hook_is_delayed(member: Member, control_plane: ControlPlane) -> str:
     return "" if first is member else f"the provider waits until {first.name} is gone"
 
 
-def _deletion_order(member: Member) -> tuple[object, str]:
+def _deletion_order(member: ControlPlaneMachine) -> tuple[object, str]:
     return member.deleting_since, member.name
 
 

@@ -12,7 +12,7 @@ from guards.shared.remedies import Risk
 from guards.shared.storage import encode_storage
 from guards.shared.workload_access import KUBECONFIGS_SECRET
 from guards.storage.linstor import steps
-from guards.storage.pod import Pod
+from guards.storage.pod import StepPod
 from guards.storage.profile import profile_of
 from guards.storage.steps import Refused
 from tests.support.checks.sources import KEY, TLS, kubeconfig
@@ -144,7 +144,7 @@ def test_pod_needs_only_the_read_only_kubeconfig_and_a_drill_announces_no_destru
         encoded = base64.b64encode(
             json.dumps(MACHINE | {STORAGE_ENTRY_INPUT: encode_storage([WIPED])} | values).encode()
         ).decode()
-        assert Pod(tmp_path, tmp_path / "outputs", tmp_path / "log", pytest.fail).main(verb, encoded) is Exit.DONE
+        assert StepPod(tmp_path, tmp_path / "outputs", tmp_path / "log", pytest.fail).main(verb, encoded) is Exit.DONE
         return (tmp_path / "outputs/result").read_text()
 
     with closing(LinstorApi(linstor, TLS)) as api:

@@ -25,7 +25,7 @@ from guards.storage.copies import StorageReport, copies_of
 from guards.storage.longhorn import steps
 from guards.storage.longhorn.reading import NODE, REPLICA, SETTING, VOLUME
 from guards.storage.profile import profile_of
-from guards.storage.steps import Action, Refused, StepContext, StorageRecord
+from guards.storage.steps import Refused, StepContext, StorageAction, StorageRecord
 from tests.support.storage.grants import is_granted
 
 NAMESPACE = "storage"
@@ -135,7 +135,7 @@ class World:
         values = {"node": "w1", "successor_node": self.successor}
         return StepContext(self.entry, values, reader, lambda: changer, self.sleep, print)
 
-    def actions(self, record: StorageRecord) -> list[Action]:
+    def actions(self, record: StorageRecord) -> list[StorageAction]:
         return steps.discard(self.call(), record)
 
     def discard(self, record: StorageRecord) -> None:

@@ -29,7 +29,7 @@ from guards.kube.ports import Object
 from guards.shared.hooks import GONE_AT_INPUT, STORAGE_ENTRY_INPUT, Phase
 from guards.shared.storage import Disks, StorageEntry, StorageKind, encode_storage
 from guards.shared.workload_access import KUBECONFIGS_SECRET, AccessRule, storage_secret_name
-from guards.storage.pod import Pod
+from guards.storage.pod import StepPod
 from guards.storage.profile import profile_of
 from guards.storage.retry import RETRY_PAUSE_SECONDS
 from guards.storage.rook.objects import CEPH_CLUSTER, DEPLOYMENT, OSD_SELECTOR, OsdDeployment, parse_osd_deployment
@@ -95,7 +95,7 @@ class Lab:
 
         result, refusal = self.folder / "result", self.folder / "termination-log"
         result.write_text("")
-        pod = Pod(self.folder / "secrets", self.folder, refusal, sleep, monotonic)
+        pod = StepPod(self.folder / "secrets", self.folder, refusal, sleep, monotonic)
         values |= {"namespace": "default", "cluster": "homelab", STORAGE_ENTRY_INPUT: encode_storage([self.entry])}
         ok = pod.main(phase, base64.b64encode(json.dumps(values).encode()).decode()) is Exit.DONE
         return Ended(ok, (result if ok else refusal).read_text())

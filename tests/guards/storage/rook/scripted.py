@@ -13,7 +13,7 @@ from guards.shared.storage import Disks, StorageEntry, StorageKind
 from guards.shared.workload_access import AccessRule
 from guards.storage.rook.pod_exec import CommandResult
 from guards.storage.rook.profile import profile
-from guards.storage.steps import Action, StepContext
+from guards.storage.steps import StepContext, StorageAction
 from tests.guards.storage.rook.samples import NAMESPACE, osd_deployment
 from tests.support.storage.grants import is_granted
 
@@ -79,7 +79,7 @@ class Scripted:
         self.rights = profile(entry)
         return StepContext(entry, values, self, lambda: self, lambda _: None, print)
 
-    def applied(self, actions: Sequence[Action]) -> list[str]:
+    def applied(self, actions: Sequence[StorageAction]) -> list[str]:
         assert self.changes == [], "deciding changed something"
         for each in actions:
             each.apply()
