@@ -9,7 +9,7 @@ import re
 from collections.abc import Iterator
 from typing import Any, NamedTuple
 
-from guards.core.preconditions.images import Image, Mirror, image_from_reference
+from guards.core.preconditions.images import Image, Mirror, MirrorEndpoint, image_from_reference
 from guards.judge.os_images import RequiredImage, is_literal_image
 from guards.judge.successor import Successor
 from guards.judge.talos.merging import MAIN_DOCUMENT, UNNAMED
@@ -181,12 +181,12 @@ def _mirrors(documents: _Documents) -> Iterator[tuple[str, Mirror]]:
     for registry, mirror in in_main.items():
         if mirror:
             overrides_path = bool(mirror.get("overridePath"))
-            endpoints = tuple((url, overrides_path) for url in mirror.get("endpoints") or ())
+            endpoints = tuple(MirrorEndpoint(url, overrides_path) for url in mirror.get("endpoints") or ())
             yield registry, Mirror(endpoints, bool(mirror.get("skipFallback")))
     for (kind, registry), mirror in documents.items():
         if mirror and kind == "RegistryMirrorConfig":
             entries = mirror.get("endpoints") or ()  # here each endpoint has its own overridePath
-            endpoints = tuple((entry["url"], bool(entry.get("overridePath"))) for entry in entries)
+            endpoints = tuple(MirrorEndpoint(entry["url"], bool(entry.get("overridePath"))) for entry in entries)
             yield registry, Mirror(endpoints, bool(mirror.get("skipFallback")))
 
 

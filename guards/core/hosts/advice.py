@@ -96,13 +96,18 @@ def _rescue_remedy(host: FreedHost) -> Remedy:
 
 def _blocking_data_risks(poll: Poll, host: FreedHost) -> tuple[DataRisk, ...]:
     """Return the risks to the data, if they are what keeps the host from its successor."""
-    still_runs = host.stage is HostStage.RELEASED or (host.stage is HostStage.REBOOTED and host.obstacle)
-    return data_risks(poll, host) if still_runs and is_needed_for_successor(poll, host) else ()
+    is_retry_withheld = host.stage is HostStage.REBOOTED and bool(host.obstacle)
+    needs_reboot = host.stage is HostStage.RELEASED or is_retry_withheld
+    if needs_reboot and is_needed_for_successor(poll, host):
+        return data_risks(poll, host)
+    return ()
 
 
 def _blocking_heartbeat_risks(poll: Poll, host: FreedHost) -> tuple[DataRisk, ...]:
     """Return the missing heartbeats, if they are what has withheld the run's reboot."""
-    return heartbeat_risks(poll, host) if host.stage is HostStage.RELEASED and host.obstacle else ()
+    if host.stage is HostStage.RELEASED and host.obstacle:
+        return heartbeat_risks(poll, host)
+    return ()
 
 
 def _is_awaited(poll: Poll, host: FreedHost) -> bool:
@@ -143,6 +148,11 @@ def _describe_problem(poll: Poll, host: FreedHost) -> str:
         return _describe_risks(risks)
     if host.stage is HostStage.REBOOTED:
         return _describe_failed_reboot(poll, host, waited)
+    return _describe_missing_reboot(poll, host, waited)
+
+
+def _describe_missing_reboot(poll: Poll, host: FreedHost, waited: timedelta) -> str:
+    """Return why the run has not asked the host to reboot. Empty if that needs no operator yet."""
     if host.stage is HostStage.RELEASED and (reason := why_manual_reboot(poll, host)):
         is_storage_unread = needs_storage_read(poll, host) and host.storage_risks is None
         if is_storage_unread and waited < REBOOT_RESEND_DELAY:
@@ -185,7 +195,8 @@ def _data_risk_remedies(poll: Poll, host: FreedHost) -> list[Remedy]:
 
     remedies = [remedy for risk in risks for remedy in risk.remedies]
     remedies.append(_rescue_remedy(host))
-    if all(risk.name for risk in risks) and not why_manual_reboot(poll, host):
+    can_waive_all = all(risk.name for risk in risks)  # a waiver refers to a risk by its name
+    if can_waive_all and not why_manual_reboot(poll, host):
         waivers = [Step(waiver_instructions("last-copy", risk.name)) for risk in risks]
         stop = Step("stop the run", commands.cli(poll, "stop"))
         remedies.append(new_run_remedy(commands.submit(poll), *waivers, stop, loss=Risk.DATA))
@@ -194,9 +205,11 @@ def _data_risk_remedies(poll: Poll, host: FreedHost) -> list[Remedy]:
 
 def _manual_reboot_remedy(poll: Poll, host: FreedHost, *earlier_steps: Step) -> Remedy:
     """Return the remedy that reboots the host by hand. Its text lists what the operator must verify first."""
-    is_safe = is_safe_to_wipe(poll, host)
-    conditions = [] if is_safe else [f"the data of {host.machine} exists elsewhere"]
-    loss = Risk.NOTHING if is_safe else Risk.DATA
+    conditions = []
+    loss = Risk.NOTHING
+    if not is_safe_to_wipe(poll, host):
+        loss = Risk.DATA
+        conditions.append(f"the data of {host.machine} exists elsewhere")
     if host.scope is Scope.CONTROL_PLANE and host.obstacle:
         loss = Risk.QUORUM
         conditions.append("etcd has its quorum without it")

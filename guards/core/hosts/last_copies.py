@@ -19,6 +19,8 @@ from guards.shared.remedies import Risk, safe_remedy
 
 MAX_RISKS = 3
 """How many risks are named for one host. They are stored in the Lease."""
+_NOT_WAIVABLE = ""
+"""The name of a risk that no waiver can accept."""
 
 
 def data_risks(poll: Poll, host: FreedHost) -> tuple[DataRisk, ...]:
@@ -55,7 +57,7 @@ def _lost_peer_risks(poll: Poll, host: FreedHost) -> list[DataRisk]:
     if failed:
         fix = safe_remedy(f"bring {join_truncated(failed)} back with its disks; deleting a Machine restores no data")
         text = f"{join_truncated(failed)} has failed or was paused since the permit"
-        risks.append(DataRisk(name="", text=text, remedies=(fix,)))
+        risks.append(DataRisk(name=_NOT_WAIVABLE, text=text, remedies=(fix,)))
     if host.serving is None:
         if host.installation:  # a run could reboot this host, but cannot tell whether a peer has disappeared
             cause = "the Lease had no room for the names of the Machines that served at the permit"
@@ -120,9 +122,11 @@ def is_safe_to_wipe(poll: Poll, host: FreedHost) -> bool:
     """Return whether an operator may be told that a wipe loses nothing."""
     if not host.permitted or host.serving is None:
         return False
-    is_storage_known = needs_storage_read(poll, host) and host.storage_risks is not None and not poll.run_state.observes
-    if poll.parameters.storage and not is_storage_known:
-        return False
+    if poll.parameters.storage:
+        if not needs_storage_read(poll, host) or host.storage_risks is None:
+            return False  # there is no current answer from the storage systems
+        if poll.run_state.observes:
+            return False  # a CLI command has only the answer that a run stored earlier
     return not (data_risks(poll, host) or why_peers_may_be_dead(poll, host))
 
 

@@ -70,5 +70,6 @@ def without_permitted_peers(poll: Poll, hosts: Mapping[str, FreedHost]) -> dict[
     updated = dict(hosts)
     for server, host in hosts.items():
         if host.serving:
-            updated[server] = replace(host, serving=tuple(name for name in host.serving if name not in safely_removed))
+            still_expected = tuple(name for name in host.serving if name not in safely_removed)
+            updated[server] = replace(host, serving=still_expected)
     return updated

@@ -78,7 +78,9 @@ def has_booted_again(host: FreedHost, answer: Installation) -> bool:
 
 
 def why_reboots_exhausted(host: FreedHost) -> str:
-    return f"it has not acted on {MAX_REBOOT_REQUESTS} reboot requests" if host.reboots >= MAX_REBOOT_REQUESTS else ""
+    if host.reboots >= MAX_REBOOT_REQUESTS:
+        return f"it has not acted on {MAX_REBOOT_REQUESTS} reboot requests"
+    return ""
 
 
 def why_not_released(server: ServerState | None) -> str:
@@ -145,12 +147,14 @@ def why_etcd_needs_host(answers: TalosAnswers) -> str:
     for view in answers.etcd.values():
         if not isinstance(view, EtcdView):
             continue
-        voter_count = max(voter_count, sum(not member.learner for member in view.members))
+        voters = [member for member in view.members if not member.learner]
+        voter_count = max(voter_count, len(voters))
         if view.leader and not view.learner and not view.errors:
             healthy_ids.add(view.member_id)
 
     if not voter_count:
         return "no other control-plane machine reports etcd's members"
-    if 2 * len(healthy_ids) <= voter_count:
+    quorum = voter_count // 2 + 1
+    if len(healthy_ids) < quorum:
         return f"the other machines have only {len(healthy_ids)} healthy of etcd's {voter_count} voting members"
     return ""

@@ -66,7 +66,8 @@ def can_read_servers(poll: Poll) -> bool:
 
 def is_any_host_awaited(poll: Poll) -> bool:
     """Return whether any Machine is waiting for a host."""
-    return any(not machine.has_host for machine in exclude_deleting(find_unavailable_machines(poll.snapshot)))
+    unavailable = exclude_deleting(find_unavailable_machines(poll.snapshot))
+    return any(not machine.has_host for machine in unavailable)
 
 
 def record_awaited_hosts(poll: Poll) -> RunState:
@@ -95,7 +96,7 @@ def with_departures(poll: Poll) -> Poll:
 
     hosts = without_permitted_peers(poll, _update_from_machines(poll, hosts))
     vacated = [host for host in hosts.values() if host.stage is not HostStage.IN_USE]
-    for host in vacated[:-MAX_TRACKED_HOSTS]:
+    for host in vacated[:-MAX_TRACKED_HOSTS]:  # forget the oldest
         del hosts[host.server]
     return poll.with_run_state(freed_hosts=hosts)
 
@@ -145,7 +146,9 @@ def _left_after_revocation(poll: Poll, host: FreedHost, record: Replacement, mac
     permit counts as lapsed only if the controller has not used it.
     """
     snapshot = poll.snapshot
-    left_at = (machine and machine.deleting_since) or snapshot.server_time
+    left_at = snapshot.server_time
+    if machine is not None and machine.deleting_since:
+        left_at = machine.deleting_since
     pool = find_record_pool(poll, record)
 
     permits_lapsed = []
@@ -181,6 +184,7 @@ def with_next_hosts(poll: Poll) -> Poll:
             host = _new_host_entry(poll, machine)
 
         if answer := poll.snapshot.probed.installations.get(machine.name):
+            # Move the address that has answered to the front.
             addresses = tuple(dict.fromkeys((answer.address, *host.addresses)))
             host = replace(host, installation=answer.id, addresses=addresses)
         # If a peer fails and the permit is revoked, the controller may still use it. Keep the earlier list of peers
@@ -192,6 +196,7 @@ def with_next_hosts(poll: Poll) -> Poll:
 
 
 def _allowed_machines(poll: Poll) -> list[Machine]:
+    """Return the machines whose removal the gate's plan allows at this poll."""
     machines: list[Machine] = []
     for turn in plan(poll):
         for removal in turn.allowed:

@@ -76,11 +76,30 @@ class DrainObstacle:
     fix: Remedy
 
 
-_PodIndex = Mapping[tuple[str, ...], list[Pod]]
-"""The pods, keyed both by `(namespace,)` and by `(namespace, label, value)`.
+class _PodIndex:
+    """Looks up pods by namespace and label.
 
-Longhorn creates a budget for each Node, so testing every budget against every pod would be slow.
-"""
+    Longhorn creates a budget for each Node, so testing every budget against every pod would be slow.
+    """
+
+    def __init__(self, pods: Iterable[Pod]) -> None:
+        self._by_namespace: dict[str, list[Pod]] = {}
+        self._by_label: dict[tuple[str, str, str], list[Pod]] = {}
+        for pod in pods:
+            self._by_namespace.setdefault(pod.namespace, []).append(pod)
+            for label, value in pod.labels.items():
+                self._by_label.setdefault((pod.namespace, label, value), []).append(pod)
+
+    def find_by_label(self, namespace: str, label: str, value: str) -> list[Pod]:
+        return self._by_label.get((namespace, label, value), [])
+
+    def find_candidates(self, budget: DisruptionBudget) -> list[Pod]:
+        """Return the pods that the budget may select: those with its rarest label, or else its whole namespace."""
+        if not budget.selector or not budget.selector.labels:
+            return self._by_namespace.get(budget.namespace, [])
+        labels = budget.selector.labels
+        pods_per_label = [self.find_by_label(budget.namespace, label, value) for label, value in labels.items()]
+        return min(pods_per_label, key=len)
 
 
 def namespaces_to_inspect(budgets: Iterable[DisruptionBudget]) -> list[str]:
@@ -109,12 +128,12 @@ def find_drain_obstacles(budgets: Sequence[DisruptionBudget], pods: Sequence[Pod
     selects.
     """
     blocked_nodes: dict[DrainObstacle, set[str]] = {}
-    index = _index_pods(pods)
+    index = _PodIndex(pods)
     refusals = {}
 
     budgets_by_pod: dict[int, dict[str, DisruptionBudget]] = {}  # keyed by id(), because a Pod is not hashable
     for budget in sorted(budgets, key=str):
-        selected = [pod for pod in _candidate_pods(budget, index) if budget.selects(pod)]
+        selected = [pod for pod in index.find_candidates(budget) if budget.selects(pod)]
         refusals[str(budget)] = _find_permanent_refusal(budget, selected, index)
         for pod in selected:
             budgets_by_pod.setdefault(id(pod), {})[str(budget)] = budget
@@ -126,29 +145,17 @@ def find_drain_obstacles(budgets: Sequence[DisruptionBudget], pods: Sequence[Pod
         budget, *overlapping = pod_budgets.values()
         refusal = refusals[str(budget)]
         if overlapping:
-            cause = f"selects a pod that {overlapping[0]} selects too, and the Eviction API refuses such a pod"
-            fix = safe_remedy(f"delete {budget} or {overlapping[0]}, or narrow its selector")
-            overlap = DrainObstacle(str(budget), Status.FAILED, cause=cause, fix=fix)
+            overlap = _overlap_obstacle(budget, overlapping[0])
             blocked_nodes.setdefault(overlap, set()).add(pod.node)
         elif refusal and (pod.ready or not budget.evicts_unhealthy):
             blocked_nodes.setdefault(refusal, set()).add(pod.node)
     return blocked_nodes
 
 
-def _index_pods(pods: Iterable[Pod]) -> _PodIndex:
-    index: dict[tuple[str, ...], list[Pod]] = {}
-    for pod in pods:
-        index.setdefault((pod.namespace,), []).append(pod)
-        for label in pod.labels.items():
-            index.setdefault((pod.namespace, *label), []).append(pod)
-    return index
-
-
-def _candidate_pods(budget: DisruptionBudget, index: _PodIndex) -> list[Pod]:
-    """Return the pods that have the rarest of the budget's labels."""
-    labels = budget.selector.labels if budget.selector else {}
-    groups = [index.get((budget.namespace, *label), []) for label in labels.items()]
-    return min(groups, key=len, default=index.get((budget.namespace,), []))
+def _overlap_obstacle(budget: DisruptionBudget, other: DisruptionBudget) -> DrainObstacle:
+    cause = f"selects a pod that {other} selects too, and the Eviction API refuses such a pod"
+    fix = safe_remedy(f"delete {budget} or {other}, or narrow its selector")
+    return DrainObstacle(str(budget), Status.FAILED, cause=cause, fix=fix)
 
 
 def budget_outcomes(
@@ -183,8 +190,10 @@ def _is_subject_to_budgets(pod: Pod) -> bool:
     """
     behavior = pod.labels.get(DRAIN_LABEL, "").lower()
     opts_out = behavior in ("skip", "wait-completed", "waitcompleted")
-    skipped = pod.mirror or pod.controller == "DaemonSet" or opts_out
-    return not (skipped or pod.terminating or pod.phase in ("Pending", *_FINISHED_PHASES))
+    if pod.mirror or pod.controller == "DaemonSet" or opts_out:
+        return False  # Cluster API does not evict it
+    is_inactive = pod.phase == "Pending" or pod.phase in _FINISHED_PHASES
+    return not (pod.terminating or is_inactive)
 
 
 def _allows_eviction_now(budget: DisruptionBudget) -> bool:
@@ -219,7 +228,9 @@ def _find_permanent_refusal(
         return None
 
     cause = f"requires {budget.desired} of {max_healthy} pods to stay healthy"
-    advice = _advice_for_managed_budget(budget, alive, index) or f"add a replica, or relax the budget {name}"
+    advice = _advice_for_managed_budget(budget, alive, index)
+    if not advice:
+        advice = f"add a replica, or relax the budget {name}"
     return DrainObstacle(name, Status.FAILED, cause=cause, fix=safe_remedy(advice))
 
 
@@ -234,7 +245,7 @@ def _advice_for_managed_budget(budget: DisruptionBudget, selected: Sequence[Pod]
         )
     if owners == {"Cluster"} and budget.name.endswith("-primary"):
         database = budget.name.removesuffix("-primary")
-        instances = index.get((budget.namespace, "cnpg.io/cluster", database), [])
+        instances = index.find_by_label(budget.namespace, "cnpg.io/cluster", database)
         if sum(pod.controller == "Cluster" for pod in instances) < 2:
             return (
                 f"raise spec.instances of PostgreSQL Cluster {budget.namespace}/{database} to 2, so that it can switch "

@@ -6,20 +6,27 @@ A misspelt image would otherwise show only after the old machine was wiped. `gua
 import re
 from collections.abc import Iterable, Mapping, Sequence
 from dataclasses import dataclass
+from http import HTTPStatus
+from typing import NamedTuple
 from urllib.parse import urlsplit
 
 from guards.core.outcomes import Status
 
 _PATH_COMPONENT = r"[a-z0-9]+(?:[._-]+[a-z0-9]+)*"
-# A container image reference: [HOST/]REPOSITORY[:TAG][@DIGEST].
+_HOST_WITH_PORT = r"(?:[-A-Za-z0-9.]+|\[[0-9A-Fa-f:]+\]):\d{1,5}"
+_DOTTED_HOST = r"[-A-Za-z0-9]+(?:\.[-A-Za-z0-9]+)+"
+# A container image reference: [HOST/]REPOSITORY[:TAG][@DIGEST]. The lengths are those of Docker's reference grammar.
 _IMAGE_REFERENCE = re.compile(
-    r"(?:(?P<host>(?:[-A-Za-z0-9.]+|\[[0-9A-Fa-f:]+\]):\d{1,5}|localhost|[-A-Za-z0-9]+(?:\.[-A-Za-z0-9]+)+)/)?"
+    rf"(?:(?P<host>{_HOST_WITH_PORT}|localhost|{_DOTTED_HOST})/)?"
     rf"(?P<repository>{_PATH_COMPONENT}(?:/{_PATH_COMPONENT})*)"
-    rf"(?::(?P<tag>\w[-\w.]{{0,127}}))?(?:@(?P<digest>[a-z0-9]+:[0-9a-f]{{32,}}))?",
+    r"(?::(?P<tag>\w[-\w.]{0,127}))?"
+    r"(?:@(?P<digest>[a-z0-9]+:[0-9a-f]{32,}))?",
     re.ASCII,
 )
 _IMAGE_FACTORY_PATH = re.compile(r"/(image|[-a-z]*installer[-a-z]*)/[0-9a-f]{64}/")
 """The path of an image that a Talos Image Factory builds from a schematic."""
+_MAX_WAIVER_NAME_CHARS = 320
+"""The longest NAME that `guards.shared.preconditions` accepts in a waiver."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -55,15 +62,24 @@ class Image:
     @property
     def name(self) -> str:
         """Return the NAME of this image in a waiver `RULE/NAME`."""
-        return re.sub(r"[^-A-Za-z0-9._/]", "-", self.label.rpartition("://")[2])[:320]
+        without_scheme = self.label.rpartition("://")[2]
+        name = re.sub(r"[^-A-Za-z0-9._/]", "-", without_scheme)
+        return name[:_MAX_WAIVER_NAME_CHARS]
+
+
+class MirrorEndpoint(NamedTuple):
+    """One address of a registry's mirror."""
+
+    url: str
+    overrides_path: bool
+    """Talos's `overridePath`: the URL is the API's root, so `/v2` is not appended."""
 
 
 @dataclass(frozen=True, slots=True)
 class Mirror:
     """The mirrors that a machine's configuration sets for one registry."""
 
-    endpoints: tuple[tuple[str, bool], ...]
-    """The registry mirror's URLs, each with its `overridePath` flag (true if `/v2` is not appended)."""
+    endpoints: tuple[MirrorEndpoint, ...]
     skip_fallback: bool
     """Whether the registry itself is not tried after its mirrors."""
 
@@ -72,10 +88,13 @@ def parse_url_host(url: str) -> str:
     """Return the host and port of an http(s) URL; empty for any other text."""
     try:
         parts = urlsplit(url)
-        valid = parts.scheme in ("http", "https") and parts.hostname and parts.port != 0
-    except ValueError:
+        if parts.scheme not in ("http", "https"):
+            return ""
+        if not parts.hostname or parts.port == 0:
+            return ""
+    except ValueError:  # the URL or its port is malformed
         return ""
-    return parts.netloc.rpartition("@")[2] if valid else ""
+    return parts.netloc.rpartition("@")[2]  # without any credentials
 
 
 def redact_url(url: str) -> str:
@@ -120,10 +139,7 @@ def image_from_reference(reference: str, mirrors: Mapping[str, Mirror], private:
     version = match["digest"] or match["tag"] or "latest"
     path = f"/{repository}/manifests/{version}"
 
-    mirror = mirrors.get(host) or mirrors.get("*") or Mirror((), skip_fallback=False)
-    urls = [f"{_api_root(url, overrides)}{path}?ns={host}" for url, overrides in mirror.endpoints]
-    if not (urls and mirror.skip_fallback):
-        urls.append(f"https://{_api_host(host)}/v2{path}")
+    urls = _list_manifest_urls(host, path, mirrors)
 
     private_hosts = {_api_host(registry) for registry in private}
     sources: list[str | ImageProblem] = []
@@ -135,40 +151,59 @@ def image_from_reference(reference: str, mirrors: Mapping[str, Mirror], private:
     return Image(reference, tuple(sources), in_registry=True)
 
 
+def _list_manifest_urls(registry: str, path: str, mirrors: Mapping[str, Mirror]) -> list[str]:
+    """Return the URLs of a manifest, in the order in which a machine tries them."""
+    registry_url = f"https://{_api_host(registry)}/v2{path}"
+    mirror = mirrors.get(registry) or mirrors.get("*")
+    if mirror is None or not mirror.endpoints:
+        return [registry_url]
+
+    # The `ns` parameter tells a mirror which registry the image comes from.
+    urls = [f"{_api_root(endpoint)}{path}?ns={registry}" for endpoint in mirror.endpoints]
+    if not mirror.skip_fallback:
+        urls.append(registry_url)
+    return urls
+
+
 def _api_host(registry: str) -> str:
     return "registry-1.docker.io" if registry == "docker.io" else registry
 
 
-def _api_root(endpoint: str, overrides_path: bool) -> str:
-    base = endpoint.rstrip("/")
-    return base if overrides_path or base.endswith("/v2") else f"{base}/v2"
+def _api_root(endpoint: MirrorEndpoint) -> str:
+    base = endpoint.url.rstrip("/")
+    if endpoint.overrides_path or base.endswith("/v2"):
+        return base
+    return f"{base}/v2"
 
 
 def interpret_http_status(url: str, code: int) -> ImageProblem | None:
     """Convert the HTTP status of an image lookup into a problem, or None if the image exists."""
-    if code == 200:
+    if code == HTTPStatus.OK:
         return None
-    if code in (401, 403):
+    if code in (HTTPStatus.UNAUTHORIZED, HTTPStatus.FORBIDDEN):
         return ImageProblem(Status.SKIPPED, f"{parse_url_host(url)} needs credentials (HTTP {code})")
 
     cause = f"{parse_url_host(url)} returns HTTP {code}"
-    if code == 400 and _IMAGE_FACTORY_PATH.search(url):
+    if code == HTTPStatus.BAD_REQUEST and _IMAGE_FACTORY_PATH.search(url):
         advice = "remove the extensions that this Talos version lacks, in git"
         return ImageProblem(Status.FAILED, cause, fix=f"the Image Factory cannot build the schematic; {advice}")
-    if code in (404, 410):
+    if code in (HTTPStatus.NOT_FOUND, HTTPStatus.GONE):
         return ImageProblem(Status.FAILED, cause)
     return inconclusive_problem(url, cause)
 
 
 def inconclusive_problem(url: str, cause: str) -> ImageProblem:
     """Return the problem for a lookup that does not show whether the image exists, such as a timeout."""
+    if not _IMAGE_FACTORY_PATH.search(url):
+        return ImageProblem(Status.UNKNOWN, cause)
     fix = "the Image Factory builds an image on its first request, so wait, or make it reachable from the step pods"
-    return ImageProblem(Status.UNKNOWN, cause, fix if _IMAGE_FACTORY_PATH.search(url) else "")
+    return ImageProblem(Status.UNKNOWN, cause, fix)
 
 
 def check_checksum_file(checksums: bytes, name: str) -> ImageProblem | None:
     """Return a problem if a checksum file lists files, but not this one. A file with only a checksum fits any."""
-    if len(checksums.split()) < 2 or name.encode() in checksums:
+    lists_files = len(checksums.split()) > 1
+    if not lists_files or name.encode() in checksums:
         return None
     return ImageProblem(Status.FAILED, "it has no line for the OS image", "add one, or correct the address in git")
 

@@ -21,6 +21,8 @@ from guards.parameters import Scope
 from guards.shared.durations import format_duration
 from guards.shared.remedies import safe_remedy
 
+_MAX_ACTIONS_IN_MESSAGE = 3
+
 
 @dataclass(frozen=True, slots=True)
 class RemediationOrder:
@@ -77,7 +79,7 @@ def list_talos_targets(poll: Poll, scope: Scope) -> tuple[TalosTarget, ...]:
 def stuck_since(machine: Machine, poll: Poll, lease_state: LeaseState) -> datetime:
     """Return the time since which a down machine counts as stuck.
 
-    That is the latest of four events: the machine reached a new lifecycle stage, the run saw it go down, it was last
+    That is the latest of four events: the machine reached a new milestone, the run saw it go down, it was last
     remediated, or its Ready condition last changed.
 
     The Ready condition reveals a machine that recovered and failed again between two polls. If the condition has no
@@ -85,7 +87,8 @@ def stuck_since(machine: Machine, poll: Poll, lease_state: LeaseState) -> dateti
     """
     progressed_at = poll.run_state.milestones[machine.uid].at
     seen_down_at = poll.run_state.down_since[machine.uid]
-    ready_changed_at = poll.now - timestamp_age(machine.ready_since or poll.snapshot.server_time, poll)
+    ready_since = machine.ready_since or poll.snapshot.server_time
+    ready_changed_at = poll.now - timestamp_age(ready_since, poll)  # by the pod's clock, like the other times
     actions = [record for record in lease_state.acts if record.uid == machine.uid]
     remediated_at = [record.at for record in actions if not record.is_refused_reboot]
     return max(progressed_at, seen_down_at, ready_changed_at, *remediated_at)
@@ -111,7 +114,7 @@ def decide_remediation(poll: Poll, lease_state: LeaseState, scope: Scope, answer
     if stuck is None:
         return NO_ADVICE
 
-    # A machine that was down before the run started does not end it while the other machines are being replaced.
+    # A machine that was down before the run started does not end the run while the other machines are being replaced.
     is_tolerated = stuck.uid in poll.run_state.down_before and _makes_progress(poll, scope)
     next_action = choose_escalation_step(stuck, poll, lease_state, answers)
     if isinstance(next_action, Finding):
@@ -143,7 +146,7 @@ def _check_remediation_budget(poll: Poll, lease_state: LeaseState) -> Iterator[F
     done = find_budgeted_actions(lease_state, poll.snapshot)
     allowed = poll.parameters.max_remediations
     if len(done) >= allowed:
-        latest = "; ".join(str(record) for record in done[-3:])
+        latest = "; ".join(str(record) for record in done[-_MAX_ACTIONS_IN_MESSAGE:])
         text = f"maxRemediations is {allowed} per generation and in 24 h, {len(done)} done ({latest})"
         yield Finding("R-budget", text, remedies=(safe_remedy("repair the stuck machine manually"),))
 
@@ -159,6 +162,7 @@ def _explain_inaction(
 
 
 def _last_milestone(machine: Machine, poll: Poll) -> str:
+    """Return the name of the latest milestone that the machine has reached in its lifecycle."""
     return str(poll.run_state.milestones[machine.uid].rank)
 
 

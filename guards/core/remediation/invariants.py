@@ -16,6 +16,8 @@ from guards.parameters import BudgetScope, Remediate, Scope
 
 MAX_EVIDENCE_AGE = timedelta(seconds=10)
 """How old the snapshot and the Talos responses may be when a reboot or delete is sent."""
+_ACTION_LIMIT_PERIOD = timedelta(hours=24)
+"""The period to which `maxRemediations` applies."""
 
 
 class Violated(AssertionError):
@@ -58,7 +60,8 @@ def _check_cluster(order: RemediationOrder, poll: Poll, answers: TalosAnswers) -
     peers = [peer for peer in snapshot.machines if peer.scope in scopes and peer.uid != machine.uid]
     replicas = sum(pool.replicas for pool in snapshot.pools if pool.scope in scopes)
 
-    if not all(_is_confirmed_available(peer, answers) for peer in peers) or len(peers) != replicas - 1:
+    are_peers_available = all(_is_confirmed_available(peer, answers) for peer in peers)
+    if not are_peers_available or len(peers) != replicas - 1:
         yield "available-peers (another machine is missing, is not confirmed available, or does not answer)"
     if machine.scope is Scope.CONTROL_PLANE and not _have_quorum(peers, answers):
         yield "etcd-quorum (too few healthy etcd members would remain)"
@@ -75,7 +78,7 @@ def _check_recorded_actions(order: RemediationOrder, poll: Poll, lease_state: Le
             continue  # it has done nothing to the machine
         actions.append(record)
 
-    recent = [record for record in actions if poll.snapshot.taken_at - record.at < timedelta(hours=24)]
+    recent = [record for record in actions if poll.snapshot.taken_at - record.at < _ACTION_LIMIT_PERIOD]
     if len(recent) > poll.parameters.max_remediations:
         yield "action-limit (more actions than maxRemediations)"
     if sum((record.uid, record.action) == planned for record in actions) != 1:
@@ -110,7 +113,7 @@ def _is_confirmed_available(machine: Machine, answers: TalosAnswers) -> bool:
     if machine.deleting_since is not None or machine.updating:
         return False
     if machine.unmet or machine.foreign:
-        return False
+        return False  # it fails one of `requiredConditions`, or belongs to no pool
 
     # A worker must also have been Ready for `minReadySeconds`.
     if machine.scope is not Scope.CONTROL_PLANE and machine.available is not Ready.TRUE:
@@ -123,8 +126,10 @@ def _have_quorum(peers: list[Machine], answers: TalosAnswers) -> bool:
     """Return whether the peers keep etcd's quorum without the machine to remediate."""
     responses = [answers.etcd.get(peer.uid) for peer in peers if peer.scope is Scope.CONTROL_PLANE]
     views = [response for response in responses if isinstance(response, EtcdView)]
-    if len(views) < 2 or len(views) != len(responses):
-        return False
+    if len(views) != len(responses):
+        return False  # a peer has not answered
+    if len(views) < 2:
+        return False  # etcd needs three members to survive the loss of one
 
     # Every listed member has a vote, but only those that have responded count as alive.
     voters = set()

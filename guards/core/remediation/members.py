@@ -41,7 +41,8 @@ class _Identity:
         """Return whether the host of a peer URL, which is a name or an IP address, refers to this machine."""
         if not is_ip(host):
             return self.has_name(host)
-        return any(ip_address(host) == ip_address(address) for address in self.machine.addresses if is_ip(address))
+        machine_ips = (ip_address(address) for address in self.machine.addresses if is_ip(address))
+        return ip_address(host) in machine_ips
 
     def has_peer_url_of(self, member: Member) -> bool:
         return any(self.is_at(host) for host in _peer_hosts(member))

@@ -61,5 +61,6 @@ def _has_booted_since(record: RemediationRecord, answer: TalosAnswer, asked_at: 
     earliest = record.at - BOOT_TOLERANCE
     boot_time_shows_it = datetime.fromtimestamp(answer.boot_time, UTC) >= earliest
     uptime_before = record.at - datetime.fromtimestamp(record.boot_time, UTC)
-    uptime_shows_it = asked_at - answer.up_for >= earliest and answer.up_for < uptime_before
+    up_since = asked_at - answer.up_for
+    uptime_shows_it = up_since >= earliest and answer.up_for < uptime_before
     return boot_time_shows_it and uptime_shows_it

@@ -24,7 +24,8 @@ def not_ours_to_permit(request: Request) -> Iterator[Finding]:
     if pool.ungated:
         yield Finding("gate", pool.ungated)
     if is_gate_open(poll.snapshot, pool):
-        yield Finding("override", f"the pool is {'exempt' if pool.exempt else 'open'} and rolls without permits")
+        state = "exempt" if pool.exempt else "open"
+        yield Finding("override", f"the pool is {state} and rolls without permits")
     if pool.wrong_strategy:  # the predictions hold only for maxSurge 0 and maxUnavailable 1
         fix_strategy = safe_remedy(f"correct the strategy of {pool} in git")
         yield Finding("strategy", pool.wrong_strategy, remedies=(fix_strategy,))

@@ -3,7 +3,7 @@
 They count the worst case, in which every permit that can still be used has been used (`machines.accounting`).
 """
 
-from collections.abc import Iterator
+from collections.abc import Collection, Iterator
 
 from guards.core.gate import commands
 from guards.core.gate.conditions.priority import queued_repairs
@@ -28,6 +28,24 @@ def budget(request: Request) -> Iterator[Finding]:
     scopes = SCOPES if poll.parameters.budget_scope is BudgetScope.CLUSTER else (pool.scope,)
     peers = [peer for peer in poll.snapshot.pools if peer is not pool and peer.scope in scopes]
 
+    usage = _count_budget_usage(request, scopes, peers)
+    limit = budget_of(poll, *scopes)
+    if sum(usage.values()) < limit:
+        return
+
+    # Stranded workers come back only after the control plane's upgrade, so waiting would not free the budget.
+    stranded_count = sum(count_stranded_replicas(poll, peer) for peer in peers)
+    if stranded_count >= limit:
+        submit = commands.submit(poll, "--budget-scope scope")
+        separate_budgets = new_run_remedy(submit, text="roll with a budget for each scope")
+        yield from upgrade_cycle_holds(poll, pool, request.removal, "the shared budget is used up", separate_budgets)
+    yield Finding("budget", f"waiting for {join_truncated(usage)} (budget {limit})")
+
+
+def _count_budget_usage(request: Request, scopes: Collection[Scope], peers: list[Pool]) -> dict[str, int]:
+    """Return how much of the budget each pool or orphaned Machine uses, apart from the requested removal."""
+    poll = request.poll
+    pool = request.pool
     usage: dict[str, int] = {}
     for peer in peers:
         count = count_worst_case_down(poll, peer)
@@ -38,7 +56,8 @@ def budget(request: Request) -> Iterator[Finding]:
 
     for machine in poll.snapshot.machines:
         # No pool counts an orphaned Machine, but its Node is as much a part of the cluster as any other.
-        if machine.foreign and machine.scope in scopes and (machine.deleting_since or not is_ready(machine)):
+        is_orphan_in_scope = bool(machine.foreign) and machine.scope in scopes
+        if is_orphan_in_scope and (machine.deleting_since or not is_ready(machine)):
             usage[machine.name] = 1
 
     # Assume that one of this pool's unavailable machines is the machine to remove, so that it does not count twice.
@@ -46,16 +65,7 @@ def budget(request: Request) -> Iterator[Finding]:
     others_in_the_pool = count_worst_case_down(poll, pool) - 1
     if others_in_the_pool > 0:
         usage[pool.reference] = others_in_the_pool
-
-    limit = budget_of(poll, *scopes)
-    if sum(usage.values()) < limit:
-        return
-    if sum(count_stranded_replicas(poll, peer) for peer in peers) >= limit:  # waiting would not free the budget
-        separate_budgets = new_run_remedy(
-            commands.submit(poll, "--budget-scope scope"), text="roll with a budget for each scope"
-        )
-        yield from upgrade_cycle_holds(poll, pool, request.removal, "the shared budget is used up", separate_budgets)
-    yield Finding("budget", f"waiting for {join_truncated(usage)} (budget {limit})")
+    return usage
 
 
 def _is_about_to_remove(request: Request, peer: Pool) -> bool:
@@ -78,14 +88,15 @@ def one_machine_per_pool(request: Request) -> Iterator[Finding]:
     excused: set[str] = set()
     if removal.takes_only_unavailable:
         excused = {machine.name for machine in (*removal.machines, *queued_repairs(poll, pool))}
-    peers = [machine for machine in machines if machine.name not in excused]
+    must_be_up = [machine for machine in machines if machine.name not in excused]
 
-    is_deleting = len(exclude_deleting(machines)) < len(machines)
+    is_deleting = any(machine.deleting_since is not None for machine in machines)
     if is_deleting or count_stable_machines(poll, pool) + len(excused) < pool.replicas:
-        unstable = [machine for machine in peers if not is_stable(machine, poll)]
-        yield Finding("budget", f"waiting for {join_machine_names(unstable) if unstable else 'a replacement'}")
+        unstable = [machine for machine in must_be_up if not is_stable(machine, poll)]
+        awaited = join_machine_names(unstable) if unstable else "a replacement"
+        yield Finding("budget", f"waiting for {awaited}")
 
-    updating = [machine for machine in peers if is_in_update(machine, poll)]
+    updating = [machine for machine in must_be_up if is_in_update(machine, poll)]
     if updating:  # the count above overlooks them if the pool has a surplus
         yield Finding("budget", f"waiting for the in-place update of {join_machine_names(updating)}")
     if count_worst_case_down(poll, pool, [removal.permit]) > max(1, len(excused)):
@@ -107,20 +118,23 @@ def unexpected_availability_loss(request: Request) -> Iterator[Finding]:
     available = [machine for machine in poll.snapshot.machines_in(pool) if is_available(machine)]
     staying = [machine for machine in available if machine not in removal.machines]
     loses_replica = len(staying) < min(len(available), pool.replicas)
-    if not loses_replica and count_worst_case_down(poll, pool, [removal.permit]) <= count_worst_case_down(poll, pool):
-        return
+    if not loses_replica:
+        down_with_permit = count_worst_case_down(poll, pool, [removal.permit])
+        if down_with_permit <= count_worst_case_down(poll, pool):
+            return
 
     kept_down = []
     for machine in exclude_deleting(poll.snapshot.machines_in(pool)):
-        if machine.machine_set == removal.permit.uid and machine not in removal.machines and is_down(machine, poll):
+        stays_in_set = machine.machine_set == removal.permit.uid and machine not in removal.machines
+        if stays_in_set and is_down(machine, poll):
             kept_down.append(machine)
 
     if kept_down and removal.loss is Loss.SURPLUS:
-        first = kept_down[0].name
-        steps = [commands.mark_for_deletion(poll, first)]
+        down_name = kept_down[0].name
+        steps = [commands.mark_for_deletion(poll, down_name)]
         for machine in removal.machines:
             if machine.goes_first and is_stable(machine, poll):
                 steps.append(commands.unmark_for_deletion(poll, machine.name))
-        mark = multi_command_remedy(f"make {first} go first", steps)
-        yield Finding("delete-machine", f"it would go instead of {first}, which is down", remedies=(mark,))
+        mark = multi_command_remedy(f"make {down_name} go first", steps)
+        yield Finding("delete-machine", f"it would go instead of {down_name}, which is down", remedies=(mark,))
     yield Finding("budget", "an earlier permit of this pool may still be used, or a machine is not stable yet")

@@ -93,22 +93,24 @@ def template_changed(request: Request) -> Iterator[Finding]:
     yet, because it can be in a later sync wave.
     """
     if has_new_template(request.poll, request.pool):
-        run = _new_run_remedy(commands.submit_for_pool(request.poll, request.pool))
-        if any(control_plane_run_holds(request.poll)):  # another run of the workers alone would fail at that
-            run = _new_run_remedy(commands.submit(request.poll, scope=Scope.ALL))
-        yield Finding("new-run", "its template changed during this run", remedies=(run,))
+        submit = commands.submit_for_pool(request.poll, request.pool)
+        needs_control_plane_run = any(control_plane_run_holds(request.poll))
+        if needs_control_plane_run:
+            submit = commands.submit(request.poll, scope=Scope.ALL)
+        yield Finding("new-run", "its template changed during this run", remedies=(_new_run_remedy(submit),))
 
 
 def has_new_template(poll: Poll, pool: Pool) -> bool:
     """Return whether the worker pool got a new template during this run, and has outdated machines that are Ready."""
-    pinned = poll.run_state.pinned
+    pinned = poll.run_state.pinned  # the pools as this run has recorded them, by UID
     if pool.scope is not Scope.WORKERS or not pinned:
         return False
     if pool.from_topology:
         return False  # Cluster API's topology controller changes the control plane first by itself
     if pool.uid in pinned and pinned[pool.uid].template == pool.template:
         return False
-    return any(machine.outdated and is_ready(machine) for machine in exclude_deleting(poll.snapshot.machines_in(pool)))
+    machines = exclude_deleting(poll.snapshot.machines_in(pool))
+    return any(machine.outdated and is_ready(machine) for machine in machines)
 
 
 def _new_run_remedy(submit: str) -> Remedy:

@@ -49,7 +49,8 @@ def _too_many_in_one_write(request: Request) -> Iterator[Finding]:
     count = len(exclude_deleting(poll.snapshot.machines_in(pool)))
     remedies = [safe_remedy(f"set replicas of {pool} to {count} in git, submit, and scale down after the rollout")]
     override_text = "remove them together, which skips their checks and hooks and can lose their data"
-    remedies += unless_last_copy(poll, to_wipe, commands.override_remedy(poll, to_wipe[0], override_text))
+    override = commands.override_remedy(poll, to_wipe[0], override_text)
+    remedies += unless_last_copy(poll, to_wipe, override)
     limits = f"the soak time, checks or hooks allow {limit} at a time"
     text = f"Cluster API would remove {len(to_wipe)} machines in one write, and {limits}"
     yield Finding("scale-down", text, remedies=tuple(remedies))
@@ -75,10 +76,7 @@ def _about_to_open(request: Request) -> Iterator[Finding]:
     recorded = {record.name for record in find_competing_replacements(poll, request.pool, removal)}
 
     # If a pool with data safeguards gets a permit at this poll, all replacements count, even those of unguarded pools.
-    is_guarded_ahead = any(
-        has_data_safeguards(poll, pool_key_of(pool)) and machines_with_data(earlier)
-        for pool, earlier in request.allowed_ahead
-    )
+    is_guarded_ahead = _is_guarded_removal_ahead(request)
     if is_guarded_ahead and not has_data_safeguards(poll, pool_key_of(request.pool)):
         recorded = {record.name for record in other_replacements(poll, removal.machines)}
 
@@ -94,6 +92,14 @@ def _about_to_open(request: Request) -> Iterator[Finding]:
     rolling = [pool for pool in _rolling_without_permits(request) if _either_is_guarded(request, pool)]
     if rolling and count + len(rolling) > limit:
         yield Finding("replacement", f"{join_truncated(map(str, rolling))} is open and rolls without permits")
+
+
+def _is_guarded_removal_ahead(request: Request) -> bool:
+    """Return whether a pool with data safeguards gets a permit to wipe a machine earlier in this poll."""
+    for pool, earlier in request.allowed_ahead:
+        if has_data_safeguards(request.poll, pool_key_of(pool)) and machines_with_data(earlier):
+            return True
+    return False
 
 
 def _either_is_guarded(request: Request, other: Pool) -> bool:

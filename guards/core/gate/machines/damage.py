@@ -60,12 +60,15 @@ def recorded_last_copies(poll: Poll) -> list[Machine]:
 
 def damaged_uids(poll: Poll) -> frozenset[str]:
     """Return the UIDs of the machines that the repair run found down, or that one would find if it began now."""
-    return poll.memoize(_unrecovered_uids) if poll.run_state.damage is None else poll.run_state.damage
+    if poll.run_state.damage is None:
+        return poll.memoize(_unrecovered_uids)
+    return poll.run_state.damage
 
 
 def _unrecovered_uids(poll: Poll) -> frozenset[str]:
     """Return the unavailable machines, and the recorded ones that have only just become Ready again."""
-    uids = {machine.uid for machine in (*recorded_last_copies(poll), *find_unavailable_machines(poll.snapshot))}
+    uids = {machine.uid for machine in recorded_last_copies(poll)}
+    uids.update(machine.uid for machine in find_unavailable_machines(poll.snapshot))
     uids.update(poll.run_state.damage or ())
     suspects = [machine for machine in poll.snapshot.machines if machine.uid in uids]
     return frozenset(machine.uid for machine in suspects if not is_in_service(machine, poll))
@@ -82,21 +85,25 @@ def _compute_last_copies(poll: Poll) -> frozenset[str]:
     if not poll.parameters.enforce:
         return frozenset(names)
 
-    down = []
-    for machine in down_machines_with_data(poll):
-        if poll.parameters.repair:
-            counts_as_down = machine.uid in damaged_uids(poll) or not is_ready(machine)
-        else:  # a lost connection hides every machine, and the run then grants no permit at all
-            counts_as_down = not is_hidden(machine) and machine.name not in never_ready_workers(poll)
-        if counts_as_down:
-            down.append(machine)
-
-    for machine in down:
-        if machine.deleting_since is None and (len(down) > 1 or _is_down_during_rebuild(poll, machine)):
+    down = [machine for machine in down_machines_with_data(poll) if _counts_as_down(poll, machine)]
+    for machine in exclude_deleting(down):
+        if len(down) > 1 or _is_down_during_rebuild(poll, machine):
             names.add(machine.name)
+
     for record in _unconfirmed_records(poll):
-        names.update(machine.name for machine in poll.snapshot.machines if _came_back_unseen(poll, machine, record))
+        for machine in poll.snapshot.machines:
+            if _came_back_unseen(poll, machine, record):
+                names.add(machine.name)
     return frozenset(names)
+
+
+def _counts_as_down(poll: Poll, machine: Machine) -> bool:
+    """Return whether an unavailable machine is to be treated as a failure that endangers data."""
+    if poll.parameters.repair:
+        return machine.uid in damaged_uids(poll) or not is_ready(machine)
+    if is_hidden(machine):
+        return False  # a lost connection hides every machine, and the run then grants no permit at all
+    return machine.name not in never_ready_workers(poll)
 
 
 def _came_back_unseen(poll: Poll, machine: Machine, record: Replacement) -> bool:
@@ -108,7 +115,9 @@ def _came_back_unseen(poll: Poll, machine: Machine, record: Replacement) -> bool
     if not is_available(machine) or machine.name == record.successor:
         return False
     run_started_at = poll.run_state.started_at + poll.snapshot.server_ahead
-    return machine.created_at < wiped_at < ready_at < run_started_at and not has_recovered(poll, machine)
+    existed_at_wipe = machine.created_at < wiped_at
+    returned_before_run = wiped_at < ready_at < run_started_at
+    return existed_at_wipe and returned_before_run and not has_recovered(poll, machine)
 
 
 def _is_down_during_rebuild(poll: Poll, machine: Machine) -> bool:
@@ -171,7 +180,8 @@ def _nodes_possibly_on_host(poll: Poll, machine: Machine, heartbeats: Heartbeats
     """
     if machine.uid in damaged_uids(poll):  # it is older than the run
         return set(heartbeats.beats)
-    if poll.run_state.ages_since is not None and poll.run_state.ages_since > poll.run_state.started_at:
+    clock_jumped_at = poll.run_state.ages_since
+    if clock_jumped_at is not None and clock_jumped_at > poll.run_state.started_at:
         return set(heartbeats.beats)  # the clock has been stepped, so the Machine may look newer than it is
     created = machine.created_at - poll.snapshot.server_ahead
     return {node for node, beat in heartbeats.beats.items() if beat.seen_at >= created}

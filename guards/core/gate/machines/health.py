@@ -80,9 +80,10 @@ def _node_downtime(machine: Machine, poll: Poll) -> timedelta:
     """Return how long the Node has not been Ready, counting only time in which Cluster API could reach the cluster."""
     cluster = poll.snapshot.cluster
     since = machine.node_ready_since
-    is_node_down = machine.node and machine.node_ready is not Ready.TRUE
-    if not is_node_down or since is None or cluster.remote_connection is not Ready.TRUE:
+    if not machine.node or machine.node_ready is Ready.TRUE:
         return timedelta(0)
+    if since is None or cluster.remote_connection is not Ready.TRUE:
+        return timedelta(0)  # the downtime is unknown
     if cluster.remote_connection_since:
         since = max(since, cluster.remote_connection_since)
     return timestamp_age(since, poll)
@@ -92,9 +93,14 @@ def available_since(machine: Machine, pool: Pool | None) -> datetime:
     """Return when an available machine became so, by the API server's clock."""
     ready_at = machine.ready_since or machine.created_at
     update_ended_at = update_end_time(machine)
-    past_min_ready = ready_at + pool.min_ready if pool else ready_at
-    settled_at = max(ready_at, update_ended_at) + UPDATE_SETTLE_TIME if update_ended_at else ready_at
-    return max(past_min_ready, settled_at)
+    available_at = ready_at
+    if pool:
+        available_at += pool.min_ready
+
+    settled_at = ready_at
+    if update_ended_at:
+        settled_at = max(ready_at, update_ended_at) + UPDATE_SETTLE_TIME
+    return max(available_at, settled_at)
 
 
 def spec_applied_at(machine: Machine) -> datetime:

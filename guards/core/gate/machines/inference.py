@@ -70,7 +70,7 @@ def _inferred_record(poll: Poll, group: PoolMachines, name: str) -> Replacement:
 
 def _record_for_successor(poll: Poll, group: PoolMachines, successor: Machine) -> Replacement:
     """Return a record for a machine that seems to have replaced an unknown machine."""
-    in_place = roster_entry(successor) != successor.name
+    in_place = roster_entry(successor) != successor.name  # an update adds a suffix to the entry
     # Earlier releases kept their last permit, which proves that a newer machine is a successor.
     # Any other machine may have served, and so counts as having been Ready.
     is_proven_new = not in_place and _is_newer_than_last_permit(poll, successor)

@@ -62,7 +62,11 @@ def sort_by_deletion_order(snapshot: Snapshot, pool: Pool, machines: Iterable[Ma
         return tuple(sorted(machines, key=lambda machine: rank.get(machine.name, len(rank))))
     if pool.scope is Scope.CONTROL_PLANE:
         return tuple(sorted(machines, key=_control_plane_sort_key))
-    return tuple(sorted(machines, key=lambda machine: (-_deletion_priority(snapshot, pool, machine), machine.name)))
+
+    def highest_priority_first(machine: Machine) -> tuple[float, str]:
+        return -_deletion_priority(snapshot, pool, machine), machine.name
+
+    return tuple(sorted(machines, key=highest_priority_first))
 
 
 def _control_plane_sort_key(machine: Machine) -> tuple[bool, bool, datetime, str]:
@@ -102,15 +106,21 @@ def is_skipped_by_update(pool: Pool, machine: Machine) -> bool:
 
     It skips a machine that is already updating or has no Node, and picks a healthy one.
     """
-    unmovable = bool(machine.updating) or not machine.node
-    return unmovable and any(machine_set.moves for machine_set in pool.sets if machine_set.uid == machine.machine_set)
+    if machine.node and not machine.updating:
+        return False
+    return any(machine_set.moves for machine_set in pool.sets if machine_set.uid == machine.machine_set)
+
+
+def _awaits_new_set(pool: Pool) -> bool:
+    return bool(pool.sets) and all(machine_set.outdated for machine_set in pool.sets)
 
 
 def _deletion_priority(snapshot: Snapshot, pool: Pool, machine: Machine) -> float:
     """Return the priority that Cluster API gives a worker. The worker with the highest is deleted first."""
-    # Until the new MachineSet exists, it is unknown whether the old ones will move their Machines.
-    undecided = not machine.node and bool(pool.sets) and all(machine_set.outdated for machine_set in pool.sets)
-    if undecided or is_skipped_by_update(pool, machine):
+    # Until the new MachineSet exists, it is unknown whether the old ones will have their Machines updated in place.
+    if not machine.node and _awaits_new_set(pool):
+        return SKIPPED_PRIORITY
+    if is_skipped_by_update(pool, machine):
         return SKIPPED_PRIORITY
     if machine.goes_first:
         return MARKED_PRIORITY

@@ -74,8 +74,10 @@ def _plan_scale_downs(old_sets: list[_SetCounts], current_sets: list[_SetCounts]
             removable = replicas - old.available if only_unavailable else replicas
             count = max(0, min(spare_replicas, removable))
             if old.available:  # the controller cannot choose the machine, so it assumes that an available one goes
-                unfilled = max(0, replicas - old.machines)
-                count = min(count, max(spare_available, 0) + unfilled)
-                spare_available -= min(old.available, max(count - unfilled, 0))
+                unfilled = max(0, replicas - old.machines)  # dropping a replica without a Machine costs nothing
+                affordable = max(spare_available, 0) + unfilled
+                count = min(count, affordable)
+                deleted_machines = max(count - unfilled, 0)
+                spare_available -= min(old.available, deleted_machines)
             spare_replicas -= count
             old.scale_down += count

@@ -46,7 +46,7 @@ def could_join_now(snapshot: Snapshot, workers: Pool) -> bool:
         for machine in snapshot.machines_in(control_plane):
             if parse_version_numbers(machine.version)[:2] < worker_minor:
                 return False
-    return bool(worker_minor)
+    return bool(worker_minor)  # False if the workers' version is unknown
 
 
 def awaits_topology_version(snapshot: Snapshot, workers: Pool) -> bool:
@@ -66,9 +66,13 @@ def describe_version_skew(workers: Pool, version: str, control_plane: str) -> st
     server_minor = parse_version_numbers(version)[:2]
     if not worker_minor or not server_minor:
         return None
-    if workers.joins_with_kubeadm and worker_minor != server_minor and not _skips_check(workers, "KubeadmVersionSkew"):
+
+    breaks_kubeadm_rule = workers.joins_with_kubeadm and worker_minor != server_minor
+    if breaks_kubeadm_rule and not _skips_check(workers, "KubeadmVersionSkew"):
         return f"version is {workers.version}, kubeadm needs the minor version of {control_plane} ({version})"
-    if workers.from_topology and workers.version != version and not _skips_check(workers, "ControlPlaneVersionSkew"):
+
+    breaks_topology_rule = workers.from_topology and workers.version != version
+    if breaks_topology_rule and not _skips_check(workers, "ControlPlaneVersionSkew"):
         return f"version is {workers.version}, must be {version} like {control_plane} under a ClusterClass"
     if _skips_check(workers, "KubernetesVersionSkew"):
         return None
@@ -84,4 +88,4 @@ def describe_version_skew(workers: Pool, version: str, control_plane: str) -> st
 
 def _skips_check(workers: Pool, check: str) -> bool:
     """Return whether the MachineDeployment tells Cluster API to skip this preflight check."""
-    return bool({check, "All"} & set(workers.skipped_checks))
+    return check in workers.skipped_checks or "All" in workers.skipped_checks
