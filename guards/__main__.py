@@ -47,7 +47,9 @@ def main(argv: list[str] | None = None) -> int:
         _on_signal(_ignore_signal)
     except Interrupted as interrupted:
         stop.set()
-        code = _report_signal(journal or _journal(), interrupted.args[0])
+        if journal is None:  # the signal arrived before the journal was created
+            journal = _journal()
+        code = _report_signal(journal, number=interrupted.args[0])
         from guards.start import revoke_after_signal
 
         revoke_after_signal(argv)
@@ -70,7 +72,7 @@ def _run(argv: list[str], journal: "Journal", stop: threading.Event) -> int:
     gc.disable()  # imports create no garbage, and repeated collections slow the start
     from guards.start import start
 
-    gc.freeze()
+    gc.freeze()  # later collections skip the objects that the imports have created
     gc.enable()
     return start(argv, journal, stop)
 

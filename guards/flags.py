@@ -49,7 +49,11 @@ VERBS = {
     "backstop": "start the runs of lost events, continue rollouts, and announce what waits (takes no flag of a run)",
 }
 
-_FLAGS = (*KNOBS, *(spec for spec in BACKSTOP_SPECS if spec.field not in Parameters.model_fields))
+_ALL_CLUSTERS = ""
+"""The key under which `read_site_values` returns the defaults of all clusters."""
+_BACKSTOP_ONLY_FLAGS = [spec for spec in BACKSTOP_SPECS if spec.field not in Parameters.model_fields]
+_FLAGS = (*KNOBS, *_BACKSTOP_ONLY_FLAGS)
+"""Every flag: the parameters of a run (`KNOBS`), and those that only the verb `backstop` has."""
 _FLAG_BY_NAME = {spec.name: spec for spec in _FLAGS}
 
 Model = TypeVar("Model", bound=BaseModel)
@@ -142,7 +146,9 @@ def read_submit_parameters(texts: Mapping[str, str]) -> SubmitParameters:
     `cluster` is NAME or NAMESPACE/NAME, and must be one of `clusters`. An empty run parameter keeps its default.
     """
     inputs = dict(texts)
-    namespace, name = find_cluster(inputs.pop("cluster", ""), inputs.pop("clusters", "").split(","))
+    requested_cluster = inputs.pop("cluster", "")
+    known_clusters = inputs.pop("clusters", "").split(",")
+    namespace, name = find_cluster(requested_cluster, known_clusters)
     arguments = {"clusterName": name, "clusterNamespace": namespace}
     for spec in USER_PARAMETER_SPECS:
         if value := inputs.pop(spec.name, ""):
@@ -151,18 +157,23 @@ def read_submit_parameters(texts: Mapping[str, str]) -> SubmitParameters:
     return _validate({**inputs, "arguments": arguments}, SubmitParameters, SUBMIT_SPECS)
 
 
-def find_cluster(wanted: str, listed: Sequence[str]) -> tuple[str, str]:
+def find_cluster(requested: str, known_clusters: Sequence[str]) -> tuple[str, str]:
     """Look up a cluster, given as NAME or NAMESPACE/NAME, and return its namespace and name.
 
-    Raise BadInput unless it matches exactly one NAMESPACE/NAME in `listed`.
+    Raise BadInput unless it matches exactly one NAMESPACE/NAME in `known_clusters`.
     """
-    names = [cluster.partition("/")[2] for cluster in listed]
-    matching = [cluster for cluster, name in zip(listed, names, strict=True) if wanted and wanted in (cluster, name)]
+    names = [cluster.partition("/")[2] for cluster in known_clusters]
+    matching = []
+    for cluster, name in zip(known_clusters, names, strict=True):
+        if requested and requested in (cluster, name):
+            matching.append(cluster)
+
     if not matching:
-        hint = did_you_mean(wanted, listed if "/" in wanted else names) or ". Next: add it to `clusters`"
-        raise BadInput(f"cluster {short_repr(wanted)} is not in the config file{hint}")
+        suggestions = known_clusters if "/" in requested else names
+        hint = did_you_mean(requested, suggestions) or ". Next: add it to `clusters`"
+        raise BadInput(f"cluster {short_repr(requested)} is not in the config file{hint}")
     if len(matching) > 1:
-        raise BadInput(f"there are several clusters {wanted}. Next: pass one of {', '.join(matching)}")
+        raise BadInput(f"there are several clusters {requested}. Next: pass one of {', '.join(matching)}")
     namespace, _, name = matching[0].partition("/")
     return namespace, name
 
@@ -183,7 +194,7 @@ def with_site_defaults(texts: Mapping[str, str]) -> Mapping[str, str]:
         ) from error
 
     cluster = f"{texts.get('clusterNamespace', 'default')}/{texts.get('clusterName')}"
-    values = values_by_cluster.get("", {}) | values_by_cluster.get(cluster, {})
+    values = values_by_cluster.get(_ALL_CLUSTERS, {}) | values_by_cluster.get(cluster, {})
     defaults = {name: value for name, value in values.items() if not texts.get(name)}
     return {**texts, **defaults}
 
@@ -242,9 +253,14 @@ def _error_message(detail: Mapping[str, object]) -> str:
         return f"{label}: is required"
 
     message = str(detail["msg"]).removeprefix("Value error, ")
-    actual = "" if repr(detail.get("input")) in message else f", not {detail.get('input')!r}"
-    expected = f"must be one of {', '.join(spec.choices)}" if spec and spec.choices else message
-    return f"{label}: {expected}{actual}"
+    expected = message
+    if spec and spec.choices:
+        expected = f"must be one of {', '.join(spec.choices)}"
+
+    actual = repr(detail.get("input"))
+    if actual in message:  # the validator has quoted the value itself
+        return f"{label}: {expected}"
+    return f"{label}: {expected}, not {actual}"
 
 
 def _parser() -> argparse.ArgumentParser:
@@ -263,6 +279,7 @@ def _parser() -> argparse.ArgumentParser:
 
     for spec in _FLAGS:
         default = "required" if spec.default is None else f"default {spec.default or 'empty'}"
+        # --help shows `--scope {all,control-plane,workers}`, or the flag's last word: `--poll-interval INTERVAL`.
         metavar = f"{{{','.join(spec.choices)}}}" if spec.choices else spec.field.rsplit("_", 1)[-1].upper()
         parser.add_argument(spec.flag, dest=spec.field, metavar=metavar, help=f"{spec.help} ({default}; {spec.env})")
     return parser

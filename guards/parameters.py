@@ -47,6 +47,7 @@ DEFAULT_REMEDIATIONS = "2"
 """The default of `maxRemediations` where remediation is enabled."""
 ENV_PREFIX = "CAPI_ROLLOUT_"
 _CONDITION_TYPE = re.compile(r"([a-z0-9][-a-z0-9.]{0,251}/)?[A-Za-z0-9]([-A-Za-z0-9_.]{0,61}[A-Za-z0-9])?")
+"""A qualified name in Kubernetes: an optional DNS prefix, and a name of at most 63 characters."""
 
 
 class Scope(StrEnum):
@@ -102,7 +103,7 @@ class BackstopStarts(StrEnum):
 
 
 def _validate_generation(text: str) -> str:
-    if text and not re.fullmatch(r"[1-9]\d{0,18}", text):
+    if text and not re.fullmatch(r"[1-9]\d{0,18}", text):  # an int64 has at most 19 digits
         raise ValueError(f"{text!r} is not a metadata.generation (a whole number, or empty)")
     return text
 
@@ -126,8 +127,11 @@ def _parse_condition_types(value: object) -> object:
 
 
 def _is_required_condition(entry: str) -> bool:
-    scope, colon, kind = entry.rpartition(":")
-    return bool(_CONDITION_TYPE.fullmatch(kind)) and (not colon or scope in SCOPES)
+    """Return whether the entry has the form `TYPE` or `SCOPE:TYPE`."""
+    scope, colon, condition_type = entry.rpartition(":")
+    if colon and scope not in SCOPES:
+        return False
+    return bool(_CONDITION_TYPE.fullmatch(condition_type))
 
 
 def required_condition_types(entries: tuple[str, ...], scope: Role) -> tuple[str, ...]:
@@ -298,7 +302,8 @@ class Parameters(BaseModel):
     @property
     def compares_workloads(self) -> bool:
         """Whether `preconditions.workloads` is on, and not waived as a whole."""
-        return self.enforce and WORKLOADS_ENTRY in self.preconditions.split(",") and "workload" not in self.waive
+        is_enabled = self.enforce and WORKLOADS_ENTRY in self.preconditions.split(",")
+        return is_enabled and "workload" not in self.waive
 
     def covers(self, scope: Scope) -> bool:
         """Return whether this run supervises the machines of `scope` (control-plane or workers)."""
@@ -314,6 +319,7 @@ class Parameters(BaseModel):
 
 
 NO_CONTROL_PLANES = "none"
+"""The value of the backstop's `controlPlanes` that selects none. An empty value selects each TalosControlPlane."""
 MAY_PING_OUTPUT = "may-ping"
 """The output with which a step of the backstop says that it has neither failed nor left anything unannounced."""
 

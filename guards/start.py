@@ -1,4 +1,7 @@
-"""Step startup: parse the command line, then set up the API client, Talos client and notification receiver."""
+"""Step startup: parse the command line, then set up the API client, Talos client and notification receiver.
+
+A *verb* is the subcommand that selects a step. The verbs that supervise a rollout are named after the two `SCOPES`.
+"""
 
 import os
 import threading
@@ -128,13 +131,15 @@ def _build_environment(
 
     supervises = verb in (*SCOPES, WAIT_STEP)
     if supervises and parameters.checks:
-        environment = replace(environment, readings=partial(_check_monitor(parameters, client).follow, stop))
+        check_monitor = _check_monitor(parameters, client)
+        environment = replace(environment, readings=partial(check_monitor.follow, stop))
     if parameters.preconditions:
         environment = replace(environment, tools=_probe_tools(parameters, client, stop))
     if supervises or verb == "preflight":
         environment = replace(environment, heartbeats=_heartbeat_source(parameters, client, stop))
     if supervises and parameters.compares_workloads:
-        environment = replace(environment, workloads=_workload_monitor(parameters, client, environment.tools, stop))
+        workload_monitor = _workload_monitor(parameters, client, environment.tools, stop)
+        environment = replace(environment, workloads=workload_monitor)
     return environment
 
 
@@ -144,7 +149,8 @@ def _end_progress(command: Command, exit_code: int, client: Client, journal: Jou
     A running pod reports an estimate of the remaining work, which Argo would count as done once the pod has ended. If
     the pod's failure ends the run, the estimate stays, and shows how far the run got.
     """
-    run_continues = exit_code == Exit.DONE or (command.verb == ROUND and exit_code == Exit.REFUSED)
+    is_refused_round = command.verb == ROUND and exit_code == Exit.REFUSED
+    run_continues = exit_code == Exit.DONE or is_refused_round
     reports_progress = command.verb in ("preflight", VERDICT_TEMPLATE, *SCOPES, WAIT_STEP, ROUND)
     if run_continues and reports_progress and NODE_ID_ENV_VAR in os.environ:
         journal.write_progress(1, 1)
@@ -193,7 +199,12 @@ def _heartbeat_source(parameters: Parameters, client: Client, stop: threading.Ev
         workload = WorkloadCluster(*cluster, mounted_secret_reader(Path(SECRETS_FOLDER)))
         return HeartbeatMonitor(partial(list_leases, workload), client, client.wake)
 
-    return lambda: monitor().follow(stop) if marker_file.exists() else None
+    def read_heartbeats() -> Heartbeats | None:
+        if not marker_file.exists():
+            return None
+        return monitor().follow(stop)
+
+    return read_heartbeats
 
 
 def _workload_monitor(
@@ -201,7 +212,8 @@ def _workload_monitor(
 ) -> "WorkloadMonitor":
     from guards.workloads.monitor import WorkloadMonitor, make_session_factory
 
-    monitor = WorkloadMonitor(make_session_factory(parameters, tools.secrets), parameters, client, client.wake)
+    sessions = make_session_factory(parameters, tools.secrets)
+    monitor = WorkloadMonitor(sessions, parameters, clock=client, wake=client.wake)
     monitor.start(stop)
     return monitor
 
@@ -226,7 +238,8 @@ def _backstop_services(parameters: BackstopParameters) -> "BackstopServices":
     from guards.runner.backstop import BackstopServices
     from guards.runner.backstop.expiries import find_expiring_credentials
 
-    services = BackstopServices(_receiver, partial(find_expiring_credentials, Path(TALOS_FOLDER), Path(SECRETS_FOLDER)))
+    find_expiries = partial(find_expiring_credentials, Path(TALOS_FOLDER), Path(SECRETS_FOLDER))
+    services = BackstopServices(_receiver, find_expiries)
     if secret := parameters.ping_secret:
         url = SecretUrl(
             service="the service",

@@ -47,13 +47,10 @@ def mounted_secret_reader(folder: Path) -> SecretReader:
 def endpoint_from_kubeconfig(content: bytes, origin: str, folder: Path) -> Endpoint:
     """Return the current context of a self-contained kubeconfig. Its PEM files are written into `folder`."""
     cluster, user = _current_context(content, origin)
-    for kind, entry in (("cluster", cluster), ("user", user)):
-        bad_keys = sorted(str(key) for key, value in entry.items() if value and key not in _SUPPORTED_KEYS[kind])
-        if bad_keys:
-            raise UnusableCredential(
-                f"{origin} uses {', '.join(bad_keys)}; expected an embedded CA, and a token or certificate"
-            )
+    _reject_unsupported_keys(cluster, "cluster", origin)
+    _reject_unsupported_keys(user, "user", origin)
 
+    # An address with "@" contains a login, which would appear in messages.
     if not str(cluster.get("server")).startswith("https://") or "@" in cluster["server"]:
         raise UnusableCredential(f"{origin} has no server of the form https://HOST:PORT")
     has_certificate = user.get("client-certificate-data") and user.get("client-key-data")
@@ -67,14 +64,26 @@ def endpoint_from_kubeconfig(content: bytes, origin: str, folder: Path) -> Endpo
         except (TypeError, ValueError):
             raise UnusableCredential(f"{origin}: {key} is not base64") from None
 
+    token = str(user.get("token") or "")
+    server_name = cluster.get("tls-server-name")
     return Endpoint(
         cluster["server"],
-        bearer_authorization(str(user.get("token") or ""), origin),
+        bearer_authorization(token, origin),
         ca=write_pem(cluster, "certificate-authority-data"),
         certificate=write_pem(user, "client-certificate-data"),
         key=write_pem(user, "client-key-data"),
-        server_name=str(cluster.get("tls-server-name") or "") or None,
+        server_name=str(server_name) if server_name else None,
     )
+
+
+def _reject_unsupported_keys(entry: dict[str, Any], kind: str, origin: str) -> None:
+    """Raise UnusableCredential if a kubeconfig's cluster or user sets a key that is not in `_SUPPORTED_KEYS`."""
+    used_keys = [key for key, value in entry.items() if value]
+    bad_keys = sorted(str(key) for key in used_keys if key not in _SUPPORTED_KEYS[kind])
+    if bad_keys:
+        raise UnusableCredential(
+            f"{origin} uses {', '.join(bad_keys)}; expected an embedded CA, and a token or certificate"
+        )
 
 
 def embedded_certificates(content: bytes) -> tuple[bytes, bytes]:

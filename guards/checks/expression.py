@@ -14,6 +14,8 @@ from guards.checks.reasons import extract_reasons
 from guards.kube.ports import Object
 from guards.shared.text import printable
 
+_MAX_VALUE_CHARS = 60
+_MAX_ERROR_CHARS = 200
 _FIELD = re.compile(r"(?<![\w.])object((?:\.[A-Za-z_]\w*\b(?!\())+)")
 """A field that an expression reads, such as `object.status.phase`, without a method call that follows it."""
 _LITERAL = re.compile(r"""(['"])(.*?)\1""")
@@ -57,14 +59,15 @@ class Expression:
 
         self._bool_type = cel.Type.BOOL
         self._error_type = cel.Type.ERROR
-        self._field_paths = tuple(dict.fromkeys(path[1:] for path in _FIELD.findall(text)))
+        field_paths = [path.removeprefix(".") for path in _FIELD.findall(text)]
+        self._field_paths = tuple(dict.fromkeys(field_paths))  # without duplicates
         self._literals = frozenset(literal for _, literal in _LITERAL.findall(text))
         self._has_variables = bool(re.search(rf"\b({'|'.join(variables)})\b", text))
 
-    def explain_failure(self, item: Object, now: datetime) -> str | None:
+    def explain_failure(self, manifest: Object, now: datetime) -> str | None:
         """Return None if the expression is true for the object, otherwise the error, or the reasons and values read."""
         try:
-            result = self._program.eval(data={"object": item, "now": now})
+            result = self._program.eval(data={"object": manifest, "now": now})
         except (RuntimeError, ValueError, OverflowError) as error:
             return f"error: {_error_message(error)}"
 
@@ -74,33 +77,35 @@ class Expression:
             return f"the result is a {result.type().name().lower()}, not a boolean"
         if result.value() is True:
             return None
-        return self._explain(item) or "false"
+        return self._explain(manifest) or "false"
 
-    def _explain(self, item: Object) -> str:
+    def _explain(self, manifest: Object) -> str:
         """Describe the fields that the expression reads in this object, to show why the result is false."""
         parts: list[str] = []
         for path in self._field_paths:
             # If an expression reads both `object.status` and `object.status.phase`, only the phase is reported.
             is_parent = any(other.startswith(f"{path}.") for other in self._field_paths)
             if not is_parent:
-                parts += extract_reasons(path, _value_at(item, path), self._literals)
-        parts.append(self.format_values(item))
+                parts += extract_reasons(path, _value_at(manifest, path), self._literals)
+        parts.append(self.format_values(manifest))
         return " ".join(part for part in parts if part)
 
     def is_never_true(self) -> bool:
         """Return whether the expression can never be true, whatever the values of `object` and `now`."""
+        # Evaluate without any variables. An error then proves nothing if the expression reads one of them.
         result = self._program.eval(data={})
         if result.type() == self._error_type:
             return not self._has_variables
         return result.value() is not True
 
-    def format_values(self, item: Object) -> str:
+    def format_values(self, manifest: Object) -> str:
         """Format the object's scalar fields that the expression refers to, such as `status.phase="Ready"`."""
         pairs = []
         for path in self._field_paths:
-            value = _value_at(item, path)
+            value = _value_at(manifest, path)
             if isinstance(value, str | int | float):
-                pairs.append(f"{path}={printable(json.dumps(value, ensure_ascii=False), 60)}")
+                value_text = json.dumps(value, ensure_ascii=False)
+                pairs.append(f"{path}={printable(value_text, _MAX_VALUE_CHARS)}")
         return " ".join(pairs)
 
 
@@ -121,4 +126,5 @@ def _value_at(value: Any, path: str) -> Any:
 
 
 def _error_message(error: object) -> str:
-    return printable(_STATUS_CODE.sub("", str(error).partition("\n")[0]), 200)
+    first_line = str(error).partition("\n")[0]
+    return printable(_STATUS_CODE.sub("", first_line), _MAX_ERROR_CHARS)

@@ -33,23 +33,31 @@ LEASE_READ_ERRORS = (KubeError, OSError, UnusableCredential, ValueError)
 """The exceptions that `list_leases` is expected to raise. Any other exception is a bug."""
 
 
+def describe_read_error(error: Exception) -> str:
+    """Return the message for a failed read of the workload cluster. An unexpected error is reported as a bug."""
+    if isinstance(error, LEASE_READ_ERRORS) and str(error):
+        return printable(str(error), MAX_OUTCOME_LENGTH)
+    return printable(f"internal error: {error!r}", MAX_OUTCOME_LENGTH)
+
+
 def list_leases(workload: WorkloadCluster) -> list[NodeLease]:
     """List the Node Leases with the kubeconfig that `connect` has stored."""
     with workload.session(KUBECONFIGS_SECRET, LEASE_READ_TIMEOUT.total_seconds()) as client:
 
-        def read(item: Object) -> NodeLease:
-            return read_lease(item, client.now() + client.server_ahead())
+        def read(lease: Object) -> NodeLease:
+            return read_lease(lease, client.now() + client.server_ahead())
 
-        return client.list(LEASE, HEARTBEAT_ACCESS[0].namespace, ANY_LABELS, read)
+        lease_namespace = HEARTBEAT_ACCESS[0].namespace  # kube-node-lease
+        return client.list(LEASE, lease_namespace, ANY_LABELS, read)
 
 
-def read_lease(item: Object, server_time: datetime) -> NodeLease:
+def read_lease(lease: Object, server_time: datetime) -> NodeLease:
     """Parse a Node's Lease. Its age is measured on the API server's clock, because the kubelet's may be wrong."""
-    written_at = spec_changed_at(item)
+    written_at = spec_changed_at(lease)
     return NodeLease(
-        node=require_str(item, "metadata", "name"),
-        renewal=get_str(item, "spec", "renewTime"),
-        duration=timedelta(seconds=get_int(item, "spec", "leaseDurationSeconds") or DEFAULT_LEASE_SECONDS),
+        node=require_str(lease, "metadata", "name"),
+        renewal=get_str(lease, "spec", "renewTime"),
+        duration=timedelta(seconds=get_int(lease, "spec", "leaseDurationSeconds") or DEFAULT_LEASE_SECONDS),
         age=server_time - written_at if written_at else None,
     )
 
@@ -83,8 +91,7 @@ class HeartbeatMonitor:
             leases = self.read()
             self.latest = update_heartbeats(before, leases, started_at, self.clock.now())
         except Exception as error:  # a bug must hold the permits, not end the thread unnoticed
-            cause = str(error) if isinstance(error, LEASE_READ_ERRORS) else ""
-            self.latest = replace(before, error=printable(cause or f"internal error: {error!r}", MAX_OUTCOME_LENGTH))
+            self.latest = replace(before, error=describe_read_error(error))
 
         is_current_again = before.is_outdated(self.clock.now()) and not self.latest.error
         if _has_changed(before, self.latest) or is_current_again:

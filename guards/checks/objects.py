@@ -37,37 +37,39 @@ def evaluate(check: ObjectCheck, expression: Expression, client: ObjectReader, n
     Raise KubeError if they cannot be read.
     """
 
-    def evaluate_object(item: Object) -> CheckOutcome:
-        metadata = item["metadata"]
+    def evaluate_object(manifest: Object) -> CheckOutcome:
+        metadata = manifest["metadata"]
         metadata.pop("managedFields", None)  # often half of the object, and all of it is converted for CEL
-        failure = expression.explain_failure(item, client.now())
+        failure = expression.explain_failure(manifest, client.now())
 
         name = metadata["name"]
-        if metadata.get("namespace") and not namespace:
+        if metadata.get("namespace") and namespace == CLUSTER_WIDE:
             name = f"{metadata['namespace']}/{name}"
         message = f"{check.kind} {name}"
-        if details := failure or expression.format_values(item):
+        details = failure or expression.format_values(manifest)
+        if details:
             message += f" ({details})"
-        return CheckOutcome(CheckState.PASSING if failure is None else CheckState.FAILING, message)
+        state = CheckState.PASSING if failure is None else CheckState.FAILING
+        return CheckOutcome(state, message)
 
     try:
         if check.name:
-            results = [evaluate_object(client.get(kind_of(check), namespace, check.name))]
+            outcomes = [evaluate_object(client.get(kind_of(check), namespace, check.name))]
         else:
-            results = client.list(kind_of(check), namespace, check.selector, evaluate_object)
+            outcomes = client.list(kind_of(check), namespace, check.selector, evaluate_object)
     except (Invalid, NotFound, NotServed) as error:
         return CheckOutcome(CheckState.FAILING, str(error))
     except TooLarge as error:
         return CheckOutcome(CheckState.FAILING, f"{error}, for a single {check.kind}. Next: exclude it with a selector")
 
-    if not results:
+    if not outcomes:
         return _outcome_without_objects(check, client, namespace)
-    failing = [result.message for result in results if result.state is not CheckState.PASSING]
+    failing = [outcome.message for outcome in outcomes if outcome.state is not CheckState.PASSING]
     if failing:
-        return summarize_failures(failing, len(results), "objects")
-    if len(results) == 1:
-        return results[0]
-    return CheckOutcome(CheckState.PASSING, f"all {len(results)} {check.kind} objects")
+        return summarize_failures(failing, len(outcomes), "objects")
+    if len(outcomes) == 1:
+        return outcomes[0]
+    return CheckOutcome(CheckState.PASSING, f"all {len(outcomes)} {check.kind} objects")
 
 
 def _outcome_without_objects(check: ObjectCheck, client: ObjectReader, namespace: str) -> CheckOutcome:

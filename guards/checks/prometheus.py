@@ -25,6 +25,8 @@ from guards.kube.errors import Unreachable
 from guards.shared.check_specs import PrometheusCheck
 from guards.shared.text import printable
 
+_MAX_RESULT_TYPE_CHARS = 20
+_MAX_SERIES_CHARS = 100
 _INCOMPLETE_MARKER = re.compile("partial|warning|limited|truncated|error", re.IGNORECASE)
 """Names of the fields and headers that mark an incomplete result: `warnings` (Prometheus, Thanos, Mimir), `isPartial`
 (VictoriaMetrics), `M3-Results-Limited` and `M3-Returned-Data-Limited` (M3)."""
@@ -77,9 +79,11 @@ def _build_endpoint(check: PrometheusCheck, secrets: SecretReader, folder: Path)
     else:
         authorize = bearer_authorization(token.decode(errors="replace"), origin)
 
-    _, _, credential = (authorize() or "").partition(" ")
+    header = authorize() or ""
+    _scheme, _, credential = header.partition(" ")  # as in "Bearer TOKEN"
     secret_strings = (credential, password.decode(errors="replace"))
-    return Endpoint(check.url, authorize, ca=write_optional_file(folder / "ca.crt", ca)), secret_strings
+    ca_file = write_optional_file(folder / "ca.crt", ca)
+    return Endpoint(check.url, authorize, ca=ca_file), secret_strings
 
 
 def evaluate_response(response: Response, url: str) -> CheckOutcome:
@@ -128,7 +132,7 @@ def _evaluate_result(data: dict[str, Any]) -> CheckOutcome:
     kind = data["resultType"]
     result = data["result"]
     if kind not in ("scalar", "vector"):
-        message = f"the result is a {printable(str(kind), 20)}, expected a vector or a scalar"
+        message = f"the result is a {printable(str(kind), _MAX_RESULT_TYPE_CHARS)}, expected a vector or a scalar"
         return CheckOutcome(CheckState.FAILING, message)
     samples = [{"metric": {}, "value": result}] if kind == "scalar" else result
     if not samples:
@@ -137,6 +141,7 @@ def _evaluate_result(data: dict[str, Any]) -> CheckOutcome:
     failing = []
     for sample in samples:
         labels = sample["metric"]
+        # A sample's value is [timestamp, number as text]. A native histogram has no such field.
         value = sample["value"][1] if "value" in sample else "a histogram"
         if value != "1":
             failing.append(f"{_format_series(labels)} is {value}")
@@ -152,4 +157,4 @@ def _format_series(labels: dict[str, str]) -> str:
     series = labels.get("__name__", "")
     if pairs:
         series += "{" + pairs + "}"
-    return printable(series, 100) or "the value"
+    return printable(series, _MAX_SERIES_CHARS) or "the value"

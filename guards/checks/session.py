@@ -9,6 +9,7 @@ from tempfile import TemporaryDirectory
 
 from guards.checks.credentials import SecretReader, endpoint_from_kubeconfig
 from guards.checks.outcome import CHECK_LIMITS, UnusableCredential
+from guards.kube.access import CLUSTER_WIDE
 from guards.kube.api.client import Client
 from guards.kube.api.endpoint import Connection
 from guards.kube.errors import KubeError, Unreachable
@@ -16,6 +17,7 @@ from guards.shared.check_specs import admin_secret_name
 from guards.shared.naming import talosconfig_key
 from guards.shared.workload_access import KUBECONFIGS_SECRET
 
+_CORE_GROUP = ""
 FORBIDDEN_PERMISSIONS = (("delete", "nodes"), ("delete", "pods"), ("list", "secrets"))
 """The cluster-wide permissions that are probed to reject a kubeconfig that is not read-only."""
 
@@ -24,7 +26,8 @@ FORBIDDEN_PERMISSIONS = (("delete", "nodes"), ("delete", "pods"), ("list", "secr
 def timed_session(connection: Connection, seconds: float) -> Iterator[Client]:
     """Yield a client that is closed after `seconds`. A request that this interrupts raises Unreachable."""
     stop = threading.Event()
-    client = Client(connection, replace(CHECK_LIMITS, total=max(CHECK_LIMITS.total, seconds)), stop=stop)
+    limits = replace(CHECK_LIMITS, total=max(CHECK_LIMITS.total, seconds))
+    client = Client(connection, limits, stop=stop)
     timer = threading.Timer(seconds, client.close)
     timer.daemon = True
     timer.start()
@@ -32,7 +35,7 @@ def timed_session(connection: Connection, seconds: float) -> Iterator[Client]:
     try:
         yield client
     except KubeError as error:
-        if not stop.is_set():
+        if not stop.is_set():  # the timer has not closed the client, so this is no timeout
             raise
         raise Unreachable(f"{connection.server}: no result within {seconds:.0f}s") from error
     finally:
@@ -56,7 +59,7 @@ class WorkloadCluster:
 
         Raise UnusableCredential if the kubeconfig is missing or not read-only, and KubeError if a request fails.
         """
-        key = talosconfig_key(self.namespace, self.name)
+        key = talosconfig_key(self.namespace, self.name)  # kubeconfigs use the same key, NAMESPACE.NAME
         origin = f"key {key} of Secret {secret}"
         if secret == admin_secret_name(self.name):
             raise UnusableCredential(f"Secret {secret} is Cluster API's admin kubeconfig; expected a read-only one")
@@ -71,7 +74,8 @@ class WorkloadCluster:
 
         with TemporaryDirectory() as folder:
             endpoint = endpoint_from_kubeconfig(kubeconfig, origin, Path(folder))
-            with timed_session(Connection(key, "", lambda: endpoint), seconds) as client:
+            connection = Connection(context=key, namespace="", load=lambda: endpoint)
+            with timed_session(connection, seconds) as client:
                 if kubeconfig != self._verified_kubeconfig:
                     require_read_only(client, origin)
                     self._verified_kubeconfig = kubeconfig
@@ -84,7 +88,7 @@ def require_read_only(client: Client, origin: str) -> None:
     This catches a copy of an admin kubeconfig, whatever its Secret is called.
     """
     for verb, resource in FORBIDDEN_PERMISSIONS:
-        if client.allowed(verb, "", resource, ""):
+        if client.allowed(verb, _CORE_GROUP, resource, CLUSTER_WIDE):
             raise UnusableCredential(
                 f"{origin} may {verb} {resource}; expected a read-only kubeconfig, as `connect` stores"
             )

@@ -25,18 +25,22 @@ def build_trial_call(snapshot: Snapshot, parameters: Parameters, *, drill: bool)
     drill_inputs = {NODES_INPUT: _node_names(snapshot, pools)} if drill else {}
     storage_inputs = storage_step_inputs(parameters.storage, drill_inputs)
 
-    calls: dict[str, dict[str, str]] = {}
+    standard_values: dict[str, dict[str, str]] = {}
     extra_values: dict[str, dict[str, str]] = {}
     for phase, pool in product(Phase, pools):
-        before_machine = select_hook_names(parameters.hooks, Phase.BEFORE_MACHINE, [pool_key_of(pool)])
-        user_before_hooks = [hook for hook in before_machine if hook not in storage_inputs]
-        for hook in select_hook_names(parameters.hooks, phase, [pool_key_of(pool)]):
+        pool_keys = [pool_key_of(pool)]
+        before_hooks = select_hook_names(parameters.hooks, Phase.BEFORE_MACHINE, pool_keys)
+        user_before_hooks = [hook for hook in before_hooks if hook not in storage_inputs]
+        for hook in select_hook_names(parameters.hooks, phase, pool_keys):
             trial = trial_name(phase, hook)
-            if trial in calls:
+            if trial in standard_values:
                 continue
-            calls[trial] = _hook_values(snapshot, parameters, pool, phase)
-            extra_values[trial] = storage_inputs.get(hook, _dry_run_inputs(hook, user_before_hooks))
-    return encode_call(calls, extra_values)
+            standard_values[trial] = _hook_values(snapshot, parameters, pool, phase)
+            if hook in storage_inputs:  # a storage step, which runs as a built-in hook
+                extra_values[trial] = storage_inputs[hook]
+            else:
+                extra_values[trial] = _dry_run_inputs(hook, user_before_hooks)
+    return encode_call(standard_values, extra_values)
 
 
 def _dry_run_inputs(hook: str, before_hooks: list[str]) -> dict[str, str]:
@@ -50,7 +54,7 @@ def _dry_run_inputs(hook: str, before_hooks: list[str]) -> dict[str, str]:
 
 
 def _pools_to_try(snapshot: Snapshot, parameters: Parameters) -> list[Pool]:
-    """Return the pools for which the run calls hooks, those that have machines first."""
+    """Return the pools whose hooks the run would call. Pools without machines come last."""
     if not parameters.enforce:
         return []
     pools = [pool for pool in snapshot.pools if parameters.covers(pool.scope) and not pool.exempt]
@@ -77,10 +81,17 @@ def _hook_values(snapshot: Snapshot, parameters: Parameters, pool: Pool, phase: 
 
     values |= {"pool": pool_name(pool_key_of(pool)), "new_version": pool.version}
     machines = snapshot.machines_in(pool)
-    if machines:
-        machine = min(machines, key=lambda machine: (not machine.node, machine.name))  # prefer one with a Node
-        values |= {"machine": machine.name, "node": machine.node, "addresses": ",".join(machine.addresses)}
-        values["old_version"] = machine.version
-        if phase is Phase.AFTER_MACHINE:
-            values |= {"successor": machine.name, "successor_node": machine.node}
+    if not machines:
+        return values
+
+    machines_with_node = [machine for machine in machines if machine.node]
+    machine = min(machines_with_node or machines, key=lambda machine: machine.name)
+    values |= {
+        "machine": machine.name,
+        "node": machine.node,
+        "addresses": ",".join(machine.addresses),
+        "old_version": machine.version,
+    }
+    if phase is Phase.AFTER_MACHINE:
+        values |= {"successor": machine.name, "successor_node": machine.node}
     return values

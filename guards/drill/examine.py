@@ -64,7 +64,7 @@ class Drill:
     """The destination of notifications, or None if none is configured."""
 
     def run(self, journal: Journal) -> Result:
-        """Try every item, and write two output parameters: the result rows, and the inputs for the hooks' trials.
+        """Try everything, and write two output parameters: the result rows, and the inputs for the hooks' trials.
 
         This step succeeds even if a row has failed. The later `verdict` step fails the drill in that case.
         """
@@ -117,8 +117,8 @@ class Drill:
         for outcome in unmet_preconditions(self._first_poll(snapshot)):
             has_probe = any(outcome.rule in rules for rules in RULES_BY_PROBE.values())
             if not has_probe:
-                item = f"precondition {outcome.rule}"
-                yield DrillRow(item, "bad", outcome_to_finding(outcome).text, next=self._next_command("plan"))
+                title = f"precondition {outcome.rule}"
+                yield DrillRow(title, "bad", outcome_to_finding(outcome).text, next=self._next_command("plan"))
 
     def _probe_row(self, probe: Probe, outcomes: Sequence[PreconditionOutcome]) -> DrillRow:
         """Summarize a probe's outcomes in one row. Show failures, or else skipped checks, or else warnings."""
@@ -136,26 +136,26 @@ class Drill:
             else:
                 failures.append(_describe_failure(outcome))
 
-        item = f"precondition {probe}"
+        title = f"precondition {probe}"
         if failures:
-            return DrillRow(item, "bad", _list_causes(failures), next=self._next_command("plan", failures[0]))
+            return DrillRow(title, "bad", _list_causes(failures), next=self._next_command("plan", cause=failures[0]))
         if skipped:
-            return DrillRow(item, "unknown", _list_causes(skipped), next=self._next_command("plan"))
+            return DrillRow(title, "unknown", _list_causes(skipped), next=self._next_command("plan"))
         if warnings:
-            return DrillRow(item, "good", f"met for every pool\n{_list_causes(warnings)}")
-        if outcomes:
-            return DrillRow(item, "good", f"met for every pool; {len(outcomes)} waived")
-        return DrillRow(item, "good", "met for every pool")
+            return DrillRow(title, "good", f"met for every pool\n{_list_causes(warnings)}")
+        if outcomes:  # none was listed above, so all are waived
+            return DrillRow(title, "good", f"met for every pool; {len(outcomes)} waived")
+        return DrillRow(title, "good", "met for every pool")
 
-    def _check_row(self, item: str) -> DrillRow:
-        outcome = self.checks[item]()
+    def _check_row(self, title: str) -> DrillRow:
+        outcome = self.checks[title]()
         if outcome.state is CheckState.PASSING:
-            return DrillRow(item, "good", outcome.message or "passes")
+            return DrillRow(title, "good", outcome.message or "passes")
 
         detail = outcome.message
         if outcome.state is not CheckState.FAILING:
             detail = f"cannot be evaluated from a pod: {detail}"
-        return DrillRow(item, "bad", detail, next=self._next_command("doctor", detail))
+        return DrillRow(title, "bad", detail, next=self._next_command("doctor", cause=detail))
 
     def _send_test_notification(self) -> DrillRow:
         if self.receiver is None:
@@ -204,6 +204,7 @@ def build_evaluators(
         return CheckOutcome(CheckState.PASSING, "may read the pods and their owners")
 
     evaluators: dict[str, Callable[[], CheckOutcome]] = {}
+    # A run reads heartbeats only if `connect` has marked the cluster with this key.
     if parameters.enforce and secrets(KUBECONFIGS_SECRET, connected_key(namespace, name)) is not None:
         evaluators["heartbeats"] = check_heartbeat_access
     if parameters.compares_workloads:

@@ -20,6 +20,8 @@ from guards.shared.text import printable
 
 RESULT_SYMBOLS = {"good": "✔", "bad": "✖", "unknown": "⚠"}
 MAX_ITEM_WIDTH = 36
+_NO_RESULT = ""
+_MIN_COMMAND_INDENT = 4
 _MIN_TEXT_WIDTH = 30
 _MAX_ITEM_CHARS = 200
 _MAX_TEXT_CHARS = 1_500
@@ -63,7 +65,8 @@ def format_table_lines(rows: list[DrillRow], width: int = 120) -> Iterator[tuple
 
     for row in rows:
         details = _wrap(row.seen, text_width)
-        heading = f"{RESULT_SYMBOLS[row.result]} {printable(row.item, _MAX_ITEM_CHARS):<{item_width}}"
+        title = printable(row.item, _MAX_ITEM_CHARS).ljust(item_width)
+        heading = f"{RESULT_SYMBOLS[row.result]} {title}"
         if details and len(row.item) <= item_width:  # a longer item gets a line of its own
             heading += f"  {details.pop(0)}"
         yield heading.rstrip(), row.result
@@ -73,8 +76,8 @@ def format_table_lines(rows: list[DrillRow], width: int = 120) -> Iterator[tuple
         if row.next:
             command = f"next: {printable(row.next, _MAX_TEXT_CHARS)}"
             # A wrapped command could not be copied, so a long one gets less indentation instead.
-            indent = margin[: max(4, width - len(command))]
-            yield indent + command, ""
+            indent_width = max(_MIN_COMMAND_INDENT, width - len(command))
+            yield margin[:indent_width] + command, _NO_RESULT
 
 
 def _wrap(text: str, width: int) -> list[str]:

@@ -52,7 +52,7 @@ def build_trial_rows(nodes: list[Object], parameters: VerdictParameters, now: da
     known_trials = [trials_by_name[name] for name in names if name in trials_by_name]
     trials_with_pods = [trial for trial in known_trials if trial.method.has_pod]
 
-    rows: dict[str, DrillRow | None] = {}
+    rows: dict[str, DrillRow | None] = {}  # None for a trial whose pod has no result yet
     is_blocked = False
     for trial in trials_with_pods:
         pod = latest_pods.get(trial.template)
@@ -68,7 +68,14 @@ def build_trial_rows(nodes: list[Object], parameters: VerdictParameters, now: da
     is_undecided = None in rows.values() or expects_more_pods
     if is_undecided and not _have_trials_ended(nodes, parameters.call):
         return None
-    return [rows.get(name) or _row_without_result(name, trials_by_name.get(name), parameters) for name in names]
+
+    table = []
+    for name in names:
+        row = rows.get(name)
+        if row is None:
+            row = _row_without_result(name, trials_by_name.get(name), parameters)
+        table.append(row)
+    return table
 
 
 def _have_trials_ended(nodes: list[Object], call: str) -> bool:
@@ -90,7 +97,8 @@ def _row_from_pod(trial: Trial, node: Object, parameters: VerdictParameters, now
             detail += "\n" + get_output(node, "result")
         return DrillRow(trial.title, "good", detail)
 
-    will_never_start = parameters.drill and message.startswith(CANNOT_START_PREFIX) and waited > STUCK_POD_GRACE
+    is_stuck = message.startswith(CANNOT_START_PREFIX) and waited > STUCK_POD_GRACE
+    will_never_start = parameters.drill and is_stuck
     has_failed = get_str(node, "phase") in FAILED_PHASES
     has_timed_out = waited.total_seconds() > trial.seconds
     if has_failed or will_never_start or has_timed_out:
@@ -108,13 +116,15 @@ def _diagnose_failure(trial: Trial, node: Object, parameters: VerdictParameters)
 
     # The container ran, and exited with a message. Check this first, because the hook's own output may contain
     # phrases such as "is forbidden", which would be mistaken below for a problem with its pod.
-    exit_message = _EXIT_MESSAGE.match(message)
-    if exit_message and trial.method is TrialMethod.IMPORTS:
-        return f"{exit_message[1]}; give the hook an image that has it", EXPORT_COMMAND
-    if exit_message and trial.method is TrialMethod.STORAGE:
-        return exit_message[1], get_output(node, "result") or logs_command
-    if exit_message and trial.method is TrialMethod.CALLED:
-        return f"{_SUCCESS_TEXTS[trial.method]}, and failed: {message}", logs_command
+    if exit_message := _EXIT_MESSAGE.match(message):
+        error_text = exit_message[1]
+        if trial.method is TrialMethod.IMPORTS:
+            return f"{error_text}; give the hook an image that has it", EXPORT_COMMAND
+        if trial.method is TrialMethod.STORAGE:
+            suggested_command = get_output(node, "result")
+            return error_text, suggested_command or logs_command
+        if trial.method is TrialMethod.CALLED:
+            return f"{_SUCCESS_TEXTS[trial.method]}, and failed: {message}", logs_command
 
     # The API server refused to create the pod.
     if "is forbidden" in message:
@@ -123,12 +133,11 @@ def _diagnose_failure(trial: Trial, node: Object, parameters: VerdictParameters)
         return cause, command
 
     # The pod lacks a Secret: either a kubeconfig that `connect` creates, or one of the user's own.
-    if f"capi-rollout-{HOOK_TEMPLATE_PREFIX}{trial.name}" in message or '"workload-kubeconfig"' in message:
+    hook_kubeconfig = f"capi-rollout-{HOOK_TEMPLATE_PREFIX}{trial.name}"
+    if hook_kubeconfig in message or '"workload-kubeconfig"' in message:
         return message, cli_hint("connect", parameters.cluster_name, parameters.cluster_namespace)
-    if secret := re.search(r'secret "([-.\w]+)" not found', message):
-        keys = [key for name, key in trial.secret_keys if name == secret[1]] or ["KEY"]
-        files = " ".join(f"--from-file={key}=FILE" for key in keys)
-        return message, f"{kubectl} create secret generic {secret[1]} {files}"
+    if missing_secret := re.search(r'secret "([-.\w]+)" not found', message):
+        return message, _create_secret_command(kubectl, trial, secret=missing_secret[1])
 
     # The pod has not started for another reason.
     if message.startswith(CANNOT_START_PREFIX):
@@ -138,6 +147,15 @@ def _diagnose_failure(trial: Trial, node: Object, parameters: VerdictParameters)
 
     attempt = _SUCCESS_TEXTS[trial.method] if trial.method is TrialMethod.CALLED else "its pod started"
     return f"{attempt}, and failed: {message}", logs_command
+
+
+def _create_secret_command(kubectl: str, trial: Trial, secret: str) -> str:
+    """Return the command that creates a Secret with the keys that the hook reads."""
+    keys = [key for name, key in trial.secret_keys if name == secret]
+    if not keys:
+        keys = ["KEY"]  # a placeholder for the operator to fill in
+    files = " ".join(f"--from-file={key}=FILE" for key in keys)
+    return f"{kubectl} create secret generic {secret} {files}"
 
 
 def _row_without_result(name: str, trial: Trial | None, parameters: VerdictParameters) -> DrillRow:

@@ -48,7 +48,7 @@ def _wait_for_rows(
     cluster: ManagementCluster, clock: Clock, journal: Journal, parameters: VerdictParameters
 ) -> tuple[Object, list[DrillRow]]:
     """Poll the Workflow until every trial is decided, and return the Workflow with the rows of the result table."""
-    expects_drill_rows = parameters.drill and SIDECAR_TRIAL not in hook_names_in_call(parameters.call)
+    expects_drill_rows = parameters.drill and not _is_sidecar_trial(parameters)
 
     def is_late_trial(node: Object) -> bool:
         """Select the trials whose pod may need an explanation: all except those that have only just been created."""
@@ -65,12 +65,17 @@ def _wait_for_rows(
         else:
             nodes = list_argo_nodes(explain_unstarted_pods(cluster, workflow, is_late_trial))
             drill_rows = _rows_of_drill_step(nodes)
-            rows = build_trial_rows(nodes, parameters, clock.now())
-            lacks_drill_rows = expects_drill_rows and not drill_rows
-            if rows is not None and not lacks_drill_rows:
-                return workflow, drill_rows + rows
+            trial_rows = build_trial_rows(nodes, parameters, clock.now())
+            has_drill_rows = bool(drill_rows) or not expects_drill_rows
+            if trial_rows is not None and has_drill_rows:
+                return workflow, drill_rows + trial_rows
             journal.log_new_lines(clock.now(), *_describe_stuck_pods(nodes))
         clock.wait(POLL_INTERVAL_SECONDS)
+
+
+def _is_sidecar_trial(parameters: VerdictParameters) -> bool:
+    """Return whether this pod waits for the trial of the talosctl sidecar, which precedes the `drill` step."""
+    return SIDECAR_TRIAL in hook_names_in_call(parameters.call)
 
 
 def _rows_of_drill_step(nodes: list[Object]) -> list[DrillRow]:
@@ -107,7 +112,7 @@ def _build_result(workflow: Object, rows: list[DrillRow], parameters: VerdictPar
     """Return the step's result. If any rows have failed, the message describes the first of them."""
     if not rows:
         export = safe_remedy("export and sync", EXPORT_COMMAND)
-        finding = Finding("", "preflight has not named the hooks to try", remedies=(export,))
+        finding = Finding(rule="", text="preflight has not named the hooks to try", remedies=(export,))
         return Result.failed(Exit.CONTRACT, finding)
 
     failed_rows = [row for row in rows if row.result == "bad"]
@@ -118,7 +123,7 @@ def _build_result(workflow: Object, rows: list[DrillRow], parameters: VerdictPar
     summary = f"{first_failure.item}: {first_failure.seen}"
     fix = safe_remedy("fix the cause", first_failure.next)
     if parameters.drill:
-        finding = Finding("", f"{summarize_rows(rows)}; {summary}", remedies=(fix,))
+        finding = Finding(rule="", text=f"{summarize_rows(rows)}; {summary}", remedies=(fix,))
         return Result.failed(Exit.REFUSED, finding)
 
     # The trials belong to a real run, which ends here, so also tell the operator how to start it again.
@@ -130,9 +135,8 @@ def _build_result(workflow: Object, rows: list[DrillRow], parameters: VerdictPar
         summary += f" ({len(other_failures)} more failed)"
         remedies.append(inspection_remedy("list all failures", cli_hint(DRILL_STEP, name, namespace)))
 
-    finding = Finding("", f"{summary}; this run granted no permit", remedies=tuple(remedies), gist=summary)
-    is_sidecar_trial = SIDECAR_TRIAL in hook_names_in_call(parameters.call)
-    if not is_sidecar_trial:
+    finding = Finding(rule="", text=f"{summary}; this run granted no permit", remedies=tuple(remedies), gist=summary)
+    if not _is_sidecar_trial(parameters):
         skip_trials = Remedy("to roll out without trials, remove tryHooks", loss=Risk.SAFEGUARDS)
         finding = replace(finding, rule="hook", remedies=(*remedies, skip_trials))
     return Result.failed(Exit.REFUSED, finding)

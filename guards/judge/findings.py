@@ -1,8 +1,8 @@
 """The output of the rules, and the form of a rule.
 
 A rule examines the machine that a pool would create next, and yields a `RuleFinding` for each fault. The same rules
-serve runs and the *offline* commands, such as `verify`, which read only files. A finding's `RuleLevel` determines whether
-the caller refuses the change, warns about it, or only notes that something was not checked.
+serve runs and the *offline* commands, such as `verify`, which read only files. A finding's `RuleLevel` determines
+whether the caller refuses the change, warns about it, or only notes that something was not checked.
 """
 
 from collections.abc import Callable, Collection, Iterable
@@ -86,4 +86,9 @@ def summarize_unchecked(findings: Iterable[RuleFinding]) -> list[str]:
     names_by_text: dict[str, list[str]] = {}
     for finding in findings:
         names_by_text.setdefault(finding.text, []).append(finding.part.name)
-    return [f"not checked: {text} [{join_truncated(dict.fromkeys(names))}]" for text, names in names_by_text.items()]
+
+    lines = []
+    for text, names in names_by_text.items():
+        distinct_names = dict.fromkeys(names)
+        lines.append(f"not checked: {text} [{join_truncated(distinct_names)}]")
+    return lines

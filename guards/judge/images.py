@@ -6,6 +6,7 @@ command has no such function, so it reports only the addresses that cannot be va
 
 from collections.abc import Iterable, Iterator
 from dataclasses import replace
+from typing import NamedTuple
 
 from guards.core.outcomes import Status
 from guards.core.preconditions.images import Image, ImageProblem, image_from_reference, merge_problems
@@ -18,12 +19,21 @@ from guards.talos.versions import parse_minor_version
 
 OFFLINE_MESSAGE = "whether the images exist; a run looks them up if preconditions.images is on"
 _TEMPLATES_WITH_A_TALOS_IMAGE = ("Metal3MachineTemplate", "MetalMachineTemplate")
+
+
+class _Wording(NamedTuple):
+    """How a finding reports one result of a lookup."""
+
+    level: RuleLevel
+    state: str
+    fix: str = ""
+
+
 _WORDING_BY_STATUS = {
-    Status.FAILED: (RuleLevel.ERROR, "does not exist", "publish it, or correct the address in git"),
-    Status.UNKNOWN: (RuleLevel.UNKNOWN, "may be missing", "make it reachable from the step pods"),
-    Status.SKIPPED: (RuleLevel.NOT_CHECKED, "cannot be looked up", ""),
+    Status.FAILED: _Wording(RuleLevel.ERROR, "does not exist", "publish it, or correct the address in git"),
+    Status.UNKNOWN: _Wording(RuleLevel.UNKNOWN, "may be missing", "make it reachable from the step pods"),
+    Status.SKIPPED: _Wording(RuleLevel.NOT_CHECKED, "cannot be looked up"),
 }
-"""For each result of a lookup: the finding's level, the image's state, and the default fix."""
 
 
 def os_image(successor: Successor) -> Iterator[RuleFinding]:
@@ -84,7 +94,8 @@ def _kubeadm_images(successor: Successor) -> Iterator[RequiredImage]:
     registry = cluster.at("imageRepository")
     version = successor.version.text()
     if parse_minor_version(version):
-        yield from _kubeadm_image(config, registry, "kube-apiserver", version.replace("+", "_"))
+        tag = version.replace("+", "_")  # as kubeadm does, because a tag cannot contain "+"
+        yield from _kubeadm_image(config, registry, "kube-apiserver", tag)
 
     etcd_registry = cluster.at("etcd", "local", "imageRepository") or registry
     yield from _kubeadm_image(config, etcd_registry, "etcd", cluster.text("etcd", "local", "imageTag"))
@@ -97,10 +108,11 @@ def _kubeadm_image(config: ConfigObject, registry: YamlNode | None, name: str, t
     if config.is_substituted and "${" in registry.text() + tag:
         return
 
-    image = image_from_reference(f"{registry.text()}/{name}:{tag}", {}, ())
+    image = image_from_reference(f"{registry.text()}/{name}:{tag}", mirrors={}, private=())
+    is_explicit = name == "etcd"  # the user sets etcd's tag, while the API server's follows from the version
     # It is not certain to be pulled, because the OS image may contain it.
     yield RequiredImage(
-        role=f"{name} image", part=config, node=registry, image=image, is_explicit=name == "etcd", certain=False
+        role=f"{name} image", part=config, node=registry, image=image, is_explicit=is_explicit, certain=False
     )
 
 
@@ -109,7 +121,9 @@ def _check_images(successor: Successor, required_images: Iterable[RequiredImage]
     look_up = successor.capabilities.look_up_image
     for required in required_images:
         if look_up:
-            image = required.image if required.must_be_reachable else replace(required.image, implied=True)
+            image = required.image
+            if not required.must_be_reachable:
+                image = replace(image, implied=True)  # the run's pods need no access to its server
             if problem := look_up(image):
                 yield _make_finding(required, problem)
         elif problem := _offline_failure(required.image):
@@ -121,7 +135,8 @@ def _check_images(successor: Successor, required_images: Iterable[RequiredImage]
 def _offline_failure(image: Image) -> ImageProblem | None:
     """Return the problem of an image whose addresses alone show that it cannot be pulled."""
     problems = [source for source in image.sources if isinstance(source, ImageProblem)]
-    if not problems or len(problems) < len(image.sources):
+    has_usable_source = len(problems) < len(image.sources)
+    if has_usable_source or not problems:
         return None
     problem = merge_problems(problems)
     return problem if problem.status is Status.FAILED else None
@@ -138,14 +153,15 @@ def _make_finding(required: RequiredImage, problem: ImageProblem) -> RuleFinding
         fix = "correct the version in git, or wait until it is published"
 
     # An image that the machine may never pull must not hold a run.
-    if not (required.certain and required.part.certain) and level in (RuleLevel.ERROR, RuleLevel.UNKNOWN):
+    is_surely_pulled = required.certain and required.part.certain
+    if not is_surely_pulled and level in (RuleLevel.ERROR, RuleLevel.UNKNOWN):
         level = RuleLevel.WARNING
         fix = f"if a new machine pulls it, {fix}"
 
     text = f"{required.role} {required.image.label} {state}: {problem.cause}"
     if fix:
         text += f"; {fix}"
-    return RuleFinding(level, required.part, required.node, text, required.image.name)
+    return RuleFinding(level, required.part, required.node, text, name=required.image.name)
 
 
 def _unchecked_finding(successor: Successor, text: str) -> RuleFinding:

@@ -42,7 +42,8 @@ def commands_of_another_version(successor: Successor) -> Iterator[RuleFinding]:
         return
 
     for field, script in _boot_scripts(config):
-        for script_version in _VERSION_IN_SCRIPT.findall(_COMMENT.sub("", script.text())):
+        code = _COMMENT.sub("", script.text())
+        for script_version in _VERSION_IN_SCRIPT.findall(code):
             if not versions_agree(parse_version_numbers(script_version), pool_version):
                 text = (
                     f"{field} names Kubernetes v{script_version}, but {successor.pool} has version "
@@ -68,27 +69,40 @@ def provider_too_old(successor: Successor) -> Iterator[RuleFinding]:
     """
     before = successor.before_change
     version = successor.version.text()
-    provider = parse_version_numbers(successor.kubeadm_provider)
-    if not (before and successor.is_control_plane and successor.bootstrap_kind == "KubeadmConfig"):
+    provider_version = parse_version_numbers(successor.kubeadm_provider)
+    if not before or not successor.is_control_plane:
+        return
+    if successor.bootstrap_kind != "KubeadmConfig":
+        return
+    if not needs_kubelet_binding(before.version.text(), version):
+        return
+    if not _is_complete(provider_version) or _has_reached(provider_version, _CREATES_BINDING):
         return
 
-    if needs_kubelet_binding(before.version.text(), version) and _has_reached(provider, _CREATES_BINDING) is False:
-        major, minor = max((provider[0], provider[1]), min(_CREATES_BINDING))
-        fixed_release = f"v{major}.{minor}.{_CREATES_BINDING[major, minor]}"
-        installed_release = "v" + ".".join(map(str, provider))
-        text = (
-            f"the rollout to {version} gets stuck under Cluster API {installed_release}, which does not "
-            "create the ClusterRoleBinding kubeadm:apiserver-kubelet-client; first upgrade the kubeadm control-plane "
-            f"provider to {fixed_release} or later, or create that binding"
-        )
-        yield RuleFinding(RuleLevel.WARNING, successor.pool, successor.version, text)
+    installed_release = "v" + ".".join(map(str, provider_version))
+    text = (
+        f"the rollout to {version} gets stuck under Cluster API {installed_release}, which does not "
+        "create the ClusterRoleBinding kubeadm:apiserver-kubelet-client; first upgrade the kubeadm control-plane "
+        f"provider to {_find_fixed_release(provider_version)} or later, or create that binding"
+    )
+    yield RuleFinding(RuleLevel.WARNING, successor.pool, successor.version, text)
+
+
+def _find_fixed_release(provider_version: tuple[int, ...]) -> str:
+    """Return the nearest later release of the provider that creates the binding."""
+    installed_series = provider_version[0], provider_version[1]
+    oldest_fixed_series = min(_CREATES_BINDING)
+    major, minor = max(installed_series, oldest_fixed_series)
+    return f"v{major}.{minor}.{_CREATES_BINDING[major, minor]}"
 
 
 def needs_kubelet_binding(old_version: str, new_version: str) -> bool:
     """Return whether this upgrade is the first that needs the ClusterRoleBinding."""
-    needed_before = _has_reached(parse_version_numbers(old_version), _NEEDS_BINDING)
-    needed_after = _has_reached(parse_version_numbers(new_version), _NEEDS_BINDING)
-    return needed_before is False and needed_after is True
+    old = parse_version_numbers(old_version)
+    new = parse_version_numbers(new_version)
+    if not _is_complete(old) or not _is_complete(new):
+        return False
+    return _has_reached(new, _NEEDS_BINDING) and not _has_reached(old, _NEEDS_BINDING)
 
 
 def release_from_images(images: Iterable[str], pinned: Iterable[str] = ()) -> str:
@@ -103,10 +117,13 @@ def release_from_images(images: Iterable[str], pinned: Iterable[str] = ()) -> st
     return releases.pop() if len(releases) == 1 else ""
 
 
-def _has_reached(version: tuple[int, ...], first_patches: dict[tuple[int, int], int]) -> bool | None:
-    """Return whether the version has a change that these patches introduced, or None if the version is incomplete."""
-    if len(version) < 3:
-        return None
+def _is_complete(version: tuple[int, ...]) -> bool:
+    """Return whether the version has a major, a minor and a patch number."""
+    return len(version) >= 3
+
+
+def _has_reached(version: tuple[int, ...], first_patches: dict[tuple[int, int], int]) -> bool:
+    """Return whether a complete version has the change that these patches introduced."""
     series = version[0], version[1]
     if series in first_patches:
         return version[2] >= first_patches[series]

@@ -21,10 +21,17 @@ _IMAGE_PLACEHOLDER = re.compile(r"[${<]|ENC\[|^[A-Z_]+$")
 """In a file, a container image that a template engine, a secret store or Kustomize may yet fill in."""
 _IMAGE_NAME_FIELD = re.compile(r"image|^(template|ami)\b", re.IGNORECASE)
 _VERSION = re.compile(
-    r"(?<![\d.])(?:v1[-_](\d\d?)(?:[-_](\d\d?))?|1[-_](\d\d)[-_](\d\d?)|1\.(\d\d?)(?:\.(\d\d?))?)(?!\d)"
+    r"(?<![\d.])(?:"
+    r"v1[-_](\d\d?)(?:[-_](\d\d?))?"  # v1-34, v1-34-2
+    r"|1[-_](\d\d)[-_](\d\d?)"  # 1_34_2
+    r"|1\.(\d\d?)(?:\.(\d\d?))?"  # 1.34, 1.34.2
+    r")(?!\d)"
 )
 """A version as in `v1-34`, `1_34_2` or `1.34.2`. The groups that match are the minor version and any patch."""
+_MAX_SEARCHED_CHARS = 1000
+"""How much of an image's name is searched for versions."""
 _TINKERBELL_IMAGE_URL = re.compile(r"""^\s*IMG_URL:\s*["']?([^\s"'{}]+)["']?\s*$""", re.MULTILINE)
+_TINKERBELL_VARIABLE = re.compile(r"\{\{ *\.(?P<name>\w+) *\}\}")
 _TINKERBELL_FORMAT = "{{.BaseRegistry}}/{{.OSDistro}}-{{.OSVersion}}:{{.KubernetesVersion}}.gz"
 
 
@@ -72,12 +79,15 @@ def find_os_images(template: ConfigObject, version: str, *, live: bool = False) 
 
     for field, node in _string_fields(template.spec):
         # In a file from git, a tool such as Flux may still replace `${VERSION}`, so such an address is skipped.
-        is_final = live or not template.is_substituted or "${" not in node.value
+        has_variable = template.is_substituted and "${" in node.value
+        is_final = live or not has_variable
         if _is_image_url(field, node.value) and is_final:
             yield from _files_at_url(template, field, node)
-        elif node.value and _DISK_IMAGE_FIELD.search(field) and (live or is_literal_image(template, node.value)):
+        elif node.value and _DISK_IMAGE_FIELD.search(field):
+            if not live and not is_literal_image(template, node.value):
+                continue
             image = _image_at_address(node.value.replace("docker://", "oci://", 1))
-            is_pulled = not field.endswith("customImage")
+            is_pulled = not field.endswith("customImage")  # Docker may have that image locally
             yield RequiredImage(role="OS image", part=template, node=node, image=image, certain=is_pulled)
 
 
@@ -96,7 +106,9 @@ def _files_at_url(template: ConfigObject, field: str, node: YamlNode) -> Iterato
     if "live-iso" in (template.spec.text("image", "diskFormat"), template.spec.text("image", "format")):
         return  # the checksum of a live ISO is not used
     url = template.spec.text("image", "url")
-    file_name = urlsplit(url).path.rpartition("/")[2] if parse_url_host(url) else ""
+    file_name = ""
+    if parse_url_host(url):
+        file_name = urlsplit(url).path.rpartition("/")[2]
     checksums = replace(image_from_url(node.value), checksum_for=file_name)
     yield RequiredImage(role="checksum file", part=template, node=node, image=checksums, must_be_reachable=is_metal3)
 
@@ -119,11 +131,12 @@ def _tinkerbell_images(template: ConfigObject, version: str) -> Iterator[Require
     else:
         return
 
-    certain = node is not spec.at("imageLookupBaseRegistry")  # the TinkerbellCluster may set another format
+    # If the template sets only the registry, the TinkerbellCluster may set another format than the default.
+    is_format_known = node is not spec.at("imageLookupBaseRegistry")
     for address in addresses:
-        if "{" not in address:
+        if "{" not in address:  # every variable has been filled in
             image = _image_at_address(address)
-            yield RequiredImage(role="OS image", part=template, node=node, image=image, certain=certain)
+            yield RequiredImage(role="OS image", part=template, node=node, image=image, certain=is_format_known)
 
 
 def _tinkerbell_address(spec: YamlNode, version: str) -> str:
@@ -134,8 +147,12 @@ def _tinkerbell_address(spec: YamlNode, version: str) -> str:
         "OSVersion": spec.text("imageLookupOSVersion").replace(".", ""),
         "KubernetesVersion": version,
     }
+
+    def fill_in(variable: re.Match[str]) -> str:
+        return values.get(variable["name"]) or variable.group()
+
     lookup_format = spec.text("imageLookupFormat") or _TINKERBELL_FORMAT
-    return re.sub(r"\{\{ *\.(\w+) *\}\}", lambda match: values.get(match[1]) or match[0], lookup_format)
+    return _TINKERBELL_VARIABLE.sub(fill_in, lookup_format)
 
 
 def find_image_versions(template: ConfigObject) -> Iterator[ImageName]:
@@ -146,7 +163,7 @@ def find_image_versions(template: ConfigObject) -> Iterator[ImageName]:
             yield ImageName(field, node, _versions_in(node.value))
 
     if template.kind == "TinkerbellMachineTemplate":
-        for required in _tinkerbell_images(template, ""):
+        for required in _tinkerbell_images(template, version=""):
             if "\n" in required.node.text():  # an inline template, which the loop above has skipped
                 yield ImageName("IMG_URL", required.node, _versions_in(required.image.label))
 
@@ -154,7 +171,7 @@ def find_image_versions(template: ConfigObject) -> Iterator[ImageName]:
 def _versions_in(text: str) -> list[tuple[int, ...]]:
     name = unquote(urlsplit(text).path) if parse_url_host(text) else text
     versions = []
-    for match in _VERSION.finditer(name[:1000]):
+    for match in _VERSION.finditer(name[:_MAX_SEARCHED_CHARS]):
         numbers = [int(group) for group in match.groups() if group]
         versions.append((1, *numbers))
     return versions

@@ -48,7 +48,7 @@ def find_stranded_claims(
         if not pod.node and successor.matches_any_term(volume.terms):
             continue  # the volume fits the successor, so the pod is unscheduled for another reason
 
-        backend = identify_backend(volume.source, set(), CephLocations())
+        backend = identify_backend(volume.source, node_addresses=set(), cephs=CephLocations())
         if backend.place is DataLocation.EXTERNAL:
             continue  # the data is on external storage, in a zone that happens to have the Node's name
 
@@ -60,7 +60,8 @@ def find_stranded_claims(
 
 def _selects_only_the_old_node(term: AffinityTerm, baseline: Baseline) -> bool:
     """Return whether a term of a volume's node affinity requires the old Node's name or hostname."""
-    for _, operator, values in (*term.labels, *term.fields):
-        if operator == "In" and values in ((baseline.node,), (baseline.hostname,)):
+    old_names = (baseline.node, baseline.hostname)
+    for _key, operator, values in (*term.labels, *term.fields):
+        if operator == "In" and len(values) == 1 and values[0] in old_names:
             return True
     return False

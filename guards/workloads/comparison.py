@@ -64,12 +64,17 @@ def _check_workload(context: _Context, workload: Workload) -> Iterator[Regressio
     if controller is None or _is_for_old_node_only(context, workload, controller):
         candidates += _find_renamed_controllers(context, workload)
 
-    for current in candidates:
-        yield from _check_node_requirements(context, workload, _current_needs(context, current))
-        if current.kind == DAEMON_SET:
-            yield from _check_daemon_set(context, workload, current)
+    for candidate in candidates:
+        yield from _check_node_requirements(context, workload, _current_needs(context, candidate))
+        if candidate.kind == DAEMON_SET:
+            yield from _check_daemon_set(context, workload, candidate)
         else:
-            yield from _check_replicas(context, workload, current)
+            yield from _check_replicas(context, workload, candidate)
+
+
+def _must_run_again(workload: Workload) -> bool:
+    """Return whether the baseline expects Ready pods. It expects none of a Job, or of a DaemonSet for one Node."""
+    return bool(workload.ready)
 
 
 def _is_for_old_node_only(context: _Context, workload: Workload, controller: Controller) -> bool:
@@ -77,7 +82,7 @@ def _is_for_old_node_only(context: _Context, workload: Workload, controller: Con
 
     Some operators create one DaemonSet per Node or kernel version, and keep the old one beside the new one.
     """
-    return not workload.ready and not _daemon_pods(context, controller)
+    return not _must_run_again(workload) and not _daemon_pods(context, controller)
 
 
 def _find_renamed_controllers(context: _Context, workload: Workload) -> list[Controller]:
@@ -94,9 +99,10 @@ def _check_daemon_set(context: _Context, workload: Workload, daemon_set: Control
     if pods:
         yield messages.broken_pod(daemon_set, "does not work on the new Node", pods[0], claims=[])
         return
-    if not workload.ready:
+    if not _must_run_again(workload):
         return  # it was meant for the old Node alone
-    if daemon_set.template != workload.template and daemon_set.has_all_pods:
+    has_new_placement = daemon_set.template != workload.template
+    if has_new_placement and daemon_set.has_all_pods:
         return  # an update has taken it off this Node
     if any(_lacks_a_waived_label(context, label) for label in workload.labels):
         return  # the user has accepted the loss of a label without which it cannot run here
@@ -124,7 +130,8 @@ def _check_replicas(context: _Context, workload: Workload, controller: Controlle
 
     ready = controller.ready
     for pod in pods_of_controller_on(context.view, controller, context.successor.name):
-        if pod.ready_for is not None and not pod.works:
+        is_reported_ready = pod.ready_for is not None
+        if is_reported_ready and not pod.works:
             ready = max(ready - 1, 0)  # the status counts a pod between two crashes as Ready
 
     if ready >= expected:
@@ -140,7 +147,7 @@ def _check_replicas(context: _Context, workload: Workload, controller: Controlle
 
 def _check_other_owner(context: _Context, workload: Workload) -> Iterator[Regression]:
     """Yield the regressions of an owner that the run knows only by its pods, such as a Job or a custom resource."""
-    if not workload.ready:
+    if not _must_run_again(workload):
         # A Job may have finished, but its next run needs the same labels and resources.
         recorded = NodeRequirements(
             mandatory_labels=frozenset(workload.labels), resources=frozenset(workload.resources)
@@ -160,7 +167,10 @@ def _check_other_owner(context: _Context, workload: Workload) -> Iterator[Regres
 
 def _report_broken_pod(context: _Context, owner: Workload | Controller, problem: str, broken: list[Pod]) -> Regression:
     """Name the pod that the replacement has most likely broken: one on the successor, or else an unscheduled one."""
-    pod = min(broken, key=lambda pod: (pod.node != context.successor.name, bool(pod.node), pod.name))
+    on_successor = [pod for pod in broken if pod.node == context.successor.name]
+    unscheduled = [pod for pod in broken if not pod.node]
+    suspects = on_successor or unscheduled or broken
+    pod = min(suspects, key=lambda pod: pod.name)
     claims = find_stranded_claims(context.view, context.baseline, context.successor, pod, context.policy)
     return messages.broken_pod(owner, problem, pod, claims)
 

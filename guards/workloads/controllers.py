@@ -25,6 +25,8 @@ DAEMON_SET = "DaemonSet"
 DEPLOYMENT = "Deployment"
 CONTROLLER_KINDS = (DAEMON_SET, DEPLOYMENT, "StatefulSet")
 _PLACEMENT_FIELDS = ("nodeName", "nodeSelector", "affinity", "tolerations")
+_DIGEST_CHARS = 8
+"""The length of `Controller.template`. It is stored with each baseline, whose size is limited."""
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
@@ -66,28 +68,39 @@ def controller_of(pod: Pod) -> tuple[str, str]:
     return pod.owner_kind, pod.owner_name
 
 
-def read_controller(item: Object, kind: str) -> Controller:
+def read_controller(manifest: Object, kind: str) -> Controller:
     """Parse a DaemonSet, Deployment or StatefulSet from its API object."""
-    pod_spec = get_dict(item, "spec", "template", "spec")
-    placement = [pod_spec.get(field) for field in _PLACEMENT_FIELDS]
-    placement_digest = hashlib.sha256(json.dumps(placement, sort_keys=True).encode()).hexdigest()[:8]
-
-    status = get_dict(item, "status")
-    is_observed = get_int(status, "observedGeneration") == get_int(item, "metadata", "generation")
+    pod_spec = get_dict(manifest, "spec", "template", "spec")
+    status = get_dict(manifest, "status")
+    is_observed = get_int(status, "observedGeneration") == get_int(manifest, "metadata", "generation")
     has_all_pods = get_int(status, "currentNumberScheduled") == get_int(status, "desiredNumberScheduled")
-    conditions = get_list(status, "conditions")
-    failures = [condition for condition in conditions if get_str(condition, "type") == "ReplicaFailure"]
+    failure = _find_replica_failure(status)
+
     return Controller(
         kind=kind,
-        namespace=require_str(item, "metadata", "namespace"),
-        name=require_str(item, "metadata", "name"),
-        created_at=get_time(item, "metadata", "creationTimestamp"),
-        is_deleting=is_deleting(item),
-        replicas=get_replicas(item, "spec", "replicas"),
+        namespace=require_str(manifest, "metadata", "namespace"),
+        name=require_str(manifest, "metadata", "name"),
+        created_at=get_time(manifest, "metadata", "creationTimestamp"),
+        is_deleting=is_deleting(manifest),
+        replicas=get_replicas(manifest, "spec", "replicas"),
         ready=get_int(status, "readyReplicas") or 0,
         has_all_pods=is_observed and has_all_pods,
-        selector=get_selector(item, "spec", "selector"),
-        template=placement_digest,
+        selector=get_selector(manifest, "spec", "selector"),
+        template=_digest_placement(pod_spec),
         needs=read_node_requirements(pod_spec),
-        failure=get_str(failures[0], "message") if failures else "",
+        failure=failure,
     )
+
+
+def _digest_placement(pod_spec: Object) -> str:
+    """Return a short hash of the fields that decide on which Nodes the pod may run."""
+    placement = [pod_spec.get(field) for field in _PLACEMENT_FIELDS]
+    encoded = json.dumps(placement, sort_keys=True).encode()
+    return hashlib.sha256(encoded).hexdigest()[:_DIGEST_CHARS]
+
+
+def _find_replica_failure(status: Object) -> str:
+    """Return why the controller cannot create a pod, or "" if its status gives no reason."""
+    conditions = get_list(status, "conditions")
+    failures = [condition for condition in conditions if get_str(condition, "type") == "ReplicaFailure"]
+    return get_str(failures[0], "message") if failures else ""

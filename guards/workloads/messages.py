@@ -11,7 +11,7 @@ from guards.workloads.controllers import Controller
 from guards.workloads.needs import NodeCapabilities, label_key
 from guards.workloads.pods import Pod
 
-REASON_LIMIT = 300
+MAX_QUOTE_CHARS = 300
 """The maximum length of a text that a message quotes from the cluster."""
 
 
@@ -22,8 +22,8 @@ def describe_ready_count(ready: int, expected: int) -> str:
 def broken_pod(owner: Workload | Controller, problem: str, pod: Pod, claims: Sequence[StrandedClaim]) -> Regression:
     """Return the regression for a pod that is not Ready, with a remedy for each of its stranded claims."""
     state = f"on Node {pod.node} is not Ready" if pod.node else "is not scheduled"
-    text = f"{owner} {problem}; pod {pod.name} {state} ({printable(pod.reason, REASON_LIMIT)})"
-    remedies = [_describe_remedy("pod", pod.name, pod.namespace)]
+    text = f"{owner} {problem}; pod {pod.name} {state} ({printable(pod.reason, MAX_QUOTE_CHARS)})"
+    remedies = [_suggest_kubectl_describe("pod", pod.name, pod.namespace)]
     for claim in claims:
         text += f", and its claim {pod.namespace}/{claim.name} is bound to a volume of the replaced Node {claim.node}"
         remedies.append(_claim_remedy(pod, claim))
@@ -34,28 +34,28 @@ def missing_daemon(daemon_set: Controller, node: NodeCapabilities) -> Regression
     """Return the regression for a DaemonSet without a pod on the new Node. Taints are a likely cause."""
     text = f"{daemon_set} has no pod on Node {node.name}"
     if node.taints:
-        text += f", which has the taints {printable(', '.join(node.taints), REASON_LIMIT)}"
+        text += f", which has the taints {printable(', '.join(node.taints), MAX_QUOTE_CHARS)}"
     return _controller_regression(daemon_set, text)
 
 
 def missing_replica(controller: Controller, problem: str) -> Regression:
     """Return the regression for a controller that has not created enough pods."""
-    cause = printable(controller.failure, REASON_LIMIT) or "no further pod has been created"
+    cause = printable(controller.failure, MAX_QUOTE_CHARS) or "no further pod has been created"
     return _controller_regression(controller, f"{controller} {problem}: {cause}")
 
 
 def lost_label(workload: Workload, node: NodeCapabilities, label: str) -> Regression:
-    text = f"Node {node.name} lacks the label {printable(label, REASON_LIMIT)}, which {workload} required"
-    return Regression(f"label/{label_key(label)}", text, remedies=(_describe_remedy("node", node.name),))
+    text = f"Node {node.name} lacks the label {printable(label, MAX_QUOTE_CHARS)}, which {workload} required"
+    return Regression(f"label/{label_key(label)}", text, remedies=(_suggest_kubectl_describe("node", node.name),))
 
 
 def lost_resource(workload: Workload, node: NodeCapabilities, resource: str) -> Regression:
     text = f"Node {node.name} offers no {resource}, which {workload} used"
-    return Regression(f"resource/{resource}", text, remedies=(_describe_remedy("node", node.name),))
+    return Regression(f"resource/{resource}", text, remedies=(_suggest_kubectl_describe("node", node.name),))
 
 
 def _controller_regression(controller: Controller, text: str) -> Regression:
-    remedy = _describe_remedy(controller.kind.lower(), controller.name, controller.namespace)
+    remedy = _suggest_kubectl_describe(controller.kind.lower(), controller.name, controller.namespace)
     return Regression(f"{controller.namespace}/{controller.name}", text, remedies=(remedy,))
 
 
@@ -70,20 +70,21 @@ def _claim_remedy(pod: Pod, claim: StrandedClaim) -> Remedy:
 
     # The command must not wait, because the claim's finalizer stays until the next step deletes the pod.
     delete_claim = _kubectl(pod.namespace, "delete", "pvc", claim.name, "--wait=false")
-    claim_step = Step(f"delete claim {name}, whose data the config file gives up", delete_claim)
-    loss = Risk.NOTHING
     if claim.may_be_intact:
         claim_step = Step(f"if its volume is lost, delete claim {name}", delete_claim)
         loss = Risk.DATA
+    else:
+        claim_step = Step(f"delete claim {name}, whose data the config file gives up", delete_claim)
+        loss = Risk.NOTHING
 
     text = f"delete pod {pod.name}"
-    if pod.owner_kind != "StatefulSet":
+    if pod.owner_kind != "StatefulSet":  # a StatefulSet creates the claims of its pods itself
         text += ", and create the claim again unless its owner does"
     delete_pod = _kubectl(pod.namespace, "delete", "pod", pod.name)
-    return in_workload_cluster(Remedy(text, delete_pod, loss, (claim_step,)))
+    return in_workload_cluster(Remedy(text, delete_pod, loss=loss, first=(claim_step,)))
 
 
-def _describe_remedy(resource: str, name: str, namespace: str = "") -> Remedy:
+def _suggest_kubectl_describe(resource: str, name: str, namespace: str = "") -> Remedy:
     command = _kubectl(namespace, "describe", resource, name)
     return in_workload_cluster(inspection_remedy(f"check {resource} {name}", command))
 

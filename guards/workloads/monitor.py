@@ -13,8 +13,7 @@ from functools import partial
 from typing import TypeVar
 
 from guards.checks.credentials import SecretReader
-from guards.checks.heartbeats import LEASE_READ_ERRORS
-from guards.checks.outcome import MAX_OUTCOME_LENGTH
+from guards.checks.heartbeats import describe_read_error
 from guards.checks.session import WorkloadCluster
 from guards.core.workloads import (
     COMPARISON_STABLE_FOR,
@@ -28,7 +27,6 @@ from guards.core.workloads import (
 from guards.kube.api.client import Client
 from guards.kube.ports import Clock
 from guards.parameters import Parameters
-from guards.shared.text import printable
 from guards.shared.workload_access import KUBECONFIGS_SECRET
 from guards.storage.unguarded.decision import VolumePolicy
 from guards.workloads.baseline import read_node_baseline
@@ -43,7 +41,9 @@ READ_TIMEOUT = timedelta(seconds=30)
 REFRESH_INTERVAL = timedelta(seconds=1)
 """How often `refresh` should be called."""
 SHORT_PAUSE = timedelta(seconds=5)
+"""The time between reads of a baseline that could not be read, or of a comparison whose result is recent."""
 LONG_PAUSE = timedelta(seconds=15)
+"""The time between all other reads."""
 SLOW_DOWN_AFTER = timedelta(minutes=2)
 """Once a comparison has passed or failed for this long, it is repeated only after the long pause."""
 
@@ -121,8 +121,10 @@ class WorkloadMonitor:
     def _refresh_baseline(self, node: str) -> None:
         """Read the Node's baseline if that is due. A failed read is repeated sooner than a successful one."""
         previous = self._baselines.get(node)
-        if previous and self.clock.now() < previous.read_at + (SHORT_PAUSE if previous.error else LONG_PAUSE):
-            return
+        if previous:
+            pause = SHORT_PAUSE if previous.error else LONG_PAUSE
+            if self.clock.now() < previous.read_at + pause:
+                return
 
         result = self._read(partial(read_node_baseline, node_name=node))
         now = self.clock.now()
@@ -142,8 +144,7 @@ class WorkloadMonitor:
                 server_time = self.clock.now() + self.clock.server_ahead()
                 return evaluate(WorkloadReader(client, server_time))
         except Exception as error:  # a bug must hold the rollout, not end the thread unnoticed
-            cause = str(error) if isinstance(error, LEASE_READ_ERRORS) else ""
-            return printable(cause or f"internal error: {error!r}", MAX_OUTCOME_LENGTH)
+            return describe_read_error(error)
 
 
 def _next_read_time(reading: ComparisonReading) -> datetime:

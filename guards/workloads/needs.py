@@ -12,6 +12,7 @@ HOSTNAME_LABEL = "kubernetes.io/hostname"
 _VOLATILE_KEY = re.compile(r"version|uuid|serial|instance-id|hash$|^extensions\.talos\.dev/", re.IGNORECASE)
 """The labels whose values identify a host or a release, and so change with a replacement."""
 _ZERO_QUANTITY = re.compile(r"0+(\.0*)?[A-Za-z]*")
+"""A Kubernetes quantity such as `0` or `0Gi`."""
 _REQUIRED_AFFINITY = "requiredDuringSchedulingIgnoredDuringExecution"
 
 
@@ -79,7 +80,9 @@ class NodeRequirements:
 
     def unmet_keys(self, node: NodeCapabilities) -> set[str]:
         """Return the keys of the missing labels that keep the pod from being scheduled on this Node."""
-        labels = self.mandatory_labels if node.matches_any_term(self.terms) else self.labels
+        labels = self.labels
+        if node.matches_any_term(self.terms):
+            labels = self.mandatory_labels  # one alternative is met, so the others do not matter
         return {label_key(label) for label in labels if not node.has_label(label)}
 
 

@@ -70,8 +70,7 @@ def read_pod(pod: Object, now: datetime) -> Pod:
     name = require_str(pod, "metadata", "name")
     phase = get_str(pod, "status", "phase")
     owner_kind, owner_name = _owner_of(pod)
-    # KubeVirt never restarts the container of a virtual machine, but starts the machine in another pod.
-    keeps_running = get_str(pod, "spec", "restartPolicy") in ("", "Always") or owner_kind == VIRTUAL_MACHINE_KIND
+    is_recreated = _is_recreated(pod, owner_kind)
     has_ended = phase in ("Succeeded", "Failed") or is_deleting(pod)
 
     ready_condition = _find_condition(pod, "Ready")
@@ -81,7 +80,9 @@ def read_pod(pod: Object, now: datetime) -> Pod:
     containers = _container_statuses(pod)
     works = is_ready and not has_ended and not any(_is_crash_looping(container, now) for container in containers)
     waiting_reasons = {get_str(container, "state", "waiting", "reason") for container in containers}
-    claims = (get_str(volume, "persistentVolumeClaim", "claimName") for volume in get_list(pod, "spec", "volumes"))
+    is_being_set_up = waiting_reasons.issubset({"ContainerCreating", "PodInitializing"})
+    volumes = get_list(pod, "spec", "volumes")
+    claims = (get_str(volume, "persistentVolumeClaim", "claimName") for volume in volumes)
     return Pod(
         namespace=require_str(pod, "metadata", "namespace"),
         name=name,
@@ -89,15 +90,24 @@ def read_pod(pod: Object, now: datetime) -> Pod:
         labels=get_metadata_map(pod, "labels"),
         owner_kind=owner_kind,
         owner_name=owner_name,
-        is_recreated=keeps_running and owner_kind not in ("Pod", "Node", "Job"),
+        is_recreated=is_recreated,
         has_ended=has_ended,
         works=works,
         ready_for=now - ready_since if ready_since else None,
-        awaits_volumes=phase == "Pending" and waiting_reasons <= {"ContainerCreating", "PodInitializing"},
+        awaits_volumes=phase == "Pending" and is_being_set_up,
         reason=_explain_status(pod, now),
         needs=read_node_requirements(get_dict(pod, "spec")),
         claims=tuple(filter(None, claims)),
     )
+
+
+def _is_recreated(pod: Object, owner_kind: str) -> bool:
+    """Return whether the pod is meant to keep running, and is replaced after an eviction."""
+    restart_policy = get_str(pod, "spec", "restartPolicy") or "Always"
+    if owner_kind in ("Pod", "Node", "Job"):  # a pod without a controller, a static pod, or a task that ends
+        return False
+    # KubeVirt never restarts the container of a virtual machine, but starts the machine in another pod.
+    return restart_policy == "Always" or owner_kind == VIRTUAL_MACHINE_KIND
 
 
 def _owner_of(pod: Object) -> tuple[str, str]:
@@ -150,7 +160,7 @@ def _is_crash_looping(container: Object, now: datetime) -> bool:
     if last_uptime >= BACK_OFF_RESET:
         return False
     if (get_int(container, "restartCount") or 0) < CRASH_LOOP_RESTARTS:
-        return abs(now - started_at) < RECENT_RESTART_PERIOD
+        return abs(now - started_at) < RECENT_RESTART_PERIOD  # the Node's clock may be ahead
     return now - started_at < last_uptime + RECOVERY_MARGIN
 
 
@@ -186,7 +196,9 @@ def _container_problem(container: Object, now: datetime) -> str:
 
 
 def _describe_termination(terminated: Object) -> str:
-    return f"{get_str(terminated, 'reason') or 'Error'}, exit code {get_int(terminated, 'exitCode') or 0}"
+    reason = get_str(terminated, "reason") or "Error"
+    exit_code = get_int(terminated, "exitCode") or 0
+    return f"{reason}, exit code {exit_code}"
 
 
 def _format_reason(status: Object) -> str:

@@ -185,7 +185,8 @@ def _redact_error(error: KubeError, request: str, namespace: str) -> KubeError:
     status = match[1] if match else ""
     if status == "403":
         return Forbidden(f"{request}: HTTP 403: the account may not use the proxy of this Service")
-    if status == "401" or status.startswith("3"):
+    is_redirect = status.startswith("3")
+    if status == "401" or is_redirect:
         unsupported = "a token, REST/disable-http-metrics, or TLS without Piraeus's apiTLS is not supported"
         return Unreachable(f"{request}: HTTP {status}: {unsupported}; see docs/storage.md#linstor")
 

@@ -38,26 +38,27 @@ def read_storage_classes(client: Client) -> dict[str, StorageClass]:
 
 def read_controller_properties(client: Client) -> Properties:
     """Return the properties that the LinstorCluster sets on the controller. Raises KubeError."""
+
+    def list_properties(cluster: Object) -> list[Object]:
+        return list(get_list(cluster, "spec", "properties"))
+
     properties = {}
-    property_lists = client.list(
-        _CLUSTER, CLUSTER_WIDE, ANY_LABELS, lambda cluster: list(get_list(cluster, "spec", "properties"))
-    )
-    for rows in property_lists:
-        for row in rows:
-            properties[get_str(row, "name")] = get_str(row, "value")
+    for entries in client.list(_CLUSTER, CLUSTER_WIDE, ANY_LABELS, list_properties):
+        for entry in entries:
+            properties[get_str(entry, "name")] = get_str(entry, "value")
     return Properties.model_validate(properties)
 
 
-def _parse_storage_class(item: Object) -> tuple[str, StorageClass]:
+def _parse_storage_class(manifest: Object) -> tuple[str, StorageClass]:
     """Return the name of a StorageClass, and its parameters as LINSTOR's CSI driver would interpret them."""
-    name = require_str(item, "metadata", "name")
-    if get_str(item, "provisioner") != CSI_DRIVER:
+    name = require_str(manifest, "metadata", "name")
+    if get_str(manifest, "provisioner") != CSI_DRIVER:
         return name, StorageClass()
 
     parameters = {}
     properties = {}
     counts = set()
-    for key, value in get_str_dict(item, "parameters").items():
+    for key, value in get_str_dict(manifest, "parameters").items():
         if key.startswith((f"property.{CSI_DRIVER}/", "DrbdOptions/")):
             properties[key.removeprefix(f"property.{CSI_DRIVER}/")] = value
             continue
@@ -66,9 +67,10 @@ def _parse_storage_class(item: Object) -> tuple[str, StorageClass]:
         if parameter in ("placementcount", "autoplace"):
             counts.add(value or "1")
 
+    layers = parameters.get("layerlist", "drbd").lower().split()
     return name, StorageClass(
         count=_replica_count(counts, parameters),
-        uses_drbd="drbd" in parameters.get("layerlist", "drbd").lower().split(),
+        uses_drbd="drbd" in layers,
         pools=tuple(parameters.get("storagepool", "").split()),
         properties=properties,
     )

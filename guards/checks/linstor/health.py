@@ -51,8 +51,8 @@ def describe_volume_fault(volume: Volume) -> str:
             problem = describe_shortage(volume) or f"{volume} has a faulty replica"
             return f"{problem} (on {replica.node.name}, {fault})"
 
-    if missing := describe_shortage(volume):
-        return missing
+    if shortage := describe_shortage(volume):
+        return shortage
     if not volume.replicated:
         return ""
 

@@ -78,33 +78,38 @@ def _parse_samples(body: str) -> _Samples:
     return samples
 
 
-def _values_by_labels(samples: _Samples, metric: str, *keys: str) -> dict[tuple[str, ...], float]:
-    """Return a metric's values. Each is keyed by the values of the labels that `keys` names."""
+def _values_by_labels(samples: _Samples, metric: str, *label_names: str) -> dict[tuple[str, ...], float]:
+    """Return a metric's values. Each is keyed by the values of the labels in `label_names`."""
     values = {}
     for labels, value in samples[metric]:
-        values[tuple(labels[key] for key in keys)] = value
+        key = tuple(labels[name] for name in label_names)
+        values[key] = value
     return values
 
 
 def _bytes_to_kib(size: float | None) -> int | None:
-    return int(size) // 1024 if size is not None and math.isfinite(size) else None  # an unknown size is NaN
+    if size is None or not math.isfinite(size):  # an unknown size is NaN
+        return None
+    return int(size) // 1024
 
 
 def _build_node_rows(samples: _Samples) -> list[NodeRow]:
     rows = []
-    for (name,), state in _values_by_labels(samples, "linstor_node_state", "node").items():
+    states = _values_by_labels(samples, "linstor_node_state", "node")
+    for (name,), state in states.items():
         status = "ONLINE" if state == _NODE_STATE_ONLINE else ""
         rows.append(NodeRow.model_validate({"name": name, "connection_status": status}))
     return rows
 
 
 def _build_pool_rows(samples: _Samples) -> list[PoolRow]:
-    keys = "node", "storage_pool", "driver"
-    free = _values_by_labels(samples, "linstor_storage_pool_capacity_free_bytes", *keys)
-    errors = _values_by_labels(samples, "linstor_storage_pool_error_count", *keys)
+    label_names = "node", "storage_pool", "driver"
+    free = _values_by_labels(samples, "linstor_storage_pool_capacity_free_bytes", *label_names)
+    errors = _values_by_labels(samples, "linstor_storage_pool_error_count", *label_names)
+    totals = _values_by_labels(samples, "linstor_storage_pool_capacity_total_bytes", *label_names)
 
     rows = []
-    for key, total in _values_by_labels(samples, "linstor_storage_pool_capacity_total_bytes", *keys).items():
+    for key, total in totals.items():
         node, name, driver = key
         row = PoolRow(
             storage_pool_name=name,
@@ -121,13 +126,13 @@ def _build_resource_rows(
     samples: _Samples, pools: list[PoolRow], class_by_resource: Mapping[str, StorageClass]
 ) -> list[ResourceRow]:
     """Return a row for each replica, by grouping the volume samples by resource and node."""
-    keys = "resource", "node", "volume", "storage_pool"
-    allocated = _values_by_labels(samples, "linstor_volume_allocated_size_bytes", *keys)
+    label_names = "resource", "node", "volume", "storage_pool"
+    allocated = _values_by_labels(samples, "linstor_volume_allocated_size_bytes", *label_names)
     diskless_pools = {(pool.node_name, pool.storage_pool_name) for pool in pools if pool.provider_kind == "DISKLESS"}
 
     volumes_by_replica = defaultdict(list)
     replicas_with_disk = set()
-    for key, state in _values_by_labels(samples, "linstor_volume_state", *keys).items():
+    for key, state in _values_by_labels(samples, "linstor_volume_state", *label_names).items():
         resource, node, number, pool = key
         volume = {
             "volume_number": int(number),
@@ -166,7 +171,7 @@ def _build_group_rows(
     for resource in resources:
         storage_class = class_by_resource[resource.name]
         row = {
-            "name": group_names.get(resource.name, "GROUP"),  # only the commands in messages need it
+            "name": group_names.get(resource.name, "GROUP"),  # a placeholder suffices for the suggested commands
             "props": storage_class.properties,
             "select_filter": {"place_count": storage_class.count, "storage_pool_list": list(storage_class.pools)},
         }

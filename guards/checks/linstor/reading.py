@@ -2,11 +2,11 @@
 
 LINSTOR knows where the replicas are, and Kubernetes knows which claims use them and which Nodes are Ready. This module
 joins both into the model of `state`, which also explains LINSTOR's terms. A *row* is an object of LINSTOR's API, and a
-*user* of a resource is a PersistentVolume that refers to it.
+*PV* is a PersistentVolume.
 """
 
 from collections import defaultdict
-from collections.abc import Mapping
+from collections.abc import Iterable, Mapping
 from dataclasses import dataclass, replace
 from datetime import UTC, datetime
 
@@ -36,7 +36,8 @@ _PERSISTENT_VOLUME = Kind("PersistentVolume", "", "persistentvolumes", ("v1",))
 _ERROR_BITS = 0xC000_0000_0000_0000
 """The bits of `ret_code` that an error sets. A warning sets only the first."""
 _DEFAULT_PERIOD_SECONDS = 3600
-"""The default of both periods of balancing, in seconds."""
+"""LINSTOR's default for `BalanceResourcesInterval` and `BalanceResourcesGracePeriod`."""
+_UNKNOWN_DISK_STATE = ""
 _INACTIVE_FLAGS = frozenset({"DELETE", "DRBD_DELETE", "INACTIVE", "INACTIVATING", "EVICTED"})
 _DISK_REMOVAL_FLAGS = frozenset({"EVACUATE", "DISK_REMOVE_REQUESTED", "DISK_REMOVING"})
 _DISKLESS_FLAGS = frozenset({"DISKLESS", "DRBD_DISKLESS", "TIE_BREAKER"})
@@ -66,7 +67,7 @@ def read_state(client: Client, namespace: str) -> LinstorState:
 
     from_metrics = any(satellite.api_tls for satellite in satellites.values())
     if from_metrics:
-        class_names = {user.resource: user.storage_class for user in persistent_volumes}
+        class_names = {pv.resource: pv.storage_class for pv in persistent_volumes}
         listing = metrics.read_listing(client, namespace, class_names)
     else:
         listing = controller.read_listing(client, namespace)
@@ -109,9 +110,10 @@ def _build_volumes(
     # DRBD knows a peer by its host name, which need not be the name of its node.
     node_by_host = {(row.uname or row.name).lower(): row.name for row in listing.nodes}
 
-    users: dict[str, list[_PersistentVolume]] = defaultdict(list)
-    for user in persistent_volumes:
-        users[user.resource].append(user)
+    # By resource. Each definition takes its PVs out, so that those without a volume in LINSTOR remain.
+    unmatched_pvs: dict[str, list[_PersistentVolume]] = defaultdict(list)
+    for pv in persistent_volumes:
+        unmatched_pvs[pv.resource].append(pv)
 
     volumes = []
     for definition in listing.definitions:
@@ -119,7 +121,7 @@ def _build_volumes(
         # LINSTOR cannot finish deleting a volume while one of its nodes is dead. Such a volume is left out, or it
         # would hold the repair of that node.
         if "DELETE" in definition.flags:
-            users.pop(definition.name, None)
+            unmatched_pvs.pop(definition.name, None)
             continue
         if not rows:
             # LINSTOR keeps a definition without replicas for its snapshots. If a PersistentVolume refers to it, it is
@@ -130,10 +132,11 @@ def _build_volumes(
         if group is None:
             raise _inconsistency_error(f"resource {definition.name}")
         replicas = tuple(_build_replica(row, rows, nodes[row.node_name], node_by_host) for row in rows)
-        volume_users = users.pop(definition.name, [])
-        volumes.append(_build_volume(definition, group, listing.defaults, volume_users, replicas))
+        pvs = unmatched_pvs.pop(definition.name, [])
+        volumes.append(_build_volume(definition, group, listing.defaults, pvs, replicas))
 
-    volumes += [_build_missing_volume(user) for user, *_ in users.values()]
+    for pvs in unmatched_pvs.values():
+        volumes.append(_build_missing_volume(pvs[0]))
     return sorted(volumes, key=lambda volume: volume.name)
 
 
@@ -143,41 +146,49 @@ def _fill_gaps_of_metrics(volume: Volume, listing: Listing) -> Volume:
     The metrics have no connections, so replicas on online nodes count as connected. Each run warns of this assumption.
     """
     online = frozenset(replica.node.name for replica in volume.replicas if replica.node.online)
-    replicas = tuple(replace(replica, peers=online) if replica.node.online else replica for replica in volume.replicas)
+    replicas = []
+    for replica in volume.replicas:
+        peers = online if replica.node.online else replica.peers
+        replicas.append(replace(replica, peers=peers))
+
     group = listing.group_by_definition.get(volume.resource)
     has_count = group is not None and group.place_count is not None
-    return replace(volume, replicas=replicas, count_unknown=volume.replicated and not has_count)
+    return replace(volume, replicas=tuple(replicas), count_unknown=volume.replicated and not has_count)
 
 
 def _inconsistency_error(subject: str) -> Unreachable:
     return Unreachable(f"LINSTOR's lists disagree about {subject}, as they do while it is being deleted")
 
 
-def _parse_persistent_volume(item: Object) -> _PersistentVolume | None:
+def _parse_persistent_volume(manifest: Object) -> _PersistentVolume | None:
     """Return a PersistentVolume of LINSTOR in any phase, because a Released one still has its data."""
-    if get_str(item, "spec", "csi", "driver") != CSI_DRIVER:
+    if get_str(manifest, "spec", "csi", "driver") != CSI_DRIVER:
         return None
-    claim = get_str(item, "spec", "claimRef", "name")
+    claim = get_str(manifest, "spec", "claimRef", "name")
+    handle = require_str(manifest, "spec", "csi", "volumeHandle")  # RESOURCE, or RESOURCE/NUMBER
+    if claim:
+        namespace = get_str(manifest, "spec", "claimRef", "namespace")
+        claim = f"{namespace}/{claim}"
     return _PersistentVolume(
-        resource=require_str(item, "spec", "csi", "volumeHandle").partition("/")[0],  # it may end in /NUMBER
-        claim=claim and f"{get_str(item, 'spec', 'claimRef', 'namespace')}/{claim}",
-        storage_class=get_str(item, "spec", "storageClassName"),
-        evacuation_action=get_annotation(item, controller.EVACUATION_ACTION),
+        resource=handle.partition("/")[0],
+        claim=claim,
+        storage_class=get_str(manifest, "spec", "storageClassName"),
+        evacuation_action=get_annotation(manifest, controller.EVACUATION_ACTION),
     )
 
 
-def _parse_satellite(item: Object) -> tuple[str, Satellite]:
-    name = require_str(item, "metadata", "name")
-    if get_field(item, "spec", "clusterRef", "externalController"):
+def _parse_satellite(manifest: Object) -> tuple[str, Satellite]:
+    name = require_str(manifest, "metadata", "name")
+    if get_field(manifest, "spec", "clusterRef", "externalController"):
         raise NotServed(
             f"LinstorSatellite {name} uses an external controller, which the entry does not support; "
             "see docs/storage.md#linstor"
         )
 
-    pools = get_list(item, "spec", "storagePools")
+    pools = get_list(manifest, "spec", "storagePools")
     return name, Satellite(
-        api_tls=bool(get_str(item, "spec", "clusterRef", "clientSecretName")),
-        deletion_policy=get_str(item, "spec", "deletionPolicy") or "Retain",
+        api_tls=bool(get_str(manifest, "spec", "clusterRef", "clientSecretName")),
+        deletion_policy=get_str(manifest, "spec", "deletionPolicy") or "Retain",
         pools=frozenset(get_str(pool, "name") for pool in pools),
         pools_with_devices=frozenset(
             get_str(pool, "name") for pool in pools if get_str_list(pool, "source", "hostDevices")
@@ -185,18 +196,18 @@ def _parse_satellite(item: Object) -> tuple[str, Satellite]:
     )
 
 
-def _parse_kubernetes_node(item: Object) -> tuple[str, _KubernetesNode]:
+def _parse_kubernetes_node(manifest: Object) -> tuple[str, _KubernetesNode]:
     ready = False
     down_since = None
-    for condition in get_list(item, "status", "conditions"):
+    for condition in get_list(manifest, "status", "conditions"):
         if get_str(condition, "type") != "Ready":
             continue
         if get_str(condition, "status") == "True":
-            ready = not is_deleting(item)
+            ready = not is_deleting(manifest)
         else:
             down_since = get_time(condition, "lastTransitionTime")
-    created_at = get_time(item, "metadata", "creationTimestamp")
-    return require_str(item, "metadata", "name"), _KubernetesNode(ready, down_since, created_at)
+    created_at = get_time(manifest, "metadata", "creationTimestamp")
+    return require_str(manifest, "metadata", "name"), _KubernetesNode(ready, down_since, created_at)
 
 
 def _build_node(
@@ -233,13 +244,14 @@ def _build_replica(
     # A resource can have several DRBD volumes. If this replica lacks one that a sibling has, its state is unknown.
     states: dict[int, str] = {}
     for sibling in siblings:
-        states |= {volume.volume_number: "" for volume in sibling.volumes}
-    states |= {volume.volume_number: volume.disk_state or "" for volume in row.volumes}
+        for volume in sibling.volumes:
+            states[volume.volume_number] = _UNKNOWN_DISK_STATE
+    for volume in row.volumes:
+        states[volume.volume_number] = volume.disk_state or _UNKNOWN_DISK_STATE
 
     connections = row.connections or {}
     connected = [host.lower() for host, connection in connections.items() if connection.connected]
     refused = [host.lower() for host, connection in connections.items() if connection.message == "StandAlone"]
-    created_seconds = max(row.create_timestamp or 0, 0) // 1000
 
     return Replica(
         node=node,
@@ -253,43 +265,55 @@ def _build_replica(
         allocated_kib=sum(volume.allocated_size_kib or 0 for volume in row.volumes),
         peers=frozenset(node_by_host[host] for host in connected if host in node_by_host),
         refused_peers=frozenset(node_by_host[host] for host in refused if host in node_by_host),
-        # Until a replica is complete, its timestamp is a placeholder of one second.
-        created_at=datetime.fromtimestamp(created_seconds, UTC) if created_seconds > 1 else None,
+        created_at=_parse_creation_time(row.create_timestamp),
     )
+
+
+def _parse_creation_time(milliseconds: int | None) -> datetime | None:
+    seconds = (milliseconds or 0) // 1000
+    if seconds <= 1:  # until a replica is complete, its timestamp is a placeholder of one second
+        return None
+    return datetime.fromtimestamp(seconds, UTC)
 
 
 def _build_volume(
     definition: DefinitionRow,
     group: GroupRow,
     defaults: Properties,
-    users: list[_PersistentVolume],
+    pvs: list[_PersistentVolume],
     replicas: tuple[Replica, ...],
 ) -> Volume:
     """Return a volume with its effective settings: the definition overrides the group, which overrides `defaults`."""
     replicated = all(replica.uses_drbd for replica in replicas)
+    desired_copies = 1
+    if replicated and group.place_count:
+        desired_copies = max(group.place_count, 1)
+
     levels = (definition.props, group.props, defaults)
-    inherited_action = _most_specific(*(level.evacuation_action for level in levels))
-    actions = [_most_specific(user.evacuation_action, inherited_action) for user in users]
+    balancing = _most_specific(level.balancing for level in levels)
+    initial_sync = _most_specific(level.initial_sync for level in levels)
+    inherited_action = _most_specific(level.evacuation_action for level in levels)
+    actions = [_most_specific([pv.evacuation_action, inherited_action]) for pv in pvs]
 
     return Volume(
         resource=definition.name,
-        claim=users[0].claim if users else "",
+        claim=pvs[0].claim if pvs else "",
         group=group.name,
-        desired_copies=max(group.place_count or 0, 1) if replicated else 1,
+        desired_copies=desired_copies,
         replicated=replicated,
         replicas=replicas,
         allowed_pools=frozenset(group.pools),
-        balanced=_most_specific(*(level.balancing for level in levels)) != "false",
-        forces_sync=_most_specific(*(level.initial_sync for level in levels)) == "true",
+        balanced=balancing != "false",
+        forces_sync=initial_sync == "true",
         deleted_by_evacuation="delete" in actions,
     )
 
 
-def _build_missing_volume(user: _PersistentVolume) -> Volume:
+def _build_missing_volume(pv: _PersistentVolume) -> Volume:
     """Return a volume that Kubernetes has, and of which LINSTOR reports nothing."""
     return Volume(
-        resource=user.resource,
-        claim=user.claim,
+        resource=pv.resource,
+        claim=pv.claim,
         group="",
         desired_copies=1,
         replicated=False,
@@ -301,7 +325,7 @@ def _build_missing_volume(user: _PersistentVolume) -> Volume:
     )
 
 
-def _most_specific(*values: str | None) -> str:
+def _most_specific(values: Iterable[str | None]) -> str:
     """Return the value of the most specific level that sets a property, in lower case."""
     return next((value.lower() for value in values if value), "")
 

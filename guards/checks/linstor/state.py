@@ -54,6 +54,7 @@ class Node:
     online: bool
     """Whether LINSTOR's controller is connected to the node's satellite."""
     takes_replicas: bool
+    """Whether LINSTOR may place new replicas here."""
     pools: Mapping[str, StoragePool]
     satellite: Satellite | None
     in_kubernetes: bool
@@ -136,19 +137,18 @@ class Volume:
     @property
     def copies(self) -> list[Replica]:
         """The replicas that have all the data, and will keep it."""
-        return [
-            replica
-            for replica in self.disks
-            if replica.active and not replica.leaving and not self.describe_fault(replica)
-        ]
+        staying = [replica for replica in self.disks if replica.active and not replica.leaving]
+        return [replica for replica in staying if not self.describe_fault(replica)]
 
     def describe_fault(self, replica: Replica) -> str:
         """Return why a replica does not work, or "" if it does."""
         node = replica.node
         if not node.in_kubernetes:
             return "its Node no longer exists"
-        if not node.is_live:
-            return "its Node is not Ready" if node.online else "its satellite is offline"
+        if not node.online:
+            return "its satellite is offline"
+        if not node.ready:
+            return "its Node is not Ready"
 
         if not replica.has_disk:
             return ""
