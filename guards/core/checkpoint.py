@@ -27,28 +27,17 @@ Such a suspension has no end time, so this length is assumed.
 
 _PERSISTED_FIELDS = [field for field in fields(RunState) if field.metadata["persisted"]]
 
-_FIELDS_KEPT_WHILE_SUSPENDED = (
-    # The run, its cluster and the API server's clock
-    "started_at", "cluster_uid", "restored", "forgetful", "pinned", "control_plane_size", "connected", "clock",
-    # Waits, check results and the notifications already sent
-    "waits", "waiting_since", "waited", "held_since", "passed", "told",
-    # Counters and measured durations
-    "replaced", "updated_machines", "update_seen_at", "sizes", "arriving", "most_down", "replacement_times",
-    # Rounds and hooks
-    "rounds", "rounds_ended", "preparations", "blamed",
-    # Failed machines, and hosts that are yet to be wiped
-    "downtimes", "damage", "last_copies", "freed_hosts", "host_awaited_at",
-)  # fmt: skip
-
 
 def state_for_suspension(run_state: RunState, wait: Wait, now: datetime) -> RunState:
     """Return the part of the run state that is kept while the Workflow is suspended, such as its counters.
 
     The pod that starts after the suspension evaluates the machines from scratch.
     """
-    kept_values = {name: getattr(run_state, name) for name in _FIELDS_KEPT_WHILE_SUSPENDED}
-    resumes_at = wait.until or now + OPEN_ENDED_SUSPENSION
-    return RunState(**kept_values, suspensions=run_state.suspensions + 1, suspended_until=resumes_at)
+    resumes_at = wait.until
+    if resumes_at is None:
+        resumes_at = now + OPEN_ENDED_SUSPENSION
+    kept_state = _keep_whole_run_fields(run_state)
+    return replace(kept_state, suspensions=run_state.suspensions + 1, suspended_until=resumes_at)
 
 
 def state_after_wait_step(run_state: RunState, now: datetime) -> RunState:
@@ -56,20 +45,29 @@ def state_after_wait_step(run_state: RunState, now: datetime) -> RunState:
 
     The run's next pod restores this state, even if that pod is a retry of the `wait` step.
     """
-    # Keep the same fields as for a suspension that ends now, but do not count a further suspension.
-    kept = state_for_suspension(run_state, Wait("next", reason="", until=now), now)
-    return replace(kept, suspensions=run_state.suspensions, suspended_approval=run_state.suspended_approval)
+    return replace(
+        _keep_whole_run_fields(run_state),
+        suspended_approval=run_state.suspended_approval,
+        suspended_until=now,  # so that `restore_run_state` does not treat the next pod as a restart
+    )
+
+
+def _keep_whole_run_fields(run_state: RunState) -> RunState:
+    """Return a run state in which only the fields that outlast a suspension have kept their values."""
+    names = [field.name for field in _PERSISTED_FIELDS if field.metadata["whole_run"]]
+    return RunState(**{name: getattr(run_state, name) for name in names})
 
 
 def extract_persisted_state(run_state: RunState) -> RunState:
     """Return the part of the run state that a restarted pod could not rebuild from the cluster.
 
-    A machine's lifecycle stage is included only while the machine is starting, deleting or down.
+    A machine's milestone (how far it has come) is included only while it is starting, deleting or down.
     """
     values: dict[str, Any] = {field.name: getattr(run_state, field.name) for field in _PERSISTED_FIELDS}
     values["milestones"] = {}
     for uid, milestone in run_state.milestones.items():
-        if milestone.rank != LifecycleStage.READY or uid in run_state.down_since:
+        is_starting_or_deleting = milestone.rank != LifecycleStage.READY
+        if is_starting_or_deleting or uid in run_state.down_since:
             values["milestones"][uid] = milestone
     return RunState(**values)
 
@@ -87,7 +85,7 @@ def restore_run_state(run_state: RunState, renewed_at: datetime, now: datetime) 
     it counts as between zero and `MAX_RESTART_GAP`. Such a gap also resets the measured ages of objects, and how long
     machines have been unreachable.
     """
-    if run_state.suspended_until is not None:
+    if run_state.suspended_until is not None:  # the gap was planned, so it counts in full
         return replace(run_state, suspended_until=None)
 
     gap = now - renewed_at
@@ -97,13 +95,16 @@ def restore_run_state(run_state: RunState, renewed_at: datetime, now: datetime) 
 
     shifted = _shift_pod_times(run_state, gap - capped_gap)
     may_have_jumped = gap > MAX_RESTART_GAP or gap < -CLOCK_TOLERANCE
-    return replace(shifted, ages_since=now, silent_since={}) if may_have_jumped else shifted
+    if may_have_jumped:
+        return replace(shifted, ages_since=now, silent_since={})
+    return shifted
 
 
 def _shift_pod_times(run_state: RunState, offset: timedelta) -> RunState:
     """Add `offset` to the saved timestamps that use the pod's clock. Those of the API server stay as they are."""
     names = [field.name for field in _PERSISTED_FIELDS if not field.metadata["server_time"]]
-    return replace(run_state, **{name: _shift_timestamps(getattr(run_state, name), offset) for name in names})
+    shifted = {name: _shift_timestamps(getattr(run_state, name), offset) for name in names}
+    return replace(run_state, **shifted)
 
 
 def _shift_timestamps(value: Any, offset: timedelta) -> Any:

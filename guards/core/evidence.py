@@ -145,9 +145,15 @@ def is_same_host(one: str, other: str) -> bool:
     other = _node_name(other)
     if not one or not other:
         return False
-    return one == other or one.split(".")[0] == other or one == other.split(".")[0]
+    return one == other or _short_name(one) == other or one == _short_name(other)
+
+
+def _short_name(hostname: str) -> str:
+    return hostname.split(".")[0]
 
 
 def _node_name(hostname: str) -> str:
     """Return the Node name that Talos derives from a hostname: `Rack1_Node3` becomes `rack1-node3`."""
-    return re.sub(r"[^A-Za-z0-9.-]", "", hostname.replace("_", "-")).lower().strip("-.")
+    hyphenated = hostname.replace("_", "-")
+    sanitized = re.sub(r"[^A-Za-z0-9.-]", "", hyphenated)
+    return sanitized.lower().strip("-.")

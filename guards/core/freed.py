@@ -12,6 +12,8 @@ from enum import StrEnum
 from guards.parameters import Scope
 from guards.shared.remedies import Remedy
 
+_MAX_ADDRESSES_IN_MESSAGE = 3
+
 
 class HostStage(StrEnum):
     """How far a host has come on its way from one Machine to the next. The values are stored in the Lease."""
@@ -81,8 +83,11 @@ class FreedHost:
     """Why the run's latest attempt to reboot the host sent no request. Empty if nothing prevented it."""
 
     def __str__(self) -> str:
-        known_as = ", ".join(filter(None, (self.node, *self.addresses[:3])))
-        return f"Server {self.server} ({known_as})" if known_as else f"Server {self.server}"
+        addresses = self.addresses[:_MAX_ADDRESSES_IN_MESSAGE]
+        aliases = [alias for alias in (self.node, *addresses) if alias]
+        if not aliases:
+            return f"Server {self.server}"
+        return f"Server {self.server} ({', '.join(aliases)})"
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)

@@ -77,12 +77,13 @@ class Heartbeats:
         if self.read_at is None:
             return HeartbeatStatus.AWAITED
 
-        beat = self.beats.get(node)
-        if beat is None:
+        renewal = self.beats.get(node)
+        if renewal is None:
             return HeartbeatStatus.MISSING
-        if self.read_at - beat.seen_at > beat.lease.duration * OVERDUE_FRACTION:
+        unchanged_for = self.read_at - renewal.seen_at
+        if unchanged_for > renewal.lease.duration * OVERDUE_FRACTION:
             return HeartbeatStatus.STALE
-        return HeartbeatStatus.FRESH if beat.witnessed else HeartbeatStatus.AWAITED
+        return HeartbeatStatus.FRESH if renewal.witnessed else HeartbeatStatus.AWAITED
 
     def is_outdated(self, now: datetime) -> bool:
         """Return whether the latest successful read is too old to rely on."""
@@ -93,7 +94,6 @@ def update_heartbeats(
     before: Heartbeats, leases: Iterable[NodeLease], started: datetime, ended: datetime
 ) -> Heartbeats:
     """Return the heartbeats updated with a successful read, which lasted from `started` to `ended`."""
-
     beats = {}
     for lease in leases:
         previous = before.beats.get(lease.node)
@@ -109,6 +109,8 @@ def estimate_heartbeats(leases: Iterable[NodeLease], now: datetime) -> Heartbeat
     """Return what a run would probably see, from a single read. It trusts clocks, so no permit may depend on it."""
     beats = {}
     for lease in leases:
-        renewed_at = now - (lease.age or timedelta(0))
-        beats[lease.node] = LeaseRenewal(lease, renewed_at + SKEW_TOLERANCE, witnessed=lease.age is not None)
-    return Heartbeats(now, beats)
+        seen_at = now + SKEW_TOLERANCE
+        if lease.age is not None:
+            seen_at -= lease.age
+        beats[lease.node] = LeaseRenewal(lease, seen_at=seen_at, witnessed=lease.age is not None)
+    return Heartbeats(read_at=now, beats=beats)

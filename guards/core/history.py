@@ -98,7 +98,8 @@ class PermitChanged:
     @property
     def finding(self) -> Finding:
         permit = Permit(self.kind, self.name, uid="", floor=self.floor)
-        return Finding("permit", f"{'granted' if self.granted else 'revoked'}: {permit}")
+        change = "granted" if self.granted else "revoked"
+        return Finding("permit", f"{change}: {permit}")
 
 
 @dataclass(frozen=True, slots=True)
@@ -116,9 +117,12 @@ class ReplacementChanged:
 
     @property
     def finding(self) -> Finding:
-        by_successor = f" by {self.successor}" if self.successor not in ("", self.name) else ""
         state = f"opened ({self.cause})" if self.open else "closed"
-        return Finding("replacement", f"{state}: replacement of {self.name}{by_successor}")
+        text = f"{state}: replacement of {self.name}"
+        # The names are equal after an in-place update, or if the old Machine is unknown.
+        if self.successor and self.successor != self.name:
+            text += f" by {self.successor}"
+        return Finding("replacement", text)
 
 
 @dataclass(frozen=True, slots=True)

@@ -11,6 +11,7 @@ without an available machine, so taking a surplus machine costs nothing.
 from collections.abc import Sequence
 from dataclasses import dataclass, replace
 from datetime import timedelta
+from typing import NamedTuple
 
 from guards.core.model import Machine, MachineSet, Pool, Ready, Snapshot
 from guards.core.permits import MACHINE, MACHINE_SET, Gate, Permit
@@ -29,6 +30,15 @@ MAX_REBOOT_DELAY = timedelta(seconds=90)
 """How long a Machine can still be Ready after an in-place update that reboots its host."""
 EQUAL_PRIORITY_AGE = timedelta(days=380)
 """The age from which Cluster API's deletion priorities are equal, because they approach a limit."""
+_EVERY_POOL = ""
+"""The pool key of a setting that applies to all pools."""
+
+
+class _DeletionRank(NamedTuple):
+    """A sort key. A MachineSet deletes the machine with the highest rank first."""
+
+    priority: int
+    tie_breaker: float
 
 
 @dataclass(frozen=True, slots=True)
@@ -46,41 +56,43 @@ def find_permit_violations(snapshot: Snapshot, parameters: Parameters, gate: Gat
         return [Violation("target", "no pool has that Machine, or that generation of the MachineSet")]
 
     usable = _usable_permits(snapshot, gate)
-    taken = _count_taken(snapshot, pool, [permit])
+    taken_count = _count_taken(snapshot, pool, [permit])
     # Two permits can each take a surplus machine, and together one that the pool needs.
     other_permits = [other for other in usable if other != permit]
     cost_alone = _count_cost(snapshot, pool, permit, earlier=[])
-    cost = max(cost_alone, _count_cost(snapshot, pool, permit, earlier=other_permits))
+    cost_after_others = _count_cost(snapshot, pool, permit, earlier=other_permits)
+    cost = max(cost_alone, cost_after_others)
 
     # In a retry, an operator has named a failed successor. It is the only available machine that may go out of turn,
     # and while its own replacement is open.
     all_records = gate.records.replacements
-    named_successors = {record.successor for record in all_records}.intersection(parameters.repair_machines)
+    successors = {record.successor for record in all_records}
+    named_successors = successors.intersection(parameters.repair_machines)
     at_risk = _names_at_risk(snapshot, pool, permit)
-    is_retry = taken == 1 and not named_successors.isdisjoint(at_risk)
+    is_retry = taken_count == 1 and any(name in named_successors for name in at_risk)
 
     # Removing a successor that has not become available continues its replacement. Leave that record out, or the
     # replacement would count twice: as a record, and as a machine that the permit takes.
     continued = [record for record in all_records if record.successor in at_risk and not record.available_at]
-    records = [record for record in all_records if record not in continued[:taken]]
+    records = [record for record in all_records if record not in continued[:taken_count]]
 
     worst_case = _assume_reboots(snapshot, parameters)
     problems = {}
     if pool.scope is Scope.CONTROL_PLANE:
         problems["quorum"] = _check_quorum(worst_case, pool, permit, usable)
-    if cost > 1 or (taken > 0 and parameters.repair):
-        problems["cost"] = f"it takes {taken} available machines"
+    if cost > 1 or (taken_count > 0 and parameters.repair):
+        problems["cost"] = f"it takes {taken_count} available machines"
     if cost > 0:
         problems["budget"] = _check_budget(worst_case, parameters, pool, usable)
     if cost > 0 and pool.scope is Scope.WORKERS:
         problems["order"] = _check_order(worst_case, usable, is_retry=is_retry)
-    if taken > 0 and not is_retry:
+    if taken_count > 0 and not is_retry:
         problems["replacement"] = _check_replacements(snapshot, parameters, pool, usable, records)
     return [Violation(invariant, text) for invariant, text in problems.items() if text]
 
 
 def _check_quorum(snapshot: Snapshot, pool: Pool, permit: Permit, usable: Sequence[Permit]) -> str:
-    """A control-plane machine goes only while all the others exist, are up, and have no permit."""
+    """A control-plane machine goes only while all the others exist, are available, and have no permit."""
     machines = snapshot.machines_in(pool)
     if len(machines) < pool.replicas:
         return f"only {len(machines)} of {pool.replicas} control-plane machines exist"
@@ -88,7 +100,7 @@ def _check_quorum(snapshot: Snapshot, pool: Pool, permit: Permit, usable: Sequen
     for other in snapshot.machines_of(Scope.CONTROL_PLANE):
         if other.name == permit.name:
             continue
-        if not _is_up(other):
+        if not _is_available(other):
             return f"{other.name} is not available"
         if _has_permit(other, usable):
             return f"{other.name} may go too"
@@ -112,7 +124,7 @@ def _check_order(snapshot: Snapshot, usable: Sequence[Permit], *, is_retry: bool
         if _count_missing(snapshot, pool, usable) > 0:
             return f"{pool} lacks an available machine"
         for machine in snapshot.machines_in(pool):
-            if not _is_up(machine) or _has_permit(machine, usable):  # a surplus hides it from the count above
+            if not _is_available(machine) or _has_permit(machine, usable):  # a surplus hides it from the count above
                 return f"{machine.name} is not available, or may go"
             if machine.outdated and not is_retry:
                 return f"{machine.name} is still outdated"
@@ -126,14 +138,8 @@ def _check_replacements(
     is_guarded = _has_data_safeguards(parameters, pool_key(pool.scope, pool.name))
     open_count = 0
     for record in records:
-        if record.departed_at is None:
-            continue  # its machine is counted below
-        if record.checked and record.available_at:
-            continue  # its data is safe, and it waits only for workloads
-        is_filled = record.scale_down or (record.successor and record.was_ready)
-        lacks_a_worker = record.scope is Scope.WORKERS and record.gone_at and not is_filled
-        if lacks_a_worker and pool.scope is Scope.CONTROL_PLANE and _awaits_upgrade(snapshot, pool, record):
-            continue  # Cluster API creates that worker only after the control plane's upgrade
+        if not _counts_as_open(snapshot, pool, record):
+            continue
         if is_guarded or _has_data_safeguards(parameters, record.pool):
             open_count += 1
 
@@ -142,14 +148,35 @@ def _check_replacements(
         recorded_count = _count_recorded_removals(snapshot, any_pool, records)
         if any_pool is pool:
             removal_count = max(_count_taken(snapshot, any_pool, usable), recorded_count)
-            # Where nothing guards the data, a scale-down may take several machines in one write.
-            open_count += removal_count if is_guarded else min(removal_count, 1)
+            if not is_guarded:  # a scale-down may then take several machines in one write
+                removal_count = min(removal_count, 1)
+            open_count += removal_count
         elif is_guarded or _has_data_safeguards(parameters, pool_key(any_pool.scope, any_pool.name)):
-            open_count += max(_count_opened(snapshot, any_pool, usable, successors), recorded_count)
+            opened_count = _count_opened(snapshot, any_pool, usable, successors)
+            open_count += max(opened_count, recorded_count)
 
     if open_count > parameters.max_concurrent_unavailable:
         return f"{open_count} replacements would be open, and the budget is {parameters.max_concurrent_unavailable}"
     return ""
+
+
+def _counts_as_open(snapshot: Snapshot, pool: Pool, record: Replacement) -> bool:
+    """Return whether the record is an open replacement that a removal from `pool` may have to wait for."""
+    if record.departed_at is None:
+        return False  # `_count_recorded_removals` counts its machine
+    if record.checked and record.available_at:
+        return False  # its data is safe, and it waits only for workloads
+    if pool.scope is Scope.CONTROL_PLANE and _lacks_worker(record):
+        # The control plane cannot wait for a worker that is created only after its own upgrade.
+        return not _awaits_upgrade(snapshot, pool, record)
+    return True
+
+
+def _lacks_worker(record: Replacement) -> bool:
+    """Return whether the record's worker is gone, and still needs a successor to become Ready."""
+    if record.scope is not Scope.WORKERS or record.gone_at is None or record.scale_down:
+        return False
+    return not record.successor or not record.was_ready
 
 
 def _count_recorded_removals(snapshot: Snapshot, pool: Pool, records: Sequence[Replacement]) -> int:
@@ -158,31 +185,37 @@ def _count_recorded_removals(snapshot: Snapshot, pool: Pool, records: Sequence[R
     After the controller has used a permit, and until the Machine is deleted, the record is the only sign of it.
     """
     names = {record.name for record in records if record.departed_at is None}
-    return sum(_is_up(machine) and machine.name in names for machine in snapshot.machines_in(pool))
+    return sum(_is_available(machine) and machine.name in names for machine in snapshot.machines_in(pool))
 
 
 def _count_opened(snapshot: Snapshot, pool: Pool, usable: Sequence[Permit], successors: set[str]) -> int:
     """Count the replacements that these permits would open. A successor's replacement is open already."""
-    candidates: set[str] = set()
-    without_successor = []
+    successors_at_risk: set[str] = set()
+    unrelated_permits = []  # those that cannot take a successor
     for permit in usable:
-        if at_risk := successors.intersection(_names_at_risk(snapshot, pool, permit)):
-            candidates |= at_risk
+        names = successors.intersection(_names_at_risk(snapshot, pool, permit))
+        if names:
+            successors_at_risk.update(names)
         else:
-            without_successor.append(permit)
-    # A permit can have more candidates than it takes, and those must not offset the machines of another permit.
-    return max(_count_taken(snapshot, pool, usable) - len(candidates), _count_taken(snapshot, pool, without_successor))
+            unrelated_permits.append(permit)
+
+    opened_count = _count_taken(snapshot, pool, usable) - len(successors_at_risk)
+    # A permit can put more successors at risk than it takes. They must not offset the machines of another permit.
+    minimum_count = _count_taken(snapshot, pool, unrelated_permits)
+    return max(opened_count, minimum_count)
 
 
 def _has_data_safeguards(parameters: Parameters, key: str) -> bool:
     """Return whether the pool has a soak time, a check, or a hook for each machine."""
     canaries = parse_canary(parameters.canary)
-    canary = canaries.get(key) or canaries.get("")
+    canary = canaries.get(key) or canaries.get(_EVERY_POOL)
     if canary and canary.soak:
         return True
-    if any(check.pool in ("", key) for check in decode_checks(parameters.checks)):
+    if any(check.pool in (_EVERY_POOL, key) for check in decode_checks(parameters.checks)):
         return True
-    phases = () if key in parameters.exempt else (Phase.BEFORE_MACHINE, Phase.AFTER_MACHINE)
+    if key in parameters.exempt:
+        return False
+    phases = (Phase.BEFORE_MACHINE, Phase.AFTER_MACHINE)
     return any(select_hook_names(parameters.hooks, phase, [key]) for phase in phases)
 
 
@@ -201,12 +234,15 @@ def _assume_reboots(snapshot: Snapshot, parameters: Parameters) -> Snapshot:
     limit = min(MAX_REBOOT_DELAY, parameters.control_plane_timeout, parameters.workers_timeout)
     machines = []
     for machine in snapshot.machines:
-        may_reboot = machine.update_changed_at and abs(snapshot.server_time - machine.update_changed_at) < limit
-        machines.append(replace(machine, ready=Ready.UNKNOWN) if may_reboot else machine)
+        updated_at = machine.update_changed_at
+        if updated_at and abs(snapshot.server_time - updated_at) < limit:
+            machines.append(replace(machine, ready=Ready.UNKNOWN))
+        else:
+            machines.append(machine)
     return replace(snapshot, machines=tuple(machines))
 
 
-def _is_up(machine: Machine) -> bool:
+def _is_available(machine: Machine) -> bool:
     is_going = machine.deleting_since is not None or machine.leaving or bool(machine.updating)
     return machine.ready is Ready.TRUE and not machine.unmet and not is_going
 
@@ -224,10 +260,11 @@ def _find_pool(snapshot: Snapshot, permit: Permit) -> Pool | None:
 
 def _usable_permits(snapshot: Snapshot, gate: Gate) -> list[Permit]:
     """Return the permits and the overrides of single machines under which a write may still be stored."""
-    earliest = snapshot.server_time - LATE_WRITE
-    revoked_since = earliest - LATE_REVOCATION
+    admitted_since = snapshot.server_time - LATE_WRITE
+    revoked_since = admitted_since - LATE_REVOCATION
     # A write that drops a stored permit does not end it at once, so that permit still counts.
-    dropped = [permit for permit in (snapshot.gate or gate).permits if permit not in gate.permits]
+    stored_gate = snapshot.gate or gate
+    dropped = [permit for permit in stored_gate.permits if permit not in gate.permits]
 
     usable = []
     for permit in (*gate.permits, *dropped):
@@ -241,24 +278,27 @@ def _usable_permits(snapshot: Snapshot, gate: Gate) -> list[Permit]:
             current_sets += [machine_set for machine_set in pool.sets if not machine_set.outdated]
 
     for override in gate.overrides:
-        is_in_effect = override.expires_at is None or override.expires_at > earliest
-        if is_in_effect and not any(_is_permit_for(override.as_permit, machine_set) for machine_set in current_sets):
+        if override.expires_at is not None and override.expires_at <= admitted_since:
+            continue
+        if not any(_is_permit_for(override.as_permit, machine_set) for machine_set in current_sets):
             usable.append(override.as_permit)
     return usable
 
 
 def _is_permit_for(permit: Permit, target: Machine | MachineSet) -> bool:
     kind = MACHINE if isinstance(target, Machine) else MACHINE_SET
-    return (permit.kind, permit.name) == (kind, target.name) and permit.uid in ("", target.uid)
+    if permit.kind != kind or permit.name != target.name:
+        return False
+    return not permit.uid or permit.uid == target.uid  # an override may have no UID
 
 
 def _has_permit(machine: Machine, permits: Sequence[Permit]) -> bool:
     """Return whether one of the permits names this machine and is still unused."""
     for permit in permits:
-        # A Machine outlives its in-place update, which spends the permit.
         updated_at = machine.update_changed_at
-        is_spent = updated_at and permit.granted_at and updated_at >= permit.granted_at
-        if _is_permit_for(permit, machine) and not is_spent:
+        if updated_at and permit.granted_at and updated_at >= permit.granted_at:
+            continue  # a Machine outlives its in-place update, which spends the permit
+        if _is_permit_for(permit, machine):
             return True
     return False
 
@@ -281,7 +321,8 @@ def _count_taken(snapshot: Snapshot, pool: Pool, permits: Sequence[Permit]) -> i
 def _count_remaining(snapshot: Snapshot, pool: Pool, permits: Sequence[Permit]) -> int:
     """Count the pool's available machines that would remain after these permits were used."""
     if pool.scope is Scope.CONTROL_PLANE:
-        return sum(_is_up(machine) and not _has_permit(machine, permits) for machine in snapshot.machines_in(pool))
+        available = [machine for machine in snapshot.machines_in(pool) if _is_available(machine)]
+        return sum(not _has_permit(machine, permits) for machine in available)
 
     count = 0
     for machine_set in pool.sets:
@@ -290,49 +331,52 @@ def _count_remaining(snapshot: Snapshot, pool: Pool, permits: Sequence[Permit]) 
             # The permitted write raises the generation, so a permit for another generation is spent.
             if _is_permit_for(permit, machine_set) and permit.generation == machine_set.generation:
                 floor = min(floor, permit.floor or 0)
-        # Among machines of the same rank, assume that those that are up go first.
-        machines = _set_members(snapshot, pool, machine_set.uid)
-        machines.sort(key=lambda machine: (_deletion_rank(snapshot, pool, machine), _is_up(machine)))
-        count += sum(_is_up(machine) for machine in machines[:floor])
+        # Among machines of the same rank, assume that those that are available go first.
+        machines = _machines_in_set(snapshot, pool, machine_set.uid)
+        machines.sort(key=lambda machine: (_deletion_rank(snapshot, pool, machine), _is_available(machine)))
+        count += sum(_is_available(machine) for machine in machines[:floor])
     return count
 
 
 def _names_at_risk(snapshot: Snapshot, pool: Pool, permit: Permit) -> list[str]:
     """Return the names of the available machines that the controller could pick under this permit."""
     if pool.scope is Scope.CONTROL_PLANE:
-        members_up = [machine for machine in snapshot.machines_in(pool) if _is_up(machine)]
-        return [machine.name for machine in members_up if _is_permit_for(permit, machine)]
+        available = [machine for machine in snapshot.machines_in(pool) if _is_available(machine)]
+        return [machine.name for machine in available if _is_permit_for(permit, machine)]
 
     machine_set = next((candidate for candidate in pool.sets if _is_permit_for(permit, candidate)), None)
     if machine_set is None:
         return []
 
-    members = _set_members(snapshot, pool, machine_set.uid)
+    members = _machines_in_set(snapshot, pool, machine_set.uid)
     ranks = sorted(_deletion_rank(snapshot, pool, machine) for machine in members)
     # The machines beyond `replicas` are deleted even without this permit, which adds those down to its floor. Any
     # machine of the same rank may be picked in their place.
     removed_ranks = set(ranks[permit.floor : machine_set.replicas])
-    members_up = [machine for machine in members if _is_up(machine)]
-    return [machine.name for machine in members_up if _deletion_rank(snapshot, pool, machine) in removed_ranks]
+    available = [machine for machine in members if _is_available(machine)]
+    return [machine.name for machine in available if _deletion_rank(snapshot, pool, machine) in removed_ranks]
 
 
-def _set_members(snapshot: Snapshot, pool: Pool, set_uid: str) -> list[Machine]:
+def _machines_in_set(snapshot: Snapshot, pool: Pool, set_uid: str) -> list[Machine]:
     """Return the MachineSet's machines that are not being deleted."""
     machines = snapshot.machines_in(pool)
     return [machine for machine in machines if machine.machine_set == set_uid and not machine.deleting_since]
 
 
-def _deletion_rank(snapshot: Snapshot, pool: Pool, machine: Machine) -> tuple[int, float]:
-    """Return a priority class and a tie-breaker. A MachineSet deletes the machine with the highest rank first.
+def _deletion_rank(snapshot: Snapshot, pool: Pool, machine: Machine) -> _DeletionRank:
+    """Return the machine's place in its MachineSet's deletion order.
 
     Source: machineset_deletion_order.go in Cluster API 1.14.
     """
     updates_in_place = any(machine_set.moves and machine_set.uid == machine.machine_set for machine_set in pool.sets)
     if updates_in_place and (machine.updating or not machine.node):
-        return -1, 0  # an in-place update passes it over
+        return _DeletionRank(priority=-1, tie_breaker=0)  # an in-place update passes it over
     if machine.goes_first:  # these go by name, and no change of health can alter that
-        return 2, sum(other.name > machine.name for other in snapshot.machines_in(pool))
+        later_name_count = sum(other.name > machine.name for other in snapshot.machines_in(pool))
+        return _DeletionRank(priority=2, tie_breaker=later_name_count)
     if machine.failing or machine.updating or not machine.node:
-        return 1, 0
+        return _DeletionRank(priority=1, tie_breaker=0)
+
     age = min(snapshot.server_time - machine.created_at, EQUAL_PRIORITY_AGE).total_seconds()
-    return 0, {"Oldest": age, "Newest": -age}.get(pool.deletion_order, 0)
+    tie_breakers = {"Oldest": age, "Newest": -age}
+    return _DeletionRank(priority=0, tie_breaker=tie_breakers.get(pool.deletion_order, 0))

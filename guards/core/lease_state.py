@@ -120,6 +120,7 @@ class LastRun:
     causes: tuple[Finding, ...] = field(default=(), compare=False)
     """The findings for which the run failed, with their remedies."""
     label: str = field(default="", compare=False)
+    """The kind of failure with which the status message begins, such as `refused`. Often empty."""
 
     @property
     def result(self) -> Result:
@@ -191,7 +192,10 @@ def with_history(run_state: RunState, lease_state: LeaseState) -> RunState:
     typical_times = {}
     for pool, pace in lease_state.paces.items():
         if pace.turn:
-            typical_times[pool] = (max(pace.turn, pace.starting or pace.turn),)
+            duration = pace.turn
+            if pace.starting:
+                duration = max(duration, pace.starting)
+            typical_times[pool] = (duration,)  # a history with a single sample
 
     if lease_state.progress:
         run_state = _inherit_from_earlier_run(run_state, lease_state.progress)
@@ -229,7 +233,9 @@ def find_uncovered_failure(last: LastRun | None, run: str, pools: Collection[str
     if last.run == run:
         return last.earlier
 
-    for outcome in filter(None, (last, last.earlier)):
+    for outcome in (last, last.earlier):
+        if outcome is None:
+            continue
         has_failed = outcome.exit not in (None, Exit.DONE)
         if has_failed and any(uid not in pools for uid in outcome.generations):
             return replace(outcome, earlier=None)
@@ -238,7 +244,10 @@ def find_uncovered_failure(last: LastRun | None, run: str, pools: Collection[str
 
 def has_run_ended(lease_state: LeaseState, run: str) -> bool:
     """Return whether this run has recorded its result in the Lease."""
-    return lease_state.outcome is not None and lease_state.outcome.run == run and lease_state.outcome.exit is not None
+    outcome = lease_state.outcome
+    if outcome is None or outcome.run != run:
+        return False
+    return outcome.exit is not None
 
 
 def is_run_under_way(lease_state: LeaseState, run: str) -> bool:
@@ -248,28 +257,32 @@ def is_run_under_way(lease_state: LeaseState, run: str) -> bool:
 
 def collect_run_metrics(lease_state: LeaseState, run: str) -> dict[str, int]:
     """Return the run's metrics: machines replaced, most machines down at once, and remediation actions."""
-    progress = lease_state.progress if lease_state.progress_run == run else None
-    return {
-        "replaced": progress.replaced if progress else 0,
-        "down": progress.most_down if progress else 0,
-        "acts": sum(act.run == run and not act.is_refused_reboot for act in lease_state.acts),
-    }
+    action_count = sum(record.run == run and not record.is_refused_reboot for record in lease_state.acts)
+    progress = lease_state.progress
+    if progress is None or lease_state.progress_run != run:
+        return {"replaced": 0, "down": 0, "acts": action_count}
+    return {"replaced": progress.replaced, "down": progress.most_down, "acts": action_count}
 
 
-def with_action(lease_state: LeaseState, act: RemediationRecord) -> LeaseState:
+def with_action(lease_state: LeaseState, record: RemediationRecord) -> LeaseState:
     """Return the Lease state with a reboot or delete added to it.
 
     Assert that this machine has not had the same action before.
     """
-    before = find_action(lease_state, act.uid, act.action)
-    assert before is None, f"once-only: second {act}, after {before}"
-    return replace(lease_state, acts=(*lease_state.acts, act))
+    before = find_action(lease_state, record.uid, record.action)
+    assert before is None, f"once-only: second {record}, after {before}"
+    return replace(lease_state, acts=(*lease_state.acts, record))
 
 
-def with_action_state(lease_state: LeaseState, act: RemediationRecord, state: ActionState) -> LeaseState:
+def with_action_state(lease_state: LeaseState, record: RemediationRecord, state: ActionState) -> LeaseState:
     """Return the Lease state with this action's state changed."""
-    changed = tuple(replace(other, state=state) if _is_same_action(other, act) else other for other in lease_state.acts)
-    return replace(lease_state, acts=changed)
+    records = []
+    for stored in lease_state.acts:
+        if _is_same_action(stored, record):
+            records.append(replace(stored, state=state))
+        else:
+            records.append(stored)
+    return replace(lease_state, acts=tuple(records))
 
 
 def _is_same_action(one: RemediationRecord, other: RemediationRecord) -> bool:
@@ -281,20 +294,20 @@ def find_action(lease_state: LeaseState, uid: str, action: Action) -> Remediatio
 
     Each action is taken at most once per machine, not counting reboots that Talos refused.
     """
-    for act in lease_state.acts:
-        if act.uid == uid and act.action is action and not act.is_refused_reboot:
-            return act
+    for record in lease_state.acts:
+        if record.uid == uid and record.action is action and not record.is_refused_reboot:
+            return record
     return None
 
 
 def find_refused_reboots(lease_state: LeaseState, uid: str) -> tuple[RemediationRecord, ...]:
     """Return the reboots of this machine that Talos refused, oldest first."""
-    return tuple(act for act in lease_state.acts if act.uid == uid and act.is_refused_reboot)
+    return tuple(record for record in lease_state.acts if record.uid == uid and record.is_refused_reboot)
 
 
 def find_unconfirmed_action(lease_state: LeaseState) -> RemediationRecord | None:
     """Return the reboot or delete whose effect is not confirmed yet, or None."""
-    return next((act for act in lease_state.acts if act.is_unconfirmed), None)
+    return next((record for record in lease_state.acts if record.is_unconfirmed), None)
 
 
 def find_budgeted_actions(lease_state: LeaseState, snapshot: Snapshot) -> tuple[RemediationRecord, ...]:
@@ -302,16 +315,17 @@ def find_budgeted_actions(lease_state: LeaseState, snapshot: Snapshot) -> tuple[
 
     An action counts if it is less than 24 h old, or if its pool's `metadata.generation` has not changed since.
     """
-    current_generations = {pool.uid: pool.generation for pool in snapshot.pools}
+    current_generations = pool_generations(snapshot)
     period_start = snapshot.taken_at - BUDGET_PERIOD
 
-    actions = []
-    for action in lease_state.acts:
-        if action.is_refused_reboot:
+    budgeted = []
+    for record in lease_state.acts:
+        if record.is_refused_reboot:
             continue
-        if action.at > period_start or current_generations.get(action.pool) == action.generation:
-            actions.append(action)
-    return tuple(actions)
+        is_pool_unchanged = current_generations.get(record.pool) == record.generation
+        if record.at > period_start or is_pool_unchanged:
+            budgeted.append(record)
+    return tuple(budgeted)
 
 
 def prune_actions(lease_state: LeaseState, snapshot: Snapshot, gone: Collection[str]) -> LeaseState:
@@ -325,17 +339,18 @@ def prune_actions(lease_state: LeaseState, snapshot: Snapshot, gone: Collection[
     budgeted = find_budgeted_actions(lease_state, snapshot)
 
     kept = []
-    for action in lease_state.acts:
-        is_obsolete = action.uid in gone and action.at <= period_start and action not in budgeted
-        if action.is_unconfirmed or not is_obsolete:
-            kept.append(action)
+    for record in lease_state.acts:
+        may_count = record.at > period_start or record in budgeted
+        if may_count or record.is_unconfirmed or record.uid not in gone:
+            kept.append(record)
     return replace(lease_state, acts=tuple(kept))
 
 
-def without_action(lease_state: LeaseState, act: RemediationRecord) -> LeaseState:
+def without_action(lease_state: LeaseState, record: RemediationRecord) -> LeaseState:
     """Return the Lease state without the record of a reboot or delete that was definitely never sent."""
-    assert act.state is ActionState.INTENDED
-    return replace(lease_state, acts=tuple(other for other in lease_state.acts if not _is_same_action(other, act)))
+    assert record.state is ActionState.INTENDED
+    kept = tuple(stored for stored in lease_state.acts if not _is_same_action(stored, record))
+    return replace(lease_state, acts=kept)
 
 
 def pool_generations(snapshot: Snapshot) -> dict[str, int]:

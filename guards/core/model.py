@@ -22,7 +22,7 @@ from guards.shared.values import Ready as Ready
 from guards.shared.values import Reference as Reference
 
 T = TypeVar("T")
-_UNSET = Reference("", "", "")
+_NO_REFERENCE = Reference("", "", "")
 
 
 @dataclass(frozen=True, slots=True)
@@ -35,8 +35,8 @@ class Teardown:
     """The latest start of a stage that Cluster API has recorded. It records none for the infrastructure and after."""
     hooks: tuple[str, ...] = ()
     """The annotations that hold the deletion at this stage."""
-    infrastructure: Reference = _UNSET
-    bootstrap: Reference = _UNSET
+    infrastructure: Reference = _NO_REFERENCE
+    bootstrap: Reference = _NO_REFERENCE
     provider_id: str = ""
 
 
@@ -177,8 +177,12 @@ class Machine(MachineFacts):
     @property
     def maintenance_marks(self) -> tuple[str, ...]:
         """The annotations with which an operator has asked to leave this machine alone."""
-        marks = (SKIP_REMEDIATION,) if self.skips_remediation else ()
-        return (*marks, PAUSED_ANNOTATION) if self.paused else marks
+        marks = []
+        if self.skips_remediation:
+            marks.append(SKIP_REMEDIATION)
+        if self.paused:
+            marks.append(PAUSED_ANNOTATION)
+        return tuple(marks)
 
 
 @dataclass(frozen=True, slots=True)

@@ -52,7 +52,9 @@ class Permit:
         return self.expires_at is not None and self.expires_at <= now
 
     def __str__(self) -> str:
-        return f"{self.kind} {self.name}" + ("" if self.floor is None else f" (down to {self.floor} replicas)")
+        if self.floor is None:
+            return f"{self.kind} {self.name}"
+        return f"{self.kind} {self.name} (down to {self.floor} replicas)"
 
 
 @dataclass(frozen=True, slots=True)
@@ -117,4 +119,5 @@ class Gate:
     @property
     def entries(self) -> tuple[Permit, ...]:
         """Return the permits, and the overrides as permits."""
-        return (*self.permits, *(override.as_permit for override in self.overrides))
+        override_permits = tuple(override.as_permit for override in self.overrides)
+        return self.permits + override_permits

@@ -81,11 +81,13 @@ class Poll(Memoizing):
         If such a pool needs a rollout, it is skipped only while other pools can make progress. After that, it blocks
         the run.
         """
-        unfinished = [pool for pool in self.pools if _has_work_left(self.snapshot, pool)]
         blocked = [pool for pool in self.pools if pool.is_paused or pool.wrong_strategy]
-        another_can_progress = any(pool not in blocked for pool in unfinished)
-        blocked_workers = (pool for pool in blocked if pool.scope is Scope.WORKERS)
-        return tuple(pool for pool in blocked_workers if another_can_progress or pool not in unfinished)
+        blocked_workers = tuple(pool for pool in blocked if pool.scope is Scope.WORKERS)
+        unblocked = [pool for pool in self.pools if pool not in blocked]
+
+        if all(_is_finished(self.snapshot, pool) for pool in unblocked):
+            return tuple(pool for pool in blocked_workers if _is_finished(self.snapshot, pool))
+        return blocked_workers
 
     @cached_property
     def blocking_pauses(self) -> tuple[str, ...]:
@@ -116,12 +118,14 @@ class Poll(Memoizing):
         return poll
 
 
-def _has_work_left(snapshot: Snapshot, pool: Pool) -> bool:
-    """Return whether the pool has the wrong number of machines, or one that is outdated or not yet available."""
+def _is_finished(snapshot: Snapshot, pool: Pool) -> bool:
+    """Return whether the pool has the desired number of machines, all up to date and available."""
     machines = snapshot.machines_in(pool)
     if len(machines) != pool.replicas:
-        return True
-    return any(machine.outdated or not (is_available(machine) and is_past_min_ready(machine)) for machine in machines)
+        return False
+    if any(machine.outdated for machine in machines):
+        return False
+    return all(is_available(machine) and is_past_min_ready(machine) for machine in machines)
 
 
 def budget_of(poll: Poll, *scopes: Scope) -> int:
@@ -135,7 +139,9 @@ def budget_of(poll: Poll, *scopes: Scope) -> int:
         return limit
     members = sum(pool.replicas for pool in poll.snapshot.pools if pool.scope is Scope.CONTROL_PLANE)
     tolerated_failures = (members - 1) // 2
-    return min(limit, max(1, tolerated_failures))
+    # One or two members tolerate no failure, but a budget of zero would allow no replacement.
+    etcd_limit = max(1, tolerated_failures)
+    return min(limit, etcd_limit)
 
 
 def timestamp_age(instant: datetime, poll: Poll) -> timedelta:
@@ -150,19 +156,21 @@ def timestamp_age(instant: datetime, poll: Poll) -> timedelta:
 
 
 def is_young(machine: Machine, poll: Poll) -> bool:
-    """Return whether the machine may still be starting, because it is younger than the progress timeout.
+    """Return whether the machine is alive and younger than the progress timeout.
 
     False if its Node has been deleted or its kubelet has stopped reporting.
     """
-    has_died = bool(machine.node) and machine.kubelet_silent
+    if machine.node and machine.kubelet_silent:
+        return False
+
     began_at = machine.created_at
     if machine.node_never_ready and poll.run_state.host_awaited_at:  # it could not start before it had a host
         began_at = max(began_at, poll.run_state.host_awaited_at)
-    return not has_died and timestamp_age(began_at, poll) < poll.progress_timeout(machine.scope)
+    return timestamp_age(began_at, poll) < poll.progress_timeout(machine.scope)
 
 
 def may_be_starting(machine: Machine, poll: Poll) -> bool:
-    """Return whether the machine may still be starting: it is up to date and younger than the progress timeout."""
+    """Return whether the machine could be a successor on its way up, which an outdated machine is not."""
     return not machine.outdated and is_young(machine, poll)
 
 
@@ -206,7 +214,9 @@ def is_settling_after_update(machine: Machine, poll: Poll) -> bool:
     if machine.old_kubelet and timestamp_age(update_ended_at, poll) < KUBELET_VERSION_TIMEOUT:
         return True
 
-    last_change_at = max(update_ended_at, machine.ready_since or update_ended_at)
+    last_change_at = update_ended_at
+    if machine.ready_since:
+        last_change_at = max(last_change_at, machine.ready_since)
     is_caused_by_update = last_change_at - update_ended_at < poll.progress_timeout(machine.scope)
     if not is_caused_by_update:
         return False
@@ -229,7 +239,9 @@ def may_serve(machine: Machine) -> bool:
     is_being_removed = machine.deleting_since is not None or machine.leaving
     if is_being_removed or machine.updating or machine.foreign:
         return False
-    return not machine.unmet or is_hidden(machine)  # stale conditions do not count
+    if is_hidden(machine):
+        return True  # its conditions may be out of date, so unmet ones do not count
+    return not machine.unmet
 
 
 def find_available_uids(snapshot: Snapshot) -> frozenset[str]:

@@ -110,18 +110,26 @@ class Replacement:
         A retry reuses the record's name. A suggested `gate skip` command includes this time, so that it cannot
         affect the retry if an operator runs it late.
         """
-        return f"{self.departed_at or self.opened_at:%Y-%m-%dT%H:%M:%SZ}"
+        began_at = self.departed_at or self.opened_at
+        return f"{began_at:%Y-%m-%dT%H:%M:%SZ}"
 
     @property
     def discarded_by_closing(self) -> str:
         """A description of what an operator gives up by closing this record, to print with the `gate skip` command."""
-        machines = ", ".join(departure.machine for departure in self.pending)
-        hooks = f"the afterMachine hooks of {machines} and " if machines else ""
+        losses = []
+        machine_names = ", ".join(departure.machine for departure in self.pending)
+        if machine_names:
+            losses.append(f"the afterMachine hooks of {machine_names}")
+
         if self.scale_down:
-            return f"{hooks}any checks after {self}"
-        workloads = f"the wait for the workloads of {self.baseline.node} and " if self.baseline else ""
-        successor = self.successor or f"the successor of {self.departed or self.name}"
-        return f"{hooks}{workloads}any soak time and checks of {successor}"
+            losses.append(f"any checks after {self}")
+        else:
+            if self.baseline:
+                losses.append(f"the wait for the workloads of {self.baseline.node}")
+            old_machine = self.departed or self.name
+            successor = self.successor or f"the successor of {old_machine}"
+            losses.append(f"any soak time and checks of {successor}")
+        return " and ".join(losses)
 
     def has_pending_hooks(self, machine: str) -> bool:
         """Return whether this machine's `afterMachine` hooks have yet to succeed."""
@@ -132,9 +140,11 @@ class Replacement:
             return f"the in-place update of {self.name}"
         if self.scale_down:
             return f"the removal of {self.name}"
-        if self.name == self.successor:
+        if self.name == self.successor:  # the old Machine is unknown
             return f"the replacement that created {self.name}"
-        return f"the replacement of {self.name}" + (f" by {self.successor}" if self.successor else "")
+        if self.successor:
+            return f"the replacement of {self.name} by {self.successor}"
+        return f"the replacement of {self.name}"
 
 
 @dataclass(frozen=True, slots=True)

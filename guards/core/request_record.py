@@ -2,6 +2,8 @@
 
 The Lease keeps the record, so it outlives every Workflow. `guards.core.requests` uses it to recognize a repeated
 trigger event, to keep a stopped rollout stopped, and to decide whether the backstop may continue an interrupted one.
+The "trigger" starts a run when the control plane's spec changes. The "backstop" periodically looks for work that has
+no run.
 
 Field names and enum values are stored: never rename one. Timestamps use the API server's clock.
 """
@@ -19,6 +21,8 @@ from guards.parameters import Scope
 ENDED_TOPIC = "ended"
 RECOVERED_TOPIC = "recovered"
 HELD_TOPIC = "held"
+
+_FINGERPRINT_LENGTH = 12  # hex digits; fingerprints are stored, so another length would look like a changed spec
 
 
 class Origin(StrEnum):
@@ -143,18 +147,22 @@ def fingerprint_specs(snapshot: Snapshot) -> SpecFingerprints:
     workers = []
     for pool in snapshot.pools_of(Scope.WORKERS):
         # Under a ClusterClass, the workers get the version of the same commit only after the control plane.
-        workers.append(f"{pool.uid} {pool.pending_template or pool.template} {pool.replicas}")
+        template = pool.pending_template or pool.template
+        workers.append(f"{pool.uid} {template} {pool.replicas}")
     return SpecFingerprints(fingerprint(*control_plane), fingerprint(*sorted(workers)))
 
 
 def fingerprint(*parts: str) -> str:
-    return hashlib.sha256("\n".join(parts).encode()).hexdigest()[:12]
+    content = "\n".join(parts).encode()
+    return hashlib.sha256(content).hexdigest()[:_FINGERPRINT_LENGTH]
 
 
 def known_generation(record: RequestRecord, snapshot: Snapshot) -> int:
     """Return the recorded generation. Return 0 if the control plane has a new UID, as after a restore."""
     pool = control_plane_of(snapshot)
-    return record.generation if pool and pool.uid == record.control_plane_uid else 0
+    if pool is None or pool.uid != record.control_plane_uid:
+        return 0
+    return record.generation
 
 
 def with_generation(record: RequestRecord, snapshot: Snapshot, generation: int | None = None) -> RequestRecord:
@@ -162,9 +170,12 @@ def with_generation(record: RequestRecord, snapshot: Snapshot, generation: int |
     pool = control_plane_of(snapshot)
     if pool is None:
         return record
+
     # A person can submit any number. A number that is too high must not mark future commits as handled.
-    reached = pool.generation if generation is None else min(generation, pool.generation)
-    return replace(record, control_plane_uid=pool.uid, generation=max(reached, known_generation(record, snapshot)))
+    if generation is None or generation > pool.generation:
+        generation = pool.generation
+    latest_generation = max(generation, known_generation(record, snapshot))
+    return replace(record, control_plane_uid=pool.uid, generation=latest_generation)
 
 
 def with_request(record: RequestRecord, snapshot: Snapshot, request: RolloutRequest | None) -> RequestRecord:
@@ -194,7 +205,9 @@ def with_ending(record: RequestRecord, run: str, ending: Ending, at: datetime) -
         return record  # `stop` has recorded the exact time, and only a new request lifts a stop
     if ending is Ending.STOPPED:
         return with_stop(record, at)  # also before the run has recorded its request
-    return replace(record, ending=ending) if is_request_of_run(record, run) else record
+    if is_request_of_run(record, run):
+        return replace(record, ending=ending)
+    return record
 
 
 def is_request_of_run(record: RequestRecord, run: str) -> bool:

@@ -132,7 +132,9 @@ class Preparation:
         """Return whether a hold that begins now may be an effect of the hooks."""
         if self.ended_at is None:
             return True  # the hooks are still running
-        return now <= max(self.ended_at + SIDE_EFFECT_PERIOD, self.stable_at or self.ended_at)
+        if self.stable_at and now <= self.stable_at:
+            return True  # a check that the hooks disturbed is not stable again yet
+        return now <= self.ended_at + SIDE_EFFECT_PERIOD
 
     @property
     def exhausted_message(self) -> str:

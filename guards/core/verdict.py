@@ -15,9 +15,11 @@ from guards.shared.suspension import RULE_KEY_PREFIX
 from guards.shared.text import printable, truncate_bytes
 
 # The limits that apply to findings that are too large to store.
-_MAX_TEXT_LENGTH = 400
+_MAX_TEXT_BYTES = 400
 _MAX_FINDINGS = 20
 _LEADING_FINDINGS = 3  # these are kept in preference to any remedy
+
+_NO_RULE: StoredRuleId = ""
 
 
 class Decision(StrEnum):
@@ -94,7 +96,8 @@ def shrink_findings(findings: Iterable[Finding], limit: int) -> tuple[Finding, .
         if dispensable:
             kept.remove(dispensable[-1])
         elif remedies:
-            kept = [_without_remedy(finding, remedies[-1]) for finding in kept]
+            most_destructive = remedies[-1]
+            kept = [_without_remedy(finding, most_destructive) for finding in kept]
         else:
             kept.remove(kept[-1])
     return tuple(kept)
@@ -103,8 +106,8 @@ def shrink_findings(findings: Iterable[Finding], limit: int) -> tuple[Finding, .
 def _shorten(finding: Finding) -> Finding:
     return replace(
         finding,
-        text=truncate_bytes(finding.text, _MAX_TEXT_LENGTH),
-        gist=truncate_bytes(finding.gist, _MAX_TEXT_LENGTH),
+        text=truncate_bytes(finding.text, _MAX_TEXT_BYTES),
+        gist=truncate_bytes(finding.gist, _MAX_TEXT_BYTES),
     )
 
 
@@ -179,9 +182,13 @@ class Wait:
     @property
     def finding(self) -> Finding:
         """The wait as a finding that names the machines which it delays."""
-        verb = "are" if ", " in self.before else "is"
-        held = f"{self.before} {verb} held" if self.before else "not finished yet"
-        return Finding(self.rule, f"{held}: {self.text}", self.pool, remedies=self.remedies, key=self.key)
+        if not self.before:
+            status = "not finished yet"
+        elif ", " in self.before:  # a list of several machines
+            status = f"{self.before} are held"
+        else:
+            status = f"{self.before} is held"
+        return Finding(self.rule, f"{status}: {self.text}", self.pool, remedies=self.remedies, key=self.key)
 
 
 @dataclass(frozen=True, slots=True)
@@ -240,7 +247,8 @@ class Verdict:
         cls, code: Exit, causes: Iterable[Finding], findings: tuple[Finding, ...] = (), commands: tuple[str, ...] = ()
     ) -> "Verdict":
         """Return a verdict that fails the step with this exit code. `findings` are only logged."""
-        return cls(exit=None, sentence="", findings=findings, commands=commands).with_failure(code, *causes)
+        undecided = cls(exit=None, sentence="", findings=findings, commands=commands)
+        return undecided.with_failure(code, *causes)
 
     def with_failure(self, code: Exit, *causes: Finding) -> "Verdict":
         """Return the verdict changed to fail for these causes alone."""
@@ -248,7 +256,8 @@ class Verdict:
 
     def with_findings(self, *more: Finding) -> "Verdict":
         """Return the verdict that ends a step with further findings in its status message."""
-        result = Result(self.exit or Exit.DONE, self.sentence, causes=self.causes).adding(*more)
+        code = self.exit or Exit.DONE
+        result = Result(code, self.sentence, causes=self.causes).adding(*more)
         return replace(self, sentence=result.sentence, causes=result.causes)
 
 
@@ -299,20 +308,22 @@ class Result:
         """The causes of a failure. An error that has only a message is one cause."""
         if self.causes or self.exit is Exit.DONE:
             return self.causes
-        return (Finding("", self.reason.removesuffix(".")),)
+        return (Finding(_NO_RULE, self.reason.removesuffix(".")),)
 
     def adding(self, *more: Finding) -> "Result":
         """Return the result with further findings in its status message."""
         if not more:
             return self
         if self.exit is Exit.DONE:
-            return replace(self, sentence=f"{self.sentence.removesuffix('.')}; {sentences.format_findings(more)}")
+            opening = self.sentence.removesuffix(".")
+            return replace(self, sentence=f"{opening}; {sentences.format_findings(more)}")
         causes = (*self.findings, *more)
         return replace(self, sentence=sentences.format_failure(causes, self.label), causes=causes)
 
     def noting(self, *notes: str) -> "Result":
         """Return the result with the notes that are not empty in its status message."""
-        return self.adding(*(Finding("", note) for note in notes if note))
+        findings = [Finding(_NO_RULE, note) for note in notes if note]
+        return self.adding(*findings)
 
     @property
     def reason(self) -> str:
@@ -345,4 +356,6 @@ class Result:
         reserved_for_reason = min(len(self.reason.encode()), limit // 2)
         pause_commands = sentences.format_pause_commands(self.commands, limit - reserved_for_reason)
         reason = self.reason_within(limit - len(pause_commands.encode()))
-        return reason.removesuffix(".") + printable(pause_commands, limit) if pause_commands else reason
+        if not pause_commands:
+            return reason
+        return reason.removesuffix(".") + printable(pause_commands, limit)

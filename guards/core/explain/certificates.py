@@ -40,8 +40,8 @@ class CertificateRotation:
 def find_held_rotation(poll: Poll) -> CertificateRotation | None:
     """Return the rotation that the gate or a pause holds, whatever the scope of the run."""
     snapshot = poll.snapshot
-    # Without its RolloutPermit, the binding rejects every removal.
-    lacks_permits = snapshot.gate is not None and snapshot.gate.missing
+    # Without its RolloutPermit, the admission policy rejects every removal.
+    lacks_permits = snapshot.gate is not None and bool(snapshot.gate.missing)
     for pool in snapshot.pools_of(Scope.CONTROL_PLANE):
         if not any(machine.certificates_expire_at for machine in snapshot.machines_in(pool)):
             continue
@@ -59,26 +59,34 @@ def _build_rotation(poll: Poll, pool: Pool) -> CertificateRotation | None:
     """Describe the earliest expiry among the machines to replace. None if none of them has a known one."""
     now = poll.snapshot.server_time
     machines = _machines_to_replace(poll, pool)
-    dates = [(machine.certificates_expire_at, machine.name) for machine in machines if machine.certificates_expire_at]
-    if not dates:
+    expiry_by_name = {}
+    for machine in machines:
+        if machine.certificates_expire_at:
+            expiry_by_name[machine.name] = machine.certificates_expire_at
+    if not expiry_by_name:
         return None
 
-    expires_at, name = min(dates)
+    expires_at = min(expiry_by_name.values())
+    name = min(name for name, expiry in expiry_by_name.items() if expiry == expires_at)
     if expires_at <= now:
         text = f"the certificates of {name} expired at {_format_time(expires_at)}"
         return CertificateRotation(pool, expires_at, is_due=True, is_late=True, text=text)
 
     text = f"the certificates of {name} expire at {_format_time(expires_at)}"
     # The windows and the timed waits apply only to a pool that the gate holds.
-    if is_pool_held(poll.snapshot, pool) and (reason := _why_late(poll, pool, machines)):
-        return CertificateRotation(pool, expires_at, is_due=True, is_late=True, text=f"{text}; {reason}")
+    if is_pool_held(poll.snapshot, pool):
+        reason = _why_late(poll, pool, machines)
+        if reason:
+            return CertificateRotation(pool, expires_at, is_due=True, is_late=True, text=f"{text}; {reason}")
+
     is_due = expires_at - now < max(pool.rotates_before, CERTIFICATE_NOTICE_PERIOD)
     return CertificateRotation(pool, expires_at, is_due=is_due, is_late=False, text=f"{text} unless it is replaced")
 
 
 def _machines_to_replace(poll: Poll, pool: Pool) -> list[Machine]:
     """Return the machines that the provider wants to replace, in its order."""
-    machines = sort_by_deletion_order(poll.snapshot, pool, exclude_deleting(poll.snapshot.machines_in(pool)))
+    remaining = exclude_deleting(poll.snapshot.machines_in(pool))
+    machines = sort_by_deletion_order(poll.snapshot, pool, remaining)
     return [machine for machine in machines if machine.outdated or _needs_rotation(poll, pool, machine)]
 
 
@@ -145,7 +153,8 @@ def _rotation_remedies(poll: Poll, rotation: CertificateRotation, *, active: boo
 
     if active:
         steps.append(stop_run_step(poll))
-    submit = commands.submit(simulate_next_run(poll), acknowledge=active or poll.parameters.acknowledges)
+    acknowledge = active or poll.parameters.acknowledges
+    submit = commands.submit(simulate_next_run(poll), acknowledge=acknowledge)
     return (new_run_remedy(submit, *steps, text=f"start a run that rolls out {rotation.pool}"),)
 
 

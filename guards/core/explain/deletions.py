@@ -11,6 +11,7 @@ from collections.abc import Callable, Iterator, Mapping
 from dataclasses import replace
 from datetime import datetime, timedelta
 from operator import itemgetter
+from typing import NamedTuple
 
 from guards.core.explain.etcd_hook import provider_deletion_findings
 from guards.core.explain.lost_host import abandon_host_remedies, investigation_remedy
@@ -29,8 +30,16 @@ MAX_REPORTED_DELETIONS = 3
 _ETCD_HOOKS = ("kcp-cleanup", "tcp-cleanup", "rke2-cleanup", "etcd")
 """Parts of the names of the pre-terminate hooks in which control-plane providers remove an etcd member."""
 
-StageExplainer = Callable[[Poll, Machine, Teardown], tuple[str, list[Remedy]]]
-"""A function that returns what a deletion waits for, and the remedies."""
+
+class _StageAdvice(NamedTuple):
+    """The explanation of one stage of a deletion."""
+
+    awaited: str
+    """What the deletion waits for, such as "the drain of Node w-1"."""
+    remedies: list[Remedy]
+
+
+StageExplainer = Callable[[Poll, Machine, Teardown], _StageAdvice]
 
 
 def find_stuck_deletions(poll: Poll) -> Iterator[Finding]:
@@ -88,38 +97,42 @@ def _annotate_command(poll: Poll, machine: Machine, change: str) -> str:
     return commands.kubectl(poll, f"annotate {MACHINES} {machine.name} {change}")
 
 
-def _explain_drain(poll: Poll, machine: Machine, _teardown: Teardown) -> tuple[str, list[Remedy]]:
+def _explain_drain(poll: Poll, machine: Machine, _teardown: Teardown) -> _StageAdvice:
     unblock = f"let the pods of {machine.name} be evicted, which storage may prevent until it has another copy"
     skip = f"if the data of {machine.name} exists elsewhere, skip its drain, which kills its pods and can lose data"
-    return f"the drain of Node {machine.node}", [
+    remedies = [
         inspection_remedy(unblock, commands.describe_machines(poll, machine)),
         Remedy(skip, _annotate_command(poll, machine, f"{SKIP_DRAIN}=true"), Risk.DATA),
     ]
+    return _StageAdvice(f"the drain of Node {machine.node}", remedies)
 
 
-def _explain_volume_detach(poll: Poll, machine: Machine, _teardown: Teardown) -> tuple[str, list[Remedy]]:
+def _explain_volume_detach(poll: Poll, machine: Machine, _teardown: Teardown) -> _StageAdvice:
     unblock = f"find out why the CSI driver does not detach the volumes of {machine.name}"
     skip = f"stop waiting for the volumes of {machine.name}, which can lose data that it has not written yet"
-    return f"the volumes of Node {machine.node} to detach", [
+    remedies = [
         inspection_remedy(unblock, commands.describe_machines(poll, machine)),
         Remedy(skip, _annotate_command(poll, machine, f"{SKIP_VOLUMES}=true"), Risk.DATA),
     ]
+    return _StageAdvice(f"the volumes of Node {machine.node} to detach", remedies)
 
 
-def _explain_hooks(poll: Poll, machine: Machine, teardown: Teardown) -> tuple[str, list[Remedy]]:
+def _explain_hooks(poll: Poll, machine: Machine, teardown: Teardown) -> _StageAdvice:
     """Describe a wait for deletion hooks, and offer to remove each hook that does not protect etcd."""
     awaited = f"the hook {join_truncated(teardown.hooks)}" if teardown.hooks else "a hook"
     removable = [hook for hook in teardown.hooks if not _may_be_etcd_hook(poll, machine, hook)]
     if teardown.hooks and not removable:
         text = f"do not remove the hook of {machine.name}, which may guard etcd, but check the control-plane provider"
-        return awaited, [inspection_remedy(text, commands.GET_PROVIDERS)]
+        return _StageAdvice(awaited, [inspection_remedy(text, commands.GET_PROVIDERS)])
 
     repair = f"repair the controller that owns the hook of {machine.name}"
     remedies = [inspection_remedy(repair, commands.describe_machines(poll, machine))]
     for hook in removable:
-        text = f"if you have done its work, remove the hook {hook.partition('/')[2]}, which may protect data"
-        remedies.append(Remedy(text, _annotate_command(poll, machine, f"{hook}-"), commands.removal_risk(machine)))
-    return awaited, remedies
+        _, _, hook_name = hook.partition("/")
+        text = f"if you have done its work, remove the hook {hook_name}, which may protect data"
+        remove_annotation = _annotate_command(poll, machine, f"{hook}-")
+        remedies.append(Remedy(text, remove_annotation, commands.removal_risk(machine)))
+    return _StageAdvice(awaited, remedies)
 
 
 def _may_be_etcd_hook(poll: Poll, machine: Machine, hook: str) -> bool:
@@ -131,44 +144,50 @@ def _may_be_etcd_hook(poll: Poll, machine: Machine, hook: str) -> bool:
     return any(part in hook for part in _ETCD_HOOKS)
 
 
-def _explain_infrastructure(poll: Poll, machine: Machine, teardown: Teardown) -> tuple[str, list[Remedy]]:
+def _explain_infrastructure(poll: Poll, machine: Machine, teardown: Teardown) -> _StageAdvice:
     awaited = f"its infrastructure: {teardown.infrastructure} keeps a finalizer"
-    return awaited, [investigation_remedy(poll, machine, teardown), *abandon_host_remedies(poll, machine, teardown)]
+    remedies = [investigation_remedy(poll, machine, teardown)]
+    remedies += abandon_host_remedies(poll, machine, teardown)
+    return _StageAdvice(awaited, remedies)
 
 
-def _explain_bootstrap(poll: Poll, _machine: Machine, teardown: Teardown) -> tuple[str, list[Remedy]]:
+def _explain_bootstrap(poll: Poll, _machine: Machine, teardown: Teardown) -> _StageAdvice:
     config = teardown.bootstrap
     skip = f"remove the finalizers of {config}, which skips the bootstrap provider's cleanup"
-    return f"its bootstrap configuration: {config} keeps a finalizer", [
+    remedies = [
         inspection_remedy(f"check the provider of {config}", commands.GET_PROVIDERS),
         Remedy(skip, commands.drop_finalizers(poll, config), Risk.SAFEGUARDS),
     ]
+    return _StageAdvice(f"its bootstrap configuration: {config} keeps a finalizer", remedies)
 
 
-def _explain_node_deletion(poll: Poll, machine: Machine, _teardown: Teardown) -> tuple[str, list[Remedy]]:
+def _explain_node_deletion(poll: Poll, machine: Machine, _teardown: Teardown) -> _StageAdvice:
     # A printed `kubectl delete node` would reach the management cluster, which may have a Node of that name.
-    return f"the deletion of Node {machine.node}", [
+    remedies = [
         inspection_remedy("read why Cluster API's controller cannot delete the Node", commands.GET_CORE_CONTROLLER),
         safe_remedy(f"delete Node {machine.node} in the workload cluster, since its host is already released"),
     ]
+    return _StageAdvice(f"the deletion of Node {machine.node}", remedies)
 
 
-def _explain_pause(poll: Poll, machine: Machine, _teardown: Teardown) -> tuple[str, list[Remedy]]:
+def _explain_pause(poll: Poll, machine: Machine, _teardown: Teardown) -> _StageAdvice:
     if machine.paused:
         subject = f"Machine {machine.name}"
         command = commands.end_maintenance(poll, machine).command
     else:
         subject = f"Cluster {poll.snapshot.cluster.name}"
         command = ""
-    return f"the paused {subject}", [safe_remedy(f"resume {subject} once the reason for its pause is gone", command)]
+    resume = safe_remedy(f"resume {subject} once the reason for its pause is gone", command)
+    return _StageAdvice(f"the paused {subject}", [resume])
 
 
-def _explain_unknown_stage(poll: Poll, machine: Machine, _teardown: Teardown) -> tuple[str, list[Remedy]]:
+def _explain_unknown_stage(poll: Poll, machine: Machine, _teardown: Teardown) -> _StageAdvice:
     describe = commands.describe_machines(poll, machine)
-    return "Cluster API's controller, or for another controller's finalizer", [
+    remedies = [
         inspection_remedy("check Cluster API's controller and its log", commands.GET_CORE_CONTROLLER),
         inspection_remedy(f"check who owns the finalizers of {machine.name}", describe),
     ]
+    return _StageAdvice("Cluster API's controller, or for another controller's finalizer", remedies)
 
 
 _STAGES: Mapping[str, StageExplainer] = {

@@ -43,9 +43,15 @@ def find_failed_machines(poll: Poll, pool: Pool, *, is_outage: bool) -> Iterator
     for machine in down:
         if machine.maintenance_marks:
             continue
-        may_have_last_copy = machine in recorded_last_copies(poll) or (is_outage and not holds_no_data(poll, machine))
+        may_have_last_copy = _may_have_last_copy(poll, machine, is_outage=is_outage)
         if held_by_quorum or not machine.outdated or may_have_last_copy:
             yield FailedMachine(pool, machine)
+
+
+def _may_have_last_copy(poll: Poll, machine: Machine, *, is_outage: bool) -> bool:
+    if machine in recorded_last_copies(poll):
+        return True
+    return is_outage and not holds_no_data(poll, machine)
 
 
 def _needed_down_machines(poll: Poll, pool: Pool) -> list[Machine]:
@@ -68,11 +74,12 @@ def data_keeping_remedies(poll: Poll, failure: FailedMachine) -> Iterator[Remedy
     yield commands.repair_remedy(poll, machine)
 
     # A machine that still waits for its bootstrap data would not be helped by another host.
-    if not machine.awaits_bootstrap_data:
-        is_hostless_worker = never_had_a_node(machine)
-        if is_hostless_worker or not (machine.node or machine.has_host):
-            yield new_run_remedy(submit, Step(f"{machine.name} waits for a host, so add one"))
-        if is_hostless_worker and len(exclude_deleting(poll.snapshot.machines_in(pool))) <= pool.replicas:
+    has_host = bool(machine.node) or machine.has_host
+    if not has_host and not machine.awaits_bootstrap_data:
+        yield new_run_remedy(submit, Step(f"{machine.name} waits for a host, so add one"))
+
+        machine_count = len(exclude_deleting(poll.snapshot.machines_in(pool)))
+        if machine.scope is Scope.WORKERS and machine_count <= pool.replicas:
             loss = Risk.DATA if hosts_keep_disks(poll) else Risk.NOTHING
             yield new_run_remedy(submit, *_scale_down_steps(poll, pool, machine), loss=loss)
 
@@ -115,8 +122,15 @@ def _workers_at_risk(poll: Poll, pool: Pool, hostless: Machine) -> list[Machine]
     peers = sibling_machines(poll, pool, hostless)
     if len(peers) < pool.replicas:
         return []  # only a MachineSet that has all the pool's replicas scales down without a permit
-    hosted = [peer for peer in peers if not never_had_a_node(peer)]
-    return [peer for peer in hosted if not count_deleted_first(poll.snapshot, pool, [hostless, peer], {hostless.uid})]
+
+    at_risk = []
+    for peer in peers:
+        if never_had_a_node(peer):
+            continue
+        hostless_goes_first = count_deleted_first(poll.snapshot, pool, [hostless, peer], {hostless.uid}) > 0
+        if not hostless_goes_first:
+            at_risk.append(peer)
+    return at_risk
 
 
 def wipe_remedies(poll: Poll, failure: FailedMachine) -> Iterator[Remedy]:

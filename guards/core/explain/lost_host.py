@@ -71,8 +71,10 @@ def _provider_advice(poll: Poll, machine: Machine, teardown: Teardown) -> _Provi
     """Return the provider's own commands if the providerID names the host's object, and general advice otherwise."""
     kind = teardown.infrastructure.kind
     scheme, _, path = teardown.provider_id.partition("://")
+    # sidero://SERVER
     if kind == "MetalMachine" and scheme == "sidero" and path:
         return _sidero_advice(teardown, server=path)
+    # metal3://NAMESPACE/HOST/METAL3MACHINE
     if kind == "Metal3Machine" and scheme == "metal3" and path.count("/") == 2:
         namespace, host_name, _ = path.split("/")
         return _metal3_advice(namespace, host_name)

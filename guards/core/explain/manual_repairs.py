@@ -34,7 +34,8 @@ def manual_repair_findings(poll: Poll) -> Iterator[Finding]:
         yield finding
     for machine in exclude_deleting(poll.snapshot.machines_of(Scope.CONTROL_PLANE)):
         if machine.leaving:
-            yield _advise_deleting(poll, machine, "is leaving etcd and is not deleted yet", f"if {machine.name} stays")
+            cause = "is leaving etcd and is not deleted yet"
+            yield _advise_deleting(poll, machine, cause, condition=f"if {machine.name} stays")
 
 
 def find_blocked_repairs(poll: Poll) -> Iterator[Finding]:
@@ -58,7 +59,7 @@ def _pool_repair_findings(poll: Poll, turn: Turn) -> Iterator[Finding]:
     for machine in machines:
         if not machine.outdated and len(machines) <= pool.replicas:
             continue  # the controller has no reason to remove it, even with a mark
-        if not _needs_help(poll, pool, machine):
+        if not _is_unattended_failure(poll, pool, machine):
             continue
 
         if _stops_the_provider(pool, machine):
@@ -69,7 +70,7 @@ def _pool_repair_findings(poll: Poll, turn: Turn) -> Iterator[Finding]:
             yield _advise_marking(poll, pool, machine)
 
 
-def _needs_help(poll: Poll, pool: Pool, machine: Machine) -> bool:
+def _is_unattended_failure(poll: Poll, pool: Pool, machine: Machine) -> bool:
     """Return whether the machine has failed or never joined, and nobody is dealing with it."""
     if machine.maintenance_marks:
         return False
@@ -96,7 +97,8 @@ def _goes_before_healthy_peers(poll: Poll, pool: Pool, machine: Machine) -> bool
     """Return whether the machine has a MachineSet that removes it before any healthy machine."""
     if not machine.machine_set:
         return False
-    healthy = [peer for peer in sibling_machines(poll, pool, machine) if classify_loss(poll, peer) is Loss.HEALTHY]
+    siblings = sibling_machines(poll, pool, machine)
+    healthy = [peer for peer in siblings if classify_loss(poll, peer) is Loss.HEALTHY]
     return bool(count_deleted_first(poll.snapshot, pool, [machine, *healthy], {machine.uid}))
 
 
@@ -136,7 +138,9 @@ def _last_copy_note(poll: Poll) -> str:
         wait = find_check_wait(poll, check, after=None, occasion="")
         if wait and is_failing_check(wait):
             reasons.append(wait.reason)
-    return f" (its disks may hold the last copy, because {join_truncated(reasons)})" if reasons else ""
+    if not reasons:
+        return ""
+    return f" (its disks may hold the last copy, because {join_truncated(reasons)})"
 
 
 def manual_delete_remedy(poll: Poll, machine: Machine, condition: str) -> Remedy:
@@ -144,7 +148,8 @@ def manual_delete_remedy(poll: Poll, machine: Machine, condition: str) -> Remedy
 
     The instruction begins with `condition`, such as "if cp-1 does not recover".
     """
-    peers = [peer for peer in exclude_deleting(poll.snapshot.machines_of(Scope.CONTROL_PLANE)) if peer is not machine]
+    members = exclude_deleting(poll.snapshot.machines_of(Scope.CONTROL_PLANE))
+    peers = [peer for peer in members if peer is not machine]
     # talosctl can reach only the peers that have joined. The output of `etcd members` still lists every member.
     joined = [peer for peer in peers if peer.addresses or peer.node]
     if not joined:
@@ -162,7 +167,8 @@ def manual_delete_remedy(poll: Poll, machine: Machine, condition: str) -> Remedy
         checks = (Step(f"{condition}, check with etcdctl {health}"), Step(majority))
 
     text = f"delete {machine.name} only if both are true, which skips all checks"
-    return Remedy(text, commands.kubectl(poll, f"delete {MACHINES} {machine.name}"), Risk.QUORUM, checks)
+    delete = commands.kubectl(poll, f"delete {MACHINES} {machine.name}")
+    return Remedy(text, delete, loss=Risk.QUORUM, first=checks)
 
 
 def suggest_overrides(poll: Poll) -> Iterator[Finding]:

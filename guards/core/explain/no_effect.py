@@ -18,6 +18,9 @@ from guards.shared.hooks import pool_name
 from guards.shared.preconditions import is_waived
 from guards.shared.text import did_you_mean
 
+_EVERY_POOL = ""
+"""The pool key of a setting that applies to all pools."""
+
 
 def unused_name_findings(poll: Poll) -> Iterator[Finding]:
     """Yield why a named machine stays, for a repair run or for a run that has nothing to roll out."""
@@ -51,33 +54,36 @@ def unknown_pool_findings(poll: Poll) -> Iterator[Finding]:
     if not parameters.enforce:
         return
 
-    # The empty key stands for all pools, and the snapshot omits the exempt ones.
-    known_keys = {"", Scope.CONTROL_PLANE, *map(pool_key_of, poll.snapshot.pools), *parameters.exempt}
+    known_keys: set[str] = {_EVERY_POOL, Scope.CONTROL_PLANE}
+    known_keys.update(pool_key_of(pool) for pool in poll.snapshot.pools)
+    known_keys.update(parameters.exempt)  # the snapshot omits exempt pools
+
+    worker_order_keys = [pool_key(Scope.WORKERS, name) for name in parameters.worker_order]
     keys_by_effect = {
-        "its place in the worker order has no effect": [
-            pool_key(Scope.WORKERS, name) for name in parameters.worker_order
-        ],
+        "its place in the worker order has no effect": worker_order_keys,
         "its soak time and approval have no effect": list(parse_canary(parameters.canary)),
         "its checks apply to all pools": [check.pool for check in decode_checks(parameters.checks)],
     }
 
     worker_pool_names = [pool.name for pool in poll.snapshot.pools_of(Scope.WORKERS)]
     for effect, keys in keys_by_effect.items():
-        for name in map(pool_name, sorted(set(keys) - known_keys)):
+        unknown_keys = set(keys) - known_keys
+        for key in sorted(unknown_keys):
+            name = pool_name(key)
             hint = did_you_mean(name, worker_pool_names)
             yield Finding("no-effect", f"MachineDeployment {name} does not exist, so {effect}{hint}")
 
 
 def unused_waiver_findings(poll: Poll) -> Iterator[Finding]:
-    """Yield a finding for each waiver `RULE/NAME` whose name matches no result of that rule.
+    """Yield a finding for each waiver `RULE/NAME` whose name matches no outcome of that rule.
 
     Rules that were not evaluated at this poll are skipped.
     """
     if not poll.parameters.waive or not pools_to_replace(poll.snapshot):
         return
 
-    results = precondition_outcomes(poll)
-    evaluated_rules = {result.rule for result in results}
+    outcomes = precondition_outcomes(poll)
+    evaluated_rules = {outcome.rule for outcome in outcomes}
     for probe in poll.snapshot.probed.outcomes:
         evaluated_rules.update(RULES_BY_PROBE[probe])
 
@@ -88,11 +94,11 @@ def unused_waiver_findings(poll: Poll) -> Iterator[Finding]:
         if rule not in evaluated_rules:
             continue
 
-        names = [result.name for result in results if result.rule == rule]
+        names = [outcome.name for outcome in outcomes if outcome.rule == rule]
         hint = did_you_mean(name, names)
         # A wildcard may match nothing for now, because it covers temporary objects, such as the PodDisruptionBudgets of
         # a storage system.
         if "*" in name and not hint:
             continue
-        if not any(is_waived([waiver], rule, failing) for failing in names):
+        if not any(is_waived([waiver], rule, outcome_name) for outcome_name in names):
             yield Finding("no-effect", f"the waiver {waiver} matches no unmet precondition now{hint}")

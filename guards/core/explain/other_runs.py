@@ -26,10 +26,12 @@ from guards.shared.rules import look_up_rule
 
 def is_over_budget(poll: Poll, *scopes: Scope) -> bool:
     """Return whether so many machines of these scopes, by default of any, are down that an ordinary run is refused."""
-    for scope in scopes or SCOPES:
-        if _exceeds_budget(poll, scope):
-            return True
-    if not scopes and poll.parameters.budget_scope is BudgetScope.CLUSTER:
+    if scopes:
+        return any(_exceeds_budget(poll, scope) for scope in scopes)
+
+    if any(_exceeds_budget(poll, scope) for scope in SCOPES):
+        return True
+    if poll.parameters.budget_scope is BudgetScope.CLUSTER:
         return _exceeds_budget(poll, *SCOPES)
     return False
 
@@ -47,7 +49,8 @@ def _count_down_or_missing(poll: Poll, pool: Pool) -> int:
 
     # A surplus machine that never had a Node has taken nothing from the pool.
     surplus = max(0, len(machines) - pool.replicas)
-    spare = min(surplus, sum(never_had_a_node(machine) for machine in down))
+    hostless_count = sum(never_had_a_node(machine) for machine in down)
+    spare = min(surplus, hostless_count)
 
     unfilled = max(0, pool.replicas - len(machines))
     missing = min(unfilled, count_worst_case_down(poll, pool))
@@ -62,7 +65,8 @@ def simulate_next_run(poll: Poll, **parameters: object) -> Poll:
     workflow = replace(poll.run_state.workflow, is_stopping=False)
     # Forget what belongs to the current run. With `observes`, the gate uses the given waits instead of computing them.
     run_state = replace(poll.run_state, workflow=workflow, pinned={}, restored="", damage=None, observes=True, waits=())
-    return Poll(poll.snapshot, run_state, poll.parameters.model_copy(update=defaults | parameters))
+    next_parameters = poll.parameters.model_copy(update=defaults | parameters)
+    return Poll(poll.snapshot, run_state, next_parameters)
 
 
 def stop_run_step(poll: Poll) -> Step:
@@ -71,11 +75,14 @@ def stop_run_step(poll: Poll) -> Step:
 
 
 def is_starting(poll: Poll, machine: Machine) -> bool:
-    """Return whether the machine is new and may still come up by itself, so that it needs no remedy."""
+    """Return whether the machine is new, has no data yet and still has time to start, so it needs no remedy."""
     if not _has_time_to_start(poll, machine):
         return False
-    never_ran = not machine.node or (machine.never_available and machine.node_never_ready)
-    return never_ran or holds_no_data(poll, machine)
+    if not machine.node:
+        return True
+    if machine.never_available and machine.node_never_ready:
+        return True
+    return holds_no_data(poll, machine)
 
 
 def may_come_up(poll: Poll, machine: Machine) -> bool:

@@ -22,17 +22,21 @@ from guards.core.verdict import Wait
 from guards.shared.remedies import Purpose, Remedy, Step, safe_remedy, sort_by_risk
 from guards.shared.rules import look_up_rule
 
+_MAX_RECORDS_IN_WARNING = 2
+"""For how many open replacements the override's warning lists what would be skipped."""
+
 
 def remedies_for_wait(poll: Poll, wait: Wait) -> tuple[Remedy, ...]:
     """Return how to remove the cause of the wait, followed by how to skip it."""
     own_remedies = [remedy for remedy in wait.remedies if remedy.purpose is not Purpose.EXPLAIN]
-    refers_to_explain = len(own_remedies) < len(wait.remedies)
-    retries = suggest_retries(poll, _holding_records(poll, wait), active=True)
+    refers_to_explain = any(remedy.purpose is Purpose.EXPLAIN for remedy in wait.remedies)
+    retries = suggest_retries(poll, _suspected_replacements(poll, wait), active=True)
     remedies = [*_cause_remedies(poll, wait), *retries, *own_remedies]
 
     # A wait that tells the operator to see `explain` must get a further remedy here: a retry if one is possible, and
     # otherwise a way to skip the wait.
-    if not own_remedies or (refers_to_explain and not retries):
+    needs_further_remedy = refers_to_explain and not retries
+    if needs_further_remedy or not own_remedies:
         remedies += _skip_remedies(poll, wait)
     return sort_by_risk(remedies)
 
@@ -45,12 +49,13 @@ def _cause_remedies(poll: Poll, wait: Wait) -> tuple[Remedy, ...]:
     return (safe_remedy(advice),) if advice else ()
 
 
-def _holding_records(poll: Poll, wait: Wait) -> list[Replacement]:
+def _suspected_replacements(poll: Poll, wait: Wait) -> list[Replacement]:
     """Return the open replacements whose successor may be why this check fails, or this hook does not finish."""
-    if is_failing_check(wait) and wait.rule == "check":
-        return [record for record in open_replacements(poll) if not record.awaits_only_workloads]
     if is_failing_check(wait):
-        return list(open_replacements(poll))
+        records = list(open_replacements(poll))
+        if wait.rule == "check":  # a replacement that awaits only workloads has passed its checks
+            return [record for record in records if not record.awaits_only_workloads]
+        return records
     if wait.rule == "hook":
         return [record for record in open_replacements(poll) if are_after_hooks_due(poll, record)]
     return []
@@ -66,7 +71,10 @@ def undo_hook_remedies(poll: Poll, wait: Wait) -> tuple[Remedy, ...]:
 
     undo = Step(f"if the hooks {hooks} make the check fail, waiting does not help: undo their work")
     change = "change the hooks or the check to keep that from recurring, export and apply, and stop and submit again"
-    return safe_remedy(change, "", undo), safe_remedy("if they are not the cause, repair what the check reports")
+    no_command = ""
+    fix_hooks = safe_remedy(change, no_command, undo)
+    fix_cluster = safe_remedy("if they are not the cause, repair what the check reports")
+    return fix_hooks, fix_cluster
 
 
 def _skip_remedies(poll: Poll, wait: Wait) -> Iterator[Remedy]:
@@ -82,9 +90,10 @@ def _skip_remedies(poll: Poll, wait: Wait) -> Iterator[Remedy]:
 
     if held_machines := _held_machines(poll, wait):
         text = f"override the gate, which may destroy data: it skips the checks and hooks of {wait.before}"
-        for record in started_records[:2]:
+        for record in started_records[:_MAX_RECORDS_IN_WARNING]:
             text += f", and {record.discarded_by_closing}"
-        yield from unless_last_copy(poll, held_machines, commands.override_remedy(poll, held_machines[0], text))
+        override = commands.override_remedy(poll, held_machines[0], text)
+        yield from unless_last_copy(poll, held_machines, override)
 
 
 def _held_machines(poll: Poll, wait: Wait) -> tuple[Machine, ...]:
