@@ -45,8 +45,10 @@ def find_quorum_risks(
 
     # By now, every member except the target's is known to be healthy.
     voters = matches.voters
-    remaining = voters - 1 if target.uid in matches.members else voters
-    if voters < 2 or remaining < quorum_size(voters):
+    remaining_voters = voters
+    if target.uid in matches.members:
+        remaining_voters -= 1
+    if voters < 2 or remaining_voters < quorum_size(voters):
         return [Finding("Q-voters", f"etcd has {voters} voting members: without {target.name} there is no quorum")]
     return []
 
@@ -83,7 +85,8 @@ def _peer_problems(peers: Sequence[Machine], etcd: EtcdViewsByUid) -> Iterator[F
             views.append(view)
             yield from _member_problems(subject, view)
         else:
-            yield Finding("Q-silent", f"{subject} does not answer: {view.text if view else 'it was not queried'}")
+            reason = view.text if view else "it was not queried"
+            yield Finding("Q-silent", f"{subject} does not answer: {reason}")
 
     if len({view.members for view in views}) > 1:
         yield Finding("Q-lists", f"etcd: the members of {join_machine_names(peers)} report different member lists")

@@ -2,6 +2,8 @@
 
 Cluster API's conditions can be out of date, so a run also asks the machines themselves. The answers must confirm that
 the stuck machine (the "target") is down, and that the other machines (its "peers") are up.
+
+A machine's answer is a `TalosAnswer` if it responded, a `FailedQuery` if it did not, and None if it was not queried.
 """
 
 from collections.abc import Iterator

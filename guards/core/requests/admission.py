@@ -4,7 +4,9 @@ A run that a person submits is always admitted. A triggered run may stem from an
 and must not restart a rollout that has failed or was stopped. So each generation of the control plane gets at most one
 triggered run. A run that the backstop (the periodic resync) has created is admitted only if nothing has changed since.
 
-The request record is updated with the decision, whether the run is admitted or declined.
+The "request record" remembers between runs who asked for the last rollout, how it ended, and which generation has been
+handled. It is updated whether the run is admitted or declined. The parameter `tcp_generation` is the generation of the
+control plane whose event triggered the run.
 """
 
 from dataclasses import replace
@@ -74,8 +76,8 @@ def _decline_triggered_run(
 
     if _predates_a_stop(pool, record, run):
         return _refused_result(poll, "stopped", f"the rollout was stopped after {pool} had changed, so it stays held")
-    if doubt := _why_possibly_repeated(poll, pool, record, run):
-        reason = f"this event may be a repeated one, so the rollout stays held: {doubt}"
+    if evidence := _why_possibly_repeated(poll, pool, record, run):
+        reason = f"this event may be a repeated one, so the rollout stays held: {evidence}"
         return _refused_result(poll, "not-requested", reason)
     return None
 
@@ -98,7 +100,9 @@ def _predates_a_stop(pool: Pool, record: RequestRecord, run: Submission) -> bool
     """Return whether the rollout was stopped after the control plane had changed or this run was created."""
     if record.stopped_at is None:
         return False
-    return min(run.created_at, pool.changed_at or run.created_at) < record.stopped_at
+    if run.created_at < record.stopped_at:
+        return True
+    return pool.changed_at is not None and pool.changed_at < record.stopped_at
 
 
 def _why_possibly_repeated(poll: Poll, pool: Pool, record: RequestRecord, run: Submission) -> str:
@@ -108,7 +112,8 @@ def _why_possibly_repeated(poll: Poll, pool: Pool, record: RequestRecord, run: S
     if pool.changed_at and run.created_at - pool.changed_at >= RUN_RETENTION:
         return f"{pool} has not changed for {RUN_RETENTION.days} days"
     if known_generation(record, poll.snapshot):
-        return ""
+        return ""  # the record knows this control plane, so it would have revealed a repeat
+
     if record.control_plane_uid:  # a restore makes an old change look new
         return f"{pool} was restored or recreated after the last run"
     if pool.generation == 1:  # `clusterctl move` renews the timestamp, and does not move the Lease
@@ -152,8 +157,10 @@ def _refused_result(poll: Poll, rule: RuleId, why: str) -> Result:
 def record_declined_run(poll: Poll, record: RequestRecord, run: Submission) -> RequestRecord:
     """Return the record with the declined run's event marked as handled. The earlier request is kept."""
     if run.origin is not Origin.TRIGGER:
-        # Nobody has terminated this run of the backstop, so another may follow it.
-        return replace(record, started="") if record.started == run.name else record
+        if record.started != run.name:
+            return record
+        # `started` names the run that the backstop has created. Nobody has terminated it, so another may follow it.
+        return replace(record, started="")
 
     generation = int(poll.parameters.tcp_generation)
     is_new = generation > known_generation(record, poll.snapshot)

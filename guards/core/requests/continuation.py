@@ -50,10 +50,13 @@ def record_backstop_pass(poll: Poll, record: RequestRecord) -> RequestRecord:
     """
     snapshot = poll.snapshot
     if has_work_left(poll):
-        return replace(record, waiting_since=record.waiting_since or snapshot.server_time)
+        waiting_since = record.waiting_since or snapshot.server_time
+        return replace(record, waiting_since=waiting_since)
     if not have_specs_settled(snapshot) or describe_unfinished(snapshot, poll.scopes_with_pools):
         return replace(record, waiting_since=None)  # a failure stands until its machines are back
-    return with_generation(with_request(record, snapshot, None), snapshot)
+
+    without_request = with_request(record, snapshot, None)
+    return with_generation(without_request, snapshot)
 
 
 def arguments_of_next_run(
@@ -63,7 +66,7 @@ def arguments_of_next_run(
     snapshot = poll.snapshot
     request = record.request
     if starts is BackstopStarts.LOST_EVENTS:
-        return None
+        return None  # this setting only makes up for missed triggers, see `lost_events`
     if record.cluster_uid != snapshot.cluster.uid or snapshot.restored:
         return None  # there is no record, or it may be older than a stop
     if record.started:
@@ -86,8 +89,9 @@ def _allows_another_run(
     """Return whether the backstop may start any run after the run of this request."""
     if request.is_repair or request.submission.origin is Origin.OWN_WORKFLOW:
         return False
-    run_state = lease_state.progress if lease_state.progress_run == request.submission.uid else None
-    if run_state and run_state.restored:
+    run_state = lease_state.progress
+    if run_state and lease_state.progress_run == request.submission.uid and run_state.restored:
+        # That run has seen the Cluster being restored, so the record may be older than a stop.
         return False
     return count_runs_without_progress(snapshot, record) < MAX_RUNS_WITHOUT_PROGRESS
 
@@ -105,7 +109,10 @@ def _scope_to_continue(poll: Poll, request: RolloutRequest) -> Scope | None:
         if scope is Scope.WORKERS:
             return None
         scope = Scope.CONTROL_PLANE
-    return scope if scope is Scope.ALL or scope in scopes_with_work(poll) else None
+
+    if scope is Scope.ALL or scope in scopes_with_work(poll):
+        return scope
+    return None
 
 
 def _is_a_new_change(poll: Poll, record: RequestRecord) -> bool:
@@ -132,10 +139,14 @@ def _arguments_for_a_change(poll: Poll, record: RequestRecord) -> dict[str, str]
     request = record.request
     if request is None:
         return {"scope": scope_for_next_run(poll).value}
-    scope = scope_for_next_run(poll) if request.asked_scope is Scope.ALL else request.asked_scope
-    # Only a run that has not finished its work passes on its limits.
-    limits = {} if record.ending is Ending.SUCCEEDED else request.submission.arguments
-    return {**limits, "scope": scope.value}
+
+    scope = request.asked_scope
+    if scope is Scope.ALL:
+        scope = scope_for_next_run(poll)
+    if record.ending is Ending.SUCCEEDED:
+        return {"scope": scope.value}
+    # The last run has not finished its work, so the limits in its arguments still apply.
+    return {**request.submission.arguments, "scope": scope.value}
 
 
 def _can_start_unattended(poll: Poll) -> bool:
@@ -161,11 +172,15 @@ def count_runs_without_progress(snapshot: Snapshot, record: RequestRecord) -> in
     request = record.request
     if request is None or request.submission.origin is not Origin.BACKSTOP:
         return 0
-    if record.ending is Ending.HOLD or count_outdated(snapshot) < request.outdated:
+    if record.ending is Ending.HOLD:
+        return 0  # the operator's hold annotation has ended the run
+    if count_outdated(snapshot) < request.outdated:
         return 0
-    if fingerprint_specs(snapshot).workers != request.specs.workers and request.scope is not Scope.CONTROL_PLANE:
+
+    have_workers_changed = fingerprint_specs(snapshot).workers != request.specs.workers
+    if have_workers_changed and request.scope is not Scope.CONTROL_PLANE:
         return 0  # a new commit has changed which machines are outdated, so the counts are not comparable
-    return request.fruitless + 1
+    return request.fruitless + 1  # `fruitless` is this count as it was when the last run began
 
 
 def next_run_name(snapshot: Snapshot, record: RequestRecord) -> str:

@@ -67,7 +67,8 @@ def _list_expiries(dates: ExpiryDates, parameters: Parameters) -> Iterator[_Expi
         yield _Expiry(key=f"ca {secret}", subject=subject, at=expires_at, remedy=remedy)
 
     if dates.machines:
-        expires_at, machine = min((expires_at, name) for name, expires_at in dates.machines.items())
+        machine = min(sorted(dates.machines), key=lambda name: dates.machines[name])
+        expires_at = dates.machines[machine]
         subject = f"the certificates of Machine {machine}"
         yield _Expiry(key="control-plane", subject=subject, at=expires_at, remedy=_rotation_remedy(parameters))
 
@@ -84,8 +85,8 @@ def _new_kubeconfig_remedy(parameters: Parameters, secret: str, file_name: str, 
 def _store_secret_remedy(parameters: Parameters, secret: str, file_name: str, *earlier_steps: Step) -> Remedy:
     """Return the remedy that stores the file in the Secret. It uses a patch, to keep the keys of the other clusters."""
     kubectl = f"kubectl -n {parameters.workflow_namespace}"
-    content = f"{kubectl} create secret generic {secret} --from-file={file_name} --dry-run=client -o json"
-    command = f"{content} | {kubectl} patch secret {secret} --patch-file /dev/stdin"
+    print_secret = f"{kubectl} create secret generic {secret} --from-file={file_name} --dry-run=client -o json"
+    command = f"{print_secret} | {kubectl} patch secret {secret} --patch-file /dev/stdin"
     return safe_remedy("store it", command, *earlier_steps)
 
 

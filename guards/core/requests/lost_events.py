@@ -1,4 +1,4 @@
-"""Find control-plane changes that never triggered a run, so that the periodic resync (`backstop`) can start one.
+"""Find control-plane changes that never triggered a run, so that the backstop (a periodic resync) can start one.
 
 Finished Workflows are kept for seven days (`RUN_RETENTION`). If a more recent change has no Workflow, its trigger was
 missed. Older changes are left to an operator, for two reasons. Their Workflow may have run and been deleted since. And
@@ -26,7 +26,7 @@ class RunNeed(StrEnum):
 class ControlPlaneGeneration:
     """One `metadata.generation` of a control plane.
 
-    The periodic resync uses it to detect a spec change that never triggered a run.
+    The backstop uses it to detect a spec change that never triggered a run.
     """
 
     namespace: str
@@ -68,7 +68,7 @@ class StartDecision:
 
 
 def decide_start(generation: ControlPlaneGeneration, has_run: bool, now: datetime) -> StartDecision:
-    """Decide whether the periodic resync should start a run for this control plane.
+    """Decide whether the backstop should start a run for this control plane.
 
     A control plane that the Argo Events Sensor would ignore is ignored here too.
     """

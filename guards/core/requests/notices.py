@@ -7,6 +7,7 @@ repeated daily or weekly instead of at every pass.
 
 from dataclasses import dataclass, replace
 from datetime import datetime, timedelta
+from typing import NamedTuple
 
 from guards.core.explain.certificates import describe_due_expiry
 from guards.core.gate import commands
@@ -76,6 +77,13 @@ class UnfinishedRun:
     """When its latest step began, or else when it was created."""
 
 
+class _IdleState(NamedTuple):
+    """Why no run is active, such as "the last run failed", and the topic of the notice that says so."""
+
+    topic: str
+    reason: str
+
+
 def is_notice_due(notice: Notice, record: RequestRecord, now: datetime) -> bool:
     """Return whether the notice has never been sent, or was sent long enough ago for a reminder."""
     sent_at = record.notified.get(notice.topic)
@@ -92,15 +100,21 @@ def without_old_topics(record: RequestRecord, now: datetime) -> RequestRecord:
 
 def stalled_run_notice(poll: Poll, runs: list[UnfinishedRun], lease_state: LeaseState) -> Notice | None:
     """Return a notice if the run at the head of the Cluster's queue shows no sign of life, or None."""
+    # The head of the queue is a running Workflow if there is one, or else the one that has been pending longest.
     run = min(runs, key=lambda run: (run.is_pending, run.moved_at))
     if run.is_in_the_fleets_queue:
         return None
 
     last_result = lease_state.outcome
-    has_polled = last_result is not None and last_result.run == run.uid
-    # A run that was queued has had its turn only since the last poll of the run before it.
-    idle_since = max(run.moved_at, last_result.at) if last_result else run.moved_at
-    is_supervising = has_polled and last_result is not None and last_result.exit is None
+    has_polled = False
+    is_supervising = False
+    idle_since = run.moved_at
+    if last_result is not None:
+        has_polled = last_result.run == run.uid
+        is_supervising = has_polled and last_result.exit is None
+        # A run that was queued has had its turn only since the last poll of the run before it.
+        idle_since = max(run.moved_at, last_result.at)
+
     timeout = MAX_LEASE_SILENCE if is_supervising else START_GRACE
     if poll.snapshot.server_time - idle_since < timeout:
         return None
@@ -115,7 +129,8 @@ def stalled_run_notice(poll: Poll, runs: list[UnfinishedRun], lease_state: Lease
 def waiting_work_notice(poll: Poll, record: RequestRecord, lease_state: LeaseState) -> Notice | None:
     """Return a notice about work that no run is going to do, or None if a run may be about to start."""
     snapshot = poll.snapshot
-    waiting_time = snapshot.server_time - (record.waiting_since or snapshot.server_time)
+    waiting_since = record.waiting_since or snapshot.server_time
+    waiting_time = snapshot.server_time - waiting_since
     if not have_specs_settled(snapshot) and waiting_time < START_GRACE:
         return None  # the sync, the trigger or a person may be about to follow
 
@@ -123,12 +138,12 @@ def waiting_work_notice(poll: Poll, record: RequestRecord, lease_state: LeaseSta
     needs_acknowledgement = any(check_last_run(poll, lease_state))
     arguments = {"scope": scope_for_next_run(poll), "acknowledge": needs_acknowledgement}
     next_run = replace(poll, parameters=poll.parameters.model_copy(update=arguments))
-    verdict = preflight(next_run, lease_state, None, None)
+    verdict = preflight(next_run, lease_state, newer_run=None, holder=None)
     is_healthy = all(is_available(machine) for machine in snapshot.machines)
     can_start = verdict.exit is Exit.DONE
 
     has_recovered = needs_acknowledgement and is_healthy and can_start
-    topic, state = _describe_idle_state(poll, record, has_recovered=has_recovered)
+    idle_state = _describe_idle_state(poll, record, has_recovered=has_recovered)
 
     is_stopped = record.ending is Ending.STOPPED
     unfinished = _describe_open_replacements(poll, is_healthy=is_healthy)
@@ -144,33 +159,37 @@ def waiting_work_notice(poll: Poll, record: RequestRecord, lease_state: LeaseSta
         remedies.append(new_run_remedy(commands.submit(next_run)))
     remedies.append(commands.see_explain(poll))
 
-    finding = Finding("stopped" if is_stopped else "no-run", f"{state}: {summary}", remedies=tuple(remedies))
+    text = f"{idle_state.reason}: {summary}"
+    finding = Finding("stopped" if is_stopped else "no-run", text, remedies=tuple(remedies))
+
     is_halted_by_operator = is_stopped or snapshot.cluster.hold is not None
     is_deliberate = is_halted_by_operator and is_healthy and not unfinished
-    return Notice(topic, (finding, *verdict.findings), is_deliberate=is_deliberate)
+    return Notice(idle_state.topic, (finding, *verdict.findings), is_deliberate=is_deliberate)
 
 
-def _describe_idle_state(poll: Poll, record: RequestRecord, *, has_recovered: bool) -> tuple[str, str]:
-    """Return the notice's topic, and a phrase that says why no run is active."""
+def _describe_idle_state(poll: Poll, record: RequestRecord, *, has_recovered: bool) -> _IdleState:
     if has_recovered:
-        return RECOVERED_TOPIC, "the last run failed, and all machines are available again"
+        return _IdleState(RECOVERED_TOPIC, "the last run failed, and all machines are available again")
     if record.ending is Ending.HOLD and poll.snapshot.cluster.hold is None:
-        return RECOVERED_TOPIC, "the hold annotation is gone, and no run continues the rollout"
+        return _IdleState(RECOVERED_TOPIC, "the hold annotation is gone, and no run continues the rollout")
 
     if record.ending in _ENDING_TEXTS:
         has_changed = record.request is not None and record.request.specs != fingerprint_specs(poll.snapshot)
         is_announced_by_run = not has_changed or record.ending is Ending.CHANGED
         topic = ENDED_TOPIC if is_announced_by_run else HELD_TOPIC
-        return topic, _ENDING_TEXTS[record.ending]
+        return _IdleState(topic, _ENDING_TEXTS[record.ending])
 
-    state = "a change waits for a run" if poll.parameters.enforce else "no run watches the rollout"
-    return HELD_TOPIC, state
+    if poll.parameters.enforce:
+        return _IdleState(HELD_TOPIC, "a change waits for a run")
+    return _IdleState(HELD_TOPIC, "no run watches the rollout")
 
 
 def _describe_open_replacements(poll: Poll, *, is_healthy: bool) -> str:
     """Describe the open replacements that may not complete without a run. Empty if there are none."""
     unfinished = []
-    for record in replacements_to_finish(poll):
-        if record.departed_at and (needs_run_to_complete(poll, record) or not is_healthy):
-            unfinished.append(f"{record} waits for {record.waiting_for}")
+    for replacement in replacements_to_finish(poll):
+        if not replacement.departed_at:
+            continue
+        if needs_run_to_complete(poll, replacement) or not is_healthy:
+            unfinished.append(f"{replacement} waits for {replacement.waiting_for}")
     return join_truncated(unfinished) if unfinished else ""

@@ -1,7 +1,7 @@
 """Build the "calls" with which a round starts a machine's hooks.
 
 A call is one encoded string with the names of the hooks to run and their inputs, such as the machine and its Node. The
-built-in steps of a `storage` entry run like hooks, and get further values of their own.
+built-in steps of a `storage` entry run like hooks, and get further inputs of their own.
 """
 
 import json
@@ -28,7 +28,7 @@ from guards.shared.storage import storage_step_inputs
 
 def encode_before_calls(poll: Poll, pool_key: str, machine: str) -> dict[Phase, str]:
     """Return the encoded names and inputs of the before hooks that the machine still needs, by phase."""
-    values = _hook_inputs(poll, pool_key, build_departure(poll, machine))
+    inputs = _hook_inputs(poll, pool_key, build_departure(poll, machine))
 
     # If this machine is a successor that is being retried, its predecessors' `afterMachine` hooks are still pending.
     earlier_departures: list[Departure] = []
@@ -36,51 +36,68 @@ def encode_before_calls(poll: Poll, pool_key: str, machine: str) -> dict[Phase, 
         if record.successor == machine:
             earlier_departures += record.pending
 
-    storage_values = _storage_values(poll, {}, machine, earlier_departures)
-    names_by_phase = find_missing_hooks(poll, pool_key, machine)
-    return {phase: encode_call(dict.fromkeys(names, values), storage_values) for phase, names in names_by_phase.items()}
+    storage_inputs = _storage_inputs(poll, shared_inputs={}, machine=machine, pending=earlier_departures)
+    calls = {}
+    for phase, hook_names in find_missing_hooks(poll, pool_key, machine).items():
+        inputs_by_hook = dict.fromkeys(hook_names, inputs)
+        calls[phase] = encode_call(inputs_by_hook, storage_inputs)
+    return calls
 
 
 def encode_after_call(poll: Poll, record: Replacement, departure: Departure) -> str:
     """Return the encoded names and inputs of a departed machine's `afterMachine` hooks."""
-    values = _hook_inputs(poll, record.pool, departure)
+    inputs = _hook_inputs(poll, record.pool, departure)
     if successor := find_successor(poll, record):
-        values |= {"successor": successor.name, "successor_node": successor.node}
+        inputs |= {"successor": successor.name, "successor_node": successor.node}
 
     still_exists = any(machine.name == departure.machine for machine in poll.snapshot.machines)
-    shared_values = {
-        GONE_AT_INPUT: record.gone_at.isoformat() if record.gone_at and not still_exists else "",
+    gone_at = ""
+    if record.gone_at and not still_exists:
+        gone_at = record.gone_at.isoformat()
+    shared_inputs = {
+        GONE_AT_INPUT: gone_at,
         SKIP_COMMAND_INPUT: commands.skip_hooks(poll, record, departure.machine),
     }
-    storage_values = _storage_values(poll, shared_values, departure.machine, record.pending)
+    storage_inputs = _storage_inputs(poll, shared_inputs, departure.machine, record.pending)
 
     # The input `prepared` is the result of the `beforeMachine` hook with the same name. If the user has only one
     # `beforeMachine` hook, all of the user's `afterMachine` hooks get its result.
     before_hooks = select_hook_names(poll.parameters.hooks, Phase.BEFORE_MACHINE, [record.pool])
-    user_hooks = [name for name in before_hooks if name not in storage_values]
-    only_result = departure.prepared.get(user_hooks[0], "") if len(user_hooks) == 1 else ""
+    user_hooks = [name for name in before_hooks if name not in storage_inputs]
+    only_result = ""
+    if len(user_hooks) == 1:
+        only_result = departure.prepared.get(user_hooks[0], "")
 
-    inputs = {}
+    inputs_by_hook = {}
     for name in select_hook_names(poll.parameters.hooks, Phase.AFTER_MACHINE, [record.pool]):
-        default = "" if name in storage_values else only_result
-        inputs[name] = values | {"prepared": departure.prepared.get(name, default)}
-    return encode_call(inputs, storage_values)
+        default = "" if name in storage_inputs else only_result
+        inputs_by_hook[name] = inputs | {"prepared": departure.prepared.get(name, default)}
+    return encode_call(inputs_by_hook, storage_inputs)
 
 
-def _storage_values(
-    poll: Poll, shared_values: dict[str, str], machine: str, pending: Sequence[Departure]
+def _storage_inputs(
+    poll: Poll, shared_inputs: dict[str, str], machine: str, pending: Sequence[Departure]
 ) -> dict[str, dict[str, str]]:
     """Return the inputs of each storage step, by the step's name.
 
     After a retry, one replacement has removed several machines. Each step then also gets the results of its
     `beforeMachine` calls for the other machines in `pending`.
     """
-    storage_values = storage_step_inputs(poll.parameters.storage, shared_values)
-    for name, values in storage_values.items():
-        results = [other.prepared[name] for other in pending if other.machine != machine and other.prepared.get(name)]
+    storage_inputs = storage_step_inputs(poll.parameters.storage, shared_inputs)
+    other_departures = [departure for departure in pending if departure.machine != machine]
+    for name, inputs in storage_inputs.items():
+        results = [other.prepared[name] for other in other_departures if other.prepared.get(name)]
         if results:
-            values[OTHER_RECORDS_INPUT] = json.dumps(results)
-    return storage_values
+            inputs[OTHER_RECORDS_INPUT] = json.dumps(results)
+    return storage_inputs
+
+
+def _pool_version(poll: Poll, pool_key: str) -> str:
+    """Return the version in the pool's spec, or "" if the pool no longer exists."""
+    for pool in poll.snapshot.pools:
+        if pool_key_of(pool) == pool_key:
+            return pool.version
+    return ""
 
 
 def _hook_inputs(poll: Poll, pool_key: str, departure: Departure) -> dict[str, str]:
@@ -95,5 +112,5 @@ def _hook_inputs(poll: Poll, pool_key: str, departure: Departure) -> dict[str, s
         "node": departure.node,
         "addresses": departure.addresses,
         "old_version": departure.version,
-        "new_version": next((pool.version for pool in poll.snapshot.pools if pool_key_of(pool) == pool_key), ""),
+        "new_version": _pool_version(poll, pool_key),
     }

@@ -28,17 +28,23 @@ from guards.shared.remedies import new_run_remedy, safe_remedy
 
 
 def preflight_now(poll: Poll, lease_state: LeaseState, holder: str | None) -> Result:
-    """Return preflight's result. If a run would wait before it refuses, the first finding says for what."""
+    """Return preflight's result. If a run would wait before it refuses, the first finding says for what.
+
+    `holder` is the refusal message to use if another run holds the Lease, else None.
+    """
     result = preflight(poll, lease_state, newer_run=None, holder=holder)
-    missing_gate = gate_of(poll.snapshot).missing if poll.parameters.enforce else ""
-    if missing_gate and result.decision in (Decision.ROLL, Decision.REFUSED):
-        return refuse_without_gate(poll, missing_gate)
+    if poll.parameters.enforce:
+        why_gate_is_missing = gate_of(poll.snapshot).missing
+        if why_gate_is_missing and result.decision in (Decision.ROLL, Decision.REFUSED):
+            return refuse_without_gate(poll, why_gate_is_missing)
 
     stale_status = _why_status_is_stale(poll)
     if result.decision is Decision.ROLL and stale_status:  # the run would start, and then wait
         return replace(Result.failed(Exit.REFUSED, *stale_status), decision=result.decision)
 
-    wait_finding = wait_before_refusing(poll, lease_state) if result.exit is Exit.REFUSED else None
+    if result.exit is not Exit.REFUSED:
+        return result
+    wait_finding = wait_before_refusing(poll, lease_state)
     if wait_finding is None:
         return result
     leading_finding = replace(wait_finding, text=f"a run would be {wait_finding.text}")
@@ -47,9 +53,12 @@ def preflight_now(poll: Poll, lease_state: LeaseState, holder: str | None) -> Re
 
 
 def check_budget_now(poll: Poll) -> Result:
-    """Return whether the unavailability budgets are known to hold."""
+    """Return a success if the unavailability budgets are known to be met, and otherwise a refusal."""
     findings = [*check_pools_exist(poll), *_why_status_is_unknown(poll), *find_budget_violations(poll)]
-    findings = findings or _missing_replica_findings(poll) or _permits_over_budget(poll)
+    if not findings:
+        findings = _missing_replica_findings(poll)
+    if not findings:
+        findings = _permits_over_budget(poll)
     if findings:
         return Result.failed(Exit.REFUSED, *prepend_remedies(suggest_remedies(poll), findings))
     return Result(Exit.DONE, "; ".join(counts.describe() for counts in count_budgets(poll)))
@@ -129,9 +138,15 @@ def why_unsettled(poll: Poll, lease_state: LeaseState) -> list[Finding]:
         return list(result.findings)
 
     poll = replace(poll, run_state=with_history(poll.run_state, lease_state))
+    return [_work_in_progress_finding(poll)]
+
+
+def _work_in_progress_finding(poll: Poll) -> Finding:
+    """Describe what is still going on in a cluster that preflight neither refuses nor finds converged."""
     scopes = poll.scopes_with_pools
     open_records = replacements_to_await(poll, scopes[-1])
-    causes = [*describe_unfinished(poll.snapshot, scopes), *(f"{record} is open" for record in open_records)]
+    causes = list(describe_unfinished(poll.snapshot, scopes))
+    causes += [f"{record} is open" for record in open_records]
     default_text = f"a machine has changed within the last {format_duration(SETTLE_PERIOD)}, or is being updated"
     text = "; ".join(causes) or default_text
 
@@ -139,7 +154,7 @@ def why_unsettled(poll: Poll, lease_state: LeaseState) -> list[Finding]:
     needs_a_run = open_records or any(is_outdated(poll.snapshot, pool) for pool in poll.pools)
     if poll.parameters.enforce and needs_a_run and not suggestions:
         suggestions = (new_run_remedy(commands.submit(poll), text="if no run is active, start one"),)
-    return [Finding(rule="", text=text, remedies=suggestions)]
+    return Finding(rule="", text=text, remedies=suggestions)
 
 
 def describe_settled(poll: Poll) -> str:

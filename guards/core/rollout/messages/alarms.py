@@ -27,7 +27,7 @@ def wait_step_alarms(poll: Poll) -> Iterator[Message]:
     """Yield every alarm that applies at this poll. The sender delivers each key only once."""
     check_machines = commands.check_machines(poll)
     machines = exclude_deleting(poll.snapshot.machines)
-    down = [machine for machine in machines if is_down(machine, poll) and _should_serve(machine, poll)]
+    down = [machine for machine in machines if is_down(machine, poll) and _should_be_up(machine, poll)]
     for machine in down:
         if machine.maintenance_marks:
             continue  # an operator has taken it down
@@ -39,7 +39,8 @@ def wait_step_alarms(poll: Poll) -> Iterator[Message]:
     budget_violations = list(find_budget_violations(poll))
     if budget_violations and (down or poll.snapshot.whole):
         note = Finding(rule="", text="the run keeps waiting, and grants no permit")
-        causes = prepend_remedies(suggest_remedies(poll, active=True) or [check_machines], [*budget_violations, note])
+        remedies = suggest_remedies(poll, active=True) or (check_machines,)
+        causes = prepend_remedies(remedies, [*budget_violations, note])
         last_failure_date = max(map(_failure_date, down), default="")
         yield urgent_message(poll, f"budget {last_failure_date}", *causes)
 
@@ -51,12 +52,14 @@ def _stall_alarm(poll: Poll, budget_violations: list[Finding]) -> Message:
     """Return the daily reminder for a run that stays held although it has no deliberate wait."""
     days_held = held_duration(poll) // REMINDER_INTERVAL
     key = f"held {poll.run_state.held_since} {days_held}"
-    reasons = [*budget_violations, *check_budget_left(poll)] or outline_gate(poll)
-    causes = prepend_remedies([*suggest_remedies(poll, active=True), commands.see_explain(poll)], reasons)
+    budget_problems = [*budget_violations, *check_budget_left(poll)]
+    reasons = budget_problems or outline_gate(poll)
+    remedies = [*suggest_remedies(poll, active=True), commands.see_explain(poll)]
+    causes = prepend_remedies(remedies, reasons)
     return urgent_message(poll, key, *causes, lead=describe_held_since(poll))
 
 
-def _should_serve(machine: Machine, poll: Poll) -> bool:
+def _should_be_up(machine: Machine, poll: Poll) -> bool:
     """Return whether the machine is expected to be up: it is neither starting nor surplus."""
     return not may_be_starting(machine, poll) and machine.uid not in spare_worker_uids(poll)
 
@@ -66,4 +69,6 @@ def _failure_date(machine: Machine) -> str:
 
     The time of day is left out, so that a machine that fails repeatedly is reported only once a day.
     """
-    return f"{machine.ready_since or machine.created_at:%F}"
+    # `ready_since` is the last change of the Ready condition, also if that change was to False.
+    failed_at = machine.ready_since or machine.created_at
+    return f"{failed_at:%F}"

@@ -31,8 +31,11 @@ def deadline_warnings(
 
     `used` is the run's time so far, and `left` the caller's own estimate of the rest.
     """
-    is_assumed = left is None and not any(poll.run_state.replacement_times.values())
-    left = _estimate_time_left(poll) if left is None else left
+    is_assumed = False
+    if left is None:
+        is_assumed = not any(poll.run_state.replacement_times.values())
+        left = _estimate_time_left(poll)
+
     if poll.parameters.repair or not deadline:
         return
     if not left or used + left <= deadline:
@@ -59,7 +62,10 @@ def workflow_size_warnings(poll: Poll, done: int) -> Iterator[Finding]:
         return
 
     machine_bytes = {pool: bytes_per_machine(poll.parameters, pool_key_of(pool)) for pool in pending}
-    free_bytes = MAX_ROUNDS_BYTES - done * max(machine_bytes.values())
+    # The pools of the replaced machines are not known here, so assume the largest size for each.
+    used_bytes = done * max(machine_bytes.values())
+    free_bytes = MAX_ROUNDS_BYTES - used_bytes
+
     fitting_count = 0
     for pool, count in pending.items():
         # A full Workflow stops only a machine that needs hooks.

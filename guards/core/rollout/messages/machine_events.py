@@ -98,9 +98,12 @@ def _changes_of_machine(
         was_starting = previous is None or previous.state is MachineState.STARTING
         created_at = current.created if was_starting else None
         ready_at = current.ready if was_starting else None
-        yield MachineChanged(at, name, current.state, current.scope, current.pool, created_at, ready_at)
+        yield MachineChanged(at, name, current.state, current.scope, current.pool, created=created_at, ready=ready_at)
 
-    last_reason = previous.reason if previous and not has_changed else ""
+    # After a change of state, the reason is reported again even if it is the same.
+    last_reason = ""
+    if previous and not has_changed:
+        last_reason = previous.reason
     if current.reason != last_reason:
         yield MachineWaiting(at, name, current.reason)
 
@@ -112,11 +115,13 @@ def replacement_events(poll: Poll, before: Records, after: Records) -> Iterator[
     """
     open_before = {record.name: record for record in before.replacements if record.departed_at}
     open_after = {record.name: record for record in after.replacements if record.departed_at}
-    latest = {record.name: record for record in tracked_records(poll).replacements}
+    tracked = {record.name: record for record in tracked_records(poll).replacements}
 
-    for name in sorted(open_before.keys() ^ open_after.keys()):
-        record = open_after.get(name) or latest.get(name) or open_before[name]
+    opened_or_closed = set(open_before).symmetric_difference(open_after)
+    for name in sorted(opened_or_closed):
         has_opened = name in open_after
+        # A replacement that has closed at this poll is still tracked, in a newer state than `before` has.
+        record = open_after[name] if has_opened else tracked.get(name, open_before[name])
         yield ReplacementChanged(
             at=poll.now,
             open=has_opened,

@@ -52,8 +52,9 @@ def is_down_unexpectedly(machine: Machine, poll: Poll) -> bool:
         return False
 
     newest_creation_times = poll.snapshot.memoize(_newest_by_pool)
-    is_current = not machine.outdated or machine.created_at == newest_creation_times[machine.scope, machine.pool]
-    return not (is_current and is_young(machine, poll))
+    if machine.outdated and machine.created_at != newest_creation_times[machine.scope, machine.pool]:
+        return True
+    return not is_young(machine, poll)  # a young machine is still within its time to start up
 
 
 def may_come_back(machine: Machine, poll: Poll) -> bool:
@@ -63,7 +64,9 @@ def may_come_back(machine: Machine, poll: Poll) -> bool:
     Waiting is safe because the gate blocks removals meanwhile.
     """
     failed_recently = bool(machine.node) and ready_condition_age(machine, poll) < poll.parameters.repair_after
-    return poll.parameters.enforce and (failed_recently or machine.uid in spare_worker_uids(poll))
+    if not poll.parameters.enforce:
+        return False
+    return failed_recently or machine.uid in spare_worker_uids(poll)
 
 
 def _may_be_rebooting(machine: Machine, poll: Poll) -> bool:
@@ -77,4 +80,5 @@ def _may_be_rebooting(machine: Machine, poll: Poll) -> bool:
 def _newest_by_pool(snapshot: Snapshot) -> dict[tuple[Scope, str], datetime]:
     """Return the creation time of each pool's newest machine that is not deleting."""
     oldest_first = sorted(exclude_deleting(snapshot.machines), key=lambda machine: machine.created_at)
+    # A later entry overwrites an earlier one, so each pool keeps its newest.
     return {(machine.scope, machine.pool): machine.created_at for machine in oldest_first}

@@ -33,6 +33,7 @@ def _apply_exemption(snapshot: Snapshot, pool: Pool) -> Snapshot:
     exempt, because the workers must still wait for it.
     """
     if pool.scope is Scope.CONTROL_PLANE:
+        # `ungated` says why the admission policy does not cover the pool, which is no problem if it is exempt.
         return _with_pool(snapshot, replace(pool, exempt=True, ungated=""))
 
     other_pools = [other for other in snapshot.pools if other.uid != pool.uid]
@@ -50,20 +51,32 @@ def _apply_strategy(snapshot: Snapshot, pool: Pool) -> Snapshot:
     The machines of an OnDelete pool are marked as up to date, because an operator replaces them. They still count
     against the unavailability budget, and their replacements are tracked.
     """
-    if pool.strategy.type != "OnDelete":
-        wrong = "; ".join(finding.text for finding in check_pool_strategy(pool))
-        return snapshot if wrong == pool.wrong_strategy else _with_pool(snapshot, replace(pool, wrong_strategy=wrong))
+    if pool.strategy.type == "OnDelete":
+        return _mark_up_to_date(snapshot, pool)
 
+    wrong = "; ".join(finding.text for finding in check_pool_strategy(pool))
+    return snapshot if wrong == pool.wrong_strategy else _with_pool(snapshot, replace(pool, wrong_strategy=wrong))
+
+
+def _mark_up_to_date(snapshot: Snapshot, pool: Pool) -> Snapshot:
+    """Return the snapshot with nothing outdated in this pool. `left_to_delete` counts the machines that were."""
     outdated_uids = {machine.uid for machine in snapshot.machines_in(pool) if machine.outdated}
     if not outdated_uids and not pool.unfinished:
         return snapshot
 
     sets = tuple(replace(machine_set, outdated=False) for machine_set in pool.sets)
-    snapshot = _with_pool(snapshot, replace(pool, unfinished=(), sets=sets, left_to_delete=len(outdated_uids)))
-    machines = tuple(
-        replace(machine, outdated=()) if machine.uid in outdated_uids else machine for machine in snapshot.machines
-    )
-    return replace(snapshot, machines=machines, notes=(*snapshot.notes, *describe_on_delete_pools(snapshot, pool.uid)))
+    pool = replace(pool, unfinished=(), sets=sets, left_to_delete=len(outdated_uids))
+    snapshot = _with_pool(snapshot, pool)
+
+    machines = []
+    for machine in snapshot.machines:
+        if machine.uid in outdated_uids:
+            machines.append(replace(machine, outdated=()))
+        else:
+            machines.append(machine)
+
+    new_notes = describe_on_delete_pools(snapshot, pool.uid)
+    return replace(snapshot, machines=tuple(machines), notes=(*snapshot.notes, *new_notes))
 
 
 def describe_on_delete_pools(snapshot: Snapshot, uid: str = "") -> list[str]:
@@ -71,7 +84,9 @@ def describe_on_delete_pools(snapshot: Snapshot, uid: str = "") -> list[str]:
 
     If `uid` is given, only the pool with that UID is considered.
     """
-    pools = (pool for pool in snapshot.pools if pool.left_to_delete and uid in ("", pool.uid))
+    pools = [pool for pool in snapshot.pools if pool.left_to_delete]
+    if uid:
+        pools = [pool for pool in pools if pool.uid == uid]
     return [f"{pool} is OnDelete and keeps {pool.left_to_delete} outdated until you delete them" for pool in pools]
 
 

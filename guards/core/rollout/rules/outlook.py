@@ -74,8 +74,11 @@ def has_work_left(poll: Poll) -> bool:
 
 def scope_for_next_run(poll: Poll) -> Scope:
     """Return the smallest scope that covers the work that is left."""
-    scopes = {turn.pool.scope for turn in plan(poll)} | {record.scope for record in open_replacements(poll)}
-    return Scope.WORKERS if scopes == {Scope.WORKERS} or poll.snapshot.unsupported_control_plane else Scope.ALL
+    scopes = {turn.pool.scope for turn in plan(poll)}
+    scopes.update(record.scope for record in open_replacements(poll))
+    if scopes == {Scope.WORKERS} or poll.snapshot.unsupported_control_plane:
+        return Scope.WORKERS
+    return Scope.ALL
 
 
 def _has_due_hooks(poll: Poll) -> bool:
@@ -98,16 +101,25 @@ def find_dead_end(poll: Poll, step: Scope = Scope.WORKERS) -> Finding | None:
         return retry_refusal
 
     next_turn = _find_next_turn(poll, step)
-    if next_turn and next_turn.hold and next_turn.ends_run:
-        # Some holds let the run finish the current replacement before they end it.
-        is_postponed = look_up_rule(next_turn.hold.rule).completes_machine and is_any_unavailable(poll)
-        if not is_postponed:
-            ending = replace(next_turn.hold, subject=str(next_turn.pool))
-            return with_revert_retry(poll, ending) if ending.rule == "new-run" else ending
+    if next_turn and (hold := _find_fatal_hold(poll, next_turn)):
+        return hold
 
     if any(count_blocked_replicas(poll, pool) for pool in poll.pools):
         return next(control_plane_run_holds(poll), None)
     return next(_repairs_of_another_run(poll, next_turn), None)
+
+
+def _find_fatal_hold(poll: Poll, turn: Turn) -> Finding | None:
+    """Return the pool's hold if it ends the run now, or else None."""
+    if not turn.hold or not turn.ends_run:
+        return None
+    if look_up_rule(turn.hold.rule).completes_machine and is_any_unavailable(poll):
+        return None  # this hold lets the run finish the current replacement first
+
+    hold = replace(turn.hold, subject=str(turn.pool))
+    if hold.rule == "new-run":
+        return with_revert_retry(poll, hold)
+    return hold
 
 
 def _find_next_turn(poll: Poll, step: Scope) -> Turn | None:
@@ -179,7 +191,10 @@ def _waits_for_repair(poll: Poll, next_turn: Turn | None, repair: Removal) -> bo
     if next_turn.waits and next_turn.waits[0].urgent:
         return True
 
-    rule = next_turn.hold.rule if next_turn.hold else None
+    if not next_turn.hold:
+        return False
+    rule = next_turn.hold.rule
     if rule == "replacement":
         return takes_only_failed_successors(poll, repair)
+    # A failed machine of another scope uses this pool's budget only if the whole cluster shares one.
     return rule == "budget" and poll.parameters.budget_scope is BudgetScope.CLUSTER

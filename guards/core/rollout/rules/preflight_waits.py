@@ -2,6 +2,8 @@
 
 A run may start at an unlucky moment: two workers are rebooting, a pool is scaling up, or the workload API is briefly
 unreachable. Too many machines then seem to be down, but that passes by itself, so preflight waits for a limited time.
+
+A cluster is "at rest" if it has nothing to roll out.
 """
 
 from datetime import datetime, timedelta
@@ -40,7 +42,8 @@ def wait_before_refusing(poll: Poll, lease_state: LeaseState) -> Finding | None:
         return None  # it expects machines to be down
 
     down = [machine for machine in exclude_deleting(poll.machines) if counts_as_down(machine, poll)]
-    deadline = poll.run_state.started_at + max(map(poll.progress_timeout, poll.scopes))
+    longest_timeout = max(poll.progress_timeout(scope) for scope in poll.scopes)
+    deadline = poll.run_state.started_at + longest_timeout
     if at_rest:
         return _wait_at_rest(poll, lease_state, down, deadline)
     return _wait_for_budget(poll, lease_state, down, deadline)
@@ -65,7 +68,8 @@ def _wait_for_status(poll: Poll) -> Finding | None:
 
     started_at = poll.run_state.started_at
     if is_unreachable(poll.snapshot):
-        until = (poll.run_state.outage_since or started_at) + WORKLOAD_OUTAGE_LIMIT
+        outage_since = poll.run_state.outage_since or started_at
+        until = outage_since + WORKLOAD_OUTAGE_LIMIT
     elif poll.now - started_at < STALE_LIMIT:
         until = started_at + STALE_LIMIT
     else:
@@ -95,7 +99,8 @@ def _wait_for_budget(poll: Poll, lease_state: LeaseState, down: list[Machine], d
     downtimes = [ready_condition_age(machine, poll) for machine in down if may_come_back(machine, poll)]
     # Stop waiting once the machine that failed last has been down for `repairAfter`, and so counts as broken.
     if downtimes:
-        deadline = min(deadline, poll.now + (poll.parameters.repair_after - min(downtimes)))
+        time_until_broken = poll.parameters.repair_after - min(downtimes)
+        deadline = min(deadline, poll.now + time_until_broken)
     return _wait_finding(poll, f"{join_machine_names(down)} to come back, as after a reboot", deadline)
 
 
@@ -104,13 +109,17 @@ def _wait_finding(poll: Poll, awaited: str, until: datetime) -> Finding:
 
     `until` is on the pod's clock. It is shown without seconds, so that the text does not change at every poll.
     """
-    shown_until = until + poll.snapshot.server_ahead + timedelta(minutes=1)
+    server_until = until + poll.snapshot.server_ahead
+    shown_until = server_until + timedelta(minutes=1)  # round up, because the seconds are cut off
     gate_note = "; the gate stays closed meanwhile" if poll.parameters.enforce else ""
 
-    suggestions = suggest_remedies(poll, active=True) if any(find_budget_violations(poll)) else ()
-    run_remedies = tuple(remedy for remedy in suggestions if remedy.ends_with_a_run and not remedy.is_last_resort)
     text = f"waiting for {awaited}, at most until {shown_until:%H:%M} UTC{gate_note}"
-    return Finding(rule="", text=text, remedies=run_remedies[:1])
+
+    if any(find_budget_violations(poll)):
+        for remedy in suggest_remedies(poll, active=True):
+            if remedy.ends_with_a_run and not remedy.is_last_resort:
+                return Finding(rule="", text=text, remedies=(remedy,))
+    return Finding(rule="", text=text)
 
 
 def _may_recover(counts: BudgetCounts, poll: Poll) -> bool:
@@ -130,13 +139,24 @@ def _may_recover(counts: BudgetCounts, poll: Poll) -> bool:
     return lost_count <= counts.allowed and members_down <= budget_of(poll, Scope.CONTROL_PLANE)
 
 
+def _count_added_replicas(poll: Poll, lease_state: LeaseState) -> int:
+    """Count the replicas that the pools have gained since the last run recorded their sizes."""
+    if lease_state.progress is None:
+        return 0
+
+    added_count = 0
+    for pool in poll.pools:
+        if recorded_pool := lease_state.progress.pinned.get(pool.uid):
+            added_count += max(0, pool.replicas - recorded_pool.replicas)
+    return added_count
+
+
 def _is_growing(counts: BudgetCounts, poll: Poll, lease_state: LeaseState) -> bool:
     """Return whether the unavailability budget is exceeded only because of a scale-up since the last run.
 
     That is the case if the budget is met once the added machines that are still starting are left out of the count.
     """
-    pinned = lease_state.progress.pinned if lease_state.progress else {}
-    added_count = sum(max(0, pool.replicas - pinned[pool.uid].replicas) for pool in poll.pools if pool.uid in pinned)
+    added_count = _count_added_replicas(poll, lease_state)
     starting_count = sum(may_be_starting(machine, poll) for machine in exclude_deleting(counts.not_ready))
     # In enforce mode the gate stays closed meanwhile, so it is safe to attribute all starting machines to a scale-up.
     if poll.parameters.enforce:
