@@ -79,6 +79,7 @@ def _simulate_pool(attempt: RepairAttempt) -> Pool:
         pool = replace(pool, removal_order=tuple(targets_first))
     if attempt.changes_template:
         old_sets = [replace(machine_set, outdated=True) for machine_set in pool.sets]
+        # This stands for the MachineSet that Cluster API would create. Its name and UID are placeholders.
         new_set = MachineSet("new", "new", generation=1, replicas=0, outdated=False)
         pool = replace(pool, sets=(*old_sets, new_set))
     return pool
@@ -103,7 +104,8 @@ def _without_records(snapshot: Snapshot, closed: tuple[Replacement, ...]) -> Sna
         return snapshot
     closed_names = {record.name for record in closed}
     still_open = tuple(record for record in gate.records.replacements if record.name not in closed_names)
-    return replace(snapshot, gate=replace(gate, records=replace(gate.records, replacements=still_open)))
+    records = replace(gate.records, replacements=still_open)
+    return replace(snapshot, gate=replace(gate, records=records))
 
 
 def count_surplus(poll: Poll, pool: Pool) -> int:
@@ -117,10 +119,16 @@ def has_reusable_host(poll: Poll, machine: Machine) -> bool:
 
 
 def machines_awaiting_host(poll: Poll, pool: Pool) -> list[Machine]:
-    """Return the machines that wait for a host, less those that an earlier scale-down accounts for."""
+    """Return the machines that wait for a host.
+
+    For each machine that the pool has beyond its replicas, one is left out, because the pool needs one host fewer.
+    """
     waiting = []
     for machine in exclude_deleting(poll.snapshot.machines_in(pool)):
-        if never_had_a_node(machine) and not machine.awaits_bootstrap_data and not is_starting(poll, machine):
+        if not never_had_a_node(machine) or machine.awaits_bootstrap_data:
+            continue
+        if not is_starting(poll, machine):
             waiting.append(machine)
-    scaled_away = max(count_surplus(poll, pool), 0)
-    return waiting[scaled_away:]
+
+    surplus = max(count_surplus(poll, pool), 0)
+    return waiting[surplus:]

@@ -34,7 +34,8 @@ def attempt_as_remedy(poll: Poll, attempt: RepairAttempt) -> Remedy:
     """Return the remedy that carries out the attempt."""
     run_poll, scaled_pool = simulate_attempt(poll, attempt)
     named_machines = run_poll.parameters.repair_machines
-    goal = _describe_goal(poll, attempt, named_machines, shrinks=count_surplus(poll, scaled_pool) > 0)
+    shrinks = count_surplus(poll, scaled_pool) > 0
+    goal = _describe_goal(poll, attempt, named_machines, shrinks=shrinks)
     submit = Step(f"start a repair run to {goal}", commands.submit_named_machines(run_poll))
     instructions = list(_instructions_before_the_run(poll, attempt, named_machines))
     instructions.append([submit])
@@ -58,14 +59,18 @@ def _instructions_before_the_run(
     An instruction is a list of steps with the same text, because it can need several commands.
     """
     pool = attempt.pool
-    if attempt.marks_targets and (marks := list(_marking_commands(poll, attempt))):
-        yield [Step(f"make {join_machine_names(attempt.targets)} go first", command) for command in marks]
+    if attempt.marks_targets:
+        text = f"make {join_machine_names(attempt.targets)} go first"
+        marking_steps = [Step(text, command) for command in _marking_commands(poll, attempt)]
+        if marking_steps:
+            yield marking_steps
     if attempt.changes_template:
         commit = f"change the template of {pool} in git, or set its rollout.after"
         yield [Step(f"{commit}, so that all its machines are outdated")]
     if attempt.replica_change:
         replicas = pool.replicas + attempt.replica_change
-        yield [Step(f"set replicas of {pool} to {replicas} in git{_scaling_note(poll, attempt, named_machines)}")]
+        note = _scaling_note(poll, attempt, named_machines)
+        yield [Step(f"set replicas of {pool} to {replicas} in git{note}")]
     for record in attempt.records_to_close:
         yield [Step(commands.describe_closing(record), commands.close_replacement(poll, record))]
 
@@ -126,7 +131,9 @@ def _describe_condition(poll: Poll, attempt: RepairAttempt, named_machines: Sequ
 
     if checks_for_pools(poll, [pool_key_of(attempt.pool)]) and not holds_no_data(poll, target):
         conditions.append("the checks pass")
-    return f"if {' and '.join(conditions)}, " if conditions else ""
+    if not conditions:
+        return ""
+    return f"if {' and '.join(conditions)}, "
 
 
 def _machine_with_lost_host(poll: Poll, attempt: RepairAttempt, named_machines: Sequence[str]) -> Machine | None:
@@ -134,8 +141,10 @@ def _machine_with_lost_host(poll: Poll, attempt: RepairAttempt, named_machines: 
     target = attempt.targets[0]
     if not attempt.scales_down or has_reusable_host(poll, target):
         return None
-    if named_machines and (hostless := machines_awaiting_host(poll, attempt.pool)):
-        return hostless[0]  # it can take the host that the target frees
+    if named_machines:
+        awaiting_host = machines_awaiting_host(poll, attempt.pool)
+        if awaiting_host:
+            return awaiting_host[0]  # it can take the host that the target frees
     return target
 
 

@@ -37,8 +37,10 @@ from guards.parameters import Scope
 from guards.shared.remedies import Remedy
 
 MAX_OFFERS = 3
+"""How many alternative repair runs the operator is shown at most."""
 
 _Targets = tuple[Machine, ...]
+"""The failed machines that one attempt is to remove."""
 
 
 def suggest_repair_runs(poll: Poll) -> Iterator[Remedy]:
@@ -58,11 +60,18 @@ def suggest_repair_runs(poll: Poll) -> Iterator[Remedy]:
 
 def _failed_replacements(poll: Poll) -> tuple[Replacement, ...]:
     """Return the replacements of workers whose successor has failed, and that an operator can close."""
-    workers = poll.snapshot.machines_of(Scope.WORKERS)
-    down = {worker.name for worker in workers if is_down(worker, poll) and not is_starting(poll, worker)}
-    stored = {record.name for record in gate_of(poll.snapshot).records.replacements}
-    closable = [record for record in open_replacements(poll) if record.name in stored and record.gone_at]
-    return tuple(record for record in closable if record.successor in down)
+    failed_names = set()
+    for worker in poll.snapshot.machines_of(Scope.WORKERS):
+        if is_down(worker, poll) and not is_starting(poll, worker):
+            failed_names.add(worker.name)
+
+    stored_names = {record.name for record in gate_of(poll.snapshot).records.replacements}
+    failed_records = []
+    for record in open_replacements(poll):
+        is_closable = record.name in stored_names and record.gone_at is not None
+        if is_closable and record.successor in failed_names:
+            failed_records.append(record)
+    return tuple(failed_records)
 
 
 def _search_pools(poll: Poll, named_machines: Sequence[str], to_close: tuple[Replacement, ...]) -> list[RepairAttempt]:
@@ -100,6 +109,7 @@ def _commit_variants(poll: Poll, base: RepairAttempt, down: list[Machine]) -> It
     """Yield `base`, and then the variants that need a commit: a new template, an undone scale-down, or both."""
     pool = base.pool
     is_rolling_out = any(machine_set.outdated and machine_set.replicas for machine_set in pool.sets)
+    # While an up-to-date machine is down, Cluster API replaces no other. A new template outdates that machine too.
     new_template_may_help = is_rolling_out and not all(machine.outdated for machine in down)
     yield base
     if new_template_may_help:
@@ -121,27 +131,38 @@ def _target_variants(
     """
     empty = tuple(machine for machine in down if holds_no_data(poll, machine))
     with_data = [machine for machine in down if machine not in empty]
-    # The operator's choice comes first: the named machines, and then the marked ones.
-    with_data.sort(key=lambda machine: (machine.name not in named_machines, not machine.goes_first))
+    with_data.sort(key=lambda machine: _operator_preference(machine, named_machines))
     lacks_a_host = bool(machines_awaiting_host(poll, base.pool))
 
     scale_downs = []
     if not base.replica_change and _may_shrink(poll, base.pool):
         # A scale-down makes sense if a host seems dead, or if another machine is waiting for a free host.
-        dispensable = [(machine,) for machine in with_data[:MAX_OFFERS] if machine.kubelet_silent or lacks_a_host]
-        scale_downs = _attempts_for_targets(replace(base, replica_change=-1), empty, *dispensable)
+        groups = [empty]
+        for machine in with_data[:MAX_OFFERS]:
+            if machine.kubelet_silent or lacks_a_host:
+                groups.append((machine,))
+        scale_downs = _attempts_for_targets(replace(base, replica_change=-1), groups)
 
-    if count_surplus(poll, base.pool) > base.replica_change:  # a scale-down is pending already
-        yield _attempts_for_targets(base, empty, *_scale_down_targets(with_data, named_machines))
+    is_scale_down_pending = count_surplus(poll, base.pool) > base.replica_change
+    if is_scale_down_pending:
+        alternatives = _scale_down_targets(with_data, named_machines)
+        yield _attempts_for_targets(base, [empty, *alternatives])
         if lacks_a_host:
             yield scale_downs
     else:
         empty_and_outdated = tuple(machine for machine in empty if machine.outdated)
         replaceable = _replacement_targets(base, with_data, named_machines)
-        yield _attempts_for_targets(base, empty_and_outdated, replaceable) + scale_downs
+        replacements = _attempts_for_targets(base, [empty_and_outdated, replaceable])
+        yield replacements + scale_downs
 
 
-def _attempts_for_targets(base: RepairAttempt, *groups: _Targets) -> list[RepairAttempt]:
+def _operator_preference(machine: Machine, named_machines: Sequence[str]) -> tuple[bool, bool]:
+    """Return a sort key that puts named machines first, and then those with the `delete-machine` annotation."""
+    return machine.name not in named_machines, not machine.goes_first
+
+
+def _attempts_for_targets(base: RepairAttempt, groups: Sequence[_Targets]) -> list[RepairAttempt]:
+    """Return a copy of `base` for each group that has any targets."""
     return [replace(base, targets=group) for group in groups if group]
 
 
@@ -150,8 +171,13 @@ def _scale_down_targets(with_data: list[Machine], named_machines: Sequence[str])
     chosen = tuple(machine for machine in with_data if machine.name in named_machines)
     if not chosen:
         chosen = tuple(machine for machine in with_data if machine.goes_first)
-    alternatives = [(machine,) for machine in with_data[:MAX_OFFERS] if (machine,) != chosen]
-    return [chosen, *alternatives]
+
+    alternatives = [chosen]
+    for machine in with_data[:MAX_OFFERS]:
+        single_target = (machine,)
+        if single_target != chosen:
+            alternatives.append(single_target)
+    return alternatives
 
 
 def _replacement_targets(base: RepairAttempt, with_data: list[Machine], named_machines: Sequence[str]) -> _Targets:
@@ -194,7 +220,8 @@ def _attempts_with_a_permit(poll: Poll, candidates: list[RepairAttempt]) -> list
 
 def _without_needless_scaling(poll: Poll, attempts: list[RepairAttempt]) -> list[RepairAttempt]:
     """Leave out a scale-down that is only a means to remove an empty worker, if another attempt does that directly."""
-    if not any(not attempt.scales_down and holds_no_data(poll, attempt.targets[0]) for attempt in attempts):
+    direct_attempts = [attempt for attempt in attempts if not attempt.scales_down]
+    if not any(holds_no_data(poll, attempt.targets[0]) for attempt in direct_attempts):
         return attempts
 
     useful_attempts = []

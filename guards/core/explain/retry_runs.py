@@ -44,7 +44,9 @@ NO_FAILING_CHECK = "no-failing-check"
 def suggest_retries(poll: Poll, records: Iterable[Replacement], *, active: bool = False) -> tuple[Remedy, ...]:
     """Return the retry of each record's successor that may hold data, if no other machine is missing.
 
-    If workers are missing that Cluster API holds back for the control plane's upgrade, return how to get them.
+    Cluster API creates no worker during a control-plane upgrade. If that is why a machine is missing, return the
+    remedy that lets Cluster API create it instead.
+
     `active` means that a run is in progress, behind which the retry would queue.
     """
     remedies: list[Remedy] = []
@@ -103,22 +105,30 @@ def _build_retry(poll: Poll, record: Replacement, pool: Pool, successor: Machine
 
     steps += _marking_steps(poll, record, pool, successor)
     if needs_shutdown:
-        delay = format_duration(poll.parameters.repair_after)
-        text = f"take {successor.name} down by stopping its kubelet or its host, so that Cluster API asks for it first"
-        steps.append(Step(f"{text}; a run removes it after {delay}"))
+        steps.append(_shutdown_step(poll, successor))
 
     if active:
         steps.append(stop_run_step(poll))
     elif commits:
         steps.append(Step("stop the active run, if the commit has started one", commands.cli(poll, "stop")))
-    steps.append(_submit_step(poll, successor, defers_checks=needs_shutdown or not record.awaits_only_workloads))
+    # A successor that is taken down can fail even the checks that it has already passed.
+    defers_checks = needs_shutdown or not record.awaits_only_workloads
+    steps.append(_submit_step(poll, successor, defers_checks=defers_checks))
 
     retry = _as_remedy(poll, record, successor, steps)
     if commits or needs_shutdown:
         return retry
     if _is_reverted(poll, pool, successor) and _is_best_first_remedy(poll, record, successor):
-        return replace(retry, purpose=Purpose.FINISH)
+        return replace(retry, purpose=Purpose.FINISH)  # only the retry is left to do, so it is listed first
     return retry
+
+
+def _shutdown_step(poll: Poll, successor: Machine) -> Step:
+    delay = format_duration(poll.parameters.repair_after)
+    return Step(
+        f"take {successor.name} down by stopping its kubelet or its host, "
+        f"so that Cluster API asks for it first; a run removes it after {delay}"
+    )
 
 
 def _as_remedy(poll: Poll, record: Replacement, successor: Machine, steps: list[Step]) -> Remedy:
@@ -129,9 +139,10 @@ def _as_remedy(poll: Poll, record: Replacement, successor: Machine, steps: list[
         condition += " and its data exists elsewhere"
         loss = Risk.DATA
 
-    opening = replace(steps[0], text=f"{condition}, {steps[0].text}")
-    *before, submit = [opening, *steps[1:]]
-    return new_run_remedy(submit.command, *before, text=submit.text, loss=loss)
+    steps = steps.copy()
+    steps[0] = replace(steps[0], text=f"{condition}, {steps[0].text}")
+    submit = steps.pop()
+    return new_run_remedy(submit.command, *steps, text=submit.text, loss=loss)
 
 
 def _submit_step(poll: Poll, successor: Machine, *, defers_checks: bool) -> Step:
@@ -143,7 +154,8 @@ def _submit_step(poll: Poll, successor: Machine, *, defers_checks: bool) -> Step
     text = f"start a run that replaces {successor.name}"
     if defers_checks:
         text += ", and defers the pending hooks and failing checks"
-    return Step(text, commands.submit_named_machines(simulate_next_run(poll, repair_machines=tuple(names))))
+    retry_poll = simulate_next_run(poll, repair_machines=tuple(names))
+    return Step(text, commands.submit_named_machines(retry_poll))
 
 
 def _is_reverted(poll: Poll, pool: Pool, successor: Machine) -> bool:
@@ -160,12 +172,14 @@ def _is_reverted(poll: Poll, pool: Pool, successor: Machine) -> bool:
     peers = [machine for machine in poll.snapshot.machines_in(pool) if machine is not successor]
     if not peers:
         return True  # nothing tells a revert from a correction here, and the retry finishes either
-    return any(not peer.outdated and spec_applied_at(peer) < spec_applied_at(successor) for peer in peers)
+    up_to_date = [peer for peer in peers if not peer.outdated]
+    return any(spec_applied_at(peer) < spec_applied_at(successor) for peer in up_to_date)
 
 
 def _is_best_first_remedy(poll: Poll, record: Replacement, successor: Machine) -> bool:
     """Return whether nothing is worth trying before the retry."""
-    if gate_of(poll.snapshot).missing or poll.snapshot.cluster.hold is not None or poll.blocking_pauses:
+    has_hold_annotation = poll.snapshot.cluster.hold is not None
+    if gate_of(poll.snapshot).missing or has_hold_annotation or poll.blocking_pauses:
         return False  # the run would be refused
     if any(machine.maintenance_marks for machine in poll.snapshot.machines):
         return False  # the maintenance may be why a check fails, and the retry would wait for its end
@@ -181,22 +195,28 @@ class _Prerequisites(NamedTuple):
     """What the operator must do before Cluster API asks to remove the successor."""
 
     commits: list[str]
+    """The changes to make in git, each worded as an instruction."""
     needs_shutdown: bool
 
 
 def _find_prerequisites(poll: Poll, pool: Pool, successor: Machine) -> _Prerequisites:
     """Return the commit that the retry needs, if any, and whether the successor must also be taken down."""
-    commits = [] if successor.outdated else [f"revert or correct the last change to {pool}"]
     older_sets = _older_sets(pool, successor)
+    commits = []
+    if successor.outdated:
+        another_goes_first = any(machine_set.outdated for machine_set in older_sets)
+    else:
+        commits.append(f"revert or correct the last change to {pool}")
+        another_goes_first = bool(older_sets)  # a correction leaves every older MachineSet outdated
 
-    # If the successor is still up to date, a commit that corrects its spec leaves every older MachineSet outdated.
-    another_goes_first = any(machine_set.outdated or not successor.outdated for machine_set in older_sets)
     if not another_goes_first or is_down(successor, poll):
         return _Prerequisites(commits, needs_shutdown=False)
 
     # An exact revert makes the older MachineSet current again, so that only the successor's is outdated.
     if len(older_sets) == 1 and _can_return_to(poll, pool, older_sets[0]):
-        values = " and ".join(older_sets[0].earlier_values) or "its earlier rollout.after"
+        values = " and ".join(older_sets[0].earlier_values)
+        if not values:  # the template is unchanged
+            values = "its earlier rollout.after"
         return _Prerequisites([f"revert {pool} to {values} in git"], needs_shutdown=False)
     return _Prerequisites(commits, needs_shutdown=True)
 
@@ -204,8 +224,9 @@ def _find_prerequisites(poll: Poll, pool: Pool, successor: Machine) -> _Prerequi
 def _other_commits(poll: Poll, pool: Pool, successor: Machine) -> list[str]:
     """Return the commits that keep Cluster API from removing a second machine, or from delaying the new successor."""
     commits = []
-    if any(successor in removal.machines and len(removal.machines) > 1 for removal in predict_removals(poll, pool)):
-        count = len(exclude_deleting(poll.snapshot.machines_in(pool)))  # a scale-down would take another machine along
+    removals = [removal for removal in predict_removals(poll, pool) if successor in removal.machines]
+    if any(len(removal.machines) > 1 for removal in removals):  # a scale-down would take another machine along
+        count = len(exclude_deleting(poll.snapshot.machines_in(pool)))
         commits.append(f"set replicas of {pool} to {count} until the retry has ended")
     if waits_for_control_plane(poll.snapshot, pool) and not could_join_now(poll.snapshot, pool):
         commits.append("revert the control plane's version, because Cluster API creates no worker before that upgrade")
@@ -262,12 +283,18 @@ def _storage_verifies_copies(poll: Poll, record: Replacement) -> bool:
     precondition `last-copy` covers those. An entry with kept disks expects the data to survive, and looks for no other
     copy.
     """
-    entries = [entry.name for entry in parse_storage(poll.parameters.storage) if entry.disks is Disks.WIPED]
-    if not entries:
+    storage = parse_storage(poll.parameters.storage)
+    wiped_storage_names = {entry.name for entry in storage if entry.disks is Disks.WIPED}
+    if not wiped_storage_names:
         return False
-    if any(waiver.partition("/")[0] in PER_MACHINE_RULES for waiver in poll.parameters.waive):
-        return False
+    for waiver in poll.parameters.waive:
+        waived_rule, _, _object_name = waiver.partition("/")
+        if waived_rule in PER_MACHINE_RULES:
+            return False
 
-    hooks = configured_hooks(poll, record.pool, Phase.AFTER_MACHINE)
-    checks = [check.name.partition("/")[0] for check in checks_for_pools(poll, [record.pool])]
-    return set(entries).issuperset((*hooks, *checks))
+    # A storage entry gives its name to its hooks, and to the part of its checks' names before the slash.
+    deferred_names = set(configured_hooks(poll, record.pool, Phase.AFTER_MACHINE))
+    for check in checks_for_pools(poll, [record.pool]):
+        entry_name, _, _ = check.name.partition("/")
+        deferred_names.add(entry_name)
+    return deferred_names.issubset(wiped_storage_names)

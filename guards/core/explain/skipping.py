@@ -24,8 +24,8 @@ from guards.shared.remedies import Remedy, Risk
 def find_stored_record(poll: Poll, record: Replacement) -> Replacement | None:
     """Return the record as the RolloutPermit has it, or None if it has none for the same removed machine."""
     for stored_record in gate_of(poll.snapshot).records.replacements:
-        is_same = stored_record.name == record.name and stored_record.departed == record.departed
-        if is_same and stored_record.departed_at:
+        is_same_removal = stored_record.name == record.name and stored_record.departed == record.departed
+        if is_same_removal and stored_record.departed_at:
             return stored_record
     return None
 
@@ -34,7 +34,7 @@ def skip_or_close_remedies(poll: Poll, record: Replacement) -> tuple[Remedy, ...
     """Return the remedies that skip a replacement's hooks or workloads, or close it, each with what it discards."""
     successor = find_successor(poll, record)
     if successor and may_come_up(poll, successor):
-        return ()
+        return ()  # the replacement may still complete by itself
     if not record.gone_at:
         return ()  # the old Machine uses the budget with or without a record
 
@@ -93,7 +93,15 @@ def _may_have_served(poll: Poll, machine: Machine) -> bool:
 
 def skip_hooks_remedies(poll: Poll, record: Replacement) -> Iterator[Remedy]:
     """Yield how to skip the hooks of each machine in the record, starting with those that have a round."""
-    for departure in sorted(record.pending, key=lambda departure: find_open_round(poll, departure.machine) is None):
+    with_round = []
+    without_round = []
+    for departure in record.pending:
+        if find_open_round(poll, departure.machine) is None:
+            without_round.append(departure)
+        else:
+            with_round.append(departure)
+
+    for departure in with_round + without_round:
         yield skip_hooks_remedy(poll, record, departure.machine)
 
 

@@ -37,7 +37,9 @@ def cli(poll: Poll, verb: str, flags: str = "") -> str:
 def _namespace_flag(parameters: Parameters) -> str:
     """Return the flag for the Workflows' namespace, or "" if that is the default one."""
     namespace = parameters.workflow_namespace
-    return "" if namespace in ("", "argo") else f"-n {namespace}"
+    if not namespace or namespace == "argo":
+        return ""
+    return f"-n {namespace}"
 
 
 def submit(poll: Poll, flags: str = "", *, scope: Scope | None = None, acknowledge: bool = False) -> str:
@@ -77,8 +79,12 @@ def format_rerun_flags(parameters: Parameters, scope: Scope | None = None, *, ac
 
     Set `acknowledge` to add `--acknowledge` even if this run was started without it.
     """
-    scope = scope or (None if parameters.scope is Scope.ALL else parameters.scope)
-    flags = [f"--scope {scope}"] if scope else []
+    flags = []
+    if scope:
+        flags += [f"--scope {scope}"]
+    elif parameters.scope is not Scope.ALL:
+        flags += [f"--scope {parameters.scope}"]
+
     if parameters.repair:
         flags += ["--repair"]
     elif acknowledge or parameters.acknowledges:
@@ -93,7 +99,9 @@ def kubectl(poll: Poll, arguments: str) -> str:
 
 def talosctl(machines: Iterable[Machine], arguments: str) -> str:
     """Return a talosctl command for these machines. One without an address is listed by its name."""
-    nodes = [machine.addresses[0] if machine.addresses else machine.name for machine in machines]
+    nodes = []
+    for machine in machines:
+        nodes.append(machine.addresses[0] if machine.addresses else machine.name)
     return f"talosctl -n {','.join(nodes)} {arguments}"
 
 
@@ -171,7 +179,9 @@ def unmark_for_deletion(poll: Poll, machine: str) -> str:
 
 def skip_upgrade_wait_remedy(poll: Poll, workers: Pool) -> Remedy:
     """Return the remedy that makes Cluster API create this pool's machines before the control plane is upgraded."""
-    skipped_checks = filter(None, (*workers.skipped_checks, STABLE_CONTROL_PLANE))
+    # The annotation is overwritten, so it must repeat the checks that it already lists.
+    skipped_checks = [check for check in workers.skipped_checks if check]
+    skipped_checks.append(STABLE_CONTROL_PLANE)
     value = shlex.quote(",".join(skipped_checks))
     annotate = f"annotate {MACHINE_DEPLOYMENTS} {workers.name} {SKIP_CHECKS}={value} --overwrite {FLUX_MANAGER_FLAG}"
     text = f"let Cluster API create the machines of {workers} during the control plane's upgrade (undo that afterwards)"
@@ -201,16 +211,23 @@ def unmark_connected(poll: Poll) -> str:
     """
     cluster = poll.snapshot.cluster
     patch = json.dumps({"data": {connected_key(cluster.namespace, cluster.name): None}}, separators=(",", ":"))
-    secret = f"-n {poll.parameters.workflow_namespace} patch secret {KUBECONFIGS_SECRET}"
-    return f"kubectl {secret} --type merge -p {shlex.quote(patch)}"
+    namespace = poll.parameters.workflow_namespace
+    return f"kubectl -n {namespace} patch secret {KUBECONFIGS_SECRET} --type merge -p {shlex.quote(patch)}"
 
 
 def close_replacement(poll: Poll, record: Replacement) -> str:
     """Return the command that deletes an open record. Print `Replacement.discarded_by_closing` with it."""
-    # While no run is active, the stored record can be older than the poll's.
-    stored_records = poll.snapshot.gate.records.replacements if poll.snapshot.gate else ()
-    since = next((stored.since for stored in stored_records if stored.name == record.name), record.since)
+    since = _prefer_stored_record(poll, record).since
     return cli(poll, "gate skip", f"--replacement {record.name} --since {since}")
+
+
+def _prefer_stored_record(poll: Poll, record: Replacement) -> Replacement:
+    """Return the RolloutPermit's version of the record, if it has one. That can be older while no run is active."""
+    if poll.snapshot.gate:
+        for stored_record in poll.snapshot.gate.records.replacements:
+            if stored_record.name == record.name:
+                return stored_record
+    return record
 
 
 def describe_closing(record: Replacement) -> str:

@@ -41,7 +41,8 @@ def _nodes_without_a_baseline(poll: Poll) -> Iterator[str]:
             if not _may_go_soon(poll, turn, removal):
                 continue
             limit = len(removal.machines) + MAX_EXTRA_BASELINES
-            for machine in removal_candidates(poll, turn.pool, removal)[:limit]:
+            likely_machines = removal_candidates(poll, turn.pool, removal)[:limit]
+            for machine in likely_machines:
                 if needs_baseline(poll, removal, machine) and not find_stored_baseline(poll, machine.name):
                     yield machine.node
 
@@ -52,8 +53,9 @@ def _may_go_soon(poll: Poll, turn: Turn, removal: Removal) -> bool:
     if not waits:
         return removal in turn.allowed
 
+    horizon = poll.snapshot.server_time + BASELINE_LEAD_TIME
     for wait in waits:
-        ends_late = wait.until is not None and wait.until > poll.snapshot.server_time + BASELINE_LEAD_TIME
+        ends_late = wait.until is not None and wait.until > horizon
         if wait.suspends or is_failing_check(wait) or ends_late:
             return False
     return True

@@ -33,7 +33,7 @@ def find_stored_baseline(poll: Poll, machine_name: str) -> Baseline | None:
 
 
 def find_baseline(poll: Poll, machine_name: str) -> Baseline | None:
-    """Return the machine's kept baseline, or else one that has just been read."""
+    """Return the machine's stored baseline, or else one that has just been read."""
     if baseline := find_stored_baseline(poll, machine_name):
         return baseline
 

@@ -6,7 +6,6 @@ compares the cluster with the baseline in the background. This module turns the 
 """
 
 from collections.abc import Iterator
-from dataclasses import replace
 
 from guards.core.gate import commands
 from guards.core.gate.conditions.checks import ROUTINE_WAIT_KEY
@@ -89,24 +88,31 @@ def _latest_reading(poll: Poll, record: Replacement) -> ComparisonReading | None
     return poll.snapshot.workloads.comparisons.get(comparison) if comparison else None
 
 
-def _failed_comparison_wait(poll: Poll, record: Replacement, reading: ComparisonReading, about: str) -> Wait:
+def _failed_comparison_wait(poll: Poll, record: Replacement, reading: ComparisonReading, subject: str) -> Wait:
     """Return the wait for a comparison that has found regressions, or could not read the cluster."""
     # A comparison fails at first on every new Node, which must pull its images. So page only after `stuckAfter`.
     is_stuck = poll.now - reading.since >= poll.parameters.stuck_after
-    wait = Wait("workload", "", key=record.name, urgent=is_stuck, about=about)
     stop_waiting = skip_workloads_remedy(poll, record)
     if reading.error:
-        reason = f"{about} cannot be compared"
-        return replace(wait, reason=reason, seen=reading.error, remedies=(connect_cluster_remedy(poll), stop_waiting))
+        return Wait(
+            "workload",
+            f"{subject} cannot be compared",
+            seen=reading.error,
+            key=record.name,
+            remedies=(connect_cluster_remedy(poll), stop_waiting),
+            urgent=is_stuck,
+            about=subject,
+        )
 
-    first, *further_regressions = reading.regressions
-    remedies = list(first.remedies)
+    first_regression, *further_regressions = reading.regressions
+    remedies = list(first_regression.remedies)
     for regression in further_regressions:
-        # The first remedy of each regression is a `kubectl describe`, and one of those is enough. The rest fix claims.
+        # The first remedy of each regression is a `kubectl describe`, and one of those is enough.
+        # The other remedies fix its PersistentVolumeClaims.
         remedies += regression.remedies[1:]
-    remedies += [REVERT_COMMIT_REMEDY, stop_waiting, _waiver_remedy(poll, first)]
+    remedies += [REVERT_COMMIT_REMEDY, stop_waiting, _waiver_remedy(poll, first_regression)]
     reason = "; ".join(regression.text for regression in reading.regressions)
-    return replace(wait, reason=reason, remedies=tuple(remedies))
+    return Wait("workload", reason, key=record.name, remedies=tuple(remedies), urgent=is_stuck, about=subject)
 
 
 def _waiver_remedy(poll: Poll, regression: Regression) -> Remedy:

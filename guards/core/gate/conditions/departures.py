@@ -62,6 +62,7 @@ def with_pending_hooks(poll: Poll, record: Replacement) -> Replacement:
     """Return the record with `permitted` and `pending` updated for this poll."""
     if not configured_hooks(poll, record.pool, Phase.AFTER_MACHINE):
         return replace(record, permitted=None, pending=())
+
     stored_records = gate_of(poll.snapshot).records.replacements
     stored = next((other for other in stored_records if other.name == record.name), None)
     was_pending = stored.pending if stored else ()
@@ -69,7 +70,8 @@ def with_pending_hooks(poll: Poll, record: Replacement) -> Replacement:
 
     pending = [departure for departure in was_pending if not has_finished_after_hooks(poll, record, departure.machine)]
     departed_name = _find_newly_departed(poll, record, stored)
-    if departed_name and all(departure.machine != departed_name for departure in pending):
+    pending_names = {departure.machine for departure in pending}
+    if departed_name and departed_name not in pending_names:
         if permitted and permitted.machine == departed_name:  # its Machine may be gone by now
             pending.append(permitted)
         else:
@@ -90,16 +92,17 @@ def _find_newly_departed(poll: Poll, record: Replacement, stored: Replacement | 
     two polls without a permit, it may have become Ready unseen, and the hooks do run.
     """
     if stored and stored.departed_at:
-        is_already_recorded = (stored.departed_at, stored.departed) == (record.departed_at, record.departed)
+        is_already_recorded = stored.departed_at == record.departed_at and stored.departed == record.departed
         vanished_unseen = stored.permitted is None and find_machine(poll, record.departed) is None
         may_have_served = stored.was_ready or vanished_unseen
         if is_already_recorded or not may_have_served:
             return ""
 
-    machine = find_machine(poll, record.successor) if record.in_place else None
-    permitted = stored.permitted if stored else None
-    if machine and _was_updated(machine, permitted):
-        return machine.name
+    if record.in_place:  # the machine is its own successor
+        machine = find_machine(poll, record.successor)
+        permitted = stored.permitted if stored else None
+        if machine and _was_updated(machine, permitted):
+            return machine.name
     return record.departed
 
 
@@ -119,19 +122,22 @@ def _was_updated(machine: Machine, permitted: Departure | None) -> bool:
     return True
 
 
-def _permitted_departure(poll: Poll, record: Replacement, stored: Departure | None) -> Departure | None:
+def _permitted_departure(poll: Poll, record: Replacement, saved: Departure | None) -> Departure | None:
     """Return the inputs for the `afterMachine` hooks of the Machine that is about to be removed, or None.
 
-    `stored` has the inputs that an earlier poll saved. They are kept if the `beforeMachine` results are no longer
+    `saved` has the inputs that an earlier poll saved. They are kept if the `beforeMachine` results are no longer
     available because the Machine's round has ended: a controller may still use the permit, even after its revocation.
     """
     pool = next((pool for pool in poll.snapshot.pools if pool_key_of(pool) == record.pool), None)
+    # Once the original machine has left, the next one that can leave is its successor.
     name = record.successor if record.departed_at else record.name
     if pool is None or not _is_about_to_go(poll, pool, name):
         return None
     current = build_departure(poll, name)
-    is_saved = stored is not None and stored.machine == name
-    return stored if is_saved and not current.prepared else current
+    if saved is None or saved.machine != name:
+        return current
+    has_hook_results = bool(current.prepared)
+    return current if has_hook_results else saved
 
 
 def _is_about_to_go(poll: Poll, pool: Pool, name: str) -> bool:

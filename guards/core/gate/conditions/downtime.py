@@ -26,7 +26,10 @@ def record_downtimes(poll: Poll) -> RunState:
     if not poll.parameters.enforce:
         return run_state
 
-    elapsed = poll.now - (run_state.looked_at or poll.now)
+    elapsed = timedelta(0)
+    if run_state.looked_at:  # None at a pod's first poll
+        elapsed = poll.now - run_state.looked_at
+
     downtimes = {}
     for machine in filter(_lacks_a_ready_node, find_unavailable_machines(poll.snapshot)):
         last_transition = machine.node_ready_since if machine.node else machine.ready_since
@@ -42,7 +45,10 @@ def record_downtimes(poll: Poll) -> RunState:
 
 
 def _lacks_a_ready_node(machine: Machine) -> bool:
-    return machine.deleting_since is None and not (machine.node and machine.node_ready is Ready.TRUE)
+    """Return whether the machine's Node is absent or not Ready. A machine that is being deleted does not count."""
+    if machine.deleting_since is not None:
+        return False
+    return not machine.node or machine.node_ready is not Ready.TRUE
 
 
 def remaining_watch_time(poll: Poll, machine: Machine) -> timedelta:
@@ -50,7 +56,9 @@ def remaining_watch_time(poll: Poll, machine: Machine) -> timedelta:
 
     The result is zero unless the machine has no Ready Node and counts as broken or degraded.
     """
-    if not _lacks_a_ready_node(machine) or classify_loss(poll, machine) not in (Loss.BROKEN, Loss.DEGRADED):
+    if not _lacks_a_ready_node(machine):
+        return timedelta(0)
+    if classify_loss(poll, machine) not in (Loss.BROKEN, Loss.DEGRADED):
         return timedelta(0)
     recorded = poll.run_state.downtimes.get(machine.uid)
     seen_down_for = recorded.seen if recorded else timedelta(0)

@@ -32,7 +32,9 @@ _FAILURE_TEXTS = {HeartbeatStatus.STALE: "has stopped renewing its Lease", Heart
 
 def record_connection(poll: Poll) -> RunState:
     """Record that the cluster is connected, so that a lost Secret cannot turn the rule off for this run."""
-    return replace(poll.run_state, connected=True) if poll.snapshot.heartbeats else poll.run_state
+    if not poll.snapshot.heartbeats:
+        return poll.run_state
+    return replace(poll.run_state, connected=True)
 
 
 def heartbeat_waits(poll: Poll, _pool: Pool, removal: Removal) -> Iterator[Wait]:
@@ -57,7 +59,9 @@ def final_heartbeat_waits(poll: Poll) -> tuple[Wait, ...]:
     if poll.parameters.repair:
         return ()
     if poll.run_state.observes:  # a read-only CLI command repeats what the run has stored
-        return tuple(wait for wait in poll.run_state.waits if wait.rule == "heartbeat" and not wait.before)
+        # `before` names the removal that a wait delays. A wait at the end of the step has none.
+        final_waits = [wait for wait in poll.run_state.waits if not wait.before]
+        return tuple(wait for wait in final_waits if wait.rule == "heartbeat")
     return tuple(_check_heartbeats(poll, exempt=None))
 
 
@@ -84,9 +88,7 @@ def _check_heartbeats(poll: Poll, exempt: Machine | None) -> Iterator[Wait]:
             yield _disconnected_wait(poll)
         return
     if leases.error or leases.is_outdated(poll.now):
-        reason = f"the Node Leases cannot be read ({leases.error or 'no current result'})"
-        restore = safe_remedy("restore the workload cluster's API, or renew the access", commands.cli(poll, "connect"))
-        yield Wait("heartbeat", reason, key=UNREADABLE_KEY, remedies=(restore, _ignore_heartbeats_remedy(poll)))
+        yield _unreadable_leases_wait(poll, leases)
         return
 
     other_machines = [machine for machine in poll.snapshot.machines if machine is not exempt]
@@ -96,6 +98,15 @@ def _check_heartbeats(poll: Poll, exempt: Machine | None) -> Iterator[Wait]:
         yield _silent_nodes_wait(poll, leases, silent_machines)
     elif any(leases.status_of(machine.node) is HeartbeatStatus.AWAITED for machine in ready_machines):
         yield Wait("heartbeat", "waiting for a heartbeat of every Node", key=ROUTINE_WAIT_KEY)
+
+
+def _unreadable_leases_wait(poll: Poll, leases: Heartbeats) -> Wait:
+    cause = leases.error or "no current result"
+    remedies = (
+        safe_remedy("restore the workload cluster's API, or renew the access", commands.cli(poll, "connect")),
+        _ignore_heartbeats_remedy(poll),
+    )
+    return Wait("heartbeat", f"the Node Leases cannot be read ({cause})", key=UNREADABLE_KEY, remedies=remedies)
 
 
 def _disconnected_wait(poll: Poll) -> Wait:

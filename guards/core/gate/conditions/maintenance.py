@@ -40,17 +40,21 @@ def find_maintenance_blockers(poll: Poll, pool: Pool, removal: Removal) -> list[
     if not removal.machines:
         return []
 
+    marked = machines_in_maintenance(poll.snapshot.machines)
+    return [machine for machine in marked if _blocks_removal(poll, pool, removal, machine)]
+
+
+def _blocks_removal(poll: Poll, pool: Pool, removal: Removal, marked: Machine) -> bool:
+    """Return whether the removal could take the marked machine, or needs it to stay up."""
     # A marked control-plane machine may be switched off at any moment, so etcd cannot spare another member that votes.
     # A degraded machine may still vote, unlike a broken one.
     costs_a_vote = pool.scope is Scope.CONTROL_PLANE and removal.loss > Loss.BROKEN
-    blockers = []
-    for machine in machines_in_maintenance(poll.snapshot.machines):
-        is_needed = costs_a_vote and machine.scope is Scope.CONTROL_PLANE
-        # A retry ignores failing checks, so nothing would show that a marked host's copies of the data are offline.
-        is_needed = is_needed or is_named_retry(poll, pool, removal)
-        if is_needed or _could_remove(removal, machine) or _relies_on_paused_machine(poll, pool, machine):
-            blockers.append(machine)
-    return blockers
+    if costs_a_vote and marked.scope is Scope.CONTROL_PLANE:
+        return True
+    # A retry ignores failing checks, so nothing would show that a marked host's copies of the data are offline.
+    if is_named_retry(poll, pool, removal):
+        return True
+    return _could_remove(removal, marked) or _relies_on_paused_machine(poll, pool, marked)
 
 
 def _could_remove(removal: Removal, machine: Machine) -> bool:
@@ -63,8 +67,9 @@ def _could_remove(removal: Removal, machine: Machine) -> bool:
     if removal.permit.kind != MACHINE_SET or machine.machine_set != removal.permit.uid:
         return False
     # The `delete-machine` annotation (`goes_first`) takes precedence over health.
-    is_outranked = not machine.goes_first and all(expected.goes_first for expected in removal.machines)
-    return not is_outranked
+    if machine.goes_first:
+        return True
+    return not all(expected.goes_first for expected in removal.machines)
 
 
 def _relies_on_paused_machine(poll: Poll, pool: Pool, machine: Machine) -> bool:

@@ -5,6 +5,9 @@ machines that were unavailable when it began, one at a time: a control-plane mem
 workers that may hold data. A worker is "empty" if its Node has never been Ready.
 
 A machine that may hold a last copy "needs a name": it goes only if the operator passes `--machine NAME`.
+
+The first argument of a `Finding` is its rule. With `order` and `repair-after`, the run only has to wait. With `repair`
+and `delete-machine`, an operator must act.
 """
 
 from collections.abc import Iterator
@@ -38,7 +41,7 @@ from guards.shared.durations import format_duration
 
 
 def repair_holds(poll: Poll, pool: Pool, removal: Removal) -> Iterator[Finding]:
-    """Yield why a repair run withholds this permit. The rules `repair` and `delete-machine` need an operator."""
+    """Yield why a repair run withholds this permit."""
     if not removal.machines:
         return
     yield from _check_one_at_a_time(poll, pool)
@@ -100,7 +103,9 @@ def _check_one_at_a_time(poll: Poll, pool: Pool) -> Iterator[Finding]:
         awaited = [machine for machine in awaited if machine.scope is pool.scope or machine.uid not in down_at_start]
     if awaited:
         yield Finding("order", f"waiting for {join_machine_names(awaited)}")
-    if len(poll.snapshot.machines_in(pool)) < pool.replicas and not waits_for_control_plane(poll.snapshot, pool):
+
+    lacks_a_machine = len(poll.snapshot.machines_in(pool)) < pool.replicas
+    if lacks_a_machine and not waits_for_control_plane(poll.snapshot, pool):
         yield Finding("order", "waiting for a new Machine")
 
     heartbeats = poll.snapshot.heartbeats
@@ -110,8 +115,8 @@ def _check_one_at_a_time(poll: Poll, pool: Pool) -> Iterator[Finding]:
 
 def _check_successor_is_created(poll: Poll, pool: Pool, removal: Removal) -> Iterator[Finding]:
     """Yield a hold if the worker needs a successor that Cluster API would not create during the upgrade."""
-    staying = len(exclude_deleting(poll.snapshot.machines_in(pool))) - len(removal.machines)
-    if staying < pool.replicas and waits_for_control_plane(poll.snapshot, pool):
+    remaining_count = len(exclude_deleting(poll.snapshot.machines_in(pool))) - len(removal.machines)
+    if remaining_count < pool.replicas and waits_for_control_plane(poll.snapshot, pool):
         yield Finding("repair", "Cluster API creates no successor until the control plane has its new version")
 
 
@@ -136,10 +141,14 @@ def _is_first_boot(poll: Poll, machine: Machine) -> bool:
 def find_scale_down_blockers(poll: Poll, pool: Pool, removal: Removal) -> list[Machine]:
     """Return the unavailable machines that keep the controller from requesting this removal. Empty if it does."""
     machine_set = find_permitted_set(pool, removal.permit)
-    if machine_set is None or not machine_set.outdated or machine_set.uid in predict_scale_downs(poll.snapshot, pool):
+    if machine_set is None or not machine_set.outdated:
         return []
+    if machine_set.uid in predict_scale_downs(poll.snapshot, pool):
+        return []
+
     machines = exclude_deleting(poll.snapshot.machines_in(pool))
-    down = [machine for machine in machines if not is_available(machine) and machine.machine_set != machine_set.uid]
+    in_other_sets = [machine for machine in machines if machine.machine_set != machine_set.uid]
+    down = [machine for machine in in_other_sets if not is_available(machine)]
     up_to_date = [machine for machine in down if not machine.outdated]
     return up_to_date or down
 
@@ -175,18 +184,24 @@ def _check_alternatives(
     """
     alternatives = [machine for machine in removal_candidates(poll, pool, removal) if machine not in chosen]
     chosen_names = join_machine_names(chosen)
-    if alternatives:
-        named_machines = poll.parameters.repair_machines
-        all_go_soon = all(
-            other in down and other.name in named_machines and _may_come_back(poll, other) for other in alternatives
-        )
-        other_names = join_machine_names(alternatives)
-        if all_go_soon and not holds_no_data(poll, chosen[0]):  # it then does not matter which one goes first
-            yield Finding("repair-after", f"{other_names} may still come back")
-        else:
-            yield Finding("delete-machine", f"the controller could remove {other_names} instead of {chosen_names}")
-    elif not (removal.takes_only_unavailable and _precede_available_machines(poll, pool, chosen)):
+    if not alternatives:
+        if removal.takes_only_unavailable and _precede_available_machines(poll, pool, chosen):
+            return
         yield Finding("delete-machine", f"the controller could remove an available machine instead of {chosen_names}")
+        return
+
+    all_go_soon = all(_awaits_only_repair_after(poll, machine, down) for machine in alternatives)
+    other_names = join_machine_names(alternatives)
+    if all_go_soon and not holds_no_data(poll, chosen[0]):  # it then does not matter which one goes first
+        yield Finding("repair-after", f"{other_names} may still come back")
+    else:
+        yield Finding("delete-machine", f"the controller could remove {other_names} instead of {chosen_names}")
+
+
+def _awaits_only_repair_after(poll: Poll, machine: Machine, down: list[Machine]) -> bool:
+    """Return whether the operator has named this machine, and it may go once it has been down for long enough."""
+    is_named = machine.name in poll.parameters.repair_machines
+    return machine in down and is_named and _may_come_back(poll, machine)
 
 
 def _may_come_back(poll: Poll, machine: Machine) -> bool:
@@ -232,7 +247,9 @@ def why_name_is_required(poll: Poll, machine: Machine) -> str:
     if holds_no_data(poll, machine):
         if reason := why_possibly_not_empty(poll, machine):
             return reason
-        return describe_last_copy(machine) if machine in recorded_last_copies(poll) else ""
+        if machine in recorded_last_copies(poll):
+            return describe_last_copy(machine)
+        return ""
 
     down = down_machines_with_data(poll)
     if len(down) > 1:
@@ -252,7 +269,10 @@ def _check_repair_order(poll: Poll) -> Iterator[Finding]:
     if members_down:
         is_queued = any(pool.scope is Scope.CONTROL_PLANE for pool, _ in pending)
         text = f"the control plane must be repaired first ({join_machine_names(members_down)})"
-        yield Finding("order" if is_queued else "repair", text)
+        if is_queued:  # this run repairs the control plane itself
+            yield Finding("order", text)
+        else:
+            yield Finding("repair", text)
 
     for pool, removal in pending:
         if removal.loss is not Loss.NOTHING:

@@ -26,11 +26,11 @@ def describe_upgrade_cycle(poll: Poll, pool: Pool, cause: str) -> str:
 
     `cause` says what holds the control plane, such as "a check fails".
     """
-    short_pools = [str(workers) for workers in poll.snapshot.pools if count_stranded_replicas(poll, workers)]
-    if pool.scope is not Scope.CONTROL_PLANE or not short_pools:
+    stranded_pools = [str(workers) for workers in poll.snapshot.pools if count_stranded_replicas(poll, workers)]
+    if pool.scope is not Scope.CONTROL_PLANE or not stranded_pools:
         return ""
     return (
-        f"{cause} while {join_truncated(short_pools)} lacks a machine, "
+        f"{cause} while {join_truncated(stranded_pools)} lacks a machine, "
         "which Cluster API creates only after the control plane's upgrade"
     )
 
@@ -56,14 +56,15 @@ def upgrade_cycle_remedies(poll: Poll, removal: Removal) -> tuple[Remedy, ...]:
         remedies.append(commands.repair_remedy(poll, down[0]))
     remedies.append(safe_remedy("revert the control plane's version in git"))
 
-    short_pools = [pool for pool in poll.snapshot.pools if count_stranded_replicas(poll, pool)]
-    joinable_pools = [pool for pool in short_pools if could_join_now(poll.snapshot, pool)]
+    stranded_pools = [pool for pool in poll.snapshot.pools if count_stranded_replicas(poll, pool)]
+    joinable_pools = [pool for pool in stranded_pools if could_join_now(poll.snapshot, pool)]
     if joinable_pools:
         remedies.append(commands.skip_upgrade_wait_remedy(poll, joinable_pools[0]))
 
     # If the machine may hold a last copy, offer an override only if the workers cannot all be created first.
     warning = last_copy_warning(poll, removal.machines)
-    if not warning or joinable_pools != short_pools:
+    can_create_all_workers = joinable_pools == stranded_pools
+    if not warning or not can_create_all_workers:
         text = f"permit the control plane's machines one by one, without checks and hooks, starting with {removal}"
         if warning:
             text += f", which {warning}"
@@ -74,7 +75,9 @@ def upgrade_cycle_remedies(poll: Poll, removal: Removal) -> tuple[Remedy, ...]:
 def count_blocked_replicas(poll: Poll, pool: Pool) -> int:
     """Count the workers that Cluster API does not create until the control plane has its new version."""
     missing = pool.replicas - len(poll.snapshot.machines_in(pool))
-    return missing if missing > 0 and waits_for_control_plane(poll.snapshot, pool) else 0
+    if missing > 0 and waits_for_control_plane(poll.snapshot, pool):
+        return missing
+    return 0
 
 
 def count_stranded_replicas(poll: Poll, pool: Pool) -> int:
@@ -92,7 +95,9 @@ def find_stranded_workers(poll: Poll, pool: Pool) -> list[str]:
     for machine in exclude_deleting(poll.snapshot.machines_in(pool)):
         if machine.outdated and _is_lost(poll, machine):
             lost.append(machine.name)
-    return lost if lost and waits_for_control_plane(poll.snapshot, pool) else []
+    if lost and waits_for_control_plane(poll.snapshot, pool):
+        return lost
+    return []
 
 
 def _is_lost(poll: Poll, machine: Machine) -> bool:

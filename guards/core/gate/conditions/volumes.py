@@ -37,7 +37,9 @@ def data_loss_outcomes(poll: Poll, pool: Pool, machines: Collection[Machine]) ->
     never_ready_names = never_ready_successors(poll)
     names_with_data = set()
     for machine in machines:
-        if machine.node and machine.name not in never_ready_names and classify_loss(poll, machine) is not Loss.NOTHING:
+        if not machine.node or machine.name in never_ready_names:
+            continue
+        if classify_loss(poll, machine) is not Loss.NOTHING:
             names_with_data.add(machine.name)
     if not names_with_data:
         return []
@@ -48,10 +50,14 @@ def data_loss_outcomes(poll: Poll, pool: Pool, machines: Collection[Machine]) ->
         probe_outcomes = poll.snapshot.probed.outcomes.get(probe)
         if probe_outcomes is not None:
             in_pool = [outcome for outcome in probe_outcomes if outcome.pool == pool.reference]
-            outcomes += [outcome for outcome in in_pool if not outcome.machine or outcome.machine in names_with_data]
+            for outcome in in_pool:
+                affects_whole_pool = not outcome.machine
+                if affects_whole_pool or outcome.machine in names_with_data:
+                    outcomes.append(outcome)
         elif probe in parse_probes(poll.parameters.preconditions) and not poll.run_state.observes:
-            text = f"{rules[0]} has not been evaluated"
-            outcomes.append(Outcome(rules[0], Status.UNKNOWN, pool=pool.reference, name=pool.name, text=text))
+            rule = rules[0]  # a probe without a result is reported under its first rule
+            text = f"{rule} has not been evaluated"
+            outcomes.append(Outcome(rule, Status.UNKNOWN, pool=pool.reference, name=pool.name, text=text))
     return outcomes
 
 
@@ -80,6 +86,7 @@ def _exclude_in_place_updates(poll: Poll, pool: Pool, machines: list[Machine]) -
     """
     if len(exclude_deleting(poll.snapshot.machines_in(pool))) > pool.replicas:
         return machines
+    # A MachineSet that `moves` hands its Machines to the up-to-date MachineSet instead of deleting them.
     in_place_sets = {machine_set.uid for machine_set in pool.sets if machine_set.outdated and machine_set.moves}
     return [machine for machine in machines if machine.machine_set not in in_place_sets]
 
@@ -106,7 +113,10 @@ def _volume_wait(poll: Poll, removal: Removal, outcome: Outcome, *, is_rebuildin
     """Return the wait for one volume that the removal could destroy, with its remedies."""
     has_failed = outcome.status is Status.FAILED
     text = outcome.text if has_failed else f"not checked: {outcome.text}"
-    remedies = list(outcome.remedies or [safe_remedy("fix the cause, so that the data survives the wipe")])
+    remedies = list(outcome.remedies)
+    if not remedies:
+        remedies.append(safe_remedy("fix the cause, so that the data survives the wipe"))
+
     expected = [machine.name for machine in removal.machines]
     if outcome.machine and outcome.machine not in expected:
         text += f"; the controller could pick {outcome.machine} instead"
@@ -125,6 +135,8 @@ def _rerun_remedy(poll: Poll, outcome: Outcome) -> Remedy:
     stop = Step("stop the run", commands.cli(poll, "stop"))
     if outcome.rule == "unguarded-volume" and outcome.status is Status.FAILED:
         install = Step("apply rollout.yaml (under GitOps, add --no-apply and sync)", "capi-rollout install")
-        return Remedy("start a run", commands.submit(poll), Risk.NOTHING, (stop, install), Purpose.RERUN)
+        return Remedy(
+            "start a run", commands.submit(poll), loss=Risk.NOTHING, first=(stop, install), purpose=Purpose.RERUN
+        )
     waive = Step(waiver_instructions(outcome.rule, outcome.name))
     return new_run_remedy(commands.submit(poll), waive, stop, loss=Risk.DATA)

@@ -39,7 +39,9 @@ def workload_waits(poll: Poll, pool: Pool, removal: Removal) -> Iterator[Wait]:
     waits: list[Wait] = []
     for record in unverified:
         successor = find_successor(poll, record)
-        if successor is None or not (is_available(successor) or record.checked):
+        if successor is None:
+            continue
+        if not is_available(successor) and not record.checked:
             continue  # a successor that is still starting counts against the budget instead
         if record.pending:
             continue  # the removal already waits for this record's `afterMachine` hooks
@@ -91,8 +93,10 @@ def _may_fix_workloads(
 
 def _is_reverted(poll: Poll, pool: Pool, machine: Machine) -> bool:
     """Return whether the machine's spec was reverted: it is outdated, while an older machine is up to date."""
+    if not machine.outdated:
+        return False
     for peer in poll.snapshot.machines_in(pool):
-        if machine.outdated and not peer.outdated and spec_applied_at(peer) < spec_applied_at(machine):
+        if not peer.outdated and spec_applied_at(peer) < spec_applied_at(machine):
             return True
     return False
 
