@@ -27,14 +27,19 @@ def read_node_baseline(view: WorkloadView, node_name: str) -> Baseline:
     pods_by_owner: dict[tuple[str, str, str], list[Pod]] = {}
     for pod in view.pods_on(node_name):
         if _is_reliably_ready(pod):
-            pods_by_owner.setdefault((pod.namespace, pod.owner_kind, pod.owner_name), []).append(pod)
+            owner = (pod.namespace, pod.owner_kind, pod.owner_name)
+            pods_by_owner.setdefault(owner, []).append(pod)
 
     # During an update, a Deployment has pods of two ReplicaSets, but it must be recorded only once.
     by_name: dict[str, Workload] = {}
     for pods in pods_by_owner.values():
-        if workload := _build_workload(view, node, pods):
-            earlier = by_name.get(str(workload))
-            by_name[str(workload)] = _merge_needs(workload, earlier) if earlier else workload
+        workload = _build_workload(view, node, pods)
+        if workload is None:
+            continue
+        name = str(workload)
+        if name in by_name:
+            workload = _merge_needs(workload, by_name[name])
+        by_name[name] = workload
 
     workloads = sorted(by_name.values(), key=lambda workload: (workload.kind != DAEMON_SET, str(workload)))
     return Baseline(
@@ -47,8 +52,12 @@ def read_node_baseline(view: WorkloadView, node_name: str) -> Baseline:
 
 
 def _is_reliably_ready(pod: Pod) -> bool:
+    if not pod.works:
+        return False
+    if pod.ready_for is None:  # it is Ready, but does not say since when
+        return True
     # If the Node's clock is ahead, `ready_for` is negative. Such a pod must not be left out of the baseline.
-    return pod.works and (pod.ready_for is None or abs(pod.ready_for) >= MIN_READY_TIME)
+    return abs(pod.ready_for) >= MIN_READY_TIME
 
 
 def _build_workload(view: WorkloadView, node: NodeCapabilities, pods: list[Pod]) -> Workload | None:
@@ -62,12 +71,15 @@ def _build_workload(view: WorkloadView, node: NodeCapabilities, pods: list[Pod])
     owner = _with_needs(owner, needs, node)
     if not pod.is_recreated:
         # A pod such as a Job's need not come back, but its next run needs the same labels and resources.
-        return owner if owner.labels or owner.resources else None
+        if owner.labels or owner.resources:
+            return owner
+        return None
 
     kind, name = controller_of(pod)
-    controller = view.controller(kind, pod.namespace, name) if kind in CONTROLLER_KINDS else None
-    if controller and controller.owns(pod):
-        return _build_controller_workload(view, node, controller, needs)
+    if kind in CONTROLLER_KINDS:
+        controller = view.controller(kind, pod.namespace, name)
+        if controller and controller.owns(pod):
+            return _build_controller_workload(view, node, controller, needs)
     if pod.owner_kind in CONTROLLER_KINDS:
         return None  # its controller has been deleted
 
@@ -86,7 +98,7 @@ def _build_controller_workload(
         # Kubernetes replaces the node affinity of a DaemonSet's pod, so only the template has the original.
         needs |= controller.needs
         is_for_this_node_only = controller.needs.names_node(node.name) or _is_tied_to_node(node, needs)
-        ready = 0 if is_for_this_node_only else 1
+        ready = 0 if is_for_this_node_only else 1  # the number of its pods that the successor must have
         broken = 0
     else:
         ready = _count_working_replicas(view, node, controller)
@@ -116,7 +128,8 @@ def _count_working_replicas(view: WorkloadView, node: NodeCapabilities, controll
 
     ready = controller.ready
     for pod in pods:
-        if pod.ready_for is not None and not _is_reliably_ready(pod):
+        is_reported_ready = pod.ready_for is not None
+        if is_reported_ready and not _is_reliably_ready(pod):
             ready -= 1
     ready = min(ready, controller.replicas)  # the extra pods of a rolling update need not come back
     return max(ready, 1)  # the pod on this Node works, even if the status lags

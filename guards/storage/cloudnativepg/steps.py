@@ -94,12 +94,13 @@ def discard(call: StepContext, record: StorageRecord) -> list[StorageAction]:
             actions += deletions
 
     if refusals and not actions:  # one Cluster's trouble must not keep the others from healing
-        raise Refused(". ".join(map(str, refusals)), final=all(refusal.final for refusal in refusals))
+        message = ". ".join(str(refusal) for refusal in refusals)
+        raise Refused(message, final=all(refusal.final for refusal in refusals))
     return actions
 
 
 def _nodes_of_primaries(state: PostgresState, lost_instances: Collection[RecordedInstance]) -> set[str]:
-    """Return the Nodes of the primaries on which the deletion of a claim would rely."""
+    """Return the Nodes of the primaries that must be alive before the lost instances' claims are deleted."""
     nodes = set()
     for recorded in lost_instances:
         if rules.find_intact_claims(state, recorded):
@@ -149,19 +150,24 @@ def _plan_volume_deletions(
                 f"claim {claim} is still being deleted; see what uses it: "
                 f"kubectl -n {recorded.instance.namespace} describe pvc {claim.name}"
             )
-    for volume in rules.find_dead_volumes(recorded, call.reader.list(VOLUME, CLUSTER_WIDE, ANY_LABELS, read_volume)):
+    volumes = call.reader.list(VOLUME, CLUSTER_WIDE, ANY_LABELS, read_volume)
+    for volume in rules.find_dead_volumes(recorded, volumes):
         yield _delete_action(call, VOLUME, volume)
 
 
-def _delete_action(call: StepContext, kind: Kind, item: InstanceObject | Volume) -> StorageAction:
+def _delete_action(call: StepContext, kind: Kind, target: InstanceObject | Volume) -> StorageAction:
     """Return the action that deletes an object, unless the object has changed since it was read."""
-    namespace = item.instance.namespace if isinstance(item, InstanceObject) else ""
-    subject = f"{kind} {item if namespace else item.name}"
+    if isinstance(target, InstanceObject):
+        namespace = target.instance.namespace
+        subject = f"{kind} {target}"
+    else:
+        namespace = CLUSTER_WIDE
+        subject = f"{kind} {target.name}"
 
     def apply() -> None:
         try:
             with suppress(NotFound):
-                call.changer().delete(kind, namespace, item.name, item.uid, item.version)
+                call.changer().delete(kind, namespace, target.name, target.uid, target.version)
         except Conflict as error:
             raise Refused(f"{subject} has changed since it was read") from error
 
@@ -173,11 +179,11 @@ def _nodes_with_heartbeat(call: StepContext, awaited_nodes: set[str]) -> set[str
 
     Timestamps are only compared for equality, so a Node with a wrong clock does not affect the result.
     """
-    first_renewals = dict(call.reader.list(LEASE, "kube-node-lease", ANY_LABELS, _parse_renewal))
+    first_renewals = _read_renewals(call)
     renewed = set()
     for _ in range(_MAX_POLLS):
         call.sleep(_POLL_SECONDS)
-        for node, renewed_at in call.reader.list(LEASE, "kube-node-lease", ANY_LABELS, _parse_renewal):
+        for node, renewed_at in _read_renewals(call).items():
             if renewed_at and renewed_at != first_renewals.get(node):
                 renewed.add(node)
         if awaited_nodes <= renewed:
@@ -185,12 +191,18 @@ def _nodes_with_heartbeat(call: StepContext, awaited_nodes: set[str]) -> set[str
     return renewed
 
 
+def _read_renewals(call: StepContext) -> dict[str, datetime | None]:
+    """Return when each Node last renewed its Lease, by the Node's name."""
+    return dict(call.reader.list(LEASE, "kube-node-lease", ANY_LABELS, _parse_renewal))
+
+
 def _parse_renewal(lease: Object) -> tuple[str, datetime | None]:
     return require_str(lease, "metadata", "name"), get_time(lease, "spec", "renewTime")
 
 
 def _read_state(call: StepContext) -> PostgresState:
-    return read_state(call.reader, call.entry.namespace, call.reader.list(NODE, CLUSTER_WIDE, ANY_LABELS, read_node))
+    nodes = call.reader.list(NODE, CLUSTER_WIDE, ANY_LABELS, read_node)
+    return read_state(call.reader, call.entry.namespace, nodes)
 
 
 def _parse_record(record: StorageRecord) -> list[RecordedInstance]:

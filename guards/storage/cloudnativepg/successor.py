@@ -1,7 +1,7 @@
-"""Whether each Cluster has room again for all its instances, and why it may not. No I/O.
+"""Whether each PostgreSQL Cluster has room again for all its instances, and why it may not. No I/O.
 
 After a wiped PostgreSQL instance is destroyed, the operator creates a new one, which needs a Node and a volume. The
-replacement stays open until it has bound its volumes (see `guards.storage.capacity`).
+replacement stays open until the new instance has bound its volumes (see `guards.storage.capacity`).
 """
 
 from collections.abc import Collection, Iterable, Iterator
@@ -37,25 +37,27 @@ def _measure_cluster(state: PostgresState, cluster: Cluster, bound_claims: Colle
     if not all(state.is_serving(instance) for instance in provisioned):
         return
 
+    unusable_names = [claim.name for claim in unusable_claims]
+    lowered_count = max(len(provisioned), 1)  # a Cluster needs at least one instance
     yield Capacity(
         unit=f"instances of PostgreSQL Cluster {cluster} with their volumes",
         found=len(provisioned),
         wanted=cluster.instances,
-        causes=tuple(_shortage_remedies(cluster, [claim.name for claim in unusable_claims])),
+        causes=tuple(_shortage_remedies(cluster, unusable_names)),
         lowering=Remedy(
             f"if {cluster} is to have fewer instances, lower their number",
-            cluster.patch_command(instances=max(len(provisioned), 1)),
+            cluster.patch_command(instances=lowered_count),
             Risk.SAFEGUARDS,
         ),
     )
 
 
-def _shortage_remedies(cluster: Cluster, unbound: list[str]) -> Iterator[Remedy]:
-    """Yield how to investigate a missing instance. `unbound` names the claims that have no usable volume."""
+def _shortage_remedies(cluster: Cluster, claim_names: list[str]) -> Iterator[Remedy]:
+    """Yield how to investigate a missing instance. `claim_names` lists the claims that have no usable volume."""
     kubectl = f"kubectl -n {cluster.namespace}"
-    if unbound:
+    if claim_names:
         text = "see whether a volume is missing, because a static one must be created anew"
-        yield inspection_remedy(text, f"{kubectl} describe pvc {' '.join(unbound)}")
+        yield inspection_remedy(text, f"{kubectl} describe pvc {' '.join(claim_names)}")
 
         text = "see whether no Node fits the new instance's affinity, tolerations or requests"
         yield inspection_remedy(text, f"{kubectl} get events --field-selector reason=FailedScheduling")

@@ -2,7 +2,7 @@
 
 A host is *freed* when its Machine is gone, but its disks are still intact. A replica elsewhere may have failed since
 the permit, so the replicas are examined again before the host is rebooted to be wiped. A *copy* is a replica that DRBD,
-which mirrors LINSTOR's volumes, reports as UpToDate.
+which mirrors LINSTOR's volumes, reports as UpToDate. A volume's `disks` are its replicas that store data.
 
 With `deletionPolicy: Delete`, LINSTOR forgets a Node's replicas as soon as that Node is deleted. So whatever has no
 good copy elsewhere may have its last one on the host.
@@ -56,7 +56,9 @@ def _has_current_data(copy: Replica, volume: Volume, wipe: Wipe) -> bool:
         if peer_works and not copy.is_connected_to(peer):
             return False
 
-    may_be_empty = _may_be_new(copy, wipe) and any(copy.node.pools[name].skips_first_sync for name in copy.pools)
+    if not _may_be_new(copy, wipe):
+        return True
+    may_be_empty = any(copy.node.pools[name].skips_first_sync for name in copy.pools)
     if not may_be_empty:
         return True
     if copy.created_at is None:
@@ -71,7 +73,7 @@ def _has_failed_disk(volume: Volume, wipe: Wipe) -> bool:
         if disk.node.name in wipe.leaving_nodes:
             continue
         usable_pools = {pool.name for pool in disk.node.pools.values() if pool.usable}
-        has_lost_storage = "Diskless" in disk.disk_states or not disk.pools <= usable_pools
+        has_lost_storage = "Diskless" in disk.disk_states or not disk.pools.issubset(usable_pools)
         if not disk.node.is_live or has_lost_storage:
             return True
     return False

@@ -32,22 +32,23 @@ def find_volume_holds(state: LinstorState) -> Iterator[NodeHold]:
                 yield hold
 
 
-def find_snapshot_holds(state: LinstorState, rows: Iterable[SnapshotRow]) -> Iterator[NodeHold]:
+def find_snapshot_holds(state: LinstorState, snapshots: Iterable[SnapshotRow]) -> Iterator[NodeHold]:
     """Yield the last copy of each snapshot. A rebuilt replica does not get the snapshots of its predecessor."""
-    usable_nodes = find_working_nodes(state)
-    for snapshot in rows:
+    working_nodes = find_working_nodes(state)
+    for snapshot in snapshots:
         for node_name in snapshot.nodes:
-            if usable_nodes.isdisjoint(set(snapshot.nodes) - {node_name}):
+            other_nodes = set(snapshot.nodes) - {node_name}
+            if working_nodes.isdisjoint(other_nodes):
                 yield make_snapshot_hold(state, snapshot, node_name)
 
 
 def find_working_nodes(state: LinstorState) -> set[str]:
     """Return the names of the live nodes that have storage pools, all of which are usable."""
-    usable_nodes = set()
+    working_nodes = set()
     for node in state.nodes.values():
         if node.is_live and node.pools and all(pool.usable for pool in node.pools.values()):
-            usable_nodes.add(node.name)
-    return usable_nodes
+            working_nodes.add(node.name)
+    return working_nodes
 
 
 def make_snapshot_hold(state: LinstorState, snapshot: SnapshotRow, node: str) -> NodeHold:
@@ -79,10 +80,10 @@ def _has_another_copy(volume: Volume, replica: Replica) -> bool:
     """Return whether the volume's data is known to exist without this replica."""
     if not volume.replicated:  # the disks of such a volume are not copies of each other
         return False
-    return any(_has_the_data_of(replica, copy, volume) for copy in volume.copies if copy is not replica)
+    return any(_has_the_data_of(copy, replica, volume) for copy in volume.copies if copy is not replica)
 
 
-def _has_the_data_of(replica: Replica, copy: Replica, volume: Volume) -> bool:
+def _has_the_data_of(copy: Replica, replica: Replica, volume: Volume) -> bool:
     """Return whether `copy` is known to have all the data that `replica` has.
 
     UpToDate alone is no proof. A replica that is cut off keeps that state, and an empty one in a thin pool starts in
@@ -91,12 +92,9 @@ def _has_the_data_of(replica: Replica, copy: Replica, volume: Volume) -> bool:
     if copy.is_connected_to(replica):
         return True
 
-    has_no_data = bool(replica.disk_states) and replica.disk_states <= _STATES_WITHOUT_DATA
-    is_up = replica.node.ready or replica.node.online
-    if is_up and replica.active and not has_no_data:
-        return False  # it may be taking writes that the copy lacks
-    if replica.node.name in copy.refused_peers and not has_no_data:
-        return False  # after a split brain, each side has writes of its own
+    has_no_data = bool(replica.disk_states) and replica.disk_states.issubset(_STATES_WITHOUT_DATA)
+    if not has_no_data and _may_be_ahead(replica, copy):
+        return False
 
     # The replica is dead, inactive or empty. Requiring a connection to it would block the repair of its machine, so
     # the copy only has to be connected to the replicas that work.
@@ -107,6 +105,14 @@ def _has_the_data_of(replica: Replica, copy: Replica, volume: Volume) -> bool:
     if any(copy.node.pools[name].skips_first_sync for name in copy.pools):  # it may be UpToDate, but empty
         return _had_time_to_connect(copy, replica)
     return True
+
+
+def _may_be_ahead(replica: Replica, copy: Replica) -> bool:
+    """Return whether `replica` may have writes that `copy`, which is not connected to it, lacks."""
+    is_up = replica.node.ready or replica.node.online
+    if is_up and replica.active:  # it may be taking writes now
+        return True
+    return replica.node.name in copy.refused_peers  # after a split brain, each side has writes of its own
 
 
 def _is_cut_off(copy: Replica, volume: Volume, *, apart_from: Replica) -> bool:
@@ -125,7 +131,8 @@ def _had_time_to_connect(copy: Replica, replica: Replica) -> bool:
     if not (down_since and copy.created_at and registered_at):
         return False
     # A replica that is recreated on a wiped Node of the same name keeps its timestamp.
-    return max(copy.created_at, registered_at) + TIME_TO_CONNECT <= down_since
+    exists_since = max(copy.created_at, registered_at)
+    return exists_since + TIME_TO_CONNECT <= down_since
 
 
 def _find_replica_hold(state: LinstorState, volume: Volume, replica: Replica) -> NodeHold | None:
@@ -146,8 +153,10 @@ def _find_replica_hold(state: LinstorState, volume: Volume, replica: Replica) ->
     text = f"{volume} has no up-to-date, connected copy on another Node"
     may_have_several_replicas = len(volume.disks) > 1 or volume.desired_copies > 1 or volume.count_unknown
     if may_have_several_replicas:
-        return NodeHold(node.name, volume.name, text, remedies=(inspect_replicas_remedy(state, volume),))
-    return NodeHold(node.name, volume.name, text, remedies=(replica_count_remedy(state, volume, count=2),))
+        fix = inspect_replicas_remedy(state, volume)
+    else:
+        fix = replica_count_remedy(state, volume, count=2)
+    return NodeHold(node.name, volume.name, text, remedies=(fix,))
 
 
 def _hold_all_storage_nodes(state: LinstorState, volume: Volume) -> Iterator[NodeHold]:

@@ -81,10 +81,8 @@ def _check_node(node: Node, disks: Disks) -> Iterator[NodeHold]:
     """Yield the obstacles that follow from a node's satellite and pools, whichever volumes it has."""
     if _deletion_policy(node) == "Evacuate":  # Piraeus hooks the Machine even if the satellite has no pool
         yield _talos_control_plane_hold(node, disks)
-    if _deletion_policy(node) == "Evacuate" and not node.is_live:
-        text = f"Piraeus evacuates only a satellite that is online, so the deletion of {node.name} would never end"
-        fix = safe_remedy(f"bring {node.name} back, or set deletionPolicy: Delete for it in {_CONFIGURATION}")
-        yield _setup_hold(node, "linstor/offline-evacuation", text, fix)
+        if not node.is_live:
+            yield _offline_evacuation_hold(node)
 
     if not node.pools:  # it has nothing to rebuild
         return
@@ -98,10 +96,17 @@ def _check_node(node: Node, disks: Disks) -> Iterator[NodeHold]:
         yield from _check_new_registration(node, node.satellite, disks)
 
 
+def _offline_evacuation_hold(node: Node) -> NodeHold:
+    text = f"Piraeus evacuates only a satellite that is online, so the deletion of {node.name} would never end"
+    fix = safe_remedy(f"bring {node.name} back, or set deletionPolicy: Delete for it in {_CONFIGURATION}")
+    return _setup_hold(node, "linstor/offline-evacuation", text, fix)
+
+
 def _talos_control_plane_hold(node: Node, disks: Disks) -> NodeHold:
     """Return the hold for evacuating a Node that the Talos provider deletes before its Machine.
 
-    Piraeus finds a Machine only through its Node, so it would never remove its deletion hooks.
+    Piraeus finds a Machine only through its Node, so it would never remove its deletion hooks. The hold is returned
+    for any Node, and `only_if_node_goes_at_once` limits it to the machines whose Node is deleted first.
     """
     text = (
         f"the Talos provider deletes Node {node.name} before Piraeus can evacuate it, so the deletion would never end, "
@@ -163,16 +168,18 @@ def _unknown_count_hold(state: LinstorState, volume: Volume, replica: Replica) -
     fix = safe_remedy(
         f"create the StorageClass of {volume} with its placementCount, and without nodeList or clientList"
     )
-    remedies = [fix] if volume.claim else []  # a resource that was made by hand has no class
-    return _setup_hold(replica.node, volume.name, text, inspect_replicas_remedy(state, volume), *remedies)
+    remedies = [inspect_replicas_remedy(state, volume)]
+    if volume.claim:  # a resource that was made by hand has no class
+        remedies.append(fix)
+    return _setup_hold(replica.node, volume.name, text, *remedies)
 
 
 def _check_rebuild(state: LinstorState, volume: Volume, replica: Replica) -> Iterator[NodeHold]:
     """Yield a hold if nothing would replace this replica under the policy `Delete`.
 
-    After `node lost`, only balancing adds a replica, and only up to the group's count.
+    Once LINSTOR has forgotten a node, only balancing adds a replica, up to the count of the volume's resource group.
     """
-    if not volume.replicated:  # `last-copy` holds it
+    if not volume.replicated:  # the precondition `last-copy` already holds its Node
         return
 
     permanent_disks = [disk for disk in volume.disks if disk.active and not disk.leaving and not disk.temporary]
@@ -216,9 +223,9 @@ def _check_evacuation(
         return
 
     free_kib = _free_kib_by_pool(state, volume, reserved_kib)
-    target = max(free_kib, key=free_kib.__getitem__, default=None)
-    if target and free_kib[target] >= replica.allocated_kib:
-        reserved_kib[target] += replica.allocated_kib
+    roomiest_pool = max(free_kib, key=lambda pool: free_kib[pool]) if free_kib else None
+    if roomiest_pool and free_kib[roomiest_pool] >= replica.allocated_kib:
+        reserved_kib[roomiest_pool] += replica.allocated_kib
     else:
         text = f"no other Node can take a replica of {volume}, {never_ends}"
         add_node = safe_remedy(f"add a Node with room for {volume}")
@@ -235,7 +242,8 @@ def _free_kib_by_pool(state: LinstorState, volume: Volume, reserved_kib: Counter
         if any(disk.node is node for disk in volume.disks):  # a node has at most one replica of a volume
             continue
         for pool in node.pools.values():
-            if pool.usable and (not volume.allowed_pools or pool.name in volume.allowed_pools):
+            is_allowed = not volume.allowed_pools or pool.name in volume.allowed_pools
+            if pool.usable and is_allowed:
                 free_kib[node.name, pool.name] = pool.free_kib - reserved_kib[node.name, pool.name]
     return free_kib
 
@@ -251,6 +259,7 @@ def _may_skip_a_sync(volume: Volume) -> bool:
 
 
 def _deletion_policy(node: Node) -> str:
+    """Return the `deletionPolicy` of the node's satellite, or "" if it has no satellite."""
     return node.satellite.deletion_policy if node.satellite else ""
 
 

@@ -12,6 +12,8 @@ from guards.shared.resources import LINSTOR_SATELLITES
 from guards.storage.capacity import Capacity
 from guards.storage.steps import Refused
 
+_MAX_NAMED_VOLUMES = 5
+
 
 def require_no_leftover(state: LinstorState, old_node: str, successor: str) -> None:
     """Raise Refused if the successor has a new Node name, and LINSTOR still has replicas on `old_node`.
@@ -39,7 +41,9 @@ def require_no_leftover(state: LinstorState, old_node: str, successor: str) -> N
     inspect = inspection_remedy(f"list the replicas on {old_node}", state.cli_command(f"resource list -n {old_node}"))
     if last_copies:
         rescue = safe_remedy(f"start the host with its disks under the Node name {old_node}")
-        raise Refused(f"{cause}; they are the last of {', '.join(last_copies[:5])}", remedies=(inspect, rescue))
+        names = ", ".join(last_copies[:_MAX_NAMED_VOLUMES])
+        raise Refused(f"{cause}; they are the last of {names}", remedies=(inspect, rescue))
+
     forget_command = state.cli_command(f"node lost {old_node}")
     forget = Remedy(f"if the disks of {old_node} do not return, drop its replicas", forget_command)
     raise Refused(cause, remedies=(inspect, forget))
@@ -50,7 +54,7 @@ def _is_last_copy(volume: Volume, replica: Replica) -> bool:
         return False
     if not volume.replicated:  # the disks of such a volume are not copies of each other
         return True
-    return not any(copy is not replica for copy in volume.copies)
+    return all(copy is replica for copy in volume.copies)
 
 
 def measure_capacity(state: LinstorState, recorded_pools: list[str], successor: str) -> Capacity:

@@ -35,6 +35,8 @@ class Delete:
 
 Change = Patch | Delete
 
+_UUID_PREFIX_LENGTH = 8
+
 
 def kubectl_command(namespace: str, verb: str, plural: str, *words: str) -> str:
     return shlex.join(["kubectl", "-n", namespace, verb, f"{plural}.{GROUP}", *words])
@@ -88,9 +90,11 @@ def swap_disks(node: Node, disks: list[Disk], old: RecordedNode) -> Patch:
     """
     operations: list[Object] = []
     for disk in disks:
-        spec = disk.spec | {"allowScheduling": old.disks_by_uuid[disk.uuid].schedulable, "evictionRequested": False}
+        was_schedulable = old.disks_by_uuid[disk.uuid].schedulable
+        spec = disk.spec | {"allowScheduling": was_schedulable, "evictionRequested": False}
+        new_name = _unused_name(node, disk.uuid)
         operations.append({"op": "remove", "path": _disk_pointer(disk.name)})
-        operations.append(_set_op(_disk_pointer(_unused_name(node, disk.uuid)), spec))
+        operations.append(_set_op(_disk_pointer(new_name), spec))
     return _guarded_patch(f"replace {_describe_disks(node, disks)}", node, disks, operations)
 
 
@@ -101,8 +105,7 @@ def inherit_disks(node: Node, old: RecordedNode) -> Patch:
     for recorded in old.disks:
         if existing := existing_by_path.get(disk_path(recorded.spec)):  # such as the default disk, which Longhorn adds
             name = existing.name
-            tags = sorted({*existing.tags, *recorded.spec.get("tags", ())})
-            spec = existing.spec | recorded.spec | {"path": existing.spec["path"], "tags": tags}
+            spec = _merge_disk_spec(existing, recorded.spec)
         else:
             name = _unused_name(node, recorded.uuid)
             spec = recorded.spec
@@ -116,6 +119,17 @@ def inherit_disks(node: Node, old: RecordedNode) -> Patch:
     ]
     text = f"give Longhorn Node {node.name} the disks and tags of {old.node}"
     return _guarded_patch(text, node, disks=(), operations=operations)
+
+
+def _merge_disk_spec(existing: Disk, recorded_spec: Object) -> Object:
+    """Return the disk's spec with the recorded settings on top. It keeps its path, and gets the tags of both."""
+    tags = set(existing.tags)
+    tags.update(recorded_spec.get("tags", ()))
+
+    spec = existing.spec | recorded_spec
+    spec["path"] = existing.spec["path"]
+    spec["tags"] = sorted(tags)
+    return spec
 
 
 def _guarded_patch(text: str, node: Node, disks: Iterable[Disk], operations: list[Object]) -> Patch:
@@ -141,12 +155,13 @@ def _disk_pointer(disk: str) -> str:
 
 
 def _escape_pointer(key: str) -> str:
+    """Escape a key for use in a JSON pointer (RFC 6901)."""
     return key.replace("~", "~0").replace("/", "~1")
 
 
 def _unused_name(node: Node, old_uuid: str) -> str:
-    """Return a disk name that the Node does not use. A disk that survived a move is named after its own UUID."""
-    name = f"disk-{old_uuid[:8]}"
+    """Return a disk name that the Node does not use, made from the UUID of the recorded disk."""
+    name = f"disk-{old_uuid[:_UUID_PREFIX_LENGTH]}"
     while any(disk.name == name for disk in node.disks):
         name += "-new"
     return name

@@ -53,21 +53,21 @@ def _check_last_replica(
     if policy in (_DEFAULT_POLICY, _EVICTS_ALL, _EVICTS_LAST):
         text = "has its last replica here, which blocks the drain"
         remedies = (add_replica_remedy(state, volume), _accept_outage_remedy(state, volume))
-        last_copy = make_volume_hold(node, volume, text, *remedies)
+        hold = make_volume_hold(node, volume, text, *remedies)
         if kept and policy == _DEFAULT_POLICY:
-            # Users may have waived this case under the rule `last-copy`, so it must keep that rule.
-            yield last_copy
+            # A waiver names its rule. Users may have waived this hold as `last-copy`, so it stays under that rule.
+            yield hold
         else:
-            yield _as_setup_hold(last_copy)
+            yield _as_setup_hold(hold)
     elif policy == _ALLOWS_IF_STOPPED and may_keep_running:
         text = "has its last replica here, which blocks the drain while a workload on another Node can run it"
         stop = Remedy(f"accept that {volume} is unavailable, and stop its workload", loss=Risk.SAFEGUARDS)
         yield _as_setup_hold(make_volume_hold(node, volume, text, add_replica_remedy(state, volume), stop))
 
 
-def _as_setup_hold(last_copy: NodeHold) -> NodeHold:
-    """Return the hold as a `storage-setup` one, which loses no data and only blocks the drain."""
-    return replace(last_copy, rule="storage-setup", only_blocks_drain=True)
+def _as_setup_hold(hold: NodeHold) -> NodeHold:
+    """Move a hold from the rule `last-copy` to `storage-setup`, and mark it as only blocking the drain."""
+    return replace(hold, rule="storage-setup", only_blocks_drain=True)
 
 
 def _can_move_replica(state: LonghornState, volume: Volume, occupied_nodes: set[str]) -> bool:

@@ -36,7 +36,8 @@ def _check_replicas(
     rebuilds_offline = _rebuilds_offline(volume, offline_rebuilding)
 
     for node in sorted({replica.node for replica in replicas}):
-        if not nodes_with_copy - {node}:
+        other_nodes_with_copy = nodes_with_copy - {node}
+        if not other_nodes_with_copy:
             remedies = (add_replica_remedy(state, volume), *_single_replica_remedies(volume))
             yield make_volume_hold(node, volume, "has no healthy replica on another Node", *remedies)
         elif volume.state != "detached":
@@ -66,8 +67,10 @@ def find_shortages(state: LonghornState) -> Iterator[Shortage]:
         if healthy_count < volume.replicas:
             name = volume.claim or volume.name
             text = f"Longhorn volume {name} has {healthy_count} of {volume.replicas} healthy replicas"
-            remedy = add_replica_remedy(state, volume) if volume.faulted else _await_rebuild_remedy(state, volume)
-            yield Shortage(text, remedy)
+            if volume.faulted:
+                yield Shortage(text, _salvage_remedy(state, volume))
+            else:
+                yield Shortage(text, _await_rebuild_remedy(state, volume))
 
 
 def volumes_with_replicas(state: LonghornState) -> list[tuple[Volume, list[Replica]]]:
@@ -82,8 +85,7 @@ def volumes_with_replicas(state: LonghornState) -> list[tuple[Volume, list[Repli
 def add_replica_remedy(state: LonghornState, volume: Volume) -> Remedy:
     """Return how a volume gets a replica on another Node."""
     if volume.faulted:
-        describe = kubectl_command(state.namespace, "describe", "volumes", volume.name)
-        return inspection_remedy(f"salvage, restore or delete {volume}", describe)
+        return _salvage_remedy(state, volume)
 
     copy_count = sum(state.is_copy(replica) for replica in state.replicas if replica.volume == volume.name)
     is_detached = volume.state == "detached"
@@ -91,11 +93,12 @@ def add_replica_remedy(state: LonghornState, volume: Volume) -> Remedy:
     if copy_count < volume.replicas and not needs_offline_rebuild:  # it already asks for another replica
         return _await_rebuild_remedy(state, volume)
 
+    # With soft anti-affinity, Longhorn could put the new replica on the same Node.
     spec = {"numberOfReplicas": max(copy_count + 1, volume.replicas), "replicaSoftAntiAffinity": "disabled"}
     first_steps = []
     if is_detached or volume.strict_local:
         spec |= _OFFLINE_REBUILD_SPEC
-    if volume.strict_local:  # that allows only one replica, and can be changed only while the volume is detached
+    if volume.strict_local:  # this locality allows one replica, and can change only while the volume is detached
         spec["dataLocality"] = "best-effort"
         if not is_detached:
             first_steps.append(Step(f"stop the workload of {volume}"))
@@ -108,6 +111,11 @@ def _single_replica_remedies(volume: Volume) -> Iterator[Remedy]:
     """Yield the advice for a volume with a single replica, whose application may keep copies of its own."""
     if volume.replicas == 1:
         yield Remedy(f"if a database keeps the data of {volume} on other Nodes too, follow {SINGLE_REPLICA_DOCS}")
+
+
+def _salvage_remedy(state: LonghornState, volume: Volume) -> Remedy:
+    describe = kubectl_command(state.namespace, "describe", "volumes", volume.name)
+    return inspection_remedy(f"salvage, restore or delete {volume}", describe)
 
 
 def _await_rebuild_remedy(state: LonghornState, volume: Volume) -> Remedy:

@@ -18,15 +18,8 @@ def require_return(state: LonghornState, old: RecordedNode, successor: str) -> N
     if not old.disks:
         return
     missing_uuids = [uuid for uuid in old.disks_by_uuid if _is_missing(state, uuid)]
-    node = require_live_node(state, successor) if successor else None
-
-    # Longhorn finds the default disk under a new Node name by itself, but not the other disks, nor any tags.
-    if node and not has_inherited(node, old) and (missing_uuids or _lacks_tags(node, old)):
-        inherit_command = format_change(state.namespace, changes.inherit_disks(node, old))
-        raise Refused(
-            f"The Longhorn disks and tags of {old.node} must move to its successor {node.name}. Next: mount the disks "
-            f"at their old paths{_formatting_warning(old)}, and run: {inherit_command}"
-        )
+    if successor:  # a scale-down has none
+        _require_inheritance(state, old, require_live_node(state, successor), missing_uuids)
 
     if missing_uuids:
         disks = ", ".join(f"{disk_path(old.disks_by_uuid[uuid].spec)} ({uuid})" for uuid in missing_uuids)
@@ -39,6 +32,21 @@ def require_return(state: LonghornState, old: RecordedNode, successor: str) -> N
         raise Refused(
             f"The disks of Longhorn Node {old.node} have moved, and it is left over. Next: "
             + format_changes(state.namespace, changes.retire_node(state.nodes[old.node]))
+        )
+
+
+def _require_inheritance(state: LonghornState, old: RecordedNode, node: Node, missing_uuids: list[str]) -> None:
+    """Raise Refused if the successor's Longhorn Node must still be given the recorded disks or tags.
+
+    Longhorn finds the default disk under a new Node name by itself, but not the other disks, nor any tags.
+    """
+    if has_inherited(node, old):
+        return
+    if missing_uuids or _lacks_tags(node, old):
+        inherit_command = format_change(state.namespace, changes.inherit_disks(node, old))
+        raise Refused(
+            f"The Longhorn disks and tags of {old.node} must move to its successor {node.name}. Next: mount the disks "
+            f"at their old paths{_formatting_warning(old)}, and run: {inherit_command}"
         )
 
 
@@ -86,4 +94,6 @@ def _lost_disks_advice(state: LonghornState, old: RecordedNode, missing_uuids: l
 def _formatting_warning(old: RecordedNode) -> str:
     """Return a parenthesis that warns of Longhorn formatting block devices, or "" if none were recorded."""
     devices = [disk_path(disk.spec) for disk in old.disks if is_block_device(disk.spec)]
-    return f" (Longhorn formats any other device that it finds at {', '.join(devices)})" if devices else ""
+    if not devices:
+        return ""
+    return f" (Longhorn formats any other device that it finds at {', '.join(devices)})"

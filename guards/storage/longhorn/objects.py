@@ -6,10 +6,10 @@ from guards.storage.conditions import ready_condition
 from guards.storage.longhorn.state import Condition, Disk, Node, Replica, Volume
 
 
-def parse_node(item: Object) -> Node:
+def parse_node(resource: Object) -> Node:
     """Parse a Longhorn Node, joining the spec and the status of each disk by the disk's name."""
-    specs = get_dict(item, "spec", "disks")
-    statuses = get_dict(item, "status", "diskStatus")
+    specs = get_dict(resource, "spec", "disks")
+    statuses = get_dict(resource, "status", "diskStatus")
     disks = []
     for name in sorted(specs):
         uuid = get_str(statuses, name, "diskUUID")
@@ -18,15 +18,15 @@ def parse_node(item: Object) -> Node:
         disks.append(Disk(name, uuid, spec, ready))
 
     return Node(
-        name=require_str(item, "metadata", "name"),
-        uid=require_str(item, "metadata", "uid"),
-        version=require_str(item, "metadata", "resourceVersion"),
-        ready=_parse_ready_condition(get_dict(item, "status")),
-        schedulable=get_bool(item, "spec", "allowScheduling"),
-        tags=get_str_list(item, "spec", "tags"),
+        name=require_str(resource, "metadata", "name"),
+        uid=require_str(resource, "metadata", "uid"),
+        version=require_str(resource, "metadata", "resourceVersion"),
+        ready=_parse_ready_condition(get_dict(resource, "status")),
+        schedulable=get_bool(resource, "spec", "allowScheduling"),
+        tags=get_str_list(resource, "spec", "tags"),
         disks=tuple(disks),
-        unsynced_disks=frozenset(specs.keys() ^ statuses.keys()),
-        annotations=get_dict(item, "metadata", "annotations"),
+        unsynced_disks=frozenset(specs.keys() ^ statuses.keys()),  # listed in only one of the two
+        annotations=get_dict(resource, "metadata", "annotations"),
     )
 
 
@@ -35,37 +35,53 @@ def _parse_ready_condition(status: Object) -> Condition:
     return Condition(get_str(ready, "status") == "True", get_str(ready, "reason"), get_str(ready, "message"))
 
 
-def parse_replica(item: Object) -> Replica:
-    spec = get_dict(item, "spec")
+def parse_replica(resource: Object) -> Replica:
+    spec = get_dict(resource, "spec")
     return Replica(
-        name=require_str(item, "metadata", "name"),
-        uid=require_str(item, "metadata", "uid"),
-        version=require_str(item, "metadata", "resourceVersion"),
-        volume=require_str(item, "spec", "volumeName"),
+        name=require_str(resource, "metadata", "name"),
+        uid=require_str(resource, "metadata", "uid"),
+        version=require_str(resource, "metadata", "resourceVersion"),
+        volume=require_str(resource, "spec", "volumeName"),
         node=get_str(spec, "nodeID"),
         disk_uuid=get_str(spec, "diskID"),
-        healthy=bool(get_str(spec, "healthyAt")) and not get_str(spec, "failedAt") and get_bool(spec, "active"),
+        healthy=_is_healthy(spec),
         may_hold_data=any(get_str(spec, key) for key in ("healthyAt", "lastHealthyAt", "failedAt")),
-        running=get_str(item, "status", "currentState") == "running",
-        deleting=is_deleting(item),
+        running=get_str(resource, "status", "currentState") == "running",
+        deleting=is_deleting(resource),
     )
 
 
-def parse_volume(item: Object) -> Volume:
-    claim_status = get_dict(item, "status", "kubernetesStatus")
+def _is_healthy(replica_spec: Object) -> bool:
+    """Return whether an active replica has become healthy, and has not failed since."""
+    if not get_str(replica_spec, "healthyAt") or get_str(replica_spec, "failedAt"):
+        return False
+    return get_bool(replica_spec, "active")
+
+
+def _parse_claim(volume: Object) -> str:
+    """Return the volume's claim as `NAMESPACE/NAME`, or "" if it has none."""
+    status = get_dict(volume, "status", "kubernetesStatus")
     # When a claim is deleted, Longhorn keeps its name in `pvcName`, and sets `lastPVCRefAt`.
-    claim = "" if get_str(claim_status, "lastPVCRefAt") else get_str(claim_status, "pvcName")
+    if get_str(status, "lastPVCRefAt"):
+        return ""
+    name = get_str(status, "pvcName")
+    if not name:
+        return ""
+    return f"{get_str(status, 'namespace')}/{name}"
+
+
+def parse_volume(resource: Object) -> Volume:
     return Volume(
-        name=require_str(item, "metadata", "name"),
-        claim=claim and f"{get_str(claim_status, 'namespace')}/{claim}",
-        replicas=get_int(item, "spec", "numberOfReplicas") or 1,
-        state=get_str(item, "status", "state"),
-        faulted=get_str(item, "status", "robustness") == "faulted",
-        strict_local=get_str(item, "spec", "dataLocality") == "strict-local",
-        sharded=get_str(item, "spec", "dataLayout", "type") == "sharded",
-        engine=get_str(item, "spec", "dataEngine") or "v1",
-        offline_rebuilding=get_str(item, "spec", "offlineRebuilding"),
-        node_tags=frozenset(get_str_list(item, "spec", "nodeSelector")),
-        disk_tags=frozenset(get_str_list(item, "spec", "diskSelector")),
-        deleting=is_deleting(item),
+        name=require_str(resource, "metadata", "name"),
+        claim=_parse_claim(resource),
+        replicas=get_int(resource, "spec", "numberOfReplicas") or 1,
+        state=get_str(resource, "status", "state"),
+        faulted=get_str(resource, "status", "robustness") == "faulted",
+        strict_local=get_str(resource, "spec", "dataLocality") == "strict-local",
+        sharded=get_str(resource, "spec", "dataLayout", "type") == "sharded",
+        engine=get_str(resource, "spec", "dataEngine") or "v1",
+        offline_rebuilding=get_str(resource, "spec", "offlineRebuilding"),
+        node_tags=frozenset(get_str_list(resource, "spec", "nodeSelector")),
+        disk_tags=frozenset(get_str_list(resource, "spec", "diskSelector")),
+        deleting=is_deleting(resource),
     )

@@ -20,7 +20,7 @@ DRAIN_POLICY = "node-drain-policy"
 OFFLINE_REBUILDING = "offline-replica-rebuilding"
 SINGLE_REPLICA_DOCS = "docs/storage.md#a-database-on-single-replicas"
 
-# A detached volume reports nothing about its replicas. `holds` judges those.
+# A detached volume reports nothing about its replicas. It passes here, and the module `holds` examines it.
 _VOLUME_HEALTHY_CEL = (
     "object.status.robustness == 'healthy' || "
     "(object.status.state == 'detached' && object.status.robustness == 'unknown')"
@@ -70,7 +70,7 @@ def _reader_grants(namespace: str, *, wiped: bool) -> Iterator[AccessRule]:
         yield AccessRule(
             group=GROUP, resources=("settings",), verbs=("get",), namespace=namespace, names=(OFFLINE_REBUILDING,)
         )
-    # `last-copy` depends on the drain policy only if the disks are kept.
+    # The precondition `last-copy` needs the drain policy only for kept disks. Otherwise this permission is optional.
     yield AccessRule(
         group=GROUP, resources=("settings",), verbs=("get",), namespace=namespace, names=(DRAIN_POLICY,), advisory=wiped
     )

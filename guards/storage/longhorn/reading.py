@@ -53,10 +53,11 @@ def nodes_with_heartbeat(reader: Client, sleep: Callable[[float], None]) -> froz
 
     The renewal times are only compared for equality, so a Node with a wrong clock does not affect the result.
     """
-    before = dict(reader.list(LEASE, HEARTBEAT_ACCESS[0].namespace, ANY_LABELS, _parse_renewal))
+    (lease_access,) = HEARTBEAT_ACCESS
+    earlier_renewals = dict(reader.list(LEASE, lease_access.namespace, ANY_LABELS, _parse_renewal))
     sleep(_RENEWAL_WAIT_SECONDS)
-    after = reader.list(LEASE, HEARTBEAT_ACCESS[0].namespace, ANY_LABELS, _parse_renewal)
-    return frozenset(name for name, renewal in after if before.get(name) != renewal)
+    renewals = reader.list(LEASE, lease_access.namespace, ANY_LABELS, _parse_renewal)
+    return frozenset(node for node, renewed_at in renewals if renewed_at != earlier_renewals.get(node))
 
 
 def _parse_renewal(lease: Object) -> tuple[str, str]:

@@ -91,7 +91,7 @@ class Replica:
     disk_uuid: str
     healthy: bool
     may_hold_data: bool
-    """Whether it may hold data. A failed replica can be salvaged."""
+    """Whether it has ever been healthy, or has failed. The data of a failed replica can be salvaged."""
     running: bool
     deleting: bool
 
@@ -104,12 +104,16 @@ class Volume:
     replicas: int
     """The number of replicas that the spec asks for."""
     state: str
+    """Such as `attached` or `detached`."""
     faulted: bool
     strict_local: bool
+    """Whether it has a single replica, which must be on the Node of its workload."""
     sharded: bool
     """Whether the volume is erasure-coded instead of replicated."""
     engine: str
+    """The data engine, `v1` or `v2`."""
     offline_rebuilding: str
+    """`enabled` or `disabled`. With any other value, Longhorn's global setting applies."""
     node_tags: frozenset[str]
     disk_tags: frozenset[str]
     """The tags that a Node and a disk need for one of its replicas."""
@@ -141,12 +145,12 @@ class LonghornState:
 
     def locate_disk(self, uuid: str) -> list[tuple[Node, Disk]]:
         """Return where a disk is listed. One that moved to another Node is listed twice."""
-        holders = []
+        locations = []
         for node in self.nodes.values():
             for disk in node.disks:
                 if disk.uuid == uuid:
-                    holders.append((node, disk))
-        return holders
+                    locations.append((node, disk))
+        return locations
 
     def nodes_serving_disk(self, uuid: str) -> set[str]:
         """Return the Nodes on which a disk is Ready now."""
@@ -175,7 +179,9 @@ class LonghornState:
         affected = {replica.volume for replica in lost if replica.may_hold_data}
         with_copy = {replica.volume for replica in self.replicas if self.is_copy(replica)}
         deleting = {volume.name for volume in self.volumes.values() if volume.deleting}
-        return [str(self.volumes.get(name, name)) for name in sorted(affected - with_copy - deleting)]
+        without_copy = affected - with_copy - deleting
+        # A replica's Volume may be missing, and then only its name is known.
+        return [str(self.volumes.get(name, name)) for name in sorted(without_copy)]
 
 
 def find_reporting_nodes(

@@ -48,8 +48,7 @@ def discard(call: StepContext, record: StorageRecord) -> list[StorageAction]:
     successor = "" if call.retried else call.values["successor_node"]
     changes = plan_next_changes(read_state(call.reader, namespace), recorded, successor)
 
-    deletes_a_replica = any(isinstance(change, Delete) and isinstance(change.target, Replica) for change in changes)
-    if deletes_a_replica:
+    if any(_deletes_replica(change) for change in changes):
         # The Node with the remaining replica may just have died, and would still look Ready for most of a minute. So
         # decide again, trusting only the Nodes that are seen to send a heartbeat.
         live_nodes = nodes_with_heartbeat(call.reader, call.sleep)
@@ -82,8 +81,12 @@ def release(call: StepContext, record: StorageRecord | None) -> list[StorageActi
     return []
 
 
+def _deletes_replica(change: Change) -> bool:
+    return isinstance(change, Delete) and isinstance(change.target, Replica)
+
+
 def _apply_change(call: StepContext, change: Change) -> None:
-    """Apply a change to exactly the state of the object that it was decided on."""
+    """Apply a change. The API server rejects it if the object has changed since it was read."""
     client = call.changer()
     namespace = call.entry.namespace
     if isinstance(change, Delete):

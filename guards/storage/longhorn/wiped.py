@@ -40,10 +40,10 @@ def plan_next_changes(state: LonghornState, old: RecordedNode, successor: str) -
         if inheritance:
             return [inheritance]
 
-    dead_disks = {uuid for uuid in old.disks_by_uuid if _is_disk_dead(state, uuid)}
-    if deletions := _plan_replica_deletions(state, dead_disks):
+    dead_uuids = {uuid for uuid in old.disks_by_uuid if _is_disk_dead(state, uuid)}
+    if deletions := _plan_replica_deletions(state, dead_uuids):
         return deletions
-    if replacement := _plan_disk_replacement(state, old, dead_disks):
+    if replacement := _plan_disk_replacement(state, old, dead_uuids):
         return replacement
     return plan_node_removal(state, old)
 
@@ -70,7 +70,9 @@ def _plan_inheritance(state: LonghornState, old: RecordedNode, node: Node) -> Pa
     if not has_inherited(node, old):
         existing_paths = {disk.path for disk in node.disks}
         added_specs = (disk.spec for disk in old.disks if disk_path(disk.spec) not in existing_paths)
-        return _require_safe_formatting(state, changes.inherit_disks(node, old), added_specs)
+        patch = changes.inherit_disks(node, old)
+        _require_safe_formatting(state, patch, added_specs)
+        return patch
 
     recorded_paths = {disk_path(disk.spec) for disk in old.disks}
     for disk in node.disks:
@@ -98,9 +100,9 @@ def _is_disk_dead(state: LonghornState, uuid: str) -> bool:
     return True
 
 
-def _plan_replica_deletions(state: LonghornState, dead_disks: set[str]) -> list[Change]:
+def _plan_replica_deletions(state: LonghornState, dead_uuids: set[str]) -> list[Change]:
     """Return the deletions of the replicas on these disks. Raise Refused if one may be alive or needed."""
-    lost_replicas = [replica for replica in state.replicas if replica.disk_uuid in dead_disks]
+    lost_replicas = [replica for replica in state.replicas if replica.disk_uuid in dead_uuids]
     to_delete = [replica for replica in lost_replicas if not replica.deleting]
     if running := [replica.name for replica in to_delete if replica.running]:
         raise Refused(
@@ -140,12 +142,12 @@ def _recreate_database_remedies(state: LonghornState, lost_replicas: list[Replic
     return []
 
 
-def _plan_disk_replacement(state: LonghornState, old: RecordedNode, dead_disks: set[str]) -> list[Change]:
+def _plan_disk_replacement(state: LonghornState, old: RecordedNode, dead_uuids: set[str]) -> list[Change]:
     """Return the next change that replaces these disks by empty ones."""
     for node in state.nodes.values():
         if state.is_gone(node):  # `plan_node_removal` deletes it with its disks
             continue
-        disks = [disk for disk in node.disks if disk.uuid in dead_disks]
+        disks = [disk for disk in node.disks if disk.uuid in dead_uuids]
         if not disks:
             continue
 
@@ -153,7 +155,8 @@ def _plan_disk_replacement(state: LonghornState, old: RecordedNode, dead_disks: 
         if any(disk.schedulable for disk in disks):  # Longhorn removes only a disabled disk
             return [changes.disable_disks(node, disks)]
         swap = changes.swap_disks(node, disks, old)
-        return [_require_safe_formatting(state, swap, [disk.spec for disk in disks])]
+        _require_safe_formatting(state, swap, [disk.spec for disk in disks])
+        return [swap]
     return []
 
 
@@ -176,11 +179,13 @@ def plan_node_removal(state: LonghornState, old: RecordedNode) -> list[Change]:
         )
 
     # Longhorn deletes the Node itself when it changes, but gives up after three refusals of its own webhook.
-    return [changes.disable_node(node) if node.schedulable else changes.delete_node(node)]
+    if node.schedulable:  # only a disabled Node can be deleted
+        return [changes.disable_node(node)]
+    return [changes.delete_node(node)]
 
 
-def _require_safe_formatting(state: LonghornState, patch: Patch, added_specs: Iterable[Object]) -> Patch:
-    """Return the patch, or raise Refused if it could make Longhorn format the wrong device.
+def _require_safe_formatting(state: LonghornState, patch: Patch, added_specs: Iterable[Object]) -> None:
+    """Raise Refused if the patch could make Longhorn format the wrong device.
 
     Longhorn formats each block device that it is given. A path such as /dev/sdb may name another disk on the
     successor, so a person must check it first.
@@ -193,26 +198,31 @@ def _require_safe_formatting(state: LonghornState, patch: Patch, added_specs: It
             "and only a path in /dev/disk/by-id identifies a device. "
             f"Next: check or correct the path, and run: {format_change(state.namespace, patch)}"
         )
-    return patch
 
 
 def _require_synced(state: LonghornState, node: Node) -> None:
     """Raise Refused while the Node's spec and status list different disks, because Longhorn then rejects changes."""
-    if node.unsynced_disks and state.is_gone(node):
-        # No manager will update the status, so the patch makes it list exactly the disks of the spec.
-        names_in_spec = {disk.name for disk in node.disks}
-        status: Object = {
-            "diskStatus": {name: {} if name in names_in_spec else None for name in sorted(node.unsynced_disks)}
-        }
+    if not node.unsynced_disks:
+        return
+    if state.is_gone(node):
         raise Refused(
             f"The disks of Longhorn Node {node.name} changed too late for it to read them, so it cannot be removed. "
-            f"Next: {merge_command(state.namespace, 'nodes', node.name, {'status': status})} --subresource=status"
+            f"Next: {_sync_status_command(state, node)}"
         )
-    if node.unsynced_disks:
-        raise Refused(
-            f"Longhorn has not read the changed disks of Node {node.name} yet. "
-            f"Next: {kubectl_command(state.namespace, 'describe', 'nodes', node.name)}"
-        )
+    raise Refused(
+        f"Longhorn has not read the changed disks of Node {node.name} yet. "
+        f"Next: {kubectl_command(state.namespace, 'describe', 'nodes', node.name)}"
+    )
+
+
+def _sync_status_command(state: LonghornState, node: Node) -> str:
+    """Return the command that makes the status list the disks of the spec, for a Node without a manager to do so."""
+    names_in_spec = {disk.name for disk in node.disks}
+    disk_status: Object = {}
+    for name in sorted(node.unsynced_disks):
+        disk_status[name] = {} if name in names_in_spec else None  # in a merge patch, null removes the key
+    command = merge_command(state.namespace, "nodes", node.name, {"status": {"diskStatus": disk_status}})
+    return f"{command} --subresource=status"
 
 
 def _list_managers_command(state: LonghornState) -> str:

@@ -33,6 +33,8 @@ POOL_OWNER_KINDS = (
     Kind("CephObjectStore", "ceph.rook.io", "cephobjectstores", ("v1",)),
 )
 """The kinds of Rook's objects that define Ceph pools."""
+_NOT_A_CANARY = "!mon_canary"
+"""The label selector that leaves out the temporary monitors with which Rook tests a placement."""
 
 
 def copies(entry: StorageEntry, reader: Client) -> StorageReport:
@@ -61,13 +63,13 @@ def copies(entry: StorageEntry, reader: Client) -> StorageReport:
     for obstacle in obstacles:
         node_holds += holds.hold_osd_nodes(namespace, obstacle, osds)
 
+    pinned_osds = [osd for osd in osds if osd.pinned]
     has_toolbox = any(reader.list(POD, namespace, TOOLBOX_SELECTOR, is_ready))
     if not has_toolbox:
         # The steps run `ceph` in the toolbox pod, but only for OSDs that cannot move to another Node.
-        pinned_osds = [osd for osd in osds if osd.pinned]
         node_holds += holds.hold_osd_nodes(namespace, setup.missing_toolbox_obstacle(namespace), pinned_osds)
 
-    data_nodes = frozenset(osd.node for osd in osds if osd.pinned)
+    data_nodes = frozenset(osd.node for osd in pinned_osds)
     return StorageReport(
         covered=covered_claims, last=tuple(node_holds), missing=tuple(shortages), data_nodes=data_nodes
     )
@@ -93,17 +95,19 @@ def _claim_names(deployment: Object) -> list[str]:
 
 def count_monitors(reader: Client, namespace: str) -> int:
     """Return the number of monitor Deployments, whether or not their pods run."""
-    return len(reader.list(DEPLOYMENT, namespace, f"{MONITOR_SELECTOR},!mon_canary", _claim_names))
+    return len(reader.list(DEPLOYMENT, namespace, f"{MONITOR_SELECTOR},{_NOT_A_CANARY}", _claim_names))
 
 
 def read_daemons(reader: Client, namespace: str, selector: str) -> list[Daemon]:
-    """Return the scheduled pods that match the selector, except the canaries with which Rook tests a placement.
+    """Return the scheduled pods that match the selector, except canaries.
 
     A graceful shutdown leaves finished pods behind. One of them counts only if its daemon runs nowhere, because the
     data is then still on its Node.
     """
-    pods = [pod for pod in reader.list(POD, namespace, f"{selector},!mon_canary", parse_daemon) if pod.node]
+    all_pods = reader.list(POD, namespace, f"{selector},{_NOT_A_CANARY}", parse_daemon)
+    pods = [pod for pod in all_pods if pod.node]
     running = [pod for pod in pods if not pod.finished]
     running_names = {pod.name for pod in running}
+    # Several finished pods of one daemon on one Node count once.
     stopped = {(pod.name, pod.node): pod for pod in pods if pod.name not in running_names}
     return [*running, *stopped.values()]

@@ -22,6 +22,8 @@ from guards.storage.rook.maps import (
 from guards.storage.rook.toolbox import Toolbox
 from guards.storage.steps import Refused
 
+_NO_REPORT = 0
+"""The sequence number for an OSD from which the manager has no report."""
 _MAX_POLLS = 8
 _POLL_SECONDS = 2
 """The manager takes in the OSDs' reports every 2 to 5 seconds."""
@@ -42,13 +44,22 @@ def find_removal_risk(
     if unresponsive:  # the map still shows a hung OSD as up
         return f"{format_osds(unresponsive)} of another machine does not answer"
 
+    awaited_sequences = {osd.number: sent_sequences[osd.number] for osd in remaining_osds}
+    if not _wait_for_reports(toolbox, awaited_sequences, sleep):
+        return "the manager has not received the current statistics of every OSD"
+
+    placement_groups = parse_placement_groups(toolbox.read("pg", "ls"))
+    return find_data_risk(current_map, placement_groups, {osd.number for osd in remaining_osds})
+
+
+def _wait_for_reports(toolbox: Toolbox, sequences: dict[int, int], sleep: Callable[[float], None]) -> bool:
+    """Wait until the manager has each OSD's report with the given sequence number. Return False on a timeout."""
     for _ in range(_MAX_POLLS):
-        received_sequences = _received_reports(toolbox)
-        if all(received_sequences.get(osd.number, 0) >= sent_sequences[osd.number] for osd in remaining_osds):
-            placement_groups = parse_placement_groups(toolbox.read("pg", "ls"))
-            return find_data_risk(current_map, placement_groups, {osd.number for osd in remaining_osds})
+        received = _received_reports(toolbox)
+        if all(received.get(osd, _NO_REPORT) >= sequence for osd, sequence in sequences.items()):
+            return True
         sleep(_POLL_SECONDS)
-    return "the manager has not received the current statistics of every OSD"
+    return False
 
 
 def _request_reports(toolbox: Toolbox) -> dict[int, int]:

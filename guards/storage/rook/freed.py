@@ -9,6 +9,7 @@ were deleted with its Node, so any daemon without a pod on another Node may have
 
 from collections.abc import Iterator, Sequence
 from datetime import datetime, timedelta
+from typing import NamedTuple
 
 from guards.core.wording import join_truncated
 from guards.kube.access import ANY_LABELS
@@ -38,26 +39,34 @@ _ALARMING_CODES = ("OBJECT_UNFOUND", "PG_DAMAGED", "PG_AVAILABILITY", "MGR_DOWN"
 """The health codes that one missing host does not explain. Rook reports `error` if it cannot reach Ceph."""
 
 
+class _WipeRisk(NamedTuple):
+    waiver_name: str
+    cause: str
+
+
 def find_wipe_losses(wipe: Wipe, entry: StorageEntry, reader: Client) -> Iterator[NodeHold]:
     """Yield each reason why Ceph may still need a monitor or an OSD on the host."""
     namespace = entry.namespace
     inspect = inspection_remedy("see what Ceph lacks", ceph_command(namespace, "health detail"))
-    for name, text in (*_check_monitors(wipe, namespace, reader), *_check_osds(wipe, namespace, reader)):
-        yield NodeHold(wipe.node, f"{namespace}/{name}", text, remedies=(inspect,))
+    risks = list(_check_monitors(wipe, namespace, reader))
+    risks += _check_osds(wipe, namespace, reader)
+    for risk in risks:
+        yield NodeHold(wipe.node, f"{namespace}/{risk.waiver_name}", risk.cause, remedies=(inspect,))
 
 
-def _check_monitors(wipe: Wipe, namespace: str, reader: Client) -> Iterator[tuple[str, str]]:
-    """Yield a name for waivers and a cause, if the monitors have no majority without the hosts to be wiped."""
+def _check_monitors(wipe: Wipe, namespace: str, reader: Client) -> Iterator[_WipeRisk]:
+    """Yield a risk if the monitors have no majority without the hosts to be wiped."""
     monitors = read_daemons(reader, namespace, MONITOR_SELECTOR)
     total = max(len(monitors), count_monitors(reader, namespace))
     remaining = [monitor for monitor in monitors if monitor.node not in wipe.leaving_nodes]
     has_quorum = 2 * sum(monitor.ready for monitor in remaining) > total
-    if len(remaining) < total and not has_quorum:
-        yield "rook-ceph-mon", f"the monitors of Ceph in {namespace} have no quorum on the other Nodes"
+    may_lose_a_monitor = len(remaining) < total
+    if may_lose_a_monitor and not has_quorum:
+        yield _WipeRisk("rook-ceph-mon", f"the monitors of Ceph in {namespace} have no quorum on the other Nodes")
 
 
-def _check_osds(wipe: Wipe, namespace: str, reader: Client) -> Iterator[tuple[str, str]]:
-    """Yield a name for waivers and a cause, for each sign that Ceph may still need the OSDs on those hosts."""
+def _check_osds(wipe: Wipe, namespace: str, reader: Client) -> Iterator[_WipeRisk]:
+    """Yield each sign that Ceph may still need the OSDs on the hosts to be wiped."""
     osds = reader.list(DEPLOYMENT, namespace, OSD_SELECTOR, parse_osd_deployment)
     pods = {f"rook-ceph-osd-{pod.name}": pod for pod in read_daemons(reader, namespace, OSD_SELECTOR)}
     leaving_osds = [osd for osd in osds if _may_be_leaving(osd, pods.get(osd.name), wipe)]
@@ -70,14 +79,14 @@ def _check_osds(wipe: Wipe, namespace: str, reader: Client) -> Iterator[tuple[st
         for owner in reader.list(kind, namespace, ANY_LABELS, dict):
             if not all(_can_spare(pool, missing_osds) for pool in holds.pool_specs(owner)):
                 name = owner["metadata"]["name"]
-                yield name, f"{kind.name} {namespace}/{name} may have no complete copy without {names}"
+                yield _WipeRisk(name, f"{kind.name} {namespace}/{name} may have no complete copy without {names}")
 
     clusters = reader.list(CEPH_CLUSTER, namespace, ANY_LABELS, dict)
     if not clusters:
-        yield "rook-ceph-osd", f"no CephCluster in {namespace} reports the health of its OSDs"
+        yield _WipeRisk("rook-ceph-osd", f"no CephCluster in {namespace} reports the health of its OSDs")
     for cluster in clusters:
         if cause := _find_health_risk(cluster, reader.now()):
-            yield parse_health(cluster).cluster, f"Ceph in {namespace} {cause}"
+            yield _WipeRisk(parse_health(cluster).cluster, f"Ceph in {namespace} {cause}")
 
 
 def _is_running(osd: OsdDeployment, pod: Daemon | None) -> bool:
@@ -96,11 +105,14 @@ def _may_be_leaving(osd: OsdDeployment, pod: Daemon | None, wipe: Wipe) -> bool:
 def _can_spare(pool: Object, missing_osds: Sequence[OsdDeployment]) -> bool:
     """Return whether a Ceph pool keeps all its data without these OSDs."""
     spare = holds.count_spare_copies(pool)
+    if spare is None:  # this part of the spec defines no pool
+        return True
     if pool.get("failureDomain") == "osd":
         lost_domains = {osd.name for osd in missing_osds}
     else:
+        # An OSD whose host is unknown counts as a host of its own.
         lost_domains = {osd.host or osd.name for osd in missing_osds}
-    return spare is None or len(lost_domains) <= spare
+    return len(lost_domains) <= spare
 
 
 def _find_health_risk(cluster: Object, now: datetime) -> str:

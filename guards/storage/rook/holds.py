@@ -11,22 +11,19 @@ from guards.kube.ports import Object
 from guards.shared.remedies import inspection_remedy, safe_remedy
 from guards.storage.copies import NodeHold, Shortage
 from guards.storage.rook import setup
-from guards.storage.rook.objects import (
-    Daemon,
-    Health,
-    ceph_command,
-)
+from guards.storage.rook.objects import Daemon, Health, ceph_command
 
 
 def find_quorum_holds(namespace: str, monitors: Sequence[Daemon], deployment_count: int) -> Iterator[NodeHold]:
-    """Yield the Nodes without whose monitors no majority is Ready. Rook needs one to replace a monitor.
+    """Yield the Nodes without whose monitors no majority is Ready. Rook needs a majority to replace a monitor.
 
-    A monitor whose pod has no Node still counts towards the total, so that comes from the Deployments too.
+    A monitor whose pod has no Node still counts towards the total, so the Deployments are counted too.
     """
     total = max(len(monitors), deployment_count)
     for node in sorted({monitor.node for monitor in monitors}):
         survivors = sum(monitor.ready for monitor in monitors if monitor.node != node)
-        if 2 * survivors <= total:
+        has_majority = 2 * survivors > total
+        if not has_majority:
             text = f"Ceph in {namespace} loses its quorum with the monitor on Node {node}"
             fix = safe_remedy(
                 "wait if a monitor is down, or set the CephCluster's spec.mon.count to 3, on different Nodes"
@@ -57,7 +54,9 @@ def count_spare_copies(pool: Object) -> int | None:
     if size := pool.get("replicated", {}).get("size"):
         return int(size) - 1
     erasure_coding = pool.get("erasureCoded", {})
-    return int(erasure_coding.get("codingChunks", 0)) if erasure_coding.get("dataChunks") else None
+    if erasure_coding.get("dataChunks"):
+        return int(erasure_coding.get("codingChunks", 0))
+    return None
 
 
 def _describe_weakness(pool: Object, osds_on_node: int) -> str:
@@ -65,7 +64,7 @@ def _describe_weakness(pool: Object, osds_on_node: int) -> str:
     spare = count_spare_copies(pool)
     if spare is None:
         return ""
-    if not spare:
+    if spare == 0:
         return "has a pool without redundancy"
     if pool.get("failureDomain") == "osd" and osds_on_node > spare:  # each of them may have a copy of one object
         return "has a pool with failureDomain osd"
@@ -79,9 +78,9 @@ def hold_osd_nodes(namespace: str, obstacle: setup.Obstacle, osds: Sequence[Daem
         yield NodeHold(node, f"{namespace}/{name}", cause, remedies=remedies, rule="storage-setup")
 
 
-def find_shortages(namespace: str, state: Health) -> Iterator[Shortage]:
+def find_shortages(namespace: str, health: Health) -> Iterator[Shortage]:
     """Yield the health codes, muted or not, by which Ceph reports a missing copy."""
     inspect = inspection_remedy("see what Ceph lacks", ceph_command(namespace, "health detail"))
     for code in ("OBJECT_UNFOUND", "PG_DEGRADED", "OSD_DOWN"):
-        if code in state.codes:
-            yield Shortage(f"Ceph in {namespace} last reported {code} ({state.codes[code]})", inspect)
+        if code in health.codes:
+            yield Shortage(f"Ceph in {namespace} last reported {code} ({health.codes[code]})", inspect)

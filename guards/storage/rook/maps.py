@@ -50,20 +50,22 @@ class OsdMap:
         return [osd for osd in self.osds if osd.uuid in uuids]
 
     def next_numbers(self, count: int) -> list[int]:
-        """Return the numbers that Ceph gives to so many new OSDs: the lowest free ones."""
+        """Return the numbers that Ceph gives to the next `count` new OSDs: the lowest free ones."""
         taken = {osd.number for osd in self.osds}
-        return [number for number in range(len(taken) + count) if number not in taken][:count]
+        candidates = range(len(taken) + count)  # at least `count` of these are free
+        free_numbers = [number for number in candidates if number not in taken]
+        return free_numbers[:count]
 
 
 @dataclass(frozen=True, slots=True)
 class PlacementGroup:
-    """A placement group."""
+    """A part of a pool's objects. Its name is `POOL.GROUP`, such as `2.1f`."""
 
     name: str
     pool: int
     states: frozenset[str]
     complete_copies: Mapping[int, str]
-    """The OSDs that miss none of its objects, each with a name for its copy. Duplicates of a shard share a name."""
+    """What each OSD that misses no object holds: a shard's ID, or the OSD's own number for a full copy."""
     has_unfound_objects: bool
 
 
@@ -95,10 +97,10 @@ def parse_placement_groups(listing: Object) -> list[PlacementGroup]:
 def _parse_group(stats: Object) -> PlacementGroup:
     states = frozenset(stats["state"].split("+"))
 
-    # As in `ceph osd ok-to-stop`. A shard of an erasure-coded pool is written as `OSD(SHARD)`.
-    complete = stats["avail_no_missing"] if "degraded" in states else stats["acting"]
+    # The OSDs with a complete copy are chosen as in `ceph osd ok-to-stop`.
+    holders = stats["avail_no_missing"] if "degraded" in states else stats["acting"]
     copies = {}
-    for holder in complete:
+    for holder in holders:  # `OSD`, or `OSD(SHARD)` in an erasure-coded pool
         osd, _, shard = str(holder).partition("(")
         copies[int(osd)] = shard or osd
 
@@ -117,8 +119,8 @@ def find_other_down_osds(current_map: OsdMap, leaving_uuids: Collection[str]) ->
     return [osd for osd in current_map.osds if osd.has_data and not osd.up and osd.uuid not in leaving_uuids]
 
 
-def find_data_risk(current_map: OsdMap, all_groups: Sequence[PlacementGroup], staying: Collection[int]) -> str:
-    """Return why the data may need more than the `staying` OSDs. Empty if every pool has `min_size` copies on them."""
+def find_data_risk(current_map: OsdMap, all_groups: Sequence[PlacementGroup], remaining_osds: Collection[int]) -> str:
+    """Return why the data may need more than `remaining_osds`. Empty if every pool has `min_size` copies on them."""
     for number, pool in current_map.pools.items():
         pool_groups = [group for group in all_groups if group.pool == number]
         if len(pool_groups) < pool.group_count:
@@ -126,19 +128,20 @@ def find_data_risk(current_map: OsdMap, all_groups: Sequence[PlacementGroup], st
                 f"the manager knows {len(pool_groups)} of the {pool.group_count} placement groups of pool {pool.name}"
             )
         for group in pool_groups:
-            if risk := _find_group_risk(group, pool, staying):
+            if risk := _find_group_risk(group, pool, remaining_osds):
                 return f"placement group {group.name} of pool {pool.name} {risk}"
     return ""
 
 
-def _find_group_risk(group: PlacementGroup, pool: CephPool, staying: Collection[int]) -> str:
-    """Return why the placement group is not safe with only the `staying` OSDs, or "" if it is."""
+def _find_group_risk(group: PlacementGroup, pool: CephPool, remaining_osds: Collection[int]) -> str:
+    """Return why the placement group is not safe with only `remaining_osds`, or "" if it is."""
     if "active" not in group.states or group.states & _DOUBTFUL_STATES:
         return f"is {'+'.join(sorted(group.states))}"
     if group.has_unfound_objects:
         return "has unfound objects"
 
-    copies = {copy for osd, copy in group.complete_copies.items() if osd in staying}  # duplicates of a shard count once
+    # Duplicates of a shard count once.
+    copies = {copy for osd, copy in group.complete_copies.items() if osd in remaining_osds}
     if len(copies) < pool.min_size:
         return f"has {len(copies)} complete copies on other OSDs, and needs {pool.min_size}"
     return ""

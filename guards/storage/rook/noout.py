@@ -30,11 +30,19 @@ def plan_set_flags(toolbox: Toolbox, current_map: OsdMap, uuids: Collection[str]
     """Return the actions that set `noout` on the OSDs with these UUIDs, and mute Ceph's warning about the flag."""
     # A flag that somebody else has set gets no mark, so that it is not cleared later.
     unflagged = [osd for osd in current_map.find_osds(uuids) if not osd.noout]
-    actions = [StorageAction(f"set noout on {osd} ({osd.uuid})", partial(_set_flag, toolbox, osd)) for osd in unflagged]
+    actions = []
+    for osd in unflagged:
+        set_flag = partial(_set_flag, toolbox, osd)
+        actions.append(StorageAction(f"set noout on {osd} ({osd.uuid})", set_flag))
 
-    flagged_earlier = [osd for osd in current_map.find_osds(_read_marked_uuids(toolbox)) if osd.noout]
-    # An earlier attempt may have ended between setting the flag and muting the warning.
-    if unflagged or (flagged_earlier and not _read_flag_warning(toolbox).get("muted")):
+    marked_osds = current_map.find_osds(_read_marked_uuids(toolbox))
+    flagged_earlier = [osd for osd in marked_osds if osd.noout]
+    needs_mute = bool(unflagged)
+    if flagged_earlier and not needs_mute:
+        # An earlier attempt may have ended between setting the flag and muting the warning.
+        needs_mute = not _read_flag_warning(toolbox).get("muted")
+
+    if needs_mute:
         expected_messages = {f"{osd} has flags noout" for osd in (*flagged_earlier, *unflagged)}
         actions.append(StorageAction("mute the warning about it", partial(_mute_warning, toolbox, expected_messages)))
     return actions
@@ -72,6 +80,6 @@ def _mute_warning(toolbox: Toolbox, expected_messages: set[str]) -> None:
 
 
 def _clear_flag(toolbox: Toolbox, current_map: OsdMap, uuid: str) -> None:
-    for osd in current_map.find_osds([uuid]):
+    for osd in current_map.find_osds([uuid]):  # none if the OSD has been purged
         toolbox.run("osd", "unset-group", "noout", str(osd))
     toolbox.run("config-key", "rm", MARK_PREFIX + uuid)

@@ -50,9 +50,9 @@ class OsdDeployment:
         return bool(self.selector) and self.selector.items() <= labels.items()
 
 
-def parse_osd_deployment(item: Object) -> OsdDeployment:
-    metadata = item["metadata"]
-    pod = item["spec"]["template"]["spec"]
+def parse_osd_deployment(deployment: Object) -> OsdDeployment:
+    metadata = deployment["metadata"]
+    pod = deployment["spec"]["template"]["spec"]
     variables = {}
     for container in pod["containers"]:
         for variable in container.get("env", ()):
@@ -66,7 +66,7 @@ def parse_osd_deployment(item: Object) -> OsdDeployment:
         host=metadata["labels"].get("topology-location-host", ""),
         selector=pod.get("nodeSelector", {}),
         on_claim="ceph.rook.io/pvc" in metadata["labels"],
-        running=bool(item.get("status", {}).get("readyReplicas")),
+        running=bool(deployment.get("status", {}).get("readyReplicas")),
     )
 
 
@@ -106,7 +106,7 @@ def parse_daemon(pod: Object) -> Daemon:
         finished=get_str(pod, "status", "phase") in ("Succeeded", "Failed"),
         pinned=bool(get_dict(pod, "spec", "nodeSelector")),
         address=announced if get_bool(pod, "spec", "hostNetwork") else "",
-        node_addresses=frozenset(filter(None, addresses)),
+        node_addresses=frozenset(address for address in addresses if address),
     )
 
 
@@ -117,6 +117,7 @@ class Health:
     cluster: str
     """The CephCluster's name."""
     status: str
+    """`HEALTH_OK`, `HEALTH_WARN` or `HEALTH_ERR`."""
     codes: Mapping[str, str]
     """The message of each health code, muted or not."""
 
@@ -124,7 +125,9 @@ class Health:
 def parse_health(cluster: Object) -> Health:
     details = get_dict(cluster, "status", "ceph", "details")
     codes = {code: get_str(details, code, "message") for code in sorted(details)}
-    return Health(get_str(cluster, "metadata", "name"), get_str(cluster, "status", "ceph", "health"), codes)
+    name = get_str(cluster, "metadata", "name")
+    status = get_str(cluster, "status", "ceph", "health")
+    return Health(cluster=name, status=status, codes=codes)
 
 
 def parse_storage_nodes(cluster: Object) -> frozenset[str] | None:

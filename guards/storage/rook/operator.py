@@ -23,6 +23,7 @@ CAUSE_PHRASES = ("skipping device", "failed", "no new devices")
 """The words of the lines in which a prepare job says why it made no OSD."""
 MAX_QUOTED_LINES = 3
 MAX_LINE_LENGTH = 170
+_MAX_LOG_BYTES = 1_000_000
 
 
 @dataclass(frozen=True, slots=True)
@@ -35,14 +36,14 @@ class _Pod:
     created: str
 
 
-def _parse_pod(item: Object) -> _Pod:
+def _parse_pod(pod: Object) -> _Pod:
     return _Pod(
-        name=get_str(item, "metadata", "name"),
-        uid=get_str(item, "metadata", "uid"),
-        version=get_str(item, "metadata", "resourceVersion"),
-        created=get_str(item, "metadata", "creationTimestamp"),
-        node=get_str(item, "spec", "nodeName"),
-        phase=get_str(item, "status", "phase"),
+        name=get_str(pod, "metadata", "name"),
+        uid=get_str(pod, "metadata", "uid"),
+        version=get_str(pod, "metadata", "resourceVersion"),
+        created=get_str(pod, "metadata", "creationTimestamp"),
+        node=get_str(pod, "spec", "nodeName"),
+        phase=get_str(pod, "status", "phase"),
     )
 
 
@@ -68,7 +69,7 @@ def describe_prepare_job(call: StepContext) -> str:
     latest = max(pods, key=lambda pod: pod.created)
     path = f"/api/v1/namespaces/{quote(call.entry.namespace)}/pods/{quote(latest.name)}/log?container=provision"
     try:
-        log = call.changer().get_raw(f"{path}&limitBytes=1000000").decode(errors="replace")
+        log = call.changer().get_raw(f"{path}&limitBytes={_MAX_LOG_BYTES}").decode(errors="replace")
     except KubeError as error:
         return f"the log of its prepare job {latest.name} is unreadable ({printable(str(error), MAX_LINE_LENGTH)})"
 
@@ -84,7 +85,8 @@ def _extract_causes(log: str) -> list[str]:
     causes = []
     for line in log.splitlines():
         # A line starts with its time, level and package, as in `2026-01-05 10:00:00.000000 I | cephosd: `.
-        message = line.partition(" | ")[2] or line
+        _, _, after_level = line.partition(" | ")
+        message = after_level or line
         if any(phrase in message for phrase in CAUSE_PHRASES):
             causes.append(message)
     return list(dict.fromkeys(causes))

@@ -6,6 +6,7 @@ import ssl
 from collections.abc import Sequence
 from contextlib import ExitStack
 from dataclasses import dataclass
+from http import HTTPStatus
 from urllib.parse import quote, urlencode, urlsplit
 
 import websocket
@@ -19,6 +20,8 @@ from guards.kube.errors import Forbidden, Unreachable
 _STDOUT = b"\1"
 _STDERR = b"\2"
 _STATUS = b"\3"
+
+_MAX_QUOTED_LENGTH = 300
 
 
 @dataclass(frozen=True, slots=True)
@@ -50,7 +53,7 @@ def execute(endpoint: Endpoint, container: Container, command: Sequence[str], se
             stack.callback(stream.shutdown)  # `close` would wait for the other side
             channels = _receive(stream, deadline, subject)
     except websocket.WebSocketBadStatusException as error:
-        if error.status_code in (401, 403):
+        if error.status_code in (HTTPStatus.UNAUTHORIZED, HTTPStatus.FORBIDDEN):
             raise Forbidden(f"{subject}: HTTP {error.status_code}") from error
         raise Unreachable(f"{subject}: HTTP {error.status_code}") from error
     except (TimeoutError, websocket.WebSocketTimeoutException) as error:
@@ -73,8 +76,10 @@ def _receive(stream: websocket.WebSocket, deadline: float, subject: str) -> dict
         opcode, frame = stream.recv_data(control_frame=True)  # pings must not extend the deadline
         if opcode == websocket.ABNF.OPCODE_CLOSE:
             raise Unreachable(f"{subject}: the connection ended before the command did")
-        if opcode == websocket.ABNF.OPCODE_BINARY and frame[:1] in channels:  # the first byte names the channel
-            channels[frame[:1]] += frame[1:]
+        if opcode == websocket.ABNF.OPCODE_BINARY:
+            channel, payload = frame[:1], frame[1:]
+            if channel in channels:
+                channels[channel] += payload
     return {channel: data.decode(errors="replace") for channel, data in channels.items()}
 
 
@@ -105,6 +110,8 @@ def _parse_exit_code(text: str, subject: str) -> int:
         status = json.loads(text)
         if status["status"] == "Success":
             return 0
-        return next(int(cause["message"]) for cause in status["details"]["causes"] if cause["reason"] == "ExitCode")
+        causes = status["details"]["causes"]
+        exit_cause = next(cause for cause in causes if cause["reason"] == "ExitCode")
+        return int(exit_cause["message"])
     except (ValueError, LookupError, TypeError, StopIteration) as error:
-        raise Unreachable(f"{subject}: the command did not run: {text:.300}") from error
+        raise Unreachable(f"{subject}: the command did not run: {text[:_MAX_QUOTED_LENGTH]}") from error

@@ -1,6 +1,7 @@
 """The health checks, steps and permissions for Ceph under Rook."""
 
 import json
+from collections.abc import Iterator
 
 from guards.shared.check_specs import Check, ObjectCheck
 from guards.shared.hooks import Phase
@@ -73,11 +74,6 @@ def profile(entry: StorageEntry) -> Profile:
     )
 
     rook_resources = ("cephclusters", "cephblockpools", "cephfilesystems", "cephobjectstores")
-    deletion_grants = (
-        AccessRule(group="apps", resources=("deployments",), verbs=("delete",), namespace=namespace),
-        # The step restarts Rook's operator by deleting its pod.
-        AccessRule(group="", resources=("pods",), verbs=("delete",), namespace=namespace, advisory=True),
-    )
 
     return Profile(
         checks=(
@@ -93,21 +89,27 @@ def profile(entry: StorageEntry) -> Profile:
             AccessRule(group="apps", resources=("deployments",), verbs=("list",), namespace=namespace),
             AccessRule(group="ceph.rook.io", resources=rook_resources, verbs=("list",), namespace=namespace),
         ),
-        changes=(
-            AccessRule(
-                group="",
-                resources=("pods/exec",),
-                verbs=("get", "create"),
-                namespace=namespace,
-                amounts_to_admin=_EXEC_ACCESS_WARNING,
-            ),
-            AccessRule(group="", resources=("pods/log",), verbs=("get",), namespace=namespace, advisory=True),
-            *(deletion_grants if wiped else ()),
-        ),
+        changes=tuple(_write_grants(namespace, wiped=wiped)),
         tested="tested with Rook 1.16 on nodes in containers, without a CSI driver",
         manual="Once `ceph status` shows every placement group active, purge each OSD whose disk is gone with "
         f"`kubectl rook-ceph -n {namespace} rook purge-osd ID --force`.",
     )
+
+
+def _write_grants(namespace: str, *, wiped: bool) -> Iterator[AccessRule]:
+    """Yield the permissions of the account that may change Ceph."""
+    yield AccessRule(
+        group="",
+        resources=("pods/exec",),
+        verbs=("get", "create"),
+        namespace=namespace,
+        amounts_to_admin=_EXEC_ACCESS_WARNING,
+    )
+    yield AccessRule(group="", resources=("pods/log",), verbs=("get",), namespace=namespace, advisory=True)
+    if wiped:
+        yield AccessRule(group="apps", resources=("deployments",), verbs=("delete",), namespace=namespace)
+        # The step restarts Rook's operator by deleting its pod.
+        yield AccessRule(group="", resources=("pods",), verbs=("delete",), namespace=namespace, advisory=True)
 
 
 _STEPS_FOR_WIPED_DISKS = {

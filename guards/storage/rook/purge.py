@@ -51,9 +51,10 @@ def plan_purges(
     uuids_on_claims = {deployment.uuid for deployment in deployments if deployment.on_claim}
     purgeable = [osd for osd in osds if osd.uuid not in uuids_on_claims]
     if not purgeable:
+        numbers = ",".join(str(osd.number) for osd in osds)
         raise Refused(
             f"{not_purged}: its claim must go too, and the step deletes none. Next: run `kubectl rook-ceph -n "
-            f"{toolbox.namespace} rook purge-osd {','.join(str(osd.number) for osd in osds)} --force`"
+            f"{toolbox.namespace} rook purge-osd {numbers} --force`"
         )
     return [
         StorageAction(f"purge {osd} ({osd.uuid})", partial(_purge, call, toolbox, recorded, osd)) for osd in purgeable
@@ -68,16 +69,18 @@ def _purge(call: StepContext, toolbox: Toolbox, recorded: RecordedOsds, osd: Osd
     The usual `osd purge` waits for a manager, which forwards it to the monitors as `purge-actual`. This function sends
     that command directly. The monitors still refuse it if the OSD is up.
     """
-    crashes = [crash["crash_id"] for crash in toolbox.read("crash", "ls-new") if crash["entity_name"] == str(osd)]
+    new_crashes = toolbox.read("crash", "ls-new")
+    crash_ids = [crash["crash_id"] for crash in new_crashes if crash["entity_name"] == str(osd)]
     current_map = read_osd_map(toolbox, recorded.fsid)
 
-    # The command takes a number, which Ceph reuses, so that must still belong to the recorded UUID.
+    # The command takes a number, which Ceph reuses, so the number must still belong to the recorded UUID.
     current_numbers = [match.number for match in current_map.find_osds([osd.uuid])]
-    if current_numbers != [osd.number] or find_other_down_osds(current_map, leaving_osd_uuids(call, recorded)):
+    has_lost_number = current_numbers != [osd.number]
+    if has_lost_number or find_other_down_osds(current_map, leaving_osd_uuids(call, recorded)):
         raise Refused(f"{osd} not purged: Ceph's OSDs changed just now. Next: run {toolbox.format_command('osd tree')}")
 
-    for crash in crashes:
-        toolbox.run("crash", "archive", crash)
+    for crash_id in crash_ids:
+        toolbox.run("crash", "archive", crash_id)
     toolbox.run("osd", "purge-actual", str(osd), "--yes-i-really-mean-it", within=MAX_EVIDENCE_AGE_SECONDS)
 
 
@@ -140,4 +143,5 @@ def _remove_key(toolbox: Toolbox, recorded: RecordedOsds, number: int) -> None:
 
 
 def _run_osd_command(toolbox: Toolbox, *words: str) -> None:
+    """Run `ceph osd ...` and drop its output, because a StorageAction returns nothing."""
     toolbox.run("osd", *words)

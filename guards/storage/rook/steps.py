@@ -12,6 +12,7 @@ from pydantic import TypeAdapter, ValidationError
 
 from guards.kube.access import ANY_LABELS
 from guards.kube.fields import get_metadata_map, get_str
+from guards.kube.ports import Object
 from guards.shared.resources import CEPH_CLUSTERS
 from guards.shared.storage import Disks
 from guards.storage.capacity import Capacity
@@ -46,9 +47,10 @@ def record(call: StepContext) -> StorageRecord:
         return {}
 
     require_toolbox(call)  # a drill only records, and must fail where the step would
-    fsids = call.reader.list(CEPH_CLUSTER, namespace, ANY_LABELS, lambda item: get_str(item, "status", "ceph", "fsid"))
+    fsids = call.reader.list(CEPH_CLUSTER, namespace, ANY_LABELS, _parse_fsid)
     uuids = [deployment.uuid for deployment in local_deployments]
-    if len(fsids) != 1 or not fsids[0] or not all(uuids):
+    has_one_fsid = len(fsids) == 1 and bool(fsids[0])
+    if not has_one_fsid or not all(uuids):
         raise Refused(
             f"the OSDs of Node {node} cannot be identified: {namespace} needs one CephCluster with status.ceph.fsid, "
             f"and ROOK_OSD_UUID in each OSD's Deployment. Next: run `kubectl -n {namespace} describe {CEPH_CLUSTERS}`"
@@ -56,6 +58,11 @@ def record(call: StepContext) -> StorageRecord:
 
     hosts = {deployment.host for deployment in local_deployments}
     return asdict(RecordedOsds(fsid=fsids[0], osds=sorted(uuids), hosts=sorted(hosts)))
+
+
+def _parse_fsid(ceph_cluster: Object) -> str:
+    """Return the ID of the Ceph cluster, or "" if Rook has not reported it."""
+    return get_str(ceph_cluster, "status", "ceph", "fsid")
 
 
 def describe(record: StorageRecord) -> str:
@@ -110,12 +117,14 @@ def capacity(call: StepContext, record: StorageRecord) -> list[Capacity]:
     """Count the OSDs that run on the successor."""
     recorded = _parse_record(record)
     new_node = _read_successor(call)
-    osds = successor.measure_capacity(new_node, read_osd_map(open_toolbox(call), recorded.fsid), recorded)
+    current_map = read_osd_map(open_toolbox(call), recorded.fsid)
+    osd_count = successor.measure_capacity(new_node, current_map, recorded)
 
     # The prepare job explains only a missing Deployment. One that exists has its own remedies.
-    if osds.found < osds.wanted and len(new_node.local_deployments) < osds.wanted:
-        return [replace(osds, evidence=operator.describe_prepare_job(call))]
-    return [osds]
+    lacks_deployment = len(new_node.local_deployments) < osd_count.wanted
+    if osd_count.found < osd_count.wanted and lacks_deployment:
+        return [replace(osd_count, evidence=operator.describe_prepare_job(call))]
+    return [osd_count]
 
 
 def prompt(call: StepContext, record: StorageRecord) -> list[StorageAction]:
@@ -130,7 +139,9 @@ def prompt(call: StepContext, record: StorageRecord) -> list[StorageAction]:
 
 def release(call: StepContext, record: StorageRecord | None) -> list[StorageAction]:
     """Return the actions that clear our `noout` from the recorded OSDs, or from all if `record` is None."""
-    if call.entry.disks is Disks.WIPED or record == {}:  # `prepare` has set no flag
+    if call.entry.disks is Disks.WIPED:  # `prepare` sets the flag only for kept disks
+        return []
+    if record == {}:  # the machine had no OSDs
         return []
     toolbox = open_toolbox(call)
     uuids = None if record is None else _parse_record(record).osds

@@ -16,6 +16,7 @@ from guards.storage.rook.objects import HOSTNAME_LABEL, OSD_SELECTOR, OsdDeploym
 from guards.storage.steps import Refused
 
 DISK_WIPING_DOCS = "docs/storage.md#how-to-wipe-a-disk"
+_UUID_PREFIX_LENGTH = 8
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
@@ -47,7 +48,9 @@ def measure_capacity(successor: SuccessorNode, current_map: OsdMap, recorded: Re
     new_uuids = local_uuids.difference(recorded.osds)
     running = [osd for osd in current_map.find_osds(recorded.osds) if osd.up]
     running += [osd for osd in current_map.find_osds(new_uuids) if osd.up and osd.has_data]
-    causes = tuple(_shortage_remedies(successor, current_map, recorded, {osd.uuid for osd in running}))
+
+    running_uuids = {osd.uuid for osd in running}
+    causes = tuple(_shortage_remedies(successor, current_map, recorded, running_uuids))
     return Capacity(
         unit=f"OSDs running on Node {successor.node}", found=len(running), wanted=len(recorded.osds), causes=causes
     )
@@ -76,27 +79,34 @@ def _disk_remedies(
     purged_uuids = set(recorded.osds) - {osd.uuid for osd in current_map.osds}
     purged = [deployment for deployment in idle if deployment.uuid in purged_uuids]
 
+    if purged:
+        yield from _purged_osd_remedies(successor, purged)
+    elif idle:
+        describe = successor.kubectl(f"describe deployment {_join_names(idle)}")
+        yield inspection_remedy("find out why a new OSD is not up and in", describe)
+    else:
+        yield _skipped_disks_remedy(successor)
+
+
+def _purged_osd_remedies(successor: SuccessorNode, purged: Sequence[OsdDeployment]) -> Iterator[Remedy]:
+    """Yield the advice for Deployments on the successor whose OSDs Ceph no longer has."""
     names = _join_names(purged)
     delete = successor.kubectl(f"delete deployment {names}")
-    skip_advice = (
-        f"see why Rook skips each disk: it may be in use, filtered out, or not wiped completely ({DISK_WIPING_DOCS})"
-    )
-
-    if purged and successor.discarded:
+    if successor.discarded:  # the step has deleted these Deployments, so Rook has created them again
         cause = "Rook has found a purged OSD again, so its disk was not wiped completely: look up its ROOK_BLOCK_PATH"
         yield inspection_remedy(cause, successor.kubectl(f"describe deployment {names}"))
         # The user may read this advice much later, when the device path and the Deployment's name can belong to
         # another OSD. So the disk is identified by its UUID.
         wipe = f"wipe only that disk on Node {successor.node} whose label has {_describe_uuids(purged)}"
         yield Remedy(f"{wipe} ({DISK_WIPING_DOCS}), and delete its Deployment", delete)
-    elif purged:
-        yield safe_remedy("delete the Deployment of the purged OSD, so that Rook looks at the disks again", delete)
-        yield inspection_remedy(skip_advice, _prepare_log_command(successor))
-    elif idle:
-        describe = successor.kubectl(f"describe deployment {_join_names(idle)}")
-        yield inspection_remedy("find out why a new OSD is not up and in", describe)
     else:
-        yield inspection_remedy(skip_advice, _prepare_log_command(successor))
+        yield safe_remedy("delete the Deployment of the purged OSD, so that Rook looks at the disks again", delete)
+        yield _skipped_disks_remedy(successor)
+
+
+def _skipped_disks_remedy(successor: SuccessorNode) -> Remedy:
+    text = f"see why Rook skips each disk: it may be in use, filtered out, or not wiped completely ({DISK_WIPING_DOCS})"
+    return inspection_remedy(text, _prepare_log_command(successor))
 
 
 def missing_osds_refusal(successor: SuccessorNode, missing: Sequence[Osd], old_node: str) -> Refused:
@@ -166,7 +176,8 @@ def _prepare_log_command(successor: SuccessorNode) -> str:
 
 
 def _describe_uuids(osds: Sequence[Osd | OsdDeployment]) -> str:
-    return f"a UUID that begins with {' or '.join(osd.uuid[:8] for osd in osds)}"
+    prefixes = [osd.uuid[:_UUID_PREFIX_LENGTH] for osd in osds]
+    return f"a UUID that begins with {' or '.join(prefixes)}"
 
 
 def _join_names(deployments: Sequence[OsdDeployment]) -> str:

@@ -21,9 +21,15 @@ from guards.storage.volumes import POD, is_ready
 COMMAND_TIMEOUT_SECONDS = 30
 SESSION_SECONDS = 60
 """How long after a Toolbox was opened its commands may still run."""
+_RESULT_MARGIN_SECONDS = 5
+"""How much longer the connection stays open, so that the exit code of a killed command can arrive."""
+_MAX_DATE_ERROR_LENGTH = 200
+_MAX_CEPH_ERROR_LENGTH = 300
 
 DEADLINE_SCRIPT = (
-    'left=$(($1 - $(date +%s) - 1)); shift; [ "$left" -gt 0 ] || exit 124; exec timeout -s KILL "$left" "$@"'
+    "left=$(($1 - $(date +%s) - 1)); shift; "  # one second less, because `date` rounds down
+    '[ "$left" -gt 0 ] || exit 124; '
+    'exec timeout -s KILL "$left" "$@"'
 )
 """A shell script whose arguments are a deadline, in seconds since 1970, and a command."""
 _TIMEOUT_EXIT_CODES = (124, 137)
@@ -43,7 +49,8 @@ class Toolbox:
 
         clock = run(("date", "+%s"), COMMAND_TIMEOUT_SECONDS)
         if clock.code or not clock.output.strip().isdecimal():
-            raise Refused(f"the toolbox in {namespace} cannot run date: {printable(clock.errors, 200)}")
+            errors = printable(clock.errors, _MAX_DATE_ERROR_LENGTH)
+            raise Refused(f"the toolbox in {namespace} cannot run date: {errors}")
         self._opened_on_pod_clock = int(clock.output)
         self._opened_at = monotonic()
 
@@ -62,15 +69,17 @@ class Toolbox:
         """
         elapsed = int(self._monotonic() - self._opened_at)
         deadline = self._opened_on_pod_clock + min(elapsed + COMMAND_TIMEOUT_SECONDS, within)
+        # The second "sh" is the script's $0.
         command = ("sh", "-c", DEADLINE_SCRIPT, "sh", str(deadline), "ceph", "--format=json", *arguments)
-        result = self._run(command, COMMAND_TIMEOUT_SECONDS + 5)
+        result = self._run(command, COMMAND_TIMEOUT_SECONDS + _RESULT_MARGIN_SECONDS)
 
         subject = f"`ceph {' '.join(arguments)}` in {self.namespace}"
         hint = f"Next: run {self.format_command('health detail')}"
         if result.code in _TIMEOUT_EXIT_CODES:
             raise Refused(f"{subject} did not finish in time: the toolbox is slow, or a daemon does not answer. {hint}")
         if result.code and not partial:
-            raise Refused(f"{subject} ended with {result.code}: {printable(result.errors.strip(), 300)}. {hint}")
+            errors = printable(result.errors.strip(), _MAX_CEPH_ERROR_LENGTH)
+            raise Refused(f"{subject} ended with {result.code}: {errors}. {hint}")
         return result.output
 
     def format_command(self, command: str) -> str:

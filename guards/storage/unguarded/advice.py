@@ -24,6 +24,11 @@ from guards.storage.unguarded.drivers import DataLocation
 MAX_NAMED_CLAIMS = 20
 """How many claims a remedy names. A run stores its remedies in the Lease."""
 
+# Names from the cluster are cut to these lengths, which every valid Kubernetes name fits into.
+_MAX_NAMESPACE_LENGTH = 63
+_MAX_NAME_LENGTH = 253
+_MAX_CLAIM_LENGTH = 320  # NAMESPACE/NAME
+
 
 def describe_question(question: Question) -> str:
     """Return the sentence that says which data is not accounted for.
@@ -31,27 +36,32 @@ def describe_question(question: Question) -> str:
     It does not count the volumes, because the text of a finding must stay the same while its cause lasts.
     """
     if not question.volumes:
-        system = f"{question.backend.kind} in namespace {printable(question.backend.namespace, 63)}"
+        namespace = printable(question.backend.namespace, _MAX_NAMESPACE_LENGTH)
+        system = f"{question.backend.kind} in namespace {namespace}"
         return f"{system} can keep data on the machines without a PersistentVolume, and nothing accounts for that"
 
-    example = printable(question.volumes[0].volume.claim, 320)
+    example = _format_claim(question.volumes[0])
     volumes = f"the volumes of {_describe_selector(question.selector)}, such as {example},"
     if question.is_single_replica:
         return f"{volumes} were created with one replica, so the check for their driver cannot guard them"
+    return f"{volumes} {_describe_location(question)}, and nothing accounts for them"
 
+
+def _describe_location(question: Question) -> str:
+    """Return the words that complete "the volumes ..." with where their data is, and how certain that is."""
     if _can_be_external(question):
-        likely = "probably" if question.backend.place is DataLocation.MACHINES or question.is_node_local else "may"
-        place = f"{likely} keep their data on the machines"
-    elif question.is_unplaced:
-        place = "keep their data on a machine that cannot be identified"
-    else:
-        place = "keep their data on the machines"
-    return f"{volumes} {place}, and nothing accounts for them"
+        if question.backend.place is DataLocation.MACHINES or question.is_node_local:
+            return "probably keep their data on the machines"
+        return "may keep their data on the machines"
+    if question.is_unplaced:
+        return "keep their data on a machine that cannot be identified"
+    return "keep their data on the machines"
 
 
 def question_remedies(question: Question, policy: VolumePolicy) -> tuple[Remedy, ...]:
     """Return the lines to choose from, each with the condition under which it is true."""
     backend = question.backend
+    has_postgres_entry = any(entry.kind is StorageKind.CLOUDNATIVEPG for entry in policy.entries)
     remedies = []
     if question.is_unplaced:
         remedies.append(
@@ -59,7 +69,7 @@ def question_remedies(question: Question, policy: VolumePolicy) -> tuple[Remedy,
         )
     if backend.kind:
         remedies.append(safe_remedy(_entry_instruction(backend.kind, backend.namespace)))
-    elif question.is_node_local and all(entry.kind is not StorageKind.CLOUDNATIVEPG for entry in policy.entries):
+    elif question.is_node_local and not has_postgres_entry:
         add_entry = _entry_instruction(StorageKind.CLOUDNATIVEPG, namespace="")
         remedies.append(safe_remedy(f"if they belong to CloudNativePG, {add_entry}"))
 
@@ -69,7 +79,8 @@ def question_remedies(question: Question, policy: VolumePolicy) -> tuple[Remedy,
     if question.is_node_local:  # this waiver loses no data, because the rule `local-volume` still holds each machine
         waive = _waiver_instruction(f"{UNGUARDED_RULE}/{question.name}")
         remedies.append(safe_remedy(f"to wait only at the machines that have them, and move the data, {waive}"))
-    return (*remedies, *(Remedy(text, loss=Risk.DATA) for text in _data_loss_options(question)))
+    remedies += [Remedy(text, loss=Risk.DATA) for text in _data_loss_options(question)]
+    return tuple(remedies)
 
 
 def describe_local_volume(bound: BoundVolume, node: str) -> str:
@@ -86,7 +97,8 @@ def local_volume_remedies(bound: BoundVolume, policy: VolumePolicy) -> tuple[Rem
     )
     remedies = [fix]
     if bound.can_be_external:
-        remedies.append(_external_remedy((bound.backend.driver, bound.volume.storage_class)))
+        selector = Selector(bound.backend.driver, bound.volume.storage_class)
+        remedies.append(_external_remedy(selector))
     if any(line.check and line.driver == bound.backend.driver for line in policy.declarations):
         copies = "the application's own copies of every claim of its class"
         add_line = _line_instruction(bound.class_selector, "check: NAME")
@@ -96,9 +108,10 @@ def local_volume_remedies(bound: BoundVolume, policy: VolumePolicy) -> tuple[Rem
 
 def _can_be_external(question: Question) -> bool:
     """Return whether `data: external` could be true for every volume that the proposed line would affect."""
-    _, storage_class = question.selector
-    # A line for a class also releases the machines of that class's other volumes.
-    affected = question.volumes if storage_class is None else question.selected
+    affected = question.volumes
+    if question.selector.storage_class is not None:
+        # A line for a class also releases the machines of that class's other volumes.
+        affected = question.selected
     return bool(affected) and all(bound.can_be_external for bound in affected)
 
 
@@ -108,16 +121,16 @@ def _external_remedy(selector: Selector) -> Remedy:
 
 def _check_remedy(question: Question, policy: VolumePolicy) -> Remedy:
     """Return the remedy that declares one of the user's checks as the protection of these volumes."""
-    _, storage_class = question.selector
-    # The check of a storage system passes with a single replica, so it is never proposed for a class.
-    has_one_candidate = storage_class is None and len(policy.cluster_checks) == 1
-    check = json.dumps(policy.cluster_checks[0]) if has_one_candidate else "NAME"
-    add_line = _line_instruction(question.selector, f"check: {check}")
-
-    if storage_class is None:
+    check = "NAME"
+    if question.selector.storage_class is None:
         copies = "the data's copies"
+        if len(policy.cluster_checks) == 1:
+            check = json.dumps(policy.cluster_checks[0])
     else:
+        # The check of a storage system passes with a single replica, so no check is proposed for a class.
         copies = f"the application's own copies of {_format_claim_count(question)}"
+
+    add_line = _line_instruction(question.selector, f"check: {check}")
     return safe_remedy(f"if your check {check} waits for {copies}, {add_line}")
 
 
@@ -131,17 +144,28 @@ def _data_loss_options(question: Question) -> list[str]:
         waive = _waiver_instruction(f"{UNGUARDED_RULE}/{question.name}")
         return [f"if it has no data on the machines that you need, {waive}"]
 
-    first, *others = question.volumes
-    claim = "NAMESPACE/CLAIM" if others else printable(first.volume.claim, 320)
-    rule = "local-volume/" if all(bound.nodes for bound in question.volumes) else CLAIM_WAIVER_PREFIX
     condition = "may be lost, or has more replicas by now" if question.is_single_replica else "may be lost"
 
     disposable = _line_instruction(question.selector, "data: disposable")
     all_claims = f"{_format_claim_count(question)} ({_format_claim_names(question)})"
     return [
-        f"if one claim {condition}, {_waiver_instruction(rule + claim)}",
+        f"if one claim {condition}, {_waiver_instruction(_single_claim_waiver(question))}",
         f"if {all_claims} and all future ones may be lost, {disposable}",
     ]
+
+
+def _single_claim_waiver(question: Question) -> str:
+    """Return the waiver for the question's claim, with a placeholder if there are several to choose from."""
+    claim = "NAMESPACE/CLAIM"
+    if len(question.volumes) == 1:
+        claim = _format_claim(question.volumes[0])
+    if all(bound.nodes for bound in question.volumes):
+        return f"local-volume/{claim}"
+    return CLAIM_WAIVER_PREFIX + claim
+
+
+def _format_claim(bound: BoundVolume) -> str:
+    return printable(bound.volume.claim, _MAX_CLAIM_LENGTH)
 
 
 def _format_claim_count(question: Question) -> str:
@@ -149,7 +173,7 @@ def _format_claim_count(question: Question) -> str:
 
 
 def _format_claim_names(question: Question) -> str:
-    names = ", ".join(printable(bound.volume.claim, 320) for bound in question.selected[:MAX_NAMED_CLAIMS])
+    names = ", ".join(_format_claim(bound) for bound in question.selected[:MAX_NAMED_CLAIMS])
     if others := question.selected[MAX_NAMED_CLAIMS:]:
         return f"{names}, and {len(others)} more that `kubectl describe pv` shows in the workload cluster"
     return names
@@ -172,14 +196,17 @@ def _line_instruction(selector: Selector, answer: str) -> str:
     Names are quoted, because YAML would read `no` or `2024` as another type.
     """
     fields = []
-    for key, name in zip(("driver", "storageClass"), selector, strict=True):
-        if name is not None:
-            fields.append(f"{key}: {json.dumps(name)}")
+    if selector.driver is not None:
+        fields.append(f"driver: {json.dumps(selector.driver)}")
+    if selector.storage_class is not None:
+        fields.append(f"storageClass: {json.dumps(selector.storage_class)}")
     return f"add `- {{{', '.join(fields)}, {answer}}}` to the cluster's `volumes`"
 
 
 def _describe_selector(selector: Selector) -> str:
-    driver, storage_class = selector
-    if storage_class:
-        return f"StorageClass {printable(storage_class, 253)}"
-    return f"driver {printable(driver or '', 253)}" + ("" if storage_class is None else " without a StorageClass")
+    if selector.storage_class:
+        return f"StorageClass {printable(selector.storage_class, _MAX_NAME_LENGTH)}"
+    driver = printable(selector.driver or "", _MAX_NAME_LENGTH)
+    if selector.storage_class is None:
+        return f"driver {driver}"
+    return f"driver {driver} without a StorageClass"

@@ -28,8 +28,16 @@ from guards.storage.volumes import Volume
 UNGUARDED_RULE: RuleId = "unguarded-volume"
 CLAIM_WAIVER_PREFIX = f"{UNGUARDED_RULE}/claim/"
 """The start of a waiver for single claims."""
-Selector = tuple[str | None, str | None]
-"""The driver and the StorageClass of a line of `volumes`. None matches any."""
+_NO_STORAGE_CLASS = ""
+_EVERY_POOL = ""
+"""The `pool` of a check that is not limited to one pool."""
+
+
+class Selector(NamedTuple):
+    """The volumes that a line of `volumes` applies to. A field that is None matches any value."""
+
+    driver: str | None = None
+    storage_class: str | None = None
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
@@ -50,6 +58,7 @@ class VolumePolicy:
 
     @classmethod
     def from_parameters(cls, parameters: Parameters) -> "VolumePolicy":
+        # Only the checks that a `storage` entry adds have a slash in their name.
         return cls(
             local_volumes=Probe.LOCAL_VOLUMES in parse_probes(parameters.preconditions),
             all_volumes=parameters.all_volumes,
@@ -64,6 +73,10 @@ class VolumePolicy:
     def cluster_checks(self) -> list[str]:
         """The names of the checks that hold every pool."""
         return [check.name for check in self.checks if not check.pool]
+
+    @property
+    def lines_by_selector(self) -> dict[Selector, VolumeDeclaration]:
+        return {Selector(line.driver, line.storage_class): line for line in self.declarations}
 
     def has_entry(self, system: str) -> bool:
         return any(system_name(entry.kind, entry.namespace) == system for entry in self.entries)
@@ -102,7 +115,9 @@ class BoundVolume:
     @property
     def class_selector(self) -> Selector:
         """The narrowest line that selects it."""
-        return (None, self.volume.storage_class) if self.volume.storage_class else (self.backend.driver, "")
+        if self.volume.storage_class:
+            return Selector(storage_class=self.volume.storage_class)
+        return Selector(self.backend.driver, _NO_STORAGE_CLASS)
 
 
 @dataclass(frozen=True, slots=True)
@@ -174,9 +189,9 @@ def classify_volumes(volumes: Iterable[BoundVolume], policy: VolumePolicy, cover
 
     `covered` has the claims whose node-local volumes a `storage` entry looks after.
     """
-    declarations = {(line.driver, line.storage_class): line for line in policy.declarations}
+    lines = policy.lines_by_selector
     groups: dict[_QuestionKey, list[BoundVolume]] = {}
-    selected: dict[Selector, list[BoundVolume]] = {}
+    volumes_by_selector: dict[Selector, list[BoundVolume]] = {}
     local = []
     disposable = []
 
@@ -184,10 +199,10 @@ def classify_volumes(volumes: Iterable[BoundVolume], policy: VolumePolicy, cover
         is_covered = bool(bound.nodes) and bound.volume.claim in covered
         if bound.backend.place is DataLocation.EXTERNAL or is_covered:
             continue
-        for selector in _deciding_selectors(bound, declarations):
-            selected.setdefault(selector, []).append(bound)
+        for selector in _deciding_selectors(bound, lines):
+            volumes_by_selector.setdefault(selector, []).append(bound)
 
-        declaration = _declaration_for(bound, declarations, policy)
+        declaration = _declaration_for(bound, lines, policy)
         if bound.nodes and not _releases_its_machine(bound, declaration):
             local.append(bound)
         is_disposable = declaration is not None and declaration.data is Data.DISPOSABLE
@@ -195,12 +210,16 @@ def classify_volumes(volumes: Iterable[BoundVolume], policy: VolumePolicy, cover
             disposable.append(bound)
 
         if _needs_an_answer(bound, declaration, policy):
-            is_single_replica = _is_unprotected_single_replica(bound, declaration)
-            selector = bound.class_selector if is_single_replica else _proposed_selector(bound)
-            group_key = _QuestionKey(selector, bound.backend.namespace, bound.is_located, is_single_replica)
-            groups.setdefault(group_key, []).append(bound)
+            groups.setdefault(_question_key(bound, declaration), []).append(bound)
 
-    return UnguardedVolumes(_build_questions(groups, selected), tuple(local), tuple(disposable))
+    questions = _build_questions(groups, volumes_by_selector)
+    return UnguardedVolumes(questions, tuple(local), tuple(disposable))
+
+
+def _question_key(bound: BoundVolume, declaration: VolumeDeclaration | None) -> _QuestionKey:
+    is_single_replica = _is_unprotected_single_replica(bound, declaration)
+    selector = bound.class_selector if is_single_replica else _proposed_selector(bound)
+    return _QuestionKey(selector, bound.backend.namespace, bound.is_located, is_single_replica)
 
 
 def _build_questions(
@@ -222,8 +241,7 @@ def _build_questions(
 
 def may_be_lost(bound: BoundVolume, policy: VolumePolicy) -> bool:
     """Return whether the config file declares a node-local volume disposable, or waives its loss."""
-    declarations = {(line.driver, line.storage_class): line for line in policy.declarations}
-    declaration = _declaration_for(bound, declarations, policy)
+    declaration = _declaration_for(bound, policy.lines_by_selector, policy)
     if declaration and declaration.data:
         return declaration.data is Data.DISPOSABLE  # external data outlives the machine, whatever is waived
     return is_waived(policy.waivers, "local-volume", bound.volume.claim)
@@ -231,17 +249,23 @@ def may_be_lost(bound: BoundVolume, policy: VolumePolicy) -> bool:
 
 def holds_rollout(question: Question, policy: VolumePolicy, pools: Iterable[str]) -> bool:
     """Return whether the question holds a rollout of the pools with these keys. Otherwise it is a warning."""
-    if policy.all_volumes or (policy.local_volumes and question.is_single_replica):
+    if policy.all_volumes:
         return True
-    if not policy.local_volumes or question.backend.place is not DataLocation.MACHINES:
+    if not policy.local_volumes:
+        return False
+    if question.is_single_replica:
+        return True
+    if question.backend.place is not DataLocation.MACHINES:
         return False
     if any(bound.volume.source.has_one_replica for bound in question.volumes):
         return True  # a storage system's check passes until a single replica is wiped
 
     # A config that predates `volumes` cannot say which check protects which volumes, so any check is accepted if all
-    # the pools have one. A check whose pool is "" applies to every pool.
+    # the pools have one.
     checked_pools = {check.pool for check in policy.checks}
-    return "" not in checked_pools and not checked_pools.issuperset(pools)
+    if _EVERY_POOL in checked_pools:
+        return False
+    return not checked_pools.issuperset(pools)
 
 
 def _needs_an_answer(bound: BoundVolume, declaration: VolumeDeclaration | None, policy: VolumePolicy) -> bool:
@@ -277,9 +301,9 @@ def _proposed_selector(bound: BoundVolume) -> Selector:
     A driver that spreads data protects all its classes alike. Node-local data depends on the application, so its line
     is narrower.
     """
-    if not (bound.is_located or bound.is_unplaced):
-        return bound.backend.driver, None
-    return bound.class_selector
+    if bound.is_located or bound.is_unplaced:
+        return bound.class_selector
+    return Selector(driver=bound.backend.driver)
 
 
 def _group_backend(members: list[BoundVolume]) -> Backend:
@@ -289,17 +313,29 @@ def _group_backend(members: list[BoundVolume]) -> Backend:
     return members[0].backend
 
 
-def _deciding_selectors(bound: BoundVolume, lines: Mapping[Selector, VolumeDeclaration]) -> list[Selector]:
-    """Return the selectors that match the volume, from the most specific one to the first that has a line."""
+def _matching_selectors(bound: BoundVolume) -> list[Selector]:
+    """Return every selector that matches the volume, the most specific one first."""
+    # A volume of `nfs.csi.k8s.io` matches both that name and its backend's name, `nfs`. If the cluster itself serves
+    # the volume, it matches only NFS_IN_CLUSTER, so that a line about a file server does not cover it.
+    source_driver = bound.volume.source.driver
     drivers = [bound.backend.driver]
-    if bound.backend.driver not in (NFS_IN_CLUSTER, bound.volume.source.driver):
-        drivers.insert(0, bound.volume.source.driver)
+    if bound.backend.driver not in (NFS_IN_CLUSTER, source_driver):
+        drivers.insert(0, source_driver)
 
-    selectors: list[Selector] = [(driver, bound.volume.storage_class) for driver in (*drivers, None)]
-    selectors += [(driver, None) for driver in drivers]
-    for count, selector in enumerate(selectors, 1):
+    storage_class = bound.volume.storage_class
+    selectors = [Selector(driver, storage_class) for driver in drivers]
+    selectors.append(Selector(storage_class=storage_class))
+    selectors += [Selector(driver=driver) for driver in drivers]
+    return selectors
+
+
+def _deciding_selectors(bound: BoundVolume, lines: Mapping[Selector, VolumeDeclaration]) -> list[Selector]:
+    """Return the selectors with which a line would apply to the volume, because no existing line is more specific."""
+    selectors = []
+    for selector in _matching_selectors(bound):
+        selectors.append(selector)
         if selector in lines:
-            return selectors[:count]
+            break
     return selectors
 
 
@@ -307,8 +343,13 @@ def _declaration_for(
     bound: BoundVolume, lines: Mapping[Selector, VolumeDeclaration], policy: VolumePolicy
 ) -> VolumeDeclaration | None:
     """Return the most specific line that selects the volume. None also if that line's check does not exist."""
-    line = lines.get(_deciding_selectors(bound, lines)[-1])
-    return line if line and (line.data or line.check in policy.cluster_checks) else None
+    matching_lines = [lines[selector] for selector in _matching_selectors(bound) if selector in lines]
+    if not matching_lines:
+        return None
+    line = matching_lines[0]
+    if line.data or line.check in policy.cluster_checks:
+        return line
+    return None
 
 
 def _releases_its_machine(bound: BoundVolume, declaration: VolumeDeclaration | None) -> bool:

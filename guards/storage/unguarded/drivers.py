@@ -29,9 +29,9 @@ _NODE_LOCAL_DRIVERS = frozenset({
 _PATH_DRIVERS = frozenset({"local", "hostPath"})
 _HYBRID_DRIVERS = frozenset({"pxd.portworx.com", "portworxVolume"})
 """These replicate over the machines' disks, or attach the volumes of an appliance."""
-_CEPH_DRIVER = re.compile(r"(?:(.+)\.)?(?:rbd|cephfs|nfs|nvmeof)\.csi\.ceph\.com")
-_GENERATED_ID = re.compile(r"[-0-9a-f]{32,36}")
-_SERVICE_HOSTNAME = re.compile(r"[^.]+\.[^.]+\.svc(\.|$)")
+_CEPH_DRIVER = re.compile(r"(?:(?P<prefix>.+)\.)?(?:rbd|cephfs|nfs|nvmeof)\.csi\.ceph\.com")
+_GENERATED_ID = re.compile(r"[-0-9a-f]{32,36}")  # a hash of 32 hex digits, or a UUID
+_SERVICE_HOSTNAME = re.compile(r"[^.]+\.[^.]+\.svc(\.|$)")  # NAME.NAMESPACE.svc
 
 
 class DataLocation(Enum):
@@ -114,12 +114,14 @@ def identify_backend(source: VolumeSource, node_addresses: Set[str], cephs: Ceph
     if kind := _ENTRY_KIND_BY_DRIVER.get(driver):
         return Backend(driver=driver, place=DataLocation.MACHINES, kind=kind, namespace=DEFAULT_NAMESPACES[kind])
     if match := _CEPH_DRIVER.fullmatch(driver):
-        return _ceph_backend(source, match[1] or "", cephs)
+        return _ceph_backend(source, match["prefix"] or "", cephs)
     if driver in (NFS, "nfs.csi.k8s.io"):
         return _nfs_backend(source, node_addresses)
     if driver in _REPLICATING_DRIVERS or driver in _NODE_LOCAL_DRIVERS:
         return Backend(driver, DataLocation.MACHINES)
-    return Backend(driver, DataLocation.EXTERNAL if driver in EXTERNAL_DRIVERS else DataLocation.UNKNOWN)
+    if driver in EXTERNAL_DRIVERS:
+        return Backend(driver, DataLocation.EXTERNAL)
+    return Backend(driver, DataLocation.UNKNOWN)
 
 
 def _ceph_backend(source: VolumeSource, prefix: str, cephs: CephLocations) -> Backend:
@@ -144,7 +146,7 @@ def _ceph_backend(source: VolumeSource, prefix: str, cephs: CephLocations) -> Ba
 
 
 def _nfs_backend(source: VolumeSource, node_addresses: Set[str]) -> Backend:
-    if source.server.strip("[]") in node_addresses:
+    if source.server.strip("[]") in node_addresses:  # an IPv6 address is in brackets
         return Backend(NFS_IN_CLUSTER, DataLocation.MACHINES)
     if source.is_exported_by_a_pod or _SERVICE_HOSTNAME.search(source.server):
         return Backend(NFS_IN_CLUSTER, DataLocation.UNKNOWN)  # the pod's own storage may be anywhere

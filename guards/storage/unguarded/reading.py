@@ -63,11 +63,13 @@ def read_inventory(reader: Client, policy: VolumePolicy, covered: Set[str] = fro
     """
     volumes = _read_bound_volumes(reader)
     systems = find_undeclared_systems(reader, policy) if policy.all_volumes else []
-    if not systems and classify_volumes(volumes, policy, covered) == UnguardedVolumes():
-        return StorageInventory([], [])
+    nothing_unguarded = UnguardedVolumes()
+    if not systems and classify_volumes(volumes, policy, covered) == nothing_unguarded:
+        return StorageInventory(volumes=[], systems=[])
 
-    ephemeral = read_ephemeral_claims(reader)
-    return StorageInventory([bound for bound in volumes if bound.volume.claim_uid not in ephemeral], systems)
+    ephemeral_uids = read_ephemeral_claims(reader)
+    lasting_volumes = [bound for bound in volumes if bound.volume.claim_uid not in ephemeral_uids]
+    return StorageInventory(lasting_volumes, systems)
 
 
 def read_volumes_on_disks(reader: Client, nodes: Collection[Node] | None = None) -> list[LocalVolume]:
@@ -80,11 +82,12 @@ def read_volumes_on_disks(reader: Client, nodes: Collection[Node] | None = None)
     if not any(is_ceph(local.volume.source) for local in pinned):
         return pinned
     cephs = _locate_cephs(reader)
-    return [
-        local
-        for local in pinned
-        if identify_backend(local.volume.source, set(), cephs).place is not DataLocation.EXTERNAL
-    ]
+    volumes_on_disks = []
+    for local in pinned:
+        backend = identify_backend(local.volume.source, node_addresses=set(), cephs=cephs)
+        if backend.place is not DataLocation.EXTERNAL:
+            volumes_on_disks.append(local)
+    return volumes_on_disks
 
 
 def _read_bound_volumes(reader: Client) -> list[BoundVolume]:
@@ -97,16 +100,20 @@ def _read_bound_volumes(reader: Client) -> list[BoundVolume]:
     addresses: set[str] = set()
     for node in nodes:
         addresses.update((node.name, *node.addresses))
-    cephs = _locate_cephs(reader) if any(is_ceph(volume.source) for volume in volumes) else CephLocations()
+
+    cephs = CephLocations()
+    if any(is_ceph(volume.source) for volume in volumes):
+        cephs = _locate_cephs(reader)
     volume_nodes = nodes_by_volume(reader, volumes, nodes)
     node_names = {node.name for node in nodes}
 
-    bound = []
+    bound_volumes = []
     for volume in volumes:
         backend = identify_backend(volume.source, addresses, cephs)
-        pinned = frozenset(volume_nodes[volume.name])
-        bound.append(BoundVolume(volume, backend, pinned, is_located=bool(pinned & node_names)))
-    return bound
+        data_nodes = frozenset(volume_nodes[volume.name])
+        is_located = not data_nodes.isdisjoint(node_names)
+        bound_volumes.append(BoundVolume(volume, backend, data_nodes, is_located))
+    return bound_volumes
 
 
 def _locate_cephs(reader: Client) -> CephLocations:
@@ -119,14 +126,19 @@ def _locate_cephs(reader: Client) -> CephLocations:
     except NotServed:
         return CephLocations()
     except Forbidden:  # an account from an earlier release may not list CephClusters, so judge by the pods
-        return CephLocations(default_location=DataLocation.UNKNOWN) if _rook_runs_no_ceph(reader) else CephLocations()
+        if _rook_runs_no_ceph(reader):
+            return CephLocations(default_location=DataLocation.UNKNOWN)
+        return CephLocations()
 
     external: set[str] = set()
     internal: set[str] = set()
     for cluster in clusters:
-        namespaces = external if get_bool(cluster, "spec", "external", "enable") else internal
-        namespaces.add(get_str(cluster, "metadata", "namespace"))
-    return CephLocations(external - internal)
+        namespace = get_str(cluster, "metadata", "namespace")
+        if get_bool(cluster, "spec", "external", "enable"):
+            external.add(namespace)
+        else:
+            internal.add(namespace)
+    return CephLocations(external_namespaces=external - internal)
 
 
 def _rook_runs_no_ceph(reader: Client) -> bool:
@@ -135,6 +147,11 @@ def _rook_runs_no_ceph(reader: Client) -> bool:
     Finding no daemons proves nothing by itself, because Rook may be shut down or may use other labels. Finding the
     operator's pod rules out both.
     """
-    if any(reader.list(POD, CLUSTER_WIDE, labels, bool) for labels in (MONITOR_SELECTOR, OSD_SELECTOR)):
+    if _has_pods(reader, MONITOR_SELECTOR) or _has_pods(reader, OSD_SELECTOR):
         return False
-    return bool(reader.list(POD, CLUSTER_WIDE, OPERATOR_SELECTOR, bool))
+    return _has_pods(reader, OPERATOR_SELECTOR)
+
+
+def _has_pods(reader: Client, selector: str) -> bool:
+    pods = reader.list(POD, CLUSTER_WIDE, selector, bool)  # `bool` drops their content, which is not needed
+    return len(pods) > 0

@@ -28,6 +28,7 @@ _POD_SELECTORS = {
     StorageKind.LINSTOR: "app.kubernetes.io/component=linstor-satellite",
 }
 """The labels of the pods that serve the machines' disks. CloudNativePG has no data outside its volumes."""
+_NO_NAMESPACE = ""
 
 
 def find_undeclared_systems(reader: Client, policy: VolumePolicy) -> list[Backend]:
@@ -35,7 +36,7 @@ def find_undeclared_systems(reader: Client, policy: VolumePolicy) -> list[Backen
     systems = []
     for kind in _POD_SELECTORS:
         if policy.has_entry(kind):
-            continue  # a cluster has only one such system, so this saves a request
+            continue  # saves a request; Rook can run in several namespaces, so its entries match only below
         for namespace in sorted(_find_namespaces(reader, kind)):
             backend = backend_of_system(kind, namespace)
             if not policy.has_entry(backend.system):
@@ -54,7 +55,7 @@ def _find_namespaces(reader: Client, kind: StorageKind) -> set[str]:
 
     if namespaces and kind is StorageKind.LINSTOR:  # satellites have no namespace
         return _find_pod_namespaces(reader, kind) or {DEFAULT_NAMESPACES[kind]}
-    return namespaces - {""}
+    return namespaces - {_NO_NAMESPACE}
 
 
 def _find_pod_namespaces(reader: Client, kind: StorageKind) -> set[str]:
@@ -62,6 +63,8 @@ def _find_pod_namespaces(reader: Client, kind: StorageKind) -> set[str]:
     return set(reader.list(POD, CLUSTER_WIDE, _POD_SELECTORS[kind], namespace_with_data))
 
 
-def namespace_with_data(item: Object) -> str:
+def namespace_with_data(resource: Object) -> str:
     """Return an object's namespace, or "" for a CephCluster that only stands for a Ceph elsewhere."""
-    return "" if get_bool(item, "spec", "external", "enable") else get_str(item, "metadata", "namespace")
+    if get_bool(resource, "spec", "external", "enable"):
+        return _NO_NAMESPACE
+    return get_str(resource, "metadata", "namespace")

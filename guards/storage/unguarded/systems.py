@@ -9,7 +9,7 @@ from collections.abc import Collection, Iterable
 
 from guards.shared.preconditions import is_waived
 from guards.shared.storage import StorageKind
-from guards.storage.unguarded.decision import UNGUARDED_RULE, BoundVolume, Question, VolumePolicy
+from guards.storage.unguarded.decision import UNGUARDED_RULE, BoundVolume, Question, Selector, VolumePolicy
 from guards.storage.unguarded.drivers import Backend, CephLocations, identify_backend
 from guards.storage.volumes import VolumeSource
 
@@ -32,7 +32,7 @@ def find_system_questions(
     for backend in systems:
         drivers = {bound.backend.driver for bound in volumes if bound.backend.system == backend.system}
         if backend.system not in systems_in_question and not _is_answered(backend, drivers, policy):
-            questions.append(Question(selector=(backend.driver, None), backend=backend, volumes=()))
+            questions.append(Question(selector=Selector(driver=backend.driver), backend=backend, volumes=()))
     return questions
 
 
