@@ -45,9 +45,9 @@ class ObjectChange:
     @cached_property
     def consequences(self) -> list[Consequence]:
         """Return what the change does to the machines, if the object is a pool."""
-        _, item = self.after
+        _, new = self.after
         _, old = self.before
-        return predict_consequences(item, old) if item.is_pool else []
+        return predict_consequences(new, old) if new.is_pool else []
 
     def paths_with_effect(self, *effects: Effect) -> list[FieldPath]:
         return [consequence.path for consequence in self.consequences if consequence.effect in effects]
@@ -90,6 +90,7 @@ class Tree:
     comparisons: "list[tuple[Tree, list[ObjectChange]]]" = field(default_factory=list, init=False, repr=False)
     """A cache of the earlier trees that this one was compared with, each with the objects that exist in both."""
     _indexes: dict[tuple[Callable[[Object], str], bool], dict[str, list[AppliedObject]]] = field(default_factory=dict)
+    """The cached results of `_index_objects`, by its arguments."""
 
     @cached_property
     def raw_objects(self) -> list[Object]:
@@ -107,12 +108,12 @@ class Tree:
 
         An object that has several appliers appears once for each.
         """
-        return _applied_by(self.appliers)
+        return _list_applied_objects(self.appliers)
 
     @cached_property
     def checked_objects(self) -> list[AppliedObject]:
         """Return the objects being checked, each paired with its applier."""
-        return _applied_by(self.checked_appliers)
+        return _list_applied_objects(self.checked_appliers)
 
     def resolve_reference(self, applier: Applier, name: str, is_match: Callable[[Object], bool]) -> list[AppliedObject]:
         """Return the objects that a reference to `name` may point to. The filter `is_match` limits the candidates.
@@ -120,8 +121,8 @@ class Tree:
         The closest matches win: first those deployed by `applier` (an Application, Kustomization or folder), then those
         deployed to the same cluster, then all others.
         """
-        named = self.index_visible_objects(applier, name_of).get(name, [])
-        candidates = [(owner, item) for owner, item in named if is_match(item)]
+        same_name = self.index_visible_objects(applier, name_of).get(name, [])
+        candidates = [(owner, item) for owner, item in same_name if is_match(item)]
         return closest_candidates(applier, candidates) or candidates
 
     def index_visible_objects(self, applier: Applier, key: Callable[[Object], str]) -> dict[str, list[AppliedObject]]:
@@ -146,9 +147,11 @@ class Tree:
 
     def is_substituted(self, item: Object) -> bool:
         """Return whether one of the object's appliers may replace a variable in it."""
-        named = self._index_objects(name_of, self.checks_deployed).get(item.name, [])
-        appliers = [applier for applier, other in named if other is item]
-        return not appliers or any(applier.may_substitute(item) for applier in appliers)
+        same_name = self._index_objects(name_of, self.checks_deployed).get(item.name, [])
+        appliers = [applier for applier, other in same_name if other is item]
+        if not appliers:  # nothing shows how it is applied
+            return True
+        return any(applier.may_substitute(item) for applier in appliers)
 
     @cached_property
     def argo_cds(self) -> ArgoCdInstances:
@@ -170,8 +173,8 @@ class Tree:
         With `reached=True` they check the manifests that Argo CD or Flux applies. With `reached=False` they check all
         others.
         """
-        subjects = [applier for applier in self.appliers if applier.is_deployed is reached]
-        return replace(self, checked_appliers=subjects, checks_deployed=reached)
+        appliers = [applier for applier in self.appliers if applier.is_deployed is reached]
+        return replace(self, checked_appliers=appliers, checks_deployed=reached)
 
     def is_under_kustomization(self, path: str) -> bool:
         """Return whether the file's folder or one of its parents has a kustomization.
@@ -184,7 +187,9 @@ class Tree:
 def closest_candidates(applier: Applier, candidates: list[AppliedObject]) -> list[AppliedObject]:
     """Return the candidates that `applier` applies itself, or else those that are applied to the same cluster."""
     of_same_applier = [(owner, item) for owner, item in candidates if owner is applier]
-    return of_same_applier or [(owner, item) for owner, item in candidates if owner.destination == applier.destination]
+    if of_same_applier:
+        return of_same_applier
+    return [(owner, item) for owner, item in candidates if owner.destination == applier.destination]
 
 
 def may_have_unread_appliers(tree: Tree) -> bool:
@@ -201,7 +206,7 @@ def may_have_unread_appliers(tree: Tree) -> bool:
     return any(APPLIER_KIND_PATTERN.search(tree.sources.text(path) or "") for path in tree.chart_templates)
 
 
-def _applied_by(appliers: list[Applier]) -> list[AppliedObject]:
+def _list_applied_objects(appliers: list[Applier]) -> list[AppliedObject]:
     applied = []
     for applier in appliers:
         applied += [(applier, item) for item in applier.objects]
@@ -219,5 +224,5 @@ def folders_above(path: str, top: str) -> Iterator[str]:
 
 
 def is_component(sources: Sources, folder: str) -> bool:
-    content = sources.kustomization(folder)
-    return content is not None and content.text("kind") == "Component"
+    kustomization = sources.kustomization(folder)
+    return kustomization is not None and kustomization.text("kind") == "Component"

@@ -3,7 +3,7 @@
 If a source path contains a template value that cannot be resolved offline, every folder that could match the path is
 used.
 
-Such a value is called open: its `{{ }}` placeholder is still in the template after the known parameters are filled in.
+A value is unresolved if its `{{ }}` placeholder is still in the template after the known parameters are filled in.
 """
 
 import json
@@ -11,7 +11,7 @@ from collections.abc import Iterator
 from copy import copy
 from dataclasses import replace
 from functools import partial
-from typing import Any
+from typing import Any, NamedTuple
 
 from workflows.verify import shell
 from workflows.verify.appliers.argocd import render_application
@@ -30,10 +30,15 @@ from workflows.verify.objects import Object
 from workflows.yamls.located import SourceLocation, YamlNode
 
 KeyPath = tuple[str | int, ...]
-RenderOption = tuple[KeyPath, YamlNode]
-"""The key path and YAML node of an option such as `kustomize` or `helm`, in a source of the template."""
 RENDER_OPTION_KEYS = ("kustomize", "directory", "plugin", "helm")
 """The keys of an Application source that affect how its manifests are rendered."""
+
+
+class RenderOption(NamedTuple):
+    """An option such as `kustomize` or `helm`, in a source of the template."""
+
+    path: KeyPath
+    node: YamlNode
 
 
 def expand_application_set(app_set: Object, context: RenderContext) -> Iterator[Applier]:
@@ -44,14 +49,14 @@ def expand_application_set(app_set: Object, context: RenderContext) -> Iterator[
     """
     generated = list(_generate_applications(app_set, context))
     if not any(_has_checked_objects(applier) for applier, _ in generated):
-        unknown: list[tuple[SourceLocation, str]] = []
-        for _, open_options in generated:
-            unknown += _unresolved_parts(app_set, open_options)
-        for place, text in dict.fromkeys(unknown):
+        unresolved_parts: list[tuple[SourceLocation, str]] = []
+        for _, unresolved_options in generated:
+            unresolved_parts += _unresolved_parts(app_set, unresolved_options)
+        for place, text in dict.fromkeys(unresolved_parts):
             source = ExternalSource(app_set, text, YamlNode(None, place), next_command=_generate_command(app_set))
             context.external_sources.append(source)
 
-    return (_report_unresolved(app_set, open_options, applier) for applier, open_options in generated)
+    return (_report_unresolved(app_set, unresolved_options, applier) for applier, unresolved_options in generated)
 
 
 def _has_checked_objects(applier: Applier) -> bool:
@@ -62,18 +67,20 @@ def _generate_applications(app_set: Object, context: RenderContext) -> Iterator[
     """Yield each Application of the set, with the options that were left out because they are unresolved."""
     for number, (template, values) in enumerate(_templates_with_values(app_set, context)):
         filled_template = template.map_scalars(partial(fill_placeholders, values=values))
-        for guessed_folder, variant in _expand_open_path(filled_template, context):
-            open_options = _find_open_options(variant)
-            manifest = _make_application(app_set, _without_options(variant, open_options))
+        for guessed_folder, variant in _expand_unresolved_path(filled_template, context):
+            unresolved_options = _find_unresolved_options(variant)
+            manifest = _make_application(app_set, _without_options(variant, unresolved_options))
             applier = render_application(manifest, context, guessed_folder or manifest.name)
 
             if PLACEHOLDER_PATTERN.search(applier.destination):  # each set selects its own clusters
                 applier.destination = f"{applier.destination} of {app_set.name}"
+
+            # A guess may be wrong, so Applications with different guess IDs are not reported for sharing an object.
             if PLACEHOLDER_PATTERN.search(applier.namespace):  # each folder may go to a namespace of its own
                 applier.guess_id = f"{app_set.name} {number} {guessed_folder}"
             elif guessed_folder:
                 applier.guess_id = f"{app_set.name} {number}"
-            yield applier, open_options
+            yield applier, unresolved_options
 
 
 def _templates_with_values(app_set: Object, context: RenderContext) -> list[tuple[YamlNode, TemplateValues]]:
@@ -90,10 +97,11 @@ def _templates_with_values(app_set: Object, context: RenderContext) -> list[tupl
     return pairs
 
 
-def _unresolved_parts(app_set: Object, open_options: list[RenderOption]) -> Iterator[tuple[SourceLocation, str]]:
+def _unresolved_parts(app_set: Object, unresolved_options: list[RenderOption]) -> Iterator[tuple[SourceLocation, str]]:
     """Yield the location and a description of each part of the set that cannot be evaluated offline."""
-    for keys, node in open_options:
-        yield node.place, f"{keys[-1]} of its template has values that are not in this tree"
+    for option in unresolved_options:
+        name = option.path[-1]
+        yield option.node.place, f"{name} of its template has values that are not in this tree"
     if patch := app_set.root.at("spec", "templatePatch"):
         yield patch.place, "templatePatch may change what its Applications apply"
 
@@ -102,7 +110,7 @@ def _generate_command(app_set: Object) -> str:
     return f"argocd appset generate {shell.quote_path(app_set.path)}"
 
 
-def _report_unresolved(app_set: Object, open_options: list[RenderOption], applier: Applier) -> Applier:
+def _report_unresolved(app_set: Object, unresolved_options: list[RenderOption], applier: Applier) -> Applier:
     """Add a finding to a generated Application for each unresolved part of its ApplicationSet, and return it.
 
     It gets no findings if it has no objects that `verify` checks. The findings are the same for all Applications of the
@@ -110,11 +118,13 @@ def _report_unresolved(app_set: Object, open_options: list[RenderOption], applie
     """
     if _has_checked_objects(applier):
         findings = []
-        for place, text in _unresolved_parts(app_set, open_options):
+        for place, text in _unresolved_parts(app_set, unresolved_options):
             message = f"{text}, and verify does not follow it"
             findings.append(make_error("unread", app_set, place, message, next=_generate_command(app_set)))
         applier.builds = [replace(build, problems=[*build.problems, *findings]) for build in applier.builds]
-    applier.external_source = next((text for _, text in _unresolved_parts(app_set, open_options)), "")
+
+    descriptions = (text for _, text in _unresolved_parts(app_set, unresolved_options))
+    applier.external_source = next(descriptions, "")
     return applier
 
 
@@ -125,20 +135,21 @@ def _source_paths(template: YamlNode) -> Iterator[KeyPath]:
         yield "spec", "sources", number
 
 
-def _find_open_options(template: YamlNode) -> list[RenderOption]:
+def _find_unresolved_options(template: YamlNode) -> list[RenderOption]:
     """Return the source options (`kustomize`, `helm` and so on) that still contain a `{{ }}` placeholder."""
     options: list[RenderOption] = []
     for source in _source_paths(template):
         for key in RENDER_OPTION_KEYS:
             node = template.at(*source, key)
             if node and PLACEHOLDER_PATTERN.search(json.dumps(node.to_python())):
-                options.append(((*source, key), node))
+                options.append(RenderOption((*source, key), node))
     return options
 
 
 def _without_options(template: YamlNode, options: list[RenderOption]) -> YamlNode:
-    for keys, node in options:
-        template = _replace_at(template, keys, YamlNode(None, node.place))
+    for option in options:
+        null = YamlNode(None, option.node.place)
+        template = _replace_at(template, option.path, null)
     return template
 
 
@@ -150,8 +161,11 @@ def _make_application(app_set: Object, template: YamlNode) -> Object:
     if not (preserves_resources or template.items("metadata", "finalizers")):
         metadata["finalizers"] = YamlNode([YamlNode(CASCADE_FINALIZER, place)], place)
 
-    type_meta = {"apiVersion": app_set.root.value["apiVersion"], "kind": YamlNode("Application", place)}
-    return Object(YamlNode({**template.entries(), **type_meta, "metadata": YamlNode(metadata, place)}, place))
+    fields = dict(template.entries())
+    fields["apiVersion"] = app_set.root.value["apiVersion"]
+    fields["kind"] = YamlNode("Application", place)
+    fields["metadata"] = YamlNode(metadata, place)
+    return Object(YamlNode(fields, place))
 
 
 def _effective_template(template: YamlNode, generator: YamlNode) -> YamlNode:
@@ -169,11 +183,14 @@ def _merge(base: YamlNode, override: YamlNode) -> YamlNode:
     """
     if not isinstance(override.value, dict) or not isinstance(base.value, dict):
         return override if override.value else base
-    merged = {key: _merge(base.value[key], node) if key in base.value else node for key, node in override.value.items()}
-    return YamlNode(base.value | merged, base.place)
+
+    merged = dict(base.value)
+    for key, node in override.value.items():
+        merged[key] = _merge(merged[key], node) if key in merged else node
+    return YamlNode(merged, base.place)
 
 
-def _expand_open_path(template: YamlNode, context: RenderContext) -> Iterator[tuple[str, YamlNode]]:
+def _expand_unresolved_path(template: YamlNode, context: RenderContext) -> Iterator[tuple[str, YamlNode]]:
     """Yield a copy of the template for each folder that its unresolved source path could name.
 
     For example, `clusters/{{name}}` matches the folders `clusters/*`. Yield (folder, copy with that folder as its
@@ -195,8 +212,10 @@ def _expand_open_path(template: YamlNode, context: RenderContext) -> Iterator[tu
 
 
 def _replace_at(node: YamlNode, keys: KeyPath, value: YamlNode) -> YamlNode:
+    """Return a copy of the node with `value` at the path `keys`, which must exist."""
     if not keys:
         return value
-    content: Any = copy(node.value)
-    content[keys[0]] = _replace_at(content[keys[0]], keys[1:], value)
-    return YamlNode(content, node.place)
+    key = keys[0]
+    children: Any = copy(node.value)
+    children[key] = _replace_at(children[key], keys[1:], value)
+    return YamlNode(children, node.place)

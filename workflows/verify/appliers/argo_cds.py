@@ -60,7 +60,8 @@ class ArgoCd:
     @property
     def files(self) -> set[str]:
         """Return the files from which this Argo CD instance's `argocd-cm` ConfigMap is built."""
-        return self.applier.files if any(build.folders for build in self.applier.builds) else {self.config.path}
+        uses_kustomize = any(build.folders for build in self.applier.builds)
+        return self.applier.files if uses_kustomize else {self.config.path}
 
 
 class ArgoCdInstances:
@@ -79,7 +80,7 @@ class ArgoCdInstances:
         if len(self.instances) > 1:  # the files of one instance must not configure another
             for instance in self.instances:
                 instance_files |= instance.files
-        self._documents = [document for document in documents if document.place.path not in instance_files]
+        self._shared_documents = [document for document in documents if document.place.path not in instance_files]
 
     def find_instances(self, applier: Applier, item: Object) -> list[ArgoCd | None]:
         """Return the Argo CD instances that may sync this object.
@@ -88,8 +89,11 @@ class ArgoCdInstances:
         equally likely, all are returned. `verify` then checks each one, because a missing setting in the real instance
         can block a sync forever.
         """
-        if len(self.instances) < 2:
-            return [*self.instances] or [None]
+        if not self.instances:
+            return [None]
+        if len(self.instances) == 1:
+            return [self.instances[0]]
+
         namespace = applier.manifest.namespace if applier.manifest else ""
         location = _locate(applier, item)
 
@@ -106,10 +110,13 @@ class ArgoCdInstances:
         return [*_best_matches(self.instances, rank)]
 
     def settings(self, instance: ArgoCd | None, key: str) -> list[YamlNode]:
-        """Return every definition of the setting `key` for an instance, those in its argocd-cm first."""
+        """Return every definition of the setting `key` for an instance, those in its argocd-cm first.
+
+        With None as the instance, return the definitions in the documents that any instance may use.
+        """
         if (instance, key) not in self._settings:
             if instance is None:
-                nodes = find_setting_nodes(self._documents, key)
+                nodes = find_setting_nodes(self._shared_documents, key)
             else:
                 nodes = find_setting_nodes([instance.config.root], key)
                 nodes += [node for node in self.settings(None, key) if self._may_configure(instance, node.place.path)]
@@ -128,8 +135,9 @@ class ArgoCdInstances:
 
         # A chart that is not rendered may read any values file, but no manifest or patch.
         may_read_values = bool(applier.external_source) or any(build.is_partial for build in applier.builds)
-        documents = [document for document in self._documents if document.place.path == path]
-        return may_read_values and not any(document.at("kind") or document.at("data") for document in documents)
+        documents = [document for document in self._shared_documents if document.place.path == path]
+        is_values_file = not any(document.at("kind") or document.at("data") for document in documents)
+        return may_read_values and is_values_file
 
     @cached_property
     def _applied_files(self) -> set[str]:
@@ -164,7 +172,10 @@ def _find_config_maps(applier: Applier, patches: list[Object]) -> list[Object]:
     If there are none, return its argocd-cm patches, whose base ConfigMap comes from a source that `verify` does not
     read.
     """
-    return [*filter(_is_argocd_cm, applier.objects)] or [item for item in patches if item.path in applier.files]
+    config_maps = [item for item in applier.objects if _is_argocd_cm(item)]
+    if config_maps:
+        return config_maps
+    return [patch for patch in patches if patch.path in applier.files]
 
 
 def find_setting_nodes(documents: list[YamlNode], key: str) -> list[YamlNode]:

@@ -29,8 +29,14 @@ SKIP_FILE_MARKER = "+argocd:skip-file-rendering"
 IN_CLUSTER_DESTINATIONS = ("https://kubernetes.default.svc", "in-cluster")
 """Destinations that mean the cluster in which Argo CD runs. An empty destination means the same."""
 KUSTOMIZE_OVERRIDE_KEYS = (
-    *("namespace", "namePrefix", "nameSuffix", "commonLabels", "commonAnnotations"),
-    *("patches", "components", "replicas"),
+    "namespace",
+    "namePrefix",
+    "nameSuffix",
+    "commonLabels",
+    "commonAnnotations",
+    "patches",
+    "components",
+    "replicas",
 )
 """The fields of an Application's `source.kustomize` that Argo CD copies into the kustomization under the same name.
 
@@ -76,7 +82,7 @@ def render_application(app: Object, context: RenderContext, instance_id: str = "
     return Applier(
         label,
         Engine.ARGO_CD,
-        _without_replaced(builds),
+        _keep_last_definitions(builds),
         manifest=app,
         namespace=namespace,
         destination=destination,
@@ -84,7 +90,7 @@ def render_application(app: Object, context: RenderContext, instance_id: str = "
     )
 
 
-def _without_replaced(builds: list[Build]) -> list[Build]:
+def _keep_last_definitions(builds: list[Build]) -> list[Build]:
     """Keep only the last definition of an object that several sources define, as Argo CD does. Users rely on this."""
     last_source = {}
     for number, build in enumerate(builds):
@@ -100,8 +106,10 @@ def _without_replaced(builds: list[Build]) -> list[Build]:
 
 def _sources(spec: YamlNode) -> list[YamlNode]:
     """Return the Application's sources: `sources`, else `source` as in Argo CD, else the hydrator's dry source."""
-    single = spec.at("source") or spec.at("sourceHydrator", "drySource")
-    return spec.items("sources") or ([single] if single else [])
+    if sources := spec.items("sources"):
+        return sources
+    source = spec.at("source") or spec.at("sourceHydrator", "drySource")
+    return [source] if source else []
 
 
 def _build_source(app: Object, source: YamlNode, spec: YamlNode, context: RenderContext) -> Build | None:
@@ -128,44 +136,55 @@ def _build_source(app: Object, source: YamlNode, spec: YamlNode, context: Render
         context.external_sources.append(ExternalSource(app, description, path_node, _verify_command(app)))
         return None
 
-    for name in (".argocd-source.yaml", f".argocd-source-{app.name}.yaml"):
-        for overrides in context.sources.documents(os.path.normpath(f"{folder}/{name}")) or []:
-            source = _merge_patch(source, overrides)
+    source = _apply_override_files(app, source, folder, context)
     build = _render_source(app, source, spec, folder, context)
+    plugin = source.at("plugin")
+    if not plugin:
+        return build
 
-    if plugin := source.at("plugin"):
-        text = f"the plugin {plugin.text('name') or 'that Argo CD finds'} may change what is in {folder}"
-        build = replace(build, problems=[*build.problems, *_unread_findings(build, app, plugin, text)], by_plugin=True)
-        if not any(built.is_checked_kind for built in build.objects):
-            context.external_sources.append(
-                ExternalSource(app, f"what a plugin makes of {path}", plugin, _verify_command(app))
-            )
-    return build
+    # The plugin is not run. That is an error if the folder has objects to check, and else only an unread source.
+    plugin_name = plugin.text("name") or "that Argo CD finds"
+    text = f"the plugin {plugin_name} may change what is in {folder}"
+    problems = build.problems + _unread_findings(build, app, plugin, text)
+    if not any(item.is_checked_kind for item in build.objects):
+        description = f"what a plugin makes of {path}"
+        context.external_sources.append(ExternalSource(app, description, plugin, _verify_command(app)))
+    return replace(build, problems=problems, by_plugin=True)
+
+
+def _apply_override_files(app: Object, source: YamlNode, folder: str, context: RenderContext) -> YamlNode:
+    """Return the source with the options that the .argocd-source files in its folder override."""
+    for name in (".argocd-source.yaml", f".argocd-source-{app.name}.yaml"):
+        path = os.path.normpath(f"{folder}/{name}")
+        for overrides in context.sources.documents(path) or []:
+            source = _merge_patch(source, overrides)
+    return source
 
 
 def _merge_patch(base: YamlNode, patch: YamlNode) -> YamlNode:
     """Apply a JSON merge patch, which is how .argocd-source files override the options of a source."""
     if not isinstance(patch.value, dict):
         return patch
-    entries = base.entries()
-    changed = {key: _merge_patch(entries[key], node) if key in entries else node for key, node in patch.value.items()}
-    return YamlNode(entries | changed, base.place)
+    merged = dict(base.entries())
+    for key, node in patch.value.items():
+        merged[key] = _merge_patch(merged[key], node) if key in merged else node
+    return YamlNode(merged, base.place)
 
 
 def _render_source(app: Object, source: YamlNode, spec: YamlNode, folder: str, context: RenderContext) -> Build:
     """Render the source's local folder as a Helm chart, a kustomization or plain files."""
-    kind = _source_type(source, folder, context)
-    if kind == "helm" and folder in context.charts.folders:
+    source_type = _source_type(source, folder, context)
+    if source_type == "helm" and folder in context.charts.folders:
         context.charts.used.add(folder)
         return context.charts.build(folder, _helm_release(app, source, spec, folder, context))
-    if kind == "kustomize" and context.has_kustomization(folder):
+    if source_type == "kustomize" and context.has_kustomization(folder):
         overrides = _kustomize_overrides(source, folder, context)
         return context.builder.build(folder, overrides, command=_manifests_command(app))
 
     build = _build_directory(app, source, folder, context)
-    if kind == "kustomize" and any(built.is_checked_kind for built in build.objects):
+    if source_type == "kustomize" and any(item.is_checked_kind for item in build.objects):
         text = f"{folder} has no kustomization.yaml, and these options are for one"
-        build.problems.append(make_error("build", app, source.value[kind].place, text))
+        build.problems.append(make_error("build", app, source.value[source_type].place, text))
     return build
 
 
@@ -175,9 +194,9 @@ def _source_type(source: YamlNode, folder: str, context: RenderContext) -> str:
     The source's options decide first, then the folder's content. If the folder lacks the kustomization or chart for
     that type, the caller reads it as plain files.
     """
-    for kind in ("kustomize", "helm", "directory"):
-        if any(option.value for option in source.entries(kind).values()):
-            return kind
+    for source_type in ("kustomize", "helm", "directory"):
+        if any(option.value for option in source.entries(source_type).values()):
+            return source_type
     return "kustomize" if context.has_kustomization(folder) else "helm"
 
 
@@ -263,7 +282,12 @@ def _read_files(selection: _FileSelection, context: RenderContext) -> Build:
 
 def _matches_glob(pattern: str, path: str) -> bool:
     """Return whether the path matches an Argo CD glob, in which `*` also matches `/` and `{a,b}` matches either."""
-    parts = [part[1:-1].split(",") if part[:1] == "{" else [part] for part in _BRACES.split(pattern)]
+    # "*.{yaml,yml}" gives [["*."], ["yaml", "yml"], [""]].
+    parts = []
+    for part in _BRACES.split(pattern):
+        alternatives = part[1:-1].split(",") if part.startswith("{") else [part]
+        parts.append(alternatives)
+
     if prod(map(len, parts)) > MAX_GLOB_EXPANSIONS:
         raise YamlLimitExceeded(f"{MAX_GLOB_EXPANSIONS:,} choices in one pattern")
     return any(fnmatchcase(path, "".join(choice)) for choice in product(*parts))
@@ -298,23 +322,28 @@ def _resolve_values_file(name: str, folder: str, spec: YamlNode, context: Render
 
     `$ref/path` is relative to the source named ref, and `/path` to the root of the same repository.
     """
-    if name[:1] not in ("$", "/"):
+    if not name.startswith(("$", "/")):
         return os.path.normpath(f"{folder}/{name}")
     ref, _, path = name.removeprefix("$").partition("/")
-    urls = (source.text("repoURL") for source in spec.items("sources") if source.text("ref") == ref)
-    return context.repo_paths.find_file(path) if not ref or any(map(context.is_this_repository, urls)) else None
+    if ref:
+        urls = (source.text("repoURL") for source in spec.items("sources") if source.text("ref") == ref)
+        if not any(context.is_this_repository(url) for url in urls):
+            return None
+    return context.repo_paths.find_file(path)
 
 
-def _verify_command(item: Object) -> str:
-    return build_and_verify_command(_manifests_command(item))
+def _verify_command(app: Object) -> str:
+    return build_and_verify_command(_manifests_command(app))
 
 
-def _manifests_command(item: Object) -> str:
-    return f"argocd app manifests {shell.name_or_placeholder(item.name, 'APPLICATION')}"
+def _manifests_command(app: Object) -> str:
+    return f"argocd app manifests {shell.name_or_placeholder(app.name, 'APPLICATION')}"
 
 
 def _unread_findings(build: Build, app: Object, node: YamlNode, text: str) -> list[VerifyFinding]:
     """Return an error about a feature that `verify` cannot evaluate, if the build has objects that it checks."""
-    affected = [str(built) for built in build.objects if built.is_checked_kind]
+    affected = [str(item) for item in build.objects if item.is_checked_kind]
+    if not affected:
+        return []
     message = f"{text} ({join_truncated(affected)}), and verify does not follow it"
-    return [make_error("unread", app, node.place, message, next=_verify_command(app))] if affected else []
+    return [make_error("unread", app, node.place, message, next=_verify_command(app))]

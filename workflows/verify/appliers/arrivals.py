@@ -13,6 +13,7 @@ import os
 from collections.abc import Iterable, Iterator
 from dataclasses import dataclass, replace
 from functools import cached_property
+from typing import NamedTuple
 
 from workflows.verify.appliers import applicationsets, argocd, flux
 from workflows.verify.appliers.context import RenderContext
@@ -30,7 +31,7 @@ MAX_APPLIERS = 20_000
 class ApplierUse:
     """One use of an Application, ApplicationSet, Kustomization or HelmRelease, as its parent applies it."""
 
-    item: Object
+    manifest: Object
     siblings: list[Object]
     """The other objects that are applied together with this Application, Kustomization or HelmRelease."""
     root_folder: str = ""
@@ -46,11 +47,26 @@ class ApplierUse:
 
     @property
     def place(self) -> SourceLocation:
-        return self.item.root.place
+        return self.manifest.root.place
 
     @cached_property
-    def content(self) -> str:
-        return json.dumps(self.item.plain)
+    def manifest_json(self) -> str:
+        return json.dumps(self.manifest.plain)
+
+    @property
+    def cache_key(self) -> tuple[int, int]:
+        """Identify the inputs of rendering. The siblings count, because they may supply variables and values."""
+        return id(self.manifest.root), id(self.siblings)
+
+
+class _Visit(NamedTuple):
+    """A use that the walk has reached."""
+
+    use: ApplierUse
+    ancestors: frozenset[SourceLocation]
+    """Where this use and those that lead to it are defined, to detect cycles."""
+    cluster: str
+    """The cluster that its parent applies it to. Empty for the management cluster."""
 
 
 AppliersWithChildren = list[tuple[Applier, list[ApplierUse]]]
@@ -67,8 +83,8 @@ class _RenderedUse:
     external_sources: list[ExternalSource]
 
 
-def is_applier(item: Object) -> bool:
-    return (item.group, item.kind) in APPLIER_KINDS
+def is_applier(manifest: Object) -> bool:
+    return (manifest.group, manifest.kind) in APPLIER_KINDS
 
 
 def find_gitops_appliers(entry_points: list[Applier], context: RenderContext) -> list[Applier]:
@@ -78,9 +94,11 @@ def find_gitops_appliers(entry_points: list[Applier], context: RenderContext) ->
     """
     uses = []
     for applier in entry_points:
-        for item in filter(is_applier, applier.objects):
-            root_folder, entry_point = _locate_root(applier, item)
-            uses.append(ApplierUse(item, siblings=applier.objects, root_folder=root_folder, entry_point=entry_point))
+        for manifest in filter(is_applier, applier.objects):
+            root_folder, entry_point = _locate_root(applier, manifest)
+            uses.append(
+                ApplierUse(manifest, siblings=applier.objects, root_folder=root_folder, entry_point=entry_point)
+            )
 
     reader = _Reader(context)
     roots = []
@@ -90,7 +108,7 @@ def find_gitops_appliers(entry_points: list[Applier], context: RenderContext) ->
         has_children = any(use is not start for _, use in descendants)
         roots.append(
             RootApplier(
-                start.item,
+                start.manifest,
                 folder=start.root_folder,
                 entry_point=start.entry_point,
                 appliers=appliers,
@@ -112,25 +130,32 @@ def _walk_from_roots(uses: list[ApplierUse], reader: "_Reader") -> dict[ApplierU
 
     walks = {}
     reached: set[SourceLocation] = set()
-    for start in sorted(uses, key=lambda use: use.place in nested):
+    top_level_first = sorted(uses, key=lambda use: use.place in nested)
+    for start in top_level_first:
         # If A applies B and B applies A, both are nested. The first one that no walk has reached becomes the root.
-        if start.place not in nested or start.place not in reached:
-            walks[start] = list(reader.walk(start))
-            reached.update(use.place for _, use in walks[start])
+        if start.place in nested and start.place in reached:
+            continue
+        walks[start] = list(reader.walk(start))
+        reached.update(use.place for _, use in walks[start])
     return walks
 
 
 def _qualify_clusters(roots: list[RootApplier]) -> Iterator[Applier]:
-    """Yield the appliers with their clusters qualified by their management cluster."""
+    """Yield the appliers with the ID of their management cluster in front of their cluster names.
+
+    The same destination, such as "in-cluster", means a different cluster to each management cluster.
+    """
     for root, cluster_id in assign_management_clusters(roots).items():
-        home = cluster_id or root.folder
+        root_folder = cluster_id or root.folder
         for applier in root.appliers:
             destination = f"{cluster_id} {applier.destination}"
             controller_cluster = f"{cluster_id} {applier.controller_cluster}"
-            yield replace(applier, destination=destination, controller_cluster=controller_cluster, root_folder=home)
+            yield replace(
+                applier, destination=destination, controller_cluster=controller_cluster, root_folder=root_folder
+            )
 
 
-def _locate_root(parent: Applier, item: Object) -> tuple[str, str]:
+def _locate_root(parent: Applier, manifest: Object) -> tuple[str, str]:
     """Return two paths for a top-level Argo CD Application or Flux Kustomization.
 
     The first is the folder that holds its manifest. The second is the file or kustomization folder that a user applies
@@ -139,7 +164,7 @@ def _locate_root(parent: Applier, item: Object) -> tuple[str, str]:
     is_kustomization = bool(parent.builds[0].folders)
     if is_kustomization:
         return parent.folder, parent.folder
-    return os.path.dirname(item.path), item.path
+    return os.path.dirname(manifest.path), manifest.path
 
 
 class _Reader:
@@ -159,7 +184,7 @@ class _Reader:
         pair for each Application that it generates. Raises YamlLimitExceeded if the repository has too many such
         objects.
         """
-        key = id(use.item.root), id(use.siblings)
+        key = use.cache_key
         if key not in self._cache:
             if len(self._cache) == MAX_APPLIERS:
                 raise YamlLimitExceeded(f"{MAX_APPLIERS:,} Applications, Kustomizations and HelmReleases")
@@ -178,8 +203,9 @@ class _Reader:
 
         results: AppliersWithChildren = []
         for applier in appliers:
-            applier.external_source = applier.external_source or first_source_by_owner.get(id(applier.manifest), "")
-            children = [ApplierUse(item, applier.objects) for item in applier.objects if is_applier(item)]
+            if not applier.external_source:
+                applier.external_source = first_source_by_owner.get(id(applier.manifest), "")
+            children = [ApplierUse(manifest, applier.objects) for manifest in applier.objects if is_applier(manifest)]
             results.append((applier, children))
         return _RenderedUse(use, results, external_sources)
 
@@ -189,34 +215,34 @@ class _Reader:
         An Application or Kustomization that applies itself is yielded once.
         """
         seen = set[tuple[SourceLocation, str, str]]()
-        queue = [(start, frozenset((start.place,)), "")]
-        for use, ancestors, cluster in queue:
+        queue = [_Visit(start, ancestors=frozenset({start.place}), cluster="")]
+        for use, ancestors, cluster in queue:  # breadth first: the queue grows during the loop
             for applier, children in self.read(use):
                 destination = f"{cluster} {applier.destination}".strip()
                 yield replace(applier, destination=destination, controller_cluster=cluster), use
                 for child in children:
-                    key = child.place, child.content, destination
+                    key = child.place, child.manifest_json, destination
                     if child.place not in ancestors and key not in seen:
                         seen.add(key)
-                        queue.append((child, ancestors | {child.place}, destination))
+                        queue.append(_Visit(child, ancestors | {child.place}, destination))
 
     def external_sources(self, uses: Iterable[ApplierUse]) -> list[ExternalSource]:
         """Return the distinct sources outside this repository that were met while these uses were rendered."""
         unique = {}
         for use in uses:
-            rendered = self._cache[id(use.item.root), id(use.siblings)]
+            rendered = self._cache[use.cache_key]
             for source in rendered.external_sources:
                 unique[source.owner.root.place, source.description] = source
         return list(unique.values())
 
 
 def _render_appliers(use: ApplierUse, context: RenderContext) -> Iterator[Applier]:
-    item = use.item
-    if item.kind == "Application":
-        yield argocd.render_application(item, context)
-    elif item.kind == "ApplicationSet":
-        yield from applicationsets.expand_application_set(item, context)
-    elif flux.is_kustomization(item):
-        yield flux.render_kustomization(item, use.siblings, context)
+    manifest = use.manifest
+    if manifest.kind == "Application":
+        yield argocd.render_application(manifest, context)
+    elif manifest.kind == "ApplicationSet":
+        yield from applicationsets.expand_application_set(manifest, context)
+    elif flux.is_kustomization(manifest):
+        yield flux.render_kustomization(manifest, use.siblings, context)
     else:
-        yield flux.render_helm_release(item, use.siblings, context)
+        yield flux.render_helm_release(manifest, use.siblings, context)

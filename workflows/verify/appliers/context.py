@@ -5,6 +5,7 @@ from collections.abc import Iterator
 from dataclasses import dataclass, field
 from functools import cached_property
 from pathlib import PurePath
+from typing import NamedTuple
 
 from workflows.verify.appliers.model import ExternalSource
 from workflows.verify.appliers.places import RepoPaths, normalize_repo_url
@@ -15,12 +16,20 @@ from workflows.verify.kustomize.build import Build
 from workflows.verify.kustomize.builder import Builder
 from workflows.verify.objects import FLUX_SOURCE_GROUP, Object, group_pairs
 from workflows.verify.sources import Sources
-from workflows.yamls.located import YamlNode
+from workflows.yamls.located import SourceLocation, YamlNode
 
 DEFAULT_REVISIONS = ("", "HEAD", "main", "master")
 """The git revisions of a source that are assumed to mean the checkout being verified, now or once it is merged."""
 FLUX_BOOTSTRAP_SOURCE = "flux-system"
 """The name of the source that `flux bootstrap` creates for this repository."""
+
+
+class _NameIndex(NamedTuple):
+    """A lookup table for one list of objects."""
+
+    objects: list[Object]
+    """Kept so that Python does not reuse the list's `id()`, by which the index is cached."""
+    by_kind_and_name: dict[tuple[str, str], list[Object]]
 
 
 @dataclass
@@ -53,13 +62,15 @@ class RenderContext:
 
     That is so if its source path starts with a template value that cannot be resolved offline.
     """
-    _indexes: dict[int, tuple[list[Object], dict[tuple[str, ...], list[Object]]]] = field(default_factory=dict)
+    _indexes: dict[int, _NameIndex] = field(default_factory=dict)
 
     def _find_by_name(self, items: list[Object], entry: YamlNode) -> list[Object]:
         """Return the objects with the `kind` and `name` of the entry. Each list is indexed on its first use."""
-        if id(items) not in self._indexes:  # the index keeps the list, so its id is not reused
-            self._indexes[id(items)] = items, group_pairs(((item.kind, item.name), item) for item in items)
-        return self._indexes[id(items)][1].get((entry.text("kind"), entry.text("name")), [])
+        if id(items) not in self._indexes:
+            groups = group_pairs(((item.kind, item.name), item) for item in items)
+            self._indexes[id(items)] = _NameIndex(items, groups)
+        index = self._indexes[id(items)]
+        return index.by_kind_and_name.get((entry.text("kind"), entry.text("name")), [])
 
     def find_values_source(self, entry: YamlNode, owner: Object, siblings: list[Object]) -> Object | None:
         """Return the ConfigMap or Secret that `entry` names, or None.
@@ -91,7 +102,10 @@ class RenderContext:
     def ignore_patterns(self) -> dict[tuple[str, str], str]:
         """Return each Flux source's `spec.ignore` by (kind, name), unless it differs between clusters."""
         # `all_objects` lists a source as kustomize has patched it, and later again as it is written. The first counts.
-        sources = {item.root.place: item for item in reversed(self.all_objects) if item.group == FLUX_SOURCE_GROUP}
+        sources: dict[SourceLocation, Object] = {}
+        for item in self.all_objects:
+            if item.group == FLUX_SOURCE_GROUP:
+                sources.setdefault(item.root.place, item)
 
         variants: dict[tuple[str, str], set[str]] = {}
         for source in sources.values():
@@ -99,7 +113,7 @@ class RenderContext:
         return {key: patterns.pop() for key, patterns in variants.items() if len(patterns) == 1}
 
     @cached_property
-    def _addresses(self) -> set[str]:
+    def _referenced_urls(self) -> set[str]:
         """The normalized URLs of all repositories that Argo CD or Flux manifests use as a source."""
         urls = list(self.source_urls.values())
         for item in self.all_objects:
@@ -109,7 +123,7 @@ class RenderContext:
     @property
     def remotes(self) -> set[str]:
         """Return those git remotes of this checkout that one of its Argo CD or Flux manifests uses as a source."""
-        return self.repo_paths.remotes & self._addresses
+        return self.repo_paths.remotes & self._referenced_urls
 
     def is_this_repository(self, url: str) -> bool:
         """Return whether a source URL may refer to the repository being verified.
@@ -117,9 +131,12 @@ class RenderContext:
         If the repository's git remotes are unknown, return True for any URL. The caller then checks whether the
         source's path exists.
         """
-        return not url or "{{" in url or not self.remotes or normalize_repo_url(url) in self.remotes
+        is_url_unknown = not url or "{{" in url
+        if is_url_unknown or not self.remotes:
+            return True
+        return normalize_repo_url(url) in self.remotes
 
-    def report_missing_path(self, item: Object, path_node: YamlNode, url: str) -> Build | None:
+    def report_missing_path(self, owner: Object, path_node: YamlNode, url: str) -> Build | None:
         """Return a failed Build if an Argo CD or Flux object refers to a path that is missing from this repository.
 
         `path_node` is the YAML node that holds the path. `url` is the object's source repository. Return None if
@@ -132,7 +149,7 @@ class RenderContext:
             return None
 
         text = f"{path_node.value} is not in this repository, must be: nothing is applied from there"
-        return Build(os.path.normpath(path), problems=[make_error("build", item, path_node.place, text)])
+        return Build(os.path.normpath(path), problems=[make_error("build", owner, path_node.place, text)])
 
     def read_values_files(
         self, owner: Object, files: list[tuple[YamlNode, str | None]], next_command: str, *, optional: bool
@@ -145,9 +162,11 @@ class RenderContext:
         """
         texts = []
         for entry, path in files:
-            if path and (text := self.sources.text(path)) is not None:
+            text = self.sources.text(path) if path else None
+            may_be_missing = optional and bool(path)
+            if text is not None:
                 texts.append(text)
-            elif not (path and optional):
+            elif not may_be_missing:
                 self.external_sources.append(
                     ExternalSource(owner, f"values of {entry.value}", entry, next_command, is_values=True)
                 )

@@ -3,6 +3,7 @@
 import os
 from dataclasses import replace
 from pathlib import PurePath
+from typing import NamedTuple
 
 from guards.core.wording import join_truncated
 from workflows.verify import shell
@@ -21,9 +22,21 @@ from workflows.yamls.located import YamlNode, to_node
 
 KUSTOMIZE_KEYS = {
     "targetNamespace": "namespace",
-    **{key: key for key in ("namePrefix", "nameSuffix", "images", "patches", "patchesJson6902", "components")},
+    "namePrefix": "namePrefix",
+    "nameSuffix": "nameSuffix",
+    "images": "images",
+    "patches": "patches",
+    "patchesJson6902": "patchesJson6902",
+    "components": "components",
 }
 """Maps a Flux Kustomization's spec keys to the kustomization.yaml keys that Flux writes them to."""
+
+
+class _SourceRef(NamedTuple):
+    """A reference to a Flux source, such as the GitRepository flux-system."""
+
+    kind: str
+    name: str
 
 
 def is_kustomization(manifest: Object) -> bool:
@@ -54,8 +67,10 @@ def _kubeconfig_name(manifest: Object) -> str:
     return f"{manifest.namespace}/{name}" if name and manifest.namespace else name
 
 
-def _source_ref(manifest: Object) -> tuple[str, str]:
-    return manifest.root.text("spec", "sourceRef", "kind"), manifest.root.text("spec", "sourceRef", "name")
+def _source_ref(manifest: Object) -> _SourceRef:
+    return _SourceRef(
+        kind=manifest.root.text("spec", "sourceRef", "kind"), name=manifest.root.text("spec", "sourceRef", "name")
+    )
 
 
 def _build_path(manifest: Object, path: str, siblings: list[Object], context: RenderContext) -> list[Build]:
@@ -74,11 +89,10 @@ def _build_path(manifest: Object, path: str, siblings: list[Object], context: Re
     if _uses_this_repository(manifest, path, context) and (folder := context.repo_paths.find_folder(path)):
         return [_build_folder(manifest, folder, siblings, context)]
 
-    description = f"{path} of {' '.join(source).strip() or 'another source'}"
+    source_label = f"{source.kind} {source.name}".strip() or "another source"
     source_node = manifest.root.find_nearest("spec", "sourceRef")[0]
-    context.external_sources.append(
-        ExternalSource(manifest, description, source_node, _inspect_command(manifest, source[0], url))
-    )
+    command = _inspect_command(manifest, source.kind, url)
+    context.external_sources.append(ExternalSource(manifest, f"{path} of {source_label}", source_node, command))
     return []
 
 
@@ -89,25 +103,31 @@ def _uses_this_repository(manifest: Object, path: str, context: RenderContext) -
     inconclusive, the answer is inferred from the Kustomization's path.
     """
     source = _source_ref(manifest)
-    kind, name = source
+    is_git = source.kind == "GitRepository"
     url = context.source_urls.get(source)
-    if url and context.remotes and kind == "GitRepository":
+    if url and context.remotes and is_git:
         return normalize_repo_url(url) in context.remotes
-    if name in (FLUX_BOOTSTRAP_SOURCE, ""):
+    if not source.name or source.name == FLUX_BOOTSTRAP_SOURCE:
         return True
-
-    bootstrap_addresses = {
-        normalize_repo_url(url) for (_, other), url in context.source_urls.items() if other == FLUX_BOOTSTRAP_SOURCE
-    }
-    if url and bootstrap_addresses and normalize_repo_url(url) not in bootstrap_addresses:
+    if url and _differs_from_bootstrap_url(url, context):
         return False
+
     if os.path.normpath(path) != ".":
         return True
     # The path "." exists in every repository, so look for a Kustomization that uses another path of this source.
-    return kind == "GitRepository" and any(_has_local_path(other, source, context) for other in context.all_objects)
+    return is_git and any(_has_local_path(other, source, context) for other in context.all_objects)
 
 
-def _has_local_path(other: Object, source: tuple[str, str], context: RenderContext) -> bool:
+def _differs_from_bootstrap_url(url: str, context: RenderContext) -> bool:
+    """Return whether the source that `flux bootstrap` created is known, and names another repository."""
+    bootstrap_urls = set()
+    for (_, name), source_url in context.source_urls.items():
+        if name == FLUX_BOOTSTRAP_SOURCE:
+            bootstrap_urls.add(normalize_repo_url(source_url))
+    return bool(bootstrap_urls) and normalize_repo_url(url) not in bootstrap_urls
+
+
+def _has_local_path(other: Object, source: _SourceRef, context: RenderContext) -> bool:
     """Return whether `other` is a Flux Kustomization that uses `source` and whose path exists in this repository."""
     path = os.path.normpath(other.root.text("spec", "path") or ".")
     uses_source = is_kustomization(other) and _source_ref(other) == source
@@ -119,13 +139,17 @@ def _build_folder(manifest: Object, folder: str, siblings: list[Object], context
     overlay = _kustomize_overrides(manifest)
     if "components" in overlay and manifest.root.text("spec", "ignoreMissingComponents") == "True":
         overlay["components"] = context.existing_components(overlay["components"], folder)
-    content = None if context.has_kustomization(folder) else _default_kustomization(manifest, folder, context)
-    cached = context.flux_builder.build(folder, overlay or None, content, _build_command(manifest, folder))
+
+    kustomization = None
+    if not context.has_kustomization(folder):
+        kustomization = _default_kustomization(manifest, folder, context)
+    command = _build_command(manifest, folder)
+    cached = context.flux_builder.build(folder, overlay or None, kustomization, command)
 
     build = replace(cached, objects=list(cached.objects), problems=list(cached.problems))
     for field in ("labels", "annotations"):
         pairs = manifest.root.entries("spec", "commonMetadata", field)
-        build.objects = [transforms.add_metadata_entries(built, field, pairs) for built in build.objects]
+        build.objects = [transforms.add_metadata_entries(item, field, pairs) for item in build.objects]
     _substitute(manifest, build, siblings, context)
     return build
 
@@ -147,6 +171,7 @@ def _default_kustomization(manifest: Object, folder: str, context: RenderContext
 
     It lists all YAML files. A subfolder with its own kustomization is listed as one entry, in place of its files.
     """
+    # Ignore patterns are relative to the source's root, which is one level up for each part of `spec.path`.
     depth = len(PurePath(f"./{manifest.root.text('spec', 'path')}").parts)
     root = os.path.normpath(folder + "/.." * depth)
     ignore = context.ignore_patterns.get(_source_ref(manifest), "")
@@ -177,16 +202,22 @@ def _substitute(manifest: Object, build: Build, siblings: list[Object], context:
     if manifest.root.at("spec", "postBuild"):
         build.unsubstituted_objects = build.objects
         build.value_sources = sources
-    build.objects = [variables.substitute(built) for built in build.objects]
+    build.objects = [variables.substitute(item) for item in build.objects]
     build.unresolved = variables.unresolved
+    _report_variable_problems(manifest, build, variables)
 
+
+def _report_variable_problems(manifest: Object, build: Build, variables: Variables) -> None:
+    """Add findings to `build` for the variables that are invalid, unset, or may come from an unread source."""
     for node in variables.invalid_nodes:
         text = "`${` starts no valid variable, so Flux fails; write `$${`, or turn substitution off for the object"
         build.problems.append(make_error("build", manifest, node.place, text))
-    report = make_error if any(built.is_checked_kind for built in build.objects) else make_warning
+
+    has_checked_objects = any(item.is_checked_kind for item in build.objects)
+    make_finding = make_error if has_checked_objects else make_warning
     for name, node in variables.unset.items():
         text = f"{name} has no value and no default, so Flux 2.9 and later fail; set it, or write `$${{{name}}}`"
-        build.problems.append(report("build", manifest, node.place, text))
+        build.problems.append(make_finding("build", manifest, node.place, text))
 
     if variables.uncertain_names:
         names = join_truncated(sorted(variables.uncertain_names))
@@ -203,9 +234,7 @@ def render_helm_release(manifest: Object, siblings: list[Object], context: Rende
     """
     namespace = manifest.root.text("spec", "targetNamespace") or manifest.namespace
     chart = manifest.root.at("spec", "chart", "spec") or manifest.root.at("spec", "chartRef") or manifest.root
-    source = chart.text("sourceRef", "kind"), chart.text("sourceRef", "name")
-    is_local = source[0] == "GitRepository" and context.is_this_repository(context.source_urls.get(source, ""))
-    folder = context.repo_paths.find_folder(chart.text("chart") or ".") if is_local else None
+    folder = _find_chart_folder(chart, context)
 
     label = f"HelmRelease {manifest.name}"
     applier = Applier(
@@ -230,6 +259,16 @@ def render_helm_release(manifest: Object, siblings: list[Object], context: Rende
     return applier
 
 
+def _find_chart_folder(chart: YamlNode, context: RenderContext) -> str | None:
+    """Return the local folder that a HelmRelease's chart reference names, or None if it is not in this repository."""
+    source = _SourceRef(chart.text("sourceRef", "kind"), chart.text("sourceRef", "name"))
+    if source.kind != "GitRepository":
+        return None
+    if not context.is_this_repository(context.source_urls.get(source, "")):
+        return None
+    return context.repo_paths.find_folder(chart.text("chart") or ".")
+
+
 def _helm_release(
     manifest: Object, namespace: str, chart: YamlNode, siblings: list[Object], context: RenderContext
 ) -> Release:
@@ -250,8 +289,9 @@ def _helm_release(
     if values := manifest.root.at("spec", "values"):
         texts.append(serialize_values(values))
 
-    target = manifest.root.text("spec", "targetNamespace")
-    name = manifest.root.text("spec", "releaseName") or (f"{target}-{manifest.name}" if target else manifest.name)
+    target_namespace = manifest.root.text("spec", "targetNamespace")
+    default_name = f"{target_namespace}-{manifest.name}" if target_namespace else manifest.name
+    name = manifest.root.text("spec", "releaseName") or default_name
     paths = tuple(path for _, path in files if path)
     return Release(name, namespace, values=tuple(filter(None, texts)), node=chart, files=paths)
 

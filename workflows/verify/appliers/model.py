@@ -71,8 +71,8 @@ class Applier:
 
     @cached_property
     def objects(self) -> list[Object]:
-        built = chain.from_iterable(build.objects for build in self.builds)
-        return [item for item in built if not _is_local_config(item)]
+        all_objects = chain.from_iterable(build.objects for build in self.builds)
+        return [item for item in all_objects if not _is_local_config(item)]
 
     @property
     def generators(self) -> list[Object]:
@@ -102,7 +102,9 @@ class Applier:
         It stays the same when the deployed objects change. All plain folders share one identifier, because file names
         already tell their objects apart.
         """
-        return "folder" if self.label.startswith("folder ") else f"{self.label} {self.instance_id} {self.root_folder}"
+        if self.label.startswith("folder "):
+            return "folder"
+        return f"{self.label} {self.instance_id} {self.root_folder}"
 
     @property
     def flux_manifest(self) -> Object | None:
@@ -166,3 +168,4 @@ class ExternalSource:
     """A command with which the user can inspect the source."""
     is_chart: bool = False
     is_values: bool = False
+    """Whether the source holds Helm values instead of manifests."""

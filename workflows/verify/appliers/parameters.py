@@ -22,6 +22,8 @@ MAX_APPLICATIONS = 5_000
 PLACEHOLDER_PATTERN = re.compile(r"\{\{.*?\}\}", re.DOTALL)
 _FIELD = re.compile(r"\{\{-?\s*\.?([\w.\[\]-]+)\s*-?\}\}")
 """Matches a plain placeholder such as `{{name}}` or `{{ .path.basename }}`."""
+_OWN_VALUE_KEY = ""
+"""The key for the value of a parameter that also has fields: `{{path}}` exists beside `{{path.basename}}`."""
 _EMPTY_MAPPING = YamlNode({}, SourceLocation("", 0))
 _INDEXED = re.compile(r"\{\{-?\s*index \.([\w.]+) (\d+)\s*-?\}\}")
 """Matches a Go template lookup such as `{{ index .path.segments 1 }}`."""
@@ -50,7 +52,8 @@ def _matches_selector(selector: YamlNode, values: TemplateValues) -> bool:
         value = _look_up(values, key)
         label = None if value is None else _format_value(value)
         listed = [node.value for node in nodes if node.value is not None]
-        if not meets_expression(label, operator if operator in SELECTOR_OPERATORS else "NotIn", listed):
+        known_operator = operator if operator in SELECTOR_OPERATORS else "NotIn"
+        if not meets_expression(label, known_operator, listed):
             return False
     return True
 
@@ -64,10 +67,7 @@ def _unfiltered_values(generator: YamlNode, inherited: TemplateValues, context: 
     if (entries := generator.at("list")) is not None:
         return _list_values(entries, context)
     if (git := generator.at("git")) is not None:
-        if not context.is_this_repository(git.text("repoURL")):
-            return [{}]
-        parameter_sets = _directory_values(git, context) if git.items("directories") else _file_values(git, context)
-        return [_with_extra_values(values, git) for values in parameter_sets]
+        return _git_values(git, context)
     if (matrix := generator.at("matrix")) is not None:
         return _matrix_values(matrix.items("generators"), context)
     if (merge := generator.at("merge")) is not None:
@@ -75,20 +75,28 @@ def _unfiltered_values(generator: YamlNode, inherited: TemplateValues, context: 
     return [{}]
 
 
-def _list_values(entries: YamlNode, context: RenderContext) -> list[TemplateValues]:
+def _list_values(generator: YamlNode, context: RenderContext) -> list[TemplateValues]:
     """Return the parameter sets of an ApplicationSet's list generator, from `elements` and `elementsYaml`.
 
     If `elementsYaml` has an unresolved variable, such as another generator's output, return one empty set.
     """
-    text = entries.at("elementsYaml")
-    if text is not None and PLACEHOLDER_PATTERN.search(str(text.value)):
+    elements_yaml = generator.at("elementsYaml")
+    if elements_yaml is not None and PLACEHOLDER_PATTERN.search(str(elements_yaml.value)):
         return [{}]
 
-    elements = list(entries.items("elements"))
-    if text is not None:
-        for document in context.sources.parse_inline(text):
+    elements = list(generator.items("elements"))
+    if elements_yaml is not None:
+        for document in context.sources.parse_inline(elements_yaml):
             elements += document.items()
     return [element.to_python() for element in elements if element.entries()]
+
+
+def _git_values(git: YamlNode, context: RenderContext) -> list[TemplateValues]:
+    """Return the parameter sets of a git generator, or one empty set if it reads another repository."""
+    if not context.is_this_repository(git.text("repoURL")):
+        return [{}]
+    read_values = _directory_values if git.items("directories") else _file_values
+    return [_with_extra_values(values, git) for values in read_values(git, context)]
 
 
 def _directory_values(git: YamlNode, context: RenderContext) -> Iterator[TemplateValues]:
@@ -140,13 +148,20 @@ def _split_patterns(entries: list[YamlNode]) -> tuple[list[str], list[str]]:
     return included, excluded
 
 
-def _path_values(git: YamlNode, path: str, **more: str) -> TemplateValues:
-    """Return a git generator's `path` parameters. The key "" holds the value of a plain `{{path}}`."""
-    more["basename"] = os.path.basename(path)
-    more |= {f"{key}Normalized": re.sub("[^-a-z0-9.]", "-", name.lower()).strip("-.") for key, name in more.items()}
-    names = {"": path, "path": path, "segments": path.split("/"), **more}
-    prefix = git.text("pathParamPrefix")
-    return {prefix: {"path": names}} if prefix else {"path": names}
+def _path_values(git: YamlNode, path: str, filename: str | None = None) -> TemplateValues:
+    """Return a git generator's `path` parameters for a folder, or for the file `filename` in it."""
+    names = {}
+    if filename is not None:
+        names["filename"] = filename
+    names["basename"] = os.path.basename(path)
+
+    fields: TemplateValues = {_OWN_VALUE_KEY: path, "path": path, "segments": path.split("/"), **names}
+    for key, name in names.items():
+        fields[f"{key}Normalized"] = re.sub("[^-a-z0-9.]", "-", name.lower()).strip("-.")
+
+    if prefix := git.text("pathParamPrefix"):
+        return {prefix: {"path": fields}}
+    return {"path": fields}
 
 
 def _with_extra_values(values: TemplateValues, generator: YamlNode) -> TemplateValues:
@@ -223,8 +238,10 @@ def fill_placeholders(node: YamlNode, values: TemplateValues) -> YamlNode:
 def _resolve_placeholder(match: re.Match[str], values: TemplateValues, path: str) -> str:
     value = _look_up(values, path)
     if isinstance(value, dict):
-        value = value.get("")  # `{{path}}` is the path itself
-    return match[0] if value is None or isinstance(value, list) else _format_value(value)
+        value = value.get(_OWN_VALUE_KEY)
+    if value is None or isinstance(value, list):
+        return match[0]  # the placeholder stays
+    return _format_value(value)
 
 
 def _look_up(values: Any, path: str) -> Any:
@@ -232,8 +249,10 @@ def _look_up(values: Any, path: str) -> Any:
     if isinstance(values, dict) and path in values:
         return values[path]
 
+    # A git generator's `{{path[1]}}` is short for the second segment of its path.
+    full_path = path.replace("path[", "path.segments[")
     current = values
-    for part in re.findall(r"[^.\[\]]+", path.replace("path[", "path.segments[")):
+    for part in re.findall(r"[^.\[\]]+", full_path):
         if isinstance(current, list) and part.isdecimal() and int(part) < len(current):
             current = current[int(part)]
         elif isinstance(current, dict) and part in current:

@@ -24,7 +24,7 @@ class RepoPaths:
         self._real_folder = os.path.realpath(folder)
         self._folder = os.path.normpath(folder)
         ancestors = [os.path.normpath(f"{self._real_folder}/{'../' * levels}") for levels in range(MAX_PARENT_LEVELS)]
-        self._top = top
+        self._repo_root = top
         self._candidate_roots = [top, *ancestors] if top else ancestors
         self.remotes = {normalize_repo_url(url) for url in remotes}
 
@@ -52,7 +52,7 @@ class RepoPaths:
 
         # The repository root may be below the verified folder. Accept a folder that ends in the path, if it is unique.
         suffix = f"/{os.path.normpath(path)}"
-        matches = [local for real, local in self._by_real_path.items() if real.endswith(suffix)]
+        matches = [local for real_path, local in self._by_real_path.items() if real_path.endswith(suffix)]
         return matches[0] if len(matches) == 1 else None
 
     def find_file(self, path: str) -> str | None:
@@ -65,33 +65,41 @@ class RepoPaths:
 
     def is_missing(self, path: str, exists: Callable[[str], bool] = os.path.lexists) -> bool:
         """Return whether the path is missing from the repository. False if the repository root is unknown."""
-        return self._top is not None and not exists(f"{self._top}/{path}")
+        return self._repo_root is not None and not exists(f"{self._repo_root}/{path}")
 
     def match_folders(self, pattern: str) -> list[tuple[str, str]]:
         """Return (repository path, local folder) for each folder that matches the pattern."""
         for root in self._candidate_roots:
-            folders = [(os.path.relpath(real, root), folder) for real, folder in self._by_real_path.items()]
-            if matches := sorted((path, folder) for path, folder in folders if matches_go_glob(path, pattern)):
-                return matches
+            matches = []
+            for real_path, folder in self._by_real_path.items():
+                repo_path = os.path.relpath(real_path, root)
+                if matches_go_glob(repo_path, pattern):
+                    matches.append((repo_path, folder))
+            if matches:
+                return sorted(matches)
         return []
 
     def match_file(self, file: str, pattern: str) -> str | None:
         """Return the file's repository path if it matches the pattern, else None. As in git, `*` also matches `/`."""
-        paths = (os.path.relpath(self._real_path(file), root) for root in self._candidate_roots)
-        return next((path for path in paths if fnmatchcase(path, os.path.normpath(pattern))), None)
+        for root in self._candidate_roots:
+            repo_path = os.path.relpath(self._real_path(file), root)
+            if fnmatchcase(repo_path, os.path.normpath(pattern)):
+                return repo_path
+        return None
 
 
 def matches_go_glob(path: str, pattern: str) -> bool:
     """Return whether the path matches the pattern as in Go's path.Match, where `*` does not match `/`."""
     names = path.split("/")
+    # Go negates a character class with `^`, and fnmatch with `!`.
     pattern_parts = os.path.normpath(pattern).replace("[^", "[!").split("/")
     return len(names) == len(pattern_parts) and all(map(fnmatchcase, names, pattern_parts))
 
 
 def normalize_repo_url(url: str) -> str:
     """Normalize a repository URL to host/owner/name."""
-    scheme, _, rest = url.rpartition("://")
-    rest = re.sub(r"^[^@/]*@", "", rest)
+    scheme, _, address = url.rpartition("://")
+    address = re.sub(r"^[^@/]*@", "", address)  # drop the user, as in `git@host`
     # Drop the port of `ssh://host:22/owner/name`, or replace the colon of `host:owner/name`.
-    rest = re.sub(r"^([^/:]+):\d+/", r"\1/", rest) if scheme else rest.replace(":", "/")
-    return rest.removesuffix("/").removesuffix(".git").lower()
+    address = re.sub(r"^([^/:]+):\d+/", r"\1/", address) if scheme else address.replace(":", "/")
+    return address.removesuffix("/").removesuffix(".git").lower()

@@ -65,6 +65,11 @@ def predict_pruning(item: Object, before: Object | None, after: Object | None) -
     if before.kind == "HelmRelease":
         return PruneOutcome.KEPT if _is_kept_by_helm(item) else PruneOutcome.DELETED
 
+    return _predict_flux_pruning(item, before, after)
+
+
+def _predict_flux_pruning(item: Object, before: Object, after: Object | None) -> PruneOutcome:
+    """Return what Flux does with an object that left its Kustomization, or whose Kustomization is deleted."""
     if after:
         deletes = any(_has_pruning_enabled(kustomization) for kustomization in (before, after))
     else:
@@ -74,9 +79,12 @@ def predict_pruning(item: Object, before: Object | None, after: Object | None) -
 
 def _deletes_its_objects(kustomization: Object) -> bool:
     """Return whether a Flux Kustomization takes its objects along when it is deleted."""
+    if kustomization.root.text("spec", "suspend") == "True":
+        return False
     policy = kustomization.root.text("spec", "deletionPolicy") or "MirrorPrune"
-    deletes = _has_pruning_enabled(kustomization) if policy == "MirrorPrune" else policy != "Orphan"
-    return deletes and kustomization.root.text("spec", "suspend") != "True"
+    if policy == "MirrorPrune":
+        return _has_pruning_enabled(kustomization)
+    return policy != "Orphan"
 
 
 def _predict_argo_cd_pruning(item: Object, before: Object, after: Object | None) -> PruneOutcome:

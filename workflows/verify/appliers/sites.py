@@ -13,6 +13,7 @@ of them is usually redundant.
 
 from collections.abc import Iterator
 from dataclasses import dataclass
+from typing import NamedTuple
 
 from guards.kube.access import CLUSTER, WORKFLOW_TEMPLATE_KIND
 from workflows.verify.appliers.argo_cds import ARGO_CD_CONFIG_MAP
@@ -21,7 +22,8 @@ from workflows.verify.objects import APPLIER_KINDS, Object, ObjectKey
 
 SINGLETON_KINDS = {
     *APPLIER_KINDS,
-    *((kind.group, kind.name) for kind in (CLUSTER, WORKFLOW_TEMPLATE_KIND)),
+    (CLUSTER.group, CLUSTER.name),
+    (WORKFLOW_TEMPLATE_KIND.group, WORKFLOW_TEMPLATE_KIND.name),
     ("", "ConfigMap"),
 }
 """The kinds of objects that a management cluster never defines twice under one name. Among ConfigMaps, only argocd-cm
@@ -29,12 +31,18 @@ counts.
 
 Two files that define the same such object must be meant for different management clusters.
 """
-DefinitionPaths = dict[tuple[str, ObjectKey], str]
-"""A mapping that shows where each object is defined.
 
-The key is the object's destination cluster and its (group, kind, namespace, name). The value is a kustomization or a
-file.
-"""
+
+class _DeployedObject(NamedTuple):
+    """Identifies an object in one cluster."""
+
+    destination: str
+    """Empty for the management cluster itself."""
+    key: ObjectKey
+
+
+DefinitionPaths = dict[_DeployedObject, str]
+"""The kustomization folder or the file that defines each object."""
 
 
 @dataclass(frozen=True, eq=False)
@@ -61,13 +69,14 @@ def assign_management_clusters(roots: list[RootApplier]) -> dict[RootApplier, st
     The identifier is "" if the clusters cannot be distinguished.
     """
     has_several_clusters = _span_several_clusters(roots)
-    groups: dict[str, dict[str, list[RootApplier]]] = {}
+    entry_points_by_folder: dict[str, dict[str, list[RootApplier]]] = {}
     for root in roots:
         folder = root.folder if has_several_clusters else ""
-        groups.setdefault(folder, {}).setdefault(root.entry_point, []).append(root)
+        entry_points = entry_points_by_folder.setdefault(folder, {})
+        entry_points.setdefault(root.entry_point, []).append(root)
 
     cluster_by_root: dict[RootApplier, str] = {}
-    for folder, entry_points in groups.items():
+    for folder, entry_points in entry_points_by_folder.items():
         for entry_point, cluster_id in _cluster_ids(folder, entry_points).items():
             cluster_by_root |= dict.fromkeys(entry_points[entry_point], cluster_id)
     return cluster_by_root
@@ -80,7 +89,9 @@ def _span_several_clusters(roots: list[RootApplier]) -> bool:
     further Applications or Kustomizations).
     """
     keys = {root.item.key for root in roots}
-    return len(keys) < len(roots) or len({root.folder for root in roots if root.has_children}) > 1
+    has_duplicate_names = len(keys) < len(roots)
+    app_of_apps_folders = {root.folder for root in roots if root.has_children}
+    return has_duplicate_names or len(app_of_apps_folders) > 1
 
 
 def _cluster_ids(folder: str, entry_points: dict[str, list[RootApplier]]) -> dict[str, str]:
@@ -95,7 +106,8 @@ def _cluster_ids(folder: str, entry_points: dict[str, list[RootApplier]]) -> dic
     if not _have_conflicting_singletons(list(all_definitions.values())):
         return dict.fromkeys(entry_points, folder)
 
-    clusters: dict[str, set[tuple[str, ObjectKey]]] = {folder: set()}
+    # An entry point that clashes with every cluster so far starts a new one, which is named after it.
+    clusters: dict[str, set[_DeployedObject]] = {folder: set()}
     cluster_ids = {}
     for entry_point, objects in all_definitions.items():
         without_clash = (cluster_id for cluster_id, existing in clusters.items() if existing.isdisjoint(objects))
@@ -104,18 +116,22 @@ def _cluster_ids(folder: str, entry_points: dict[str, list[RootApplier]]) -> dic
     return cluster_ids
 
 
-def _definitions(roots: list[RootApplier]) -> Iterator[tuple[tuple[str, ObjectKey], str]]:
-    """Yield ((destination, object key), defining path) for the roots and the relevant objects that they deploy."""
+def _definitions(roots: list[RootApplier]) -> Iterator[tuple[_DeployedObject, str]]:
+    """Yield the roots and the checked or singleton objects that they deploy, each with the path that defines it."""
     for root in roots:
-        yield ("", root.item.key), root.entry_point
+        yield _DeployedObject(destination="", key=root.item.key), root.entry_point
         for applier in root.appliers:
-            if applier.is_suspended:
-                continue
-            for build in applier.builds:
-                for item in build.objects:
-                    if item.is_checked_kind or _is_singleton(item.key):
-                        source = build.folder if build.folders else item.path
-                        yield (applier.destination, applier.object_key(item)), source
+            if not applier.is_suspended:
+                yield from _applier_definitions(applier)
+
+
+def _applier_definitions(applier: Applier) -> Iterator[tuple[_DeployedObject, str]]:
+    for build in applier.builds:
+        is_kustomization = bool(build.folders)
+        for item in build.objects:
+            if item.is_checked_kind or _is_singleton(item.key):
+                path = build.folder if is_kustomization else item.path
+                yield _DeployedObject(applier.destination, applier.object_key(item)), path
 
 
 def _have_conflicting_singletons(all_definitions: list[DefinitionPaths]) -> bool:
@@ -126,13 +142,16 @@ def _have_conflicting_singletons(all_definitions: list[DefinitionPaths]) -> bool
     """
     seen: DefinitionPaths = {}
     for definitions in all_definitions:
-        singletons = {key: place for key, place in definitions.items() if _is_singleton(key[1])}
-        if any(seen.get(key, place) != place for key, place in singletons.items()):
-            return True
-        seen |= singletons
+        for deployed, path in definitions.items():
+            if _is_singleton(deployed.key):
+                first_path = seen.setdefault(deployed, path)
+                if path != first_path:
+                    return True
     return False
 
 
 def _is_singleton(key: ObjectKey) -> bool:
     group, kind, _, name = key
-    return (group, kind) in SINGLETON_KINDS and (kind != "ConfigMap" or name == ARGO_CD_CONFIG_MAP)
+    if kind == "ConfigMap" and name != ARGO_CD_CONFIG_MAP:
+        return False
+    return (group, kind) in SINGLETON_KINDS

@@ -13,6 +13,7 @@ from workflows.yamls.located import YamlNode
 from workflows.yamls.reading import parse_plain_scalar
 
 _ARGUMENT = r"(?:[^$}]|\$(?!\{))"
+"""Matches one character of an operator's argument: anything but the closing `}` or the start of a nested variable."""
 _VARIABLE = re.compile(
     r"\$\$"  # an escaped dollar
     r"|\$\{(\w+)(?:"  # or a variable's name, with at most one of:
@@ -62,13 +63,15 @@ class Variables:
     def substitute(self, item: Object) -> Object:
         """Return the object with its variables substituted, and record those that are invalid, unset or unknown."""
         opt_outs = [item.root.text("metadata", field, _OPT_OUT_KEY) for field in ("labels", "annotations")]
-        if "disabled" in opt_outs or not (self.values or self.unreadable_sources):  # Flux skips this without variables
+        if "disabled" in opt_outs:
+            return item
+        if not self.values and not self.unreadable_sources:  # Flux skips substitution without variables
             return item
 
         uncertain_before = set(self.uncertain_names)
         self._has_unresolved = False
         filled = Object(item.root.map_scalars(self._substitute_scalar), item.former_names)
-        if not item.is_checked_kind:
+        if not item.is_checked_kind:  # only the variables of checked objects are worth a warning
             self.uncertain_names = uncertain_before
         if self._has_unresolved:
             self.unresolved.add(filled.key)
@@ -93,14 +96,14 @@ class Variables:
     def _expand_variable(self, match: re.Match[str], node: YamlNode) -> str:
         """Return the text that replaces one match of `_VARIABLE`, and record the variable if it has no known value."""
         name, case, default_operator, default, function, argument = match.groups()
-        if name is None:
+        if name is None:  # the match is `$$`
             return _LITERAL_DOLLAR
 
         if name not in self.values and self.unreadable_sources:
             self.uncertain_names.add(name)
             if not default:
                 self._has_unresolved = True
-                return _UNRESOLVED_DOLLAR + match[0][1:]
+                return _UNRESOLVED_DOLLAR + match[0].removeprefix("$")
         elif name not in self.values and not default_operator:
             self.unset.setdefault(name, node)
 
@@ -114,8 +117,10 @@ class Variables:
 
 def _with_case(value: str, case: str) -> str:
     """Apply a case operator: `^` and `,` raise and lower the first letter, `^^` and `,,` the whole value."""
-    end = 1 if len(case) == 1 else len(value)
-    return (value[:end].upper() if case[0] == "^" else value[:end].lower()) + value[end:]
+    convert = str.upper if case.startswith("^") else str.lower
+    if case in ("^^", ",,"):
+        return convert(value)
+    return convert(value[:1]) + value[1:]
 
 
 def _apply_function(value: str, function: str, argument: str) -> str:
@@ -127,16 +132,22 @@ def _apply_function(value: str, function: str, argument: str) -> str:
         old, _, new = argument.partition("/")
         return value.replace(old, new) if function == "//" else value.replace(old, new, 1)
 
-    ends = list(range(1, len(value) + 1))
-    if len(function) == 2:  # longest match instead of shortest
-        ends.reverse()
-    if function[0] == "#":
-        return next((value[end:] for end in ends if fnmatchcase(value[:end], argument)), value)
-    return next((value[:-end] for end in ends if fnmatchcase(value[-end:], argument)), value)
+    lengths = list(range(1, len(value) + 1))
+    if function in ("##", "%%"):  # longest match instead of shortest
+        lengths.reverse()
+    for size in lengths:
+        if function.startswith("#") and fnmatchcase(value[:size], argument):
+            return value[size:]
+        if function.startswith("%") and fnmatchcase(value[-size:], argument):
+            return value[:-size]
+    return value
 
 
 def _substring(value: str, start: str, length: str) -> str:
-    if not start.isdecimal() or not (length or start).isdecimal():
+    """Evaluate `${NAME:start}` or `${NAME:start:length}`. Bounds that are not plain digits leave the value as it is."""
+    if not start.isdecimal():
+        return value
+    if length and not length.isdecimal():
         return value
     rest = value[int(start) :]
     return rest[: int(length)] if length else rest

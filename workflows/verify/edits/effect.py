@@ -2,7 +2,7 @@
 
 Not every edit starts a rollout. A controller compares only certain fields with its machines, such as the version and
 the template references, and it first normalizes them. Each edit that matters becomes a `Consequence`. Throughout this
-module, `item` is the new manifest, and `item.adapter` is set only for a supported control plane.
+module, `new` and `old` are the two manifests, and their `adapter` is set only for a supported control plane.
 """
 
 from collections.abc import Iterator
@@ -26,7 +26,9 @@ from workflows.verify.edits.stored import (
 from workflows.verify.edits.values import FieldPath, find_differences, format_field_path, value_at
 from workflows.verify.objects import Object
 
-_TEMPLATE = ("spec", "template", "spec")
+_MACHINE_SPEC_PATH = ("spec", "template", "spec")
+_MAX_QUOTED_CHARS = 40
+"""How much of a `rollout.after` a message quotes. A timestamp fits, but the field may hold any text."""
 IMMEDIATE_ROLLOUT_WINDOW = timedelta(days=1)
 """A `rollout.after` within this distance of the present is taken to mean "replace all machines now"."""
 
@@ -51,21 +53,22 @@ class Consequence:
     """The field, and if that is not obvious, why it has this effect. It quotes no value that may be secret."""
 
 
-def predict_consequences(item: Object, old: Object) -> list[Consequence]:
+def predict_consequences(new: Object, old: Object) -> list[Consequence]:
     """Return what the edit of a MachineDeployment or a supported control plane does to its machines."""
-    if item.is_scaled_to_zero or old.is_scaled_to_zero:
+    if new.is_scaled_to_zero or old.is_scaled_to_zero:
         return []
 
     effects = [
-        *_field_effects(item, old),
-        *_rollout_after_effects(item, old),
-        *find_resume_effects(item, old),
-        *_remediation_effects(item, old),
+        *_field_effects(new, old),
+        *_rollout_after_effects(new, old),
+        *find_resume_effects(new, old),
+        *_remediation_effects(new, old),
     ]
-    if item.adapter and item.kind in KUBEADM_CONFIG_PATHS:
-        effects += [*_kubeadm_effects(item, old, item.adapter.config_path), *_certificate_effects(item, old)]
-    elif item.adapter:
-        effects += _talos_effects(item, old, item.adapter)
+    if new.adapter and new.kind in KUBEADM_CONFIG_PATHS:
+        effects += _kubeadm_effects(new, old, new.adapter.config_path)
+        effects += _certificate_effects(new, old)
+    elif new.adapter:
+        effects += _talos_effects(new, old, new.adapter)
     return list(dict.fromkeys(effects))
 
 
@@ -76,15 +79,18 @@ def short_field_name(path: FieldPath) -> str:
 
 
 def pool_version(pool: Object) -> str:
-    return str(value_at(defaulted_spec(pool), *_version_path(pool)[1:]) or "")
+    """Return the pool's Kubernetes version as the API server stores it. Empty if it has none."""
+    path_in_spec = _version_path(pool)[1:]
+    version = value_at(defaulted_spec(pool), *path_in_spec)
+    return str(version or "")
 
 
 def _version_path(pool: Object) -> tuple[str, ...]:
-    return pool.adapter.version_path if pool.adapter else (*_TEMPLATE, "version")
+    return pool.adapter.version_path if pool.adapter else (*_MACHINE_SPEC_PATH, "version")
 
 
-def _field_effects(item: Object, old: Object) -> Iterator[Consequence]:
-    for (path, value), (_, old_value) in zip(_compared_fields(item), _compared_fields(old), strict=True):
+def _field_effects(new: Object, old: Object) -> Iterator[Consequence]:
+    for (path, value), (_, old_value) in zip(_compared_fields(new), _compared_fields(old), strict=True):
         if value != old_value:
             text = f"{short_field_name(path)} {old_value or 'absent'} → {value or 'absent'}"
             yield Consequence(Effect.REPLACES, path, text)
@@ -94,7 +100,7 @@ def _compared_fields(pool: Object) -> Iterator[tuple[FieldPath, str]]:
     """Yield the fields outside the bootstrap configuration that a controller compares with its machines."""
     yield _version_path(pool), pool_version(pool)
 
-    worker_references = [(*_TEMPLATE, "bootstrap", "configRef"), (*_TEMPLATE, "infrastructureRef")]
+    worker_references = [(*_MACHINE_SPEC_PATH, "bootstrap", "configRef"), (*_MACHINE_SPEC_PATH, "infrastructureRef")]
     references = [pool.adapter.infrastructure_path] if pool.adapter else worker_references
     for path in references:
         if pool.root.at(*path, "apiVersion"):  # the controller compares only the group, not the version
@@ -105,19 +111,19 @@ def _compared_fields(pool: Object) -> Iterator[tuple[FieldPath, str]]:
             yield (*path, key), pool.root.text(*path, key)
 
     if not pool.adapter:
-        secret_path = (*_TEMPLATE, "bootstrap", "dataSecretName")
+        secret_path = (*_MACHINE_SPEC_PATH, "bootstrap", "dataSecretName")
         if pool.root.at(*secret_path):  # this field is a pointer in Go, so an empty name differs from an absent one
             yield secret_path, pool.root.text(*secret_path) or '""'
         else:
             yield secret_path, ""
-        domain_path = (*_TEMPLATE, "failureDomain")
+        domain_path = (*_MACHINE_SPEC_PATH, "failureDomain")
         yield domain_path, pool.root.text(*domain_path)
 
 
-def _rollout_after_effects(item: Object, old: Object) -> Iterator[Consequence]:
+def _rollout_after_effects(new: Object, old: Object) -> Iterator[Consequence]:
     """Yield the effect of a new `rollout.after`, the time after which all older machines are replaced."""
-    path = _rollout_after_path(item)
-    value = item.root.text(*path)
+    path = _rollout_after_path(new)
+    value = new.root.text(*path)
     old_value = old.root.text(*_rollout_after_path(old))
     if not path or not value or value == old_value:
         return
@@ -128,7 +134,8 @@ def _rollout_after_effects(item: Object, old: Object) -> Iterator[Consequence]:
     if date and abs(date - datetime.fromtimestamp(time(), UTC)) <= IMMEDIATE_ROLLOUT_WINDOW:
         yield Consequence(Effect.REPLACES, path, f"{short_field_name(path)} {old_value or 'absent'} → {value}")
     else:
-        text = f"{short_field_name(path)} is {value[:40]}: once that time has passed, every older machine is replaced"
+        quoted = value[:_MAX_QUOTED_CHARS]
+        text = f"{short_field_name(path)} is {quoted}: once that time has passed, every older machine is replaced"
         yield Consequence(Effect.MAY_REPLACE, path, text)
 
 
@@ -136,20 +143,20 @@ def _rollout_after_path(pool: Object) -> FieldPath:
     return pool.adapter.rollout_after_path if pool.adapter else rollout_after_path(pool.version)
 
 
-def find_resume_effects(item: Object, old: Object) -> Iterator[Consequence]:
+def find_resume_effects(new: Object, old: Object) -> Iterator[Consequence]:
     """Yield the end of a pause or of OnDelete, which starts a rollout if an earlier change is still pending."""
     for find_hold_field in (find_pause_field, _find_on_delete_field):
-        if (path := find_hold_field(old)) and not find_hold_field(item):
+        if (path := find_hold_field(old)) and not find_hold_field(new):
             field = short_field_name(path)
             text = f"{field} no longer holds it back: machines that an earlier change outdated are replaced"
             yield Consequence(Effect.MAY_REPLACE, path, text)
 
 
-def find_pause_field(item: Object) -> FieldPath:
+def find_pause_field(manifest: Object) -> FieldPath:
     """Return the path of the field that pauses a Cluster or a pool. Empty if it is not paused."""
-    if item.annotation(PAUSED_ANNOTATION):
+    if manifest.annotation(PAUSED_ANNOTATION):
         return "metadata", "annotations", PAUSED_ANNOTATION
-    return ("spec", "paused") if value_at(item.plain, "spec", "paused") is True else ()
+    return ("spec", "paused") if value_at(manifest.plain, "spec", "paused") is True else ()
 
 
 def _find_on_delete_field(pool: Object) -> FieldPath:
@@ -158,15 +165,16 @@ def _find_on_delete_field(pool: Object) -> FieldPath:
     return path if pool.root.text(*path) == "OnDelete" else ()
 
 
-def _remediation_effects(item: Object, old: Object) -> Iterator[Consequence]:
-    path = ("spec", "machineTemplate" if item.adapter else "template", "metadata", "annotations", REMEDIATE_MACHINE)
-    if item.root.at(*path) and not old.root.at(*path):
+def _remediation_effects(new: Object, old: Object) -> Iterator[Consequence]:
+    template_key = "machineTemplate" if new.adapter else "template"
+    path = ("spec", template_key, "metadata", "annotations", REMEDIATE_MACHINE)
+    if new.root.at(*path) and not old.root.at(*path):
         text = f"{REMEDIATE_MACHINE} reaches every machine: a MachineHealthCheck then has them all replaced"
         yield Consequence(Effect.MAY_REPLACE, path, text)
 
 
-def _certificate_effects(item: Object, old: Object) -> Iterator[Consequence]:
-    path, days = read_expiry_days(item)
+def _certificate_effects(new: Object, old: Object) -> Iterator[Consequence]:
+    path, days = read_expiry_days(new)
     _, old_days = read_expiry_days(old)
     is_lowered = type(days) is int and type(old_days) is int and days < old_days
     if days and days != old_days and not is_lowered:
@@ -181,54 +189,62 @@ def read_expiry_days(pool: Object) -> tuple[FieldPath, Any]:
     return path, value_at(pool.plain, *path)
 
 
-def _kubeadm_effects(item: Object, old: Object, root: FieldPath) -> Iterator[Consequence]:
+def _kubeadm_effects(new: Object, old: Object, root: FieldPath) -> Iterator[Consequence]:
     """Yield the effects of an edited kubeadm configuration, which is at the path `root`.
 
     The first machine ran `kubeadm init`, so it is compared by `initConfiguration`. The other machines joined, and are
     compared by `joinConfiguration`.
     """
-    config = stored_kubeadm_config(item, old)
+    config = stored_kubeadm_config(new, old)
     old_config = stored_kubeadm_config(old)
-    version = pool_version(item)
+    version = pool_version(new)
 
-    def differences(machine_config: Any, *, first: bool) -> list[FieldPath]:
-        desired = kubeadm.comparable_machine_config(config, version, first=first)
-        actual = kubeadm.comparable_machine_config(machine_config, version, first=first)
+    def differences(machine_config: Any, *, ran_init: bool) -> list[FieldPath]:
+        desired = kubeadm.comparable_machine_config(config, version, ran_init=ran_init)
+        actual = kubeadm.comparable_machine_config(machine_config, version, ran_init=ran_init)
         return list(find_differences(desired, actual, root))
 
-    join_differences = differences(old_config, first=False)
-    init_differences = differences(old_config, first=True)
+    join_differences = differences(old_config, ran_init=False)
+    init_differences = differences(old_config, ran_init=True)
     # The first machine also stays if its init settings equal the new join settings.
-    replaces_first = False
+    replaces_init_machine = False
     if init_differences:
         as_join_config = kubeadm.convert_init_to_join(old_config, config)
-        replaces_first = bool(differences(as_join_config, first=False))
+        replaces_init_machine = bool(differences(as_join_config, ran_init=False))
 
     if join_differences:
-        exception = "" if replaces_first else " (not the machine that ran kubeadm init, if it still exists)"
+        caveat = "" if replaces_init_machine else " (not the machine that ran kubeadm init, if it still exists)"
         for path in join_differences:
-            arguments = kubeadm.find_changed_arguments(config, old_config, path[len(root) :])
-            fields = [(*root, *argument) for argument in arguments]
-            for field in fields:
-                yield Consequence(Effect.REPLACES, field, short_field_name(field) + exception)
-            if not fields:
-                text = f"{kubeadm.describe_reordering(path[1:], old.version)}, to keep the machines"
-                yield Consequence(Effect.REPLACES, kubeadm.argument_list_path(path), text)
-    elif replaces_first:
+            path_in_config = path[len(root) :]
+            changed_paths = kubeadm.find_changed_arguments(config, old_config, path_in_config)
+            for changed_path in changed_paths:
+                field = (*root, *changed_path)
+                yield Consequence(Effect.REPLACES, field, short_field_name(field) + caveat)
+            if not changed_paths:
+                yield _reordering_effect(path, old)
+    elif replaces_init_machine:
         path = init_differences[0]
         text = f"{short_field_name(path)} has changed: the machine that ran kubeadm init is replaced if it still exists"
         yield Consequence(Effect.MAY_REPLACE, path, text)
     else:
-        for_new_machines = kubeadm.drop_in_place_fields(config, version)
-        for path in find_differences(for_new_machines, kubeadm.drop_in_place_fields(old_config, version), root):
+        machine_fields = kubeadm.drop_in_place_fields(config, version)
+        old_machine_fields = kubeadm.drop_in_place_fields(old_config, version)
+        for path in find_differences(machine_fields, old_machine_fields, root):
             yield Consequence(Effect.NOT_APPLIED, path, short_field_name(path))
 
 
-def _talos_effects(item: Object, old: Object, adapter: Adapter) -> Iterator[Consequence]:
+def _reordering_effect(path: FieldPath, old: Object) -> Consequence:
+    """Return the effect of a list such as `extraArgs` in which only the order has changed."""
+    path_in_spec = path[1:]
+    text = f"{kubeadm.describe_reordering(path_in_spec, old.version)}, to keep the machines"
+    return Consequence(Effect.REPLACES, kubeadm.argument_list_path(path), text)
+
+
+def _talos_effects(new: Object, old: Object, adapter: Adapter) -> Iterator[Consequence]:
     """Yield the effects of an edited Talos configuration. An edit of the `init` section replaces no machine."""
     init_path = (*adapter.config_path[:-1], "init")
     for effect, root in ((Effect.REPLACES, adapter.config_path), (Effect.NOT_APPLIED, init_path)):
-        config = normalize_talos_config(value_at(item.plain, *root) or {})
+        config = normalize_talos_config(value_at(new.plain, *root) or {})
         old_config = normalize_talos_config(value_at(old.plain, *root) or {})
         for path in find_differences(config, old_config, root):
             yield Consequence(effect, path, short_field_name(path))

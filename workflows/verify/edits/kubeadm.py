@@ -65,7 +65,7 @@ def from_v1beta1(config: Any, stored: Any) -> Any:
         converted = with_value(converted, (INIT_CONFIG, *HEALTH_TIMEOUT_PATH), health_timeout)
     if discovery_timeout is not None:
         converted = with_value(converted, (JOIN_CONFIG, "timeouts", "tlsBootstrapSeconds"), discovery_timeout)
-    if (health_timeout, discovery_timeout) != (None, None):
+    if health_timeout is not None or discovery_timeout is not None:
         converted = with_value(converted, (JOIN_CONFIG, *HEALTH_TIMEOUT_PATH), health_timeout)
 
     for path in _NOT_IN_V1BETA2:
@@ -87,7 +87,8 @@ def _convert_fields(value: Any, name: str = "") -> Any:
 
     fields = {}
     for key, child in value.items():
-        if child or key not in _FALSE_IS_ABSENT:
+        is_absent = key in _FALSE_IS_ABSENT and not child
+        if not is_absent:
             fields[key] = _convert_fields(child, key)
     if "ttl" in fields:
         fields["ttlSeconds"] = normalize_duration(fields.pop("ttl"))
@@ -102,7 +103,9 @@ def normalize_config(config: Any) -> Any:
 def drop_empty_fields(value: Any, name: str = "") -> Any:
     """Return the value without the empty fields that Go would omit. `name` is the value's key in its parent."""
     if isinstance(value, list):
-        return [child if name in ARGUMENT_KEYS else drop_empty_fields(child) for child in value]
+        if name in ARGUMENT_KEYS:  # an argument keeps an empty value
+            return list(value)
+        return [drop_empty_fields(child) for child in value]
     if not isinstance(value, dict):
         return value
     fields = {key: drop_empty_fields(child, key) for key, child in value.items()}
@@ -115,21 +118,26 @@ def _is_absent(name: str, value: Any) -> bool:
         return name != "taints"  # without the field, kubeadm taints a control-plane Node
     if value == {}:
         return name != "valueFrom"  # a pointer in Kubernetes' own type
-    return value in (None, "") or (name in ("bindPort", "divisor") and value in (0, "0"))
+    if value in (0, "0"):
+        return name in ("bindPort", "divisor")
+    return value in (None, "")
 
 
-def comparable_machine_config(config: Any, version: str, *, first: bool) -> Any:
+def comparable_machine_config(config: Any, version: str, *, ran_init: bool) -> Any:
     """Return what the control plane compares for its first machine, which ran `kubeadm init`, or for any other."""
     for path in _NOT_COMPARED:
         config = with_value(config, path, None)
-    return with_value(drop_in_place_fields(config, version), (JOIN_CONFIG if first else INIT_CONFIG,), None)
+    unused_section = JOIN_CONFIG if ran_init else INIT_CONFIG
+    return with_value(drop_in_place_fields(config, version), (unused_section,), None)
 
 
 def drop_in_place_fields(config: Any, version: str) -> Any:
     """Return the part of a control plane's configuration that only a new machine can get."""
     # For these Kubernetes versions, Cluster API turns this feature gate on unless the configuration sets it.
-    if (1, 31) <= (parse_minor_version(version) or (0, 0)) < (1, 36):
+    minor_version = parse_minor_version(version)
+    if minor_version and (1, 31) <= minor_version < (1, 36):
         config = with_defaults(config, {CLUSTER_CONFIG: {"featureGates": {"ControlPlaneKubeletLocalMode": True}}})
+    # The control plane updates CoreDNS in the running cluster.
     return normalize_config(with_value(config, (CLUSTER_CONFIG, "dns"), None))
 
 
@@ -142,16 +150,25 @@ def find_changed_arguments(new: Any, old: Any, path: FieldPath) -> list[FieldPat
     if not list_path:
         return [path]
 
-    arguments = {str(value_at(argument, "name")): argument for argument in list_at(new, *list_path)}
-    old_arguments = {str(value_at(argument, "name")): argument for argument in list_at(old, *list_path)}
+    arguments = _arguments_by_name(new, list_path)
+    old_arguments = _arguments_by_name(old, list_path)
     if not arguments and not old_arguments:
         return [list_path]
-    return [(*list_path, name) for name in arguments | old_arguments if arguments.get(name) != old_arguments.get(name)]
+    all_names = list(arguments | old_arguments)
+    changed_names = [name for name in all_names if arguments.get(name) != old_arguments.get(name)]
+    return [(*list_path, name) for name in changed_names]
+
+
+def _arguments_by_name(config: Any, path: FieldPath) -> dict[str, Any]:
+    return {str(value_at(argument, "name")): argument for argument in list_at(config, *path)}
 
 
 def argument_list_path(path: FieldPath) -> FieldPath:
     """Return the part of `path` up to a list of arguments such as `extraArgs`. Empty if it is in no such list."""
-    return next((path[: number + 1] for number, key in enumerate(path) if key in ARGUMENT_KEYS), ())
+    for index, key in enumerate(path):
+        if key in ARGUMENT_KEYS:
+            return path[: index + 1]
+    return ()
 
 
 def describe_reordering(path: FieldPath, old_version: str) -> str:
@@ -167,4 +184,5 @@ def convert_init_to_join(config: Any, desired: Any) -> Any:
     shared_keys = ("timeouts", "patches", "skipPhases", "nodeRegistration")
     join = {key: value_at(config, INIT_CONFIG, key) for key in shared_keys}
     join["controlPlane"] = {"localAPIEndpoint": value_at(config, INIT_CONFIG, "localAPIEndpoint")}
-    return with_value(config, (JOIN_CONFIG,), join | {"caCertPath": value_at(desired, JOIN_CONFIG, "caCertPath")})
+    join["caCertPath"] = value_at(desired, JOIN_CONFIG, "caCertPath")  # the init settings have no such field
+    return with_value(config, (JOIN_CONFIG,), join)

@@ -33,18 +33,18 @@ _NEWEST_COREDNS = [1, 14, 7]
 """The newest CoreDNS to which the provider can migrate a Corefile."""
 
 
-def check_kubeadm_config(item: Object, config: Any, root: FieldPath) -> Iterator[Objection]:
+def check_kubeadm_config(manifest: Object, config: Any, root: FieldPath) -> Iterator[Objection]:
     """Yield the objections to a KubeadmConfigSpec, which is at the path `root` of the object."""
     yield from _check_alternatives(config, root)
     yield from _check_duplicates(config, root)
-    yield from _check_partitions(item, config, root)
+    yield from _check_partitions(manifest, config, root)
 
     if value_at(config, "format") == "ignition":
         yield needs_feature_gate((*root, "format"), "KubeadmBootstrapFormatIgnition")
     elif value_at(kubeadm.normalize_config(config), "ignition"):
         yield Objection((*root, "ignition"), "needs format: ignition")
 
-    if item.kind == "KubeadmConfigTemplate":  # the remaining rules are those of a control plane
+    if manifest.kind == "KubeadmConfigTemplate":  # the remaining rules are those of a control plane
         return
     if value_at(config, INIT_CONFIG, *HEALTH_TIMEOUT_PATH) != value_at(config, JOIN_CONFIG, *HEALTH_TIMEOUT_PATH):
         yield Objection((*root, JOIN_CONFIG, *HEALTH_TIMEOUT_PATH), f"must equal that of {INIT_CONFIG}")
@@ -64,11 +64,13 @@ def _check_duplicates(config: Any, root: FieldPath) -> Iterator[Objection]:
             yield Objection((*root, *path), f"has two items with the same {key}")
 
 
-def _check_partitions(item: Object, config: Any, root: FieldPath) -> Iterator[Objection]:
+def _check_partitions(manifest: Object, config: Any, root: FieldPath) -> Iterator[Objection]:
     partitions = list_at(config, "diskSetup", "partitions")
-    if item.version == "v1beta2":
+    if manifest.version == "v1beta2":
         for number, partition in enumerate(partitions):
-            if (value_at(partition, "layout") is None) == (value_at(partition, "diskLayout") is None):
+            has_layout = value_at(partition, "layout") is not None
+            has_disk_layout = value_at(partition, "diskLayout") is not None
+            if has_layout == has_disk_layout:
                 yield Objection((*root, "diskSetup", "partitions", number), "must have either layout or diskLayout")
 
     for number, partition in enumerate(partitions):
@@ -95,38 +97,42 @@ def _check_alternatives(config: Any, root: FieldPath) -> Iterator[Objection]:
                 yield Objection((*root, *path), f"must not have both {field} and {alternative}")
 
 
-def check_kubeadm_control_plane(item: Object) -> Iterator[Objection]:
+def check_kubeadm_control_plane(control_plane: Object) -> Iterator[Objection]:
     """Check a KubeadmControlPlane's replicas, maxSurge, certificate expiry and infrastructure reference."""
-    assert item.adapter
-    config = stored_kubeadm_config(item)
+    assert control_plane.adapter
+    config = stored_kubeadm_config(control_plane)
 
-    replicas = value_at(item.plain, "spec", "replicas")
+    replicas = value_at(control_plane.plain, "spec", "replicas")
     runs_etcd = not value_at(config, CLUSTER_CONFIG, "etcd", "external")
-    if type(replicas) is int and (replicas < 1 or (runs_etcd and replicas % 2 == 0)):
-        yield Objection(("spec", "replicas"), "must be positive, and odd unless etcd is external")
+    if type(replicas) is int:
+        has_even_etcd_members = runs_etcd and replicas % 2 == 0
+        if replicas < 1 or has_even_etcd_members:
+            yield Objection(("spec", "replicas"), "must be positive, and odd unless etcd is external")
 
-    surge_path = (*item.adapter.strategy_path, "rollingUpdate", "maxSurge")
-    if item.root.text(*surge_path).isdecimal() and item.root.text(*surge_path) not in ("0", "1"):
+    surge_path = (*control_plane.adapter.strategy_path, "rollingUpdate", "maxSurge")
+    max_surge = control_plane.root.text(*surge_path)
+    if max_surge.isdecimal() and max_surge not in ("0", "1"):
         yield Objection(surge_path, "must be 0 or 1")
 
-    expiry_path, days = read_expiry_days(item)
+    expiry_path, days = read_expiry_days(control_plane)
     valid_days = value_at(config, CLUSTER_CONFIG, "certificateValidityPeriodDays")
     if type(days) is int and type(valid_days) is int and days >= valid_days:
         yield Objection(expiry_path, "must be less than certificateValidityPeriodDays")
 
-    if item.version == "v1beta1":  # in v1beta2, the schema already requires these fields
-        path = item.adapter.infrastructure_path
-        reference = {key: item.root.text(*path, key) for key in ("apiVersion", "kind", "name")}
+    if control_plane.version == "v1beta1":  # in v1beta2, the schema already requires these fields
+        path = control_plane.adapter.infrastructure_path
+        reference = {key: control_plane.root.text(*path, key) for key in ("apiVersion", "kind", "name")}
+        # An apiVersion counts as incomplete without a group before its slash.
         reference["apiVersion"] = reference["apiVersion"].rpartition("/")[0]
         for key, text in reference.items():
             if not text:
                 yield Objection((*path, key), "is missing or incomplete")
 
 
-def check_kubeadm_update(item: Object, old: Object) -> Iterator[Objection]:
+def check_kubeadm_update(new: Object, old: Object) -> Iterator[Objection]:
     """Object to the edits that are forbidden once a KubeadmControlPlane exists."""
     root = ("spec", "kubeadmConfigSpec")
-    config = kubeadm.drop_empty_fields(stored_kubeadm_config(item, old))
+    config = kubeadm.drop_empty_fields(stored_kubeadm_config(new, old))
     old_config = kubeadm.drop_empty_fields(stored_kubeadm_config(old))
 
     for part in (CLUSTER_CONFIG, INIT_CONFIG, JOIN_CONFIG):
@@ -147,7 +153,7 @@ def check_kubeadm_update(item: Object, old: Object) -> Iterator[Objection]:
     had_external_etcd = bool(value_at(old_config, CLUSTER_CONFIG, "etcd", "external"))
     if has_external_etcd != had_external_etcd:
         yield Objection((*root, CLUSTER_CONFIG, "etcd"), "must not change between local and external", rule="immutable")
-    if not item.annotation("controlplane.cluster.x-k8s.io/skip-coredns"):
+    if not new.annotation("controlplane.cluster.x-k8s.io/skip-coredns"):
         yield from _check_coredns_update(config, old_config, root)
 
 

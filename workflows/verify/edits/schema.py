@@ -21,8 +21,11 @@ _TYPES: dict[str, tuple[type, str]] = {
     "integer": (int, "a whole number"),
     "boolean": (bool, "true or false"),
 }
+"""For each schema type, its Python type and how messages describe it."""
 _TYPO_SIMILARITY = 0.9
 """The similarity from which an unknown name counts as a typo of a known one."""
+_MAX_COMPARED_CHARS = 64
+"""How much of an unknown name, which may have any length, is compared in the search for a typo."""
 _SIZE_KEYWORDS: dict[type, str] = {dict: "Properties", list: "Items", str: "Length"}
 """The ending of the schema keywords that limit a value's size, as in `minItems`, by the value's type."""
 
@@ -78,8 +81,13 @@ def has_field(schema: Schema, path: FieldPath) -> bool:
     for key in path:
         if "properties" in schema and key not in schema["properties"]:
             return False
-        schema = schema.get("properties", {}).get(key) or schema.get("items") or schema.get("additionalProperties", {})
+        schema = _child_schema(schema, key)
     return True
+
+
+def _child_schema(schema: Schema, key: str | int) -> Schema:
+    """Return the schema of a declared field, a list item or a map value. Empty if there is none."""
+    return dict_at(schema, "properties", key) or dict_at(schema, "items") or dict_at(schema, "additionalProperties")
 
 
 def apply_schema_defaults(schema: Schema, value: Any, *, add_required: bool = False) -> Any:
@@ -93,15 +101,15 @@ def apply_schema_defaults(schema: Schema, value: Any, *, add_required: bool = Fa
     if not isinstance(value, dict) or not fields:
         return value
 
-    content = {key: field["default"] for key, field in fields.items() if "default" in field}
+    defaulted = {key: field["default"] for key, field in fields.items() if "default" in field}
     if add_required:
         for key in schema.get("required", ()):
             python_type, _ = _TYPES[fields[key]["type"]]
-            content[key] = python_type()
-    content |= {key: child for key, child in value.items() if child is not None}
+            defaulted[key] = python_type()
+    defaulted |= {key: child for key, child in value.items() if child is not None}
     return {
         key: apply_schema_defaults(fields.get(key, {}), child, add_required=add_required)
-        for key, child in content.items()
+        for key, child in defaulted.items()
     }
 
 
@@ -174,7 +182,8 @@ def _report_unknown_field(fields: dict[str, Schema], other_versions: list[Schema
             return Objection(path, f"belongs below {parent}")
 
     spellings = {key.lower(): key for key in fields}
-    if similar := get_close_matches(name.lower()[:64], spellings, 1, _TYPO_SIMILARITY):
+    typed_name = name.lower()[:_MAX_COMPARED_CHARS]
+    if similar := get_close_matches(typed_name, spellings, n=1, cutoff=_TYPO_SIMILARITY):
         return Objection(path, f"is not a field, but {spellings[similar[0]]} is")
     return Objection(path, "is not a known field", is_certain=False)
 
@@ -183,9 +192,14 @@ def _check_type(schema: Schema, value: Any) -> str:
     """Return the problem if the value has the wrong type, or else an empty string."""
     if "x-kubernetes-int-or-string" in schema:
         return "" if type(value) in (int, str) else "must be a whole number or a string"
-    expected_type, name = _TYPES.get(schema.get("type", ""), (type(value), ""))
-    is_whole = expected_type is int and isinstance(value, float) and value.is_integer()
-    return "" if type(value) is expected_type or is_whole else f"must be {name}"
+    if schema.get("type") not in _TYPES:
+        return ""
+
+    expected_type, description = _TYPES[schema["type"]]
+    is_whole_float = isinstance(value, float) and value.is_integer()
+    if expected_type is int and is_whole_float:  # 3.0 counts as 3
+        return ""
+    return "" if type(value) is expected_type else f"must be {description}"
 
 
 def _check_size(schema: Schema, value: Any) -> str:

@@ -29,6 +29,7 @@ _ROLLING_UPDATE = {"type": "RollingUpdate"}
 _DEFAULT_ROLLOUT = {"rollout": {"strategy": _ROLLING_UPDATE | {"rollingUpdate": {"maxSurge": 1}}}}
 _TEMPLATE_ROLLOUT_PATH = ("template", "spec", "rollout")
 _LABELS = {CLUSTER_LABEL: "any"}
+"""The label that the webhook adds. Its value here is a stand-in for the cluster's name."""
 _DEFAULT_SELECTOR = {"selector": {"matchLabels": _LABELS}, "template": {"metadata": {"labels": _LABELS}}}
 _ADDED_BY_WEBHOOK: dict[tuple[str, str], dict[str, Any]] = {
     ("KubeadmControlPlane", "v1beta2"): _DEFAULT_ROLLOUT,
@@ -38,58 +39,60 @@ _ADDED_BY_WEBHOOK: dict[tuple[str, str], dict[str, Any]] = {
 """The fields that a webhook adds before the schema is checked."""
 
 
-def is_cluster_api_object(item: Object) -> bool:
-    return f".{item.group}".endswith(f".{CLUSTER.group}")
+def is_cluster_api_object(manifest: Object) -> bool:
+    """Return whether the object's API group is cluster.x-k8s.io or one of its subdomains."""
+    return f".{manifest.group}".endswith(f".{CLUSTER.group}")
 
 
-def defaulted_spec(item: Object) -> dict[str, Any]:
+def defaulted_spec(manifest: Object) -> dict[str, Any]:
     """Return the spec after the schema's defaults and the mutating webhook, in the manifest's own API version."""
-    schema = get_spec_schema(item.kind, item.version)
-    spec = apply_schema_defaults(schema, dict_at(item.plain, "spec"), add_required=item.kind == "TalosControlPlane")
-    spec = with_defaults(spec, _ADDED_BY_WEBHOOK.get((item.kind, item.version), {}))
+    schema = get_spec_schema(manifest.kind, manifest.version)
+    webhook_adds_required = manifest.kind == "TalosControlPlane"
+    spec = apply_schema_defaults(schema, dict_at(manifest.plain, "spec"), add_required=webhook_adds_required)
+    spec = with_defaults(spec, _ADDED_BY_WEBHOOK.get((manifest.kind, manifest.version), {}))
 
-    if path := _VERSION_PATHS.get(item.kind):
+    if path := _VERSION_PATHS.get(manifest.kind):
         version = value_at(spec, *path)
         if isinstance(version, str) and version[:1].isdecimal():
             spec = with_value(spec, path, f"v{version}")
 
-    if item.kind == "KubeadmControlPlane" and item.adapter:
-        strategy_path = item.adapter.strategy_path[1:]
+    if manifest.kind == "KubeadmControlPlane" and manifest.adapter:
+        strategy_path = manifest.adapter.strategy_path[1:]  # without the leading "spec"
         if dict_at(spec, *strategy_path):
             # The webhook overwrites any other type.
             spec = with_value(spec, (*strategy_path, "type"), "RollingUpdate")
     return dict_at(spec)
 
 
-def stored_kubeadm_config(item: Object, old: Object | None = None) -> Any:
+def stored_kubeadm_config(manifest: Object, old: Object | None = None) -> Any:
     """Return the object's KubeadmConfigSpec in v1beta2, when it is applied over `old`."""
-    config = dict_at(defaulted_spec(item), *KUBEADM_CONFIG_PATHS[item.kind])
-    if item.version != "v1beta1":
+    config = dict_at(defaulted_spec(manifest), *KUBEADM_CONFIG_PATHS[manifest.kind])
+    if manifest.version != "v1beta1":
         return config
     old_config = stored_kubeadm_config(old) if old else None
     return kubeadm.from_v1beta1(config, old_config)
 
 
-def comparable_spec(item: Object, old: Object | None = None) -> dict[str, Any]:
+def comparable_spec(manifest: Object, old: Object | None = None) -> dict[str, Any]:
     """Return a template's spec in a normal form, so that two spellings of one configuration compare as equal.
 
-    `old` is the earlier version of the template, over which `item` is applied.
+    `old` is the earlier version of the template, over which `manifest` is applied.
     """
-    spec = defaulted_spec(item)
-    if item.kind in KUBEADM_CONFIG_PATHS:
-        config = kubeadm.normalize_config(stored_kubeadm_config(item, old))
-        spec = with_value(spec, KUBEADM_CONFIG_PATHS[item.kind], config)
-    if (item.kind, item.version) == ("KubeadmControlPlaneTemplate", "v1beta1"):
+    spec = defaulted_spec(manifest)
+    if manifest.kind in KUBEADM_CONFIG_PATHS:
+        config = kubeadm.normalize_config(stored_kubeadm_config(manifest, old))
+        spec = with_value(spec, KUBEADM_CONFIG_PATHS[manifest.kind], config)
+    if (manifest.kind, manifest.version) == ("KubeadmControlPlaneTemplate", "v1beta1"):
         # The conversion to v1beta2 adds the strategy type.
         spec = with_defaults(spec, {"template": {"spec": {"rolloutStrategy": _ROLLING_UPDATE}}})
-    if item.kind == "TalosConfigTemplate":
+    if manifest.kind == "TalosConfigTemplate":
         spec = with_value(spec, ("template", "spec"), normalize_talos_config(value_at(spec, "template", "spec")))
 
     old_rollout = value_at(old.plain, "spec", *_TEMPLATE_ROLLOUT_PATH) if old else None
     had_default_rollout = old_rollout == _DEFAULT_ROLLOUT["rollout"]
-    if item.kind == "KubeadmControlPlaneTemplate" and had_default_rollout:
+    if manifest.kind == "KubeadmControlPlaneTemplate" and had_default_rollout:
         # Removing a `rollout` that only repeated the default does not count as an edit.
-        spec = with_defaults(spec, with_value({}, _TEMPLATE_ROLLOUT_PATH, _DEFAULT_ROLLOUT["rollout"]))
+        spec = with_defaults(spec, {"template": {"spec": _DEFAULT_ROLLOUT}})
     return spec
 
 
@@ -97,17 +100,20 @@ def normalize_talos_config(config: Any, name: str = "") -> Any:
     """Return a TalosConfigSpec as its Go type keeps it. The providers tell an empty list from an absent one."""
     # The `value` of a patch is kept as raw JSON. There a null field differs from an absent one, and 1.0 equals 1.
     if name == "value" and config is not None:
-        return json.dumps(json.loads(json.dumps(config), parse_float=_parse_number), sort_keys=True)
+        normalized = json.loads(json.dumps(config), parse_float=_parse_number)
+        return json.dumps(normalized, sort_keys=True)
     if isinstance(config, list):
-        return [normalize_talos_config(item) for item in config]
+        return [normalize_talos_config(child) for child in config]
     if not isinstance(config, dict):
         return config
 
     fields = {}
     for key, child in config.items():
         value = normalize_talos_config(child, key)
+        if value is None:
+            continue
         is_pointer = key in ("value", "imageFactory")  # Go keeps an empty value behind a pointer
-        if value is not None and (is_pointer or value not in ("", {})):
+        if is_pointer or value not in ("", {}):
             fields[key] = value
     return fields
 

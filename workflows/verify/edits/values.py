@@ -37,11 +37,12 @@ def with_value(value: Any, path: tuple[str, ...], content: Any) -> Any:
     """Return a copy with `content` at the path. None removes the field."""
     if not path:
         return content
-    changed = with_value(value_at(value, path[0]), path[1:], content)
-    if changed is not None:
-        return dict_at(value) | {path[0]: changed}
+    key = path[0]
+    new_child = with_value(value_at(value, key), path[1:], content)
+    if new_child is not None:
+        return dict_at(value) | {key: new_child}
     if isinstance(value, dict):
-        return {key: child for key, child in value.items() if key != path[0]}
+        return {name: child for name, child in value.items() if name != key}
     return value
 
 
@@ -53,9 +54,10 @@ def with_defaults(value: Any, defaults: Any) -> Any:
 
 
 def normalize_duration(value: Any) -> Any:
-    """Return the seconds of a Go duration, and any other value as it is."""
-    with suppress(ValueError):
-        return int(parse_go_seconds(value)) if isinstance(value, str) and value != "0" else value
+    """Return the seconds of a Go duration that has a unit, such as `1m`, and any other value as it is."""
+    if isinstance(value, str) and value != "0":
+        with suppress(ValueError):
+            return int(parse_go_seconds(value))
     return value
 
 

@@ -57,16 +57,19 @@ _STRING_FORMATS = (
     ),
     _StringFormat(
         path_pattern=r"machineNaming(Strategy)?\.template$",
+        # Name characters and `{{ }}` expressions, of which one is `{{ .random }}`.
         value_pattern=r"(?=.*\{\{ \.random \}\})([-.a-z0-9]|\{\{[^}]*\}\})*",
         problem="must contain {{ .random }}, and give a valid name",
     ),
     _StringFormat(
         path_pattern=r"^spec\.template\.spec\.version$",
+        # Only a text that starts like a version, with `v` and a digit, is checked here.
         value_pattern=r"(?!v\d)(?s:.*)|v\d+\.\d+\.\d+([-+].+)?",
         problem="must be of the form vX.Y.Z",
     ),
     _StringFormat(
         path_pattern=r"dns\.imageTag$",
+        # Empty, or starting like a version.
         value_pattern=r"|v?\d.*",
         problem="must be a version of CoreDNS",
     ),
@@ -81,6 +84,7 @@ _STRING_FORMATS = (
         problem="must be a whole number or a percentage",
     ),
 )
+# Kubernetes allows 63 characters in a label's name and 253 in its prefix, including the first and the last one.
 _LABEL_NAME = r"[A-Za-z0-9]([-\w.]{0,61}[A-Za-z0-9])?"
 _LABEL_KEY = rf"([a-z0-9]([-.a-z0-9]{{0,251}}[a-z0-9])?/)?{_LABEL_NAME}"
 _SKIP_CHECKS_PATH = ("metadata", "annotations", SKIP_CHECKS)
@@ -94,51 +98,52 @@ _PREFLIGHT_CHECKS = {
 _LABELS_PATH = ("spec", "template", "metadata", "labels")
 
 
-def find_objections(item: Object, old: Object | None) -> list[Objection]:
-    """Return why the API server rejects `item` when it is applied over `old`. Problems that `old` had are omitted."""
-    has_rules = schema.get_spec_schema(item.kind, item.version) or item.is_machine_template
-    if not is_cluster_api_object(item) or not has_rules:
+def find_objections(manifest: Object, old: Object | None) -> list[Objection]:
+    """Return why the API server rejects `manifest` when it is applied over `old`. Omit problems that `old` had."""
+    has_rules = schema.get_spec_schema(manifest.kind, manifest.version) or manifest.is_machine_template
+    if not is_cluster_api_object(manifest) or not has_rules:
         return []
-    if old and old.plain == item.plain:
+    if old and old.plain == manifest.plain:
         return []
 
     old_objections = set(_check_object(old)) if old else set()
-    reasons = [objection for objection in _check_object(item, old) if objection not in old_objections]
-    if old and item.kind == "KubeadmControlPlane":
-        reasons += check_kubeadm_update(item, old)
-    elif old and item.kind == "MachineDeployment":
-        reasons += _check_dropped_labels(item, old)
-    return reasons
+    objections = [objection for objection in _check_object(manifest, old) if objection not in old_objections]
+    if old and manifest.kind == "KubeadmControlPlane":
+        objections += check_kubeadm_update(manifest, old)
+    elif old and manifest.kind == "MachineDeployment":
+        objections += _check_dropped_labels(manifest, old)
+    return objections
 
 
-def _check_object(item: Object, old: Object | None = None) -> Iterator[Objection]:
+def _check_object(manifest: Object, old: Object | None = None) -> Iterator[Objection]:
     """Yield the objections to the object's content. `old` only supplies the values that a conversion keeps."""
-    spec = defaulted_spec(item)
-    if item.is_machine_template:  # of a provider's schema, only Cluster API's own part is known
-        if item.version == "v1beta2" and value_at(spec, "template", "metadata") == {}:
+    spec = defaulted_spec(manifest)
+    if manifest.is_machine_template:  # of a provider's schema, only Cluster API's own part is known
+        if manifest.version == "v1beta2" and value_at(spec, "template", "metadata") == {}:
             yield Objection(("spec", "template", "metadata"), "must not be empty; leave it out", is_certain=False)
         return
 
-    yield from schema.validate_spec(item.kind, item.version, spec)
+    yield from schema.validate_spec(manifest.kind, manifest.version, spec)
     yield from _check_strings(spec, ("spec",))
     yield from _check_labels(spec)
-    if item.kind != "MachineDeployment":  # its webhook rewrites the object, which drops null fields
-        spec_schema = schema.get_spec_schema(item.kind, item.version)
-        yield from schema.check_null_fields(spec_schema, value_at(item.plain, "spec"), ("spec",))
+    if manifest.kind != "MachineDeployment":  # its webhook rewrites the object, which drops null fields
+        spec_schema = schema.get_spec_schema(manifest.kind, manifest.version)
+        yield from schema.check_null_fields(spec_schema, value_at(manifest.plain, "spec"), ("spec",))
 
-    if item.kind in KUBEADM_CONFIG_PATHS:
-        config_path = ("spec", *KUBEADM_CONFIG_PATHS[item.kind])
-        yield from check_kubeadm_config(item, stored_kubeadm_config(item, old), config_path)
-    if item.kind == "KubeadmControlPlane":
-        yield from check_kubeadm_control_plane(item)
-    elif item.kind == "MachineDeployment":
-        yield from _check_machine_deployment(item)
-    elif item.kind == "TalosControlPlane":
+    if manifest.kind in KUBEADM_CONFIG_PATHS:
+        config_path = ("spec", *KUBEADM_CONFIG_PATHS[manifest.kind])
+        yield from check_kubeadm_config(manifest, stored_kubeadm_config(manifest, old), config_path)
+    if manifest.kind == "KubeadmControlPlane":
+        yield from check_kubeadm_control_plane(manifest)
+    elif manifest.kind == "MachineDeployment":
+        yield from _check_machine_deployment(manifest)
+    elif manifest.kind == "TalosControlPlane":
         yield from _check_talos_control_plane(spec)
     yield from _check_taints(spec)
 
 
 def _check_taints(spec: Any) -> Iterator[Objection]:
+    """Object to Machine taints, whose path depends on the kind and the API version."""
     for parent in (("machineTemplate",), ("template", "spec"), ("template", "spec", "machineTemplate")):
         for path in ((*parent, "taints"), (*parent, "spec", "taints")):
             if value_at(spec, *path):
@@ -169,28 +174,31 @@ def _check_labels(spec: Any) -> Iterator[Objection]:
                 yield Objection(("spec", *path, key), "is not a valid label")
 
 
-def _check_machine_deployment(item: Object) -> Iterator[Objection]:
+def _check_machine_deployment(deployment: Object) -> Iterator[Objection]:
     template = ("spec", "template", "spec")
-    if item.root.text("spec", "clusterName") != item.root.text(*template, "clusterName"):
+    if deployment.root.text("spec", "clusterName") != deployment.root.text(*template, "clusterName"):
         yield Objection((*template, "clusterName"), "must equal spec.clusterName")
-    if not any(dict_at(item.plain, *template, "bootstrap").values()):
+    if not any(dict_at(deployment.plain, *template, "bootstrap").values()):
         yield Objection((*template, "bootstrap"), "must have configRef or dataSecretName")
 
-    skipped = item.root.text(*_SKIP_CHECKS_PATH).replace(" ", "").split(",")
-    if any(name and name not in _PREFLIGHT_CHECKS and not has_placeholder(name) for name in skipped):
+    skipped = deployment.root.text(*_SKIP_CHECKS_PATH).replace(" ", "").split(",")
+    unknown_checks = [name for name in skipped if name and name not in _PREFLIGHT_CHECKS]
+    if not all(has_placeholder(name) for name in unknown_checks):
         yield Objection(_SKIP_CHECKS_PATH, f"must name only {', '.join(sorted(_PREFLIGHT_CHECKS))}")
 
-    update_path = (*deployment_strategy_path(item.version), "rollingUpdate")
-    if value_at(item.plain, *update_path, "maxSurge") == 0 and not value_at(item.plain, *update_path, "maxUnavailable"):
+    update_path = (*deployment_strategy_path(deployment.version), "rollingUpdate")
+    max_surge = value_at(deployment.plain, *update_path, "maxSurge")
+    max_unavailable = value_at(deployment.plain, *update_path, "maxUnavailable")
+    if max_surge == 0 and not max_unavailable:
         yield Objection(update_path, "must not have both maxSurge and maxUnavailable at 0, the latter's default")
-    yield from _check_selector(item)
+    yield from _check_selector(deployment)
 
 
-def _check_selector(item: Object) -> Iterator[Objection]:
+def _check_selector(deployment: Object) -> Iterator[Objection]:
     """Check that a MachineDeployment's selector is valid, and matches the labels of its own Machine template."""
-    spec = defaulted_spec(item)
+    spec = defaulted_spec(deployment)
     # The webhook adds the labels that name the MachineDeployment and its cluster.
-    labels = dict_at(spec, "template", "metadata", "labels") | {DEPLOYMENT_LABEL: item.name}
+    labels = dict_at(spec, "template", "metadata", "labels") | {DEPLOYMENT_LABEL: deployment.name}
     match_labels = dict_at(spec, "selector", "matchLabels")
     matches = [
         labels.get(key) == value or has_placeholder(value)
@@ -213,13 +221,13 @@ def _check_selector(item: Object) -> Iterator[Objection]:
         yield Objection(_LABELS_PATH, "must match spec.selector")
 
 
-def _check_dropped_labels(item: Object, old: Object) -> Iterator[Objection]:
+def _check_dropped_labels(deployment: Object, old: Object) -> Iterator[Objection]:
     """Object to removing the template's `labels` from a MachineDeployment that has the default selector.
 
     A client-side apply removes the whole mapping, with the labels that the webhook added for the selector.
     """
-    are_dropped = old.root.at(*_LABELS_PATH) and not item.root.at(*_LABELS_PATH)
-    if are_dropped and not item.root.entries("spec", "selector", "matchLabels"):
+    are_dropped = old.root.at(*_LABELS_PATH) and not deployment.root.at(*_LABELS_PATH)
+    if are_dropped and not deployment.root.entries("spec", "selector", "matchLabels"):
         problem = "also holds the labels of the default selector, so write `labels: {}`"
         yield Objection(_LABELS_PATH, problem, is_certain=False)
 

@@ -51,17 +51,18 @@ class Build:
     """Each `substituteFrom` or `valuesFrom` entry, with the object that was taken for it, if any."""
     build_command: str = ""
     """The shell command that reproduces this build's output. Empty if that is plain `kustomize build` of the folder."""
-    _added: set[int] = field(default_factory=set, compare=False)
+    _merged_ids: set[int] = field(default_factory=set, compare=False)
+    """The `id()` of each generator, namespace move and problem that `merge_details` has taken over."""
 
     def merge_details(self, other: "Build") -> None:
         """Merge another build's problems, files and other details, but not its objects, into this build.
 
         Duplicates are skipped, because a base may be included several times.
         """
-        self.generators += [generator for generator in other.generators if id(generator) not in self._added]
-        self.namespace_moves += [move for move in other.namespace_moves if id(move) not in self._added]
-        self.problems += [problem for problem in other.problems if id(problem) not in self._added]
-        self._added.update(map(id, (*other.generators, *other.namespace_moves, *other.problems)))
+        self.generators += [generator for generator in other.generators if id(generator) not in self._merged_ids]
+        self.namespace_moves += [move for move in other.namespace_moves if id(move) not in self._merged_ids]
+        self.problems += [problem for problem in other.problems if id(problem) not in self._merged_ids]
+        self._merged_ids.update(map(id, (*other.generators, *other.namespace_moves, *other.problems)))
         self.folders |= other.folders
         self.files |= other.files
         self.is_partial |= other.is_partial
@@ -80,11 +81,14 @@ class Build:
         An error about a missing object is ignored if the build has sources that `verify` does not read, because the
         object may be defined there.
         """
-        if not (isinstance(error, MissingTarget) and self.is_partial):
+        may_be_false_alarm = isinstance(error, MissingTarget) and self.is_partial
+        if not may_be_false_alarm:
             self.add_error(place, f"{prefix}{error}")
 
     def add_unsupported(self, place: SourceLocation, text: str, level: Severity = Severity.ERROR) -> None:
         """Record a feature or source that `verify` cannot evaluate. A warning also marks the build as partial."""
-        self.is_partial |= level is Severity.WARNING
-        command = build_and_verify_command(self.build_command or f"kustomize build {shell.quote_path(self.folder)}")
-        self.problems.append(replace(make_error("unread", place.path, place, text, next=command), level=level))
+        if level is Severity.WARNING:
+            self.is_partial = True
+        build_command = self.build_command or f"kustomize build {shell.quote_path(self.folder)}"
+        finding = make_error("unread", place.path, place, text, next=build_and_verify_command(build_command))
+        self.problems.append(replace(finding, level=level))

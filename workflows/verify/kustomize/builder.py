@@ -33,33 +33,36 @@ class Builder:
         self._kustomize_command = kustomize
         self._reader = KustomizationReader(sources, restricted=restricted)
         self._builtin_builds: dict[str, Build] = {}
+        """The cached results of `build_without_fallback`, by folder. A build with an overlay is never cached."""
         self._final_builds: dict[str, Build] = {}
+        """The cached results of `build`, which may come from the real kustomize."""
         self._in_progress: list[str] = []
+        """The folders being built, outermost first, to detect a kustomization that includes itself."""
 
     def build(
-        self, folder: str, overlay: Overlay | None = None, content: YamlNode | None = None, command: str = ""
+        self, folder: str, overlay: Overlay | None = None, kustomization: YamlNode | None = None, command: str = ""
     ) -> Build:
         """Build the kustomization in `folder`, and let the real kustomize take over if that gives errors.
 
-        `content`, if given, replaces the folder's kustomization file. `command` is the shell command with which a user
-        can reproduce the build.
+        `kustomization`, if given, replaces the folder's own file. `command` is the shell command with which a user can
+        reproduce the build.
         """
         if overlay is None and folder in self._final_builds:
             return self._final_builds[folder]
 
-        build = self.build_without_fallback(folder, overlay, content, command)
-        content = content or self.sources.kustomization(folder)
-        if self._kustomize_command is not None and content is not None:
-            copy = PrivateCopy(self.sources, restricted=self._restricted)
-            kustomization = _with_overlay(content, overlay or {})
-            build = fallback.rebuild_with_kustomize(build, kustomization, copy, self._kustomize_command)
+        build = self.build_without_fallback(folder, overlay, kustomization, command)
+        kustomization = kustomization or self.sources.kustomization(folder)
+        if self._kustomize_command is not None and kustomization is not None:
+            private_copy = PrivateCopy(self.sources, restricted=self._restricted)
+            kustomization = _with_overlay(kustomization, overlay or {})
+            build = fallback.rebuild_with_kustomize(build, kustomization, private_copy, self._kustomize_command)
 
         if overlay is None:
             self._final_builds[folder] = build
         return build
 
     def build_without_fallback(
-        self, folder: str, overlay: Overlay | None = None, content: YamlNode | None = None, command: str = ""
+        self, folder: str, overlay: Overlay | None = None, kustomization: YamlNode | None = None, command: str = ""
     ) -> Build:
         """Build the kustomization with this reimplementation only, never with the real kustomize."""
         is_cacheable = overlay is None
@@ -68,47 +71,53 @@ class Builder:
 
         build = Build(folder, build_command=command)
         self._in_progress.append(folder)
-        content = content or self._read_kustomization(folder, build, "Kustomization")
-        if content is not None:
-            self._accumulate(folder, _with_overlay(content, overlay or {}), build)
+        kustomization = kustomization or self._read_kustomization(folder, build, "Kustomization")
+        if kustomization is not None:
+            self._apply_kustomization(folder, _with_overlay(kustomization, overlay or {}), build)
             # JSON patches may have produced duplicate names.
-            self._try_transform(build, content, transforms.require_unique)
+            self._try_transform(build, kustomization, transforms.require_unique)
         self._in_progress.pop()
 
         if is_cacheable:
             self._builtin_builds[folder] = build
         return build
 
-    def apply_transformers(self, build: Build, content: YamlNode) -> Build:
-        """Apply the transformers of the kustomization `content` to existing objects, such as a rendered Helm chart.
+    def apply_transformers(self, build: Build, kustomization: YamlNode) -> Build:
+        """Apply the kustomization's transformers to existing objects, such as a rendered Helm chart.
 
         Return the result as a new Build.
         """
-        copy = replace(build, objects=list(build.objects), problems=list(build.problems))
-        self._transform(build.folder, content, copy)
-        return copy
+        transformed = replace(build, objects=list(build.objects), problems=list(build.problems))
+        self._transform(build.folder, kustomization, transformed)
+        return transformed
 
-    def _accumulate(self, folder: str, content: YamlNode, build: Build) -> None:
+    def _apply_kustomization(self, folder: str, kustomization: YamlNode, build: Build) -> None:
         """Add the objects of one kustomization or component to `build`, and apply its transformers."""
+        self._add_resources(folder, kustomization, build)
+
+        for key, kind in generators.GENERATED_KINDS.items():
+            for entry in kustomization.items(key):
+                self._generate(folder, kind, entry, kustomization.at("generatorOptions"), build)
+        for entry in kustomization.items("generators"):
+            self._add_generator_plugin(folder, entry, build)
+        for entry in kustomization.items("components"):
+            self._apply_component(folder, entry, build)
+
+        self._check_files(folder, kustomization, build)
+        limits.report_unsupported_features(self.sources, folder, kustomization, build)
+        self._transform(folder, kustomization, build)
+
+    def _add_resources(self, folder: str, kustomization: YamlNode, build: Build) -> None:
+        """Add the objects of `resources` and `bases`, and record an error for each entry that repeats an object."""
+        # A component starts with the objects of the kustomization that includes it.
         by_identity = {transforms.object_identity(item): item for item in build.objects}
         inherited_count = len(by_identity)
-        for entry in (*content.items("resources"), *content.items("bases")):
-            if duplicates := generators.add_unique_objects(by_identity, self._load_resource(folder, entry, build)):
+        for entry in (*kustomization.items("resources"), *kustomization.items("bases")):
+            objects = self._load_resource(folder, entry, build)
+            if duplicates := generators.add_unique_objects(by_identity, objects):
                 _, message = duplicates[0]
                 build.add_error(entry.place, f"{entry.value}: {message}")
         build.objects += list(by_identity.values())[inherited_count:]
-
-        for key, kind in generators.GENERATED_KINDS.items():
-            for entry in content.items(key):
-                self._generate(folder, kind, entry, content.at("generatorOptions"), build)
-        for entry in content.items("generators"):
-            self._add_generator_plugin(folder, entry, build)
-        for entry in content.items("components"):
-            self._apply_component(folder, entry, build)
-
-        self._check_files(folder, content, build)
-        limits.report_unsupported_features(self.sources, folder, content, build)
-        self._transform(folder, content, build)
 
     def _read_kustomization(self, folder: str, build: Build, kind: str) -> YamlNode | None:
         """Return the folder's kustomization, and record an error if it is invalid or not of the expected `kind`."""
@@ -118,26 +127,31 @@ class Builder:
         if not by_path:
             return None
 
-        first, *others = by_path
-        content = by_path[first]
+        path, *others = by_path
+        kustomization = by_path[path]
         if others:
-            build.add_error(content.place, f"is beside {', '.join(others)}, must be the only one")
-        for place, text in kustomization_form.find_violations(content):
+            build.add_error(kustomization.place, f"is beside {', '.join(others)}, must be the only one")
+        for place, text in kustomization_form.find_violations(kustomization):
             build.add_error(place, text)
 
-        actual_kind = content.text("kind") or "Kustomization"
+        actual_kind = kustomization.text("kind") or "Kustomization"
         if actual_kind != kind and actual_kind in kustomization_form.API_VERSIONS:
             expected_list = "components" if actual_kind == "Component" else "resources"
-            build.add_error(content.place, f"is a {actual_kind}, used as a {kind}; it must be in `{expected_list}`")
-        return content
+            build.add_error(
+                kustomization.place, f"is a {actual_kind}, used as a {kind}; it must be in `{expected_list}`"
+            )
+        return kustomization
 
     def _load_resource(self, folder: str, entry: YamlNode, build: Build) -> list[Object]:
         """Return the objects of one `resources` entry, which names a file or another kustomization."""
         path = self._reader.resolve_path(folder, entry, build)
         if path is None:
             return []
-        items = None if self.sources.kustomizations(path) else self._reader.read_resource(folder, path, entry, build)
-        return self._build_base(path, entry, build) if items is None else items
+        if not self.sources.kustomizations(path):
+            objects = self._reader.read_resource(folder, path, entry, build)
+            if objects is not None:
+                return objects
+        return self._build_base(path, entry, build)  # this also reports a path that does not exist
 
     def _build_base(self, path: str, entry: YamlNode, build: Build) -> list[Object]:
         if not self._check_folder(path, entry, build):
@@ -150,8 +164,8 @@ class Builder:
         path = self._reader.resolve_path(folder, entry, build)
         if path is not None and self._check_folder(path, entry, build):
             self._in_progress.append(path)
-            if (content := self._read_kustomization(path, build, "Component")) is not None:
-                self._accumulate(path, content, build)
+            if (kustomization := self._read_kustomization(path, build, "Component")) is not None:
+                self._apply_kustomization(path, kustomization, build)
             self._in_progress.pop()
 
     def _check_folder(self, path: str, entry: YamlNode, build: Build) -> bool:
@@ -207,41 +221,41 @@ class Builder:
                     entry.place, f"generator {config}: what it makes is not verified", Severity.WARNING
                 )
 
-    def _check_files(self, folder: str, content: YamlNode, build: Build) -> None:
-        for entry in (*content.items("configurations"), *content.items("crds")):
+    def _check_files(self, folder: str, kustomization: YamlNode, build: Build) -> None:
+        for entry in (*kustomization.items("configurations"), *kustomization.items("crds")):
             self._reader.require_file(folder, str(entry.value), entry, build)
-        if path := content.at("openapi", "path"):
+        if path := kustomization.at("openapi", "path"):
             self._reader.require_file(folder, str(path.value), path, build)
 
-    def _transform(self, folder: str, content: YamlNode, build: Build) -> None:
+    def _transform(self, folder: str, kustomization: YamlNode, build: Build) -> None:
         """Apply the kustomization's patches, metadata and replica counts, in the order in which kustomize does."""
-        for entry in content.items("patchesStrategicMerge"):
+        for entry in kustomization.items("patchesStrategicMerge"):
             self._apply_patch(folder, entry, build, stringify=True)
-        for entry in content.items("patches"):
+        for entry in kustomization.items("patches"):
             self._apply_patch(folder, entry, build)
-        self._set_metadata(content, build)
-        for entry in content.items("patchesJson6902"):
+        self._set_metadata(kustomization, build)
+        for entry in kustomization.items("patchesJson6902"):
             if not entry.text("target", "name"):
                 build.add_error(entry.place, "patchesJson6902 has a target without a name, must have one")
             self._apply_patch(folder, entry, build)
 
-        if "replicas" in limits.find_customized_keys(self.sources, folder, content, build):
+        if "replicas" in limits.find_customized_keys(self.sources, folder, kustomization, build):
             return  # a `configurations` file lets `replicas` scale any kind, which is reported as unsupported
-        for replica in content.items("replicas"):
+        for replica in kustomization.items("replicas"):
             self._try_transform(build, replica, partial(transforms.set_replicas, replica=replica))
 
-    def _set_metadata(self, content: YamlNode, build: Build) -> None:
-        namespace = content.at("namespace")
+    def _set_metadata(self, kustomization: YamlNode, build: Build) -> None:
+        namespace = kustomization.at("namespace")
         if namespace and namespace.value:
             self._try_transform(build, namespace, lambda items: self._set_namespace(build, items, namespace))
 
-        prefix = content.text("namePrefix")
-        suffix = content.text("nameSuffix")
+        prefix = kustomization.text("namePrefix")
+        suffix = kustomization.text("nameSuffix")
         if prefix or suffix:
             build.objects = [transforms.add_name_affixes(item, prefix, suffix) for item in build.objects]
 
-        build.objects = [transforms.add_labels(item, content) for item in build.objects]
-        annotations = content.entries("commonAnnotations")
+        build.objects = [transforms.add_labels(item, kustomization) for item in build.objects]
+        annotations = kustomization.entries("commonAnnotations")
         build.objects = [transforms.add_metadata_entries(item, "annotations", annotations) for item in build.objects]
 
     def _set_namespace(self, build: Build, items: list[Object], namespace: YamlNode) -> list[Object]:
@@ -261,7 +275,8 @@ class Builder:
         target = entry.at("target")
         options = entry.at("options")
         documents = self._reader.read_patch(folder, entry, build)
-        if target is not None and sum(isinstance(document.value, dict) for document in documents) > 1:
+        merge_patches = [document for document in documents if isinstance(document.value, dict)]
+        if target is not None and len(merge_patches) > 1:
             build.add_error(entry.place, "has a target and several merge patches, must have one")
 
         for patch in documents:
@@ -271,9 +286,9 @@ class Builder:
                 build.add_kustomize_error(patch.place, error, "the patch does not fit: ")
 
 
-def _with_overlay(content: YamlNode, overlay: Overlay) -> YamlNode:
+def _with_overlay(kustomization: YamlNode, overlay: Overlay) -> YamlNode:
     """Merge the overlay into the kustomization: append lists, merge mappings and replace everything else."""
-    result = dict(content.value)
+    result = dict(kustomization.value)
     for key, node in overlay.items():
         old = result.get(key)
         if old is not None and isinstance(node.value, list) and isinstance(old.value, list):
@@ -281,4 +296,4 @@ def _with_overlay(content: YamlNode, overlay: Overlay) -> YamlNode:
         elif old is not None and isinstance(node.value, dict) and isinstance(old.value, dict):
             node = YamlNode(old.value | node.value, node.place)
         result[key] = node
-    return YamlNode(result, content.place)
+    return YamlNode(result, kustomization.place)

@@ -19,69 +19,86 @@ from workflows.yamls.reading import InvalidYaml, parse_documents
 INSTALL_HINT = "install kustomize or kubectl, and it is built with that"
 
 
-def rebuild_with_kustomize(build: Build, content: YamlNode, copy: PrivateCopy, command: Sequence[str]) -> Build:
+def rebuild_with_kustomize(
+    build: Build, kustomization: YamlNode, private_copy: PrivateCopy, command: Sequence[str]
+) -> Build:
     """Return the build with kustomize's objects in place of its errors. If that fails too, the errors stay.
 
-    `content` is the kustomization that was built. `command` is empty if no program is installed.
+    `command` runs kustomize on the files in `private_copy`. It is empty if no program is installed.
     """
     errors = [problem for problem in build.problems if problem.level is Severity.ERROR]
     if not errors:
         return build
 
     try:
-        folder = copy.add_kustomization(build.folder, content)
+        folder = private_copy.add_kustomization(build.folder, kustomization)
         if not command:
-            return replace(build, problems=[_with_hint(problem, INSTALL_HINT) for problem in build.problems])
-        output = list(parse_documents(program.run_build(command, copy.texts, folder), "the output of kustomize"))
+            problems = [_with_hint(problem, INSTALL_HINT) for problem in build.problems]
+            return replace(build, problems=problems)
+        output = program.run_build(command, private_copy.texts, folder)
+        documents = list(parse_documents(output, "the output of kustomize"))
     except (CopyError, program.BuildFailed, InvalidYaml) as error:
         hint = f"kustomize cannot take over: {error}"
-        problems = [_with_hint(problem, hint) if problem.rule == "unread" else problem for problem in build.problems]
+        problems = []
+        for problem in build.problems:
+            is_unsupported_feature = problem.rule == "unread"
+            problems.append(_with_hint(problem, hint) if is_unsupported_feature else problem)
         return replace(build, problems=problems)
 
-    real = []
-    for document in output:
-        real += objects_in(document)
-    objects = restore_locations(real, build.objects, errors[0].place)
+    kustomize_objects = []
+    for document in documents:
+        kustomize_objects += objects_in(document)
+    objects = restore_locations(kustomize_objects, build.objects, errors[0].place)
     warnings = [problem for problem in build.problems if problem.level is not Severity.ERROR]
-    return replace(build, objects=objects, problems=warnings, files=build.files | copy.source_paths, by_kustomize=True)
+    files = build.files | private_copy.source_paths
+    return replace(build, objects=objects, problems=warnings, files=files, by_kustomize=True)
 
 
 def _with_hint(problem: VerifyFinding, text: str) -> VerifyFinding:
-    return replace(problem, text=f"{problem.text}; {text}") if problem.level is Severity.ERROR else problem
+    """Append the hint to an error. Return a warning as it is."""
+    if problem.level is not Severity.ERROR:
+        return problem
+    return replace(problem, text=f"{problem.text}; {text}")
 
 
-def restore_locations(real: list[Object], built: list[Object], error_place: SourceLocation) -> list[Object]:
-    """Return kustomize's `real` objects with the files and lines of the objects that `Builder` has `built`.
+def restore_locations(
+    kustomize_objects: list[Object], builder_objects: list[Object], error_place: SourceLocation
+) -> list[Object]:
+    """Return kustomize's objects with the files and lines of their counterparts from `Builder`.
 
     A value that differs is located at `error_place`. Objects that kustomize names differently are paired by their order
     within their kind.
     """
-    by_identity = {object_identity(item): item for item in built}
-    real_identities = set(map(object_identity, real))
-    renamed = group_pairs((item.kind, item) for item in reversed(built) if object_identity(item) not in real_identities)
+    by_identity = {object_identity(item): item for item in builder_objects}
+    kustomize_identities = {object_identity(item) for item in kustomize_objects}
+    unpaired = [item for item in builder_objects if object_identity(item) not in kustomize_identities]
+    unpaired_by_kind = group_pairs((item.kind, item) for item in unpaired)
 
     objects = []
-    for item in real:
+    for item in kustomize_objects:
         counterpart = by_identity.get(object_identity(item))
-        if counterpart is None and renamed.get(item.kind):
-            counterpart = renamed[item.kind].pop()
+        if counterpart is None and unpaired_by_kind.get(item.kind):
+            counterpart = unpaired_by_kind[item.kind].pop(0)
+
         if counterpart is None:
-            objects.append(Object(_copy_locations(item.root, None, error_place)))
+            root = to_node(item.root.to_python(), error_place)
+            objects.append(Object(root))
         else:
-            objects.append(Object(_copy_locations(item.root, counterpart.root, error_place), counterpart.former_names))
+            root = _copy_locations(item.root, counterpart.root, error_place)
+            objects.append(Object(root, counterpart.former_names))
     return objects
 
 
-def _copy_locations(real: YamlNode, counterpart: YamlNode | None, error_place: SourceLocation) -> YamlNode:
+def _copy_locations(node: YamlNode, counterpart: YamlNode | None, error_place: SourceLocation) -> YamlNode:
     """Return kustomize's value with the locations of `counterpart`, the same value in the built-in build."""
-    if counterpart is None or type(real.value) is not type(counterpart.value):
-        return to_node(real.to_python(), error_place)
-    if isinstance(real.value, dict):
+    if counterpart is None or type(node.value) is not type(counterpart.value):
+        return to_node(node.to_python(), error_place)
+    if isinstance(node.value, dict):
         fields = {
-            key: _copy_locations(node, counterpart.value.get(key), error_place) for key, node in real.value.items()
+            key: _copy_locations(child, counterpart.value.get(key), error_place) for key, child in node.value.items()
         }
         return YamlNode(fields, counterpart.place)
-    if isinstance(real.value, list):
-        items = [_copy_locations(node, counterpart.at(index), error_place) for index, node in enumerate(real.value)]
+    if isinstance(node.value, list):
+        items = [_copy_locations(child, counterpart.at(index), error_place) for index, child in enumerate(node.value)]
         return YamlNode(items, counterpart.place)
-    return counterpart if real.value == counterpart.value else YamlNode(real.value, error_place)
+    return counterpart if node.value == counterpart.value else YamlNode(node.value, error_place)

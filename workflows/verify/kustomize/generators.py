@@ -3,6 +3,7 @@
 import os
 import re
 from collections.abc import Callable, Iterator
+from typing import NamedTuple
 
 from workflows.verify.kustomize.merge import KustomizeError, MissingTarget
 from workflows.verify.kustomize.transforms import Identity, all_identities, object_identity
@@ -25,15 +26,24 @@ HASH_SUFFIX = "-<hash>"
 """A placeholder for the content hash that kustomize appends to a generated object's name."""
 
 
-def list_source_files(entry: YamlNode) -> Iterator[tuple[YamlNode, str, str]]:
-    """Yield (entry, key, file) for each of a generator's `files` and `envs`. The key is empty for an env file."""
+class SourceFile(NamedTuple):
+    """A file from which a generator takes data."""
+
+    node: YamlNode
+    key: str
+    """The data key that gets the file's text. Empty for an env file, in which each line has its own key."""
+    path: str
+
+
+def list_source_files(entry: YamlNode) -> Iterator[SourceFile]:
+    """Yield each of a generator's `files`, which are written as `KEY=PATH` or `PATH`, and its `envs`."""
     for node in entry.items("files"):
-        key, _, file = str(node.value).rpartition("=")
-        yield node, key or os.path.basename(file), file
+        key, _, path = str(node.value).rpartition("=")
+        yield SourceFile(node, key=key or os.path.basename(path), path=path)
     for node in entry.items("envs"):
-        yield node, "", str(node.value)
+        yield SourceFile(node, key="", path=str(node.value))
     if env := entry.at("env"):  # the older form of `envs`
-        yield env, "", str(env.value)
+        yield SourceFile(env, key="", path=str(env.value))
 
 
 def generate_object(
@@ -60,8 +70,9 @@ def generate_object(
 
 def _require_unique_keys(kind: str, entry: YamlNode) -> None:
     keys = [str(literal.value).partition("=")[0] for literal in entry.items("literals")]
-    keys += [key for _, key, _ in list_source_files(entry) if key]
-    if duplicate := next((key for key in keys if keys.count(key) > 1), None):
+    keys += [file.key for file in list_source_files(entry) if file.key]
+    duplicates = (key for key in keys if keys.count(key) > 1)
+    if duplicate := next(duplicates, None):
         raise KustomizeError(f"{kind} {entry.text('name')} has the key {duplicate!r} twice")
 
 
@@ -99,9 +110,12 @@ def add_generated_object(items: list[Object], new: Object, behavior: str) -> lis
     if behavior in ("merge", "replace"):
         if len(existing) != 1:
             raise MissingTarget(f"behavior {behavior} needs one {new}, and there are {len(existing)}")
-        return [_with_generated_data(item, new, behavior) if item is existing[0] else item for item in items]
+        target = existing[0]
+        updated = _with_generated_data(target, new, behavior)
+        return [updated if item is target else item for item in items]
     if existing:
-        raise KustomizeError(f"{new.kind} {new.former_names[0][1]} exists already; behavior must be merge or replace")
+        _, name_without_hash = new.former_names[0]
+        raise KustomizeError(f"{new.kind} {name_without_hash} exists already; behavior must be merge or replace")
     return [*items, new]
 
 
@@ -109,7 +123,8 @@ def _with_generated_data(item: Object, new: Object, behavior: str) -> Object:
     data = new.root.value["data"]
     if behavior == "merge":
         data = YamlNode(item.root.entries("data") | data.value, data.place)
-    return Object(YamlNode({**item.root.value, "data": data}, item.root.place), item.former_names)
+    fields = {**item.root.value, "data": data}
+    return Object(YamlNode(fields, item.root.place), item.former_names)
 
 
 def encrypted_files(generator: Object) -> Iterator[tuple[YamlNode, str]]:

@@ -16,8 +16,14 @@ UNSUPPORTED_KEYS = ("vars", "transformers")
 HELM_CHART_KEYS = ("helmCharts", "helmChartInflationGenerator")
 """The kustomization keys that add objects from Helm charts, whose manifests are not in the repository's files."""
 KEY_BY_CONFIG_SECTION = {
-    **{key: key for key in ("namePrefix", "nameSuffix", "namespace", "commonAnnotations", "replicas")},
-    **dict.fromkeys(("commonLabels", "labels", "templateLabels"), "labels"),
+    "namePrefix": "namePrefix",
+    "nameSuffix": "nameSuffix",
+    "namespace": "namespace",
+    "commonAnnotations": "commonAnnotations",
+    "replicas": "replicas",
+    "commonLabels": "labels",
+    "labels": "labels",
+    "templateLabels": "labels",
 }
 """Maps each section of a kustomize `configurations` file to the kustomization key that it affects.
 
@@ -31,24 +37,24 @@ If kustomize's `nameReference` is configured, references to those objects are re
 """
 
 
-def report_unsupported_features(sources: Sources, folder: str, content: YamlNode, build: Build) -> None:
+def report_unsupported_features(sources: Sources, folder: str, kustomization: YamlNode, build: Build) -> None:
     """Add a finding to `build` for each feature in use that `verify` cannot evaluate and that may affect objects."""
     checked = [item for item in build.objects if item.is_checked_kind]
-    _report_copied_values(sources, folder, content, build, checked)
+    _report_copied_values(sources, folder, kustomization, build, checked)
     for key in HELM_CHART_KEYS:
-        node = content.at(key)
+        node = kustomization.at(key)
         if node and node.value:  # only a warning, because a chart changes none of the other objects
             build.add_unsupported(node.place, f"{key}: what the charts hold is not verified", Severity.WARNING)
     if checked:
-        _report_custom_fields(sources, folder, content, build, checked)
+        _report_custom_fields(sources, folder, kustomization, build, checked)
 
 
 def _report_copied_values(
-    sources: Sources, folder: str, content: YamlNode, build: Build, checked: list[Object]
+    sources: Sources, folder: str, kustomization: YamlNode, build: Build, checked: list[Object]
 ) -> None:
     """Report the `replacements`, `vars` and `transformers` that may change one of the checked objects."""
     targets = []
-    for entry in content.items("replacements"):
+    for entry in kustomization.items("replacements"):
         targets += _replacement_targets(sources, folder, entry)
 
     replaced = []
@@ -56,31 +62,33 @@ def _report_copied_values(
         if any(_is_target(target, item) for target in targets):
             replaced.append(str(item))
     if replaced:
-        place = content.value["replacements"].place
+        place = kustomization.value["replacements"].place
         message = f"replacements may change {join_truncated(replaced)}: their values are not known here"
         build.add_unsupported(place, message)
 
     for key in UNSUPPORTED_KEYS:
-        node = content.at(key)
+        node = kustomization.at(key)
         if checked and node and node.value:
             names = join_truncated(list(map(str, checked)))
             build.add_unsupported(node.place, f"{key} may change {names}: their values are not known here")
 
 
 def _report_custom_fields(
-    sources: Sources, folder: str, content: YamlNode, build: Build, checked: list[Object]
+    sources: Sources, folder: str, kustomization: YamlNode, build: Build, checked: list[Object]
 ) -> None:
     """Report the settings that make a known feature write other fields than usual."""
     names = join_truncated(list(map(str, checked)))
-    for key in find_customized_keys(sources, folder, content, build):
-        build.add_unsupported(content.value[key].place, f"with `configurations`, {key} may change any field of {names}")
-    for entry in content.items("labels"):
+    for key in find_customized_keys(sources, folder, kustomization, build):
+        build.add_unsupported(
+            kustomization.value[key].place, f"with `configurations`, {key} may change any field of {names}"
+        )
+    for entry in kustomization.items("labels"):
         if fields := entry.at("fields"):
             build.add_unsupported(fields.place, f"labels are put into fields that may be those of {names}")
-    has_patches = content.at("patches") or content.at("patchesStrategicMerge")
-    if has_patches and content.at("openapi", "path"):
+    has_patches = kustomization.at("patches") or kustomization.at("patchesStrategicMerge")
+    if has_patches and kustomization.at("openapi", "path"):
         message = f"with a schema of their own, patches may merge lists of {names}"
-        build.add_unsupported(content.value["openapi"].place, message)
+        build.add_unsupported(kustomization.value["openapi"].place, message)
 
 
 def may_rewrite(sources: Sources, build: Build, item: Object) -> bool:
@@ -88,12 +96,12 @@ def may_rewrite(sources: Sources, build: Build, item: Object) -> bool:
     if build.by_kustomize:
         return False
     for folder in build.folders:
-        content = sources.kustomization(folder)
-        if content is None:
+        kustomization = sources.kustomization(folder)
+        if kustomization is None:
             continue
-        if any(map(content.items, UNSUPPORTED_KEYS)):
+        if any(map(kustomization.items, UNSUPPORTED_KEYS)):
             return True
-        for entry in content.items("replacements"):
+        for entry in kustomization.items("replacements"):
             if any(_is_target(target, item) for target in _replacement_targets(sources, folder, entry)):
                 return True
     return False
@@ -104,13 +112,15 @@ def _replacement_targets(sources: Sources, folder: str, entry: YamlNode) -> list
 
     If it has none, return one target that matches every object.
     """
-    path = entry.text("path")
-    documents = (sources.documents(os.path.normpath(f"{folder}/{path}")) if path else None) or [entry]
+    documents = [entry]
+    if path := entry.text("path"):
+        documents = sources.documents(os.path.normpath(f"{folder}/{path}")) or [entry]
+
     targets = []
     for document in documents:
         for replacement in document.items() or [document]:  # a file holds a list of them, or just one
             targets += replacement.items("targets")
-    return targets or [entry]
+    return targets or [entry]  # a target without `select` matches every object
 
 
 def _is_target(target: YamlNode, item: Object) -> bool:
@@ -122,27 +132,27 @@ def _is_target(target: YamlNode, item: Object) -> bool:
         return True
 
 
-def find_customized_keys(sources: Sources, folder: str, content: YamlNode, build: Build) -> list[str]:
+def find_customized_keys(sources: Sources, folder: str, kustomization: YamlNode, build: Build) -> list[str]:
     """Return the kustomization's keys, such as `namePrefix`, whose effect is customized by a `configurations` file.
 
     Such a file makes the key change additional fields. The `configurations` files of the kustomization's bases count
     too.
     """
     kustomizations = {base: sources.kustomization(base) for base in build.folders}
-    kustomizations[folder] = content
+    kustomizations[folder] = kustomization
 
     keys: set[str] = set()
-    for base, kustomization in kustomizations.items():
-        if kustomization is None:
+    for base, base_kustomization in kustomizations.items():
+        if base_kustomization is None:
             continue
-        sections = _configured_sections(sources, base, kustomization)
+        sections = _configured_sections(sources, base, base_kustomization)
         keys.update(KEY_BY_CONFIG_SECTION[section] for section in sections if section in KEY_BY_CONFIG_SECTION)
-        if "nameReference" in sections or kustomization.items("crds"):  # `crds` can declare references too
+        if "nameReference" in sections or base_kustomization.items("crds"):  # `crds` can declare references too
             keys.update(RENAMING_KEYS)
 
     if "labels" in keys:
         keys.add("commonLabels")
-    return [key for key in sorted(keys) if content.at(key)]
+    return [key for key in sorted(keys) if kustomization.at(key)]
 
 
 def _configured_sections(sources: Sources, folder: str, kustomization: YamlNode) -> set[str]:

@@ -34,7 +34,7 @@ def _apply(target: YamlNode, operation: YamlNode) -> YamlNode:
     if verb in ("move", "copy"):
         origin = _parse_pointer(operation.text("from"))
         value = _get(target, origin)
-        if _size(value) > MAX_COPIED_VALUES:
+        if _count_values(value) > MAX_COPIED_VALUES:
             raise YamlLimitExceeded(f"{MAX_COPIED_VALUES:,} values that one operation copies")
         if verb == "move":
             target = _set(target, origin, None)
@@ -47,23 +47,28 @@ def _apply(target: YamlNode, operation: YamlNode) -> YamlNode:
 
     if not path:
         raise KustomizeError(f"operation {verb!r} on the whole object is not one that verify can follow")
-    return _set(target, path, None if verb == "remove" else value, add=verb == "add")
+    if verb == "remove":
+        return _set(target, path, None)
+    return _set(target, path, value, add=verb == "add")
 
 
-def _size(node: YamlNode) -> int:
-    return 1 + sum(map(_size, node.items() or node.entries().values()))
+def _count_values(node: YamlNode) -> int:
+    children = node.items() or node.entries().values()
+    return 1 + sum(_count_values(child) for child in children)
 
 
 def _parse_pointer(path: str) -> list[str]:
+    """Split a JSON pointer such as `/spec/a~1b` into keys. In a key, `~1` stands for `/` and `~0` for `~`."""
     return [part.replace("~1", "/").replace("~0", "~") for part in path.split("/")[1:]]
 
 
 def _get(node: YamlNode, path: list[str]) -> YamlNode:
     """Return the node at the path. A missing last key gives null, as in evanphx/json-patch."""
-    for i, key in enumerate(path):
+    for depth, key in enumerate(path, start=1):
+        is_last = depth == len(path)
         if isinstance(node.value, list):
             node = node.value[_parse_index(node, key)]
-        elif isinstance(node.value, dict) and (key in node.value or i == len(path) - 1):
+        elif isinstance(node.value, dict) and (key in node.value or is_last):
             node = node.value.get(key, YamlNode(None, node.place))
         else:
             raise KustomizeError(f"there is nothing at {key!r}")

@@ -22,11 +22,20 @@ MAX_COPY_CHARS = 64 * 2**20
 OMITTED_KEYS = (*HELM_CHART_KEYS, "helmGlobals", "validators", "metadata", "buildMetadata", "sortOptions")
 """The kustomization keys that are not copied. They run programs, or do not affect an object's spec."""
 BUILTIN_TRANSFORMERS = frozenset(
-    f"{name}Transformer"
-    for name in (
-        *("Annotations", "ImageTag", "Label", "Namespace", "Prefix", "PrefixSuffix", "Suffix", "ReplicaCount"),
-        *("Patch", "PatchJson6902", "PatchStrategicMerge", "Replacement"),
-    )
+    {
+        "AnnotationsTransformer",
+        "ImageTagTransformer",
+        "LabelTransformer",
+        "NamespaceTransformer",
+        "PrefixTransformer",
+        "PrefixSuffixTransformer",
+        "SuffixTransformer",
+        "ReplicaCountTransformer",
+        "PatchTransformer",
+        "PatchJson6902Transformer",
+        "PatchStrategicMergeTransformer",
+        "ReplacementTransformer",
+    }
 )
 """The transformers that are part of kustomize, and whose keys `_rewrite_transformer` knows."""
 
@@ -51,6 +60,7 @@ class PrivateCopy:
         self.source_paths: set[str] = set()
         """The files of the tree that were copied."""
         self._names: dict[str, str] = {}
+        """The generated name (k0, k1, ...) of each copied folder, by its path in the tree."""
         self._in_progress: list[str] = []
         self._size = 0
 
@@ -62,18 +72,20 @@ class PrivateCopy:
             return self._names[folder]
 
         originals = list(self.sources.kustomizations(folder).values())
-        if len(originals) > 1 or any(any(kustomization_form.find_violations(original)) for original in originals):
+        if len(originals) > 1 or any(map(_is_malformed, originals)):
             raise CopyError(f"the kustomization in {folder} is invalid")
 
         name = f"k{len(self._names)}"
         self._names[folder] = name
         self._in_progress.append(folder)
-        rewritten = _Folder(self, folder, name).rewrite(content or originals[0])
+        rewritten = _KustomizationRewriter(self, folder, name).rewrite(content or originals[0])
         self._in_progress.pop()
 
-        # The outermost kustomization keeps the objects in input order, so that they can be paired with `Builder`'s.
-        order = {} if self._in_progress else {"sortOptions": {"order": "fifo"}}
-        self.add_file(f"{name}/kustomization.yaml", _to_json({"resources": []} | rewritten | order))
+        fields: dict[str, Any] = {"resources": [], **rewritten}
+        if not self._in_progress:
+            # The outermost kustomization keeps the objects in input order, so that they can be paired with `Builder`'s.
+            fields["sortOptions"] = {"order": "fifo"}
+        self.add_file(f"{name}/kustomization.yaml", _to_json(fields))
         return name
 
     def add_file(self, path: str, text: str) -> None:
@@ -83,7 +95,7 @@ class PrivateCopy:
         self.texts[path] = text
 
 
-class _Folder:
+class _KustomizationRewriter:
     """The rewriting of one kustomization, which is in `folder` of the tree and in `name` of the copy."""
 
     def __init__(self, copy: PrivateCopy, folder: str, name: str) -> None:
@@ -99,20 +111,25 @@ class _Folder:
             if not is_inline(entry):
                 self._read_text(self._resolve_path(entry))
 
-        generator = _mapping_rewriter(
+        rewrite_generator = _mapping_rewriter(
             "name namespace behavior type literals options",
             files=_list_rewriter(self._copy_keyed_file),
             envs=self._copy_files,
             env=self._copy_file,
         )
-        patch = _mapping_rewriter("target options", path=self._copy_file, patch=_patch_text)
+        rewrite_patch = _mapping_rewriter("target options", path=self._copy_file, patch=_patch_text)
         rewrite = _mapping_rewriter(
             "apiVersion kind namePrefix nameSuffix namespace commonLabels commonAnnotations labels images imageTags "
             "replicas vars generatorOptions",
-            **dict.fromkeys(("resources", "bases", "components"), self._copy_resources),
-            **dict.fromkeys(("crds", "configurations"), self._copy_files),
-            **dict.fromkeys(("patches", "patchesJson6902"), _list_rewriter(patch)),
-            **dict.fromkeys(("configMapGenerator", "secretGenerator"), _list_rewriter(generator)),
+            resources=self._copy_resources,
+            bases=self._copy_resources,
+            components=self._copy_resources,
+            crds=self._copy_files,
+            configurations=self._copy_files,
+            patches=_list_rewriter(rewrite_patch),
+            patchesJson6902=_list_rewriter(rewrite_patch),
+            configMapGenerator=_list_rewriter(rewrite_generator),
+            secretGenerator=_list_rewriter(rewrite_generator),
             patchesStrategicMerge=_list_rewriter(self._copy_patch),
             replacements=self._copy_replacements,
             transformers=_list_rewriter(self._copy_transformers),
@@ -131,7 +148,8 @@ class _Folder:
         return self._copy_file(entry)
 
     def _copy_replacements(self, entries: YamlNode) -> list[Any]:
-        return _list_rewriter(_mapping_rewriter("source sourceValue targets", path=self._copy_file))(entries)
+        rewrite_replacement = _mapping_rewriter("source sourceValue targets", path=self._copy_file)
+        return _list_rewriter(rewrite_replacement)(entries)
 
     def _copy_patch(self, entry: YamlNode) -> str:
         return self._store(entry.text()) if is_inline(entry) else self._copy_file(entry)
@@ -165,7 +183,9 @@ class _Folder:
     def _copy_keyed_file(self, entry: YamlNode) -> str:
         """Rewrite a generator's `KEY=FILE` or `FILE`."""
         key, _, file = entry.text().rpartition("=")
-        return f"{key or os.path.basename(file)}={self._copy_file(YamlNode(file, entry.place))}"
+        key = key or os.path.basename(file)
+        copied_name = self._copy_file(YamlNode(file, entry.place))
+        return f"{key}={copied_name}"
 
     def _copy_files(self, entries: YamlNode) -> list[Any]:
         return _list_rewriter(self._copy_file)(entries)
@@ -201,17 +221,21 @@ class _Folder:
         return name
 
 
-def _mapping_rewriter(plain: str, **rewritten: Rewrite) -> Callable[[YamlNode], dict[str, Any]]:
+def _is_malformed(kustomization: YamlNode) -> bool:
+    return any(kustomization_form.find_violations(kustomization))
+
+
+def _mapping_rewriter(plain_keys: str, **rewritten: Rewrite) -> Callable[[YamlNode], dict[str, Any]]:
     """Return a function that rewrites a YAML mapping, and refuses an unknown key.
 
-    The space-separated keys in `plain` are copied unchanged. Each keyword argument gives the function for its key.
+    The space-separated keys in `plain_keys` are copied unchanged. Each keyword argument gives the function for its key.
     """
-    known: Mapping[str, Rewrite] = dict.fromkeys(plain.split(), YamlNode.to_python) | rewritten
+    rewriter_by_key: Mapping[str, Rewrite] = dict.fromkeys(plain_keys.split(), YamlNode.to_python) | rewritten
 
     def rewrite(node: YamlNode) -> dict[str, Any]:
-        if not isinstance(node.value, dict) or node.value.keys() - known.keys():
+        if not isinstance(node.value, dict) or node.value.keys() - rewriter_by_key.keys():
             raise CopyError(f"{_format_location(node)} has an unknown key")
-        return {key: known[key](child) for key, child in node.value.items() if child.value not in (None, "")}
+        return {key: rewriter_by_key[key](child) for key, child in node.value.items() if child.value not in (None, "")}
 
     return rewrite
 

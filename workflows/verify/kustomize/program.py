@@ -13,6 +13,8 @@ OFF_SWITCH_VARIABLE = "CAPI_ROLLOUT_KUSTOMIZE"
 """The environment variable that, if `off`, leaves every build to `Builder`."""
 PROGRAMS = {"kustomize": "build", "kubectl": "kustomize"}
 """The subcommand of each program, in order of preference."""
+_INVALID_KUBECONFIG = "["
+"""Some kubectl wrappers ask the API server for its version, by default on localhost. An invalid file stops that."""
 BUILD_TIMEOUT_SECONDS = 60
 MAX_OUTPUT_BYTES = 64 * 2**20
 """The maximum size of one build's output, in bytes."""
@@ -50,11 +52,12 @@ def run_build(command: Sequence[str], texts: Mapping[str, str], folder: str) -> 
     """
     name = os.path.basename(command[0])
     with tempfile.TemporaryDirectory(prefix="capi-rollout-") as scratch, tempfile.TemporaryFile() as output:
-        # Some kubectl wrappers ask the API server for its version, by default on localhost. An invalid file stops that.
-        for path, text in {**texts, "kubeconfig": "["}.items():
+        files = {**texts, "kubeconfig": _INVALID_KUBECONFIG}
+        for path, text in files.items():
             Path(scratch, path).parent.mkdir(exist_ok=True)
             Path(scratch, path).write_bytes(text.encode(errors="replace"))
 
+        # PATH names a folder that does not exist, so that kustomize finds no other program, such as git or helm.
         environment = {"PATH": f"{scratch}/none", "HOME": scratch, "KUBECONFIG": f"{scratch}/kubeconfig"}
         try:
             exit_code = subprocess.call(  # noqa: S603
