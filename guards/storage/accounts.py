@@ -43,6 +43,8 @@ class Accounts:
             endpoint = endpoint_from_kubeconfig(kubeconfig, source, folder)
         except UnusableCredential as error:
             raise self.make_refusal(str(error)) from error
+
+        # The connection needs no default namespace, because every request of a storage step names its own.
         return Client(Connection(self._kubeconfig_key, "", lambda: endpoint), sleep=self.sleep)
 
     def require(self, client: Client, secret: str, grants: Iterable[AccessRule]) -> None:
@@ -53,8 +55,8 @@ class Accounts:
             names = grant.names or ("",)  # the empty name asks about every object
             for resource, verb, name in product(grant.resources, grant.verbs, names):
                 if not client.allowed(verb, grant.group, resource, grant.namespace, name):
-                    scope = grant.namespace or "the cluster"
-                    raise self.make_refusal(f"{self._describe_source(secret)} may not {verb} {resource} in {scope}")
+                    location = grant.namespace or "the cluster"
+                    raise self.make_refusal(f"{self._describe_source(secret)} may not {verb} {resource} in {location}")
 
     def make_refusal(self, cause: str) -> Refused:
         """Return an error that ends the step without retries, and tells the user to connect the cluster again."""
@@ -63,6 +65,7 @@ class Accounts:
 
     @property
     def _kubeconfig_key(self) -> str:
+        """The cluster's key in a Secret. Kubeconfigs are stored under the same key as talosconfigs."""
         return talosconfig_key(self.values["namespace"], self.values["cluster"])
 
     def _describe_source(self, secret: str) -> str:

@@ -7,6 +7,7 @@ after a machine also counts the disks, or their equivalent, and compares that wi
 
 from collections.abc import Iterable, Mapping
 from dataclasses import dataclass
+from typing import NamedTuple
 
 from guards.shared.naming import KEY_PREFIX
 from guards.shared.remedies import Remedy, Risk
@@ -31,6 +32,13 @@ class Capacity:
     """What the system itself says about a shortage."""
 
 
+class CapacityShortage(NamedTuple):
+    """Which capacity is missing, and what an operator can do about it."""
+
+    cause: str
+    remedies: tuple[Remedy, ...]
+
+
 def capacity_annotation(entry: StorageEntry) -> str:
     """Return the annotation `MACHINE:COUNT` of a successor's Node, by which an operator accepts fewer disks."""
     return f"{KEY_PREFIX}{entry.name}-capacity"
@@ -38,8 +46,11 @@ def capacity_annotation(entry: StorageEntry) -> str:
 
 def find_capacity_shortage(
     entry: StorageEntry, values: Mapping[str, str], capacities: Iterable[Capacity], annotations: Mapping[str, str]
-) -> tuple[str, tuple[Remedy, ...]] | None:
-    """Return the cause and the remedies if capacity is missing. `annotations` are those of the successor's Node."""
+) -> CapacityShortage | None:
+    """Return the first shortage among `capacities`, or None.
+
+    `values` are the values that the run passes to a hook. `annotations` are those of the successor's Node.
+    """
     machine = values["machine"]
     key = capacity_annotation(entry)
     accepted = _accepted_count(annotations.get(key, ""), machine)
@@ -60,7 +71,8 @@ def find_capacity_shortage(
         command = f"kubectl annotate --overwrite node {values['successor_node']} {key}={machine}:{capacity.found}"
         advice = f"if you removed a disk on purpose, accept {capacity.found}"
         accept_fewer = Remedy(advice, command, Risk.SAFEGUARDS)
-        return cause, (*capacity.causes, capacity.lowering or accept_fewer)
+        last_resort = capacity.lowering or accept_fewer
+        return CapacityShortage(cause, remedies=(*capacity.causes, last_resort))
     return None
 
 

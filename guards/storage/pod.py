@@ -41,6 +41,14 @@ from guards.storage.trial import run_storage_trial
 
 MAX_MESSAGE_LENGTH = 1_200
 """The length at which a refusal is cut for the run's message, which also needs room for its commands."""
+MAX_LOG_LINE_LENGTH = 8_000
+
+
+def _parse_phase(verb: str) -> Phase:
+    """Return the phase that a verb runs, tries or verifies the accounts for. Raises ValueError."""
+    if verb == ACCESS_ARGUMENT:
+        return Phase.BEFORE_MACHINE
+    return Phase(verb.removeprefix(f"{TRIAL_ARGUMENT} "))
 
 
 def _sleep(seconds: float) -> None:
@@ -63,18 +71,19 @@ class StepPod:
             passed_values = TypeAdapter(dict[str, str]).validate_json(base64.b64decode(encoded))
             values = dict.fromkeys(HOOK_INPUTS, "") | passed_values
             (entry,) = parse_storage(values.get(STORAGE_ENTRY_INPUT, ""))
-            phase = Phase.BEFORE_MACHINE if verb == ACCESS_ARGUMENT else Phase(verb.removeprefix(f"{TRIAL_ARGUMENT} "))
+            phase = _parse_phase(verb)
         except ValueError:
             self._report_failure(f"{verb}: the run passed no storage entry; next: capi-rollout export, then sync")
             return Exit.CONTRACT
 
+        is_trial = verb.startswith(TRIAL_ARGUMENT)
         try:
-            if verb.startswith(TRIAL_ARGUMENT):
+            if is_trial:
                 result = self._run_trial(entry, phase, values)
             else:
                 result = self._run_phase(entry, phase, values, only_access=verb == ACCESS_ARGUMENT)
         except Refused as refusal:
-            self._report_refusal(refusal, values, is_trial=verb.startswith(TRIAL_ARGUMENT))
+            self._report_refusal(refusal, values, is_trial=is_trial)
             return Exit.REFUSED
         except Exception as error:
             self._report_failure(f"internal error: {error!r}")
@@ -95,7 +104,7 @@ class StepPod:
     def _run_phase(self, entry: StorageEntry, phase: Phase, values: Mapping[str, str], *, only_access: bool) -> str:
         """Verify the permissions, run the phase and return the hook's result. With `only_access`, only verify."""
         profile = profile_of(entry)
-        changer_secret = storage_secret_name(entry.kind)
+        writer_secret = storage_secret_name(entry.kind)
         if phase not in profile.steps:
             raise Refused(f"{entry.name} has no {phase} step in this image; next: capi-rollout export, then sync")
 
@@ -107,46 +116,44 @@ class StepPod:
             accounts = self._make_accounts(values, folder)
 
             @cache
-            def client(secret: str) -> Client:
+            def open_client(secret: str) -> Client:
                 return stack.enter_context(closing(accounts.client(secret)))
 
-            def changer() -> Client:
+            def open_writer() -> Client:
                 """Return the client that may change the storage system, if this step is allowed to."""
                 if not may_change:
                     raise Refused(f"the {phase} step of {entry.name} may not change anything", final=True)
-                return client(changer_secret)
+                return open_client(writer_secret)
 
             def verify_permissions() -> None:
                 # A missing permission must be found while the machine is still there.
                 is_before_removal = phase is Phase.BEFORE_MACHINE
-                has_changer_secret = only_access or may_change
-                if is_before_removal and has_changer_secret and profile.changes_anything:
-                    accounts.require(client(changer_secret), changer_secret, profile.changes)
+                has_writer_secret = only_access or may_change
+                if is_before_removal and has_writer_secret and profile.changes_anything:
+                    accounts.require(open_client(writer_secret), writer_secret, profile.changes)
 
-                try:
-                    require_read_only(call.reader, f"the kubeconfig in Secret {KUBECONFIGS_SECRET}")
-                except UnusableCredential as error:
-                    raise accounts.make_refusal(str(error)) from error
+                reader = open_client(KUBECONFIGS_SECRET)
+                _require_read_only_account(reader, accounts)
                 if is_before_removal and not only_access:
-                    accounts.require(call.reader, KUBECONFIGS_SECRET, profile.reads)
+                    accounts.require(reader, KUBECONFIGS_SECRET, profile.reads)
 
-            call = StepContext(
+            context = StepContext(
                 entry=entry,
                 values=values,
-                reader=client(KUBECONFIGS_SECRET),
-                changer=changer,
+                reader=open_client(KUBECONFIGS_SECRET),
+                changer=open_writer,
                 sleep=self.sleep,
                 say=_log,
             )
-            retry(call, self.monotonic, verify_permissions, deadline)
+            retry(context, self.monotonic, verify_permissions, deadline)
             if only_access:
                 return ""
-            sequence = StepSequence(phase, call, system_of(entry), profile, self.monotonic)
+            sequence = StepSequence(phase, context, system_of(entry), profile, self.monotonic)
             return sequence.run(deadline)
 
     def _report_refusal(self, refusal: Refused, values: Mapping[str, str], *, is_trial: bool) -> None:
         """Write a refusal to the log, the termination message and the step's outputs, where the run reads it."""
-        if is_trial:  # the row of a trial has a field for the command
+        if is_trial:  # a trial's report shows the cause and the command separately
             self._report_failure(refusal.cause)
             self._write_output(refusal.command)
         else:
@@ -155,8 +162,8 @@ class StepPod:
         if refusal.remedies:
             remedies = tuple(in_workload_cluster(remedy) for remedy in refusal.remedies)
             self._write_output(encode_refusal(Refusal(refusal.cause, remedies)), REFUSAL_OUTPUT)
-        if values.get(SKIP_COMMAND_INPUT):
-            _log(f"once that is done, skip the afterMachine hooks of {values['machine']}: {values[SKIP_COMMAND_INPUT]}")
+        if skip_command := values.get(SKIP_COMMAND_INPUT):
+            _log(f"once that is done, skip the afterMachine hooks of {values['machine']}: {skip_command}")
 
     def _write_output(self, result: str, name: str = "result") -> None:
         if result:
@@ -169,5 +176,13 @@ class StepPod:
             self.termination_log.write_text(printable(text, MAX_MESSAGE_LENGTH))
 
 
+def _require_read_only_account(reader: Client, accounts: Accounts) -> None:
+    """Raise Refused if the account that is meant only for reading has more permissions."""
+    try:
+        require_read_only(reader, f"the kubeconfig in Secret {KUBECONFIGS_SECRET}")
+    except UnusableCredential as error:
+        raise accounts.make_refusal(str(error)) from error
+
+
 def _log(text: str) -> None:
-    print(f"{ServerClock().now():%m-%d %H:%M:%S} {printable(text, 8_000)}", flush=True)
+    print(f"{ServerClock().now():%m-%d %H:%M:%S} {printable(text, MAX_LOG_LINE_LENGTH)}", flush=True)

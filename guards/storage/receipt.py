@@ -10,6 +10,7 @@ import json
 import zlib
 from collections.abc import Mapping
 from dataclasses import asdict, dataclass
+from typing import NamedTuple
 
 from pydantic import TypeAdapter
 
@@ -56,9 +57,19 @@ class Receipt:
         return text
 
 
-def receipt_owner(entry: StorageEntry, values: Mapping[str, str]) -> tuple[str, str, str, str]:
+class ReceiptOwner(NamedTuple):
+    """The names that tie a receipt to one `storage` entry and one machine."""
+
+    entry: str
+    cluster: str
+    machine: str
+    node: str
+
+
+def receipt_owner(entry: StorageEntry, values: Mapping[str, str]) -> ReceiptOwner:
     """Return the entry, cluster, Machine and Node that a step runs for."""
-    return entry.name, f"{values['namespace']}/{values['cluster']}", values["machine"], values["node"]
+    cluster = f"{values['namespace']}/{values['cluster']}"
+    return ReceiptOwner(entry.name, cluster, values["machine"], values["node"])
 
 
 def read_receipt(entry: StorageEntry, values: Mapping[str, str]) -> Receipt:
@@ -74,7 +85,9 @@ def read_receipt(entry: StorageEntry, values: Mapping[str, str]) -> Receipt:
 
     if receipt.version != VERSION:
         raise Refused(f"{subject} has version {receipt.version}, but this release reads {VERSION}", final=True)
-    if (receipt.entry, receipt.cluster, receipt.machine, receipt.node) != receipt_owner(entry, values):
+
+    owner = ReceiptOwner(receipt.entry, receipt.cluster, receipt.machine, receipt.node)
+    if owner != receipt_owner(entry, values):
         actual_owner = f"{receipt.entry} on {receipt.machine} (Node {receipt.node}) of {receipt.cluster}"
         raise Refused(f"{subject} is another one, of {actual_owner}", final=True)
     return receipt
@@ -99,9 +112,9 @@ def read_other_receipts(entry: StorageEntry, values: Mapping[str, str]) -> list[
         except (ValueError, zlib.error):
             continue  # the step of that machine reports it
 
-        entry_name, cluster, _, _ = receipt_owner(entry, values)
-        if (receipt.version, receipt.entry, receipt.cluster) != (VERSION, entry_name, cluster):
+        owner = receipt_owner(entry, values)
+        if receipt.entry != owner.entry or receipt.cluster != owner.cluster:
             continue
-        if receipt.record:
+        if receipt.version == VERSION and receipt.record:
             receipts.append(receipt)
     return receipts

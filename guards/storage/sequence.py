@@ -69,26 +69,27 @@ class StepSequence:
             return result
 
         try:
-            step = self._for_machine(receipt, read_other_receipts(self.call.entry, self.call.values))
+            other_receipts = read_other_receipts(self.call.entry, self.call.values)
+            step = self._for_machine(receipt, other_receipts)
             self._retry(lambda: step._apply_actions(self.system.prepare, receipt.record), deadline)
         except Refused as refusal:
             raise self._release_after_refusal(refusal, receipt.record) from None
         return result
 
     def _make_receipt(self) -> Receipt:
-        name = self.call.values["node"]
+        name = self.call.values["node"]  # empty if the machine has no Node
         node = self._read_node(name) or NodeState(uid="", boot_id="", is_reporting=False, ready_since=None)
         record = self.system.record(self.call) if name else {}
         self.call.say(f"recorded on Node {name or '(none)'}: {record or 'nothing'}")
 
         retried = bool(read_other_receipts(self.call.entry, self.call.values))
-        entry_name, cluster, machine, node_name = receipt_owner(self.call.entry, self.call.values)
+        owner = receipt_owner(self.call.entry, self.call.values)
         return Receipt(
             version=VERSION,
-            entry=entry_name,
-            cluster=cluster,
-            machine=machine,
-            node=node_name,
+            entry=owner.entry,
+            cluster=owner.cluster,
+            machine=owner.machine,
+            node=owner.node,
             node_uid=node.uid,
             boot_id=node.boot_id,
             record=record,
@@ -101,8 +102,9 @@ class StepSequence:
         try:
             receipt = read_receipt(entry, values)
         except Refused as refusal:
-            manual = f"; nothing was discarded. By hand: {self.profile.manual or 'see docs/storage.md'}"
-            raise self._release_after_refusal(Refused(f"{refusal}{manual}"), record=None) from refusal
+            manual_steps = self.profile.manual or "see docs/storage.md"
+            with_advice = Refused(f"{refusal}; nothing was discarded. By hand: {manual_steps}")
+            raise self._release_after_refusal(with_advice, record=None) from refusal
         if not receipt.record:
             self.call.say(f"{entry.kind} kept nothing on {receipt.machine}")
             return
@@ -112,12 +114,15 @@ class StepSequence:
                 self._retry(partial(self.system.await_return, self.call, receipt.record), deadline)
             else:
                 self._discard_all(receipt, deadline)
-            if values["successor"] and not receipt.retried:  # the step of the first machine waits for its capacity
+            # If this machine was itself a failed successor, the step of the original machine waits for the capacity.
+            if values["successor"] and not receipt.retried:
                 self._await_capacity(receipt.record, deadline)
         except Refused as refusal:
             raise self._release_after_refusal(refusal, receipt.record) from None
 
-        self._release(receipt.record, max(deadline, self.monotonic() + FINAL_RELEASE_SECONDS))
+        # Leave time to undo the preparation, even if the waits have used up the deadline.
+        release_deadline = max(deadline, self.monotonic() + FINAL_RELEASE_SECONDS)
+        self._release(receipt.record, release_deadline)
 
     def _for_machine(self, receipt: Receipt, receipts: Iterable[Receipt]) -> "StepSequence":
         """Return the step for one of a replacement's machines, with the records of the others."""
@@ -149,7 +154,8 @@ class StepSequence:
             old_node = self._read_node(receipt.node)
             new_node = self._read_node(call.values["successor_node"])
             now = call.reader.now()
-            nodes = ReplacementNodes(old_node, new_node, first_seen.setdefault(new_node, now))
+            first_seen.setdefault(new_node, now)
+            nodes = ReplacementNodes(old=old_node, new=new_node, first_seen=first_seen[new_node])
             if reason := find_discard_objection(call.entry, call.values, receipt, nodes, now):
                 raise Refused(reason)
             return self.system.discard(call, record)
@@ -160,26 +166,30 @@ class StepSequence:
 
     def _await_capacity(self, record: StorageRecord, deadline: float) -> None:
         """Wait until the capacity is back. If that takes long, make the system look at the new disks once more."""
-        require = partial(self._require_capacity, record)
+        require_capacity = partial(self._require_capacity, record)
+        rescan_at = min(deadline, self.monotonic() + PROMPT_DELAY_SECONDS)
         try:
-            self._retry(require, min(deadline, self.monotonic() + PROMPT_DELAY_SECONDS))
+            self._retry(require_capacity, rescan_at)
         except Refused as refusal:
             if refusal.final:
                 raise
-            try:
-                self._apply_actions(self.system.prompt, record)
-            except (Refused, KubeError) as error:  # the capacity may still come, and its absence is what to report
-                self.call.say(f"not done: {error}")
-            self._retry(require, deadline)
+            self._request_rescan(record)
+            self._retry(require_capacity, deadline)
+
+    def _request_rescan(self, record: StorageRecord) -> None:
+        """Make the system rescan the new disks. A failure is only logged, because the capacity may still come."""
+        try:
+            self._apply_actions(self.system.prompt, record)
+        except (Refused, KubeError) as error:
+            self.call.say(f"not done: {error}")
 
     def _require_capacity(self, record: StorageRecord) -> None:
         call = self.call
         capacities = self.system.capacity(call, record)
         successor_node = find_node(call, call.values["successor_node"]) or {}
         annotations = get_metadata_map(successor_node, "annotations")
-        if missing := find_capacity_shortage(call.entry, call.values, capacities, annotations):
-            cause, remedies = missing
-            raise Refused(cause, remedies=remedies)
+        if shortage := find_capacity_shortage(call.entry, call.values, capacities, annotations):
+            raise Refused(shortage.cause, remedies=shortage.remedies)
 
     def _release(self, record: StorageRecord | None, deadline: float) -> None:
         """Undo the preparation for this record, or for all machines if `record` is None."""
@@ -197,7 +207,7 @@ class StepSequence:
         return refusal
 
     def _apply_actions(self, decide: Callable[[StepContext, T], list[StorageAction]], record: T) -> list[StorageAction]:
-        """Apply and return the actions of `decide`. Raises Refused once their evidence is stale."""
+        """Apply and return the actions of `decide`. Raises Refused once the state that it read is too old."""
         started_at = self.monotonic()
         actions = decide(self.call, record)
         for action in actions:
@@ -220,7 +230,9 @@ class StepSequence:
         ready = ready_condition(get_list(node, "status", "conditions"))
         status = get_str(ready, "status")
         # The kubelet's clock sets the transition, and may be behind.
-        since = max(creation_time(node), get_time(ready, "lastTransitionTime") or creation_time(node))
+        created_at = creation_time(node)
+        transition_at = get_time(ready, "lastTransitionTime") or created_at
+        since = max(created_at, transition_at)
         return NodeState(
             uid=require_str(node, "metadata", "uid"),
             boot_id=get_str(node, "status", "nodeInfo", "bootID"),

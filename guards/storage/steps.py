@@ -2,8 +2,8 @@
 
 A storage step is a built-in hook that runs before or after a machine. `sequence` owns the order and the retries, and
 each system implements `StorageSystem`. Its functions read the system's current state, the *evidence*, and return
-changes as `StorageAction` objects instead of making them. The step can thus log each change, and drop it if the evidence is
-too old.
+changes as `StorageAction` objects instead of making them. The step can thus log each change, and drop it if the
+evidence is too old.
 """
 
 from collections.abc import Callable, Iterable, Mapping
@@ -28,7 +28,8 @@ MAX_EVIDENCE_AGE_SECONDS = 30
 class Refused(Exception):
     """The step must not go on now. The message names the object, the cause and the manual steps.
 
-    The step retries until shortly before its timeout, unless `final` is set.
+    The step retries until shortly before its timeout, unless `final` is set. The message ends with `command`, a single
+    command that fixes the cause, or else with the `remedies`.
     """
 
     def __init__(self, text: str, *, final: bool = False, command: str = "", remedies: Iterable[Remedy] = ()) -> None:
@@ -52,7 +53,7 @@ class StepContext:
     reader: Client
     """The read-only client for the workload cluster."""
     changer: Callable[[], Client]
-    """Returns the client that may change the system. Only steps with `Step.changes` have it."""
+    """Returns the client that may change the system. Only steps with `StepProfile.changes` have it."""
     sleep: Callable[[float], None]
     say: Callable[[str], None]
     """Writes a line to the step's log."""

@@ -41,7 +41,7 @@ def run_storage_trial(entry: StorageEntry, phase: Phase, accounts: Accounts, log
             accounts.require(reader, KUBECONFIGS_SECRET, profile_of(entry).reads)
             if phase is not Phase.AFTER_MACHINE:  # no other phase destroys anything
                 return ""
-            call = StepContext(
+            context = StepContext(
                 entry=entry,
                 values=accounts.values,
                 reader=reader,
@@ -49,27 +49,28 @@ def run_storage_trial(entry: StorageEntry, phase: Phase, accounts: Accounts, log
                 sleep=accounts.sleep,
                 say=log,
             )
-            return "\n".join(describe_data_at_stake(call, system, nodes.split(",")))
+            return "\n".join(describe_data_at_stake(context, system, nodes.split(",")))
         except (Forbidden, UnusableCredential) as error:
             raise accounts.make_refusal(str(error)) from error
         except KubeError as error:
             raise Refused(str(error)) from error
 
 
-def describe_data_at_stake(call: StepContext, system: StorageSystem, nodes: list[str]) -> Iterator[str]:
+def describe_data_at_stake(context: StepContext, system: StorageSystem, nodes: list[str]) -> Iterator[str]:
     """Yield a line for each Node on which the system keeps something."""
-    destroys = call.entry.disks is Disks.WIPED and profile_of(call.entry).changes_anything
+    destroys = context.entry.disks is Disks.WIPED and profile_of(context.entry).changes_anything
     verb = "destroy" if destroys else "destroy nothing, and wait for"
 
     records = {}
     for node in nodes[:MAX_DRILL_NODES]:
-        records[node] = system.record(replace(call, values={**call.values, "node": node}))
+        node_values = {**context.values, "node": node}
+        records[node] = system.record(replace(context, values=node_values))
 
     for node, record in records.items():
         if record:
             yield f"after {node} it would {verb} {system.describe(record)}"
     if not any(records.values()):
-        yield f"{call.entry.kind} keeps nothing on the {len(records)} Nodes that were read"
+        yield f"{context.entry.kind} keeps nothing on the {len(records)} Nodes that were read"
     if len(nodes) > MAX_DRILL_NODES:
         yield f"{len(nodes) - MAX_DRILL_NODES} more Nodes were not read"
 

@@ -8,7 +8,7 @@ Nodes whose pods mount it.
 from collections.abc import Callable, Collection, Iterable, Mapping, Set
 from dataclasses import dataclass
 from itertools import chain
-from typing import TypeVar
+from typing import NamedTuple, TypeVar
 
 from guards.kube.access import ANY_LABELS, CLAIM, CLUSTER_WIDE, Kind
 from guards.kube.api.client import Client
@@ -41,8 +41,15 @@ _NOT_A_SOURCE = ("capacity", "claimRef", "nodeAffinity")
 _REPLICA_COUNTS = ("numberOfReplicas", "repl", "replicaCount", "replicaNumber", "placementCount", "autoPlace")
 """The parameters of a StorageClass that count replicas. Some drivers copy them into the attributes of a volume."""
 
-Requirement = tuple[str, str, tuple[str, ...]]
-"""A requirement of a node selector: key, operator and values."""
+_UNBOUND_PHASES = ("Available", "Released", "Failed")
+
+
+class Requirement(NamedTuple):
+    """A requirement of a node selector, such as `kubernetes.io/hostname In (a, b)`."""
+
+    key: str
+    operator: str
+    values: tuple[str, ...]
 
 
 @dataclass(frozen=True, slots=True)
@@ -136,26 +143,36 @@ def read_local_volumes(reader: Client, nodes: Collection[Node] | None = None) ->
 
 def read_ephemeral_claims(reader: Client) -> set[str]:
     """Return the UIDs of the claims that end with their pod."""
-    return set(reader.list(CLAIM, CLUSTER_WIDE, ANY_LABELS, _uid_if_ephemeral)) - {""}
+    uids = reader.list(CLAIM, CLUSTER_WIDE, ANY_LABELS, _uid_if_ephemeral)
+    return {uid for uid in uids if uid}
 
 
 def nodes_by_volume(reader: Client, volumes: Collection[Volume], nodes: Collection[Node]) -> dict[str, set[str]]:
     """Return the Nodes that have each volume, by its name. A volume that is not node-local has none."""
-    by_label: dict[tuple[str, str], list[Node]] = {}
-    for node in nodes:
-        for label in (*node.labels.items(), ("metadata.name", node.name)):
-            by_label.setdefault(label, []).append(node)
-
+    by_label = _index_by_label(nodes)
     affinities = {volume.terms for volume in volumes}
     pinned = {terms: _find_pinned_nodes(terms, nodes, by_label) for terms in affinities}
     volume_nodes: dict[str, set[str]] = {}
     for volume in volumes:
-        # The affinity of an external volume names a zone, which may have only one Node.
-        volume_nodes[volume.name] = set() if volume.source.driver in EXTERNAL_DRIVERS else pinned[volume.terms]
+        if volume.source.driver in EXTERNAL_DRIVERS:
+            # The affinity of an external volume names a zone, which may have only one Node.
+            volume_nodes[volume.name] = set()
+        else:
+            volume_nodes[volume.name] = pinned[volume.terms]
 
     # A `local` or `hostPath` volume that no affinity pins is on whichever Node mounts it.
     unpinned_paths = [volume for volume in volumes if volume.is_path and not volume_nodes[volume.name]]
     return volume_nodes | _read_mounting_nodes(reader, unpinned_paths)
+
+
+def _index_by_label(nodes: Iterable[Node]) -> dict[tuple[str, str], list[Node]]:
+    """Group the Nodes by each (key, value) that an affinity can select: their labels, and their name field."""
+    by_label: dict[tuple[str, str], list[Node]] = {}
+    for node in nodes:
+        for label in node.labels.items():
+            by_label.setdefault(label, []).append(node)
+        by_label.setdefault(("metadata.name", node.name), []).append(node)
+    return by_label
 
 
 def _read_mounting_nodes(reader: Client, volumes: Collection[Volume]) -> dict[str, set[str]]:
@@ -221,7 +238,8 @@ def _candidate_nodes(
         groups = [by_label.get((key, value), []) for value in values]
         count = sum(map(len, groups))
         if count < fewest:
-            narrowest, fewest = chain.from_iterable(groups), count
+            narrowest = chain.from_iterable(groups)
+            fewest = count
     return narrowest
 
 
@@ -237,39 +255,49 @@ def _is_met(requirement: Requirement, actual: Mapping[str, str]) -> bool:
     return difference > 0 if operator == "Gt" else difference < 0
 
 
-def is_ready(item: Object) -> bool:
+def is_ready(manifest: Object) -> bool:
     """Return whether a Node or pod has the condition Ready, and is not being deleted."""
-    conditions = [(get_str(row, "type"), get_str(row, "status")) for row in get_list(item, "status", "conditions")]
-    return ("Ready", "True") in conditions and not is_deleting(item)
+    conditions = get_list(manifest, "status", "conditions")
+    statuses = [(get_str(condition, "type"), get_str(condition, "status")) for condition in conditions]
+    return ("Ready", "True") in statuses and not is_deleting(manifest)
 
 
-def read_node(item: Object) -> Node:
-    addresses = tuple(get_str(row, "address") for row in get_list(item, "status", "addresses"))
+def read_node(manifest: Object) -> Node:
+    addresses = tuple(get_str(row, "address") for row in get_list(manifest, "status", "addresses"))
     return Node(
-        name=require_str(item, "metadata", "name"),
-        labels=get_metadata_map(item, "labels"),
-        ready=is_ready(item),
+        name=require_str(manifest, "metadata", "name"),
+        labels=get_metadata_map(manifest, "labels"),
+        ready=is_ready(manifest),
         addresses=addresses,
     )
 
 
-def read_volume(item: Object) -> Volume:
-    claim = get_str(item, "spec", "claimRef", "name")
-    is_path = any(get_field(item, "spec", source) is not None for source in ("local", "hostPath"))
-    terms = get_list(item, "spec", "nodeAffinity", "required", "nodeSelectorTerms")
+def read_volume(manifest: Object) -> Volume:
+    claim = _parse_claim_reference(manifest)
+    is_path = any(get_field(manifest, "spec", source) is not None for source in ("local", "hostPath"))
+    terms = get_list(manifest, "spec", "nodeAffinity", "required", "nodeSelectorTerms")
     return Volume(
-        name=require_str(item, "metadata", "name"),
-        uid=require_str(item, "metadata", "uid"),
-        version=get_str(item, "metadata", "resourceVersion"),
-        deleting=is_deleting(item),
-        claim=claim and f"{get_str(item, 'spec', 'claimRef', 'namespace')}/{claim}",
-        claim_uid=get_str(item, "spec", "claimRef", "uid"),
-        bound=bool(claim) and get_str(item, "status", "phase") not in ("Available", "Released", "Failed"),
+        name=require_str(manifest, "metadata", "name"),
+        uid=require_str(manifest, "metadata", "uid"),
+        version=get_str(manifest, "metadata", "resourceVersion"),
+        deleting=is_deleting(manifest),
+        claim=claim,
+        claim_uid=get_str(manifest, "spec", "claimRef", "uid"),
+        bound=bool(claim) and get_str(manifest, "status", "phase") not in _UNBOUND_PHASES,
         is_path=is_path,
         terms=tuple(map(parse_affinity_term, terms)),
-        storage_class=get_str(item, "spec", "storageClassName"),
-        source=_parse_source(item),
+        storage_class=get_str(manifest, "spec", "storageClassName"),
+        source=_parse_source(manifest),
     )
+
+
+def _parse_claim_reference(volume: Object) -> str:
+    """Return the volume's claim as `NAMESPACE/NAME`. Empty if it has none."""
+    name = get_str(volume, "spec", "claimRef", "name")
+    if not name:
+        return ""
+    namespace = get_str(volume, "spec", "claimRef", "namespace")
+    return f"{namespace}/{name}"
 
 
 def parse_affinity_term(term: Object) -> AffinityTerm:
@@ -277,8 +305,14 @@ def parse_affinity_term(term: Object) -> AffinityTerm:
 
 
 def _parse_requirements(term: Object, key: str) -> tuple[Requirement, ...]:
-    return tuple(
-        (get_str(row, "key"), get_str(row, "operator"), get_str_list(row, "values")) for row in get_list(term, key)
+    return tuple(_parse_requirement(requirement) for requirement in get_list(term, key))
+
+
+def _parse_requirement(manifest: Object) -> Requirement:
+    return Requirement(
+        key=get_str(manifest, "key"),
+        operator=get_str(manifest, "operator"),
+        values=get_str_list(manifest, "values"),
     )
 
 
@@ -298,7 +332,8 @@ def _parse_source(volume: Object) -> VolumeSource:
 
 def _has_one_replica(attributes: Object) -> bool:
     for key, value in attributes.items():
-        if key.rpartition("/")[2] in _REPLICA_COUNTS and value == "1":
+        unprefixed_key = key.rpartition("/")[2]
+        if unprefixed_key in _REPLICA_COUNTS and value == "1":
             return True
     return attributes.get("dataLocality") == "strict-local"  # Longhorn allows that only with one replica
 
@@ -309,6 +344,7 @@ def _uid_if_ephemeral(claim: Object) -> str:
 
 def _parse_mounts(pod: Object) -> list[tuple[str, str]]:
     """Return each claim of a scheduled pod, with the pod's Node."""
-    namespace, node = require_str(pod, "metadata", "namespace"), get_str(pod, "spec", "nodeName")
+    namespace = require_str(pod, "metadata", "namespace")
+    node = get_str(pod, "spec", "nodeName")
     claims = (get_str(volume, "persistentVolumeClaim", "claimName") for volume in get_list(pod, "spec", "volumes"))
     return [(f"{namespace}/{claim}", node) for claim in claims if claim and node]

@@ -65,11 +65,17 @@ def find_blocked_drains(state: PostgresState, volumes: Collection[LocalVolume]) 
 
     for cluster in state.clusters:
         for node, evicted in sorted(_evictions_by_node(state, cluster).items()):
-            if objection := _explain_blocked_drain(cluster, evicted, evicted & pinned):
+            evicted_and_pinned = evicted & pinned
+            if objection := _explain_blocked_drain(cluster, evicted, evicted_and_pinned):
                 cause, remedies = objection
                 text = f"PostgreSQL Cluster {cluster} has {cause}, so its budget blocks the drain of Node {node}"
                 yield NodeHold(
-                    node, str(cluster), text, remedies=remedies, rule="storage-setup", only_blocks_drain=True
+                    node,
+                    str(cluster),
+                    text,
+                    remedies=remedies,
+                    rule="storage-setup",
+                    only_blocks_drain=True,
                 )
 
 
@@ -89,7 +95,8 @@ def _explain_blocked_drain(
 
     Those that are `pinned` to the Node's disks stay Pending after their eviction.
     """
-    accept_outage = Remedy(f"accept an outage of {cluster}", cluster.patch_command(enablePDB=False), Risk.SAFEGUARDS)
+    disable_budgets = cluster.patch_command(enablePDB=False)
+    accept_outage = Remedy(f"accept an outage of {cluster}", disable_budgets, Risk.SAFEGUARDS)
     evicts_only_instance = cluster.instances == 1 and cluster.primary_instance in evicted
     if cluster.has_primary_budget and evicts_only_instance:
         return "one instance", (_add_instance_remedy(cluster), accept_outage)
@@ -97,7 +104,8 @@ def _explain_blocked_drain(
     list_pods = f"kubectl -n {cluster.namespace} get pods -l cnpg.io/cluster={cluster.name} -o wide"
     advice = f"move a replica of {cluster} to a Node that has no instance ({SHARED_NODE_DOCS})"
     move_replica = inspection_remedy(advice, list_pods)
-    if cluster.has_primary_budget and len(pinned) >= cluster.instances > 1:  # no instance can take over as the primary
+    are_all_pinned = cluster.instances > 1 and len(pinned) >= cluster.instances
+    if cluster.has_primary_budget and are_all_pinned:  # no instance can take over as the primary
         return "all its instances on one Node's disks", (move_replica, accept_outage)
 
     # The budget of the replicas lets only one be down, and a pinned replica never comes back. A switchover does not
@@ -105,7 +113,8 @@ def _explain_blocked_drain(
     if cluster.has_replica_budget and len(evicted) > 1 and pinned:
         window = cluster.patch_command(nodeMaintenanceWindow={"inProgress": True, "reusePVC": True})
         text = f"let several replicas of {cluster} be down until the rollout ends, which can block synchronous commits"
-        return "several instances on one Node's disks", (move_replica, Remedy(text, window, Risk.SAFEGUARDS))
+        accept_replica_outage = Remedy(text, window, Risk.SAFEGUARDS)
+        return "several instances on one Node's disks", (move_replica, accept_replica_outage)
     return None
 
 
@@ -117,10 +126,10 @@ def find_shortages(state: PostgresState) -> Iterator[Shortage]:
 
         instances = sorted(state.instances_of(cluster))
         down = [instance.name for instance in instances if not state.is_serving(instance)]
-        alive = len(instances) - len(down)
-        if alive < cluster.instances:
+        serving_count = len(instances) - len(down)
+        if serving_count < cluster.instances:
             cause = f"not Ready: {', '.join(down)}" if down else "the operator has not created the rest"
-            text = f"PostgreSQL Cluster {cluster} has {alive} of {cluster.instances} instances ({cause})"
+            text = f"PostgreSQL Cluster {cluster} has {serving_count} of {cluster.instances} instances ({cause})"
             inspect = inspection_remedy(f"see what {cluster} waits for", cluster.kubectl_command("describe"))
             yield Shortage(text, inspect)
 

@@ -88,6 +88,7 @@ class Pod:
     """The pod of a PostgreSQL instance."""
 
     part: InstanceObject
+    """The pod's identity, and the instance that it is part of."""
     node: str
     ready: bool
     running: bool

@@ -28,6 +28,10 @@ from guards.storage.volumes import POD, Node, is_ready
 CLUSTER = Kind("Cluster", GROUP, "clusters", ("v1",))
 JOB = Kind("Job", "batch", "jobs", ("v1",))
 INSTANCE_LABEL = "cnpg.io/instanceName"
+_FREELY_EVICTED_PHASES = ("Pending", "Succeeded", "Failed")
+"""Kubernetes evicts a pod in one of these phases without consulting a PodDisruptionBudget."""
+_MIN_INSTANCES_FOR_REPLICA_BUDGET = 3
+"""That budget lets one replica be down, so it takes a primary and two replicas to protect anything."""
 
 
 def read_state(reader: Client, namespace: str, nodes: Iterable[Node]) -> PostgresState:
@@ -53,34 +57,34 @@ def list_instance_objects(reader: Client, kind: Kind, namespace: str) -> list[In
     return [part for part in reader.list(kind, namespace, INSTANCE_LABEL, _parse_instance_object) if part]
 
 
-def _parse_instance_object(item: Object) -> InstanceObject | None:
+def _parse_instance_object(manifest: Object) -> InstanceObject | None:
     """Parse a claim, pod or Job. Return None if no Cluster controls it, as for a detached claim or a Job's pod."""
-    owner = get_controller_ref(item) or {}
+    owner = get_controller_ref(manifest) or {}
     if get_str(owner, "kind") != CLUSTER.name or not get_str(owner, "apiVersion").startswith(f"{GROUP}/"):
         return None
 
-    namespace = require_str(item, "metadata", "namespace")
+    namespace = require_str(manifest, "metadata", "namespace")
     return InstanceObject(
-        instance=Instance(namespace, require_str(owner, "name"), get_label(item, INSTANCE_LABEL) or ""),
-        name=require_str(item, "metadata", "name"),
-        uid=require_str(item, "metadata", "uid"),
-        version=get_str(item, "metadata", "resourceVersion"),
-        deleting=is_deleting(item),
+        instance=Instance(namespace, require_str(owner, "name"), get_label(manifest, INSTANCE_LABEL) or ""),
+        name=require_str(manifest, "metadata", "name"),
+        uid=require_str(manifest, "metadata", "uid"),
+        version=get_str(manifest, "metadata", "resourceVersion"),
+        deleting=is_deleting(manifest),
         cluster_uid=require_str(owner, "uid"),
     )
 
 
-def _parse_pod(item: Object) -> Pod | None:
-    part = _parse_instance_object(item)
+def _parse_pod(manifest: Object) -> Pod | None:
+    part = _parse_instance_object(manifest)
     if part is None:
         return None
 
-    container = _running_container(item)
-    needs_budget = not part.deleting and get_str(item, "status", "phase") not in ("Pending", "Succeeded", "Failed")
+    container = _running_container(manifest)
+    needs_budget = not part.deleting and get_str(manifest, "status", "phase") not in _FREELY_EVICTED_PHASES
     return Pod(
         part=part,
-        node=get_str(item, "spec", "nodeName"),
-        ready=is_ready(item),
+        node=get_str(manifest, "spec", "nodeName"),
+        ready=is_ready(manifest),
         running=container is not None,
         starting_since=_starting_since(container),
         needs_budget=needs_budget,
@@ -105,27 +109,27 @@ def _starting_since(container: Object | None) -> datetime | None:
     return None
 
 
-def _parse_cluster(item: Object) -> Cluster:
-    reported_states = get_dict(item, "status", "instancesReportedState")
-    instances = get_replicas(item, "spec", "instances")
+def _parse_cluster(manifest: Object) -> Cluster:
+    reported_states = get_dict(manifest, "status", "instancesReportedState")
+    instances = get_replicas(manifest, "spec", "instances")
 
     # The PodDisruptionBudgets are not read. These are the conditions under which the operator creates them.
-    has_budgets = get_field(item, "spec", "enablePDB") is not False
-    in_maintenance = _is_in_maintenance(item)
-    guards_primary = has_budgets and not (in_maintenance and instances == 1)
-    guards_replicas = has_budgets and not in_maintenance and instances >= 3
+    has_budgets = get_field(manifest, "spec", "enablePDB") is not False  # true by default
+    in_maintenance = _is_in_maintenance(manifest)
+    has_primary_budget = has_budgets and not (in_maintenance and instances == 1)
+    has_replica_budget = has_budgets and not in_maintenance and instances >= _MIN_INSTANCES_FOR_REPLICA_BUDGET
 
     return Cluster(
-        namespace=require_str(item, "metadata", "namespace"),
-        name=require_str(item, "metadata", "name"),
-        uid=require_str(item, "metadata", "uid"),
+        namespace=require_str(manifest, "metadata", "namespace"),
+        name=require_str(manifest, "metadata", "name"),
+        uid=require_str(manifest, "metadata", "uid"),
         instances=instances,
-        hibernated=get_annotation(item, HIBERNATION) == "on",
-        has_primary_budget=guards_primary,
-        has_replica_budget=guards_replicas,
-        primary=get_str(item, "status", "currentPrimary"),
-        target_primary=get_str(item, "status", "targetPrimary"),
-        switching=get_str(item, "status", "phase") in ("Switchover in progress", "Failing over"),
+        hibernated=get_annotation(manifest, HIBERNATION) == "on",
+        has_primary_budget=has_primary_budget,
+        has_replica_budget=has_replica_budget,
+        primary=get_str(manifest, "status", "currentPrimary"),
+        target_primary=get_str(manifest, "status", "targetPrimary"),
+        switching=get_str(manifest, "status", "phase") in ("Switchover in progress", "Failing over"),
         running_instances=frozenset(name for name in reported_states if get_int(reported_states, name, "timeLineID")),
     )
 
@@ -133,4 +137,4 @@ def _parse_cluster(item: Object) -> Cluster:
 def _is_in_maintenance(cluster: Object) -> bool:
     """Return whether a maintenance window is in progress that reuses the claims. No other window lifts a budget."""
     window = get_dict(cluster, "spec", "nodeMaintenanceWindow")
-    return get_bool(window, "inProgress") and window.get("reusePVC") is not False
+    return get_bool(window, "inProgress") and window.get("reusePVC") is not False  # true by default

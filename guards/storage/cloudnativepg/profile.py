@@ -54,31 +54,33 @@ def profile(entry: StorageEntry) -> Profile:
     else:
         after_step = StepProfile("wait until the instances are Ready again")
 
-    reads: tuple[AccessRule, ...] = (
-        *LOCAL_VOLUME_ACCESS,
-        AccessRule(group=GROUP, resources=("clusters",), verbs=("list",), namespace=entry.namespace),
-    )
-    if entry.namespace:
-        reads += (AccessRule(group="", resources=("namespaces",), verbs=("get",), names=(entry.namespace,)),)
-    if wiped:
-        reads += (
-            *HEARTBEAT_ACCESS,
-            AccessRule(group="batch", resources=("jobs",), verbs=("list",), namespace=entry.namespace),
-        )
-
     return Profile(
-        # An instance on a broken machine fails the check until that machine is replaced. `last-copy` guards a repair.
+        # An instance on a broken machine fails the check until that machine is replaced. So a repair skips the
+        # check, and relies on the rule `last-copy` to protect the data.
         checks=(Check("clusters", stable_seconds=30, source=clusters_check, skip_for_repair=True),),
         steps={
             Phase.BEFORE_MACHINE: StepProfile("record the instances on the Node's disks"),
             Phase.AFTER_MACHINE: after_step,
         },
-        reads=reads,
+        reads=_read_grants(entry),
         changes=_deletion_grants(entry.namespace) if wiped else (),
         without_drain="a primary there gets no switchover, and asynchronous replicas can lack its last commits",
         manual="If an instance's volume is lost and another instance is a Ready primary, run "
         "`kubectl cnpg destroy -n NAMESPACE CLUSTER INSTANCE` and delete its PersistentVolumes.",
     )
+
+
+def _read_grants(entry: StorageEntry) -> tuple[AccessRule, ...]:
+    """Return the permissions that the read-only account needs for this entry."""
+    namespace = entry.namespace
+    grants = list(LOCAL_VOLUME_ACCESS)
+    grants.append(AccessRule(group=GROUP, resources=("clusters",), verbs=("list",), namespace=namespace))
+    if namespace:
+        grants.append(AccessRule(group="", resources=("namespaces",), verbs=("get",), names=(namespace,)))
+    if entry.disks is Disks.WIPED:
+        grants.extend(HEARTBEAT_ACCESS)
+        grants.append(AccessRule(group="batch", resources=("jobs",), verbs=("list",), namespace=namespace))
+    return tuple(grants)
 
 
 def _deletion_grants(namespace: str) -> tuple[AccessRule, ...]:

@@ -141,9 +141,10 @@ def find_dead_volumes(recorded: RecordedInstance, volumes: Iterable[Volume]) -> 
 
         has_old_claim = volume.claim_uid in recorded.claims
         if volume.bound and has_old_claim:
+            namespace, _, claim_name = volume.claim.partition("/")
             raise Refused(
                 f"PersistentVolume {volume.name} is still bound to claim {volume.claim}; see what keeps that: "
-                f"kubectl -n {volume.claim.replace('/', ' describe pvc ')}"
+                f"kubectl -n {namespace} describe pvc {claim_name}"
             )
         if has_old_claim or not volume.claim_uid:
             released.append(volume)

@@ -3,6 +3,8 @@
 A repair run starts on a cluster that may be over its budget, so the budget rules do not apply. It tolerates the
 machines that were down when it began, and fails if another one goes down (`repair_run_violations`). Where an ordinary
 run would wait for a person, a repair run ends and prints the remedies (`why_operator_is_needed`).
+
+A `Turn` is one pool's entry in the gate's plan: its pending removals, and the hold or the waits that delay them.
 """
 
 from collections.abc import Iterator
@@ -35,8 +37,9 @@ from guards.shared.remedies import Remedy, Risk, new_run_remedy, suggest_rerun
 from guards.shared.rules import look_up_rule
 
 
-def _ends_the_run(hold: Finding) -> bool:
-    return look_up_rule(hold.rule).ends_run or look_up_rule(hold.rule).ends_repair_run
+def _ends_repair_run(hold: Finding) -> bool:
+    rule = look_up_rule(hold.rule)
+    return rule.ends_run or rule.ends_repair_run
 
 
 def repair_run_violations(poll: Poll) -> Iterator[Finding]:
@@ -48,8 +51,10 @@ def repair_run_violations(poll: Poll) -> Iterator[Finding]:
 
     unavailable = exclude_deleting(find_unavailable_machines(poll.snapshot))
     failed = [machine for machine in unavailable if _has_failed(poll, machine)]
-    removed = [machine for machine in find_unpermitted_removals(poll.snapshot) if not holds_no_data(poll, machine)]
-    if newly_down := [machine for machine in (*failed, *removed) if machine.uid not in damaged_uids(poll)]:
+    unpermitted = find_unpermitted_removals(poll.snapshot)
+    removed = [machine for machine in unpermitted if not holds_no_data(poll, machine)]
+    newly_down = [machine for machine in failed + removed if machine.uid not in damaged_uids(poll)]
+    if newly_down:
         text = f"{join_machine_names(newly_down)} became unavailable during the repair run"
         yield Finding("repair", with_causes(text, newly_down), gist=text)
 
@@ -57,8 +62,10 @@ def repair_run_violations(poll: Poll) -> Iterator[Finding]:
 def _has_failed(poll: Poll, machine: Machine) -> bool:
     """Return whether a machine that may hold data is down, and is not merely starting."""
     milestone = poll.run_state.milestones.get(machine.uid)
-    has_started = (milestone is not None and milestone.was_ready) or not may_be_starting(machine, poll)
-    if not has_started or not is_down(machine, poll):
+    was_ready = milestone is not None and milestone.was_ready
+    if not was_ready and may_be_starting(machine, poll):
+        return False
+    if not is_down(machine, poll):
         return False
     return not is_ready(machine) and not holds_no_data(poll, machine)
 
@@ -78,7 +85,9 @@ def removes_empty_workers(poll: Poll, step: Scope) -> bool:
         return False  # the run waits for that machine first, and it may need its hooks to become available
 
     for turn in plan(poll):
-        if turn.waits or (turn.hold and not look_up_rule(turn.hold.rule).awaits_controllers):
+        if turn.waits:
+            continue
+        if turn.hold and not look_up_rule(turn.hold.rule).awaits_controllers:
             continue
         for removal in turn.removals:
             if removal.loss is Loss.NOTHING and is_in_step(poll, step, turn.pool, removal):
@@ -90,8 +99,9 @@ def why_operator_is_needed(poll: Poll) -> Finding | None:
     """Return why the repair run can do nothing more by itself, or None. It first completes the current machine."""
     if permits_to_grant(poll, Scope.WORKERS) or usable_permits(poll):
         return None
-    if deadlock := next((wait for wait in poll.run_state.waits if wait.rule == "deadlock"), None):
-        return _with_remedies(poll, Finding(deadlock.rule, deadlock.reason))
+    for wait in poll.run_state.waits:
+        if wait.rule == "deadlock":
+            return _with_remedies(poll, Finding(wait.rule, wait.reason))
 
     turns = [turn for turn in plan(poll) if poll.parameters.covers(turn.pool.scope)]
     if any(_will_proceed_unaided(poll, turn) for turn in turns):
@@ -108,9 +118,12 @@ def why_operator_is_needed(poll: Poll) -> Finding | None:
 def _is_busy(poll: Poll) -> bool:
     """Return whether a machine is being created, started or removed, or hooks are running or due."""
     for pool in poll.snapshot.pools:
-        if len(poll.snapshot.machines_in(pool)) + count_blocked_replicas(poll, pool) < pool.replicas:
+        creatable_replicas = pool.replicas - count_blocked_replicas(poll, pool)
+        if len(poll.snapshot.machines_in(pool)) < creatable_replicas:
             return True
-    if has_running_hooks(poll) or any(are_after_hooks_due(poll, record) for record in open_replacements(poll)):
+    if has_running_hooks(poll):
+        return True
+    if any(are_after_hooks_due(poll, record) for record in open_replacements(poll)):
         return True
     return bool(machines_in_transition(poll))
 
@@ -126,7 +139,7 @@ def _lasting_obstacles(poll: Poll, turns: list[Turn]) -> Iterator[Finding]:
     """Yield the obstacles that need an operator: first those of pending removals, then of open replacements."""
     for turn in turns:
         yield from (wait.finding for wait in turn.waits if _needs_intervention(poll, wait))
-        if turn.hold and not turn.waits and _ends_the_run(turn.hold):
+        if turn.hold and not turn.waits and _ends_repair_run(turn.hold):
             yield replace(turn.hold, subject=turn.pool.reference)
     for record in open_replacements(poll):
         yield from (wait.finding for wait in completion_waits(poll, record) if _needs_intervention(poll, wait))
@@ -151,12 +164,17 @@ def _needs_intervention(poll: Poll, wait: Wait) -> bool:
 def _with_remedies(poll: Poll, cause: Finding) -> Finding:
     """Return the cause with all remedies. Repeating this run is suggested only for after the cause has been fixed."""
     repeat_command = commands.submit_named_machines(poll)
-    suggestions = [remedy for remedy in suggest_remedies(poll) if remedy.commands != (repeat_command,) or remedy.first]
+    suggestions = []
+    for remedy in suggest_remedies(poll):
+        has_earlier_steps = bool(remedy.first)
+        if has_earlier_steps or remedy.commands != (repeat_command,):
+            suggestions.append(remedy)
+
     for remedy in cause.remedies:
         if not remedy.only_starts_a_run or look_up_rule(cause.rule).ends_run:
             suggestions.append(remedy)
 
-    if not _ends_the_run(cause):
+    if not _ends_repair_run(cause):
         loss = Risk.DATA if poll.parameters.repair_machines else Risk.NOTHING
         repeat = suggest_rerun(repeat_command, "repeat the repair run once the cause is fixed")
         suggestions.append(replace(repeat, loss=loss))
@@ -167,9 +185,12 @@ def describe_next_step(poll: Poll) -> Finding:
     """Return the state in which a repair run leaves the cluster, and the next step."""
     unavailable = exclude_deleting(find_unavailable_machines(poll.snapshot))
     down = [machine for machine in unavailable if machine.uid in damaged_uids(poll)]
-    all_in_scope = all(poll.parameters.covers(machine.scope) for machine in down)
-    reason = "no removal is pending" if all_in_scope else "no removal is pending in the scope of this run"
-    state = f"{names_with_verb(down)} still down, and {reason}" if down else "nothing is left to repair"
+    if down:
+        state = f"{names_with_verb(down)} still down, and no removal is pending"
+        if not all(poll.parameters.covers(machine.scope) for machine in down):
+            state += " in the scope of this run"
+    else:
+        state = "nothing is left to repair"
 
     ordinary_poll = simulate_next_run(poll)
     suggestions: tuple[Remedy, ...] = suggest_remedies(poll) if down else ()

@@ -7,7 +7,7 @@ A "pin" is a pool's generation and replicas as a run has recorded them. The Leas
 """
 
 from guards.core.lease_state import LeaseState
-from guards.core.model import Machine, Pool
+from guards.core.model import Pool
 from guards.core.poll import Poll, budget_of, is_available, is_young
 from guards.core.rollout.tracking.connectivity import is_unreachable
 from guards.core.rollout.tracking.pools import count_filled_replicas
@@ -18,10 +18,10 @@ from guards.parameters import Scope
 def is_scaling(poll: Poll, lease_state: LeaseState) -> bool:
     """Return whether a change of replicas explains every machine that is missing, starting or surplus."""
     short_pools = [pool for pool in poll.pools if _count_shortfall(poll, pool)]
-    if not all(_has_grown(poll, pool, lease_state) for pool in short_pools):
+    if not all(_has_scaled_up(poll, pool, lease_state) for pool in short_pools):
         return False
 
-    has_wrong_size = any(len(_machines(poll, pool)) != pool.replicas for pool in poll.pools)
+    has_wrong_size = any(len(poll.snapshot.machines_in(pool)) != pool.replicas for pool in poll.pools)
     is_changing = bool(short_pools) or has_wrong_size
     return is_changing and not is_unreachable(poll.snapshot)
 
@@ -33,7 +33,7 @@ def may_be_scaling(poll: Poll, lease_state: LeaseState) -> bool:
     """
     for scope in poll.scopes:
         short_pools = [pool for pool in poll.snapshot.pools_of(scope) if _count_shortfall(poll, pool)]
-        unexplained_pools = [pool for pool in short_pools if _cannot_have_grown(poll, pool, lease_state)]
+        unexplained_pools = [pool for pool in short_pools if _is_scale_up_ruled_out(poll, pool, lease_state)]
         lost_count = sum(_count_shortfall(poll, pool) for pool in unexplained_pools)
         has_timed_out = poll.now - poll.run_state.started_at >= poll.progress_timeout(scope)
         if short_pools and (has_timed_out or lost_count > budget_of(poll, scope)):
@@ -41,45 +41,53 @@ def may_be_scaling(poll: Poll, lease_state: LeaseState) -> bool:
     return True
 
 
-def _has_grown(poll: Poll, pool: Pool, lease_state: LeaseState) -> bool:
+def _has_scaled_up(poll: Poll, pool: Pool, lease_state: LeaseState) -> bool:
     """Return whether there is evidence that a scale-up explains the pool's missing machines.
 
     The best evidence is the replica count that the last run stored. Without it, the answer is a guess.
     """
-    if _cannot_have_grown(poll, pool, lease_state):
+    if _is_scale_up_ruled_out(poll, pool, lease_state):
         return False
 
     shortfall = _count_shortfall(poll, pool)
     last_pin = _pin_of_last_run(pool, lease_state)
     available = pool.replicas - shortfall
     # If the only change since the last run raised `replicas`, all the earlier machines must still be available.
-    if last_pin and pool.generation == last_pin.generation + 1 and pool.replicas > last_pin.replicas:
-        return available >= count_filled_replicas(last_pin)
+    if last_pin is not None:
+        has_changed_once = pool.generation == last_pin.generation + 1
+        if has_changed_once and pool.replicas > last_pin.replicas:
+            return available >= count_filled_replicas(last_pin)
     if _has_yet_to_start(poll, pool):
         return True
 
-    was_complete = last_pin is not None and count_filled_replicas(last_pin) >= pool.replicas
-    full_sets = [machine_set for machine_set in pool.sets if machine_set.replicas == pool.replicas]
-    never_resized = any(machine_set.generation == 1 for machine_set in full_sets)
+    if last_pin is not None and count_filled_replicas(last_pin) >= pool.replicas:
+        return False  # the pool already had this many machines in the last run
+    for machine_set in pool.sets:
+        if machine_set.replicas == pool.replicas and machine_set.generation == 1:
+            return False  # the MachineSet was created at this size, and has never been resized
+
     # Otherwise guess from the numbers. A healthy rollout lacks only one machine, and a failed rollout tends to leave
     # few available. Several missing machines in a mostly available pool therefore suggest a scale-up.
-    return 1 < shortfall < available and not (was_complete or never_resized)
+    return 1 < shortfall < available
 
 
-def _cannot_have_grown(poll: Poll, pool: Pool, lease_state: LeaseState) -> bool:
+def _is_scale_up_ruled_out(poll: Poll, pool: Pool, lease_state: LeaseState) -> bool:
     """Return whether the pool's state rules out a scale-up as the reason for its missing machines."""
-    machines = _machines(poll, pool)
+    machines = poll.snapshot.machines_in(pool)
     last_pin = _pin_of_last_run(pool, lease_state)
     living = [machine for machine in machines if machine.deleting_since is None]
     if len(living) < min(len(machines), pool.replicas):
         return True  # a machine that the pool needs is being deleted
     if not all(is_available(machine) or is_young(machine, poll) for machine in living):
         return True  # an old machine is down
-    if pool.scope is Scope.CONTROL_PLANE and pool.generation > 1 and not any(map(is_available, machines)):
+    is_edited_control_plane = pool.scope is Scope.CONTROL_PLANE and pool.generation > 1
+    if is_edited_control_plane and not any(map(is_available, machines)):
         return True  # only a new cluster's control plane grows from zero
 
+    if last_pin is None:
+        return False
     # An unchanged spec rules out a scale-up, unless the last run already saw one in progress.
-    return last_pin is not None and last_pin.generation == pool.generation and not last_pin.unfilled
+    return last_pin.generation == pool.generation and not last_pin.unfilled
 
 
 def _has_yet_to_start(poll: Poll, pool: Pool) -> bool:
@@ -87,12 +95,13 @@ def _has_yet_to_start(poll: Poll, pool: Pool) -> bool:
 
     The `plan` command sees a pool in this state when it previews a scale-up.
     """
-    machines = _machines(poll, pool)
+    machines = poll.snapshot.machines_in(pool)
     if pool.paused or not all(map(is_available, machines)):
         return False
     if pool.scope is Scope.CONTROL_PLANE:
         return pool.etcd_healthy
-    return bool(pool.sets) and sum(machine_set.replicas for machine_set in pool.sets) == len(machines)
+    requested_count = sum(machine_set.replicas for machine_set in pool.sets)
+    return bool(pool.sets) and requested_count == len(machines)
 
 
 def _pin_of_last_run(pool: Pool, lease_state: LeaseState) -> PinnedPool | None:
@@ -101,8 +110,5 @@ def _pin_of_last_run(pool: Pool, lease_state: LeaseState) -> PinnedPool | None:
 
 def _count_shortfall(poll: Poll, pool: Pool) -> int:
     """Count the pool's replicas that have no available machine."""
-    return max(0, pool.replicas - sum(map(is_available, _machines(poll, pool))))
-
-
-def _machines(poll: Poll, pool: Pool) -> tuple[Machine, ...]:
-    return poll.snapshot.machines_in(pool)
+    available_count = sum(is_available(machine) for machine in poll.snapshot.machines_in(pool))
+    return max(0, pool.replicas - available_count)

@@ -14,7 +14,9 @@ from guards.shared.remedies import Remedy, Risk, safe_remedy
 
 MAX_SURGE_PATH = ("rollingUpdate", "maxSurge")
 MAX_UNAVAILABLE_PATH = ("rollingUpdate", "maxUnavailable")
-_NO_SURGE = safe_remedy("set maxSurge to 0 in git")
+_PERCENTAGE = re.compile(r"\d{1,3}%")
+_QUOTED_NUMBER = re.compile(r"\d{1,5}")
+_NO_SURGE_REMEDY = safe_remedy("set maxSurge to 0 in git")
 
 
 def resolve_machine_count(value: int | str | None, replicas: int, default: int, *, up: bool) -> int | None:
@@ -29,10 +31,12 @@ def resolve_machine_count(value: int | str | None, replicas: int, default: int, 
         return default
     if isinstance(value, int):
         return value
-    if re.fullmatch(r"\d{1,3}%", value):
-        machines = int(value[:-1]) * replicas / 100
+    if _PERCENTAGE.fullmatch(value):
+        machines = int(value.removesuffix("%")) * replicas / 100
         return math.ceil(machines) if up else math.floor(machines)
-    return int(value) if re.fullmatch(r"\d{1,5}", value) else None
+    if _QUOTED_NUMBER.fullmatch(value):
+        return int(value)
+    return None
 
 
 def _describe_value(value: int | str | None, default: int) -> str:
@@ -40,7 +44,10 @@ def _describe_value(value: int | str | None, default: int) -> str:
 
 
 def _describe_count(machines: int | None, pool: Pool) -> str:
-    return ", neither a number nor a percentage" if machines is None else f" = {machines} of {pool.replicas}"
+    """Return the text that follows a setting's value in a message, such as ` = 2 of 8` after `'25%'`."""
+    if machines is None:
+        return ", neither a number nor a percentage"
+    return f" = {machines} of {pool.replicas}"
 
 
 def check_pool_strategy(pool: Pool) -> Iterator[Finding]:
@@ -59,20 +66,22 @@ def check_pool_strategy(pool: Pool) -> Iterator[Finding]:
             field=("type",),
             remedies=(safe_remedy("set the strategy to RollingUpdate in git"),),
         )
+    elif pool.scope is Scope.CONTROL_PLANE:
+        yield from _check_control_plane(pool)
     else:
-        check = _check_control_plane if pool.scope is Scope.CONTROL_PLANE else _check_workers
-        yield from check(pool)
+        yield from _check_workers(pool)
 
 
 def _check_control_plane(pool: Pool) -> Iterator[Finding]:
     surge = pool.strategy.max_surge
-    if pool.replicas > 1 and (surge not in (0, "0") or isinstance(surge, bool)):  # no value suits a single machine
+    # No value suits a single machine, which `check_pool_size` reports. A bool needs its own test because False == 0.
+    if pool.replicas > 1 and (surge not in (0, "0") or isinstance(surge, bool)):
         yield Finding(
             "max-surge",
             f"maxSurge is {_describe_value(surge, default=1)}, must be 0 (there is no spare machine)",
             subject=pool.reference,
             field=MAX_SURGE_PATH,
-            remedies=(_NO_SURGE,),
+            remedies=(_NO_SURGE_REMEDY,),
         )
 
 
@@ -84,20 +93,20 @@ def _check_workers(pool: Pool) -> Iterator[Finding]:
         unavailable = 1  # as Cluster API does: with both at zero, the rollout could not progress
 
     if surge != 0:
+        setting = _describe_value(pool.strategy.max_surge, default=1) + _describe_count(surge, pool)
         yield Finding(
             "max-surge",
-            f"maxSurge is {_describe_value(pool.strategy.max_surge, default=1)}{_describe_count(surge, pool)}, "
-            "must be 0 (there is no spare machine)",
+            f"maxSurge is {setting}, must be 0 (there is no spare machine)",
             subject=pool.reference,
             field=MAX_SURGE_PATH,
-            remedies=(_NO_SURGE,),
+            remedies=(_NO_SURGE_REMEDY,),
         )
 
     if unavailable != 1:
+        setting = _describe_value(pool.strategy.max_unavailable, default=0) + _describe_count(unavailable, pool)
         yield Finding(
             "max-unavailable",
-            f"maxUnavailable is {_describe_value(pool.strategy.max_unavailable, default=0)}"
-            f"{_describe_count(unavailable, pool)}, must be 1",
+            f"maxUnavailable is {setting}, must be 1",
             subject=pool.reference,
             field=MAX_UNAVAILABLE_PATH,
             remedies=(safe_remedy("set maxUnavailable to 1 in git"),),

@@ -33,12 +33,10 @@ MAX_SUSPENSIONS = 50
 After that, the run waits out delays such as a soak time in a running pod. The limit exists because each suspension
 nests the Workflow's templates deeper, and Argo fails a Workflow at a depth of 100.
 """
+RECHECK_FRACTION = 0.25
+"""A blocked run is suspended for this fraction of the time that it has already waited."""
 MAX_RECHECK_INTERVAL = timedelta(hours=12)
-"""The longest time that a run stays suspended before it evaluates a failing health check again.
-
-Each suspension lasts a quarter of the time already waited, up to this limit. A suspended run frees its
-`maxConcurrentClusters` slot for another cluster.
-"""
+"""The longest time that a run stays suspended before it evaluates a failing health check again."""
 
 
 def find_suspending_wait(poll: Poll, step: Scope) -> Wait | None:
@@ -49,16 +47,17 @@ def find_suspending_wait(poll: Poll, step: Scope) -> Wait | None:
 
     # A wait without an end time, such as an approval, lasts until an operator resumes the Workflow.
     manual_waits = [wait for wait in waits if wait.suspends and wait.until is None]
-    if manual_waits:
-        if manual_waits[0] is waits[0]:
-            return waits[0]
-        waits = ()  # the pod stays, to ask the operator as soon as the earlier waits have ended
-
-    is_newly_held = poll.run_state.held_since and held_duration(poll) < WAIT_OVERDUE_AFTER
-    if is_newly_held and any(map(is_check_wait, waits)):
-        return None  # only a running pod can see whether the check recovers or needs an operator
+    if manual_waits and manual_waits[0] is waits[0]:
+        return waits[0]
     if poll.run_state.suspensions >= MAX_SUSPENSIONS:
         return None
+    if manual_waits:
+        # Other waits come first. The pod normally stays, to ask the operator as soon as they have ended.
+        return slot_releasing_wait(poll, step)
+
+    is_newly_held = poll.run_state.held_since is not None and held_duration(poll) < WAIT_OVERDUE_AFTER
+    if is_newly_held and any(is_check_wait(wait) for wait in waits):
+        return None  # only a running pod can see whether the check recovers or needs an operator
     return _timed_suspension(poll, waits) or slot_releasing_wait(poll, step)
 
 
@@ -69,8 +68,7 @@ def _may_suspend(poll: Poll, step: Scope) -> bool:
     if not (poll.parameters.workflow_uid and poll.run_state.workflow.can_suspend):
         return False
 
-    remaining_work = describe_work_left(poll, poll.scopes_up_to(step)) or replacements_to_await(poll, step)
-    if not remaining_work and not is_blocked_by_heartbeats(poll):
+    if not _has_work_left(poll, step):
         return False  # this step is about to end, so it leaves the suspension to the next step
     if any(machines_with_due_hooks(poll, step)) or has_running_hooks(poll):
         return False
@@ -79,6 +77,12 @@ def _may_suspend(poll: Poll, step: Scope) -> bool:
 
     # While an operator has suspended the whole Workflow, Argo would not start the step in which the run waits.
     return not poll.run_state.workflow.suspended
+
+
+def _has_work_left(poll: Poll, step: Scope) -> bool:
+    if describe_work_left(poll, poll.scopes_up_to(step)):
+        return True
+    return bool(replacements_to_await(poll, step)) or is_blocked_by_heartbeats(poll)
 
 
 def _timed_suspension(poll: Poll, waits: tuple[Wait, ...]) -> Wait | None:
@@ -116,8 +120,10 @@ def slot_releasing_wait(poll: Poll, step: Scope) -> Wait | None:
     restarting, such as a soak time or a check's `stableFor`.
     """
     waits = sole_pending_waits(poll, step)
-    cause = next(iter(_blocking_waits(poll, waits)), None)
-    if cause is None or not poll.run_state.workflow.has_slot or held_duration(poll) < WAIT_OVERDUE_AFTER:
+    causes = _blocking_waits(poll, waits)
+    if not causes or not poll.run_state.workflow.has_slot:
+        return None
+    if held_duration(poll) < WAIT_OVERDUE_AFTER:
         return None
 
     # A cluster keeps its slot while any of its machines is down or missing.
@@ -126,13 +132,19 @@ def slot_releasing_wait(poll: Poll, step: Scope) -> Wait | None:
     if is_any_down or any(count_blocked_replicas(poll, pool) for pool in poll.snapshot.pools):
         return None
 
-    until = poll.snapshot.server_time + min(held_duration(poll) / 4, MAX_RECHECK_INTERVAL)
+    cause = causes[0]
+    recheck_interval = min(held_duration(poll) * RECHECK_FRACTION, MAX_RECHECK_INTERVAL)
+    until = poll.snapshot.server_time + recheck_interval
     return replace(cause, reason=f"{cause.reason}; the run gives up its slot", until=until, suspends=True)
+
+
+def _is_urgent_hook_wait(wait: Wait) -> bool:
+    return wait.rule == "hook" and wait.urgent
 
 
 def _blocking_waits(poll: Poll, waits: tuple[Wait, ...]) -> list[Wait]:
     """Return the waits that may last indefinitely, in the order in which they are preferred as the reported cause."""
-    causes = [wait for wait in waits if is_precondition_wait(wait) or (wait.rule == "hook" and wait.urgent)]
+    causes = [wait for wait in waits if is_precondition_wait(wait) or _is_urgent_hook_wait(wait)]
     causes += [wait for wait in waits if is_failing_check(wait)]
     causes += restarted_waits(poll, waits)
     causes += [wait for wait in waits if is_heartbeat_failure(wait)]

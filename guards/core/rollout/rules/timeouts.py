@@ -5,6 +5,7 @@ Deliberate waits, such as a soak time or an approval, count towards neither.
 """
 
 from dataclasses import replace
+from datetime import timedelta
 
 from guards.core.explain.deletions import deletion_findings
 from guards.core.explain.findings import report_gate_state
@@ -17,6 +18,7 @@ from guards.core.rollout.tracking.clock_skew import is_catching_up
 from guards.core.rollout.tracking.retries import MAX_LOST_MACHINES, count_lost_machines
 from guards.core.rollout.tracking.stall import progress_and_timeout, scopes_to_await
 from guards.core.rollout.tracking.updates import in_place_findings
+from guards.core.run_state import Progress
 from guards.core.verdict import Finding
 from guards.core.wording import join_truncated
 from guards.parameters import Scope
@@ -32,7 +34,7 @@ def timeout_causes(poll: Poll, scope: Scope, remaining: list[str]) -> tuple[Find
     deadline = poll.parameters.deadline
     if deadline and active_time(poll) >= deadline:
         gist = f"{scope}: the run has been active for {format_duration(deadline)}, which is argo.deadline"
-        text = f"{gist}; waiting for {'; '.join(remaining) or 'stability'}"
+        text = f"{gist}; waiting for {_describe_awaited(remaining)}"
         rerun = suggest_rerun(submit(poll, acknowledge=True))
         return (Finding(rule="", text=text, remedies=(rerun,), gist=gist),)
 
@@ -42,16 +44,34 @@ def timeout_causes(poll: Poll, scope: Scope, remaining: list[str]) -> tuple[Find
     if is_catching_up(poll, limit):
         return ()
 
-    obstacles = _pauses_and_loops(poll, scopes_to_await(poll, scope))
-    waiting_for = "; ".join([*map(str, obstacles), *remaining]) or "stability"
-    gist = f"{scope}: no progress for {format_duration(limit)} (last: {progress.what} at {progress.at:%H:%M:%S} UTC)"
+    return _stall_causes(poll, scope, remaining, progress=progress, limit=limit)
+
+
+def _describe_awaited(remaining: list[str]) -> str:
+    """Join what the step waits for. With no work left, it only waits for the machines to stay available."""
+    return "; ".join(remaining) or "stability"
+
+
+def _stall_causes(
+    poll: Poll, scope: Scope, remaining: list[str], *, progress: Progress, limit: timedelta
+) -> tuple[Finding, ...]:
+    """Return a finding that nothing has happened since `progress`, followed by those that may explain why."""
+    scopes = scopes_to_await(poll, scope)
+    pauses = [str(finding) for finding in _pause_findings(poll)]
+    loops = _describe_replacement_loops(poll, scopes)
+    waiting_for = _describe_awaited(pauses + loops + remaining)
+
+    last_event = f"{progress.what} at {progress.at:%H:%M:%S} UTC"
+    gist = f"{scope}: no progress for {format_duration(limit)} (last: {last_event})"
     suggestions = suggest_remedies(poll) or (check_machines(poll),)
     stalled = Finding(rule="", text=f"{gist}, waiting for {waiting_for}", remedies=suggestions, gist=gist)
 
     # The next run must acknowledge this failure, so the commands that the holds print need that flag too.
-    acknowledged_poll = replace(poll, parameters=poll.parameters.model_copy(update={"acknowledge": True}))
+    parameters = poll.parameters.model_copy(update={"acknowledge": True})
+    acknowledged_poll = replace(poll, parameters=parameters)
     details = (*report_gate_state(acknowledged_poll), *deletion_findings(poll), *in_place_findings(poll))
-    return stalled, *(finding for finding in details if finding.rule != "deadlock")
+    explanations = [finding for finding in details if finding.rule != "deadlock"]
+    return (stalled, *explanations)
 
 
 def _pause_findings(poll: Poll) -> list[Finding]:
@@ -66,9 +86,9 @@ def _pause_findings(poll: Poll) -> list[Finding]:
     return [Finding("paused", f"the paused {join_truncated(poll.paused_objects)} to be resumed")]
 
 
-def _pauses_and_loops(poll: Poll, scopes: tuple[Scope, ...]) -> list[Finding | str]:
-    """Return further causes to list in a timeout message: paused objects, and pools whose new machines keep failing."""
-    causes: list[Finding | str] = [*_pause_findings(poll)]
+def _describe_replacement_loops(poll: Poll, scopes: tuple[Scope, ...]) -> list[str]:
+    """Describe each pool whose new machines keep failing, in words that follow "waiting for"."""
+    causes = []
     for scope in scopes:
         for pool in poll.snapshot.pools_of(scope):
             lost_count = count_lost_machines(poll, pool)

@@ -34,21 +34,29 @@ MAX_STORED_BOOTS = 8
 def note_clock(poll: Poll) -> RunState:
     """Update the run state with the API server's clock offset and any jump detected at this poll."""
     run_state = poll.run_state
-    clock_offset = poll.snapshot.server_ahead
-    previous_offset = run_state.server_ahead  # None at this pod's first poll
-    jump = _jump_since_earlier_pod(poll) if previous_offset is None else clock_offset - previous_offset
+    is_first_poll = run_state.server_ahead is None
+    jump = _measure_jump(poll)
 
     if abs(jump) > MAX_CLOCK_DRIFT:
         return _record_jump(poll, jump)
-    if run_state.server_ahead is None:
+    if is_first_poll:
         return _initialize_clock(poll)
     if run_state.jumping_since is None:
         return run_state
 
     # The clock has jumped earlier. `calm` counts the polls since the latest jump.
     stable_polls = extend_streak(run_state.calm, poll.now)
-    is_stable_again = stable_polls.has_lasted(poll.now, STABLE_CLOCK_POLLS, STABLE_CLOCK_PERIOD)
-    return replace(run_state, calm=stable_polls, jumping_since=None if is_stable_again else run_state.jumping_since)
+    if stable_polls.has_lasted(poll.now, STABLE_CLOCK_POLLS, STABLE_CLOCK_PERIOD):
+        return replace(run_state, calm=stable_polls, jumping_since=None)
+    return replace(run_state, calm=stable_polls)
+
+
+def _measure_jump(poll: Poll) -> timedelta:
+    """Return how far the API server's clock has moved from its recorded offset."""
+    recorded_offset = poll.run_state.server_ahead
+    if recorded_offset is None:  # this pod's first poll
+        return _jump_since_earlier_pod(poll)
+    return poll.snapshot.server_ahead - recorded_offset
 
 
 def _boot_of_this_host(poll: Poll) -> dict[str, datetime]:
@@ -70,12 +78,19 @@ def _record_jump(poll: Poll, jump: timedelta) -> RunState:
     """Return the run state after a jump. `jump` is negative if the clock was set back."""
     run_state = poll.run_state
     snapshot = poll.snapshot
+
+    # Jumps add up until the clock is stable again, so a jump forward cancels an earlier jump back.
     earlier_set_back = run_state.clock.set_back if run_state.jumping_since else timedelta(0)
     set_back = max(earlier_set_back - jump, timedelta(0))
     clock = ClockRecord(boots=_boot_of_this_host(poll), jumped_at=snapshot.server_time, set_back=set_back)
     since = run_state.jumping_since or poll.now
     return replace(
-        run_state, server_ahead=snapshot.server_ahead, ages_since=poll.now, jumping_since=since, calm=None, clock=clock
+        run_state,
+        server_ahead=snapshot.server_ahead,
+        ages_since=poll.now,
+        jumping_since=since,
+        calm=None,
+        clock=clock,
     )
 
 
@@ -84,20 +99,29 @@ def _initialize_clock(poll: Poll) -> RunState:
     run_state = poll.run_state
     clock_offset = poll.snapshot.server_ahead
 
+    # Put this host last, so that the least recently used hosts are forgotten first.
     this_boot = _boot_of_this_host(poll)
     boots = [(boot_id, time) for boot_id, time in run_state.clock.boots.items() if boot_id not in this_boot]
     boots += this_boot.items()
     clock = replace(run_state.clock, boots=dict(boots[-MAX_STORED_BOOTS:]))
 
-    inherited_jump_at = min(clock.jumped_at - clock_offset, poll.now) if clock.jumped_at else None
-    ages_since = max(filter(None, (run_state.ages_since, inherited_jump_at)), default=None)
+    ages_since = run_state.ages_since
+    if clock.jumped_at:
+        jump_on_pod_clock = min(clock.jumped_at - clock_offset, poll.now)
+        if ages_since is None or ages_since < jump_on_pod_clock:
+            ages_since = jump_on_pod_clock
     return replace(run_state, server_ahead=clock_offset, ages_since=ages_since, clock=clock)
 
 
 def future_dated_machines(poll: Poll) -> list[Machine]:
     """Return the machines whose Ready condition is dated in the future, so that no timer of theirs runs yet."""
     latest = poll.snapshot.server_time + MAX_CLOCK_DRIFT
-    return [machine for machine in poll.snapshot.machines if (machine.ready_since or machine.created_at) > latest]
+    return [machine for machine in poll.snapshot.machines if _status_time(machine) > latest]
+
+
+def _status_time(machine: Machine) -> datetime:
+    """Return when the machine's Ready condition last changed, or else when the machine was created."""
+    return machine.ready_since or machine.created_at
 
 
 def is_catching_up(poll: Poll, within: timedelta) -> bool:
@@ -108,13 +132,13 @@ def is_catching_up(poll: Poll, within: timedelta) -> bool:
     reached less than `within` ago.
     """
     clock = poll.run_state.clock
-    earliest = poll.snapshot.server_time - within
     if clock.jumped_at is None or not all(map(is_ready, poll.snapshot.machines)):
         return False
 
     time_before_jump = clock.jumped_at + clock.set_back
-    ready_times = (machine.ready_since or machine.created_at for machine in poll.snapshot.machines)
-    return any(max(clock.jumped_at, earliest) < ready_at <= time_before_jump for ready_at in ready_times)
+    earliest = max(clock.jumped_at, poll.snapshot.server_time - within)
+    status_times = (_status_time(machine) for machine in poll.snapshot.machines)
+    return any(earliest < time <= time_before_jump for time in status_times)
 
 
 def has_jumped_too_long(poll: Poll) -> bool:

@@ -49,7 +49,11 @@ def is_outdated(snapshot: Snapshot, pool: Pool) -> bool:
 def pending_topology_change(snapshot: Snapshot, pool: Pool) -> str:
     """Return why the topology controller may still change the pool; empty if it will not."""
     topology = snapshot.cluster.topology
-    return pool.pending or (topology.unapplied if topology and pool.from_topology else "")
+    if pool.pending:
+        return pool.pending
+    if topology and pool.from_topology:
+        return topology.unapplied
+    return ""
 
 
 def describe_unfinished(snapshot: Snapshot, scopes: Iterable[Scope], order: Sequence[Pool] = ()) -> list[str]:
@@ -60,10 +64,11 @@ def describe_unfinished(snapshot: Snapshot, scopes: Iterable[Scope], order: Sequ
     scopes = tuple(scopes)
     reasons = [f"{scope}: no pool found" for scope in scopes if not snapshot.pools_of(scope)]
 
-    causes = snapshot.memoize(_reasons_by_pool)
-    pools = [pool for pool in order or snapshot.pools if pool.scope in scopes and causes[pool.scope, pool.name]]
-    for pool in _sort_stuck_first(snapshot, pools):
-        details = list(causes[pool.scope, pool.name])
+    ordered_pools = order or snapshot.pools
+    pools_in_scope = [pool for pool in ordered_pools if pool.scope in scopes]
+    unfinished_pools = [pool for pool in pools_in_scope if _unfinished_reasons(snapshot, pool)]
+    for pool in _sort_stuck_first(snapshot, unfinished_pools):
+        details = list(_unfinished_reasons(snapshot, pool))
         if cause := why_pool_is_blocked(snapshot, pool):
             details.append(f"blocked: {cause}")
         reasons.append(f"{pool}: {', '.join(details)}")
@@ -98,7 +103,7 @@ def _last_change(snapshot: Snapshot, pool: Pool) -> datetime:
 
 def truncate_pool_list(parts: list[str]) -> list[str]:
     """Shorten a list with one entry for each pool, so that the rest of its message is not cut off."""
-    if len(parts) <= MAX_NAMED_POOLS + 1:
+    if len(parts) <= MAX_NAMED_POOLS + 1:  # "1 more pools" would take the place of the entry that it hides
         return parts
     return [*parts[:MAX_NAMED_POOLS], f"{len(parts) - MAX_NAMED_POOLS} more pools"]
 
@@ -118,12 +123,14 @@ def _repairs_left(poll: Poll, scopes: Iterable[Scope]) -> list[str]:
     changing_machines = machines_in_transition(poll)
     queued = {turn.pool.uid for turn in plan(poll)}
     reasons = []
-    for pool in _sort_stuck_first(snapshot, chain.from_iterable(map(snapshot.pools_of, scopes))):
+    pools = chain.from_iterable(snapshot.pools_of(scope) for scope in scopes)
+    for pool in _sort_stuck_first(snapshot, pools):
         machines = snapshot.machines_in(pool)
         lacks_machines = len(machines) + count_blocked_replicas(poll, pool) < pool.replicas
-        if pool.uid in queued or lacks_machines or any(machine in machines for machine in changing_machines):
-            details = snapshot.memoize(_reasons_by_pool)[pool.scope, pool.name]
-            reasons.append(f"{pool}: {', '.join(details) or 'stability'}")
+        is_changing = any(machine in machines for machine in changing_machines)
+        if pool.uid in queued or lacks_machines or is_changing:
+            details = ", ".join(_unfinished_reasons(snapshot, pool))
+            reasons.append(f"{pool}: {details or 'stability'}")
     return reasons
 
 
@@ -153,6 +160,11 @@ def done_since(poll: Poll, scope: Scope) -> datetime | None:
     return ROLLOUT_COMPLETE.confirmed_since(poll, scope, period)
 
 
+def _unfinished_reasons(snapshot: Snapshot, pool: Pool) -> list[str]:
+    """Return the result of `_why_pool_is_unfinished`, which is computed once for each snapshot."""
+    return snapshot.memoize(_reasons_by_pool)[pool.scope, pool.name]
+
+
 def _reasons_by_pool(snapshot: Snapshot) -> dict[tuple[Scope, str], list[str]]:
     return {(pool.scope, pool.name): _why_pool_is_unfinished(snapshot, pool) for pool in snapshot.pools}
 
@@ -175,7 +187,7 @@ def _why_pool_is_unfinished(snapshot: Snapshot, pool: Pool) -> list[str]:
         reasons.append(_count_and_list("outdated", [machine.name for machine in to_replace]))
 
     if not has_unavailable:  # otherwise those machines already explain the wait
-        reasons += pool.held_up
+        reasons += pool.held_up  # the failing health conditions that stop the control-plane provider
     if pending_change := pending_topology_change(snapshot, pool):
         reasons.append(pending_change)
     if pool.unknown:
@@ -202,9 +214,11 @@ def why_pool_is_blocked(snapshot: Snapshot, pool: Pool) -> str:
     the delay.
     """
     machines = snapshot.machines_in(pool)
-    if not pool.blocked or not snapshot.memoize(_reasons_by_pool)[pool.scope, pool.name]:
+    if not pool.blocked or not _unfinished_reasons(snapshot, pool):
         return ""
-    return pool.blocked if len(machines) < pool.replicas or all(map(is_available, machines)) else ""
+    if len(machines) < pool.replicas or all(map(is_available, machines)):
+        return pool.blocked
+    return ""
 
 
 def _count_and_list(state: str, machines: list[str]) -> str:
@@ -213,6 +227,7 @@ def _count_and_list(state: str, machines: list[str]) -> str:
 
 
 def _with_reasons(machines: list[Machine]) -> list[str]:
+    """Return `NAME: REASON` for each machine, or only its name if the reason is unknown."""
     length_per_machine = MAX_REASONS_LENGTH // min(len(machines), MAX_NAMED_MACHINES)
     descriptions = []
     for machine in machines:
@@ -242,8 +257,9 @@ def describe_machine_wait(machine: Machine) -> str:
     if not machine.infrastructure_ready:
         return f"waiting for infrastructure{cause}"
     if not machine.node:
-        return "no node yet" + (f": {machine.node_awaited}" if machine.node_awaited else "")
-    return (machine.ready_reason or "no Ready condition yet") + cause
+        return f"no node yet: {machine.node_awaited}" if machine.node_awaited else "no node yet"
+    reason = machine.ready_reason or "no Ready condition yet"
+    return reason + cause
 
 
 def newest_transition(snapshot: Snapshot, scopes: Iterable[Scope]) -> datetime | None:

@@ -7,10 +7,13 @@ fallbacks keep a run from failing for that:
 - A machine with a stale status keeps its last Ready value for up to a minute (`counts_as_ready`).
 - During an outage of the API, a machine that was last seen available does not count as down (`is_explained_by_outage`).
 
-The `note_*` functions keep what the fallbacks need in the run state. `outage_since` is the start of the current outage,
-`good_at` the time of the last poll without one, and `sight` the series of polls that have reached the cluster again.
-`seen` has each machine's last known Ready value. It is lost when the pod restarts, so the next pod relies on the stored
-`unavailable` and `good_at`.
+The `note_*` functions keep what the fallbacks need in these fields of the run state:
+
+- `outage_since`: the start of the current outage.
+- `good_at`: the time of the last poll without an outage.
+- `sight`: the series of polls that have reached the cluster again.
+- `seen`: each machine's last known Ready value. It is lost when the pod restarts.
+- `unavailable`: the machines that were last known to be unavailable. A new pod uses this and `good_at` instead.
 
 Only the rules that count machines against the budget use the fallbacks. Whether a rollout is complete, a cluster is up
 to date, or a machine needs remediation is decided from the current poll alone (`is_ready`, `is_available`).
@@ -54,14 +57,15 @@ def counts_as_ready(machine: Machine, poll: Poll) -> bool:
     A machine whose status is stale keeps its last Ready value for one minute (STALE_LIMIT). A machine that is annotated
     for an in-place update counts as not Ready, even if its Ready condition is still True.
     """
-    if machine.updating:
+    if machine.updating or machine.unread:
         return False
-    if machine.unread or not machine.stale:
-        return machine.ready is Ready.TRUE and not machine.unread
+    if not machine.stale:
+        return machine.ready is Ready.TRUE
+
     run_state = poll.run_state
-    now = poll.now
     was_ready = run_state.seen.get(machine.uid, _is_assumed_ready(machine, run_state))
-    return was_ready and now - run_state.stale_since.get(machine.uid, now) <= STALE_LIMIT
+    stale_since = run_state.stale_since.get(machine.uid, poll.now)
+    return was_ready and poll.now - stale_since <= STALE_LIMIT
 
 
 def _is_assumed_ready(machine: Machine, run_state: RunState) -> bool:
@@ -93,9 +97,13 @@ def is_explained_by_outage(machine: Machine, run_state: RunState) -> bool:
         return False
     if _was_handed_over(machine, run_state):
         return True
-    if machine.unread or not machine.stale:
-        return machine.unread
-    return (bool(machine.node) and _was_available(machine, run_state)) or _was_starting(machine, run_state)
+    if machine.unread:
+        return True
+    if not machine.stale:
+        return False
+    if machine.node and _was_available(machine, run_state):
+        return True
+    return _was_starting(machine, run_state)
 
 
 def _was_handed_over(machine: Machine, run_state: RunState) -> bool:
@@ -130,9 +138,11 @@ def _was_available(machine: Machine, run_state: RunState) -> bool:
     If the run started during an outage, the machine is assumed to have been available, and the run waits for
     connectivity.
     """
-    if machine.uid in run_state.seen or run_state.good_at is None:
+    if machine.uid in run_state.seen:
+        return run_state.seen[machine.uid]
+    if run_state.good_at is None:
         # A "forgetful" run has lost an earlier pod's state, so it cannot assume that the machine was available.
-        return run_state.seen.get(machine.uid, not run_state.forgetful)
+        return not run_state.forgetful
     return machine.created_at <= run_state.good_at and machine.uid not in run_state.unavailable
 
 
@@ -187,8 +197,9 @@ def note_outage(poll: Poll) -> RunState:
         return run_state
 
     reachable_polls = extend_streak(run_state.sight, now)
-    is_over = now - reachable_polls.since >= RECOVERY_PERIOD
-    return replace(run_state, outage_since=None if is_over else run_state.outage_since, sight=reachable_polls)
+    if now - reachable_polls.since >= RECOVERY_PERIOD:
+        return replace(run_state, outage_since=None, sight=reachable_polls)
+    return replace(run_state, sight=reachable_polls)
 
 
 def note_last_known_state(poll: Poll) -> RunState:
@@ -203,12 +214,11 @@ def note_last_known_state(poll: Poll) -> RunState:
 
     readiness = dict.fromkeys(find_available_uids(poll.snapshot), True)
     readiness.update(_last_known_readiness(not_available, poll))
-    return replace(
-        run_state,
-        seen=readiness,
-        unavailable=frozenset(machine.uid for machine in watched_machines if not _is_or_was_available(machine, poll)),
-        good_at=poll.snapshot.server_time if run_state.outage_since is None else run_state.good_at,
-    )
+    down_uids = {machine.uid for machine in watched_machines if not _is_or_was_available(machine, poll)}
+
+    if run_state.outage_since is None:
+        run_state = replace(run_state, good_at=poll.snapshot.server_time)
+    return replace(run_state, seen=readiness, unavailable=frozenset(down_uids))
 
 
 def _last_known_readiness(machines: Iterable[Machine], poll: Poll) -> Iterator[tuple[str, bool]]:
@@ -236,7 +246,8 @@ def _may_have_come_up(machine: Machine, poll: Poll) -> bool:
     """
     run_state = poll.run_state
     milestone = poll.run_state.milestones.get(machine.uid)
-    starting = bool(machine.node) and is_young(machine, poll) and not (milestone and milestone.was_ready)
+    was_ready = milestone is not None and milestone.was_ready
+    starting = bool(machine.node) and is_young(machine, poll) and not was_ready
     is_first_poll = run_state.looked_at is None
     return starting and is_first_poll and not run_state.forgetful
 

@@ -6,7 +6,7 @@ machines, so that a later commit or revert does not change which ones are tolera
 """
 
 from dataclasses import replace
-from datetime import timedelta
+from datetime import datetime, timedelta
 
 from guards.core.gate.machines.order import exclude_deleting
 from guards.core.model import Machine
@@ -15,18 +15,23 @@ from guards.core.rollout.tracking.connectivity import counts_as_down, is_unreach
 from guards.core.run_state import Handover, RunState
 from guards.parameters import Scope
 
+_ALREADY_GONE = ""
+"""The value of `Handover.deleting` if the old machine was gone before the handover was noticed."""
+
 
 def note_handover(poll: Poll) -> RunState:
     """Record the start or the end of a handover. Call this after `note_last_known_state`."""
     if Scope.CONTROL_PLANE not in poll.scopes and not poll.snapshot.pools_of(Scope.CONTROL_PLANE):
         return poll.run_state
 
-    poll = replace(poll, run_state=_without_ended_handover(poll))
+    poll = replace(poll, run_state=_refresh_handover_state(poll))
     run_state = poll.run_state
     recorded = poll.run_state.handover
-    inferred = _infer_handover(poll) if is_unreachable(poll.snapshot) else None
-    if inferred:
-        return replace(run_state, handover=inferred)
+    if is_unreachable(poll.snapshot):
+        inferred = _infer_handover(poll)
+        if inferred:
+            return replace(run_state, handover=inferred)
+
     pair = _deleting_and_down(poll)
     if pair is None:
         return run_state
@@ -36,9 +41,14 @@ def note_handover(poll: Poll) -> RunState:
 
     if recorded is not None and recorded.deleting == deleting.uid:
         return replace(run_state, handover=replace(recorded, starting=starting.uid))
-    assert deleting.deleting_since is not None
-    since = poll.now - timestamp_age(deleting.deleting_since, poll)
+    since = _deletion_start(deleting, poll)
     return replace(run_state, handover=Handover(deleting=deleting.uid, starting=starting.uid, since=since))
+
+
+def _deletion_start(machine: Machine, poll: Poll) -> datetime:
+    """Return when the machine's deletion began, on the pod's clock."""
+    assert machine.deleting_since is not None
+    return poll.now - timestamp_age(machine.deleting_since, poll)
 
 
 def _infer_handover(poll: Poll) -> Handover | None:
@@ -58,19 +68,20 @@ def _infer_handover(poll: Poll) -> Handover | None:
         return None
 
     deleting = [machine for machine in machines if machine.deleting_since is not None]
-    if len(deleting) == 1 and deleting[0].deleting_since is not None:
-        since = poll.now - timestamp_age(deleting[0].deleting_since, poll)
+    if len(deleting) == 1:
+        since = _deletion_start(deleting[0], poll)
         return Handover(deleting=deleting[0].uid, starting=starting.uid, since=since, inferred=True)
 
     # The deleted machine may be gone already, and even have a successor.
     replicas = sum(pool.replicas for pool in poll.snapshot.pools_of(Scope.CONTROL_PLANE))
-    has_moved_on = len(machines) < replicas or any(machine.created_at > starting.created_at for machine in machines)
+    has_newer_machine = any(machine.created_at > starting.created_at for machine in machines)
+    has_moved_on = len(machines) < replicas or has_newer_machine
     if has_moved_on and not deleting:
-        return Handover(deleting="", starting=starting.uid, since=poll.now, inferred=True)
+        return Handover(deleting=_ALREADY_GONE, starting=starting.uid, since=poll.now, inferred=True)
     return None
 
 
-def _without_ended_handover(poll: Poll) -> RunState:
+def _refresh_handover_state(poll: Poll) -> RunState:
     """Forget a handover that is over, and record which members have been Ready."""
     run_state = poll.run_state
     members = poll.snapshot.machines_of(Scope.CONTROL_PLANE)
@@ -115,7 +126,9 @@ def _deleting_and_down(poll: Poll) -> tuple[Machine, Machine] | None:
     control_plane = poll.snapshot.machines_of(Scope.CONTROL_PLANE)
     deleting = [machine for machine in control_plane if machine.deleting_since is not None]
     down = [machine for machine in control_plane if machine.deleting_since is None and counts_as_down(machine, poll)]
-    return (deleting[0], down[0]) if len(deleting) == 1 and len(down) == 1 else None
+    if len(deleting) == 1 and len(down) == 1:
+        return deleting[0], down[0]
+    return None
 
 
 def _qualifies_for_handover(starting: Machine, poll: Poll) -> bool:
@@ -133,8 +146,10 @@ def _qualifies_for_handover(starting: Machine, poll: Poll) -> bool:
 
 
 def _is_new(machine: Machine, poll: Poll) -> bool:
-    since_the_run_began = poll.now - poll.run_state.started_at
-    return timestamp_age(machine.created_at, poll) < max(poll.parameters.control_plane_timeout, since_the_run_began)
+    """Return whether the machine was created during this run, or within the control plane's timeout."""
+    run_duration = poll.now - poll.run_state.started_at
+    max_age = max(poll.parameters.control_plane_timeout, run_duration)
+    return timestamp_age(machine.created_at, poll) < max_age
 
 
 def _is_starting(machine: Machine, run_state: RunState) -> bool:
@@ -143,8 +158,10 @@ def _is_starting(machine: Machine, run_state: RunState) -> bool:
     A machine that was Ready earlier and is down now has failed, so it does not count as starting.
     """
     if machine.updating or machine.update_changed_at:
-        return False
-    return bool(machine.node) and not machine.foreign and machine.uid not in run_state.was_ready
+        return False  # an in-place update is not a first start
+    if machine.foreign:
+        return False  # it belongs to no pool
+    return bool(machine.node) and machine.uid not in run_state.was_ready
 
 
 def _is_ongoing(handover: Handover, run_state: RunState, machines: tuple[Machine, ...]) -> bool:

@@ -1,8 +1,8 @@
 """Track how far each machine has come, and when the control plane and the workers each last made progress.
 
-A `Milestone` is the furthest lifecycle stage that a machine has reached, such as "has a Node". Reaching a later stage
-is progress, and restarts the step's timeout. A milestone never goes back, so a flapping machine cannot keep a run
-alive.
+A machine passes through lifecycle stages, such as "has a Node". Its `Milestone` records the furthest stage so far (in
+the field `rank`) and when it got there. Reaching a later stage is progress, and restarts the step's timeout. A
+milestone never goes back, so a flapping machine cannot keep a run alive.
 """
 
 from collections.abc import Callable, Mapping
@@ -17,6 +17,9 @@ from guards.core.run_state import LifecycleStage, Milestone, Progress, RunState
 from guards.core.wording import join_truncated
 from guards.parameters import SCOPES, Scope
 
+MAX_NAMED_EVENTS = 8
+"""How many events a progress message names. The rest are only counted."""
+
 
 def lifecycle_stage_of(machine: Machine) -> LifecycleStage:
     """Return the lifecycle stage that the machine is in."""
@@ -26,7 +29,9 @@ def lifecycle_stage_of(machine: Machine) -> LifecycleStage:
         return LifecycleStage.READY
     if machine.node:
         return LifecycleStage.HAS_A_NODE
-    return LifecycleStage.INFRASTRUCTURE_READY if machine.infrastructure_ready else LifecycleStage.CREATED
+    if machine.infrastructure_ready:
+        return LifecycleStage.INFRASTRUCTURE_READY
+    return LifecycleStage.CREATED
 
 
 def note_milestones(poll: Poll) -> RunState:
@@ -35,17 +40,17 @@ def note_milestones(poll: Poll) -> RunState:
     Also record when the control plane and the workers each last made progress.
     """
     run_state = poll.run_state
-    machines = poll.snapshot.machines
-    previous = run_state.milestones
-    now = poll.now
-    milestones = {machine.uid: _furthest_milestone(previous.get(machine.uid), machine, now) for machine in machines}
+    milestones = {}
+    for machine in poll.snapshot.machines:
+        previous = run_state.milestones.get(machine.uid)
+        milestones[machine.uid] = _furthest_milestone(previous, machine, poll.now)
 
     progress = dict(run_state.progress)
     for scope in SCOPES:
         if scope not in progress:
             progress[scope] = Progress(run_state.started_at, "the run began")
-        elif reached := _describe_progress(poll, milestones, scope):
-            progress[scope] = Progress(poll.now, reached)
+        elif description := _describe_progress(poll, milestones, scope):
+            progress[scope] = Progress(poll.now, description)
     return replace(run_state, milestones=milestones, progress=progress)
 
 
@@ -92,6 +97,7 @@ def _describe_progress(poll: Poll, after: Mapping[str, Milestone], scope: Scope)
     events = []
     for uid, milestone in before.items():
         is_gone = milestone.scope is scope and uid not in after
+        # A machine can vanish between two polls. Judge that as a deletion, whatever stage it was last seen in.
         if is_gone and is_progress(replace(milestone, rank=LifecycleStage.DELETING)):
             events.append(f"{milestone.name} is gone")
 
@@ -99,7 +105,8 @@ def _describe_progress(poll: Poll, after: Mapping[str, Milestone], scope: Scope)
         if uid in before:
             has_advanced = milestone.rank > before[uid].rank
         else:
-            has_advanced = not (is_first_poll and milestone.rank == LifecycleStage.READY)
+            may_have_been_ready = is_first_poll and milestone.rank == LifecycleStage.READY
+            has_advanced = not may_have_been_ready
         if milestone.scope is scope and has_advanced and is_progress(milestone):
             events.append(f"{milestone.name} {milestone.rank}")
-    return join_truncated(events, 8)
+    return join_truncated(events, MAX_NAMED_EVENTS)

@@ -33,7 +33,8 @@ def create_pin(pool: Pool) -> PinnedPool:
 def is_replacing(poll: Poll, pool: Pool) -> bool:
     """Return whether the pool has machines to replace, or had some earlier in this run."""
     pool_pin = poll.run_state.pinned.get(pool.uid)
-    return _has_old_machines(poll.snapshot, pool) or (pool_pin is not None and not pool_pin.idle)
+    was_replacing = pool_pin is not None and not pool_pin.idle
+    return _has_old_machines(poll.snapshot, pool) or was_replacing
 
 
 def is_bystander(poll: Poll, pool_pin: PinnedPool) -> bool:
@@ -44,7 +45,9 @@ def is_bystander(poll: Poll, pool_pin: PinnedPool) -> bool:
     """
     if not pool_pin.idle:
         return False
-    return pool_pin.scope is Scope.WORKERS or not all(other.idle for other in poll.run_state.pinned.values())
+    if pool_pin.scope is Scope.WORKERS:
+        return True
+    return any(not other.idle for other in poll.run_state.pinned.values())
 
 
 def count_filled_replicas(pool_pin: PinnedPool) -> int:
@@ -62,49 +65,58 @@ def note_pins(poll: Poll) -> RunState:
     `note_milestones` first, because it records which machines have been Ready.
     """
     previous_pins = poll.run_state.pinned
-    is_any_rolling = any(is_replacing(poll, pool) for pool in poll.snapshot.pools)
+    is_any_replacing = any(is_replacing(poll, pool) for pool in poll.snapshot.pools)
     pins = {}
     for uid, pool_pin in previous_pins.items():
         # A run fails if it has a pin for a pool that no longer exists. Deleting an idle worker pool during another
         # pool's rollout is harmless, so such a pin is kept only if the loop below still finds its pool.
-        if pool_pin.scope is Scope.CONTROL_PLANE or not (is_any_rolling and pool_pin.idle):
+        may_be_deleted = is_any_replacing and pool_pin.idle
+        if pool_pin.scope is Scope.CONTROL_PLANE or not may_be_deleted:
             pins[uid] = pool_pin
 
     for pool in poll.snapshot.pools:
         if pool.uid in previous_pins:
             pins[pool.uid] = _updated_pin(poll, pool, previous_pins[pool.uid])
         else:
-            pins[pool.uid] = _first_pin(poll, pool, is_any_rolling=is_any_rolling)
+            pins[pool.uid] = _first_pin(poll, pool, is_any_replacing=is_any_replacing)
     return replace(poll.run_state, pinned=pins)
 
 
-def _first_pin(poll: Poll, pool: Pool, *, is_any_rolling: bool) -> PinnedPool:
+def _first_pin(poll: Poll, pool: Pool, *, is_any_replacing: bool) -> PinnedPool:
     """Record a pool's generation, replicas and strategy when the run first sees the pool.
 
     If the pool is short of machines, it may be scaling up or replacing a machine. The run assumes a replacement if it
     was started to roll out this pool.
 
-    `is_any_rolling` says whether any pool of the cluster is replacing machines.
+    `is_any_replacing` says whether any pool of the cluster is replacing machines.
     """
     is_first_poll = not poll.run_state.pinned
     idle = not is_replacing(poll, pool)
-    template = pool.template if is_first_poll and poll.parameters.enforce else ""
-    new_pin = replace(create_pin(pool), idle=idle, template=template)
-    machines = poll.snapshot.machines_in(pool)
-    established = sum(_was_ready(machine, poll) or not is_young(machine, poll) for machine in machines)
+    new_pin = replace(create_pin(pool), idle=idle)
+    if is_first_poll and poll.parameters.enforce:
+        new_pin = replace(new_pin, template=pool.template)
 
-    runs_for_another_pool = is_any_rolling or not is_first_poll or not poll.parameters.covers(pool.scope)
+    # A machine that has been Ready, or is too old to be starting, is not part of a scale-up in progress.
+    machines = poll.snapshot.machines_in(pool)
+    established_count = sum(_was_ready(machine, poll) or not is_young(machine, poll) for machine in machines)
+
+    runs_for_another_pool = is_any_replacing or not is_first_poll or not poll.parameters.covers(pool.scope)
     # A worker pool can scale up from zero, but a control plane cannot.
-    can_scale_up = pool.scope is Scope.WORKERS or established > 0
+    can_scale_up = pool.scope is Scope.WORKERS or established_count > 0
     if idle and runs_for_another_pool and can_scale_up:
-        return replace(new_pin, unfilled=max(0, pool.replicas - established))
+        return replace(new_pin, unfilled=max(0, pool.replicas - established_count))
     return new_pin
 
 
 def _updated_pin(poll: Poll, pool: Pool, pool_pin: PinnedPool) -> PinnedPool:
     """Return the pin with the progress of a scale-up, and with those spec changes that do not end the run."""
-    ready_count = sum(_was_ready(machine, poll) for machine in exclude_deleting(poll.snapshot.machines_in(pool)))
-    filled_replicas = min(pool.replicas, max(count_filled_replicas(pool_pin), ready_count))
+    machines = exclude_deleting(poll.snapshot.machines_in(pool))
+    ready_count = sum(_was_ready(machine, poll) for machine in machines)
+    # A replica stays filled when its machine is removed. Only a scale-down lowers the count.
+    highest_count = max(count_filled_replicas(pool_pin), ready_count)
+    filled_replicas = min(pool.replicas, highest_count)
+
+    # Copying a setting into the pin accepts its change, because only a difference from the pin ends the run.
     if is_bystander(poll, pool_pin):
         pool_pin = replace(pool_pin, replicas=pool.replicas, strategy=pool.strategy)
     elif poll.parameters.enforce or not poll.parameters.covers(pool.scope):
@@ -118,4 +130,7 @@ def _was_ready(machine: Machine, poll: Poll) -> bool:
 
 def _has_old_machines(snapshot: Snapshot, pool: Pool) -> bool:
     machines = snapshot.machines_in(pool)
-    return bool(machines) and (is_outdated(snapshot, pool) or any(machine.outdated for machine in machines))
+    if not machines:
+        return False
+    # `is_outdated` ignores outdated machines that are already being deleted.
+    return is_outdated(snapshot, pool) or any(machine.outdated for machine in machines)

@@ -41,7 +41,6 @@ CHECK_KEY_PREFIX = "check "
 def note_preparation_delays(poll: Poll) -> RunState:
     """Add the time since the last poll to each prepared machine's hold, and stop blaming hooks for a passing check."""
     now = poll.snapshot.server_time
-    readings = poll.snapshot.readings
     permits = outstanding_permits(poll.snapshot)
     excused_until = [permit.granted_at + EXCUSED_PERIOD for permit in permits if permit.granted_at]
     preparations = dict(poll.run_state.preparations)
@@ -50,11 +49,16 @@ def note_preparation_delays(poll: Poll) -> RunState:
         if now > start:
             preparations[machine_name] = replace(preparation, held=preparation.held + (now - start), counts_from=now)
 
-    # Several checks can share a name. The name counts as passing only if all of them pass.
-    passing = {CHECK_KEY_PREFIX + check.name for check in readings}
-    passing -= {CHECK_KEY_PREFIX + check.name for check, reading in readings.items() if reading.passing_since is None}
-    blamed = {subject: hooks for subject, hooks in poll.run_state.blamed.items() if subject not in passing}
+    passing_keys = _passing_check_keys(poll)
+    blamed = {key: hooks for key, hooks in poll.run_state.blamed.items() if key not in passing_keys}
     return replace(poll.run_state, preparations=preparations, blamed=blamed)
+
+
+def _passing_check_keys(poll: Poll) -> set[str]:
+    """Return the blame keys of the passing checks. If several checks share a name, all of them must pass."""
+    readings = poll.snapshot.readings
+    failing_names = {check.name for check, reading in readings.items() if reading.passing_since is None}
+    return {CHECK_KEY_PREFIX + check.name for check in readings if check.name not in failing_names}
 
 
 def with_preparations(poll: Poll) -> Poll:
@@ -75,15 +79,15 @@ def _find_blamed_hooks(poll: Poll, preparations: dict[str, Preparation]) -> dict
     The blame for a check lasts until the check passes. Any other lasts only while it holds a prepared machine.
     """
     previous_blame = poll.run_state.blamed
-    blamed = {subject: hooks for subject, hooks in previous_blame.items() if subject.startswith(CHECK_KEY_PREFIX)}
+    blamed = {key: hooks for key, hooks in previous_blame.items() if key.startswith(CHECK_KEY_PREFIX)}
 
     for machine_name, preparation in preparations.items():
         recent_hooks = preparation.hooks if preparation.is_recent(poll.snapshot.server_time) else ""
         for obstacle in _find_obstacles(poll, machine_name):
-            subject = blame_key(obstacle)
-            hooks = previous_blame.get(subject, recent_hooks)
-            if subject and hooks:
-                blamed[subject] = hooks
+            key = blame_key(obstacle)
+            hooks = previous_blame.get(key, recent_hooks)
+            if key and hooks:
+                blamed[key] = hooks
     return blamed
 
 
@@ -113,7 +117,13 @@ def _new_preparations(poll: Poll) -> Iterator[tuple[str, Preparation]]:
         if previous and previous.round == round_.number:
             continue
 
-        hooks = " and ".join(f"{phase} ({', '.join(hook_names_in_call(call))})" for phase, call in round_.calls.items())
+        call_descriptions = []
+        for phase, call in round_.calls.items():
+            hook_names = ", ".join(hook_names_in_call(call))
+            call_descriptions.append(f"{phase} ({hook_names})")
+        hooks = " and ".join(call_descriptions)
+
+        # Count how often the hooks had to run again because their effect had worn off.
         repeats = previous.repeats if previous else 0
         if previous and previous.is_stale:
             repeats += 1
@@ -126,8 +136,10 @@ def _has_departed(poll: Poll, machine_name: str, preparation: Preparation) -> bo
     """Return whether the machine is gone, or its removal or update has begun since these hooks were called."""
     began_at = preparation.began_at.replace(microsecond=0)  # Kubernetes stores whole seconds
     for record in tracked_records(poll).replacements:
-        is_of_machine = record.departed == machine_name or (record.in_place and record.successor == machine_name)
-        if is_of_machine and record.departed_at and record.departed_at >= began_at:
+        is_its_update = record.in_place and record.successor == machine_name
+        if record.departed != machine_name and not is_its_update:
+            continue
+        if record.departed_at and record.departed_at >= began_at:
             return True
     return all(machine.name != machine_name for machine in poll.snapshot.machines)
 
@@ -135,15 +147,18 @@ def _has_departed(poll: Poll, machine_name: str, preparation: Preparation) -> bo
 def _update_preparation(poll: Poll, machine_name: str, preparation: Preparation) -> Preparation:
     """Record whether the hooks have ended, whether the coming time is excused, and whether a person must decide."""
     now = poll.snapshot.server_time
-    current_round = find_open_round(poll, machine_name)
     obstacles = _find_obstacles(poll, machine_name)
-    calls = current_round.calls if current_round and current_round.stage is Stage.PREPARE else {}
-    is_running = any(find_hook_run(poll, machine_name, phase) is None for phase in calls)
-    ended_at = None if is_running else preparation.ended_at or now
-    preparation = _with_stable_for(poll, replace(preparation, ended_at=ended_at), obstacles)
+    is_running = _are_before_hooks_running(poll, machine_name)
+    if is_running:
+        preparation = replace(preparation, ended_at=None)
+    elif preparation.ended_at is None:
+        preparation = replace(preparation, ended_at=now)
+    preparation = _with_stable_for(poll, preparation, obstacles)
 
     stable_at = preparation.stable_at
-    is_settling = stable_at is not None and now < stable_at and all(map(_is_stable_for_wait, obstacles))
+    is_within_stable_for = stable_at is not None and now < stable_at
+    is_settling = is_within_stable_for and all(_is_stable_for_wait(wait) for wait in obstacles)
+
     # Argo reports the end of a hook only after Resume, so a suspension counts even if the hook seems to be running.
     is_unhindered = is_running or is_settling or is_removable_now(poll, machine_name)
     is_excused = is_unhindered and not poll.run_state.workflow.suspended
@@ -153,6 +168,14 @@ def _update_preparation(poll: Poll, machine_name: str, preparation: Preparation)
         counts_from=now + EXCUSED_PERIOD if is_excused else now,
         needs_a_person=preparation.is_exhausted and awaits_only_hooks,
     )
+
+
+def _are_before_hooks_running(poll: Poll, machine_name: str) -> bool:
+    """Return whether the machine's round has called before hooks whose end has not been reported yet."""
+    round_ = find_open_round(poll, machine_name)
+    if round_ is None or round_.stage is not Stage.PREPARE:
+        return False
+    return any(find_hook_run(poll, machine_name, phase) is None for phase in round_.calls)
 
 
 def _with_stable_for(poll: Poll, preparation: Preparation, obstacles: list[Wait]) -> Preparation:
@@ -166,7 +189,8 @@ def _with_stable_for(poll: Poll, preparation: Preparation, obstacles: list[Wait]
     if hooks_are_recent and any(blame_key(wait) or _is_stable_for_wait(wait) for wait in obstacles):
         preparation = replace(preparation, disturbed=True, stable_at=None)
 
-    if preparation.disturbed and preparation.stable_at is None and not any(map(blame_key, obstacles)):
+    needs_estimate = preparation.disturbed and preparation.stable_at is None
+    if needs_estimate and not any(map(blame_key, obstacles)):
         ends = (wait.until for wait in obstacles if _is_stable_for_wait(wait) and wait.until)
         return replace(preparation, stable_at=max(ends, default=None))
     return preparation
@@ -181,9 +205,14 @@ def _find_obstacles(poll: Poll, machine_name: str) -> list[Wait]:
     """Return what keeps the machine from its permit. A hold is returned as a `Wait` too."""
     for turn in plan(poll):
         for removal in turn.removals:
-            if removal not in turn.allowed and any(machine.name == machine_name for machine in removal.machines):
-                waits = [wait for wait in turn.waits if wait.before == removal.key]
-                if not waits and turn.hold and turn.hold.rule:
-                    return [Wait(turn.hold.rule, turn.hold.text)]
+            if removal in turn.allowed:
+                continue
+            if not any(machine.name == machine_name for machine in removal.machines):
+                continue
+
+            if waits := [wait for wait in turn.waits if wait.before == removal.key]:
                 return waits
+            if turn.hold and turn.hold.rule:
+                return [Wait(turn.hold.rule, turn.hold.text)]
+            return []
     return []

@@ -23,7 +23,8 @@ def note_attempts(poll: Poll) -> RunState:
     This must run before `note_milestones`. That function records every machine as seen, after which none would look
     new.
     """
-    return replace(poll.run_state, attempts={pool.uid: _updated_attempts(poll, pool) for pool in poll.snapshot.pools})
+    attempts = {pool.uid: _updated_attempts(poll, pool) for pool in poll.snapshot.pools}
+    return replace(poll.run_state, attempts=attempts)
 
 
 def count_lost_machines(poll: Poll, pool: Pool) -> int:
@@ -32,7 +33,9 @@ def count_lost_machines(poll: Poll, pool: Pool) -> int:
     Every machine created in that period counts as failed, unless it is still starting.
     """
     attempts = poll.run_state.attempts.get(pool.uid)
-    return max(0, attempts.created - _count_starting(poll, pool)) if attempts else 0
+    if attempts is None:
+        return 0
+    return max(0, attempts.created - _count_starting(poll, pool))
 
 
 def is_replacement_loop(milestone: Milestone, lost_machines: int) -> bool:
@@ -41,7 +44,9 @@ def is_replacement_loop(milestone: Milestone, lost_machines: int) -> bool:
     That is the case once more than `MAX_LOST_MACHINES` new machines in a row have failed. One more failure is allowed
     if `milestone` shows that the latest machine became Ready.
     """
-    limit = MAX_LOST_MACHINES + 1 if milestone.rank is LifecycleStage.READY else MAX_LOST_MACHINES
+    limit = MAX_LOST_MACHINES
+    if milestone.rank is LifecycleStage.READY:
+        limit += 1
     return lost_machines > limit
 
 
@@ -61,13 +66,13 @@ def count_backlog(poll: Poll, pool: Pool) -> int:
 def _updated_attempts(poll: Poll, pool: Pool) -> Attempts:
     """Add the pool's new machines to its count. The count starts over if the spec changes or the backlog shrinks."""
     previous = poll.run_state.attempts.get(pool.uid)
-    work_left = count_backlog(poll, pool)
+    backlog = count_backlog(poll, pool)
 
     # `rollout.after` starts a rollout with a new MachineSet and no new generation.
     current_sets = [machine_set.name for machine_set in pool.sets if not machine_set.outdated]
     revision = "/".join([str(pool.generation), *current_sets])
-    if previous is None or previous.revision != revision or work_left < previous.backlog:
-        return Attempts(revision=revision, backlog=work_left, created=_count_starting(poll, pool))
+    if previous is None or previous.revision != revision or backlog < previous.backlog:
+        return Attempts(revision=revision, backlog=backlog, created=_count_starting(poll, pool))
 
     new_machines = [machine for machine in _living_machines(poll, pool) if machine.uid not in poll.run_state.milestones]
     # The Lease stores no milestones for Ready machines, so at a pod's first poll they only appear to be new.
@@ -77,10 +82,12 @@ def _updated_attempts(poll: Poll, pool: Pool) -> Attempts:
 
 
 def _count_starting(poll: Poll, pool: Pool) -> int:
+    """Count the pool's machines that have never been seen Ready."""
     count = 0
     for machine in _living_machines(poll, pool):
         milestone = poll.run_state.milestones.get(machine.uid)
-        if machine.ready is not Ready.TRUE and (milestone is None or not milestone.was_ready):
+        was_ready = milestone is not None and milestone.was_ready
+        if machine.ready is not Ready.TRUE and not was_ready:
             count += 1
     return count
 
