@@ -54,11 +54,11 @@ def _ambiguous_line(new: str, old: str) -> Ambiguity | None:
 def _ambiguous_merge(new: str, old: str) -> Ambiguity | None:
     new_overrides = dict(_find_merge_overrides(new))
     old_overrides = dict(_find_merge_overrides(old))
-    changed = new_overrides.keys() ^ old_overrides.keys()
-    if not changed:
+    changed_fingerprints = new_overrides.keys() ^ old_overrides.keys()
+    if not changed_fingerprints:
         return None
-    lines = new_overrides | old_overrides
-    return Ambiguity(lines[min(changed)], "a merge key after a key that it sets too")
+    line_by_fingerprint = new_overrides | old_overrides
+    return Ambiguity(line_by_fingerprint[min(changed_fingerprints)], "a merge key after a key that it sets too")
 
 
 def _find_merge_overrides(text: str) -> Iterator[tuple[str, int]]:
@@ -71,16 +71,16 @@ def _find_merge_overrides(text: str) -> Iterator[tuple[str, int]]:
         return
 
     for mapping in _walk_mappings(text):
-        earlier: dict[str, yaml.Node] = {}
+        earlier_values: dict[str, yaml.Node] = {}
         for key, value in mapping.value:
             if key.tag != _MERGE_TAG:
-                earlier[str(key.value)] = value
+                earlier_values[str(key.value)] = value
                 continue
             merged = _merged_entries(value)
-            for name in merged.keys() & earlier.keys():
-                override = f"{name} {_source_text(text, earlier[name])} {_source_text(text, merged[name])}"
-                yield override, key.start_mark.line + 1
-            earlier |= merged
+            for name in merged.keys() & earlier_values.keys():
+                fingerprint = f"{name} {_source_text(text, earlier_values[name])} {_source_text(text, merged[name])}"
+                yield fingerprint, key.start_mark.line + 1
+            earlier_values |= merged
 
 
 def _walk_mappings(text: str) -> Iterator[yaml.MappingNode]:

@@ -27,8 +27,9 @@ class OverLimit(Exception):
 def read_text(path: Path) -> str:
     """Return the text with LF line endings. A UTF-8 byte order mark is kept. Raises OSError, UnicodeDecodeError."""
     data = read_limited(path, MAX_BYTES)
-    utf16 = data.startswith((codecs.BOM_UTF16_LE, codecs.BOM_UTF16_BE))  # what `>` writes in Windows PowerShell
-    return re.sub(r"\r\n?", "\n", data.decode("utf-16" if utf16 else "utf-8"))
+    is_utf16 = data.startswith((codecs.BOM_UTF16_LE, codecs.BOM_UTF16_BE))  # what `>` writes in Windows PowerShell
+    text = data.decode("utf-16" if is_utf16 else "utf-8")
+    return re.sub(r"\r\n?", "\n", text)
 
 
 def parse(text: str, path: str, before: int = 0) -> list[YamlNode]:
@@ -37,13 +38,14 @@ def parse(text: str, path: str, before: int = 0) -> list[YamlNode]:
     `before` is the number of lines that precede the text in its file, and is added to the line numbers.
     """
     first_line = SourceLocation(path, before + 1)
-    budget = ValueQuota()
-    budget.remaining = MAX_VALUES
+    quota = ValueQuota()
+    quota.remaining = MAX_VALUES
 
     try:
-        roots = list(parse_documents(text, path, before, budget))
+        roots = list(parse_documents(text, path, before, quota))
     except InvalidYaml as error:
-        if explanation := _explain(error, _line_at(text, error.place.line - before)):
+        line = _line_at(text, error.place.line - before)
+        if explanation := _explain(error, line):
             raise InvalidYaml(error.place, explanation) from error
         raise
     except YamlLimitExceeded as error:

@@ -27,19 +27,19 @@ def format_validation_errors(
     root: YamlNode,
     model: type[BaseModel],
     error: ValidationError,
-    forms: Mapping[str, str],
-    nested: Mapping[str, str] | None = None,
+    pattern_descriptions: Mapping[str, str],
+    parent_keys: Mapping[str, str] | None = None,
 ) -> list[str]:
     """Return the errors in file order, like `site.yaml:7: clusters[0].name: seen 'Home', expected …`.
 
-    A value that is used in several places is reported once, at its definition. `forms` maps a regex pattern to its
-    description. `nested` maps a key that users often put one level too high to its correct parent.
+    A value that is used in several places is reported once, at its definition. `pattern_descriptions` says in words
+    what each regex accepts. `parent_keys` maps a key that users often put one level too high to its correct parent.
     """
     messages: list[tuple[SourceLocation, str]] = []
     reported = set()
     for problem in sorted(error.errors(), key=lambda problem: len(problem["loc"])):
         node, path = _locate(root, problem["loc"])
-        complaint = _describe_error(problem, node, model, forms, nested or {})
+        complaint = _describe_error(problem, node, model, pattern_descriptions, parent_keys or {})
         last_key = problem["loc"][-1:]
         identity = (node.place, last_key, complaint)
         if identity not in reported:
@@ -51,31 +51,35 @@ def format_validation_errors(
 
 
 def _describe_error(
-    problem: Any, node: YamlNode, model: type[BaseModel], forms: Mapping[str, str], nested: Mapping[str, str]
+    problem: Any,
+    node: YamlNode,
+    model: type[BaseModel],
+    pattern_descriptions: Mapping[str, str],
+    parent_keys: Mapping[str, str],
 ) -> str:
-    kind = problem["type"]
+    error_type = problem["type"]
     context = problem.get("ctx", {})
-    if kind == "missing":
+    if error_type == "missing":
         return "missing"
-    if kind == "value_error":
+    if error_type == "value_error":
         return str(context["error"])
-    if kind == "extra_forbidden":
+    if error_type == "extra_forbidden":
         *parents, key = problem["loc"]
-        return _describe_unknown_key(str(key), _keys_at(model, parents), nested)
+        return _describe_unknown_key(str(key), _keys_at(model, parents), parent_keys)
 
-    if kind == "model_type":
+    if error_type == "model_type":
         expected = f"a mapping; its keys are {', '.join(_keys_at(model, problem['loc']))}"
-    elif kind == "string_pattern_mismatch":
-        expected = forms[context["pattern"]]
+    elif error_type == "string_pattern_mismatch":
+        expected = pattern_descriptions[context["pattern"]]
     else:
-        expected = EXPECTED_BY_ERROR_TYPE[kind].format(**context)
+        expected = EXPECTED_BY_ERROR_TYPE[error_type].format(**context)
     # Show what the user typed: YAML has already turned a version such as 1.10 into the number 1.1.
-    seen = node.raw_text if kind == "string_type" and node.raw_text else _describe_value(problem["input"])
+    seen = node.raw_text if error_type == "string_type" and node.raw_text else _describe_value(problem["input"])
     return f"seen {seen}, expected {expected}"
 
 
-def _describe_unknown_key(key: str, valid_keys: list[str], nested: Mapping[str, str]) -> str:
-    parent = nested.get(key)
+def _describe_unknown_key(key: str, valid_keys: list[str], parent_keys: Mapping[str, str]) -> str:
+    parent = parent_keys.get(key)
     if parent in valid_keys:
         return f"unknown key here; move it under `{parent}`"
     if hint := did_you_mean(key, valid_keys):

@@ -23,6 +23,7 @@ _PLAIN = re.compile(r"[A-Za-z/](?:[\w.,/()=<>@+-]|:(?!\s|$)| (?![\s#]|$))*", re.
 _UNFIT_FOR_A_BLOCK = re.compile(r"[ \t]\n|[ \t]$|^\s|\r|[^\x20-\x7e\n]")
 """Matches what a literal block could hide: leading or trailing white space, and anything but printable ASCII."""
 
+_UNLIMITED_WIDTH = 2**31 - 1  # the largest C int, which is what libyaml takes
 _RESERVED = frozenset({"y", "n", "yes", "no", "on", "off", "true", "false", "null"})
 
 
@@ -54,7 +55,7 @@ _Dumper.add_representer(str, _represent_string)
 
 def dump(document: Any) -> str:
     """Serialize plain dicts, lists, strings, numbers and booleans as one YAML document."""
-    return yaml.dump(document, Dumper=_Dumper, sort_keys=False, width=2**31 - 1, allow_unicode=True)
+    return yaml.dump(document, Dumper=_Dumper, sort_keys=False, width=_UNLIMITED_WIDTH, allow_unicode=True)
 
 
 def dump_all(documents: Iterable[Any]) -> str:

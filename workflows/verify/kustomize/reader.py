@@ -38,7 +38,9 @@ class KustomizationReader:
                 entry.place, f"{text} is not on this disk; its objects are not verified", Severity.WARNING
             )
             return None
-        return os.path.normpath(f"{folder}/{text}") if not text.startswith("/") else text
+        if text.startswith("/"):
+            return text
+        return os.path.normpath(f"{folder}/{text}")
 
     def read_resource(self, folder: str, path: str, entry: YamlNode, build: Build) -> list[Object] | None:
         """Return the objects in a resource file, or None if the file does not exist."""
@@ -74,9 +76,9 @@ class KustomizationReader:
     def require_file(self, folder: str, file: str, entry: YamlNode, build: Build) -> None:
         """Record a file as an input of the build, or record why it cannot be loaded."""
         path = os.path.normpath(f"{folder}/{file}")
-        if _report_if_url(file, entry, build, Severity.WARNING) or not self.check_load_allowed(
-            folder, path, entry, build
-        ):
+        if _report_if_url(file, entry, build, Severity.WARNING):
+            return
+        if not self.check_load_allowed(folder, path, entry, build):
             return
         if self.sources.text(path) is None:
             build.add_error(entry.place, f"{file} does not exist")
@@ -118,23 +120,24 @@ class KustomizationReader:
         _check_json_patch(str(patch.value).lstrip(), patch.place, build)
         return self.sources.parse_inline(patch)
 
-    def _read_patch_file(self, folder: str, entry: YamlNode, path: YamlNode, build: Build) -> list[YamlNode]:
-        file = os.path.normpath(f"{folder}/{path.value}")
-        level = Severity.ERROR if any(item.is_checked_kind for item in build.objects) else Severity.WARNING
-        if _report_if_url(str(path.value), path, build, level):
+    def _read_patch_file(self, folder: str, entry: YamlNode, path_node: YamlNode, build: Build) -> list[YamlNode]:
+        file = os.path.normpath(f"{folder}/{path_node.value}")
+        may_patch_checked_object = any(item.is_checked_kind for item in build.objects)
+        level = Severity.ERROR if may_patch_checked_object else Severity.WARNING
+        if _report_if_url(str(path_node.value), path_node, build, level):
             return []
-        if not self.check_load_allowed(folder, file, path, build):
+        if not self.check_load_allowed(folder, file, path_node, build):
             return []
 
         documents = self.sources.documents(file)
         if documents is None:
-            build.add_error(entry.place, f"patch {path.value} does not exist")
+            build.add_error(entry.place, f"patch {path_node.value} does not exist")
             return []
 
-        self._record_input(file, path, build)
+        self._record_input(file, path_node, build)
         _check_json_patch(self.sources.text(file) or "", SourceLocation(file, 1), build)
         if not documents and not entry.entries():
-            build.add_error(entry.place, f"patch {path.value} is empty")
+            build.add_error(entry.place, f"patch {path_node.value} is empty")
         return documents
 
 
@@ -167,26 +170,29 @@ def _check_json_patch(patch: str, place: SourceLocation, build: Build) -> None:
 
 def folder_contains(folder: str, path: str) -> bool:
     """Whether the path is the folder, or in or below it."""
-    return (
-        path == folder
-        or (folder == "." and not path.startswith(("..", "/")))
-        or path.startswith(os.path.join(folder, ""))
-    )
+    if folder == "." and not path.startswith(("..", "/")):
+        return True
+    folder_with_slash = os.path.join(folder, "")
+    return path == folder or path.startswith(folder_with_slash)
 
 
 def _check_resources(documents: list[YamlNode], entry: YamlNode, build: Build) -> None:
     """Record a build error for each resource document that is not an object with a kind and a name."""
     for document in documents:
-        for item in _unpack_list(document):
-            reason = _why_invalid(item)
-            if reason and item.value:
-                build.add_error(item.place, f"{reason}, and is in `resources` at {entry.place.path}:{entry.place.line}")
+        for resource in _unpack_list(document):
+            reason = _why_invalid(resource)
+            if reason and resource.value:
+                build.add_error(
+                    resource.place, f"{reason}, and is in `resources` at {entry.place.path}:{entry.place.line}"
+                )
 
 
 def _unpack_list(document: YamlNode) -> list[YamlNode]:
     """Return the items of a List, or else the document itself."""
-    is_list = document.text("kind").endswith("List") and isinstance(document.find_nearest("items")[0].value, list)
-    return document.items("items") if is_list else [document]
+    items, _ = document.find_nearest("items")
+    if document.text("kind").endswith("List") and isinstance(items.value, list):
+        return document.items("items")
+    return [document]
 
 
 def _why_invalid(document: YamlNode) -> str | None:

@@ -24,6 +24,10 @@ CLUSTER_SCOPED = frozenset(
     }
 )
 """The (group, kind) pairs that kustomize treats as cluster-scoped. It treats all custom resources as namespaced."""
+_NO_NAMESPACE = "_non_namespaceable_"
+_MAX_REPETITIONS = 3
+_MAX_QUOTED_CHARACTERS = 60
+
 _SELECTOR_TERM = re.compile(
     r"\s*(?:(?P<no>!)\s*(?P<absent>[\w./-]+)|(?P<key>[\w./-]+)\s*"
     r"(?:(?P<sign>==|=|!=)\s*(?P<value>[\w.-]*)|(?P<set>in|notin)\s*\((?P<values>[^()]*)\))?)\s*"
@@ -44,7 +48,9 @@ def effective_namespace(item: Object, namespace: str) -> str:
 
     An empty `namespace` becomes `default`. A cluster-scoped object gets a fixed placeholder.
     """
-    return "_non_namespaceable_" if (item.group, item.kind) in CLUSTER_SCOPED else namespace or "default"
+    if (item.group, item.kind) in CLUSTER_SCOPED:
+        return _NO_NAMESPACE
+    return namespace or "default"
 
 
 def matches_target(target: YamlNode, item: Object) -> bool:
@@ -52,7 +58,10 @@ def matches_target(target: YamlNode, item: Object) -> bool:
 
     Fields are anchored regular expressions, and an absent field matches everything.
     """
-    original_namespace, original_name = item.former_names[0] if item.former_names else (item.namespace, item.name)
+    original_namespace, original_name = item.namespace, item.name
+    if item.former_names:
+        original_namespace, original_name = item.former_names[0]
+
     fields = {
         "group": [item.group],
         "version": [item.version],
@@ -72,8 +81,9 @@ def matches_target(target: YamlNode, item: Object) -> bool:
 def _matches_pattern(pattern: str, values: list[str]) -> bool:
     if not pattern:
         return True
-    if _BACKTRACKING_SYNTAX.search(pattern) or len(_REPETITION.findall(pattern)) > 3:
-        raise KustomizeError(f"target {pattern[:60]!r} is not one that verify can follow")
+    repetitions = len(_REPETITION.findall(pattern))
+    if _BACKTRACKING_SYNTAX.search(pattern) or repetitions > _MAX_REPETITIONS:
+        raise KustomizeError(f"target {pattern[:_MAX_QUOTED_CHARACTERS]!r} is not one that verify can follow")
     try:
         return any(re.fullmatch(pattern, value) is not None for value in values)
     except re.error as error:
@@ -97,5 +107,7 @@ def _matches_term(selector: str, term: str, labels: dict[str, YamlNode]) -> bool
     if match["sign"]:
         return meets_host_requirement(label, match["sign"], (match["value"],))
     if match["set"]:
-        return meets_host_requirement(label, match["set"], tuple(value.strip() for value in match["values"].split(",")))
-    return meets_host_requirement(label, match["no"] or "exists", ())
+        values = tuple(value.strip() for value in match["values"].split(","))
+        return meets_host_requirement(label, match["set"], values)
+    operator = "!" if match["no"] else "exists"
+    return meets_host_requirement(label, operator, ())

@@ -28,21 +28,22 @@ Identity = tuple[str, str, str, str, str]
 """What tells objects apart in kustomize: (group, version, kind, namespace, name)."""
 
 
-def all_identities(item: Object) -> set[Identity]:
+def all_identities(resource: Object) -> set[Identity]:
     """Return the object's current and earlier kustomize identities: (group, version, kind, namespace, name)."""
-    return {_identity(item, namespace, name) for namespace, name in (*item.former_names, (item.namespace, item.name))}
+    names = [*resource.former_names, (resource.namespace, resource.name)]
+    return {_identity(resource, namespace, name) for namespace, name in names}
 
 
-def object_identity(item: Object) -> Identity:
-    return _identity(item, item.namespace, item.name)
+def object_identity(resource: Object) -> Identity:
+    return _identity(resource, resource.namespace, resource.name)
 
 
-def _identity(item: Object, namespace: str, name: str) -> Identity:
-    return item.group, item.version, item.kind, effective_namespace(item, namespace), name
+def _identity(resource: Object, namespace: str, name: str) -> Identity:
+    return resource.group, resource.version, resource.kind, effective_namespace(resource, namespace), name
 
 
 def apply_patch(
-    items: list[Object],
+    resources: list[Object],
     target: YamlNode | None,
     patch: YamlNode,
     options: YamlNode | None = None,
@@ -55,7 +56,7 @@ def apply_patch(
     has a target. With `stringify=True`, they are converted even without a target.
     """
     if isinstance(patch.value, list):
-        return _apply_json_patch(items, target, patch)
+        return _apply_json_patch(resources, target, patch)
     if not isinstance(patch.value, dict):
         raise KustomizeError("it is neither an object nor a list of operations")
     if not patch.text("kind") or not patch.text("metadata", "name"):
@@ -65,22 +66,28 @@ def apply_patch(
         patch = stringify_metadata(patch, "labels", "annotations")
 
     if target is None:
-        selected = _find_patch_target(items, Object(patch))
+        selected = [_find_patch_target(resources, Object(patch))]
     else:
-        selected = [item for item in items if matches_target(target, item)]
-    selected_ids = {id(item) for item in selected}
-    changed = [_apply_merge_patch(item, patch, options) if id(item) in selected_ids else item for item in items]
-    return require_unique([item for item in changed if item is not None])
+        selected = [resource for resource in resources if matches_target(target, resource)]
+    selected_ids = {id(resource) for resource in selected}
+
+    remaining = []
+    for resource in resources:
+        if id(resource) not in selected_ids:
+            remaining.append(resource)
+        elif patched := _apply_merge_patch(resource, patch, options):
+            remaining.append(patched)
+    return require_unique(remaining)
 
 
-def require_unique(items: list[Object]) -> list[Object]:
+def require_unique(resources: list[Object]) -> list[Object]:
     """Return the objects unchanged, or raise KustomizeError if two have the same identity."""
     seen = set[Identity]()
-    for item in items:
-        if object_identity(item) in seen:
-            raise KustomizeError(f"two objects become {item}")
-        seen.add(object_identity(item))
-    return items
+    for resource in resources:
+        if object_identity(resource) in seen:
+            raise KustomizeError(f"two objects become {resource}")
+        seen.add(object_identity(resource))
+    return resources
 
 
 def stringify_metadata(root: YamlNode, *fields: str) -> YamlNode:
@@ -92,67 +99,86 @@ def stringify_metadata(root: YamlNode, *fields: str) -> YamlNode:
             metadata[field] = YamlNode(content, metadata[field].place)
     if not metadata:
         return root
-    return YamlNode({**root.value, "metadata": YamlNode(metadata, root.value["metadata"].place)}, root.place)
+    metadata_node = YamlNode(metadata, root.value["metadata"].place)
+    return _with_entry(root, "metadata", metadata_node)
+
+
+def _with_entry(mapping: YamlNode, key: str, value: YamlNode) -> YamlNode:
+    """Return a copy of a YAML mapping in which `key` is set to `value`."""
+    return YamlNode({**mapping.value, key: value}, mapping.place)
 
 
 def _format_scalar(value: Any) -> str:
-    if value is None or isinstance(value, bool):
-        return "null" if value is None else str(value).lower()
+    if value is None:
+        return "null"
+    if isinstance(value, bool):
+        return str(value).lower()
     return str(value)
 
 
-def _apply_json_patch(items: list[Object], target: YamlNode | None, patch: YamlNode) -> list[Object]:
+def _apply_json_patch(resources: list[Object], target: YamlNode | None, patch: YamlNode) -> list[Object]:
     if target is None:
         raise KustomizeError("it is a list of operations, and there is no target")
 
     patched = []
-    for item in items:
-        if matches_target(target, item):
-            root = apply_operations(item.root, patch)
-            patched.append(item.with_root(stringify_metadata(root, "annotations")))
+    for resource in resources:
+        if matches_target(target, resource):
+            root = apply_operations(resource.root, patch)
+            patched.append(resource.with_root(stringify_metadata(root, "annotations")))
         else:
-            patched.append(item)
+            patched.append(resource)
     return patched
 
 
-def _find_patch_target(items: list[Object], patch: Object) -> list[Object]:
+def _find_patch_target(resources: list[Object], patch: Object) -> Object:
     """Return the one object that a patch without a `target` names by its own kind and name. Raises KustomizeError."""
-    matches = [item for item in items if object_identity(patch) in all_identities(item)]
+    matches = [resource for resource in resources if object_identity(patch) in all_identities(resource)]
     if len(matches) == 1:
-        return matches
+        return matches[0]
     if matches:
         raise KustomizeError(f"{len(matches)} objects are meant by {patch}")
 
-    similar = [item for item in items if (item.kind, item.name) == (patch.kind, patch.name)]
+    similar = [resource for resource in resources if (resource.kind, resource.name) == (patch.kind, patch.name)]
     hint = f"; there is {similar[0].root.text('apiVersion')} {similar[0]}" if similar else ""
     raise MissingTarget(f"there is no {patch.root.text('apiVersion')} {patch} to patch{hint}")
 
 
-def _apply_merge_patch(item: Object, patch: YamlNode, options: YamlNode | None) -> Object | None:
+def _apply_merge_patch(resource: Object, patch: YamlNode, options: YamlNode | None) -> Object | None:
     """Return the patched object, or None if the patch deletes it."""
-    allowed = () if options is None else tuple(key for key in ("allowNameChange", "allowKindChange") if options.at(key))
-    root = strategic_merge(item.root, _without_identity(patch, allowed))
+    may_rename = _has_option(options, "allowNameChange")
+    may_change_kind = _has_option(options, "allowKindChange")
+    changes = _without_identity(patch, keep_name=may_rename, keep_kind=may_change_kind)
+
+    root = strategic_merge(resource.root, changes)
     if root is None or not root.value:
         return None
     root = stringify_metadata(root, "annotations")
-    return item.with_root(root) if allowed else Object(root, item.former_names)
+    if may_rename or may_change_kind:
+        # `with_root` records the old name, by which a later patch can still select the object.
+        return resource.with_root(root)
+    return Object(root, resource.former_names)
 
 
-def _without_identity(patch: YamlNode, allowed: tuple[str, ...]) -> YamlNode:
-    """Return the patch without its apiVersion, kind, namespace and name, which only select the object to patch.
+def _has_option(options: YamlNode | None, name: str) -> bool:
+    return options is not None and options.at(name) is not None
 
-    The kind stays if `allowed` contains `allowKindChange`, and the name if it contains `allowNameChange`.
-    """
-    identity_keys = {"apiVersion"} | (set() if "allowKindChange" in allowed else {"kind"})
-    content = {key: node for key, node in patch.value.items() if key not in identity_keys}
-    if metadata := patch.entries("metadata"):
-        names = {"namespace"} | (set() if "allowNameChange" in allowed else {"name"})
-        rest = {key: node for key, node in metadata.items() if key not in names}
-        content["metadata"] = YamlNode(rest, patch.value["metadata"].place)
+
+def _without_identity(patch: YamlNode, *, keep_name: bool, keep_kind: bool) -> YamlNode:
+    """Return the patch without its apiVersion, kind, namespace and name, which only select the object to patch."""
+    content = dict(patch.value)
+    content.pop("apiVersion", None)
+    if not keep_kind:
+        content.pop("kind", None)
+
+    if metadata := dict(patch.entries("metadata")):
+        metadata.pop("namespace", None)
+        if not keep_name:
+            metadata.pop("name", None)
+        content["metadata"] = YamlNode(metadata, content["metadata"].place)
     return YamlNode(content, patch.place)
 
 
-def set_namespace(items: list[Object], namespace: YamlNode) -> tuple[list[Object], list[NamespaceMove]]:
+def set_namespace(resources: list[Object], namespace: YamlNode) -> tuple[list[Object], list[NamespaceMove]]:
     """Apply a kustomization's `namespace` field to the objects.
 
     Return the updated objects, and a NamespaceMove for each one that had specified a different namespace. As in
@@ -160,26 +186,28 @@ def set_namespace(items: list[Object], namespace: YamlNode) -> tuple[list[Object
     same identity.
     """
     result, moves = [], []
-    for item in items:
-        if (item.group, item.kind) == ("", "Namespace"):
-            result.append(item.with_root(_with_metadata(item, "name", namespace)))
-        elif (item.group, item.kind) in CLUSTER_SCOPED:
-            result.append(item)
+    for resource in resources:
+        if (resource.group, resource.kind) == ("", "Namespace"):
+            result.append(resource.with_root(_with_metadata(resource, "name", namespace)))
+        elif (resource.group, resource.kind) in CLUSTER_SCOPED:
+            result.append(resource)
         else:
-            result.append(item.with_root(_with_metadata(item, "namespace", namespace)))
-            if item.namespace not in ("", str(namespace.value)) and item.kind not in CLUSTER_SCOPED_CUSTOM_KINDS:
-                moves.append(NamespaceMove(item, namespace))
+            result.append(resource.with_root(_with_metadata(resource, "namespace", namespace)))
+            had_other_namespace = resource.namespace not in ("", str(namespace.value))
+            if had_other_namespace and resource.kind not in CLUSTER_SCOPED_CUSTOM_KINDS:
+                moves.append(NamespaceMove(resource, namespace))
     return require_unique(result), moves
 
 
-def add_name_affixes(item: Object, prefix: str, suffix: str) -> Object:
-    old = item.root.at("metadata", "name")
-    if item.kind in NEVER_RENAMED_KINDS or old is None:
-        return item
-    return item.with_root(_with_metadata(item, "name", YamlNode(f"{prefix}{old.value}{suffix}", old.place)))
+def add_name_affixes(resource: Object, prefix: str, suffix: str) -> Object:
+    old_name = resource.root.at("metadata", "name")
+    if resource.kind in NEVER_RENAMED_KINDS or old_name is None:
+        return resource
+    new_name = YamlNode(f"{prefix}{old_name.value}{suffix}", old_name.place)
+    return resource.with_root(_with_metadata(resource, "name", new_name))
 
 
-def set_replicas(items: list[Object], replica: YamlNode) -> list[Object]:
+def set_replicas(resources: list[Object], replica: YamlNode) -> list[Object]:
     """Apply one entry of a kustomization's `replicas:` list.
 
     Raises KustomizeError if no object that kustomize can scale has the entry's name. kustomize cannot scale
@@ -187,39 +215,42 @@ def set_replicas(items: list[Object], replica: YamlNode) -> list[Object]:
     """
     name = replica.text("name")
     count = replica.entries().get("count", YamlNode(0, replica.place))
-    selected = [item for item in items if item.kind in SCALABLE_KINDS and _has_had_name(item, name)]
+    selected = [resource for resource in resources if resource.kind in SCALABLE_KINDS and _has_had_name(resource, name)]
     if not selected:
         raise MissingTarget(
             f"`replicas` of {name!r} fits none of {', '.join(sorted(SCALABLE_KINDS))}; patch other kinds"
         )
-    return [_with_replicas(item, count) if item in selected else item for item in items]
+    return [_with_replicas(resource, count) if resource in selected else resource for resource in resources]
 
 
-def _with_replicas(item: Object, count: YamlNode) -> Object:
-    old_spec = item.root.at("spec") or YamlNode({}, item.root.place)
-    spec = YamlNode({**old_spec.value, "replicas": count}, old_spec.place)
-    return Object(YamlNode({**item.root.value, "spec": spec}, item.root.place), item.former_names)
+def _with_replicas(resource: Object, count: YamlNode) -> Object:
+    old_spec = resource.root.at("spec") or YamlNode({}, resource.root.place)
+    spec = _with_entry(old_spec, "replicas", count)
+    return Object(_with_entry(resource.root, "spec", spec), resource.former_names)
 
 
-def _has_had_name(item: Object, name: str) -> bool:
-    return name == item.name or any(name == earlier for _, earlier in item.former_names)
+def _has_had_name(resource: Object, name: str) -> bool:
+    return name == resource.name or any(name == earlier for _, earlier in resource.former_names)
 
 
-def add_labels(item: Object, content: YamlNode) -> Object:
-    for entry in content.items("labels"):
-        item = add_metadata_entries(item, "labels", entry.entries("pairs"))
-    return add_metadata_entries(item, "labels", content.entries("commonLabels"))
+def add_labels(resource: Object, kustomization: YamlNode) -> Object:
+    for entry in kustomization.items("labels"):
+        resource = add_metadata_entries(resource, "labels", entry.entries("pairs"))
+    return add_metadata_entries(resource, "labels", kustomization.entries("commonLabels"))
 
 
-def add_metadata_entries(item: Object, field: str, pairs: dict[str, YamlNode]) -> Object:
+def add_metadata_entries(resource: Object, field: str, pairs: dict[str, YamlNode]) -> Object:
     """Return the object with `pairs` added to a metadata field, which is "labels" or "annotations"."""
     if not pairs:
-        return item
-    old = item.root.entries("metadata", field)
-    return Object(_with_metadata(item, field, YamlNode(old | pairs, item.place("metadata", field))), item.former_names)
+        return resource
+    old_pairs = resource.root.entries("metadata", field)
+    merged = YamlNode(old_pairs | pairs, resource.place("metadata", field))
+    return Object(_with_metadata(resource, field, merged), resource.former_names)
 
 
-def _with_metadata(item: Object, key: str, value: YamlNode) -> YamlNode:
-    old = item.root.at("metadata")
-    metadata = YamlNode({**item.root.entries("metadata"), key: value}, old.place if old else item.root.place)
-    return YamlNode({**item.root.value, "metadata": metadata}, item.root.place)
+def _with_metadata(resource: Object, key: str, value: YamlNode) -> YamlNode:
+    """Return a copy of the object's YAML in which `metadata.<key>` is set to `value`."""
+    old_metadata = resource.root.at("metadata")
+    place = old_metadata.place if old_metadata else resource.root.place
+    entries = resource.root.entries("metadata") | {key: value}
+    return _with_entry(resource.root, "metadata", YamlNode(entries, place))

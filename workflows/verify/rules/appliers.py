@@ -48,15 +48,17 @@ class _Clash(NamedTuple):
 
 def check_forced_namespaces(tree: Tree) -> Iterator[VerifyFinding]:
     """Yield an error for each `namespace:` that moves a checked object, or one of this tool, to another namespace."""
-    relevant = []
+    relevant_moves = []
     for applier in tree.checked_appliers:
         for build in applier.builds:
             for move in build.namespace_moves:
                 if move.item.is_checked_kind or TOOL_NAME in move.item.name:
-                    relevant.append(move)
+                    relevant_moves.append(move)
 
-    for moves in group_pairs((move.namespace.place, move) for move in relevant).values():
-        yield _namespace_finding(moves[0].namespace, list(dict.fromkeys(str(move.item) for move in moves)))
+    moves_by_place = group_pairs((move.namespace.place, move) for move in relevant_moves)
+    for moves in moves_by_place.values():
+        unique_names = list(dict.fromkeys(str(move.item) for move in moves))
+        yield _namespace_finding(moves[0].namespace, unique_names)
 
 
 def _namespace_finding(target: YamlNode, names: list[str]) -> VerifyFinding:
@@ -87,20 +89,23 @@ def check_external_sources(tree: Tree) -> Iterator[VerifyFinding]:
         for item in tree.raw_objects
         if (item.group, item.kind) in UNSUPPORTED_APPLIER_KINDS
     ]
-    sources_by_kind = group_pairs((source.owner.kind, source) for source in (*tree.external_sources, *unsupported))
+    unread_sources = [*tree.external_sources, *unsupported]
+    sources_by_kind = group_pairs((source.owner.kind, source) for source in unread_sources)
     for kind, sources in sources_by_kind.items():
-        first = sources[0]
+        source_to_show = sources[0]
         examples = join_truncated([f"{source.owner.name}: {source.description}" for source in sources])
         text = f"{kind} applies what is not in this tree ({examples}), and verify does not read it"
-        yield make_warning("unread", first.owner, first.node.place, text, next=first.next_command)
+        yield make_warning(
+            "unread", source_to_show.owner, source_to_show.node.place, text, next=source_to_show.next_command
+        )
 
 
 def check_unlisted_manifests(tree: Tree) -> Iterator[VerifyFinding]:
     """Warn about each relevant manifest that lies below a kustomization, but that no kustomization lists."""
-    orphans = set()  # the paths of the pools that no Argo CD or Flux object applies
+    orphan_paths = set()  # the paths of the pools that no Argo CD or Flux object applies
     for applier, item in tree.applied_objects:
         if item.is_pool and not applier.manifest:
-            orphans |= {f"/{item.path}/", f"/{applier.folder}/"}
+            orphan_paths |= {f"/{item.path}/", f"/{applier.folder}/"}
 
     for document in tree.documents:
         path = document.place.path
@@ -111,14 +116,23 @@ def check_unlisted_manifests(tree: Tree) -> Iterator[VerifyFinding]:
         ):
             continue
 
-        nearest = next(folder for folder in folders_above(path, tree.folder) if folder in tree.kustomize_folders)
+        nearest_folder = next(folder for folder in folders_above(path, tree.folder) if folder in tree.kustomize_folders)
         for item in objects_in(document):
-            source_path = (item.root.text("spec", "path") or item.root.text("spec", "source", "path")).strip("./")
-            would_apply_pool = is_applier(item) and any(f"/{source_path}/" in orphan for orphan in orphans)
-            is_relevant = item.is_checked_kind or would_apply_pool
-            if is_relevant and not is_component(tree.sources, nearest):
-                text = f"is in no kustomization, expected in `resources` of {nearest}: it is never applied"
+            is_relevant = item.is_checked_kind or _would_apply_any(item, orphan_paths)
+            if is_relevant and not is_component(tree.sources, nearest_folder):
+                text = f"is in no kustomization, expected in `resources` of {nearest_folder}: it is never applied"
                 yield make_warning("unlisted", item, item.root.place, text)
+
+
+def _would_apply_any(manifest: Object, paths: set[str]) -> bool:
+    """Return whether the manifest is an applier whose source folder is part of one of the paths.
+
+    Each path is enclosed in slashes, so that only whole folder names match.
+    """
+    flux_path = manifest.root.text("spec", "path")
+    argo_cd_path = manifest.root.text("spec", "source", "path")
+    folder = (flux_path or argo_cd_path).strip("./")
+    return is_applier(manifest) and any(f"/{folder}/" in path for path in paths)
 
 
 def check_git_ignored_files(tree: Tree) -> Iterator[VerifyFinding]:
@@ -157,11 +171,13 @@ def check_applied_twice(tree: Tree) -> Iterator[VerifyFinding]:
             continue
 
         key = _destination(applier), applier.object_key(item)
-        first, earlier = seen.setdefault(key, (applier, item))
-        if first is not applier:
-            clashes_by_pair.setdefault((first.identity, applier.identity), []).append(_Clash(first, applier, item))
-        elif earlier is not item and applier.label.startswith("folder "):  # in a kustomization, this is a build error
-            place = earlier.root.place
+        first_applier, first_copy = seen.setdefault(key, (applier, item))
+        if first_applier is not applier:
+            pair = first_applier.identity, applier.identity
+            clashes_by_pair.setdefault(pair, []).append(_Clash(first_applier, applier, item))
+        elif first_copy is not item and applier.label.startswith("folder "):
+            # Only a plain folder needs this finding. In a kustomization, a duplicate is a build error.
+            place = first_copy.root.place
             text = f"is also in {place.path}:{place.line}, must be defined once: the last one applied wins"
             yield make_error("twice", item, item.root.place, text)
 

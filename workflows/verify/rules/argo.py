@@ -15,6 +15,7 @@ EXPORT_COMMAND = "capi-rollout export"
 MUTEXES_PATH = ("spec", "synchronization", "mutexes")
 LEGACY_MUTEX_PATH = ("spec", "synchronization", "mutex")
 LEGACY_WORKER_EVENT = "md-upsert"
+"""The name that older EventSources give to the event of a MachineDeployment change."""
 CLUSTER_PARAMETERS = ("workflow.parameters.clusterNamespace", "workflow.parameters.clusterName}")
 """The texts that a mutex name must contain. The brace keeps `clusterName` from matching `clusterNamespace`."""
 
@@ -26,40 +27,44 @@ def check_mutex(tree: Tree) -> Iterator[VerifyFinding]:
             yield from _check_template_mutex(item)
 
 
-def _check_template_mutex(item: Object) -> Iterator[VerifyFinding]:
-    locks = item.root.items(*MUTEXES_PATH)
-    if item.root.at(*LEGACY_MUTEX_PATH):
+def _check_template_mutex(template: Object) -> Iterator[VerifyFinding]:
+    mutexes = template.root.items(*MUTEXES_PATH)
+    if template.root.at(*LEGACY_MUTEX_PATH):
         text = "the lock is in `mutex`, which Argo Workflows 4 ignores, must be in `mutexes`"
-        yield make_error("lock", item, item.place(*LEGACY_MUTEX_PATH), text, next=EXPORT_COMMAND)
-    elif not locks:
+        yield make_error("lock", template, template.place(*LEGACY_MUTEX_PATH), text, next=EXPORT_COMMAND)
+    elif not mutexes:
         text = "has no synchronization.mutexes, must have one: two runs could roll one cluster at the same time"
-        yield make_error("lock", item, item.place(*MUTEXES_PATH), text, next=EXPORT_COMMAND)
-    elif not any(_is_per_cluster(mutex) for mutex in locks):
-        text = f"the lock's name is {locks[0].text('name')!r}, must hold clusterNamespace and clusterName of the run"
-        yield make_error("lock", item, item.place(*MUTEXES_PATH, 0, "name"), text, next=EXPORT_COMMAND)
-    elif not any(mutex.text("namespace") for mutex in locks):
+        yield make_error("lock", template, template.place(*MUTEXES_PATH), text, next=EXPORT_COMMAND)
+    elif not any(_is_per_cluster(mutex) for mutex in mutexes):
+        text = f"the lock's name is {mutexes[0].text('name')!r}, must hold clusterNamespace and clusterName of the run"
+        yield make_error("lock", template, template.place(*MUTEXES_PATH, 0, "name"), text, next=EXPORT_COMMAND)
+    elif not any(mutex.text("namespace") for mutex in mutexes):
         text = "the lock has no namespace, should have: runs in two namespaces would not share it"
-        yield make_warning("lock", item, item.place(*MUTEXES_PATH, 0), text, next=EXPORT_COMMAND)
+        yield make_warning("lock", template, template.place(*MUTEXES_PATH, 0), text, next=EXPORT_COMMAND)
 
 
-def _is_per_cluster(entry: YamlNode) -> bool:
-    return all(part in entry.text("name").replace(" ", "") for part in CLUSTER_PARAMETERS)
+def _is_per_cluster(mutex: YamlNode) -> bool:
+    return all(part in mutex.text("name").replace(" ", "") for part in CLUSTER_PARAMETERS)
 
 
 def check_worker_triggers(tree: Tree) -> Iterator[VerifyFinding]:
     """Yield an error for each trigger on MachineDeployment changes. Only a control-plane change may start a run."""
-    why = "only the control plane triggers runs; submit a run for a MachineDeployment change"
+    reason = "only the control plane triggers runs; submit a run for a MachineDeployment change"
     for _, item in tree.checked_objects:
         if item.is_a(EVENT_SOURCE) and (event := item.root.at("spec", "resource", LEGACY_WORKER_EVENT)):
-            text = f"has the event {LEGACY_WORKER_EVENT}, must not: {why}"
+            text = f"has the event {LEGACY_WORKER_EVENT}, must not: {reason}"
             yield make_error("md-upsert", item, event.place, text, next=EXPORT_COMMAND)
 
     for applier, item in tree.checked_objects:
-        if item.is_a(SENSOR) and f'"{WORKFLOW_TEMPLATE}"' in json.dumps(item.plain):
-            for entry in item.root.items("spec", "dependencies"):
-                if entry.text("eventName") == LEGACY_WORKER_EVENT or _watches_workers(tree, applier, entry):
-                    text = f"depends on the event {entry.text('eventName')}, must not: {why}"
-                    yield make_error("md-upsert", item, entry.place, text, next=EXPORT_COMMAND)
+        if item.is_a(SENSOR) and _mentions_rollout_template(item):
+            for dependency in item.root.items("spec", "dependencies"):
+                if dependency.text("eventName") == LEGACY_WORKER_EVENT or _watches_workers(tree, applier, dependency):
+                    text = f"depends on the event {dependency.text('eventName')}, must not: {reason}"
+                    yield make_error("md-upsert", item, dependency.place, text, next=EXPORT_COMMAND)
+
+
+def _mentions_rollout_template(sensor: Object) -> bool:
+    return f'"{WORKFLOW_TEMPLATE}"' in json.dumps(sensor.plain)
 
 
 def _watches_workers(tree: Tree, applier: Applier, dependency: YamlNode) -> bool:

@@ -15,8 +15,17 @@ from workflows.verify.edits.values import has_placeholder
 from workflows.verify.objects import MACHINE_KIND_BY_HOST, Object, may_be_same_namespace
 from workflows.verify.rules import topology
 from workflows.verify.rules.losses import is_same_cluster
-from workflows.verify.rules.references import TEMPLATE_SPEC_PATH, class_template_refs, list_references
+from workflows.verify.rules.references import (
+    NO_WORKER_CLASS,
+    TEMPLATE_SPEC_PATH,
+    TemplateReference,
+    class_template_refs,
+    list_references,
+)
 from workflows.verify.tree import AppliedObject, Tree
+
+_MAX_REPLICA_DIGITS = 9
+"""More digits than any real pool needs. The rest is cut off, because `int` rejects a very long number."""
 
 
 class PoolNeed(NamedTuple):
@@ -62,22 +71,22 @@ class HostDemand(NamedTuple):
         return f"the {format_count(self.machine_count, 'machine')} of {join_truncated(pool_names)}"
 
 
-def find_pools_and_hosts(tree: Tree, applied: AppliedObject) -> tuple[list[PoolNeed], list[Object]]:
+def find_pools_and_hosts(tree: Tree, applied_host: AppliedObject) -> tuple[list[PoolNeed], list[Object]]:
     """Return the pools that compete for the given host, and all hosts of the same kind and namespace."""
-    applier, host = applied
+    applier, host = applied_host
     is_cluster_scoped = host.kind == "Server"
     namespace = host.namespace or applier.namespace
 
     pools = []
     hosts = []
-    for owner, item in tree.applied_objects:
-        if not owner.is_deployed or not is_same_cluster(applier, owner):
+    for other_applier, manifest in tree.applied_objects:
+        if not other_applier.is_deployed or not is_same_cluster(applier, other_applier):
             continue
-        if is_cluster_scoped or may_be_same_namespace(item.namespace or owner.namespace, namespace):
+        if is_cluster_scoped or may_be_same_namespace(manifest.namespace or other_applier.namespace, namespace):
             machine_kind = MACHINE_KIND_BY_HOST[host.group, host.kind]
-            pools += [pool for pool in _find_pools(tree, (owner, item), machine_kind) if pool.size]
-            if (item.group, item.kind) == (host.group, host.kind):
-                hosts.append(item)
+            pools += [pool for pool in _find_pools(tree, (other_applier, manifest), machine_kind) if pool.size]
+            if (manifest.group, manifest.kind) == (host.group, host.kind):
+                hosts.append(manifest)
     return pools, hosts
 
 
@@ -87,39 +96,58 @@ def compute_demands(pools: Sequence[PoolNeed], hosts: Sequence[Object]) -> Itera
     For example, if pool A selects the hosts 1 to 4 and pool B only 1 and 2, then A's four hosts must hold the machines
     of both pools, and B's two hosts those of B.
     """
-    selections = []
-    for pool in pools:
-        selections.append({host.name for host in hosts if pool.can_use_host(host)})
-
-    for names in selections:
-        confined = []
+    selections = [_select_hosts(pool, hosts) for pool in pools]
+    for host_names in selections:
+        confined_pools = []
         for pool, selection in zip(pools, selections, strict=True):
-            # A pool that selects no host of the tree may have hosts that are labelled elsewhere.
-            if selection <= names and (selection or not names):
-                confined.append(pool)
-        yield HostDemand(confined, names)
+            if _is_confined_to(selection, host_names):
+                confined_pools.append(pool)
+        yield HostDemand(confined_pools, host_names)
     yield HostDemand(list(pools), {host.name for host in hosts})
+
+
+def _select_hosts(pool: PoolNeed, hosts: Sequence[Object]) -> set[str]:
+    return {host.name for host in hosts if pool.can_use_host(host)}
+
+
+def _is_confined_to(selection: set[str], host_names: set[str]) -> bool:
+    """Return whether a pool that selects the hosts in `selection` has to fit on `host_names`."""
+    if host_names and not selection:
+        # The pool selects no host in git. Its hosts may be labelled elsewhere, and need not be these.
+        return False
+    return selection.issubset(host_names)
 
 
 def _find_pools(tree: Tree, applied: AppliedObject, machine_kind: str) -> Iterator[PoolNeed]:
     """Yield each pool that the object defines on hosts for `machine_kind`."""
-    applier, item = applied
-    if item.is_a(CLUSTER) and (cluster_class := topology.find_cluster_class(tree, applier, item)):
-        # A ClusterClass keys its templates by (worker class, role). For the control plane, the class is empty.
-        control_plane_size = item.root.text(*topology.TOPOLOGY_PATH, "controlPlane", "replicas")
-        sizes = [(("", "machineInfrastructure"), control_plane_size)]
-        for pool in topology.list_worker_pools(item):
-            sizes.append(((pool.text("class"), "infrastructure"), pool.text("replicas")))
-
-        templates = class_template_refs(cluster_class)
-        references = [(templates[role], size) for role, size in sizes if role in templates]
-    elif item.is_a(CLUSTER) or item.is_pool or item.is_machine_kind:
-        references = [(reference, item.root.text("spec", "replicas")) for reference in list_references(item)]
-    else:
-        return
-
-    for reference, size in references:
+    applier, manifest = applied
+    for reference, replicas in _list_sized_references(tree, applied):
         if reference.kind.removesuffix("Template") == machine_kind:
-            # Nine digits are enough, and `int` rejects a very long number.
-            replicas = int(size[:9]) if size.isdecimal() else 1
-            yield PoolNeed(item.name, replicas, template=topology.find_target(tree, applier, reference))
+            template = topology.find_target(tree, applier, reference)
+            yield PoolNeed(manifest.name, _parse_replicas(replicas), template)
+
+
+def _list_sized_references(tree: Tree, applied: AppliedObject) -> Iterator[tuple[TemplateReference, str]]:
+    """Yield the references of the object's pools, each with the text of its pool's `replicas`."""
+    applier, manifest = applied
+    cluster_class = None
+    if manifest.is_a(CLUSTER):
+        cluster_class = topology.find_cluster_class(tree, applier, manifest)
+
+    if cluster_class:
+        references = class_template_refs(cluster_class)
+        if reference := references.get((NO_WORKER_CLASS, "machineInfrastructure")):
+            yield reference, manifest.root.text(*topology.TOPOLOGY_PATH, "controlPlane", "replicas")
+        for pool in topology.list_worker_pools(manifest):
+            if reference := references.get((pool.text("class"), "infrastructure")):
+                yield reference, pool.text("replicas")
+    elif manifest.is_a(CLUSTER) or manifest.is_pool or manifest.is_machine_kind:
+        for reference in list_references(manifest):
+            yield reference, manifest.root.text("spec", "replicas")
+
+
+def _parse_replicas(text: str) -> int:
+    """Return a pool's size. If `replicas` is absent or a placeholder, assume Cluster API's default of one."""
+    if not text.isdecimal():
+        return 1
+    return int(text[:_MAX_REPLICA_DIGITS])

@@ -65,10 +65,11 @@ def check_template_edits(tree: Tree, before: Tree, since: str) -> Iterator[Verif
             yield make_warning("immutable", item, place, text, next=git_diff_command(since, place))
 
 
-def _explain_rejection(item: Object, old: Object, path: FieldPath, since: str) -> str:
+def _explain_rejection(template: Object, old: Object, path: FieldPath, since: str) -> str:
     """Return the message for a forbidden edit. Arguments that were only reordered need no new template."""
-    if item.kind in KUBEADM_CONFIG_PATHS:
-        changed_arguments = find_changed_arguments(comparable_spec(item, old), comparable_spec(old), path[1:])
+    if template.kind in KUBEADM_CONFIG_PATHS:
+        path_in_spec = path[1:]
+        changed_arguments = find_changed_arguments(comparable_spec(template, old), comparable_spec(old), path_in_spec)
         if not changed_arguments:
             return f"{describe_reordering(path, old.version)}, or the API server rejects the template"
     return (
@@ -78,17 +79,17 @@ def _explain_rejection(item: Object, old: Object, path: FieldPath, since: str) -
 
 
 def is_immutable(item: Object) -> bool:
-    return (
-        any(map(item.is_a, IMMUTABLE_TEMPLATE_KINDS)) or item.is_machine_template or item.kind == METAL3_DATA_TEMPLATE
-    )
+    if any(item.is_a(kind) for kind in IMMUTABLE_TEMPLATE_KINDS):
+        return True
+    return item.is_machine_template or item.kind == METAL3_DATA_TEMPLATE
 
 
-def find_forbidden_edits(item: Object, old: Object) -> list[FieldPath]:
+def find_forbidden_edits(template: Object, old: Object) -> list[FieldPath]:
     """Return the changed fields of a template that must not change."""
-    if not is_immutable(item):
+    if not is_immutable(template):
         return []
-    allowed = (TEMPLATE_METADATA_PATH, *MUTABLE_FIELDS.get(item.kind, ()))
-    return [path for path in find_template_edits(item, old) if not format_field_path(path).startswith(allowed)]
+    allowed = (TEMPLATE_METADATA_PATH, *MUTABLE_FIELDS.get(template.kind, ()))
+    return [path for path in find_template_edits(template, old) if not format_field_path(path).startswith(allowed)]
 
 
 def find_template_edits(template: Object, old: Object) -> list[FieldPath]:
@@ -96,31 +97,40 @@ def find_template_edits(template: Object, old: Object) -> list[FieldPath]:
     return list(find_differences(comparable_spec(template, old), comparable_spec(old), ("spec",)))
 
 
-def _is_real_difference(item: Object, old: Object, path: FieldPath) -> bool:
+def _is_real_difference(template: Object, old: Object, path: FieldPath) -> bool:
     """Return whether two differently written values certainly differ for the provider's webhook too.
 
     The webhook compares Go values in one API version. To it, `60s` may equal `1m`, and `false` an absent field.
     """
-    if item.kind in KUBEADM_CONFIG_PATHS:
-        config_path = format_field_path(("spec", *KUBEADM_CONFIG_PATHS[item.kind]))
+    if template.kind in KUBEADM_CONFIG_PATHS:
+        config_path = format_field_path(("spec", *KUBEADM_CONFIG_PATHS[template.kind]))
         if format_field_path(path).startswith(config_path):
             return True  # a kubeadm configuration was already normalized for the comparison
 
-    value = value_at(item.plain, *path)
+    value = value_at(template.plain, *path)
     old_value = value_at(old.plain, *path)
     if isinstance(value, str) and isinstance(old_value, str):
-        same_group = path[-1] == "apiVersion" and value.rpartition("/")[0] == old_value.rpartition("/")[0]
+        same_group = path[-1] == "apiVersion" and _api_group(value) == _api_group(old_value)
         if same_group or normalize_duration(value) == normalize_duration(old_value):
             return False
 
-    if item.version != old.version:  # a field may have moved, or changed its shape
+    if template.version != old.version:  # a field may have moved, or changed its shape
         return isinstance(value, str | int) and type(value) is type(old_value)
-    return item.kind == TALOS_CONFIG_TEMPLATE.name or not (_is_zero(value) and _is_zero(old_value))
+    if template.kind == TALOS_CONFIG_TEMPLATE.name:
+        return True
+    are_both_zero = _is_zero(value) and _is_zero(old_value)
+    return not are_both_zero
+
+
+def _api_group(api_version: str) -> str:
+    return api_version.rpartition("/")[0]
 
 
 def _is_zero(value: object) -> bool:
     """Return whether Go would read this as a zero value, such as `false`, `0s` or a mapping of such values."""
-    return all(map(_is_zero, value.values())) if isinstance(value, dict) else not normalize_duration(value)
+    if isinstance(value, dict):
+        return all(_is_zero(child) for child in value.values())
+    return not normalize_duration(value)
 
 
 def git_diff_command(since: str, place: SourceLocation) -> str:
@@ -149,18 +159,18 @@ def _pair_objects(tree: Tree, before: Tree) -> Iterator[ObjectChange]:
     """
     earlier = dict(_with_unique_keys(before))
     current = dict(_with_unique_keys(tree))
-    subjects = set(tree.checked_appliers)
+    checked_appliers = set(tree.checked_appliers)
 
     removed: dict[tuple[str, str, str], list[AppliedObject]] = {}
-    for location, (applier, item) in earlier.items():
-        if location not in current:
+    for key, (applier, item) in earlier.items():
+        if key not in current:
             removed.setdefault((item.group, item.kind, item.name), []).append((applier, item))
 
-    for location, (applier, item) in current.items():
-        if applier not in subjects:
+    for key, (applier, item) in current.items():
+        if applier not in checked_appliers:
             continue
         same_name = removed.get((item.group, item.kind, item.name), [])
-        if old := earlier.get(location) or _find_moved_object(applier, item, same_name):
+        if old := earlier.get(key) or _find_moved_object(applier, item, same_name):
             yield ObjectChange((applier, item), old)
 
 

@@ -37,7 +37,10 @@ class TopologyCluster:
         """Return the pool's `failureDomain`, or else that of its class. The node's value is None if neither has one."""
         cluster_class = topology.find_cluster_class(self.tree, self.applier, self.cluster)
         pool_class = topology.find_pool_class(cluster_class, pool)
-        return pool.at("failureDomain") or (pool_class and pool_class.at("failureDomain")) or YamlNode(None, pool.place)
+        for settings in (pool, pool_class):
+            if settings and (domain := settings.at("failureDomain")):
+                return domain
+        return YamlNode(None, pool.place)
 
     def find_template(self, pool: YamlNode, role: str) -> tuple[TemplateReference | None, Object | None]:
         """Return the ClusterClass's reference to a pool's template, and the template itself.
@@ -45,31 +48,37 @@ class TopologyCluster:
         Either is None if it is not found in the repository.
         """
         cluster_class = topology.find_cluster_class(self.tree, self.applier, self.cluster)
-        reference = class_template_refs(cluster_class).get((pool.text("class"), role)) if cluster_class else None
-        return reference, topology.find_target(self.tree, self.applier, reference) if reference else None
+        if cluster_class is None:
+            return None, None
+        reference = class_template_refs(cluster_class).get((pool.text("class"), role))
+        if reference is None:
+            return None, None
+        return reference, topology.find_target(self.tree, self.applier, reference)
 
 
 def find_rolling_pools(after: TopologyCluster, before: TopologyCluster) -> Iterator[tuple[Object, SourceLocation]]:
     """Yield each pool that the commit rolls out, with the file and line of the change that causes the rollout."""
     old_pools = topology.list_worker_pools(before.cluster)
-    earlier = {pool.text("name"): pool for pool in old_pools if pool.text("replicas") != "0"}
+    old_by_name = {pool.text("name"): pool for pool in old_pools if pool.text("replicas") != "0"}
     for pool in topology.list_worker_pools(after.cluster):
-        old = earlier.get(pool.text("name"))
-        if not old or pool.text("replicas") == "0":
+        old_pool = old_by_name.get(pool.text("name"))
+        if not old_pool or pool.text("replicas") == "0":
             continue
-        if place := next(_find_rollout_causes(after, pool, before, old), None):
-            yield topology.make_deployment(after.cluster, pool, YamlNode(None, pool.place)), place
+        if place := next(_find_rollout_causes(after, pool, before, old_pool), None):
+            default_strategy = YamlNode(None, pool.place)
+            yield topology.make_deployment(after.cluster, pool, default_strategy), place
 
 
 def _find_rollout_causes(
-    after: TopologyCluster, pool: YamlNode, before: TopologyCluster, old: YamlNode
+    after: TopologyCluster, pool: YamlNode, before: TopologyCluster, old_pool: YamlNode
 ) -> Iterator[SourceLocation]:
     """Yield the file and line of each change that starts a rollout of the pool."""
-    if pool.text("rollout", "after") not in ("", old.text("rollout", "after")):
+    rollout_time = pool.text("rollout", "after")
+    if rollout_time and rollout_time != old_pool.text("rollout", "after"):
         yield pool.find_nearest("rollout", "after")[0].place
 
     domain = after.failure_domain(pool)
-    if domain.value != before.failure_domain(old).value:
+    if domain.value != before.failure_domain(old_pool).value:
         yield domain.place
 
     concurrency = after.cluster.annotation(CONCURRENCY_ANNOTATION)
@@ -79,7 +88,7 @@ def _find_rollout_causes(
 
     for role in ("bootstrap", "infrastructure"):
         reference, template = after.find_template(pool, role)
-        old_reference, old_template = before.find_template(old, role)
+        old_reference, old_template = before.find_template(old_pool, role)
         yield from _find_template_change(reference, template, old_reference, old_template)
 
 
@@ -87,7 +96,7 @@ def _find_template_change(
     reference: TemplateReference | None,
     template: Object | None,
     old_reference: TemplateReference | None,
-    old: Object | None,
+    old_template: Object | None,
 ) -> Iterator[SourceLocation]:
     """Yield the file and line of a change to a ClusterClass template, if that change rolls out the pool.
 
@@ -98,11 +107,11 @@ def _find_template_change(
         return
 
     renamed = (reference.kind, reference.name) != (old_reference.kind, old_reference.name)
-    if template is None or old is None:
+    if template is None or old_template is None:
         if renamed:
             yield reference.place
-    elif paths := find_template_edits(template, old):
+    elif paths := find_template_edits(template, old_template):
         if renamed:
             yield reference.place
-        elif not find_forbidden_edits(template, old):  # a rejected change starts no rollout
+        elif not find_forbidden_edits(template, old_template):  # a rejected change starts no rollout
             yield template.place(*paths[0])

@@ -27,7 +27,8 @@ def check_config_loads(tree: Tree) -> Iterator[VerifyFinding]:
         try:
             # Check the patch files first. Given a path such as ../../secret, the loader would read a file outside
             # the repository and quote it in its error.
-            if problems := list(_check_patch_files(tree, read_document(Path(path)))):
+            config = read_document(Path(path))
+            if problems := list(_check_patch_files(tree, config)):
                 yield from problems
             else:
                 as_exportable_site(load(path, for_export=True))
@@ -57,7 +58,8 @@ def _check_patch_files(tree: Tree, config: YamlNode) -> Iterator[VerifyFinding]:
             continue
         path = str(folder / entry.text("file"))
         try:
-            if "\0" in path or tree.sources.files.read_text(path) is None:
+            is_invalid_path = "\0" in path  # no file name can contain a NUL character
+            if is_invalid_path or tree.sources.files.read_text(path) is None:
                 text = f"the patch {path} is not a file of this tree"
                 yield make_error("malformed", "config file", entry.place, text)
         except UnreadableFile as error:

@@ -50,69 +50,71 @@ MACHINE_LABELS_PATH = ("spec", "template", "metadata", "labels")
 
 def check_immutable_fields(tree: Tree, before: Tree, since: str) -> Iterator[VerifyFinding]:
     """Yield an error for each immutable field that has changed since the commit `since`."""
-    for (_, item), (_, old) in pair_with_earlier(tree, before):
+    for (_, new), (_, old) in pair_with_earlier(tree, before):
         violations = (
-            *_rejected_edits(item, old, since),
-            *_changed_template_kinds(item, old, since),
-            *_orphaning_selectors(item, old),
+            *_rejected_edits(new, old, since),
+            *_changed_template_kinds(new, old, since),
+            *_orphaning_selectors(new, old),
         )
         for place, text in violations:
-            yield make_error("immutable", item, place, text, next=git_diff_command(since, place))
+            yield make_error("immutable", new, place, text, next=git_diff_command(since, place))
 
 
-def _rejected_edits(item: Object, old: Object, since: str) -> Iterator[tuple[SourceLocation, str]]:
+def _rejected_edits(new: Object, old: Object, since: str) -> Iterator[tuple[SourceLocation, str]]:
     """Yield a location and message for each edit of an immutable field, and for a topology added to a Cluster."""
     for rule in IMMUTABLE_FIELDS:
-        if not item.is_a(rule.kind) or rule.version not in ("", item.version):
+        if not new.is_a(rule.kind):
+            continue
+        if rule.version and rule.version != new.version:
             continue
         old_node = old.root.at(*rule.field)
         if old_node is None:
             continue
 
-        node = item.root.at(*rule.field)
+        node = new.root.at(*rule.field)
         name = ".".join(rule.field)
-        place = item.place(*rule.field)
+        place = new.place(*rule.field)
         if rule.may_change and node is None:
             yield place, f"{name} has been removed since {since}, must stay: the API server refuses that"
         elif not rule.may_change and node and node.value != old_node.value:
             yield place, f"{name} differs from {since}, must not: the API server refuses that; give it a new name"
 
-    topology = item.root.at("spec", "topology")
-    is_new_topology = item.is_a(CLUSTER) and not old.root.at("spec", "topology")
-    if topology and is_new_topology and not item.annotation(ALLOW_TOPOLOGY_ANNOTATION):
+    topology = new.root.at("spec", "topology")
+    was_classless_cluster = new.is_a(CLUSTER) and not old.root.at("spec", "topology")
+    if topology and was_classless_cluster and not new.annotation(ALLOW_TOPOLOGY_ANNOTATION):
         text = f"spec.topology is new since {since}, must not be: the API server refuses it for a Cluster that exists"
         yield topology.place, text
 
 
-def _changed_template_kinds(item: Object, old: Object, since: str) -> Iterator[tuple[SourceLocation, str]]:
+def _changed_template_kinds(new: Object, old: Object, since: str) -> Iterator[tuple[SourceLocation, str]]:
     """Yield a location and message for each ClusterClass template reference whose kind changed.
 
     Cluster API allows that only for bootstrap templates (ClusterClassesAreCompatible).
     """
-    if not item.is_a(CLUSTER_CLASS):
+    if not new.is_a(CLUSTER_CLASS):
         return
 
     old_references = class_template_refs(old)
-    for (pool_class, role), reference in class_template_refs(item).items():
+    for (pool_class, role), reference in class_template_refs(new).items():
         earlier = old_references.get((pool_class, role), reference)
         if role != "bootstrap" and (earlier.group, earlier.kind) != (reference.group, reference.kind):
             change = f"refers to a {reference.kind}, to a {earlier.kind} at {since}"
             yield reference.place, f"{change}, must not: the API server refuses that; make another ClusterClass"
 
 
-def _orphaning_selectors(item: Object, old: Object) -> Iterator[tuple[SourceLocation, str]]:
+def _orphaning_selectors(new: Object, old: Object) -> Iterator[tuple[SourceLocation, str]]:
     """Yield a location and message for each new MachineDeployment selector label that its existing machines lack.
 
     No webhook rejects such a change, but the machines keep their old labels.
     """
-    if not item.is_a(MACHINE_DEPLOYMENT):
+    if not new.is_a(MACHINE_DEPLOYMENT):
         return
 
     machine_labels = {CLUSTER_LABEL: old.root.text("spec", "clusterName"), DEPLOYMENT_LABEL: old.name}
     for source in (old.root.entries(*MACHINE_LABELS_PATH), old.root.entries(*SELECTOR_PATH)):
         machine_labels |= {key: str(node.value) for key, node in source.items()}
 
-    for key, node in item.root.entries(*SELECTOR_PATH).items():
+    for key, node in new.root.entries(*SELECTOR_PATH).items():
         if machine_labels.get(key) != str(node.value):
             text = (
                 f"spec.selector asks for {key}, which its machines do not have, must not: "

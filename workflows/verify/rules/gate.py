@@ -32,64 +32,67 @@ from workflows.verify.objects import Object, may_be_same_namespace
 from workflows.verify.rules import topology
 from workflows.verify.rules.exempt import find_run_parameters
 from workflows.verify.rules.pairs import find_cluster_name
-from workflows.verify.rules.references import class_template_refs, resolve_references
+from workflows.verify.rules.references import NO_WORKER_CLASS, class_template_refs, resolve_references
 from workflows.verify.tree import CLUSTERCTL_VARIABLE, Tree, name_of
 
 
 def check_gate_coverage(tree: Tree) -> Iterator[VerifyFinding]:
     """Yield an error for each pool that its cluster's gate should hold, but does not."""
-    for applier, item in tree.checked_objects:
-        for gap in find_gaps(tree, applier, item):
+    for applier, manifest in tree.checked_objects:
+        for gap in find_gaps(tree, applier, manifest):
             if gap.is_fault:
                 command = ""
-                if entry := _find_config_entry(tree, applier, item):
+                if entry := _find_config_entry(tree, applier, manifest):
                     command = f"{edit_command(entry.node.place)} && {export_command(entry.node.place.path)}"
-                subject = gap.pool if item.is_a(CLUSTER) else "it"
+                subject = gap.pool if manifest.is_a(CLUSTER) else "it"
                 text = f"the gate does not hold {subject}: {gap.cause}; {gap.fix}"
-                yield make_error("gate", item, item.place("kind"), text, next=command)
+                yield make_error("gate", manifest, manifest.place("kind"), text, next=command)
 
 
-def is_gated(tree: Tree, applier: Applier, item: Object) -> bool:
+def is_gated(tree: Tree, applier: Applier, manifest: Object) -> bool:
     """Return whether the tree applies a gate for a Cluster or a pool, and nothing in it defeats that gate."""
-    return bool(_find_binding(tree, applier, item)) and not any(gap.is_fault for gap in find_gaps(tree, applier, item))
+    if _find_binding(tree, applier, manifest) is None:
+        return False
+    return not any(gap.is_fault for gap in find_gaps(tree, applier, manifest))
 
 
-def find_gaps(tree: Tree, applier: Applier, item: Object) -> Iterator[Gap]:
+def find_gaps(tree: Tree, applier: Applier, manifest: Object) -> Iterator[Gap]:
     """Yield the gaps of the pools that a manifest defines. A cluster in watch mode has none."""
-    pools = list(_find_pools(tree, applier, item))
+    pools = list(_find_pools(tree, applier, manifest))
     if not pools:
         return
-    evidence = _collect_evidence(tree, applier, item)
+    evidence = _collect_evidence(tree, applier, manifest)
     if evidence is None:
         return
 
-    if item.is_a(CLUSTER) and evidence.exempt:  # the topology controller appends a random suffix to a pool's name
+    if manifest.is_a(CLUSTER) and evidence.exempt:  # the topology controller appends a random suffix to a pool's name
         without_suffix = [key.rpartition("-")[0] for key in evidence.exempt]
         evidence = replace(evidence, exempt=(*evidence.exempt, *without_suffix))
 
     for pool in pools:
-        controllers = tuple(_find_controllers(tree, applier, item, pool))
+        controllers = tuple(_find_controllers(tree, applier, manifest, pool))
         if gap := find_gap(pool, replace(evidence, controllers=controllers)):
             yield gap
 
 
-def _find_pools(tree: Tree, applier: Applier, item: Object) -> Iterator[GatedPool]:
+def _find_pools(tree: Tree, applier: Applier, manifest: Object) -> Iterator[GatedPool]:
     """Yield the pools that a manifest defines: the object itself, or those that a Cluster describes."""
-    if item.is_control_plane:
-        yield _describe_control_plane(item.kind, item.name, item.version)
-    elif item.is_machine_kind:
-        yield GatedPool(item.kind, item.name, Scope.WORKERS)
-    elif item.is_a(CLUSTER):
-        yield from _control_plane_without_manifest(tree, applier, item)
+    if manifest.is_control_plane:
+        yield _describe_control_plane(manifest.kind, manifest.name, manifest.version)
+    elif manifest.is_machine_kind:
+        yield GatedPool(manifest.kind, manifest.name, Scope.WORKERS)
+    elif manifest.is_a(CLUSTER):
+        yield from _control_plane_without_manifest(tree, applier, manifest)
         for kind, key in ((MACHINE_DEPLOYMENT.name, "machineDeployments"), ("MachinePool", "machinePools")):
-            for pool in item.root.items(*topology.TOPOLOGY_PATH, "workers", key):
-                yield GatedPool(kind, f"{item.name}-{pool.text('name')}", Scope.WORKERS)
+            for pool in manifest.root.items(*topology.TOPOLOGY_PATH, "workers", key):
+                yield GatedPool(kind, f"{manifest.name}-{pool.text('name')}", Scope.WORKERS)
 
 
 def _control_plane_without_manifest(tree: Tree, applier: Applier, cluster: Object) -> Iterator[GatedPool]:
     """Yield a Cluster's control plane if it has no manifest of its own, as when a ClusterClass creates it."""
     cluster_class = topology.find_cluster_class(tree, applier, cluster)
-    if cluster_class and (reference := class_template_refs(cluster_class).get(("", "controlPlane"))):
+    references = class_template_refs(cluster_class) if cluster_class else {}
+    if reference := references.get((NO_WORKER_CLASS, "controlPlane")):
         template = topology.find_target(tree, applier, reference)
         kind = reference.kind.removesuffix("Template")
         version = template.version if template else ""
@@ -117,23 +120,27 @@ def _describe_control_plane(kind: str, name: str, version: str) -> GatedPool:
     return GatedPool(kind, name, Scope.CONTROL_PLANE, tuple(dict.fromkeys(providers)))
 
 
-def _collect_evidence(tree: Tree, applier: Applier, item: Object) -> GateEvidence | None:
+def _collect_evidence(tree: Tree, applier: Applier, manifest: Object) -> GateEvidence | None:
     """Return what the tree shows of the gate of the object's cluster, or None if there is no gate to check."""
-    binding = _find_binding(tree, applier, item)
-    entry = _find_config_entry(tree, applier, item)
+    binding = _find_binding(tree, applier, manifest)
+    entry = _find_config_entry(tree, applier, manifest)
 
     evidence = GateEvidence()
     if entry:
         provider = entry.setting("controlPlaneProvider")
-        evidence = GateEvidence(configured_providers=(provider.text() if provider else registry.DEFAULT_PROVIDER,))
-    if binding is None:  # the gate may be applied from elsewhere
-        return evidence if entry and not entry.is_enabled("exempt", "controlPlane") else None
+        provider_name = provider.text() if provider else registry.DEFAULT_PROVIDER
+        evidence = GateEvidence(configured_providers=(provider_name,))
+    if binding is None:
+        if not entry or entry.is_enabled("exempt", "controlPlane"):
+            return None
+        return evidence  # the gate may be applied from elsewhere
 
-    cluster = find_cluster_name(tree, (applier, item))
+    cluster = find_cluster_name(tree, (applier, manifest))
     namespace = binding.root.text("spec", "paramRef", "namespace")
-    if values := find_run_parameters(tree, applier, namespace, cluster):
-        configured = (*evidence.configured_providers, values.get("controlPlaneProvider", registry.DEFAULT_PROVIDER))
-        exempt = tuple(filter(None, values.get("exempt", "").split(",")))
+    if parameters := find_run_parameters(tree, applier, namespace, cluster):
+        run_provider = parameters.get("controlPlaneProvider", registry.DEFAULT_PROVIDER)
+        configured = (*evidence.configured_providers, run_provider)
+        exempt = tuple(filter(None, parameters.get("exempt", "").split(",")))
         evidence = GateEvidence(configured_providers=configured, exempt=exempt)
 
     for policy in _find_objects(tree, applier, POLICY.name, binding.root.text("spec", "policyName")):
@@ -150,7 +157,8 @@ def explain_inactive_binding(tree: Tree, applier: Applier, binding: Object) -> s
         return f"{binding} lacks the action Deny"
     if not _find_objects(tree, applier, POLICY.name, policy):
         return f"{POLICY.name} {policy} is not applied"
-    if any(item.label(GATE_LABEL) == GATE_DISABLED for item in _find_objects(tree, applier, "Namespace", namespace)):
+    namespace_manifests = _find_objects(tree, applier, "Namespace", namespace)
+    if any(manifest.label(GATE_LABEL) == GATE_DISABLED for manifest in namespace_manifests):
         return f"Namespace {namespace} has the label {GATE_LABEL}={GATE_DISABLED}"
     return ""
 
@@ -161,26 +169,28 @@ def bound_permit_name(item: Object) -> str:
     return item.root.text("spec", "paramRef", "name") if is_gate else ""
 
 
-def _find_binding(tree: Tree, applier: Applier, item: Object) -> Object | None:
+def _find_binding(tree: Tree, applier: Applier, manifest: Object) -> Object | None:
     """Return the ValidatingAdmissionPolicyBinding of the gate of the object's cluster, or None."""
-    permit = permit_name(find_cluster_name(tree, (applier, item)))
+    permit = permit_name(find_cluster_name(tree, (applier, manifest)))
     for owner, binding in tree.index_visible_objects(applier, bound_permit_name).get(permit, []):
         namespace = binding.root.text("spec", "paramRef", "namespace")
-        is_same_namespace = may_be_same_namespace(namespace, item.namespace or applier.namespace)
+        is_same_namespace = may_be_same_namespace(namespace, manifest.namespace or applier.namespace)
         if owner.destination == applier.destination and is_same_namespace:
             return binding
     return None
 
 
-def _find_config_entry(tree: Tree, applier: Applier, item: Object) -> ClusterEntry | None:
+def _find_config_entry(tree: Tree, applier: Applier, manifest: Object) -> ClusterEntry | None:
     """Return the cluster's entry in the config file, if it sets `enforce`.
 
     Return None if several entries match, because any of them may belong to another management cluster.
     """
-    candidates = tree.cluster_entries.get(find_cluster_name(tree, (applier, item)), [])
-    namespace = item.namespace or applier.namespace
+    candidates = tree.cluster_entries.get(find_cluster_name(tree, (applier, manifest)), [])
+    namespace = manifest.namespace or applier.namespace
     entries = [entry for entry in candidates if may_be_same_namespace(entry.namespace, namespace)]
-    return entries[0] if len(entries) == 1 and entries[0].is_enabled("enforce") else None
+    if len(entries) == 1 and entries[0].is_enabled("enforce"):
+        return entries[0]
+    return None
 
 
 def _find_objects(tree: Tree, applier: Applier, kind: str, name: str) -> list[Object]:
@@ -196,7 +206,8 @@ def _find_controllers(tree: Tree, applier: Applier, item: Object, pool: GatedPoo
 
     for provider in _find_objects(tree, applier, "ControlPlaneProvider", adapter.provider):
         version = provider.root.text("spec", "version")
-        yield ProviderController(str(provider), parse_image_version(f":{version}"), service_account="")
+        image_tag = f":{version}"
+        yield ProviderController(str(provider), parse_image_version(image_tag), service_account="")
 
     for owner, deployment in tree.index_visible_objects(applier, _provider_image).get(adapter.image, []):
         if owner.destination != applier.destination:
@@ -210,6 +221,8 @@ def _find_controllers(tree: Tree, applier: Applier, item: Object, pool: GatedPoo
 
 def _provider_image(item: Object) -> str:
     """Return the name of the control-plane provider image that a Deployment runs. Empty for any other object."""
-    containers = item.root.items("spec", "template", "spec", "containers") if item.kind == "Deployment" else []
+    if item.kind != "Deployment":
+        return ""
+    containers = item.root.items("spec", "template", "spec", "containers")
     images = " ".join(container.text("image") for container in containers)
     return next((adapter.image for adapter in registry.ADAPTERS if adapter.image in images), "")

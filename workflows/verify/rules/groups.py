@@ -18,6 +18,9 @@ TYPO_SIMILARITY = 0.87
 
 Other projects have kinds with the same names, but in less similar groups.
 """
+_MAX_TYPO_EDITS = 2
+_MAX_COMPARED_CHARACTERS = 64
+"""How much of a kind's name is searched for typos. Comparing very long texts is slow."""
 KUBERMATIC_API_VERSION = "cluster.k8s.io/v1alpha1"
 """Kubermatic's API version, which is valid although it looks like a typo of Cluster API's."""
 
@@ -54,28 +57,36 @@ MOVED_FIELDS = tuple(_moved_fields())
 
 def check_spelling(tree: Tree) -> Iterator[VerifyFinding]:
     """Yield an error for each object with a mistyped apiVersion or kind, or with a field of another API version."""
-    for _, item in tree.checked_objects:
-        kind = KINDS_BY_NAME.get(item.kind)
-        api_version = item.root.text("apiVersion")
-        is_unrecognized = not item.is_checked_kind and api_version != KUBERMATIC_API_VERSION
-        if kind and is_unrecognized and _is_mistyped_version(item, kind):
-            text = f"apiVersion is {api_version!r}, expected {kind.group}/VERSION; nothing else of it is verified"
-            yield make_error("malformed", item, item.place("apiVersion"), text)
-        elif not item.is_checked_kind and (intended_kind := _nearest_kind(item.group, item.kind.lower()[:64])):
-            text = f"kind is {item.kind!r}, expected {intended_kind}; nothing else of it is verified"
-            yield make_error("malformed", item, item.place("kind"), text)
-        yield from check_moved_fields(item)
+    for _, manifest in tree.checked_objects:
+        if not manifest.is_checked_kind:
+            yield from _check_unrecognized_kind(manifest)
+        yield from check_moved_fields(manifest)
 
 
-def check_moved_fields(item: Object) -> Iterator[VerifyFinding]:
+def _check_unrecognized_kind(manifest: Object) -> Iterator[VerifyFinding]:
+    """Yield an error if only a typo in its apiVersion or kind keeps an object from being checked."""
+    kind = KINDS_BY_NAME.get(manifest.kind)
+    api_version = manifest.root.text("apiVersion")
+    if kind and api_version != KUBERMATIC_API_VERSION and _is_mistyped_version(manifest, kind):
+        text = f"apiVersion is {api_version!r}, expected {kind.group}/VERSION; nothing else of it is verified"
+        yield make_error("malformed", manifest, manifest.place("apiVersion"), text)
+        return
+
+    written_kind = manifest.kind.lower()[:_MAX_COMPARED_CHARACTERS]
+    if intended_kind := _nearest_kind(manifest.group, written_kind):
+        text = f"kind is {manifest.kind!r}, expected {intended_kind}; nothing else of it is verified"
+        yield make_error("malformed", manifest, manifest.place("kind"), text)
+
+
+def check_moved_fields(manifest: Object) -> Iterator[VerifyFinding]:
     """Yield an error for each required field that is written where another API version has it."""
     for kind, version, old, new in MOVED_FIELDS:
-        if not item.is_a(kind):
+        if not manifest.is_a(kind):
             continue
-        expected, misplaced = (new, old) if item.version == version else (old, new)
-        if item.root.at(*misplaced) and not item.root.at(*expected):
-            text = f"{item.version} has no field {'.'.join(misplaced)}, expected {'.'.join(expected)}"
-            yield make_error("malformed", item, item.place(*misplaced), text)
+        expected, misplaced = (new, old) if manifest.version == version else (old, new)
+        if manifest.root.at(*misplaced) and not manifest.root.at(*expected):
+            text = f"{manifest.version} has no field {'.'.join(misplaced)}, expected {'.'.join(expected)}"
+            yield make_error("malformed", manifest, manifest.place(*misplaced), text)
 
 
 @lru_cache(1024)
@@ -88,17 +99,18 @@ def _nearest_kind(group: str, name: str) -> str | None:
     for kind in CHECKED_KINDS:
         if kind.group == group:
             edits = sum(line[0] in "+-" for line in ndiff(name, kind.name.lower()))
-            if edits <= 2:
+            if edits <= _MAX_TYPO_EDITS:
                 return kind.name
     return None
 
 
-def _is_mistyped_version(item: Object, kind: Kind) -> bool:
+def _is_mistyped_version(manifest: Object, kind: Kind) -> bool:
     """Return whether the object's apiVersion is probably a mistaken form of the one that `kind` requires.
 
     It may be incomplete, name another Cluster API group, or contain a typo.
     """
-    group = (item.group or item.version).lower()
+    # An apiVersion without a slash is parsed as a version, whether it is `v1beta1` or `cluster.x-k8s.io`.
+    group = (manifest.group or manifest.version).lower()
     is_cluster_api_group = f".{group}".endswith(f".{CLUSTER.group}")
     is_similar = bool(get_close_matches(group, [kind.group], cutoff=TYPO_SIMILARITY))
     return group in kind.versions or is_cluster_api_group or is_similar

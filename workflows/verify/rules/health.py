@@ -100,7 +100,11 @@ def _check_argo_cd_wait(
 def _find_health_check(tree: Tree, argo_cd: ArgoCd | None) -> YamlNode | None:
     """Return the Lua script with which this Argo CD assesses MachineDeployments, or None if it has no custom one."""
     checks = tree.argo_cds.settings(argo_cd, HEALTH_KEY)
-    return next(iter(checks or _legacy_checks(tree, argo_cd) or _operator_checks(tree, argo_cd)), None)
+    if not checks:
+        checks = _legacy_checks(tree, argo_cd)
+    if not checks:
+        checks = _operator_checks(tree, argo_cd)
+    return checks[0] if checks else None
 
 
 def _legacy_checks(tree: Tree, argo_cd: ArgoCd | None) -> list[YamlNode]:

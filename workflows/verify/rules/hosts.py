@@ -13,7 +13,7 @@ from typing import NamedTuple
 
 from guards.core.wording import format_count, join_truncated
 from workflows.verify.appliers.model import Applier
-from workflows.verify.appliers.pruning import KEEP_ANNOTATIONS, PruneOutcome, predict_pruning
+from workflows.verify.appliers.pruning import PruneOutcome, predict_pruning
 from workflows.verify.edits.effect import Effect
 from workflows.verify.findings import VerifyFinding, make_error, make_warning
 from workflows.verify.objects import Object, group_pairs
@@ -22,7 +22,7 @@ from workflows.verify.rules.changes import git_diff_command, pair_with_earlier
 from workflows.verify.rules.losses import find_removed_objects
 from workflows.verify.rules.pruned import PRUNING_UNKNOWN_CLAUSE
 from workflows.verify.rules.references import TEMPLATE_SPEC_PATH, resolve_references
-from workflows.verify.rules.teardown import RULE
+from workflows.verify.rules.teardown import RULE, format_keep_annotations
 from workflows.verify.tree import AppliedObject, Tree
 
 _IN_USE_FIELDS = ("consumerRef", "image", "customDeploy", "externallyProvisioned")
@@ -60,16 +60,17 @@ def check_host_changes(tree: Tree, before: Tree, since: str) -> Iterator[VerifyF
 
 def report_host_loss(loss: HostLoss, since: str) -> VerifyFinding:
     """Return an error if a machine is lost without anyone's further action, and else a warning."""
-    first = loss.hosts[0]
-    subject = f"{first.kind} {join_truncated(host.name for host in loss.hosts)}"
+    first_host = loss.hosts[0]
+    subject = f"{first_host.kind} {join_truncated(host.name for host in loss.hosts)}"
     text = f"{subject}: {loss.cause}"
     if loss.outcome is not PruneOutcome.KEPT:
         evidence = loss.evidence_of_use or "This tree does not show which hosts are in use"
         text += f". {evidence}, and no drain or permit comes first."
         text += " Scale the pool down in an earlier commit, and take only a host that has become free"
 
-    report = make_error if loss.outcome is PruneOutcome.DELETED and loss.evidence_of_use else make_warning
-    return report(RULE, subject, first.place(), text, next=git_diff_command(since, first.place()))
+    loses_machine = loss.outcome is PruneOutcome.DELETED and bool(loss.evidence_of_use)
+    report = make_error if loses_machine else make_warning
+    return report(RULE, subject, first_host.place(), text, next=git_diff_command(since, first_host.place()))
 
 
 def find_host_losses(tree: Tree, before: Tree) -> list[HostLoss]:
@@ -79,15 +80,15 @@ def find_host_losses(tree: Tree, before: Tree) -> list[HostLoss]:
         group, kind, namespace, _ = lost.applier.object_key(lost.host)
         inventories.setdefault((lost.applier.destination, group, kind, namespace), []).append(lost)
 
-    result = []
+    losses = []
     for inventory in inventories.values():
         # Removed and powered-off hosts are counted together, because the same pools lose both.
         unavailable = [(lost.applier, lost.host) for lost in inventory if lost.outcome is not PruneOutcome.KEPT]
         evidence = _find_evidence_of_use(before, unavailable)
         by_cause = group_pairs(((lost.cause, lost.outcome), lost.host) for lost in inventory)
         for (cause, outcome), lost_hosts in by_cause.items():
-            result.append(HostLoss(tuple(lost_hosts), cause, outcome, evidence))
-    return result
+            losses.append(HostLoss(tuple(lost_hosts), cause, outcome, evidence))
+    return losses
 
 
 def _removed_hosts(tree: Tree, before: Tree) -> Iterator[_LostHost]:
@@ -105,25 +106,26 @@ def _removed_hosts(tree: Tree, before: Tree) -> Iterator[_LostHost]:
 
 
 def _powered_off_hosts(tree: Tree, before: Tree) -> Iterator[_LostHost]:
-    for (_, host), (applier, old) in pair_with_earlier(tree, before):
+    for (_, host), (applier, old_host) in pair_with_earlier(tree, before):
         is_off = host.is_host and host.root.text("spec", "online") in ("", "False")
-        if is_off and old.root.text("spec", "online") == "True":
-            yield _LostHost(applier, old, "powered off", PruneOutcome.DELETED)
+        if is_off and old_host.root.text("spec", "online") == "True":
+            yield _LostHost(applier, old_host, "powered off", PruneOutcome.DELETED)
 
 
-def _find_evidence_of_use(before: Tree, lost: list[AppliedObject]) -> str:
+def _find_evidence_of_use(before: Tree, lost_hosts: list[AppliedObject]) -> str:
     """Return how the earlier commit shows that one of these hosts, which are of one kind, has a machine."""
-    if not lost:
+    if not lost_hosts:
         return ""
 
-    pools, existing = find_pools_and_hosts(before, lost[0])
-    pinned = {pool.template.root.text(*TEMPLATE_SPEC_PATH, "serverRef", "name") for pool in pools if pool.template}
-    for _, host in lost:
-        if host.name in pinned or _is_marked_in_use(host):
+    pools, all_hosts = find_pools_and_hosts(before, lost_hosts[0])
+    templates = [pool.template for pool in pools if pool.template]
+    pinned_names = {template.root.text(*TEMPLATE_SPEC_PATH, "serverRef", "name") for template in templates}
+    for _, host in lost_hosts:
+        if host.name in pinned_names or _is_marked_in_use(host):
             return f"{host.name} is in use"
 
-    for demand in compute_demands(pools, existing):
-        remaining = demand.hosts - {host.name for _, host in lost}
+    for demand in compute_demands(pools, all_hosts):
+        remaining = demand.hosts - {host.name for _, host in lost_hosts}
         if remaining != demand.hosts and len(remaining) < demand.machine_count:
             return f"The other existing hosts can hold {len(remaining)} of {demand}"
     return ""
@@ -138,13 +140,14 @@ def _relabelling_warnings(tree: Tree, before: Tree, since: str) -> Iterator[Veri
 
     This is no error, because a running machine keeps its host. Only its successor may find none.
     """
-    for current, (_, old) in pair_with_earlier(tree, before):
-        host = current[1]
-        if not host.is_host or _labels(host) == _labels(old):
+    for applied_host, (_, old_host) in pair_with_earlier(tree, before):
+        _, host = applied_host
+        if not host.is_host or _labels(host) == _labels(old_host):
             continue
 
-        for demand in compute_demands(*find_pools_and_hosts(tree, current)):
-            has_left_pool = host.name not in demand.hosts and any(pool.can_use_host(old) for pool in demand.pools)
+        pools, hosts = find_pools_and_hosts(tree, applied_host)
+        for demand in compute_demands(pools, hosts):
+            has_left_pool = host.name not in demand.hosts and any(pool.can_use_host(old_host) for pool in demand.pools)
             if has_left_pool and len(demand.hosts) < demand.machine_count:
                 text = (
                     f"its new labels leave {format_count(len(demand.hosts), 'host')} for {demand}. "
@@ -178,9 +181,9 @@ def check_node_reuse(tree: Tree, before: Tree, since: str) -> Iterator[VerifyFin
     for applier, template, new_manifest in find_removed_objects(tree, before, _reuses_nodes):
         if id(template) not in pools_by_template:
             continue
-        if predict_pruning(template, applier.manifest, new_manifest) is not PruneOutcome.KEPT:
-            kinds = [applier.manifest.kind] if applier.manifest else ["Application", "Kustomization"]
-            annotations = " or ".join(f"`{KEEP_ANNOTATIONS[kind]}`" for kind in kinds)
+        outcome = predict_pruning(template, applier.manifest, new_manifest)
+        if outcome is not PruneOutcome.KEPT:
+            annotations = format_keep_annotations(applier)
             pool_names = join_truncated(pools_by_template[id(template)])
             text = (
                 f"is no longer applied, but nodeReuse needs it until the rollout of {pool_names} has "

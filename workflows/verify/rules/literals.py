@@ -28,15 +28,17 @@ MAPPING_ENTRY = re.compile(r"^( *)[^\s#].*\n(?:\1 .*\n| *\n| *#.*\n)*", re.MULTI
 
 def find_literal_secrets(template: str, path: str) -> Iterator[Object]:
     """Yield each Secret in the text of a Helm template, with only the values that are written literally."""
+    text = template.replace("\r\n", "\n")
     # A comment is replaced by its line breaks, so that the line numbers stay correct.
-    text = TEMPLATE_COMMENT.sub(lambda comment: "\n" * comment[0].count("\n"), template.replace("\r\n", "\n"))
-    text = STRING_CONSTANT.sub(r"\1", CONTROL_LINE.sub("", text))
+    text = TEMPLATE_COMMENT.sub(lambda comment: "\n" * comment[0].count("\n"), text)
+    text = CONTROL_LINE.sub("", text)
+    text = STRING_CONSTANT.sub(r"\1", text)
 
     line_offset = 0
-    for part in re.split(r"^---.*", text, flags=re.MULTILINE):
-        if SECRET_KIND_LINE.search(part):
-            yield from objects_in(_literal_fields(f"{part}\n", path, line_offset))
-        line_offset += part.count("\n")
+    for document in re.split(r"^---.*", text, flags=re.MULTILINE):
+        if SECRET_KIND_LINE.search(document):
+            yield from objects_in(_literal_fields(f"{document}\n", path, line_offset))
+        line_offset += document.count("\n")
 
 
 def _literal_fields(text: str, path: str, line_offset: int) -> YamlNode:
@@ -50,7 +52,7 @@ def _literal_fields(text: str, path: str, line_offset: int) -> YamlNode:
         first_line, _, nested_lines = entry[0].partition("\n")
         key = first_line.partition(" #")[0].strip()
         if key in ("metadata:", "labels:", "data:", "stringData:"):
-            fields[key[:-1]] = _literal_fields(nested_lines, path, line + 1)
+            fields[key.removesuffix(":")] = _literal_fields(nested_lines, path, line + 1)
         elif "{{" not in entry[0]:
             with suppress(InvalidYaml):
                 for document in parse_documents(entry[0], path, line):

@@ -64,7 +64,10 @@ def find_teardowns(tree: Tree, before: Tree) -> Iterator[Teardown]:
 
     for applier, item, new_manifest in find_removed_objects(tree, before, _can_tear_down):
         losses = _find_lost_objects(tree, before, (applier, item), residents)
-        if losses and (outcome := _predict_deletion(applier, item, new_manifest)) is not PruneOutcome.KEPT:
+        if not losses:
+            continue
+        outcome = _predict_deletion(applier, item, new_manifest)
+        if outcome is not PruneOutcome.KEPT:
             yield Teardown(item, applier, new_manifest=new_manifest, outcome=outcome, lost_objects=tuple(losses))
 
 
@@ -82,7 +85,9 @@ def _find_lost_objects(
         return [resident for resident in in_same_cluster if item.name in _required_crds(before, resident)]
 
     cluster = find_cluster_name(before, removed)
-    lost_protection = _find_protection(before, applier, item, cluster) - _find_protection(tree, applier, item, cluster)
+    old_protection = _find_protection(before, applier, item, cluster)
+    new_protection = _find_protection(tree, applier, item, cluster)
+    lost_protection = old_protection - new_protection
     return [removed] if lost_protection else []
 
 
@@ -108,8 +113,10 @@ def find_removed_objects(
     )
 
     for applier, item in before.applied_objects:
-        if not is_relevant(item) or applier.is_deployed is not tree.checks_deployed:
+        if not is_relevant(item):
             continue
+        if applier.is_deployed is not tree.checks_deployed:
+            continue  # the rules run twice: for the deployed manifests, and for the others
         if applier.identity in broken:
             continue  # a failed build prunes nothing
 
@@ -121,7 +128,8 @@ def find_removed_objects(
         else:
             is_still_applied = any(is_same_cluster(applier, owner) for owner in new_owners)
         if not is_still_applied and item.path not in tree.sources.problems:
-            yield applier, item, new_appliers[0].manifest if new_appliers else None
+            new_manifest = new_appliers[0].manifest if new_appliers else None
+            yield applier, item, new_manifest
 
 
 def _applier_name(applier: Applier) -> tuple[str, str]:
@@ -155,8 +163,15 @@ def is_same_cluster(applier: Applier, other: Applier) -> bool:
 
     A folder without an applier is taken to be applied where Argo CD or Flux runs.
     """
-    is_local = applier.destination == applier.controller_cluster and other.destination == other.controller_cluster
-    return applier.destination == other.destination or (is_local and not (applier.manifest and other.manifest))
+    if applier.destination == other.destination:
+        return True
+    if applier.manifest and other.manifest:
+        return False
+    return _applies_locally(applier) and _applies_locally(other)
+
+
+def _applies_locally(applier: Applier) -> bool:
+    return applier.destination == applier.controller_cluster
 
 
 def _is_in_namespace(applier: Applier, namespace: Object, resident: AppliedObject) -> bool:
@@ -166,7 +181,9 @@ def _is_in_namespace(applier: Applier, namespace: Object, resident: AppliedObjec
     """
     owner, item = resident
     name = item.namespace or owner.namespace
-    return name == namespace.name if name else owner is applier
+    if not name:
+        return owner is applier
+    return name == namespace.name
 
 
 def _required_crds(tree: Tree, resident: AppliedObject) -> set[str]:
@@ -176,8 +193,11 @@ def _required_crds(tree: Tree, resident: AppliedObject) -> set[str]:
     if item.is_a(MACHINE_DEPLOYMENT) or topology.list_worker_pools(item):
         kinds |= {(CAPI_GROUP, MACHINE_DEPLOYMENT.name), (CAPI_GROUP, MACHINE_SET.name)}
 
-    cluster_class = topology.find_cluster_class(tree, applier, item) if item.root.at(*topology.TOPOLOGY_PATH) else None
-    references = (*list_references(item), *(list_references(cluster_class) if cluster_class else ()))
+    references = list(list_references(item))
+    if item.root.at(*topology.TOPOLOGY_PATH):
+        cluster_class = topology.find_cluster_class(tree, applier, item)
+        if cluster_class:
+            references += list_references(cluster_class)
     kinds |= {(reference.group, reference.kind.removesuffix("Template")) for reference in references}
     return {f"{pluralize_kind(kind)}.{group}" for group, kind in kinds if not group.startswith("bootstrap.")}
 
@@ -195,17 +215,20 @@ def _find_protection(tree: Tree, applier: Applier, item: Object, cluster: str) -
             objects += tree.index_visible_objects(applier, name_of).get(name, [])
         return [(owner, other) for owner, other in objects if is_same_cluster(applier, owner)]
 
-    for _, part in find_objects(namespace):
-        if (part.group, part.kind) == NAMESPACE_KIND and part.label(GATE_LABEL) == GATE_DISABLED:
+    for _, manifest in find_objects(namespace):
+        if (manifest.group, manifest.kind) == NAMESPACE_KIND and manifest.label(GATE_LABEL) == GATE_DISABLED:
             return set()
 
-    settings = set()
+    safeguards = set()
     for owner, permit in find_objects(permit_name(cluster)):
         for key in (protection.BUDGET_LABEL, SCALE_DOWN_STEP_LABEL):
             if permit.label(key) and may_be_same_namespace(permit.namespace, namespace):
-                settings.add((owner.identity, permit.kind, key))
+                safeguards.add((owner.identity, permit.kind, key))
 
-    parts = find_objects(protection.binding_name(namespace, cluster))
-    if settings or parts:  # the policies serve the whole namespace, so alone they show nothing about this cluster
-        parts += find_objects(protection.policy_name(namespace), deletion.policy_name(namespace))
-    return settings | {(part_owner.identity, part.kind, part.name) for part_owner, part in parts}
+    admission_objects = find_objects(protection.binding_name(namespace, cluster))
+    # The policies serve the whole namespace, so alone they show nothing about this cluster.
+    if safeguards or admission_objects:
+        admission_objects += find_objects(protection.policy_name(namespace), deletion.policy_name(namespace))
+    for owner, manifest in admission_objects:
+        safeguards.add((owner.identity, manifest.kind, manifest.name))
+    return safeguards

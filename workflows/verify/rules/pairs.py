@@ -14,6 +14,7 @@ from workflows.verify.rules.references import declared_cluster_name, list_refere
 from workflows.verify.tree import CLUSTERCTL_VARIABLE, AppliedObject, Tree, closest_candidates
 from workflows.yamls.located import YamlNode
 
+_UNKNOWN_CLUSTER = ""
 SKIPPED_KEY = "\0"
 """A dummy key for the objects to skip when objects are grouped by name. It matches no real name.
 
@@ -42,21 +43,22 @@ def _find_all_pairs(tree: Tree) -> Iterator[tuple[AppliedObject, AppliedObject]]
             for owner, template in resolve_references(tree, applier, item):
                 if any(map(template.is_a, BOOTSTRAP_TEMPLATES)):
                     yield (owner, template), (applier, item)
-        elif item.adapter:
+        elif item.adapter:  # a control plane of a supported provider
             for workers in _find_workers(tree, applier, item):
                 yield workers, (applier, item)
 
 
-def _find_workers(tree: Tree, applier: Applier, item: Object) -> list[AppliedObject]:
+def _find_workers(tree: Tree, applier: Applier, control_plane: Object) -> list[AppliedObject]:
     """Return the MachineDeployments of a control plane's cluster, including any whose cluster is unknown."""
-    cluster = cluster_of_control_plane(tree, applier, item)
-    pools = tree.index_visible_objects(applier, _worker_cluster_key)
-    names = (cluster, "") if cluster else pools.keys() - {SKIPPED_KEY}
+    cluster = cluster_of_control_plane(tree, applier, control_plane)
+    pools_by_cluster = tree.index_visible_objects(applier, _worker_cluster_key)
+    all_clusters = pools_by_cluster.keys() - {SKIPPED_KEY}
+    cluster_names = (cluster, _UNKNOWN_CLUSTER) if cluster else all_clusters
 
     workers = []
-    for name in names:
-        for owner, pool in pools.get(name, []):
-            if may_be_same_namespace(pool.namespace, item.namespace):
+    for name in cluster_names:
+        for owner, pool in pools_by_cluster.get(name, []):
+            if may_be_same_namespace(pool.namespace, control_plane.namespace):
                 workers.append((owner, pool))
     return closest_candidates(applier, workers)
 
@@ -106,18 +108,18 @@ def parse_int_annotation(annotation: YamlNode) -> int | None:
 
 def waits_for(tree: Tree, applier: Applier, other: Applier) -> bool:
     """Whether a Flux Kustomization or HelmRelease waits for another one, directly or not."""
-    seen: set[str] = set()
+    dependencies: set[str] = set()
     pending = [applier]
     while pending:
         manifest = pending.pop().manifest
         if manifest is None:
             continue
-        names = {entry.text("name") for entry in manifest.root.items("spec", "dependsOn")} - seen
-        seen |= names
+        names = {entry.text("name") for entry in manifest.root.items("spec", "dependsOn")} - dependencies
+        dependencies |= names
         pending += [
             peer for peer in tree.appliers if peer.destination == applier.destination and _is_named(peer, names)
         ]
-    return other.manifest is not None and other.manifest.name in seen
+    return other.manifest is not None and other.manifest.name in dependencies
 
 
 def _is_named(applier: Applier, names: set[str]) -> bool:

@@ -4,6 +4,7 @@ Cluster API applies `maxUnavailable` to each of them separately, so their unavai
 """
 
 from collections.abc import Iterator
+from typing import NamedTuple
 
 from guards.core.rollout.rules.strategy import parallel_rollout_finding
 from guards.kube.access import CLUSTER, MACHINE_DEPLOYMENT
@@ -26,35 +27,40 @@ _SEPARATE_PATCHES_HINT = (
 )
 
 
+class _ClusterKey(NamedTuple):
+    management_cluster: str
+    namespace: str
+    name: str
+
+
 def check_parallel_rollouts(tree: Tree, before: Tree, since: str) -> Iterator[VerifyFinding]:
     """Yield an error for each MachineDeployment that rolls out together with another, unless a gate orders them."""
-    # A cluster is identified by (management cluster, namespace, name).
-    rolling_pools: dict[tuple[str, str, str], list[tuple[Object, SourceLocation]]] = {}
-    topology_clusters: set[tuple[str, str, str]] = set()
+    rolling_pools: dict[_ClusterKey, list[tuple[Object, SourceLocation]]] = {}
+    topology_clusters: set[_ClusterKey] = set()
 
     for pair in pair_with_earlier(tree, before):
-        (applier, item), (old_applier, old) = pair
-        if not (item.is_a(MACHINE_DEPLOYMENT) or item.is_a(CLUSTER)):
+        (applier, new), (old_applier, old) = pair
+        if not (new.is_a(MACHINE_DEPLOYMENT) or new.is_a(CLUSTER)):
             continue
         # Behind a gate, a run takes the pools in turn. The gate must exist before the change too, because one that
         # arrives in the same commit may be applied after the pools.
-        if is_gated(tree, applier, item) and is_gated(before, old_applier, old):
+        if is_gated(tree, applier, new) and is_gated(before, old_applier, old):
             continue
 
-        namespace = item.namespace or applier.namespace
-        if item.is_a(MACHINE_DEPLOYMENT):
+        namespace = new.namespace or applier.namespace
+        if new.is_a(MACHINE_DEPLOYMENT):
             fields = find_rollout_fields(pair)
-            if fields and not is_exempt(tree, applier, item, item):
-                cluster = applier.destination, namespace, declared_cluster_name(item)
-                rolling_pools.setdefault(cluster, []).append((item, item.place(*fields[0])))
+            if fields and not is_exempt(tree, applier, new, new):
+                cluster = _ClusterKey(applier.destination, namespace, declared_cluster_name(new))
+                rolling_pools.setdefault(cluster, []).append((new, new.place(*fields[0])))
         else:
-            cluster = applier.destination, namespace, item.name
-            new_cluster = TopologyCluster(tree, applier, item)
+            cluster = _ClusterKey(applier.destination, namespace, new.name)
+            new_cluster = TopologyCluster(tree, applier, new)
             old_cluster = TopologyCluster(before, old_applier, old)
             changes = find_rolling_pools(new_cluster, old_cluster)
-            pools = [(pool, place) for pool, place in changes if not is_exempt(tree, applier, item, pool)]
+            pools = [(pool, place) for pool, place in changes if not is_exempt(tree, applier, new, pool)]
             rolling_pools.setdefault(cluster, []).extend(pools)
-            if item.root.at("spec", "topology"):
+            if new.root.at("spec", "topology"):
                 topology_clusters.add(cluster)
 
     for cluster, pools in rolling_pools.items():
@@ -73,10 +79,12 @@ def _cluster_findings(
     if len(names) < 2:
         return
 
-    violation = parallel_rollout_finding(names, f"change since {since}", 1)
+    violation = parallel_rollout_finding(names, f"change since {since}", allowed=1)
     text = sentences.format_with_fix(violation.text, violation.remedies)
-    if len({place for _, place in pools}) < len(names):  # one line changes several, so the commit cannot be split
-        text = f"{text}; to do so, {_SEPARATE_CLASSES_HINT if has_class else _SEPARATE_PATCHES_HINT}"
+    edited_lines = {place for _, place in pools}
+    if len(edited_lines) < len(names):  # one line changes several pools, so the commit cannot be split
+        hint = _SEPARATE_CLASSES_HINT if has_class else _SEPARATE_PATCHES_HINT
+        text = f"{text}; to do so, {hint}"
 
     for pool, place in pools:
         yield make_error("parallel-deployments", pool, place, text, next=git_diff_command(since, place))

@@ -50,6 +50,8 @@ ENV_LINE = re.compile(r"([\w.-]+)=(.*)")
 """Matches a KEY=value line of an environment file."""
 RESOURCE_SET_TYPE = "addons.cluster.x-k8s.io/resource-set"
 """The type of a Secret that holds the manifests of a ClusterResourceSet."""
+_NO_KEY = ""
+"""The key of a value that has none, such as the whole content of a file."""
 PLAINTEXT_MESSAGE = "unencrypted in git, must be encrypted and rotated"
 
 
@@ -62,7 +64,9 @@ def check_plaintext_secrets(tree: Tree) -> Iterator[VerifyFinding]:
             yield from _check_generator(tree, entry, f"secretGenerator {entry.text('name')}", seen, secret_files)
 
     for item in tree.raw_objects:
-        if (item.kind, item.group) == KSOPS_KIND or (item.kind, item.version) == ("SecretGenerator", "builtin"):
+        is_ksops = (item.kind, item.group) == KSOPS_KIND
+        is_builtin_generator = (item.kind, item.version) == ("SecretGenerator", "builtin")
+        if is_ksops or is_builtin_generator:
             yield from _check_generator(tree, item.root, str(item), seen, secret_files)
         yield from _check_secret(tree, item, seen, is_raw=True)
 
@@ -100,28 +104,30 @@ def _check_secret(tree: Tree, item: Object, seen: set[SourceLocation], *, is_raw
     if unreported:
         _, place = unreported[0]
         text = f"{', '.join(key for key, _ in unreported)} {PLAINTEXT_MESSAGE}"
-        yield make_error("plaintext-secret", item, place, text, next=_encrypt_command(item, place) if is_raw else "")
+        command = _encrypt_command(item, place) if is_raw else ""
+        yield make_error("plaintext-secret", item, place, text, next=command)
 
 
-def _encrypt_command(item: Object, place: SourceLocation) -> str:
+def _encrypt_command(secret: Object, place: SourceLocation) -> str:
     """Return the shell command with which a user can encrypt the Secret's file.
 
     sops cannot encrypt a file that is already partly encrypted. For such a file, the command opens an editor in which
     the user deletes the plaintext value, and then opens sops, in which the user enters it again.
     """
-    file = shell.quote_path(item.path)
-    if item.root.at("sops"):
+    file = shell.quote_path(secret.path)
+    if secret.root.at("sops"):
         return f"${{EDITOR:-vi}} +{place.line} {file} && sops {file}"
     return f"sops --encrypt {SOPS_DATA_ONLY_FLAG} --in-place {file}"
 
 
-def _plaintext_keys(item: Object) -> Iterator[tuple[str, SourceLocation]]:
-    for part in ("data", "stringData"):
-        for key, node in item.root.entries(part).items():
+def _plaintext_keys(secret: Object) -> Iterator[tuple[str, SourceLocation]]:
+    for field in ("data", "stringData"):
+        for key, node in secret.root.entries(field).items():
             text = "" if node.value is None else str(node.value)
-            if part == "data":
+            if field == "data":
                 text = _decode_base64(text)
-            if _is_secret(key, text, item.label(ARGO_CD_SECRET_LABEL)) and not _holds_only_manifests(item.root, text):
+            argo_cd_type = secret.label(ARGO_CD_SECRET_LABEL)
+            if _is_secret(key, text, argo_cd_type) and not _holds_only_manifests(secret.root, text):
                 yield key, node.place
 
 
@@ -136,7 +142,10 @@ def _holds_only_manifests(secret: YamlNode, text: str) -> bool:
 
     for manifest in manifests:
         objects = objects_in(manifest)
-        if not objects or any(item.kind == "Secret" and list(_plaintext_keys(item)) for item in objects):
+        if not objects:
+            return False
+        secrets = [item for item in objects if item.kind == "Secret"]
+        if any(list(_plaintext_keys(embedded)) for embedded in secrets):
             return False
     return bool(manifests)
 
@@ -177,12 +186,14 @@ def _check_generator(
     for literal in entry.items("literals"):
         key, _, value = str(literal.value).partition("=")
         seen.add(literal.place)
-        is_secret = _is_secret(key, value.strip("'\""), entry.text("options", "labels", ARGO_CD_SECRET_LABEL))
+        argo_cd_type = entry.text("options", "labels", ARGO_CD_SECRET_LABEL)
+        is_secret = _is_secret(key, value.strip("'\""), argo_cd_type)
         if is_secret and tree.is_plaintext(literal.place.path):
             yield make_error("plaintext-secret", subject, literal.place, f"literal {key} {PLAINTEXT_MESSAGE}")
 
     env_files = []
     for generator in (entry, *entry.items("secretFrom")):
+        # Only an environment file is listed without a key.
         env_files += [node for node, key, _ in list_source_files(generator) if not key]
 
     is_ksops = entry.text("kind") == KSOPS_KIND[0]
@@ -215,8 +226,9 @@ def _has_plaintext(tree: Tree, file: str, *, environment: bool) -> bool:
         return tree.is_plaintext(file)  # binary, so not encrypted by sops, which writes text
     if text is None or is_encrypted(text):
         return False
-    variables = _parse_env_file(text) if environment else [("", text)]
-    return any(_is_secret(key, value, argo_cd_type="") for key, value in variables) and tree.is_plaintext(file)
+    variables = _parse_env_file(text) if environment else [(_NO_KEY, text)]
+    has_secret = any(_is_secret(key, value, argo_cd_type="") for key, value in variables)
+    return has_secret and tree.is_plaintext(file)
 
 
 def is_encrypted(text: str) -> bool:
@@ -224,12 +236,17 @@ def is_encrypted(text: str) -> bool:
     has_sops_metadata = re.search(r"(?:^|[{,])\s*\"?sops\"?\s*:", text, re.MULTILINE) is not None
     if "ENC[" not in text:
         return False
-    return has_sops_metadata or all(not value or value.startswith("ENC[") for _, value in _parse_env_file(text))
+    if has_sops_metadata:
+        return True
+    return all(value.startswith("ENC[") for _, value in _parse_env_file(text) if value)
 
 
-def _parse_env_file(environment: str) -> Iterator[tuple[str, str]]:
+def _parse_env_file(text: str) -> Iterator[tuple[str, str]]:
     """Yield the keys and values in an environment file. A line that is not KEY=value is a value without a key."""
-    for line in map(str.strip, environment.splitlines()):
-        if not line.startswith(("#", "sops_")):
-            pair = ENV_LINE.fullmatch(line)
-            yield (pair[1], pair[2]) if pair else ("", line)
+    for line in map(str.strip, text.splitlines()):
+        if line.startswith(("#", "sops_")):  # a comment, or the metadata that sops adds
+            continue
+        if pair := ENV_LINE.fullmatch(line):
+            yield pair[1], pair[2]
+        else:
+            yield _NO_KEY, line

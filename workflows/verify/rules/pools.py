@@ -27,104 +27,106 @@ ON_DELETE_WARNING = "rollout strategy is OnDelete: runs skip it, and its machine
 
 def check_pools(tree: Tree) -> Iterator[VerifyFinding]:
     """Check the strategy and size of each pool, and warn about machines and control planes that no run can manage."""
-    for applier, item in tree.checked_objects:
-        if item.is_pool:
-            yield from _pool_findings(tree, applier, item, item)
-        elif _is_unsupported_control_plane(item):
-            reason = registry.unsupported_kind_message(item.kind.removesuffix("Template"))
+    for applier, manifest in tree.checked_objects:
+        if manifest.is_pool:
+            yield from _pool_findings(tree, applier, manifest, pool=manifest)
+        elif _is_unsupported_control_plane(manifest):
+            reason = registry.unsupported_kind_message(manifest.kind.removesuffix("Template"))
             text = f"{reason}; only the workers are verified"
-            yield make_warning("unread", item, item.place("kind"), text, next="capi-rollout submit --scope workers")
-        elif item.is_machine_kind:
+            yield make_warning(
+                "unread", manifest, manifest.place("kind"), text, next="capi-rollout submit --scope workers"
+            )
+        elif manifest.is_machine_kind:
             text = "belongs to no MachineDeployment or control plane, so no run gates or verifies its replacement"
-            yield make_warning("unread", item, item.place("kind"), text)
-        elif item.is_a(CLUSTER):
-            for pool in (*derive_deployments(tree, applier, item), *derive_control_plane(tree, applier, item)):
-                yield from _pool_findings(tree, applier, item, pool)
+            yield make_warning("unread", manifest, manifest.place("kind"), text)
+        elif manifest.is_a(CLUSTER):
+            for pool in (*derive_deployments(tree, applier, manifest), *derive_control_plane(tree, applier, manifest)):
+                yield from _pool_findings(tree, applier, manifest, pool)
 
 
-def _is_unsupported_control_plane(item: Object) -> bool:
-    if item.group != CONTROL_PLANE_GROUP or item.is_checked_kind:
+def _is_unsupported_control_plane(manifest: Object) -> bool:
+    if manifest.group != CONTROL_PLANE_GROUP or manifest.is_checked_kind:
         return False
-    return bool(re.search("ControlPlane(Template)?$", item.kind))
+    return bool(re.search("ControlPlane(Template)?$", manifest.kind))
 
 
-def _pool_findings(tree: Tree, applier: Applier, item: Object, pool: Object) -> Iterator[VerifyFinding]:
+def _pool_findings(tree: Tree, applier: Applier, manifest: Object, pool: Object) -> Iterator[VerifyFinding]:
     """Yield findings about a pool's rollout strategy and size.
 
     Pools that are exempt from the gate are checked only for malformed fields. A MachineDeployment's OnDelete strategy
     is a warning in enforce mode, and an error otherwise.
 
-    `item` is the manifest that defines the pool: the pool's own, or a Cluster with a `spec.topology`.
+    `manifest` defines the pool: it is the pool itself, or a Cluster with a `spec.topology`.
     """
     for problem in _check_manifest(pool):
-        if problem.rule != "malformed" and is_exempt(tree, applier, item, pool):
+        if problem.rule != "malformed" and is_exempt(tree, applier, manifest, pool):
             continue
 
         is_worker_strategy = problem.rule == "strategy" and pool.is_a(MACHINE_DEPLOYMENT)
-        if is_worker_strategy and is_gated(tree, applier, item) and parse_pool(pool).strategy.type == "OnDelete":
+        if is_worker_strategy and is_gated(tree, applier, manifest) and parse_pool(pool).strategy.type == "OnDelete":
             yield replace(problem, level=Severity.WARNING, text=ON_DELETE_WARNING)
         else:
             yield problem
 
 
-def _check_manifest(item: Object) -> Iterator[VerifyFinding]:
+def _check_manifest(manifest: Object) -> Iterator[VerifyFinding]:
     """Check one pool's API version, strategy and size. A pool with 0 replicas gets only warnings for its strategy."""
-    versions = registry.POOL_KINDS[item.kind].versions
-    if item.version not in versions:
+    versions = registry.POOL_KINDS[manifest.kind].versions
+    if manifest.version not in versions:
         expected = " or ".join(versions)
         yield make_error(
-            "malformed", item, item.place("apiVersion"), f"version is {item.version!r}, expected {expected}"
+            "malformed", manifest, manifest.place("apiVersion"), f"version is {manifest.version!r}, expected {expected}"
         )
         return
 
-    strategy_path = _strategy_path(item)
+    strategy_path = _strategy_path(manifest)
     try:
-        pool = parse_pool(item)
+        pool = parse_pool(manifest)
     except Malformed as error:
-        yield make_error("malformed", item, item.place(*error.path), error.problem)
+        yield make_error("malformed", manifest, manifest.place(*error.path), error.problem)
         return
 
     problems = list(check_pool_strategy(pool))
-    if not item.is_a(MACHINE_DEPLOYMENT):
+    if not manifest.is_a(MACHINE_DEPLOYMENT):
         problems += check_pool_size(pool, allow_two=False)
     for problem in problems:
-        path = (*strategy_path, *problem.field) if problem.field else _replicas_path(item)
+        path = (*strategy_path, *problem.field) if problem.field else _replicas_path(manifest)
         text = sentences.format_with_fix(problem.text, problem.remedies)
-        if item.is_scaled_to_zero:
-            yield make_warning(problem.rule, item, item.place(*path), f"{text} before you scale it up from 0")
+        if manifest.is_scaled_to_zero:
+            yield make_warning(problem.rule, manifest, manifest.place(*path), f"{text} before you scale it up from 0")
         else:
-            yield make_error(problem.rule, item, item.place(*path), text)
+            yield make_error(problem.rule, manifest, manifest.place(*path), text)
 
 
-def parse_pool(item: Object) -> Pool:
+def parse_pool(manifest: Object) -> Pool:
     """Return a Pool with the strategy and size from a MachineDeployment or control plane manifest. Raises Malformed."""
     return replace(
         BLANK_POOL,
-        scope=Scope.WORKERS if item.is_a(MACHINE_DEPLOYMENT) else Scope.CONTROL_PLANE,
-        replicas=_effective_replicas(item),
-        strategy=parse_strategy(item.plain, *_strategy_path(item)),
+        scope=Scope.WORKERS if manifest.is_a(MACHINE_DEPLOYMENT) else Scope.CONTROL_PLANE,
+        replicas=_effective_replicas(manifest),
+        strategy=parse_strategy(manifest.plain, *_strategy_path(manifest)),
     )
 
 
-def _strategy_path(item: Object) -> tuple[str, ...]:
-    return item.adapter.strategy_path if item.adapter else deployment_strategy_path(item.version)
+def _strategy_path(manifest: Object) -> tuple[str, ...]:
+    return manifest.adapter.strategy_path if manifest.adapter else deployment_strategy_path(manifest.version)
 
 
-def _effective_replicas(item: Object) -> int:
+def _effective_replicas(manifest: Object) -> int:
     """Return the replica count with which to validate a pool: at least 1 for a MachineDeployment.
 
     If an autoscaled MachineDeployment sets no replicas, use the autoscaler's minimum, as Cluster API does.
     """
-    if not item.is_a(MACHINE_DEPLOYMENT):
-        return get_replicas(item.plain, *_replicas_path(item)) or 0
+    if not manifest.is_a(MACHINE_DEPLOYMENT):
+        return get_replicas(manifest.plain, *_replicas_path(manifest)) or 0
 
-    min_size = item.root.text("metadata", "annotations", f"{AUTOSCALER_PREFIX}-min-size")
-    max_size = item.root.text("metadata", "annotations", f"{AUTOSCALER_PREFIX}-max-size")
+    min_size = manifest.root.text("metadata", "annotations", f"{AUTOSCALER_PREFIX}-min-size")
+    max_size = manifest.root.text("metadata", "annotations", f"{AUTOSCALER_PREFIX}-max-size")
     is_autoscaled = bool(max_size) and min_size.isdecimal()
-    if is_autoscaled and not item.root.text("spec", "replicas"):
+    if is_autoscaled and not manifest.root.text("spec", "replicas"):
         return max(int(min_size), 1)
-    return get_replicas(item.plain, *_replicas_path(item)) or 1
+    return get_replicas(manifest.plain, *_replicas_path(manifest)) or 1
 
 
-def _replicas_path(item: Object) -> tuple[str, ...]:
-    return item.adapter.replicas_path if item.adapter else ("spec", "replicas")
+def _replicas_path(manifest: Object) -> tuple[str, ...]:
+    return manifest.adapter.replicas_path if manifest.adapter else ("spec", "replicas")

@@ -22,31 +22,30 @@ PRUNING_UNKNOWN_CLAUSE = "which this tree does not show"
 
 def check_pruned_pools(tree: Tree, before: Tree, since: str) -> Iterator[VerifyFinding]:
     """Warn about each Cluster or pool that the change drops from an applier that prunes automatically."""
-    for applier, item, new_manifest in find_dropped_pools(tree, before):
+    for applier, resource, new_manifest in find_dropped_pools(tree, before):
         # The rules run twice: for the deployed manifests, and for the others.
         if applier.is_deployed is not tree.checks_deployed:
             continue
-        if predict_pruning(item, applier.manifest, new_manifest) is not PruneOutcome.DELETED:
+        if predict_pruning(resource, applier.manifest, new_manifest) is not PruneOutcome.DELETED:
             continue
 
-        command = git_diff_command(since, item.place())
+        command = git_diff_command(since, resource.place())
         if new_manifest:
-            consequence = PRUNED_CLAUSE if is_deleted_automatically(applier, item, new_manifest) else OWNED_CLAUSE
-            text = f"no longer applies {item}, {consequence}"
+            consequence = PRUNED_CLAUSE if is_deleted_automatically(applier, resource, new_manifest) else OWNED_CLAUSE
+            text = f"no longer applies {resource}, {consequence}"
             place = new_manifest.place(*PRUNE_FIELDS[new_manifest.kind])
             yield make_warning("parallel-deployments", new_manifest, place, text, next=command)
         else:
-            text = describe_removal(applier, item)
-            yield make_warning("parallel-deployments", item, item.place(), text, next=command)
+            text = describe_removal(applier, resource)
+            yield make_warning("parallel-deployments", resource, resource.place(), text, next=command)
 
 
-def describe_removal(applier: Applier, item: Object) -> str:
+def describe_removal(applier: Applier, resource: Object) -> str:
     """Describe the removal of a pool whose applier is deleted with it, is a HelmRelease, or is not in the tree."""
     if applier.manifest:
-        return f"{item} leaves {applier.label}, which deletes all its machines at once"
-    return (
-        f"{item} is no longer applied: all its machines are deleted at once if it is pruned, {PRUNING_UNKNOWN_CLAUSE}"
-    )
+        return f"{resource} leaves {applier.label}, which deletes all its machines at once"
+    consequence = "all its machines are deleted at once if it is pruned"
+    return f"{resource} is no longer applied: {consequence}, {PRUNING_UNKNOWN_CLAUSE}"
 
 
 def find_dropped_pools(tree: Tree, before: Tree) -> Iterator[tuple[Applier, Object, Object | None]]:
@@ -55,25 +54,25 @@ def find_dropped_pools(tree: Tree, before: Tree) -> Iterator[tuple[Applier, Obje
     `before` is the old repository and `tree` the new one. Each item has three parts: the Application or Kustomization
     that used to apply the object, the object itself, and the new manifest of that Application or Kustomization.
     """
-    manifests = {
+    new_manifests = {
         applier.identity: applier.manifest
         for applier in tree.appliers
         if applier.manifest and applier.manifest.kind in PRUNE_FIELDS
     }
-    broken = find_broken_appliers(tree)
-    for applier, item in before.applied_objects:
-        if not applier.is_deployed or not has_machines(item):
+    broken_appliers = find_broken_appliers(tree)
+    for applier, resource in before.applied_objects:
+        if not applier.is_deployed or not has_machines(resource):
             continue
-        if applier.identity in broken or item.path in tree.sources.problems:
+        if applier.identity in broken_appliers or resource.path in tree.sources.problems:
             continue  # a failed build prunes nothing
 
         # A cluster's identifier can change between commits, so the object must also reach fewer clusters than before.
-        destinations = _find_destinations(tree, applier, item)
+        destinations = _find_destinations(tree, applier, resource)
         if applier.destination in destinations:
             continue
-        old_destinations = _find_destinations(before, applier, item)
+        old_destinations = _find_destinations(before, applier, resource)
         if len(destinations) < len(old_destinations):
-            yield applier, item, manifests.get(applier.identity)
+            yield applier, resource, new_manifests.get(applier.identity)
 
 
 def find_broken_appliers(tree: Tree) -> set[str]:
@@ -85,30 +84,30 @@ def find_broken_appliers(tree: Tree) -> set[str]:
     return identities
 
 
-def _find_destinations(tree: Tree, applier: Applier, item: Object) -> list[str]:
+def _find_destinations(tree: Tree, applier: Applier, resource: Object) -> list[str]:
     """Return identifiers of the clusters to which the GitOps repository deploys this object.
 
     A leftover copy of its manifest that no Application or Kustomization refers to is not counted.
     """
     destinations = []
-    for owner, other in tree.index_visible_objects(applier, name_of).get(item.name, []):
+    for owner, other in tree.index_visible_objects(applier, name_of).get(resource.name, []):
         is_leftover = applier.manifest and not owner.manifest
-        if is_leftover or (other.group, other.kind) != (item.group, item.kind):
+        if is_leftover or (other.group, other.kind) != (resource.group, resource.kind):
             continue
-        if may_be_same_namespace(other.namespace or owner.namespace, item.namespace or applier.namespace):
+        if may_be_same_namespace(other.namespace or owner.namespace, resource.namespace or applier.namespace):
             destinations.append(owner.destination)
     return destinations
 
 
-def has_machines(item: Object) -> bool:
-    return item.is_a(CLUSTER) or item.is_machine_kind or item.is_control_plane
+def has_machines(resource: Object) -> bool:
+    return resource.is_a(CLUSTER) or resource.is_machine_kind or resource.is_control_plane
 
 
-def is_deleted_automatically(applier: Applier, item: Object, new_manifest: Object | None) -> bool:
+def is_deleted_automatically(applier: Applier, resource: Object, new_manifest: Object | None) -> bool:
     """Return whether a Cluster or pool that is no longer applied is deleted without a person's request.
 
     An unknown applier counts as pruning. Argo CD prunes only Clusters. It does not prune a pool, because the pool is
     owned by its Cluster.
     """
-    is_owned = new_manifest is not None and new_manifest.kind == "Application" and not item.is_a(CLUSTER)
-    return not is_owned and predict_pruning(item, applier.manifest, new_manifest) is PruneOutcome.DELETED
+    is_owned = new_manifest is not None and new_manifest.kind == "Application" and not resource.is_a(CLUSTER)
+    return not is_owned and predict_pruning(resource, applier.manifest, new_manifest) is PruneOutcome.DELETED

@@ -16,6 +16,9 @@ from workflows.yamls.located import SourceLocation
 TEMPLATE_SPEC_PATH = ("spec", "template", "spec")
 BOOTSTRAP_REF_PATH = (*TEMPLATE_SPEC_PATH, "bootstrap", "configRef")
 INFRASTRUCTURE_REF_PATH = (*TEMPLATE_SPEC_PATH, "infrastructureRef")
+NO_WORKER_CLASS = ""
+"""The worker class under which `class_template_refs` lists the templates of the control plane and the cluster."""
+_MAX_LISTED_OBJECTS = 4
 
 
 @dataclass(frozen=True, slots=True)
@@ -42,21 +45,21 @@ class TemplateReference:
         return f"{self.kind} {self.namespace}/{self.name}" if self.namespace else f"{self.kind} {self.name}"
 
 
-def list_references(item: Object) -> Iterator[TemplateReference]:
+def list_references(referrer: Object) -> Iterator[TemplateReference]:
     """Yield the references of a pool, a Machine, a Cluster or a ClusterClass. Other kinds have none."""
-    if item.is_machine_kind:
-        spec = ("spec",) if item.kind == "Machine" else TEMPLATE_SPEC_PATH
-        yield from _read_reference(item, *spec, "bootstrap", "configRef")
-        yield from _read_reference(item, *spec, "infrastructureRef")
-        yield from _cluster_references(item)
-    elif item.adapter:
-        yield from _read_reference(item, *item.adapter.infrastructure_path)
-        yield from _cluster_references(item)
-    elif item.is_a(CLUSTER):
-        yield from _read_reference(item, "spec", "controlPlaneRef")
-        yield from _read_reference(item, "spec", "infrastructureRef")
-    elif item.is_a(CLUSTER_CLASS):
-        yield from class_template_refs(item).values()
+    if referrer.is_machine_kind:
+        spec = ("spec",) if referrer.kind == "Machine" else TEMPLATE_SPEC_PATH
+        yield from _read_reference(referrer, *spec, "bootstrap", "configRef")
+        yield from _read_reference(referrer, *spec, "infrastructureRef")
+        yield from _cluster_references(referrer)
+    elif referrer.adapter:
+        yield from _read_reference(referrer, *referrer.adapter.infrastructure_path)
+        yield from _cluster_references(referrer)
+    elif referrer.is_a(CLUSTER):
+        yield from _read_reference(referrer, "spec", "controlPlaneRef")
+        yield from _read_reference(referrer, "spec", "infrastructureRef")
+    elif referrer.is_a(CLUSTER_CLASS):
+        yield from class_template_refs(referrer).values()
 
 
 def resolve_references(tree: Tree, applier: Applier, item: Object) -> list[AppliedObject]:
@@ -75,29 +78,29 @@ def class_template_refs(cluster_class: Object) -> dict[tuple[str, str], Template
     worker class have an empty one, as in ("", "controlPlane"). v1beta1 uses `ref` instead of `templateRef`.
     """
     templates = {}
-    for role, path in _template_paths(cluster_class).items():
+    for key, path in _template_paths(cluster_class).items():
         for field in ("ref", "templateRef"):
             for reference in _read_reference(cluster_class, *path, field):
-                templates[role] = reference
+                templates[key] = reference
     return templates
 
 
 def class_inline_templates(cluster_class: Object) -> dict[tuple[str, str], object]:
     """Return the machines' templates that a ClusterClass contains itself, as Cluster API 1.15 allows."""
     templates = {}
-    for role, path in _template_paths(cluster_class).items():
+    for key, path in _template_paths(cluster_class).items():
         template = cluster_class.root.at(*path, "template")
-        if template and role != ("", "infrastructure"):
-            templates[role] = template.to_python()
+        if template and key != (NO_WORKER_CLASS, "infrastructure"):
+            templates[key] = template.to_python()
     return templates
 
 
 def _template_paths(cluster_class: Object) -> dict[tuple[str, str], tuple[str | int, ...]]:
     """Return where a ClusterClass has each template. v1beta1 nests a pool's templates one level deeper."""
     paths: dict[tuple[str, str], tuple[str | int, ...]] = {
-        ("", "infrastructure"): ("spec", "infrastructure"),
-        ("", "controlPlane"): ("spec", "controlPlane"),
-        ("", "machineInfrastructure"): ("spec", "controlPlane", "machineInfrastructure"),
+        (NO_WORKER_CLASS, "infrastructure"): ("spec", "infrastructure"),
+        (NO_WORKER_CLASS, "controlPlane"): ("spec", "controlPlane"),
+        (NO_WORKER_CLASS, "machineInfrastructure"): ("spec", "controlPlane", "machineInfrastructure"),
     }
     for number, pool in enumerate(cluster_class.root.items("spec", "workers", "machineDeployments")):
         nesting = ("template",) if pool.at("template") else ()
@@ -108,7 +111,9 @@ def _template_paths(cluster_class: Object) -> dict[tuple[str, str], tuple[str | 
 
 def list_secret_names(item: Object) -> Iterator[str]:
     """Yield the names of the Secrets from which a kubeadm configuration takes files and passwords."""
-    for spec in filter(None, (item.root.at("spec", "kubeadmConfigSpec"), item.root.at(*TEMPLATE_SPEC_PATH))):
+    control_plane_spec = item.root.at("spec", "kubeadmConfigSpec")
+    template_spec = item.root.at(*TEMPLATE_SPEC_PATH)
+    for spec in filter(None, (control_plane_spec, template_spec)):
         for field, source in (("files", "contentFrom"), ("users", "passwdFrom")):
             for entry in spec.items(field):
                 if name := entry.text(source, "secret", "name"):
@@ -120,33 +125,45 @@ def declared_cluster_name(item: Object) -> str:
     return item.root.text("spec", "clusterName") or item.label(CLUSTER_LABEL)
 
 
-def _cluster_references(item: Object) -> Iterator[TemplateReference]:
+def _cluster_references(referrer: Object) -> Iterator[TemplateReference]:
     """Yield one reference for each distinct Cluster name in the object."""
-    seen = {""}
-    for path in (("spec", "clusterName"), (*TEMPLATE_SPEC_PATH, "clusterName"), ("metadata", "labels", CLUSTER_LABEL)):
-        if (name := item.root.text(*path)) not in seen:
+    paths = (
+        ("spec", "clusterName"),
+        (*TEMPLATE_SPEC_PATH, "clusterName"),
+        ("metadata", "labels", CLUSTER_LABEL),
+    )
+    seen: set[str] = set()
+    for path in paths:
+        name = referrer.root.text(*path)
+        if name and name not in seen:
             seen.add(name)
             yield TemplateReference(
-                item, item.place(*path), group=CLUSTER.group, kind=CLUSTER.name, namespace=item.namespace, name=name
+                referrer,
+                referrer.place(*path),
+                group=CLUSTER.group,
+                kind=CLUSTER.name,
+                namespace=referrer.namespace,
+                name=name,
             )
 
 
-def _read_reference(item: Object, *path: str | int) -> Iterator[TemplateReference]:
+def _read_reference(referrer: Object, *path: str | int) -> Iterator[TemplateReference]:
     """Yield the reference at the path: an ObjectReference (v1beta1) or a ContractVersionedObjectReference (v1beta2)."""
-    node = item.root.at(*path)
+    node = referrer.root.at(*path)
     if node is None:
         return
 
     # Cluster API converts its own pools to v1beta2, whose references have no namespace. A namespace that is written
     # in a v1beta1 reference is lost, and the pool's own applies.
-    loses_namespace = item.version == "v1beta1" and (item.is_machine_kind or item.kind == "KubeadmControlPlane")
-    namespace = node.text("namespace") or item.namespace
-    if loses_namespace and item.namespace:
-        namespace = item.namespace
+    is_cluster_api_pool = referrer.is_machine_kind or referrer.kind == "KubeadmControlPlane"
+    loses_namespace = is_cluster_api_pool and referrer.version == "v1beta1"
+    namespace = node.text("namespace") or referrer.namespace
+    if loses_namespace and referrer.namespace:
+        namespace = referrer.namespace
 
     yield TemplateReference(
-        item,
-        item.place(*path, "name"),
+        referrer,
+        referrer.place(*path, "name"),
         group=node.text("apiGroup") or node.text("apiVersion").rpartition("/")[0],
         kind=node.text("kind"),
         namespace=namespace,
@@ -178,10 +195,9 @@ def _dangling_finding(tree: Tree, reference: TemplateReference) -> VerifyFinding
 
     same_kind = sorted({str(item) for _, item in tree.applied_objects if reference.matches_kind(item)})
     if same_kind or reference.group in (BOOTSTRAP_GROUP, CONTROL_PLANE_GROUP):
-        hint = f"the tree has {join_truncated(same_kind, 4)}" if same_kind else "the tree has none"
-        return make_error(
-            "reference", reference.referrer, reference.place, f"refers to {reference}, which must exist; {hint}"
-        )
+        existing = join_truncated(same_kind, _MAX_LISTED_OBJECTS) if same_kind else "none"
+        text = f"refers to {reference}, which must exist; the tree has {existing}"
+        return make_error("reference", reference.referrer, reference.place, text)
     return report_unchecked_reference(reference, f"no {reference.kind} is in this tree")
 
 

@@ -20,6 +20,7 @@ from workflows.verify.tree import BUILD_OPTIONS_KEY, Tree
 
 PLUGIN_FLAGS = ("--enable-alpha-plugins", "--enable-exec")
 MISSING_FLAGS_EFFECT = "without them kustomize leaves the Secrets out, and `kubectl kustomize` still exits with code 0"
+USE_SOPS_HINT = "its Kustomization must have decryption.provider: sops"
 USE_KSOPS_HINT = "kustomize decrypts nothing, it must be in `secretFrom` of a ksops generator instead"
 
 
@@ -36,49 +37,50 @@ def check_decryption(tree: Tree) -> Iterator[VerifyFinding]:
         for generator in applier.generators:
             yield from _check_ksops_generator(tree, applier, generator)
         # A folder that Argo CD or Flux applies is judged by their settings, whatever else includes it.
-        yield from _check_secret_generators(tree, applier, set() if applier.manifest else gitops_folders)
+        skipped_folders = set() if applier.manifest else gitops_folders
+        yield from _check_secret_generators(tree, applier, skipped_folders)
 
 
 def _check_unlisted(tree: Tree) -> Iterator[VerifyFinding]:
     """Check the encrypted Secrets that no ksops generator lists, and the generators that no kustomization lists."""
-    by_file: dict[str, list[Applier]] = {}
+    appliers_by_file: dict[str, list[Applier]] = {}
     used_generators = set()
     decrypted_files: set[str] = set()
     for applier in tree.appliers:
         for path in {item.path for item in applier.objects}:
-            by_file.setdefault(path, []).append(applier)
+            appliers_by_file.setdefault(path, []).append(applier)
         for generator in applier.generators:
             used_generators.add(generator.root.place)
             decrypted_files.update(path for _, path in encrypted_files(generator))
 
-    subjects = set(tree.checked_appliers)
+    checked_appliers = set(tree.checked_appliers)
     for item in tree.raw_objects:
         if item.kind == "Secret" and item.root.at("sops") and item.path not in decrypted_files:
-            yield from _check_encrypted_secret(subjects, item, by_file.get(item.path, []))
+            yield from _check_encrypted_secret(checked_appliers, item, appliers_by_file.get(item.path, []))
         if (item.kind, item.group) == KSOPS_KIND and item.root.place not in used_generators:
             text = "is in `generators` of no kustomization, must be: its Secrets are not made at all"
             yield make_error("secret-build", item, item.root.place, text)
 
 
-def _check_secret_generators(tree: Tree, applier: Applier, skipped: set[str]) -> Iterator[VerifyFinding]:
+def _check_secret_generators(tree: Tree, applier: Applier, skipped_folders: set[str]) -> Iterator[VerifyFinding]:
     """Yield a finding for each encrypted file that a secretGenerator reads without it being decrypted first.
 
     Only Flux can decrypt such files.
     """
-    if applier.has_external_flux or (applier.flux_manifest is not None and _has_sops_decryption(applier.flux_manifest)):
+    if applier.has_external_flux:
+        return
+    if applier.flux_manifest and _has_sops_decryption(applier.flux_manifest):
         return
 
     entries = []
-    for folder in sorted(applier.kustomize_folders - skipped):
+    for folder in sorted(applier.kustomize_folders - skipped_folders):
         if kustomization := tree.sources.kustomization(folder):
             entries += kustomization.items("secretGenerator")
 
     for entry in entries:
         for node, file in list_generator_files(entry):
             if (text := tree.sources.text(file)) and is_encrypted(text):
-                remedy = (
-                    "its Kustomization must have decryption.provider: sops" if applier.flux_manifest else USE_KSOPS_HINT
-                )
+                remedy = USE_SOPS_HINT if applier.flux_manifest else USE_KSOPS_HINT
                 message = f"{node.value} is included without being decrypted: {remedy}"
                 report = make_error if applier.manifest else make_warning  # an external Flux may apply it
                 yield report("secret-build", f"secretGenerator {entry.text('name')}", node.place, message)
@@ -88,22 +90,25 @@ def _has_sops_decryption(flux_object: Object) -> bool:
     return flux_object.root.text("spec", "decryption", "provider") == "sops"
 
 
-def _check_encrypted_secret(checked: set[Applier], item: Object, appliers: list[Applier]) -> Iterator[VerifyFinding]:
+def _check_encrypted_secret(
+    checked_appliers: set[Applier], secret: Object, appliers: list[Applier]
+) -> Iterator[VerifyFinding]:
     """Yield errors for an encrypted Secret that is in no build, or that would be applied without being decrypted."""
     # If Argo CD or Flux applies the file, a plain folder that also contains it is irrelevant.
     gitops_appliers = [applier for applier in appliers if applier.manifest]
-    subjects = [applier for applier in gitops_appliers or appliers if applier in checked]
+    candidates = gitops_appliers or appliers
+    relevant_appliers = [applier for applier in candidates if applier in checked_appliers]
 
-    if not appliers and checked:
+    if not appliers and checked_appliers:
         text = "is encrypted and in no build, must be in `files` of a ksops generator (with Flux: in `resources`)"
-        yield make_error("secret-build", item, item.place("sops"), text)
-    elif any(applier.flux_manifest is None and not applier.has_external_flux for applier in subjects):
+        yield make_error("secret-build", secret, secret.place("sops"), text)
+    elif any(applier.flux_manifest is None and not applier.has_external_flux for applier in relevant_appliers):
         text = "is applied still encrypted, must be in `files` of a ksops generator instead: Argo CD decrypts nothing"
-        yield make_error("secret-build", item, item.place("sops"), text)
+        yield make_error("secret-build", secret, secret.place("sops"), text)
 
-    for flux_object in (applier.flux_manifest for applier in subjects):
+    for flux_object in (applier.flux_manifest for applier in relevant_appliers):
         if flux_object is not None and not _has_sops_decryption(flux_object):
-            text = f"applies {item} still encrypted, must have decryption.provider: sops"
+            text = f"applies {secret} still encrypted, must have decryption.provider: sops"
             yield make_error("secret-build", flux_object, flux_object.place("spec", "decryption"), text)
 
 

@@ -36,16 +36,19 @@ def check_successors(tree: Tree) -> Iterator[VerifyFinding]:
     with _open_tools(tree) as capabilities:
         reader = SuccessorReader(tree, capabilities)
         evaluator = _Evaluator(reader)
-        pools = [(applier, item, list(reader.successors(applier, item))) for applier, item in tree.checked_objects]
+        pools = []
+        for applier, manifest in tree.checked_objects:
+            successors = list(reader.successors(applier, manifest))
+            pools.append((applier, manifest, successors))
 
         # A finding about a Server depends on whether any other pool can use it.
         for _, _, successors in pools:
             evaluator.record_usable_servers(successors)
 
-        for applier, item, successors in pools:
-            results += evaluator.evaluate(applier, item, successors, selected_rules)
-        for applier, item in tree.checked_objects:
-            results += evaluator.evaluate(applier, item, reader.unused_successors(item), selected_rules)
+        for applier, manifest, successors in pools:
+            results += evaluator.evaluate(applier, manifest, successors, selected_rules)
+        for applier, manifest in tree.checked_objects:
+            results += evaluator.evaluate(applier, manifest, reader.unused_successors(manifest), selected_rules)
     return iter(dict.fromkeys(results))  # pools share templates
 
 
@@ -56,9 +59,9 @@ def check_version_steps(tree: Tree, before: Tree, since: str) -> Iterator[Verify
     evaluator = _Evaluator(reader)
 
     for pair in pair_with_earlier(tree, before):
-        applier, item = pair.after
+        applier, manifest = pair.after
         successors = _changed_successors(pair, reader, old_reader)
-        yield from evaluator.evaluate(applier, item, successors, COMPARISON_RULES)
+        yield from evaluator.evaluate(applier, manifest, successors, COMPARISON_RULES)
 
 
 def _changed_successors(change: ObjectChange, reader: SuccessorReader, old_reader: SuccessorReader) -> list[Successor]:
@@ -66,14 +69,14 @@ def _changed_successors(change: ObjectChange, reader: SuccessorReader, old_reade
 
     Workers are checked only if the change rolls them out. A control plane is paired with its earlier version.
     """
-    applier, item = change.after
-    if item.is_a(MACHINE_DEPLOYMENT):
-        machines = reader.successors(applier, item)
+    applier, manifest = change.after
+    if manifest.is_a(MACHINE_DEPLOYMENT):
+        machines = reader.successors(applier, manifest)
         return [replace(machine, is_rolling=True) for machine in machines if parallel.find_rollout_fields(change)]
-    if item.is_a(CLUSTER) and _chains_upgrades(topology.find_cluster_class(reader.tree, applier, item)):
+    if manifest.is_a(CLUSTER) and _chains_upgrades(topology.find_cluster_class(reader.tree, applier, manifest)):
         return []
 
-    pairs = zip(reader.successors(applier, item), old_reader.successors(*change.before), strict=False)
+    pairs = zip(reader.successors(applier, manifest), old_reader.successors(*change.before), strict=False)
     control_planes = [replace(new, before_change=old) for new, old in pairs if new.is_control_plane]
     return control_planes[:1]  # a Talos control plane can have two configurations, but they share its version
 
@@ -90,16 +93,17 @@ def _open_tools(tree: Tree) -> Iterator[Capabilities]:
     """Provide the rules with a YAML parser and, if it is installed, with talosctl."""
 
     def documents(text: YamlNode) -> list[YamlNode]:
-        parsed, broken = tree.sources.try_parse_inline(text)
-        if broken:
-            raise NotYaml(broken.text, broken.place)
+        parsed, parse_error = tree.sources.try_parse_inline(text)
+        if parse_error:
+            raise NotYaml(parse_error.text, parse_error.place)
         return parsed
 
     with ExitStack() as stack:
-        program = None
+        get_talosctl = None
         with suppress(talosctl.TalosctlUnavailable):
-            program = _with_deadline(stack.enter_context(talosctl.talosctl_session()))
-        yield Capabilities(documents, talosctl=program, may_have_placeholders=True, cache=tree.talosctl_cache)
+            session = stack.enter_context(talosctl.talosctl_session())
+            get_talosctl = _with_deadline(session)
+        yield Capabilities(documents, talosctl=get_talosctl, may_have_placeholders=True, cache=tree.talosctl_cache)
 
 
 def _with_deadline(program: talosctl.Talosctl) -> Callable[[], talosctl.Talosctl]:
@@ -122,7 +126,7 @@ class _Evaluator:
 
     reader: SuccessorReader
     _usable_servers: set[int] = field(default_factory=set)
-    """The Servers whose patches work for some pool that may be given them."""
+    """The `id()` of the manifest of each Server whose patches work for some pool that may be given it."""
 
     def record_usable_servers(self, successors: Iterable[Successor]) -> None:
         """Record the Servers whose patches cause no error for one of these successors."""
@@ -130,17 +134,21 @@ class _Evaluator:
             if not successor.servers:
                 continue
             problems = judge(successor, talos_rules.RULES)
-            broken = {id(problem.part) for _, problem in problems if problem.level is findings.RuleLevel.ERROR}
-            usable = [server for server in successor.servers if id(server) not in broken]
+            broken_ids = {id(problem.part) for _, problem in problems if problem.level is findings.RuleLevel.ERROR}
+            usable = [server for server in successor.servers if id(server) not in broken_ids]
             self._usable_servers |= {id(self.reader.owner_of(server)) for server in usable}
 
     def evaluate(
-        self, applier: Applier, item: Object, successors: Iterable[Successor], selected_rules: Iterable[findings.Rule]
+        self,
+        applier: Applier,
+        manifest: Object,
+        successors: Iterable[Successor],
+        selected_rules: Iterable[findings.Rule],
     ) -> Iterator[VerifyFinding]:
         """Evaluate the rules for each successor, and attribute each finding to the object with the faulty part."""
         for successor in successors:
             for rule, problem in judge(successor, selected_rules):
-                waivers = self._waivers(applier, item) if problem.level is findings.RuleLevel.ERROR else []
+                waivers = self._waivers(applier, manifest) if problem.level is findings.RuleLevel.ERROR else []
                 level, text = findings.format_for_offline(rule, problem, waivers)
 
                 # A Server that suits another pool may never be given to this one.
@@ -149,7 +157,7 @@ class _Evaluator:
                 )
                 if level is findings.RuleLevel.ERROR and suits_other_pool:
                     level = findings.RuleLevel.WARNING
-                    text = f"if {item.kind} {item.name} is given it: {problem.text}"
+                    text = f"if {manifest.kind} {manifest.name} is given it: {problem.text}"
 
                 if level is not findings.RuleLevel.NOT_CHECKED:
                     report = make_error if level is findings.RuleLevel.ERROR else make_warning
@@ -158,9 +166,9 @@ class _Evaluator:
                 elif applier.is_deployed:
                     self.reader.tree.not_checked.append(problem)
 
-    def _waivers(self, applier: Applier, item: Object) -> list[str]:
+    def _waivers(self, applier: Applier, manifest: Object) -> list[str]:
         """Return the preconditions that the cluster's `waive` parameter turns off."""
-        namespace = item.namespace or applier.namespace
-        cluster = self.reader.cluster_name(applier, item)
+        namespace = manifest.namespace or applier.namespace
+        cluster = self.reader.cluster_name(applier, manifest)
         parameters = find_run_parameters(self.reader.tree, applier, namespace, cluster)
         return parameters.get("waive", "").split(",")

@@ -26,10 +26,11 @@ def find_candidate_servers(
         yield from ((server, True) for server in all_servers if server.name == pinned_name)
         return
 
-    labels = server_class.spec.entries("selector", "matchLabels") if server_class else {}
+    labels = {}
     has_other_criteria = False
     if server_class:
         spec = server_class.spec
+        labels = spec.entries("selector", "matchLabels")
         has_other_criteria = bool(spec.at("selector", "matchExpressions") or spec.entries("qualifiers"))
 
     for server in filter(_is_allocatable, all_servers):
@@ -49,7 +50,8 @@ def find_environments(tree: Tree, applier: Applier) -> list[Object]:
 
 def find_provider_talos_version(tree: Tree, applier: Applier) -> MinorVersion | None:
     """Return the Talos version that the bootstrap provider is built on, if the repository has its Deployment."""
-    versions = {talos_of_provider_image(image) for image in deployed_images(tree, applier) if PROVIDER_IMAGE in image}
+    images = [image for image in deployed_images(tree, applier) if PROVIDER_IMAGE in image]
+    versions = {talos_of_provider_image(image) for image in images}
     return versions.pop() if len(versions) == 1 else None
 
 

@@ -12,7 +12,12 @@ from guards.kube.capi.control_planes import registry
 from guards.kube.capi.rows import deployment_strategy_path
 from workflows.verify.appliers.model import Applier
 from workflows.verify.objects import CLUSTER_CLASS, CONTROL_PLANE_TEMPLATES, Object
-from workflows.verify.rules.references import TemplateReference, class_inline_templates, class_template_refs
+from workflows.verify.rules.references import (
+    NO_WORKER_CLASS,
+    TemplateReference,
+    class_inline_templates,
+    class_template_refs,
+)
 from workflows.verify.tree import Tree
 from workflows.yamls.located import YamlNode, to_node
 
@@ -78,8 +83,11 @@ def explain_unverified(tree: Tree, applier: Applier, cluster: Object) -> Iterato
 
 def _touches_machines(patch: YamlNode) -> bool:
     """Return whether a ClusterClass patch may affect machines. An external patch always may."""
-    matches = [definition.entries("selector", "matchResources") for definition in patch.items("definitions")]
-    return not matches or any(targets.keys() - HARMLESS_PATCH_TARGETS for targets in matches)
+    definitions = patch.items("definitions")
+    if not definitions:
+        return True
+    targets = [definition.entries("selector", "matchResources") for definition in definitions]
+    return not all(HARMLESS_PATCH_TARGETS.issuperset(names) for names in targets)
 
 
 def derive_deployments(tree: Tree, applier: Applier, cluster: Object) -> Iterator[Object]:
@@ -92,6 +100,7 @@ def derive_deployments(tree: Tree, applier: Applier, cluster: Object) -> Iterato
         class_settings = find_pool_class(cluster_class, pool)
         strategy = _strategy(pool, cluster.version)
         if strategy is None and pool.entries("rollout"):
+            # This block replaces the whole `rollout` of the class, so the default strategy applies.
             strategy = YamlNode(None, pool.value["rollout"].place)
         if strategy is None and cluster_class and class_settings:
             strategy = _strategy(class_settings, cluster_class.version) or YamlNode(None, pool.place)
@@ -103,16 +112,21 @@ def derive_control_plane(tree: Tree, applier: Applier, cluster: Object) -> Itera
     """Yield the control plane of a Cluster's topology, with the Cluster's replicas and the template's strategy."""
     replicas = cluster.root.at(*TOPOLOGY_PATH, "controlPlane", "replicas")
     cluster_class = find_cluster_class(tree, applier, cluster)
-    reference = class_template_refs(cluster_class).get(("", "controlPlane")) if cluster_class else None
-    kind = CONTROL_PLANE_TEMPLATES.get(reference.kind) if reference else None
-    if not replicas or not reference or not kind:
+    if cluster_class is None or replicas is None:
+        return
+    reference = class_template_refs(cluster_class).get((NO_WORKER_CLASS, "controlPlane"))
+    if reference is None or reference.kind not in CONTROL_PLANE_TEMPLATES:
         return
 
+    kind = CONTROL_PLANE_TEMPLATES[reference.kind]
     template = find_target(tree, applier, reference)
-    adapter = (template and registry.adapter_for_version(kind, template.version)) or registry.adapters_for_kind(kind)[0]
+    adapter = registry.adapter_for_version(kind, template.version) if template else None
+    if adapter is None:
+        adapter = registry.adapters_for_kind(kind)[0]  # the preferred one
+
     strategy = template.root.at("spec", "template", *adapter.strategy_path) if template else None
     if strategy is None:
-        if template and cluster_class and not cluster_class.root.items("spec", "patches"):
+        if template and not cluster_class.root.items("spec", "patches"):
             strategy = YamlNode(None, template.place("spec"))  # the provider's default
         else:  # the template is missing, or a patch may set it
             strategy = to_node(NO_SURGE, replicas.place)
@@ -137,47 +151,57 @@ def derive_health_checks(tree: Tree, applier: Applier, cluster: Object) -> Itera
     The control plane gets one only if the ClusterClass sets `machineInfrastructure`.
     """
     cluster_class = find_cluster_class(tree, applier, cluster)
-    # Each pool's name, its settings in the Cluster, and its settings in the ClusterClass.
-    parts: list[tuple[str, YamlNode | None, YamlNode | None]] = [
-        (pool.text("name"), pool, find_pool_class(cluster_class, pool)) for pool in list_worker_pools(cluster)
-    ]
+    for pool in list_worker_pools(cluster):
+        pool_class = find_pool_class(cluster_class, pool)
+        yield from _derive_health_check(cluster, cluster_class, pool.text("name"), pool, pool_class)
+
     class_settings = cluster_class.root.at("spec", "controlPlane") if cluster_class else None
     if class_settings is None or class_settings.at("machineInfrastructure"):
-        parts.append(("control-plane", cluster.root.at(*TOPOLOGY_PATH, "controlPlane"), class_settings))
+        settings = cluster.root.at(*TOPOLOGY_PATH, "controlPlane")
+        yield from _derive_health_check(cluster, cluster_class, "control-plane", settings, class_settings)
 
-    for name, pool, inherited in parts:
-        override = _health_check(pool)
-        if override and any(override.text(key) == "False" for key in ENABLED_KEYS):
-            continue
 
-        content = {key: node for key, node in override.entries().items() if key not in ENABLED_KEYS} if override else {}
+def _derive_health_check(
+    cluster: Object,
+    cluster_class: Object | None,
+    pool_name: str,
+    settings: YamlNode | None,
+    class_settings: YamlNode | None,
+) -> Iterator[Object]:
+    """Yield one pool's MachineHealthCheck, if any, given the pool's settings in the Cluster and in the ClusterClass."""
+    if override := _health_check(settings):
+        if any(override.text(key) == "False" for key in ENABLED_KEYS):
+            return
+        content = {key: node for key, node in override.entries().items() if key not in ENABLED_KEYS}
         if content:  # any setting in the Cluster replaces the whole check of the class
-            source: Object | None = cluster
-            check = override
-        else:
-            source = cluster_class
-            check = _health_check(inherited)
+            version = cluster.root.text("apiVersion")
+            spec = YamlNode(content, override.place)
+            yield _make_derived_object(cluster, MACHINE_HEALTH_CHECK, pool_name, version, spec)
+            return
 
-        if source and check:
-            version = source.root.text("apiVersion")
-            spec = YamlNode(content or check.entries(), check.place)
-            yield _make_derived_object(cluster, MACHINE_HEALTH_CHECK, name, version, spec)
+    inherited = _health_check(class_settings)
+    if cluster_class and inherited:
+        version = cluster_class.root.text("apiVersion")
+        spec = YamlNode(inherited.entries(), inherited.place)
+        yield _make_derived_object(cluster, MACHINE_HEALTH_CHECK, pool_name, version, spec)
 
 
-def _health_check(part: YamlNode | None) -> YamlNode | None:
+def _health_check(settings: YamlNode | None) -> YamlNode | None:
     for key in HEALTH_CHECK_KEYS:
-        if part and (check := part.at(key)):
+        if settings and (check := settings.at(key)):
             return check
     return None
 
 
 def _strategy(pool: YamlNode, version: str) -> YamlNode | None:
-    return pool.at(*deployment_strategy_path(version)[1:])
+    path_in_spec = deployment_strategy_path(version)[1:]
+    return pool.at(*path_in_spec)
 
 
 def make_deployment(cluster: Object, pool: YamlNode, strategy: YamlNode) -> Object:
     """Return the MachineDeployment that Cluster API creates for a topology pool."""
-    content = _nest_under(deployment_strategy_path(cluster.version)[1:], strategy)
+    path_in_spec = deployment_strategy_path(cluster.version)[1:]
+    content = _nest_under(path_in_spec, strategy)
     replicas = pool.at("replicas") or YamlNode(None, pool.place)
     spec = YamlNode({"replicas": replicas, **content.value}, replicas.place)
     return _make_derived_object(cluster, MACHINE_DEPLOYMENT, pool.text("name"), cluster.root.text("apiVersion"), spec)

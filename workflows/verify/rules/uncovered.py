@@ -51,7 +51,8 @@ def check_cluster_names(tree: Tree) -> Iterator[VerifyFinding]:
         if any(map(configured.matches, clusters)):
             continue
 
-        key = "namespace" if any(cluster.name == configured.name for cluster in uncovered) else "name"
+        is_name_right = any(cluster.name == configured.name for cluster in uncovered)
+        key = "namespace" if is_name_right else "name"
         place = entry.find_nearest(key)[0].place
         uncovered_names = join_truncated([str(cluster) for cluster in uncovered])
         text = (
@@ -80,7 +81,7 @@ def _find_clusters(tree: Tree) -> Iterator[tuple[ClusterName, bool]]:
             yield ClusterName(item.namespace or applier.namespace, name), applier.is_deployed
 
 
-def _may_be_in_unread_source(tree: Tree, name: str) -> bool:
+def _may_be_in_unread_source(tree: Tree, cluster_name: str) -> bool:
     """Return whether the cluster may be defined in something that `verify` did not read.
 
     A chart counts only if its files, values or release mention the cluster's name.
@@ -92,27 +93,30 @@ def _may_be_in_unread_source(tree: Tree, name: str) -> bool:
 
     for broken_file in tree.sources.problems:
         text = tree.sources.text(broken_file)
-        if not text or name in text:
+        if not text or cluster_name in text:
             return True
 
     unsupported_appliers = (
-        item for _, item in tree.applied_objects if (item.group, item.kind) in UNSUPPORTED_APPLIER_KINDS
+        manifest for _, manifest in tree.applied_objects if (manifest.group, manifest.kind) in UNSUPPORTED_APPLIER_KINDS
     )
-    for item in unsupported_appliers:
-        if item.kind == "GitRepo" or name in repr((item.name, read_object_inputs(tree, item))):
+    for manifest in unsupported_appliers:
+        if manifest.kind == "GitRepo":  # Fleet applies a repository, which may define anything
+            return True
+        inputs_text = repr((manifest.name, read_object_inputs(tree, manifest)))
+        if cluster_name in inputs_text:
             return True
 
-    return any(_may_create_cluster(tree, applier, name) for applier in tree.appliers)
+    return any(_may_create_cluster(tree, applier, cluster_name) for applier in tree.appliers)
 
 
-def _may_create_cluster(tree: Tree, applier: Applier, name: str) -> bool:
+def _may_create_cluster(tree: Tree, applier: Applier, cluster_name: str) -> bool:
     """Return whether the part of an Application or Kustomization that was not rendered may define this cluster."""
     has_error = any(problem.level is Severity.ERROR for problem in applier.problems)
     if has_error or any(build.has_remote_source for build in applier.builds):
         return True
     if not is_incomplete(applier):
         return False
-    if applier.manifest and applier.manifest.name in name:
+    if applier.manifest and applier.manifest.name in cluster_name:
         return True
     inputs_text = repr(read_applier_inputs(tree, applier))
-    return name in inputs_text
+    return cluster_name in inputs_text
