@@ -35,6 +35,7 @@ from workflows.terminal.tasks import TaskHelpGroup
 from workflows.verify.command import EXAMPLES as VERIFY_EXAMPLES
 from workflows.verify.command import verify
 
+# A line with only \b keeps Click from rewrapping the paragraph after it.
 EXIT_CODES_HELP = """\b
 exit codes:
   0   success                        69   API server unreachable
@@ -103,7 +104,8 @@ def schema(
     from workflows import site
     from workflows.live import document
 
-    typer.echo(site.schema() if of is Schema.SITE else document.status_json_schema(), nl=False)
+    schema_json = site.schema() if of is Schema.SITE else document.status_json_schema()
+    typer.echo(schema_json, nl=False)
 
 
 def _with_exit_codes(examples: str) -> str:

@@ -23,6 +23,8 @@ from workflows.site.model import as_site
 
 TRIGGER_NAME = "capi-rollout"
 
+# Depending on its provider, a control plane names its Cluster in a label (`Adapter.labelled`) or in an owner reference.
+# So the Lua function `cluster`, which says whether it belongs to a Cluster, has two versions.
 _HAS_LABEL = f"""\
 local function cluster(metadata)
   local name = metadata.labels ~= nil and metadata.labels["{CLUSTER_LABEL}"]
@@ -37,10 +39,9 @@ local function cluster(metadata)
   return false
 end
 """
-"""Two versions of the Lua function `cluster`, which says whether a control plane belongs to a Cluster.
 
-Depending on its provider, a control plane names its Cluster in a label or in an owner reference.
-"""
+# The Lua that drops the events of a cluster with `trigger: false`. `str.format` inserts the cluster's name, so the
+# braces of Lua's empty table are doubled, and doubled again in the f-string.
 _SKIP_BY_LABEL = f"""\
 if (event.body.metadata.labels or {{{{}}}})["{CLUSTER_LABEL}"] == "{{}}" then return false end
 """
@@ -49,7 +50,7 @@ for _, owner in ipairs(event.body.metadata.ownerReferences or {{}}) do
   if owner.kind == "Cluster" and owner.name == "{}" then return false end
 end
 """
-"""The Lua that drops the events of a cluster with `trigger: false`. `{}` stands for its name."""
+
 NEW_GENERATION_FILTER = """\
 local new = event.body.metadata
 if new.deletionTimestamp ~= nil then return false end
@@ -141,8 +142,12 @@ def _watches_by_source(watched_events: _WatchedEvents) -> dict[str, dict[str, ev
 
     They are split over several EventSources if one would be too large.
     """
-    resources = {event: _resource_watch(namespace, adapter) for event, (namespace, adapter) in watched_events.items()}
-    contents = {event: [event, resource.to_manifest()] for event, resource in resources.items()}
+    resources = {}
+    contents = {}
+    for event, (namespace, adapter) in watched_events.items():
+        resources[event] = _resource_watch(namespace, adapter)
+        contents[event] = [event, resources[event].to_manifest()]  # both count toward the EventSource's size
+
     sources = {}
     for name, batch in name_batches(TRIGGER_NAME, split_by_size(contents.items(), MAX_EVENTS_OBJECT_BYTES)):
         sources[name] = {event: resources[event] for event in batch}
@@ -171,11 +176,12 @@ def _build_sensors(site: Site, watched_events: _WatchedEvents, source_by_event: 
     """
     dependencies = {}
     triggers = {}
+    contents = {}  # what each event adds to the size of its Sensor
     for event, (namespace, adapter) in watched_events.items():
         dependencies[event] = _build_dependency(event, source_by_event[event], adapter, site.untriggered_in(namespace))
         triggers[event] = _build_trigger(site, event, adapter)
+        contents[event] = [dependencies[event].to_manifest(), triggers[event].to_manifest()]
 
-    contents = {event: [dependencies[event].to_manifest(), triggers[event].to_manifest()] for event in watched_events}
     for name, batch in name_batches(TRIGGER_NAME, split_by_size(contents.items(), MAX_EVENTS_OBJECT_BYTES)):
         yield events.Sensor(
             metadata=build_metadata(name, site.trigger_namespace, annotations={SYNC_WAVE: "1"}),
@@ -264,14 +270,14 @@ def _trigger_parameters(event: str, adapter: Adapter) -> list[events.TriggerPara
 
     They refer to the Workflow's arguments by index, because Argo Events cannot select them by name.
     """
-    cluster = _CLUSTER_FROM_LABEL if adapter.labelled else _CLUSTER_FROM_OWNER
-    templates = run_metadata(cluster, namespace="{{ .Input.body.metadata.namespace }}", scope=Scope.ALL.value)
+    cluster_name = _CLUSTER_FROM_LABEL if adapter.labelled else _CLUSTER_FROM_OWNER
+    templates = run_metadata(cluster_name, namespace="{{ .Input.body.metadata.namespace }}", scope=Scope.ALL.value)
     origins = {
         argument: events.ParameterSource(dependency_name=event, data_key=key)
         for argument, key in ARGUMENT_EVENT_PATHS.items()
     }
     if not adapter.labelled:
-        origins["clusterName"] = events.ParameterSource(dependency_name=event, data_template=cluster)
+        origins["clusterName"] = events.ParameterSource(dependency_name=event, data_template=cluster_name)
 
     parameters = [_template_parameter(event, WORKFLOW_NAME_TEMPLATE, "metadata", "name")]
     for section, entries in (("labels", templates["labels"]), ("annotations", templates["annotations"])):

@@ -2,6 +2,9 @@
 
 `build_run_template` reads from top to bottom in the order of a run. Every pod runs `python -m guards STEP`, and the
 comment above it names the function that does the work. `build_drill_template` does the same for a drill.
+
+A *drill* tests a site's checks and hooks without replacing a machine. A *trial* starts the pod of one hook, or of the
+talosctl sidecar, to see whether it can run.
 """
 
 import os
@@ -44,6 +47,8 @@ from workflows.site import Site
 from workflows.site.model import as_exportable_site
 
 DRILL_RETENTION = timedelta(days=1)
+DRILL_OVERHEAD_SECONDS = 15 * 60
+"""The part of a drill's deadline that is for everything but its trials."""
 
 CLUSTER_NAME_TAG = "{{workflow.parameters.clusterName}}"
 CLUSTER_NAMESPACE_TAG = "{{workflow.parameters.clusterNamespace}}"
@@ -76,7 +81,7 @@ def build_run_template(site: Site, hook_templates: list[Manifest]) -> Manifest:
     """Return the WorkflowTemplate of runs. The hooks' templates are passed in, so that user code is imported once."""
     has_sidecar = talosctl.sidecar_image(site) is not None
     tries_hooks = site.try_hooks and site.has_hooks
-    may_wait = bool(site.suspends or site.max_concurrent_clusters)
+    may_suspend_or_queue = bool(site.suspends or site.max_concurrent_clusters)
     # If a run can wait on purpose, its steps apply the deadline, because Argo would count those waits.
     deadline = UNLIMITED_DURATION if site.waits else parse_duration(site.argo.deadline)
 
@@ -132,7 +137,13 @@ def build_run_template(site: Site, hook_templates: list[Manifest]) -> Manifest:
                     continue_on=CONTINUE_ON_FAILURE,
                 )
 
-            may_roll = all_of(PREFLIGHT_SAYS_ROLL, TRIALS_PASSED if tries_hooks else None)
+            may_roll = PREFLIGHT_SAYS_ROLL
+            if tries_hooks:
+                may_roll = all_of(may_roll, TRIALS_PASSED)
+            may_roll_workers = all_of(may_roll, WORKERS_IN_SCOPE, CONTROL_PLANE_DONE)
+            if may_suspend_or_queue:
+                may_roll_workers = all_of(may_roll_workers, STILL_ROLLING)
+
             scope_arguments = None
             if site.enforced:
                 is_enforced = expression_tag(step_output("preflight", ENFORCED_OUTPUT, default="1"))
@@ -152,7 +163,7 @@ def build_run_template(site: Site, hook_templates: list[Manifest]) -> Manifest:
                 name="workers",
                 template=workers,
                 arguments=scope_arguments,
-                when=all_of(may_roll, WORKERS_IN_SCOPE, CONTROL_PLANE_DONE, STILL_ROLLING if may_wait else None),
+                when=may_roll_workers,
                 continue_on=CONTINUE_ON_FAILURE,
             )
 
@@ -163,7 +174,10 @@ def build_run_template(site: Site, hook_templates: list[Manifest]) -> Manifest:
         ending.report_template(site)
 
     hooks_to_try = hook_templates if tries_hooks else []
-    trial_templates = trials.build_templates(site, hooks_to_try, drill=False) if hooks_to_try or has_sidecar else []
+    trial_templates: list[Manifest] = []
+    if hooks_to_try or has_sidecar:
+        trial_templates = trials.build_templates(site, hooks_to_try, drill=False)
+
     manifest = assemble_manifest(
         site,
         template,
@@ -181,6 +195,9 @@ def build_drill_template(site: Site, hook_templates: list[Manifest]) -> Manifest
     It has the arguments of a run, because a hook may refer to them.
     """
     trial_templates = trials.build_templates(site, hook_templates, drill=True)
+    # Trials run in parallel, but some wait for those of the beforeMachine hooks, so two can run in a row.
+    trial_seconds = 2 * trials.max_timeout_seconds(trial_templates)
+
     with WorkflowTemplate(
         name=DRILL_TEMPLATE,
         namespace=site.argo.namespace,
@@ -188,7 +205,7 @@ def build_drill_template(site: Site, hook_templates: list[Manifest]) -> Manifest
         annotations=captions.DRILL_ANNOTATIONS,
         entrypoint="all",
         arguments=build_run_arguments(site),
-        active_deadline_seconds=2 * trials.max_timeout_seconds(trial_templates) + 15 * 60,
+        active_deadline_seconds=trial_seconds + DRILL_OVERHEAD_SECONDS,
         workflow_metadata=models.WorkflowMetadata(**drill_metadata(CLUSTER_NAME_TAG, CLUSTER_NAMESPACE_TAG)),
         service_account_name=DRILL_ACCOUNT,
         **steps.shared_pod_settings(site),

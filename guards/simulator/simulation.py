@@ -3,7 +3,7 @@
 from collections.abc import Callable, Iterable, Mapping
 from dataclasses import replace
 from datetime import timedelta
-from typing import Any, TypeVar
+from typing import Any, NamedTuple, TypeVar
 
 from guards.kube.access import RUN_RULES, Kind, RbacRule, pluralize_kind
 from guards.kube.errors import Conflict, Forbidden, NotFound, NotServed, Unreachable
@@ -35,6 +35,11 @@ KUBEADM_KINDS = frozenset(("KubeadmControlPlane", "KubeadmConfig", "KubeadmConfi
 METAL_KINDS = frozenset(("MetalMachine", "MetalMachineTemplate"))
 
 
+class _CachedObject(NamedTuple):
+    resource_version: int
+    body: Object
+
+
 class Simulation(World):
     """A simulated management cluster and its clock. Its controllers run whenever the caller waits on the clock.
 
@@ -42,7 +47,7 @@ class Simulation(World):
     that the exported RBAC Role is sufficient.
     """
 
-    def __init__(self, *, api: str = "v1beta2", remediator: bool = False, **world: Any) -> None:
+    def __init__(self, *, api: str = "v1beta2", remediator: bool = False, **world_options: Any) -> None:
         """Create a simulation that serves Cluster API's own kinds at `api`, v1beta2 or v1beta1.
 
         With `remediator`, the caller's ServiceAccount is capi-rollout-remediator instead of capi-rollout-runner. The
@@ -68,9 +73,10 @@ class Simulation(World):
         """The seconds by which each wait ends late. A step then sees several changes in one poll."""
         self.volume: Volume | None = None
         self._watched: dict[str, Kind] = {}
-        self._render_cache: dict[str, tuple[int, Object]] = {}
+        self._render_cache: dict[str, _CachedObject] = {}
+        """The latest rendering of each record, by UID."""
 
-        super().__init__(**world)
+        super().__init__(**world_options)
         self.exported_for = self.provider
         """The `controlPlaneProvider` setting for which the simulated RBAC Role was generated."""
         self.at_v1beta1 = set(TALOS_KINDS if self.provider == COMMUNITY else ())
@@ -87,7 +93,11 @@ class Simulation(World):
 
     def wait(self, seconds: float) -> frozenset[Kind]:
         """Advance the simulation by up to `seconds`. Return early with the watched kinds that changed."""
-        self.advance(seconds, lambda: self.reachable and not self.changed.isdisjoint(self._watched))
+
+        def has_watch_event() -> bool:
+            return self.reachable and not self.changed.isdisjoint(self._watched)
+
+        self.advance(seconds, has_watch_event)
         if self.lag:
             self.advance(self.lag)
         if not self.reachable:
@@ -119,6 +129,7 @@ class Simulation(World):
         return self._negotiate_version(kind)
 
     def discovered(self, group: str, name: str) -> Kind:
+        """Look up a provider's kind by its group and name, as API discovery would."""
         self._require_reachable()
         served_group, version = api_version(name, self.api).split("/")
         if name not in self._provider_kinds or group != served_group:
@@ -140,6 +151,7 @@ class Simulation(World):
         return self._is_permitted(verb, group, resource, namespace, name)
 
     def went_back(self) -> str:
+        """Return the evidence of a restore from a backup, or "" if there was none."""
         return self.restored
 
     def create(self, kind: Kind, namespace: str, body: Object) -> Object:
@@ -156,7 +168,8 @@ class Simulation(World):
 
     def update_status(self, kind: Kind, namespace: str, body: Object, *, dry_run: bool = False) -> Object:
         name = body.get("metadata", {}).get("name")
-        self._admit_request("update", replace(kind, plural=f"{kind.plural}/status"), namespace, name or "")
+        status_subresource = replace(kind, plural=f"{kind.plural}/status")
+        self._admit_request("update", status_subresource, namespace, name or "")
         record = self._get_record(kind, namespace, stored.check_name(kind, name))
         assert isinstance(record, StoredObject), f"guards.kube.access lets nobody update the status of a {kind}"
         return self._render(permits.update_status(self, record, body, dry_run=dry_run))
@@ -166,11 +179,9 @@ class Simulation(World):
         record = self._get_record(kind, namespace, name)
         assert isinstance(record, MachineRecord), f"guards.kube.access lets nobody delete a {kind}"
 
-        preconditions = (("UID", uid, record.uid), ("ResourceVersion", resource_version, record.version))
-        for field, expected, actual in preconditions:
-            if expected != str(actual):
-                mismatch = f"{field} in precondition: {expected}, {field} in object meta: {actual}"
-                raise Conflict(f"{kind} {name}: {mismatch}")
+        subject = f"{kind} {name}"
+        _check_precondition(subject, "UID", expected=uid, actual=record.uid)
+        _check_precondition(subject, "ResourceVersion", expected=resource_version, actual=str(record.version))
 
         self.deletes_by_api.append(uid)
         self.etcd.record_takedown(record)
@@ -185,8 +196,11 @@ class Simulation(World):
         """Return the objects in the Cluster's namespace, without making a request."""
         objects = []
         for kind in sorted({*CAPI_KINDS, *self._provider_kinds, "Lease", "RolloutPermit"}):
-            version = wire_community.VERSION if kind in self.at_v1beta1 else ""
-            objects += [self._render_at_version(record, version) for record in self.all(kind)]
+            for record in self.all(kind):
+                if kind in self.at_v1beta1:
+                    objects.append(self._render_at_version(record, wire_community.VERSION))
+                else:
+                    objects.append(self._render(record))
         return tuple(objects)
 
     # Argo
@@ -243,17 +257,23 @@ class Simulation(World):
 
         Raise NotServed if the client accepts no such version.
         """
+        group: str | None = None
+        version: str | None = None
         if kind.name in CAPI_KINDS | self._provider_kinds:
             group, version = api_version(kind.name, self.api).split("/")
-        else:
-            group, version = UNMANAGED_KIND_VERSIONS.get(kind.name, ("", ""))
-        if kind.name == "RolloutPermit" and not self.enforce:
-            version = ""  # its CRD is installed only in enforce mode
-        if kind.name in self.at_v1beta1:
-            served = (version, wire_community.VERSION)
-            version = next((wanted for wanted in kind.versions if wanted in served), version)
+        elif kind.name in UNMANAGED_KIND_VERSIONS:
+            group, version = UNMANAGED_KIND_VERSIONS[kind.name]
 
-        if group != kind.group or version not in kind.versions:
+        if kind.name == "RolloutPermit" and not self.enforce:
+            version = None  # its CRD is installed only in enforce mode
+        if kind.name in self.at_v1beta1:
+            # Two versions are served, so the client gets the one that it lists first.
+            for accepted_version in kind.versions:
+                if accepted_version in (version, wire_community.VERSION):
+                    version = accepted_version
+                    break
+
+        if version is None or group != kind.group or version not in kind.versions:
             versions = ", ".join(kind.versions)
             raise NotServed(f"{kind.resource} is served at {version or 'no version'}; expected {versions}")
         return version
@@ -274,10 +294,10 @@ class Simulation(World):
 
     def _render_at_version(self, record: ObjectRecord, version: str) -> Object:
         """Render the record, and convert it if it is a Talos kind that was requested at v1beta1."""
-        item = self._render(record)
+        rendered = self._render(record)
         if record.kind in TALOS_KINDS and version == wire_community.VERSION:
-            return wire_community.convert_to_v1beta1(record, item, self.namespace)
-        return item
+            return wire_community.convert_to_v1beta1(record, rendered, self.namespace)
+        return rendered
 
     def _render(self, record: ObjectRecord) -> Object:
         """Convert the simulator's record to a Kubernetes API object.
@@ -285,14 +305,23 @@ class Simulation(World):
         The conversion is cached for each resourceVersion. The caller gets shallow copies of metadata, spec and status.
         """
         if isinstance(record, StoredObject):
-            return render_stored(record, "/".join(filter(None, UNMANAGED_KIND_VERSIONS[record.kind])))
-        cached_version, rendered = self._render_cache.get(record.uid, (0, {}))
-        if cached_version != record.version:
+            group, version = UNMANAGED_KIND_VERSIONS[record.kind]
+            return render_stored(record, f"{group}/{version}")
+
+        cached = self._render_cache.get(record.uid)
+        if cached is not None and cached.resource_version == record.version:
+            rendered = cached.body
+        else:
             rendered = render(record, self.api, self.namespace)
             if record.omitted_status:
                 rendered = gaps.omit_status_parts(rendered, record.omitted_status, self.api)
-            self._render_cache[record.uid] = record.version, rendered
+            self._render_cache[record.uid] = _CachedObject(record.version, rendered)
         return {key: dict(value) if isinstance(value, dict) else value for key, value in rendered.items()}
+
+
+def _check_precondition(subject: str, field: str, *, expected: str, actual: str) -> None:
+    if expected != actual:
+        raise Conflict(f"{subject}: {field} in precondition: {expected}, {field} in object meta: {actual}")
 
 
 def _matches_selector(labels: Mapping[str, str], selector: str) -> bool:
@@ -300,7 +329,7 @@ def _matches_selector(labels: Mapping[str, str], selector: str) -> bool:
     for term in filter(None, selector.split(",")):
         key, equals, value = term.partition("=")
         if key.endswith("!"):
-            matches = labels.get(key[:-1]) != value
+            matches = labels.get(key.removesuffix("!")) != value
         elif equals:
             matches = labels.get(key) == value
         else:

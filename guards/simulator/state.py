@@ -29,12 +29,12 @@ class ClusterState(ABC):
     control_plane: PoolRecord
 
     def __init__(
-        self, seed: int, timings: Timings, paces: Mapping[str, Timings], namespace: str, start: datetime
+        self, seed: int, timings: Timings, timings_by_pool: Mapping[str, Timings], namespace: str, start: datetime
     ) -> None:
         self.seed = seed
         self.timings = timings
         self.namespace = namespace
-        self._timings_by_pool = paces
+        self._timings_by_pool = timings_by_pool
         self.engine = Engine(start)
         self.ahead = timedelta(0)
         """How far the clocks of the management cluster are ahead of true time."""
@@ -62,6 +62,7 @@ class ClusterState(ABC):
         """The highest resourceVersion of any object."""
         self.servers = Servers(self.power_on)
         self._records: dict[str, dict[str, ObjectRecord]] = {}
+        """All objects, by kind and then by name."""
         self._random = Random(f"{seed}/controllers")  # noqa: S311 - a rehearsal, not a secret
         self._last_machine_numbers: dict[str, int] = {}
         self._pending_reconciles: set[str] = set()
@@ -78,19 +79,21 @@ class ClusterState(ABC):
         """Schedule a reconcile of the pool, because an object that its controller watches has changed."""
         if pool.name not in self._pending_reconciles:
             self._pending_reconciles.add(pool.name)
-            self.engine.after(self._random.uniform(*self.timings.latency), lambda: self._reconcile(pool))
+            latency = self._random.uniform(*self.timings.latency)
+            self.engine.after(latency, lambda: self._run_pending_reconcile(pool))
 
     def requeue(self, pool: PoolRecord, seconds: float) -> None:
         """Retry a failed reconcile after `seconds`. This replaces a pending retry."""
-        due = pool.retry_at = round(self.engine.seconds + seconds, 3)
+        due = round(self.engine.seconds + seconds, ndigits=3)
+        pool.retry_at = due
 
         def retry() -> None:
-            if pool.retry_at == due:
+            if pool.retry_at == due:  # otherwise a later call has replaced this retry
                 self.reconcile(pool)
 
         self.engine.after(seconds, retry)
 
-    def _reconcile(self, pool: PoolRecord) -> None:
+    def _run_pending_reconcile(self, pool: PoolRecord) -> None:
         self._pending_reconciles.discard(pool.name)
         self.reconcile(pool)
 
@@ -127,8 +130,9 @@ class ClusterState(ABC):
 
         Real names end in five random characters, but numbers make a timeline easier to read.
         """
-        self._last_machine_numbers[pool.name] = self._last_machine_numbers.get(pool.name, 0) + 1
-        return f"{pool.name}-{self._last_machine_numbers[pool.name]}"
+        number = self._last_machine_numbers.get(pool.name, 0) + 1
+        self._last_machine_numbers[pool.name] = number
+        return f"{pool.name}-{number}"
 
     def default_plan(self, machine: str) -> MachineTimings:
         """Return how long each lifecycle step of a simulated machine takes by default. The machine need not exist yet.
@@ -136,7 +140,8 @@ class ClusterState(ABC):
         If its pool has its own timings, those are used.
         """
         pool_name = machine.rpartition("-")[0]
-        return sample_plan(self._timings_by_pool.get(pool_name, self.timings), self.seed, machine)
+        timings = self._timings_by_pool.get(pool_name, self.timings)
+        return sample_plan(timings, self.seed, machine)
 
     def add(self, record: ObjectRecord) -> None:
         self._records.setdefault(record.kind, {})[record.name] = record
@@ -145,7 +150,7 @@ class ClusterState(ABC):
     def add_templates(self, pool: PoolRecord) -> None:
         """Create the templates that the pool refers to, unless they exist."""
         names_by_kind = {"MetalMachineTemplate": pool.template.infrastructure}
-        if pool.scope == "workers":
+        if pool.scope == "workers":  # a control plane has its bootstrap configuration inline
             names_by_kind[f"{pool.bootstrap}Template"] = pool.template.config
         for kind, name in names_by_kind.items():
             if self.find(kind, name) is None:

@@ -13,12 +13,12 @@ from guards.simulator.records import ObjectRecord
 from guards.simulator.state import ClusterState
 from guards.simulator.wire import format_timestamp
 
-_NAME = re.compile(r"[a-z0-9]([-a-z0-9.]{0,251}[a-z0-9])?")
+_RFC_1123_SUBDOMAIN = re.compile(r"[a-z0-9]([-a-z0-9.]{0,251}[a-z0-9])?")
 _MICRO_TIME = re.compile(r"\d{4}-\d\d-\d\dT\d\d:\d\d:\d\d\.\d{6}(Z|[+-]\d\d:\d\d)")
 _MAX_ANNOTATION_BYTES = 256 * 1024
 """Maximum total size of one object's annotations, in bytes."""
 
-_LEASE_FIELDS: dict[str, Callable[[Any], object]] = {
+_LEASE_VALIDATORS: dict[str, Callable[[Any], object]] = {
     "holderIdentity": lambda value: isinstance(value, str),
     "leaseDurationSeconds": lambda value: type(value) is int and value > 0,
     "leaseTransitions": lambda value: type(value) is int and value >= 0,
@@ -45,7 +45,7 @@ def validate_object(kind: Kind, version: str, namespace: str, body: Object) -> O
         raise Invalid(f"{kind}: metadata is {metadata!r}, expected an object")
 
     subject = f"{kind} {metadata.get('name', '')}"
-    api_version = f"{kind.group}/{version}".removeprefix("/")
+    api_version = f"{kind.group}/{version}".removeprefix("/")  # the core group has no name
     actual_type = (body.get("apiVersion"), body.get("kind"))
     if actual_type != (api_version, kind.name):
         raise Invalid(f"{subject}: apiVersion and kind are {actual_type}, expected {(api_version, kind.name)}")
@@ -62,7 +62,7 @@ def validate_object(kind: Kind, version: str, namespace: str, body: Object) -> O
 
 def check_name(kind: Kind, name: object) -> str:
     """Return `name` if it is a valid object name, and raise Invalid otherwise."""
-    if not isinstance(name, str) or not _NAME.fullmatch(name):
+    if not isinstance(name, str) or not _RFC_1123_SUBDOMAIN.fullmatch(name):
         raise Invalid(f"{kind}: metadata.name is {name!r}, expected a lowercase RFC 1123 subdomain")
     return name
 
@@ -73,16 +73,17 @@ def _check_labels_and_annotations(subject: str, metadata: Object) -> None:
             if not isinstance(value, str):
                 raise Invalid(f"{subject}: metadata.{field}[{key}] is {value!r}, expected a string")
 
-    size = sum(len(key.encode()) + len(value.encode()) for key, value in metadata.get("annotations", {}).items())
+    annotations = metadata.get("annotations", {})
+    size = sum(len(key.encode()) + len(value.encode()) for key, value in annotations.items())
     if size > _MAX_ANNOTATION_BYTES:
         raise Invalid(f"{subject}: metadata.annotations: must have at most {_MAX_ANNOTATION_BYTES} bytes")
 
 
 def _check_lease(subject: str, body: Object) -> None:
     for field, value in body.get("spec", {}).items():
-        if field not in _LEASE_FIELDS:
+        if field not in _LEASE_VALIDATORS:
             raise Invalid(f'{subject}: unknown field "spec.{field}"')
-        if not _LEASE_FIELDS[field](value):
+        if not _LEASE_VALIDATORS[field](value):
             raise Invalid(f"{subject}: spec.{field}: invalid value {value!r}")
 
 
@@ -100,9 +101,10 @@ def render_stored(record: StoredObject, api_version: str) -> Object:
         "resourceVersion": str(record.version),
         "creationTimestamp": format_timestamp(record.created),
     }
-    for field, texts in (("labels", record.labels), ("annotations", record.annotations)):
-        if texts:
-            metadata[field] = dict(texts)
+    if record.labels:
+        metadata["labels"] = dict(record.labels)
+    if record.annotations:
+        metadata["annotations"] = dict(record.annotations)
     return {"apiVersion": api_version, "kind": record.kind, "metadata": metadata} | deepcopy(record.body)
 
 
@@ -118,7 +120,7 @@ def create(world: ClusterState, kind: Kind, version: str, namespace: str, body: 
     record = StoredObject(
         kind=kind.name,
         name=name,
-        uid=world.uid(kind.name, f"{name}/{world.version}"),
+        uid=world.uid(kind.name, f"{name}/{world.version}"),  # a recreated object gets a new UID
         created=world.wall_clock(),
         namespace=namespace,
         body={},
@@ -126,7 +128,8 @@ def create(world: ClusterState, kind: Kind, version: str, namespace: str, body: 
     return store(world, record, body)
 
 
-def _generate_name(world: ClusterState, metadata: Object) -> object:
+def _generate_name(world: ClusterState, metadata: Object) -> str | None:
+    """Return `generateName` plus a suffix, or None if it is not set. Unlike a real suffix, this one is not random."""
     prefix = metadata.get("generateName")
     return f"{prefix}{world.version:05x}" if prefix else None
 
@@ -156,8 +159,14 @@ def check_update(kind: Kind, version: str, record: StoredObject, body: Object) -
 def store(world: ClusterState, record: StoredObject, body: Object) -> StoredObject:
     """Store the body, labels and annotations. A write that changes nothing keeps the resourceVersion."""
     metadata = body["metadata"]
-    new_fields = copy_content(body), dict(metadata.get("labels", {})), dict(metadata.get("annotations", {}))
-    if not world.exists(record) or new_fields != (record.body, record.labels, record.annotations):
-        record.body, record.labels, record.annotations = new_fields
+    content = copy_content(body)
+    labels = dict(metadata.get("labels", {}))
+    annotations = dict(metadata.get("annotations", {}))
+
+    has_changed = (content, labels, annotations) != (record.body, record.labels, record.annotations)
+    if has_changed or not world.exists(record):
+        record.body = content
+        record.labels = labels
+        record.annotations = annotations
         world.add(record)
     return record

@@ -27,6 +27,8 @@ REBOOTABLE_STAGES = ("booting", "running")
 In other stages the sequence lock is held, so the request succeeds without effect.
 """
 
+_NO_LEADER_ID = 0
+_ETCD_PEER_PORT = 2380
 _ERROR_TEXTS = {
     NoAnswerReason.UNREACHABLE: "connection refused",
     NoAnswerReason.UNKNOWN_AUTHORITY: "its certificate is signed by unknown authority",
@@ -138,22 +140,24 @@ class SimulatedTalos:
 
     def _machine_at(self, address: str) -> MachineRecord | None:
         """Return the machine that currently has this address, or None."""
-        holder = self._world.virtual.get(address)
+        virtual_ip_holder = self._world.virtual.get(address)
         for machine in self._world.machines():
-            if machine.name == holder or machine.server == address:
+            if machine.name == virtual_ip_holder or machine.server == address:
                 return machine
         return None
 
     def _build_answer(self, address: str, machine: MachineRecord) -> TalosAnswer:
         assert machine.booted_at is not None
+        reported_boot_time = machine.booted_at + machine.apid.clock  # the machine's clock may be off
+        is_node_ready = machine.node is not None and machine.node.status == "True"
         return TalosAnswer(
             address=address,
             hostname=machine.apid.hostname or machine.hostname,
             version=TALOS_VERSION,
-            boot_time=int((machine.booted_at + machine.apid.clock).timestamp()),
+            boot_time=int(reported_boot_time.timestamp()),
             up_for=self._world.now() - machine.booted_at,
             stage=_talos_stage(machine),
-            ready=machine.booted and machine.node is not None and machine.node.status == "True",
+            ready=machine.booted and is_node_ready,
         )
 
     def _etcd_view(self, address: str, machine: MachineRecord | FailedQuery) -> EtcdView | FailedQuery:
@@ -167,7 +171,7 @@ class SimulatedTalos:
             return _no_answer(address, NoAnswerReason.UNREACHABLE, "its etcd does not answer")
         return EtcdView(
             member_id=member.id,
-            leader=0 if machine.apid.leaderless else etcd.leader,
+            leader=_NO_LEADER_ID if machine.apid.leaderless else etcd.leader,
             learner=member.learner,
             errors=machine.apid.etcd_errors,
             alarms=tuple(etcd.alarms),
@@ -190,20 +194,24 @@ class SimulatedChannel:
         pass
 
 
-def _member_list(members: list[EtcdMember], unlisted: str) -> tuple[Member, ...]:
-    """Return the members in the order of their IDs, without the member of the Machine named `unlisted`."""
+def _member_list(members: list[EtcdMember], omitted_machine: str) -> tuple[Member, ...]:
+    """Return the members in the order of their IDs, without the member of the Machine named `omitted_machine`."""
     listed = []
     for member in sorted(members, key=lambda member: member.id):
-        if member.machine.name != unlisted:
-            peer_urls = (f"https://{member.address}:2380",)
+        if member.machine.name != omitted_machine:
+            peer_urls = (f"https://{member.address}:{_ETCD_PEER_PORT}",)
             listed.append(Member(member.id, member.name, member.learner, peer_urls))
     return tuple(listed)
 
 
 def _talos_stage(machine: MachineRecord) -> str:
-    return machine.apid.stage or ("running" if machine.booted else "booting")
+    if machine.apid.stage:  # set by an injected fault
+        return machine.apid.stage
+    return "running" if machine.booted else "booting"
 
 
 def _no_answer(address: str, why: NoAnswerReason, detail: str = "") -> FailedQuery:
-    message = f"{address}: {detail or _ERROR_TEXTS[why]}, expected an answer of its Talos API"
-    return FailedQuery(why, message.removeprefix(": "))  # the address may be empty
+    message = f"{detail or _ERROR_TEXTS[why]}, expected an answer of its Talos API"
+    if address:
+        message = f"{address}: {message}"
+    return FailedQuery(why, message)

@@ -43,13 +43,16 @@ class Timings:
     def scaled(self, starting: float | None, deleting: float | None) -> "Timings":
         """Return timings with which a machine is Ready in about `starting` seconds, and gone in about `deleting`.
 
-        The stages after the Node has registered can be shortened but are never lengthened. A longer start is meant to
+        The steps after the Node has registered can be shortened but are never lengthened. A longer start is meant to
         simulate hardware that is slow to provision and boot.
         """
-        start_factor = self._factor(STARTUP_STEPS, starting)
+        start_factor = self._scale_factor(STARTUP_STEPS, starting)
+        deletion_factor = self._scale_factor(DELETION_STEPS, deleting)
         factors = dict.fromkeys(STARTUP_STEPS, start_factor)
-        factors |= dict.fromkeys(("ready", "settle"), min(start_factor, 1))
-        factors |= dict.fromkeys(DELETION_STEPS, self._factor(DELETION_STEPS, deleting))
+        for step in ("ready", "settle"):
+            factors[step] = min(start_factor, 1)
+        for step in DELETION_STEPS:
+            factors[step] = deletion_factor
 
         ranges = {}
         for step, factor in factors.items():
@@ -57,7 +60,7 @@ class Timings:
             ranges[step] = (shortest * factor, longest * factor)
         return replace(self, **ranges)
 
-    def _factor(self, steps: tuple[str, ...], seconds: float | None) -> float:
+    def _scale_factor(self, steps: tuple[str, ...], seconds: float | None) -> float:
         """Return the factor with which these steps together take `seconds` on average."""
         if not seconds:
             return 1.0
@@ -66,6 +69,7 @@ class Timings:
 
 
 STARTUP_STEPS = ("bootstrap", "provision", "boot", "ready")
+"""The steps that add up to the time until a machine is Ready. `settle` runs alongside `ready`, so it is left out."""
 DELETION_STEPS = ("drain", "shutdown", "finalize")
 
 
@@ -122,13 +126,16 @@ class MachineTimings:
     finalize: float
     reboot: float
 
-    def without_boot_hangs(self, fresh: "MachineTimings") -> "MachineTimings":
+    def without_boot_hangs(self, defaults: "MachineTimings") -> "MachineTimings":
         """Return a copy of these durations in which the machine no longer hangs during boot.
 
-        Each boot step with an infinite duration (NEVER) takes its duration from `fresh`.
+        Each boot step with an infinite duration (NEVER) takes its duration from `defaults`.
         """
-        steps = ("boot", "settle", "ready")
-        return replace(self, **{step: getattr(fresh, step) for step in steps if getattr(self, step) == NEVER})
+        durations = {}
+        for step in ("boot", "settle", "ready"):
+            if getattr(self, step) == NEVER:
+                durations[step] = getattr(defaults, step)
+        return replace(self, **durations)
 
 
 def sample_plan(timings: Timings, seed: int, machine: str) -> MachineTimings:

@@ -47,15 +47,15 @@ def api_version(kind: str, capi: str) -> str:
 
 def build_object(record: ObjectRecord, capi: str, namespace: str, spec: Object, status: Object) -> Object:
     """Build an API object from the record's type and metadata, `spec` and, if it is not empty, `status`."""
-    item: Object = {
+    api_object: Object = {
         "apiVersion": api_version(record.kind, capi),
         "kind": record.kind,
         "metadata": _metadata(record, capi, namespace),
         "spec": spec,
     }
     if status:
-        item["status"] = status
-    return item
+        api_object["status"] = status
+    return api_object
 
 
 def _metadata(record: ObjectRecord, capi: str, namespace: str) -> Object:

@@ -25,11 +25,13 @@ Code that reads the object must never print or store it.
 
 
 def render_machine(record: MachineRecord, capi: str, namespace: str) -> Object:
-    return build_object(record, capi, namespace, _machine_spec(record, capi, namespace), _machine_status(record, capi))
+    spec = _machine_spec(record, capi, namespace)
+    status = _machine_status(record, capi)
+    return build_object(record, capi, namespace, spec, status)
 
 
 def template_spec(template: Template, bootstrap: str, cluster: str, capi: str, namespace: str) -> Object:
-    """Render the spec.template.spec of a MachineDeployment or MachineSet."""
+    """Render the spec.template.spec of a MachineDeployment or MachineSet. `bootstrap` is a kind, like TalosConfig."""
     return {
         "clusterName": cluster,
         "version": template.version,
@@ -59,7 +61,7 @@ def _machine_status(record: MachineRecord, capi: str) -> Object:
     """Return the Machine's status, which is empty until the Machine controller has first written conditions."""
     if not record.conditions:
         return {}
-    new_conditions = render_conditions(record.conditions, record.observed_generation)
+    v1beta2_conditions = render_conditions(record.conditions, record.observed_generation)
     status: Object = {"observedGeneration": record.observed_generation, "phase": _phase(record)}
     if status["phase"] == "Running" and record.node_seen_at:
         status["lastUpdated"] = format_timestamp(record.node_seen_at)
@@ -69,13 +71,13 @@ def _machine_status(record: MachineRecord, capi: str) -> Object:
             "bootstrapDataSecretCreated": record.bootstrap_ready,
             "infrastructureProvisioned": record.infrastructure_ready,
         }
-        status["conditions"] = new_conditions
+        status["conditions"] = v1beta2_conditions
         status["deprecated"] = {"v1beta1": {"conditions": _v1beta1_conditions(record)}}
     else:
         status["bootstrapReady"] = record.bootstrap_ready
         status["infrastructureReady"] = record.infrastructure_ready
         status["conditions"] = _v1beta1_conditions(record)
-        status["v1beta2"] = {"conditions": new_conditions}
+        status["v1beta2"] = {"conditions": v1beta2_conditions}
     return status | _node_status(record, capi) | _addresses(record) | _deletion_status(record)
 
 
@@ -141,22 +143,27 @@ def _addresses(record: MachineRecord) -> Object:
     """Return status.addresses, which the infrastructure provides long before there is a Node."""
     if not record.infrastructure_ready:
         return {}
-    addresses = [{"type": "InternalIP", "address": address} for address in (*record.virtual, record.address)]
+    ips = [*record.virtual, record.address]  # any virtual IPs, then the machine's own
+    addresses = [{"type": "InternalIP", "address": ip} for ip in ips]
     if record.node_seen:
         addresses.append({"type": "Hostname", "address": record.node_seen})
     return {"addresses": addresses}
 
 
 def _deletion_status(record: MachineRecord) -> Object:
-    stages = {"nodeDrainStartTime": record.drain_started, "waitForPreTerminateHookStartTime": record.hooks_started}
-    started = {name: format_timestamp(at) for name, at in stages.items() if at}
-    return {"deletion": started} if started else {}
+    deletion = {}
+    if record.drain_started:
+        deletion["nodeDrainStartTime"] = format_timestamp(record.drain_started)
+    if record.hooks_started:
+        deletion["waitForPreTerminateHookStartTime"] = format_timestamp(record.hooks_started)
+    return {"deletion": deletion} if deletion else {}
 
 
 def render_infrastructure_machine(record: ObjectRecord, capi: str, namespace: str) -> Object:
     owner = record.owner
     assert isinstance(owner, MachineRecord)
-    body = build_object(record, capi, namespace, {"serverClassRef": {"kind": "ServerClass", "name": "any"}}, {})
+    spec = {"serverClassRef": {"kind": "ServerClass", "name": "any"}}
+    body = build_object(record, capi, namespace, spec, status={})
     body["metadata"]["annotations"] = {
         "cluster.x-k8s.io/cloned-from-name": owner.template.infrastructure,
         "cluster.x-k8s.io/cloned-from-groupkind": f"MetalMachineTemplate.{INFRASTRUCTURE_GROUP}",
@@ -177,7 +184,7 @@ def render_talos_config(record: ObjectRecord, capi: str, namespace: str) -> Obje
 
 
 def talos_spec(pool: PoolRecord, revision: str) -> Object:
-    """Return a TalosConfig spec that differs, within a pool, exactly when `revision` does."""
+    """Return a TalosConfig spec. `revision` goes into a patch, so that each revision gives a different spec."""
     return {
         "generateType": "controlplane" if pool.scope == "control-plane" else "worker",
         "talosVersion": "v1.12",

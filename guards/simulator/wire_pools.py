@@ -18,12 +18,12 @@ from guards.simulator.wire_machines import talos_spec, template_spec
 
 
 def render_cluster(record: ClusterRecord, capi: str, namespace: str) -> Object:
-    by_type = {
+    conditions_by_type = {
         "ControlPlaneInitialized": Condition("True", "Initialized", "", record.created),
         "InfrastructureReady": Condition("True", "Ready", "", record.created),
         "RemoteConnectionProbe": record.probe,
     }
-    new_conditions = render_conditions(by_type, record.generation)
+    v1beta2_conditions = render_conditions(conditions_by_type, record.generation)
     spec: Object = {
         "infrastructureRef": object_reference("MetalCluster", record.name, capi, namespace),
         "controlPlaneRef": object_reference(record.control_plane_kind, record.control_plane, capi, namespace),
@@ -34,11 +34,11 @@ def render_cluster(record: ClusterRecord, capi: str, namespace: str) -> Object:
     status: Object = {"observedGeneration": record.observed_generation, "phase": "Provisioned"}
     if capi == "v1beta2":
         status["initialization"] = {"infrastructureProvisioned": True, "controlPlaneInitialized": True}
-        status |= {"conditions": new_conditions, "controlPlane": dict(record.control_plane_status)}
+        status |= {"conditions": v1beta2_conditions, "controlPlane": dict(record.control_plane_status)}
     else:
         status |= {"infrastructureReady": True, "controlPlaneReady": True}
         status["conditions"] = [v1beta1_condition("ControlPlaneInitialized", "True", record.created)]
-        status["v1beta2"] = {"conditions": new_conditions, "controlPlane": dict(record.control_plane_status)}
+        status["v1beta2"] = {"conditions": v1beta2_conditions, "controlPlane": dict(record.control_plane_status)}
     return build_object(record, capi, namespace, spec, status)
 
 
@@ -63,29 +63,30 @@ def render_control_plane(record: PoolRecord, capi: str, namespace: str) -> Objec
 
 def _control_plane_status(record: PoolRecord) -> Object:
     """Return the TalosControlPlane's v1alpha3 status, which is empty before the first reconcile."""
-    recorded = record.status
+    controller_status = record.status
     since = record.created
-    if not recorded:
+    if not controller_status:
         return {}
 
-    old_conditions = [
+    is_etcd_healthy = controller_status["etcd"]
+    conditions = [
         v1beta1_condition("Available", "True", since),
-        v1beta1_condition("EtcdClusterHealthyCondition", str(recorded["etcd"]), since, "EtcdClusterUnhealthy"),
+        v1beta1_condition("EtcdClusterHealthyCondition", str(is_etcd_healthy), since, "EtcdClusterUnhealthy"),
         v1beta1_condition("MachinesCreated", "True", since),
     ]
-    if "rolling" in recorded:
-        up_to_date = "False" if recorded["rolling"] else "True"
-        old_conditions.append(v1beta1_condition("MachinesSpecUpToDate", up_to_date, since, "RollingUpdateInProgress"))
+    if "rolling" in controller_status:  # the condition is absent until the first rollout
+        up_to_date = "False" if controller_status["rolling"] else "True"
+        conditions.append(v1beta1_condition("MachinesSpecUpToDate", up_to_date, since, "RollingUpdateInProgress"))
     return {
-        "replicas": recorded["replicas"],
-        "readyReplicas": recorded["ready"],
-        "unavailableReplicas": recorded["unavailable"],
-        "version": recorded["version"],
+        "replicas": controller_status["replicas"],
+        "readyReplicas": controller_status["ready"],
+        "unavailableReplicas": controller_status["unavailable"],
+        "version": controller_status["version"],
         "initialized": True,
-        "ready": recorded["ready"] != 0,
+        "ready": controller_status["ready"] != 0,
         "bootstrapped": True,
         "observedGeneration": record.observed_generation,
-        "conditions": old_conditions,
+        "conditions": conditions,
     }
 
 
@@ -102,8 +103,9 @@ def render_deployment(record: PoolRecord, capi: str, namespace: str) -> Object:
         spec["rollout"] = {"strategy": strategy}
     else:
         spec["strategy"] = strategy
-    if record.deletion_order and capi != "v1beta2":
-        strategy["rollingUpdate"]["deletePolicy"] = spec.pop("deletePolicy")
+        if record.deletion_order:
+            # Only a MachineSet has this field at the top of its spec, where `_shared_spec` has put it.
+            strategy["rollingUpdate"]["deletePolicy"] = spec.pop("deletePolicy")
 
     if record.drain_timeout != math.inf:
         timeout_seconds = int(record.drain_timeout)
@@ -150,28 +152,32 @@ def _shared_spec(record: PoolRecord | MachineSetRecord, capi: str, namespace: st
 
 def _replica_status(record: PoolRecord | MachineSetRecord, capi: str) -> Object:
     """Return the status of a MachineDeployment or MachineSet. Each API version nests the other one's fields."""
-    recorded = record.status
-    if not recorded:
+    controller_status = record.status
+    if not controller_status:
         return {}
 
-    replicas = recorded["replicas"]
-    available = recorded["available"]
-    v1beta2 = {
-        "readyReplicas": recorded["ready"],
+    replicas = controller_status["replicas"]
+    available = controller_status["available"]
+    v1beta2: Object = {
+        "readyReplicas": controller_status["ready"],
         "availableReplicas": available,
-        "upToDateReplicas": recorded["upToDate"],
+        "upToDateReplicas": controller_status["upToDate"],
     }
     v1beta1: Object = {"readyReplicas": available, "availableReplicas": available}
-    if "updated" in recorded:
-        v1beta1["updatedReplicas"] = recorded["updated"]
+    if "updated" in controller_status:
+        v1beta1["updatedReplicas"] = controller_status["updated"]
 
-    by_type = {}
-    if cause := recorded.get("blocked"):
+    conditions_by_type = {}
+    if cause := controller_status.get("blocked"):
         message = f"Scaling up from {replicas} to {record.replicas} replicas is blocked because:\n* {cause}"
-        by_type["ScalingUp"] = Condition("True", "ScalingUp", message, record.created)
-    new_conditions = render_conditions(by_type, record.observed_generation)
+        conditions_by_type["ScalingUp"] = Condition("True", "ScalingUp", message, record.created)
+    v1beta2["conditions"] = render_conditions(conditions_by_type, record.observed_generation)
 
     status: Object = {"replicas": replicas, "observedGeneration": record.observed_generation}
     if capi == "v1beta2":
-        return status | v1beta2 | {"conditions": new_conditions, "deprecated": {"v1beta1": v1beta1}}
-    return status | v1beta1 | {"v1beta2": v1beta2 | {"conditions": new_conditions}}
+        status.update(v1beta2)
+        status["deprecated"] = {"v1beta1": v1beta1}
+    else:
+        status.update(v1beta1)
+        status["v1beta2"] = v1beta2
+    return status

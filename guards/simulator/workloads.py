@@ -31,10 +31,9 @@ class SimulatedWorkloads:
     def list(self, kind: Kind, namespace: str, labels: str, read: Callable[[Object], T]) -> list[T]:
         """List by kind and field selector. All pods have the same namespace and labels, so those are ignored."""
         results = []
-        for item in self._objects():
-            selectors = (f"metadata.name={item['metadata']['name']}", f"spec.nodeName={item['spec'].get('nodeName')}")
-            if item["kind"] == kind.name and kind.field_selector in ("", *selectors):
-                results.append(read(item))
+        for api_object in self._objects():
+            if api_object["kind"] == kind.name and _matches_field_selector(api_object, kind.field_selector):
+                results.append(read(api_object))
         return results
 
     def _objects(self) -> Iterator[Object]:
@@ -45,6 +44,15 @@ class SimulatedWorkloads:
             yield _render_node(machine.node)
             is_new = machine not in self._old_machines
             yield _render_pod(machine.node, crashes=self.crashes_on_new_nodes and is_new)
+
+
+def _matches_field_selector(api_object: Object, selector: str) -> bool:
+    """Evaluate a selector on `metadata.name` or `spec.nodeName`. No other fields are simulated."""
+    if not selector:
+        return True
+    name = api_object["metadata"]["name"]
+    node_name = api_object["spec"].get("nodeName")
+    return selector in (f"metadata.name={name}", f"spec.nodeName={node_name}")
 
 
 def _render_daemon_set() -> Object:

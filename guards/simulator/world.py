@@ -63,17 +63,22 @@ class World(ClusterState):
         talos, talos-community or kubeadm.
         """
         super().__init__(seed, timings, paces or {}, namespace, start)
-        workers = {f"{cluster}-workers": 3} if workers is None else workers
+        if workers is None:
+            workers = {f"{cluster}-workers": 3}
 
         # The cluster is created in the past, and the simulation then advances to second 0.
         creation_seconds = CREATION_INTERVAL_SECONDS * (control_planes + sum(workers.values()))
-        self.engine.seconds = -max(MIN_AGE_SECONDS, creation_seconds + MIN_AGE_SECONDS / 2)
+        settled_seconds = MIN_AGE_SECONDS / 2  # even in a large cluster, the newest machine is this old
+        age_seconds = max(MIN_AGE_SECONDS, creation_seconds + settled_seconds)
+        self.engine.seconds = -age_seconds
+
         self.event_callbacks: list[Action] = []
         """Callbacks that run after every simulated event.
 
         Tests and the `rehearse` command use them to measure the cluster's true state.
         """
         self._triggers: list[tuple[Callable[[], bool], Action]] = []
+        """The conditions and actions that were passed to `once` and have not fired yet."""
         self.enforce = enforce
         self.provider = provider
 
@@ -96,12 +101,12 @@ class World(ClusterState):
 
     # Time and controllers
 
-    def advance(self, seconds: float, wakes: Callable[[], bool] = lambda: False) -> None:
-        """Advance the simulation by `seconds`, or until shortly after `wakes` returns true."""
+    def advance(self, seconds: float, should_wake: Callable[[], bool] = lambda: False) -> None:
+        """Advance the simulation by `seconds`, or until shortly after `should_wake` returns true."""
 
         def after_event() -> bool:
             self._run_callbacks()
-            return wakes()
+            return should_wake()
 
         self.engine.advance(seconds, after_event)
 
@@ -147,12 +152,17 @@ class World(ClusterState):
         min_ready, extension.
         """
         pool = self.pool(name)
-        template = {key: spec.pop(key) for key in ("version", "config", "infrastructure", "extension") if key in spec}
-        pool.template = replace(pool.template, **template)
+        template_changes = {}
+        for key in ("version", "config", "infrastructure", "extension"):
+            if key in spec:
+                template_changes[key] = spec.pop(key)
+        pool.template = replace(pool.template, **template_changes)
         for key, value in spec.items():
             setattr(pool, key, value)
         self.add_templates(pool)
-        if spec.keys() & {"deletion_order", "min_ready"}:  # propagated in place
+
+        # Cluster API copies these two settings to the existing MachineSets.
+        if "deletion_order" in spec or "min_ready" in spec:
             for machine_set in machine_sets_of(self, pool):
                 self.touch(machine_set)
 
@@ -160,6 +170,8 @@ class World(ClusterState):
         pool.spec_changed_at = self.wall_clock()
         self.touch(pool)
         self.schedule_reconcile(pool)
+
+        # The Machines' status follows once their controller has noticed the change.
         _, longest_notice = self.timings.notice
         self.engine.after(longest_notice, self.refresh_all)
 
@@ -176,10 +188,12 @@ class World(ClusterState):
         A duration of NEVER makes the machine hang at that step.
         """
         machine = self.machine(name)
-        plan = machine.plan if machine else self.plans.get(name) or self.default_plan(name)
-        self.plans[name] = replace(plan, **durations)
-        if machine is not None:
-            machine.plan = self.plans[name]
+        if machine is None:
+            plan = self.plans.get(name) or self.default_plan(name)
+            self.plans[name] = replace(plan, **durations)
+        else:
+            machine.plan = replace(machine.plan, **durations)
+            self.plans[name] = machine.plan
 
     # True state, regardless of what the API reports
 
@@ -190,11 +204,15 @@ class World(ClusterState):
         return self.etcd.loss is not None
 
     def etcd_lost_by(self, *uids: str) -> bool:
-        """Return whether etcd lost quorum because a client rebooted or deleted one of these Machines, or any."""
+        """Return whether etcd lost quorum because a client rebooted or deleted one of these Machines.
+
+        Without `uids`, every Machine counts.
+        """
         self.etcd.poll()
         return self.etcd.was_quorum_lost_by(uids)
 
     def count_down(self, scope: str) -> int:
         """Return how many replicas of the control plane or of the workers are down, whatever the API reports."""
         replicas = sum(pool.replicas for pool in self.pools() if pool.scope == scope)
-        return replicas - sum(machine.serving for machine in self.machines() if machine.pool.scope == scope)
+        machines = [machine for machine in self.machines() if machine.pool.scope == scope]
+        return replicas - sum(machine.serving for machine in machines)

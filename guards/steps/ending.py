@@ -47,23 +47,35 @@ def run_conclude(environment: Environment, parameters: Parameters) -> Result:
     cluster = environment.cluster
     clock = environment.clock
     result = wait_for_run_result(cluster, clock, parameters)
-    problem = revoke_all(cluster, clock, parameters, result) if parameters.enforce else ""
+    problems = []
+    if parameters.enforce:
+        problems.append(revoke_all(cluster, clock, parameters, result))
+
     workflow = cluster.get(WORKFLOW, parameters.workflow_namespace, parameters.workflow_name)
-
-    nodes = nodes_by_id(workflow)
-    hooks_have_run = any(hook.phase is Phase.AFTER_ROLLOUT for hook in read_hook_runs(nodes, parameters.workflow_name))
-    pools = pools_with_rounds(nodes)
-    hook_names = select_hook_names(parameters.hooks, Phase.AFTER_ROLLOUT, pools) if pools and not hooks_have_run else ()
-
+    hook_names = _select_due_hooks(workflow, parameters)
     hook_inputs = {
         "cluster": parameters.cluster_name,
         "namespace": parameters.cluster_namespace,
         "run": parameters.workflow_name,
         "outcome": _outcome_for_hooks(result, workflow),
     }
-    call = encode_call(dict.fromkeys(hook_names, hook_inputs), storage_step_inputs(parameters.storage, {}))
+    inputs_by_hook = dict.fromkeys(hook_names, hook_inputs)
+    call = encode_call(inputs_by_hook, storage_step_inputs(parameters.storage, {}))
     environment.journal.write_outputs({CALL_PARAMETER: call})
-    return Result(Exit.DONE, f"{Phase.AFTER_ROLLOUT} hooks: {', '.join(hook_names) or 'none'}").noting(problem)
+
+    hook_list = ", ".join(hook_names) or "none"
+    return Result(Exit.DONE, f"{Phase.AFTER_ROLLOUT} hooks: {hook_list}").noting(*problems)
+
+
+def _select_due_hooks(workflow: Object, parameters: Parameters) -> tuple[str, ...]:
+    """Return the names of the `afterRollout` hooks that are still to be called."""
+    nodes = nodes_by_id(workflow)
+    hook_runs = read_hook_runs(nodes, parameters.workflow_name)
+    hooks_have_run = any(hook.phase is Phase.AFTER_ROLLOUT for hook in hook_runs)
+    pools = pools_with_rounds(nodes)
+    if hooks_have_run or not pools:
+        return ()
+    return select_hook_names(parameters.hooks, Phase.AFTER_ROLLOUT, pools)
 
 
 def _outcome_for_hooks(result: Result, workflow: Object) -> str:
@@ -97,15 +109,16 @@ def run_report(environment: Environment, parameters: Parameters) -> Result:
     problems.append(release_lease(cluster, clock, parameters, result))
 
     lease_state = _read_lease_state(environment, parameters)
-    environment.journal.write_counters(collect_run_metrics(lease_state or LeaseState(), parameters.workflow_uid))
+    metrics = collect_run_metrics(lease_state or LeaseState(), parameters.workflow_uid)
+    environment.journal.write_counters(metrics)
     if result.exit is not Exit.USAGE and lease_state is not None:
         problems.append(record_ending(cluster, clock, parameters, result, lease_state.outcome))
 
     if environment.receiver is not None:
         delivery_problem = send_final_notification(clock, environment.receiver, parameters, result, lease_state)
         problems.append(delivery_problem)
-        # Recording the delivery delays the backstop's reminder. After a lost pod or a crash, this notification has
-        # no command to offer, so the operator needs that reminder at once.
+        # The backstop, a periodic job, reminds the operator of a failed run. Recording the delivery delays that.
+        # After a lost pod or a crash, this notification has no command to offer, so the reminder must come at once.
         has_failed = result.exit not in (Exit.DONE, Exit.USAGE)
         if has_failed and _offers_a_command(result) and not delivery_problem:
             record_announcement(cluster, clock, parameters)
@@ -118,26 +131,35 @@ def _offers_a_command(result: Result) -> bool:
 
 def _with_unfinished_work(environment: Environment, parameters: Parameters, stop: Result) -> Result:
     """Add to the result of a stopped run what it has left unfinished, and the commands that finish it."""
-    cluster = parameters.cluster_name
+    cluster_name = parameters.cluster_name
     namespace = parameters.cluster_namespace
-    namespace_flag = "" if parameters.workflow_namespace == "argo" else f"-n {parameters.workflow_namespace}"
-    try:
-        replacements = read_gate(environment.cluster, namespace, cluster).records.replacements
-    except KubeError as error:
-        explain = inspection_remedy("see what is undone", cli_hint("explain", cluster, namespace, namespace_flag))
-        return with_undone_steps(stop, [f"its open replacements could not be read: {error}"], [explain])
+    namespace_flag = ""
+    if parameters.workflow_namespace != "argo":  # the CLI's default
+        namespace_flag = f"-n {parameters.workflow_namespace}"
 
-    run_state = (_read_lease_state(environment, parameters) or LeaseState()).progress
+    try:
+        replacements = read_gate(environment.cluster, namespace, cluster_name).records.replacements
+    except KubeError as error:
+        explain_command = cli_hint("explain", cluster_name, namespace, namespace_flag)
+        remedy = inspection_remedy("see what is undone", explain_command)
+        return with_undone_steps(stop, [f"its open replacements could not be read: {error}"], [remedy])
+
+    lease_state = _read_lease_state(environment, parameters) or LeaseState()
+    run_state = lease_state.progress
     freed_hosts = list(run_state.freed_hosts.values()) if run_state else []
+    preparations = run_state.preparations if run_state else {}
+
     undone = describe_undone_steps(parameters, replacements, freed_hosts)
-    undone += [f"{record.name} had a permit, and may have left" for record in replacements if not record.departed_at]
-    undone += describe_unused_preparations(run_state.preparations if run_state else {})
+    for record in replacements:
+        if not record.departed_at:
+            undone.append(f"{record.name} had a permit, and may have left")
+    undone += describe_unused_preparations(preparations)
 
     remedies = []
     if replacements:
-        finish_command = cli_hint("stop", cluster, namespace, "--after-machine", namespace_flag)
+        finish_command = cli_hint("stop", cluster_name, namespace, "--after-machine", namespace_flag)
         remedies.append(safe_remedy(FINISH_MACHINE_TEXT, finish_command))
-    submit_command = cli_hint("submit", cluster, namespace, format_rerun_flags(parameters), namespace_flag)
+    submit_command = cli_hint("submit", cluster_name, namespace, format_rerun_flags(parameters), namespace_flag)
     remedies.append(new_run_remedy(submit_command, text=CONTINUE_ROLLOUT_TEXT))
     return with_undone_steps(stop, undone, remedies)
 
@@ -145,9 +167,10 @@ def _with_unfinished_work(environment: Environment, parameters: Parameters, stop
 def _read_lease_state(environment: Environment, parameters: Parameters) -> LeaseState | None:
     """Return the state stored in the Lease, or None if it cannot be read."""
     try:
-        return LeaseLock(environment.cluster, environment.clock, parameters).peek()[0]
+        lease_state, _holder = LeaseLock(environment.cluster, environment.clock, parameters).peek()
     except (KubeError, UnreadableLease):
         return None
+    return lease_state
 
 
 def _copy_earlier_logs(environment: Environment, parameters: Parameters) -> None:

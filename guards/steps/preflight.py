@@ -52,20 +52,27 @@ def run_preflight(environment: Environment, parameters: Parameters) -> Result:
 
     poller = new_poller(environment, parameters)
     snapshot = first_poll(environment, parameters, poller)
-    uses_lease = has_lease(environment, parameters, poller, ["get"])
+    uses_lease = has_lease(environment, parameters, poller, verbs=["get"])
     workflow = read_workflow_state(environment, parameters, poller)
     poll = build_poll(RunState(started_at=snapshot.taken_at, workflow=workflow), snapshot, parameters)
+    # Admission happens once. It records the run's request in the Lease, or ends a run that nobody has asked for.
     needs_admission = uses_lease and bool(parameters.workflow_uid)
 
     while True:
-        lease_state, holder = peek_lease(environment, parameters, poller) if uses_lease else (LeaseState(), None)
+        lease_state = LeaseState()
+        holder: str | None = None
+        if uses_lease:
+            lease_state, holder = peek_lease(environment, parameters, poller)
+
         # If another run holds the Lease, this run cannot start, and must not overwrite that run's recorded request.
         if needs_admission and not holder:
             needs_admission = False
-            if declined := poller.call_with_retries(partial(admit_run, environment.cluster, poll, lease_state.outcome)):
-                return declined
+            admit = partial(admit_run, environment.cluster, poll, lease_state.outcome)
+            if refusal := poller.call_with_retries(admit):
+                return refusal
 
-        newer_run = poller.call_with_retries(partial(_describe_newer_run, environment, parameters, poll.snapshot))
+        describe_newer_run = partial(_describe_newer_run, environment, parameters, poll.snapshot)
+        newer_run = poller.call_with_retries(describe_newer_run)
         result = preflight(poll, lease_state, newer_run, holder)
         awaited = _reason_to_poll_again(poll, lease_state, result)
         if not awaited:
@@ -95,13 +102,15 @@ def _finish(environment: Environment, poll: Poll, result: Result) -> Result:
             environment.journal.log_new_lines(poll.now, str(finding))
         result = result.noting(describe_due_expiry(poll))
 
-    call = build_trial_call(poll.snapshot, poll.parameters, drill=False) if poll.parameters.enforce else ""
+    trial_call = ""  # tells the next step, `trials`, which hooks to try
+    if poll.parameters.enforce:
+        trial_call = build_trial_call(poll.snapshot, poll.parameters, drill=False)
     # Write the output even if there is no hook to try. Argo would otherwise use its default, which fails the trials.
-    environment.journal.write_outputs({CALL_PARAMETER: call})
-    return _with_live_gate(environment, poll, result)
+    environment.journal.write_outputs({CALL_PARAMETER: trial_call})
+    return _refuse_if_gate_is_inactive(environment, poll, result)
 
 
-def _with_live_gate(environment: Environment, poll: Poll, result: Result) -> Result:
+def _refuse_if_gate_is_inactive(environment: Environment, poll: Poll, result: Result) -> Result:
     """Test the admission gate in enforce mode. Return a failure if it is not in effect, or else `result`.
 
     The test runs even if preflight has already refused the rollout, because a refusal alone does not stop Cluster API
@@ -119,7 +128,8 @@ def _describe_newer_run(environment: Environment, parameters: Parameters, snapsh
     if not parameters.tcp_generation or not parameters.workflow_namespace or not pools:
         return None
     control_plane = pools[0]
-    if int(parameters.tcp_generation) >= control_plane.generation:
+    triggering_generation = int(parameters.tcp_generation)  # the control plane's, when this run was created
+    if triggering_generation >= control_plane.generation:
         return None
 
     name = triggered_workflow_name(control_plane.name, control_plane.uid, control_plane.generation)

@@ -50,8 +50,11 @@ def log_step_header(environment: Environment, parameters: Parameters, purpose: s
 def new_poller(environment: Environment, parameters: Parameters) -> Poller:
     """Create the step's poller. In enforce mode it also probes preconditions, and revokes permits in an outage."""
     observer = Observer(environment.cluster, environment.clock, parameters, environment.readings)
-    probes = parse_probes(parameters.preconditions) if parameters.enforce else {}
-    prober = Prober(environment.cluster, parameters, probes, environment.tools) if probes else None
+    prober = None
+    if parameters.enforce:
+        probes = parse_probes(parameters.preconditions)
+        if probes:
+            prober = Prober(environment.cluster, parameters, probes, environment.tools)
     poller = Poller(observer, environment.clock, environment.journal, prober)
 
     if parameters.enforce:
@@ -85,13 +88,14 @@ def _missing_reads(cluster: ManagementCluster, parameters: Parameters) -> list[s
     """
     adapter = registry.adapter_for_provider(parameters.control_plane_provider)
     namespace = parameters.cluster_namespace
-    missing = missing_permissions(cluster, used_kinds(parameters, adapter.kinds if adapter else ()), namespace)
+    provider_kinds = adapter.kinds if adapter else ()
+    missing = missing_permissions(cluster, used_kinds(parameters, provider_kinds), namespace)
     if missing and adapter:
         with suppress(Forbidden, NotFound):
             cluster_object = cluster.get(CLUSTER, namespace, parameters.cluster_name)
             actual_kind = get_str(cluster_object, "spec", "controlPlaneRef", "kind")
             if actual_kind != adapter.kind.name:
-                return missing_permissions(cluster, used_kinds(parameters, ()), namespace)
+                return missing_permissions(cluster, used_kinds(parameters, provider=()), namespace)
     return missing
 
 
@@ -102,12 +106,15 @@ def has_lease(environment: Environment, parameters: Parameters, poller: Poller, 
     that the Cluster exists.
     """
     missing = poller.call_with_retries(lambda: missing_lease_permissions(environment.cluster, parameters, verbs))
-    unlisted = bool(missing) and poller.call_with_retries(lambda: is_cluster_unlisted(environment.cluster, parameters))
-    if unlisted:
-        environment.journal.log_line(environment.clock.now(), UNLISTED_CLUSTER_MESSAGE.format(parameters.cluster_name))
+    if not missing:
+        return True
+
+    is_unlisted = poller.call_with_retries(lambda: is_cluster_unlisted(environment.cluster, parameters))
+    if is_unlisted:
+        message = UNLISTED_CLUSTER_MESSAGE.format(parameters.cluster_name)
+        environment.journal.log_line(environment.clock.now(), message)
         return False
-    _raise_if_missing(missing)
-    return True
+    raise _permission_error(missing)
 
 
 def peek_lease(environment: Environment, parameters: Parameters, poller: Poller) -> tuple[LeaseState, str | None]:
@@ -123,8 +130,12 @@ def require_permissions(
 
 def _raise_if_missing(missing: list[str]) -> None:
     if missing:
-        apply_roles = safe_remedy("apply the Roles", "kubectl apply -k overlay/management/capi-rollout")
-        raise Forbidden("; ".join(missing)).advising(apply_roles)
+        raise _permission_error(missing)
+
+
+def _permission_error(missing: list[str]) -> Forbidden:
+    apply_roles = safe_remedy("apply the Roles", "kubectl apply -k overlay/management/capi-rollout")
+    return Forbidden("; ".join(missing)).advising(apply_roles)
 
 
 def read_workflow_state(environment: Environment, parameters: Parameters, poller: Poller) -> WorkflowState:
@@ -153,9 +164,11 @@ def stored_result(
     environment: Environment, parameters: Parameters, step: str, lease_state: LeaseState
 ) -> Result | None:
     """Return the result that an earlier pod of this step stored in the Lease before it died, or None."""
-    last = lease_state.outcome
-    if last is None or last.exit is None or not has_run_ended(lease_state, parameters.workflow_uid):
+    last_run = lease_state.outcome
+    if last_run is None or last_run.exit is None:
+        return None
+    if not has_run_ended(lease_state, parameters.workflow_uid):
         return None
     workflow = environment.cluster.get(WORKFLOW, parameters.workflow_namespace, parameters.workflow_name)
     is_automatic_retry = was_retried(workflow, step)  # false after a manual `argo retry`, which starts afresh
-    return last.result if is_automatic_retry else None
+    return last_run.result if is_automatic_retry else None

@@ -4,7 +4,6 @@ This module sets each step up: it checks permissions, resumes from the Lease, an
 polling loops are in `guards.runner.loop` and `guards.runner.standby`.
 """
 
-from contextlib import suppress
 from dataclasses import dataclass
 from typing import TYPE_CHECKING
 
@@ -92,22 +91,25 @@ def _run_scope(environment: Environment, parameters: Parameters, scope: Scope) -
     """Set up the `control-plane` or `workers` step, and supervise that scope until the step ends."""
     if not parameters.covers(scope):
         return Result(Exit.DONE, f"{scope} is not in scope {parameters.scope}: nothing to do")
-    why_disabled = _why_no_remediation(environment, parameters)
+    why_no_remediation = _why_no_remediation(environment, parameters)
     # A bad credential is only announced here, because its Secret can be fixed while the step runs.
-    mode = _describe_mode(parameters, why_disabled or _credential_problem(environment, parameters))
+    remediation_problem = why_no_remediation or _credential_problem(environment, parameters)
+    mode = _describe_mode(parameters, remediation_problem)
     log_step_header(environment, parameters, f"{mode}, waits for {scope}")
 
     poller = new_poller(environment, parameters)
-    start = _start_or_early_result(environment, parameters, scope, poller)
-    if isinstance(start, Result):
-        return start
-    if not parameters.workflow_uid:
-        return supervise(poller, start.snapshot, NoLease(scope))
+    startup = _start_or_early_result(environment, parameters, scope, poller)
+    if isinstance(startup, Result):
+        return startup
+    if not parameters.workflow_uid:  # started outside a Workflow
+        return supervise(poller, startup.snapshot, NoLease(scope))
 
-    session = _open_session(environment, parameters, scope, poller, start)
-    remediator = None if why_disabled else _new_remediator(environment, poller, session, start)
+    session = _open_session(environment, parameters, scope, poller, startup)
+    remediator = None
+    if not why_no_remediation:
+        remediator = _new_remediator(environment, poller, session, startup)
     session.workflow = read_workflow_state(environment, parameters, poller)
-    return supervise(poller, start.snapshot, session, remediator, _new_notifier(environment, session))
+    return supervise(poller, startup.snapshot, session, remediator, _new_notifier(environment, session))
 
 
 def _start_or_early_result(
@@ -116,22 +118,30 @@ def _start_or_early_result(
     """Read the cluster and the Lease. Return a result if the step has no work, has already ended or may not begin."""
     in_workflow = bool(parameters.workflow_uid)
     first_snapshot = first_poll(environment, parameters, poller)
-    uses_lease = has_lease(environment, parameters, poller, ["get", "create", "update"] if in_workflow else ["get"])
-    if not first_snapshot.pools_of(scope) and parameters.scope is Scope.ALL and scope is Scope.WORKERS:
+    lease_verbs = ["get", "create", "update"] if in_workflow else ["get"]
+    uses_lease = has_lease(environment, parameters, poller, lease_verbs)
+
+    are_pools_optional = parameters.scope is Scope.ALL and scope is Scope.WORKERS
+    if are_pools_optional and not first_snapshot.pools_of(scope):
         message = f"Cluster {first_snapshot.cluster.name} has no MachineDeployment: no workers to wait for"
         return Result(Exit.DONE, message)
 
-    lease_state = peek_lease(environment, parameters, poller)[0] if uses_lease else LeaseState()
-    if earlier_result := poller.call_with_retries(lambda: stored_result(environment, parameters, scope, lease_state)):
+    lease_state = LeaseState()
+    if uses_lease:
+        lease_state, _ = peek_lease(environment, parameters, poller)
+    earlier_result = poller.call_with_retries(lambda: stored_result(environment, parameters, scope, lease_state))
+    if earlier_result:
         return earlier_result
+
     if not is_run_under_way(lease_state, parameters.workflow_uid):  # a run that has started skips these checks
-        refused = _late_refusal(environment, poller, first_snapshot, lease_state, has_record=uses_lease and in_workflow)
+        has_record = uses_lease and in_workflow
+        refused = _recheck_before_start(environment, poller, first_snapshot, lease_state, has_record=has_record)
         if refused:
             return refused
     return _StartupState(first_snapshot, lease_state, uses_lease)
 
 
-def _late_refusal(
+def _recheck_before_start(
     environment: Environment, poller: Poller, first_snapshot: Snapshot, lease_state: LeaseState, *, has_record: bool
 ) -> Result | None:
     """Return the result of a step that may not begin after all, or None if it may.
@@ -149,14 +159,14 @@ def _late_refusal(
 
 
 def _open_session(
-    environment: Environment, parameters: Parameters, scope: Scope, poller: Poller, start: _StartupState
+    environment: Environment, parameters: Parameters, scope: Scope, poller: Poller, startup: _StartupState
 ) -> LeaseSession:
     """Create the step's Lease session, and reacquire the Lease if the run is already under way."""
     session = LeaseSession(environment.cluster, environment.clock, environment.journal, parameters, scope)
-    session.inherit(start.lease_state)
-    if not start.has_lease:
+    session.inherit(startup.lease_state)
+    if not startup.has_lease:
         session.lock.lost_reason = "the Cluster has no Lease"  # the session then never tries to acquire one
-    if is_run_under_way(start.lease_state, parameters.workflow_uid):
+    if is_run_under_way(startup.lease_state, parameters.workflow_uid):
         poller.call_with_retries(session.reacquire)
     return session
 
@@ -168,7 +178,7 @@ def _new_notifier(environment: Environment, session: LeaseSession) -> Notifier |
 
 
 def _new_remediator(
-    environment: Environment, poller: Poller, session: LeaseSession, start: _StartupState
+    environment: Environment, poller: Poller, session: LeaseSession, startup: _StartupState
 ) -> "Remediator | None":
     """Create the Remediator, which reboots or deletes stuck machines. None if this Cluster cannot have one.
 
@@ -177,10 +187,10 @@ def _new_remediator(
     """
     from guards.runner.remediator import Remediator
 
-    if start.snapshot.no_remediation:
-        environment.journal.log_line(environment.clock.now(), start.snapshot.no_remediation)
+    if startup.snapshot.no_remediation:
+        environment.journal.log_line(environment.clock.now(), startup.snapshot.no_remediation)
         return None
-    if not start.has_lease:
+    if not startup.has_lease:
         return None
     assert environment.talos is not None
     parameters = session.parameters
@@ -197,17 +207,19 @@ def _new_remediator(
     )
 
 
-def _describe_mode(parameters: Parameters, why_disabled: str | None) -> str:
+def _describe_mode(parameters: Parameters, why_no_remediation: str | None) -> str:
     """Say whether the step grants permits and remediates, for the first line of its log."""
     grants = grants_permits(parameters)
-    if not why_disabled:
+    if not why_no_remediation:
         actions = "reboots or deletes" if parameters.remediate is Remediate.REBOOT_DELETE else "reboots"
         stuck_after = format_duration(parameters.stuck_after)
         remediation = f"up to {parameters.max_remediations} {actions} of machines stuck for {stuck_after}"
         return f"grants permits, {remediation}" if grants else remediation
     if not parameters.max_remediations:  # nobody has asked for remediation, so its absence needs no reason
         return "grants permits" if grants else "watch mode"
-    return f"grants permits, no remediation ({why_disabled})" if grants else f"watch mode ({why_disabled})"
+    if grants:
+        return f"grants permits, no remediation ({why_no_remediation})"
+    return f"watch mode ({why_no_remediation})"
 
 
 def _why_no_remediation(environment: Environment, parameters: Parameters) -> str | None:
@@ -224,14 +236,16 @@ def _why_no_remediation(environment: Environment, parameters: Parameters) -> str
     if environment.talos is None:
         return "remediation is not enabled in the config file"
     try:
-        with suppress(BadCredential):
-            environment.talos.credential()
+        environment.talos.credential()
+    except BadCredential:
+        return None  # its Secret can be fixed while the step runs
     except NoCredential as error:
         return str(error)
     return None
 
 
 def _credential_problem(environment: Environment, parameters: Parameters) -> str | None:
+    # Imported here, so that steps without remediation never load the module.
     from guards.runner.remediator import credential_problem
 
     assert environment.talos is not None

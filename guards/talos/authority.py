@@ -23,18 +23,24 @@ async def inspect_certificate(connection: Connection, failure: FailedQuery) -> F
     `failure` is the original unknown-CA failure. It is returned unchanged if the handshake is inconclusive.
     """
     async with Connection(connection.address, connection.port, _unverified_context(), connection.limits) as probe:
-        try:
-            await probe.open()
-            wants_client_cert: bool | None = False
-        except Exception as error:
-            # Any error other than "certificate required" leaves it unknown whether the server wants one.
-            wants_client_cert = True if requires_client_certificate(error) else None
+        wants_client_cert = await _open_without_client_certificate(probe)
         diagnosis = _classify(probe.certificate, wants_client_cert)
 
     if diagnosis is None:
         return failure
     category, detail = diagnosis
     return build_failed_query(connection, category, detail)
+
+
+async def _open_without_client_certificate(probe: Connection) -> bool | None:
+    """Return whether the server demands a client certificate. None if the connection fails for another reason."""
+    try:
+        await probe.open()
+    except Exception as error:
+        if requires_client_certificate(error):
+            return True
+        return None
+    return False
 
 
 def _unverified_context() -> ssl.SSLContext:
@@ -60,7 +66,8 @@ def _classify(certificate: bytes | None, wants_client_cert: bool | None) -> tupl
 
     issued_by_talos = ("O", TALOS_ORGANIZATION) in parsed.issuer
     has_maintenance_name = ("CN", MAINTENANCE_COMMON_NAME) in parsed.subject
-    if has_maintenance_name or (issued_by_talos and wants_client_cert is False):
+    is_open_talos_api = issued_by_talos and wants_client_cert is False
+    if has_maintenance_name or is_open_talos_api:
         return NoAnswerReason.UNKNOWN_AUTHORITY, "maintenance mode: it has a certificate of its own and asks for none"
     if issued_by_talos and wants_client_cert:
         return NoAnswerReason.FOREIGN, "a machine of another cluster, or our talosconfig is another cluster's"

@@ -18,7 +18,7 @@ from yaml.constructor import SafeConstructor
 WRONG_TYPE = "a value has the wrong type"
 FAILED_TEST = "a JSON6902 test operation fails"
 _UNKNOWN_KEYS = re.compile(r"([^\n]*)unknown keys found during decoding:\n(.*)", re.DOTALL)
-_KIND = re.compile(r"error decoding document (\w+)/(\w+)/")
+_DOCUMENT_TYPE = re.compile(r"error decoding document (?P<apiVersion>\w+)/(?P<kind>\w+)/")
 """Pattern that extracts a document's apiVersion and kind from a talosctl unknown-key error.
 
 Both are safe to show, because talosctl checks keys only in documents of a kind that it knows.
@@ -29,6 +29,7 @@ _SAFE_KEY = re.compile(r"[a-z][A-Za-z]{0,39}")
 Other keys are masked: they may be user-defined, or contain a value that a missing space has joined to its key.
 """
 _MAX_KEY_DEPTH = 12
+"""How deep to search for an unknown key. Each key on the path costs one call of talosctl."""
 _CAUSES = {
     "not supported for multi-document": (
         "JSON6902 cannot patch a configuration of several documents, which talosVersion v1.12 and newer generate "
@@ -94,14 +95,21 @@ def describe_rejection(message: str, knows_all_keys: Callable[[str], bool], patc
         key_path = _first_unknown_key(heading, excerpt, knows_all_keys)
         return f"unknown key {key_path}".rstrip()
 
-    explanation = next((text for pattern, text in _CAUSES.items() if re.search(pattern, message)), "")
-    if not explanation:
+    explanation = _find_known_cause(message)
+    if explanation is None:
         explanation = GENERIC_CAUSE
         if patches:
             explanation += _masked_error(message, patches)
     if line := _LINE_NUMBER.search(message):
         explanation += f" in line {line[1]}"
     return explanation
+
+
+def _find_known_cause(message: str) -> str | None:
+    for pattern, cause in _CAUSES.items():
+        if re.search(pattern, message):
+            return cause
+    return None
 
 
 def _masked_error(message: str, patches: Sequence[str]) -> str:
@@ -113,7 +121,7 @@ def _masked_error(message: str, patches: Sequence[str]) -> str:
     try:
         for patch in patches:
             for document in yaml.compose_all(patch, yaml.SafeLoader):
-                texts += _private_texts(document, set())
+                texts += _private_texts(document, visited=set())
     except (yaml.YAMLError, RecursionError):
         return ""  # the values are unknown, so no word is safe
 
@@ -127,19 +135,28 @@ def _masked_error(message: str, patches: Sequence[str]) -> str:
         # talosctl may cut a value short, or join it to a word of its own.
         return word in private_text or any(long_word in word for long_word in long_words)
 
-    first_error = next((line for line in message.splitlines() if not _IGNORED_LINE.search(line)), "")
-    tokens = _QUOTED.sub("*", first_error[:_MAX_ERROR_CHARS]).strip("\t* ").split()
     safe_tokens = []
-    for token in tokens[:_MAX_SHOWN_WORDS]:
+    for token in _split_first_error(message):
         words = _WORD.findall(token.lower())
         if _PLAIN_WORD.fullmatch(token) and not any(is_private(word) for word in words):
             safe_tokens.append(token)
-        elif not safe_tokens or safe_tokens[-1] != "*":
+        elif not safe_tokens or safe_tokens[-1] != "*":  # masked neighbors share one `*`
             safe_tokens.append("*")
 
     if safe_tokens in ([], ["*"]):
         return ""
     return f" ({' '.join(safe_tokens)})"
+
+
+def _split_first_error(message: str) -> list[str]:
+    """Return the first words of talosctl's first error, with each quoted text replaced by `*`."""
+    for line in message.splitlines():
+        if _IGNORED_LINE.search(line):
+            continue
+        without_quotes = _QUOTED.sub("*", line[:_MAX_ERROR_CHARS])
+        without_bullet = without_quotes.strip("\t* ")
+        return without_bullet.split()[:_MAX_SHOWN_WORDS]
+    return []
 
 
 def _private_texts(node: yaml.Node, visited: set[int]) -> Iterator[str]:
@@ -175,23 +192,26 @@ def _first_unknown_key(heading: str, excerpt: str, knows_all_keys: Callable[[str
     except (yaml.YAMLError, RecursionError):
         return ""
 
-    kind = _KIND.match(heading)
-    type_fields = {"apiVersion": kind[1], "kind": kind[2]} if kind else {}
+    type_match = _DOCUMENT_TYPE.match(heading)
+    type_fields = type_match.groupdict() if type_match else {}
+    kind_suffix = f" in {type_match['kind']}" if type_match else ""
 
     path: list[str | None] = []  # None stands for an item of a list
     while isinstance(node, yaml.CollectionNode) and node.value and len(path) < _MAX_KEY_DEPTH:
         if isinstance(node, yaml.SequenceNode):
-            node = next((element for element in node.value if element.value), node.value[0])
+            non_empty_elements = (element for element in node.value if element.value)
+            node = next(non_empty_elements, node.value[0])
             path.append(None)
             continue
 
         key, node = node.value[0]
         path.append(str(key.value))
-        if not knows_all_keys(json.dumps(type_fields | _document_with(path))):
+        trial_document = type_fields | _document_with(path)
+        if not knows_all_keys(json.dumps(trial_document)):
             # In `{password: a,b}`, the rest of the value becomes a key without a value.
             if node.tag.endswith(":null"):
                 path[-1] = "*"
-            return _masked_path(path) + (f" in {kind[2]}" if kind else "")
+            return _masked_path(path) + kind_suffix
     return ""
 
 

@@ -30,7 +30,7 @@ IdentityCheck = Callable[[Connection], Coroutine[Any, Any, None]]
 """A function that raises NotConnected unless the expected machine answers on the connection."""
 
 APID_PORT = 50000
-"""The port of apid on every Talos machine."""
+"""The port of apid, the Talos API server, on every Talos machine."""
 REBOOT_MODES = {
     RebootMode.DEFAULT: RebootRequest.DEFAULT,
     RebootMode.POWERCYCLE: RebootRequest.POWERCYCLE,
@@ -88,9 +88,9 @@ class TalosClient:
         """Open a connection for a reboot. Raise NotConnected unless the hostname and boot time still match."""
 
         async def require_same_boot(connection: Connection) -> None:
-            identity = await query_hostname_and_boot_time(connection)
-            if identity != (machine.hostname, machine.boot_time):
-                raise NotConnected(_identity_mismatch(machine, *identity))
+            hostname, boot_time = await query_hostname_and_boot_time(connection)
+            if hostname != machine.hostname or boot_time != machine.boot_time:
+                raise NotConnected(_identity_mismatch(machine, hostname, boot_time))
 
         return self._channel(machine.address, machine.version, require_same_boot)
 
@@ -151,7 +151,9 @@ def _supported_mode(mode: RebootMode, version: str) -> RebootMode:
     """Return the reboot mode to send. If Talos is too old for FORCE, a power cycle is the most thorough fallback."""
     release = parse_minor_version(version)
     too_old = release is not None and release < FIRST_VERSION_WITH_FORCE
-    return RebootMode.POWERCYCLE if mode is RebootMode.FORCE and too_old else mode
+    if mode is RebootMode.FORCE and too_old:
+        return RebootMode.POWERCYCLE
+    return mode
 
 
 async def _connect(new_connection: Callable[[], Connection], verify: IdentityCheck) -> Connection:
@@ -161,7 +163,8 @@ async def _connect(new_connection: Callable[[], Connection], verify: IdentityChe
         await with_timeout(connection.limits.machine, _open_and_verify(connection, verify))
     except BaseException as error:
         await connection.__aexit__(None, None, None)
-        if not isinstance(error, Exception) or isinstance(error, NotConnected):
+        is_interruption = not isinstance(error, Exception)  # such as a cancellation or Ctrl-C
+        if is_interruption or isinstance(error, NotConnected):
             raise
         raise NotConnected(classify_failure(error, connection).text) from error
     return connection

@@ -118,8 +118,9 @@ class Connection(Channel):
 
 
 async def _connect_socket(address: str, port: int) -> socket.socket:
+    family = socket.AF_INET6 if ":" in address else socket.AF_INET
     # asyncio sets TCP_NODELAY only if the protocol is named; without it each call waits 40 ms for a delayed ACK.
-    plain = socket.socket(socket.AF_INET6 if ":" in address else socket.AF_INET, proto=socket.IPPROTO_TCP)
+    plain = socket.socket(family, proto=socket.IPPROTO_TCP)
     try:
         plain.setblocking(False)
         await asyncio.get_running_loop().sock_connect(plain, (address, port))

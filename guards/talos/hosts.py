@@ -51,7 +51,8 @@ class HostClient(TalosClient):
     ) -> dict[str, list[Installation | FailedQuery]]:
         tasks = {}
         for host, candidates in addresses.items():
-            ips = filter(is_ip, dict.fromkeys(candidates))
+            distinct_addresses = dict.fromkeys(candidates)
+            ips = filter(is_ip, distinct_addresses)
             tasks[host] = [asyncio.create_task(self._identify(address, tls)) for address in ips]
 
         answers = {}
@@ -60,12 +61,12 @@ class HostClient(TalosClient):
         return answers
 
     async def _identify(self, address: str, tls: SSLContext) -> Installation | FailedQuery:
-        async def ask() -> Installation:
+        async def ask(connection: Connection) -> Installation:
             await connection.open()
             return await query_installation(connection)
 
         async with Connection(address, self._port, tls, self._limits) as connection:
             try:
-                return await with_timeout(IDENTIFY_TIMEOUT_SECONDS, ask())
+                return await with_timeout(IDENTIFY_TIMEOUT_SECONDS, ask(connection))
             except Exception as error:
                 return classify_failure(error, connection)

@@ -82,7 +82,7 @@ def requires_client_certificate(error: Exception) -> bool:
     """Return whether the server closed the connection because it got no client certificate."""
     if not isinstance(error, ssl.SSLError):
         return False
-    reason = _reason(error)
+    reason = _openssl_reason(error)
     return "ALERT" in reason and "CERTIFICATE" in reason
 
 
@@ -100,13 +100,14 @@ def _classify(error: BaseException, operation: str) -> tuple[NoAnswerReason, str
             return _classify_certificate(error)
         case ssl.SSLEOFError() | ssl.SSLZeroReturnError():
             return NoAnswerReason.UNREACHABLE, "the connection ended"
+        case ssl.SSLError() if operation == HANDSHAKE:
+            return _classify_handshake(_openssl_reason(error))
         case ssl.SSLError():
-            return _classify_handshake(_reason(error)) if operation == HANDSHAKE else _classify_alert(_reason(error))
+            return _classify_alert(_openssl_reason(error))
         case GRPCError():
             return _classify_status(error.status), f"{error.message} ({error.status.name})"
         case OSError() | TimeoutError():
-            # asyncio replaces the system's error message with its own
-            detail = os.strerror(error.errno) if error.errno else str(error) or type(error).__name__
+            detail = _describe_os_error(error)
             category = NoAnswerReason.UNREACHABLE if _is_network_error(error) else NoAnswerReason.NOT_ASKED
             return category, detail
         case StreamTerminatedError():
@@ -115,6 +116,12 @@ def _classify(error: BaseException, operation: str) -> tuple[NoAnswerReason, str
             return NoAnswerReason.BROKEN, str(error)
         case _:
             return NoAnswerReason.BROKEN, f"{type(error).__name__}: {error}"
+
+
+def _describe_os_error(error: OSError) -> str:
+    if error.errno:
+        return os.strerror(error.errno)  # asyncio has replaced the system's message with its own
+    return str(error) or type(error).__name__
 
 
 def _is_network_error(error: OSError) -> bool:
@@ -154,7 +161,7 @@ def _classify_alert(reason: str) -> tuple[NoAnswerReason, str]:
     return NoAnswerReason.BROKEN, f"no TLS as expected ({reason})"
 
 
-def _reason(error: ssl.SSLError) -> str:
+def _openssl_reason(error: ssl.SSLError) -> str:
     return error.reason or str(error)
 
 

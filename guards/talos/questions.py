@@ -31,6 +31,15 @@ T = TypeVar("T")
 MAX_BOOT_TIMESTAMP = 2**33
 """Upper bound for a plausible boot time, in Unix seconds (the year 2242)."""
 
+# Texts from a machine end up in messages, so they are cut to these lengths.
+_MAX_HOSTNAME_CHARS = 253  # the longest DNS name
+_MAX_UUID_CHARS = 64
+_MAX_NODE_ID_CHARS = 128
+_MAX_VERSION_CHARS = 60
+_MAX_TYPE_CHARS = 60
+_MAX_ERROR_CHARS = 200
+_MAX_URL_CHARS = 300
+
 MACHINE_STATUS = GetRequest(namespace="runtime", type="MachineStatuses.runtime.talos.dev", id="machine")
 SYSTEM_INFORMATION = GetRequest(
     namespace="hardware", type="SystemInformations.hardware.talos.dev", id="systeminformation"
@@ -78,8 +87,8 @@ async def query_installation(connection: Connection) -> Installation:
     version = await _query_version(connection)
     boot_time, _ = await _query_boot_time_and_uptime(connection)
 
-    uuid = printable(_require_value("UUID", uuid), limit=64)
-    node_id = printable(_require_value("node identity", node_id), limit=128)
+    uuid = printable(_require_value("UUID", uuid), _MAX_UUID_CHARS)
+    node_id = printable(_require_value("node identity", node_id), _MAX_NODE_ID_CHARS)
     return Installation(address=connection.address, uuid=uuid, id=node_id, version=version, boot_time=boot_time)
 
 
@@ -103,7 +112,7 @@ async def query_etcd(connection: Connection) -> EtcdView:
         member_id=status.member_id,
         leader=status.leader,
         learner=status.is_learner,
-        errors=tuple(printable(error, limit=200) for error in status.errors),
+        errors=tuple(printable(error, _MAX_ERROR_CHARS) for error in status.errors),
         alarms=tuple(f"{_alarm_name(alarm)} of member {alarm.member_id:x}" for alarm in alarms),
         members=_parse_members(members),
     )
@@ -111,19 +120,21 @@ async def query_etcd(connection: Connection) -> EtcdView:
 
 async def _query_hostname(connection: Connection) -> str:
     reply = await HOSTNAME(connection, Empty())
-    return printable(_require_value("host name", _only_message(reply.messages).hostname), limit=253)
+    hostname = _only_message(reply.messages).hostname
+    return printable(_require_value("host name", hostname), _MAX_HOSTNAME_CHARS)
 
 
 async def _query_version(connection: Connection) -> str:
     reply = await VERSION(connection, Empty())
-    return printable(_require_value("version", _only_message(reply.messages).version.tag), limit=60)
+    version = _only_message(reply.messages).version.tag
+    return printable(_require_value("version", version), _MAX_VERSION_CHARS)
 
 
 async def _get_resource_spec(connection: Connection, request: GetRequest) -> bytes:
     """Get a Talos resource, and return its spec as a serialized protobuf message."""
     resource = (await GET_RESOURCE(connection, request)).resource
     if resource.metadata.type != request.type or not resource.HasField("spec"):
-        raise InvalidResponse(f"resource of type {printable(resource.metadata.type, limit=60)!r}")
+        raise InvalidResponse(f"resource of type {printable(resource.metadata.type, _MAX_TYPE_CHARS)!r}")
     return resource.spec.proto_spec
 
 
@@ -154,14 +165,16 @@ async def _query_status(connection: Connection) -> tuple[str, bool]:
     stage = "unknown"
     if spec.stage in MachineStatusSpec.Stage.values():
         stage = MachineStatusSpec.Stage.Name(spec.stage).lower().replace("_", " ")
-    return stage, spec.status.ready and spec.stage == MachineStatusSpec.Stage.RUNNING
+    is_ready = spec.status.ready and spec.stage == MachineStatusSpec.Stage.RUNNING
+    return stage, is_ready
 
 
 def _parse_members(rows: Sequence[EtcdMember]) -> tuple[Member, ...]:
     """Return etcd's members, sorted by ID. Raise `InvalidResponse` for an empty list, or a missing or repeated ID."""
     ids = sorted(row.id for row in rows)
     has_duplicates = len(set(ids)) < len(ids)
-    if not ids or 0 in ids or has_duplicates:
+    has_missing_id = 0 in ids  # protobuf reads an absent number as 0
+    if not ids or has_missing_id or has_duplicates:
         raise InvalidResponse(f"member ids {ids}")
 
     ordered = sorted(rows, key=lambda row: row.id)
@@ -169,14 +182,15 @@ def _parse_members(rows: Sequence[EtcdMember]) -> tuple[Member, ...]:
 
 
 def _parse_member(row: EtcdMember) -> Member:
-    hostname = printable(row.hostname, limit=253)
-    peer_urls = tuple(printable(url, limit=300) for url in row.peer_urls)
+    hostname = printable(row.hostname, _MAX_HOSTNAME_CHARS)
+    peer_urls = tuple(printable(url, _MAX_URL_CHARS) for url in row.peer_urls)
     return Member(row.id, hostname, row.is_learner, peer_urls)
 
 
 def _alarm_name(row: EtcdMemberAlarm) -> str:
-    known = row.alarm in EtcdMemberAlarm.AlarmType.values()
-    return EtcdMemberAlarm.AlarmType.Name(row.alarm) if known else f"alarm {row.alarm}"
+    if row.alarm in EtcdMemberAlarm.AlarmType.values():
+        return EtcdMemberAlarm.AlarmType.Name(row.alarm)
+    return f"alarm {row.alarm}"
 
 
 def _only_message(messages: Sequence[T]) -> T:

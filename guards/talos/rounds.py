@@ -51,13 +51,16 @@ async def query_all_machines(
     for target in targets:
         query = _Query(target, targets, tls, port, limits)
         tasks[target.uid] = asyncio.create_task(query.run())
-    if tasks:
+    if tasks:  # asyncio.wait rejects an empty collection
         await asyncio.wait(tasks.values(), timeout=limits.round)  # does not wait for tasks that time out
 
     message = f"no complete response within {limits.round:.3g} s, expected one from each machine"
     timeout = FailedQuery(NoAnswerReason.UNREACHABLE, message)
     timed_out = Responses(machine=timeout, etcd=timeout)
-    return {uid: task.result() if task.done() else timed_out for uid, task in tasks.items()}
+    responses = {}
+    for uid, task in tasks.items():
+        responses[uid] = task.result() if task.done() else timed_out
+    return responses
 
 
 @dataclass(frozen=True, slots=True)

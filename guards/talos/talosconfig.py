@@ -20,6 +20,8 @@ from guards.shared.text import printable
 from guards.talos.certificate import attribute_values, parse_pem
 from guards.talos.ports import BadCredential, NoCredential
 
+_MAX_ROLE_CHARS = 60
+
 
 @dataclass(frozen=True, slots=True)
 class Login:
@@ -80,7 +82,9 @@ def _parse_current_context(path: Path, text: bytes) -> Mapping[str, object]:
 
     name = document.get("context")
     contexts = document.get("contexts")
-    context = contexts.get(name) if isinstance(contexts, dict) and isinstance(name, str) else None
+    context = None
+    if isinstance(contexts, dict) and isinstance(name, str):
+        context = contexts.get(name)
     if not isinstance(context, dict):
         raise _credential_error(path, "`context` names none of its `contexts`", "a talosconfig with a current context")
     return context
@@ -122,7 +126,8 @@ def _validate_certificate(path: Path, crt: bytes, now: datetime) -> Credential:
     if not roles:
         problem = "its client certificate has no Organization, and so no role"
         raise _credential_error(path, problem, expected="the role os:operator")
-    return Credential(tuple(printable(role, 60) for role in roles), certificate.not_after)
+    printable_roles = tuple(printable(role, _MAX_ROLE_CHARS) for role in roles)
+    return Credential(printable_roles, certificate.not_after)
 
 
 def _build_tls_context(path: Path, ca: bytes, crt: bytes, key: bytes) -> ssl.SSLContext:

@@ -16,9 +16,13 @@ from guards.shared.text import printable
 TALOSCTL_ENV_VAR = "CAPI_ROLLOUT_TALOSCTL"
 """Name of the environment variable that selects the talosctl executable. The value `off` disables talosctl."""
 TIMEOUT_SECONDS = 60
+_EXIT_VALID = 0
+_EXIT_INVALID = 1
 _UNKNOWN_KEY_OR_KIND = re.compile(r"unknown keys found|not registered")
-_NO_DISK = re.compile(r"either install disk or diskSelector should be defined|install instructions are required.*")
-_HEADING = re.compile(r"\d+ errors? occurred:$")
+_MISSING_DISK_ERROR = re.compile(
+    r"either install disk or diskSelector should be defined|install instructions are required.*"
+)
+_ERROR_COUNT_HEADING = re.compile(r"\d+ errors? occurred:$")
 _FILE_ERROR = re.compile(r"(open|read|write) \S+\.yaml: ")
 
 
@@ -139,18 +143,20 @@ class Talosctl:
             flags.append(f"--patch=@patch-{number}.yaml")
 
         process = self._run("machineconfig", "patch", self._base_file(base), *flags, "--output", "patched.yaml")
-        if process.returncode == 0:
+        if process.returncode == _EXIT_VALID:
             mode = "metal" if base.bare_metal else "cloud"
             process = self._run("validate", "--mode", mode, "--config", "patched.yaml")
 
-        has_crashed = process.returncode not in (0, 1)
+        has_crashed = process.returncode not in (_EXIT_VALID, _EXIT_INVALID)
         if has_crashed or _FILE_ERROR.match(process.stderr):
             # Leave talosctl's output out of the message, because it can quote a secret from a patch.
             raise TalosctlUnavailable(
                 f"talosctl ended with code {process.returncode} and no verdict; check its memory and temporary "
                 "folder, or use another version"
             )
-        return _without_disk_errors(_error_output(process)) if process.returncode else ""
+        if process.returncode == _EXIT_VALID:
+            return ""
+        return _without_disk_errors(_error_output(process))
 
     def _write(self, name: str, text: str) -> None:
         try:
@@ -194,10 +200,18 @@ def _error_output(process: subprocess.CompletedProcess[str]) -> str:
 
 def _without_disk_errors(message: str) -> str:
     """Return the errors other than a missing install disk, without the headings that count them."""
-    if not _HEADING.match(message.partition("\n")[0]):
+    first_line, _, _ = message.partition("\n")
+    if not _ERROR_COUNT_HEADING.match(first_line):
         return message
-    lines = (line for line in message.splitlines() if line.strip() and not _HEADING.search(line))
-    return "\n".join(line for line in lines if not _NO_DISK.fullmatch(line.strip("\t* ")))
+
+    errors = []
+    for line in message.splitlines():
+        if not line.strip() or _ERROR_COUNT_HEADING.search(line):
+            continue
+        without_bullet = line.strip("\t* ")
+        if not _MISSING_DISK_ERROR.fullmatch(without_bullet):
+            errors.append(line)
+    return "\n".join(errors)
 
 
 def find_talosctl() -> Path:

@@ -26,6 +26,7 @@ from workflows.site.storage_expansion import cluster_storage_entries
 ACCOUNT_NAMESPACE = "kube-system"
 """The namespace of the ServiceAccounts and their tokens."""
 READER_ACCOUNT = "capi-rollout-reader"
+_CORE_GROUP = ""
 
 
 @dataclass(frozen=True, slots=True)
@@ -42,12 +43,14 @@ class Account:
 def required_accounts(site: Site, cluster: Cluster) -> tuple[Account, ...]:
     """Return the accounts that the cluster needs.
 
-    The first is the read-only account. Each storage system that runs modify, and each hook with RBAC rules, gets an
-    account of its own.
+    The first is the read-only account. A storage system gets an account of its own if a run has to write to it, and
+    so does each hook with RBAC rules.
     """
     grants_by_secret: dict[str, list[AccessRule]] = {}
     for entry in cluster_storage_entries(site, cluster):
-        grants_by_secret.setdefault(storage_secret_name(entry.kind), []).extend(profile_of(entry).changes)
+        secret = storage_secret_name(entry.kind)
+        write_grants = profile_of(entry).changes
+        grants_by_secret.setdefault(secret, []).extend(write_grants)
     if site.enforces(cluster):
         grants_by_secret |= _hook_grants(site, cluster)
 
@@ -60,10 +63,11 @@ def required_accounts(site: Site, cluster: Cluster) -> tuple[Account, ...]:
 
 def _hook_grants(site: Site, cluster: Cluster) -> dict[str, list[AccessRule]]:
     """Return the rights of each hook that runs for this cluster, by the name of its Secret."""
-    parameter = hooks_parameter(site, cluster)
+    hooks_json = hooks_parameter(site, cluster)
+    all_pools = parse_hooks(hooks_json).keys()
     grants_by_secret = {}
     for phase in Phase:
-        names = select_hook_names(parameter, phase, parse_hooks(parameter))
+        names = select_hook_names(hooks_json, phase, all_pools)
         for hook in site.hooks_in(phase):
             if hook.name not in names:
                 continue
@@ -79,7 +83,9 @@ def describe_grant(grant: AccessRule) -> str:
     suffix = f".{grant.group}" if grant.group else ""
     resources = ", ".join(resource + suffix for resource in grant.resources)
     names = f" named {', '.join(grant.names)}" if grant.names else ""
-    return f"{', '.join(grant.verbs)} {resources}{names} in {grant.namespace or 'the whole cluster'}"
+    verbs = ", ".join(grant.verbs)
+    location = grant.namespace or "the whole cluster"
+    return f"{verbs} {resources}{names} in {location}"
 
 
 def _distinct(grants: Iterable[AccessRule]) -> tuple[AccessRule, ...]:
@@ -107,7 +113,8 @@ def _reader_grants(site: Site, cluster: Cluster) -> Iterator[AccessRule]:
         if budgets and budgets.secret == KUBECONFIGS_SECRET:
             yield from DISRUPTION_BUDGET_ACCESS
         if site.preconditions.local_volumes:
-            yield from (*EXTERNAL_CEPH_ACCESS, *LOCAL_VOLUME_ACCESS)
+            yield from EXTERNAL_CEPH_ACCESS
+            yield from LOCAL_VOLUME_ACCESS
         if site.preconditions.all_volumes:
             yield from STORAGE_SYSTEM_ACCESS
         if site.preconditions.workloads:
@@ -122,4 +129,6 @@ def _grants_for_check(check: ObjectCheck) -> Iterator[AccessRule]:
         yield AccessRule(group, (check.resource,), verbs=("list",), namespace=check.namespace)
     # A misspelled namespace also gives an empty list, so the check verifies that it exists.
     if check.allow_empty and check.namespace:
-        yield AccessRule("", ("namespaces",), verbs=("get",), namespace=check.namespace, names=(check.namespace,))
+        yield AccessRule(
+            _CORE_GROUP, ("namespaces",), verbs=("get",), namespace=check.namespace, names=(check.namespace,)
+        )

@@ -46,7 +46,7 @@ BUGS = (
         "tests/guards/steps/test_steps.py::test_step_refuses_to_start_if_the_cluster_has_the_hold_annotation"),
     Bug("under-way-begins-anew", "guards/steps/supervision.py", "if not is_run_under_way(lease_state, parameters.workflow_uid):", "if True:",
         "tests/rollouts/oracle/test_found.py::test_pod_restart_while_control_plane_is_paused_does_not_fail_run"),
-    Bug("verdict-is-forgotten", "guards/steps/startup.py", "return last.result if is_automatic_retry else None", "return None",
+    Bug("verdict-is-forgotten", "guards/steps/startup.py", "return last_run.result if is_automatic_retry else None", "return None",
         "tests/rollouts/oracle/test_found.py::test_restarted_pod_exits_with_the_result_that_the_killed_pod_had_stored_in_the_lease"),
     Bug("refused-unseen", "guards/steps/preflight.py", "if not awaited:", "if True:",
         "tests/rollouts/oracle/test_found.py::test_run_started_just_after_an_api_outage_succeeds_although_some_machine_statuses_are_still_stale"),

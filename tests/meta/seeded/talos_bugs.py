@@ -81,8 +81,8 @@ BUGS = (
     Bug(
         "t-anybody-may-refuse-us",
         SILENCE,
-        "if operation == HANDSHAKE else",
-        "if False else",
+        "if operation == HANDSHAKE:",
+        "if False:",
         STRANGERS + "tls_alert_from_an_unverified_server_counts_as_an_invalid_response_not_as_access_denied",
     ),
     Bug(
@@ -109,8 +109,8 @@ BUGS = (
     Bug(
         "t-unseen-is-no",
         AUTHORITY,
-        "True if requires_client_certificate(error) else None",
-        "requires_client_certificate(error)",
+        "return True\n        return None",
+        "return True\n        return False",
         STRANGERS + "error_for_an_unknown_ca_names_maintenance_mode_as_a_possible_cause_if_the_server_hangs",
     ),
     Bug(
@@ -123,15 +123,15 @@ BUGS = (
     Bug(
         "t-reboots-whoever-is-there",
         CLIENT,
-        "if identity != (machine.hostname, machine.boot_time):",
+        "if hostname != machine.hostname or boot_time != machine.boot_time:",
         "if False:",
         REBOOT + "reboot_is_not_sent_if_hostname_or_boot_time_changed[cp-2]",
     ),
     Bug(
         "t-reboots-any-boot",
         CLIENT,
-        "if identity != (machine.hostname, machine.boot_time):",
-        "if identity[0] != machine.hostname:",
+        "if hostname != machine.hostname or boot_time != machine.boot_time:",
+        "if hostname != machine.hostname:",
         REBOOT + "reboot_is_not_sent_if_hostname_or_boot_time_changed[rebooted]",
     ),
 )
