@@ -33,12 +33,14 @@ def _validate_optional_name(text: str) -> str:
 
 
 def _validate_count(value: object) -> object:
+    """Accept only up to five digits as text. pydantic alone would also accept "-1" and "1.0"."""
     if isinstance(value, str) and not re.fullmatch(r"\d{1,5}", value):
         raise ValueError(f"{value!r} is not a whole number")
     return value
 
 
 def _validate_boolean(value: object) -> object:
+    """Accept only "true" and "false" as text. pydantic alone would also accept "yes" and "1"."""
     if isinstance(value, str) and value not in ("true", "false"):
         raise ValueError(f"{value!r} is neither 'true' nor 'false'")
     return value
@@ -59,12 +61,17 @@ def _split_names(value: object) -> object:
 
 
 def _split_optional_names(value: object) -> object:
-    return _split_names(value or ())
+    if not value:
+        return ()  # splitting "" would give one empty name
+    return _split_names(value)
 
 
 def _split_machine_names(value: object) -> object:
     """Split a list that a person may have typed into the Argo UI, with spaces or a trailing comma."""
-    return tuple(dict.fromkeys(value.replace(",", " ").split())) if isinstance(value, str) else value
+    if not isinstance(value, str):
+        return value
+    names = value.replace(",", " ").split()
+    return tuple(dict.fromkeys(names))  # without duplicates, in order
 
 
 def parses_with(parse: Callable[[str], object]) -> AfterValidator:
@@ -78,16 +85,22 @@ def parses_with(parse: Callable[[str], object]) -> AfterValidator:
 
 
 Texts = Annotated[tuple[str, ...], BeforeValidator(_split_optional_names)]
+"""A comma-separated list of any strings, which may be empty."""
 Waiver = Annotated[str, AfterValidator(validate_waiver)]
 Waivers = Annotated[tuple[Waiver, ...], BeforeValidator(_split_optional_names)]
 HooksText = Annotated[str, parses_with(parse_hooks)]
 CanaryText = Annotated[str, parses_with(parse_canary)]
+
 Name = Annotated[str, AfterValidator(_validate_name)]
+"""A DNS label, such as the name of a namespace."""
 Names = Annotated[tuple[Name, ...], BeforeValidator(_split_names)]
 OptionalName = Annotated[str, AfterValidator(_validate_optional_name)]
+"""An object's name, or "". Unlike a `Name`, it may contain dots and have up to 253 characters."""
 PoolNames = Annotated[tuple[OptionalName, ...], BeforeValidator(_split_optional_names)]
 MachineNames = Annotated[tuple[OptionalName, ...], BeforeValidator(_split_machine_names)]
+
 Count = Annotated[int, BeforeValidator(_validate_count)]
 Switch = Annotated[bool, BeforeValidator(_validate_boolean)]
 Duration = Annotated[timedelta, BeforeValidator(_parse_duration_text)]
 Period = Annotated[timedelta, BeforeValidator(_parse_duration_text), AfterValidator(_validate_positive)]
+"""A duration that is longer than zero."""

@@ -16,8 +16,15 @@ from itertools import chain
 from guards.shared.rules import PRECONDITION_RULES, RuleId
 
 _WAIVER = re.compile(r"(?P<rule>[a-z-]+)(?:/(?P<name>[-A-Za-z0-9._*/]{1,320}))?")
-_WORKLOAD_NAME = re.compile(r"(label|resource)/.+|[-a-z0-9*]+/[-a-z0-9.*]+|[^/]*\*[^/]*")
-"""The names in a `workload` waiver: `label/KEY`, `resource/NAME`, `NAMESPACE/NAME`, or one word that contains `*`."""
+_WORKLOAD_NAME = re.compile(
+    r"""
+      (label|resource)/.+        # label/KEY or resource/NAME
+    | [-a-z0-9*]+/[-a-z0-9.*]+   # NAMESPACE/NAME
+    | [^/]*\*[^/]*               # one word with a *, which can also match the slash
+    """,
+    re.VERBOSE,
+)
+"""The forms that NAME can take in the waiver `workload/NAME`."""
 _PROBE_ENTRY = re.compile(r"(?P<probe>[A-Za-z]+)(?:=(?P<secret>[a-z0-9][-a-z0-9.]{0,252}))?")
 
 
@@ -54,8 +61,8 @@ WAIVABLE_RULES = (*PRECONDITION_RULES, "workload")
 def parse_probes(text: str) -> dict[Probe, str]:
     """Parse `references,disruptionBudgets=SECRET` into each probe's Secret name, or "". Raises ValueError."""
     probes = {}
-    for entry in filter(None, text.split(",")):
-        if entry == WORKLOADS_ENTRY:
+    for entry in text.split(","):
+        if not entry or entry == WORKLOADS_ENTRY:
             continue
         match = _PROBE_ENTRY.fullmatch(entry)
         if not match or match["probe"] not in set(Probe):
@@ -71,8 +78,8 @@ def validate_waiver(text: str) -> str:
         rules = ", ".join(WAIVABLE_RULES)
         raise ValueError(f"{text!r} is not RULE or RULE/NAME, where NAME may contain * and RULE is one of {rules}")
 
-    workload_name = match["name"] if match["rule"] == "workload" else None
-    if workload_name and not _WORKLOAD_NAME.fullmatch(workload_name):
+    name = match["name"]
+    if match["rule"] == "workload" and name and not _WORKLOAD_NAME.fullmatch(name):
         forms = "workload/NAMESPACE/NAME, workload/label/KEY or workload/resource/NAME"
         raise ValueError(f"{text!r} can match nothing; write {forms}")
     return text

@@ -4,8 +4,9 @@ A finding states why a run waits or has failed. Each of its remedies is one way 
 command, and any steps that must come first. Operators tend to try the first remedy, so `sort_by_risk` lists the safest
 first.
 
-There is one exception. If the operator has already reverted a bad change in git, the run that finishes this revert is
-what they are looking for, so it is listed first even if it is riskier.
+There is one exception. Suppose that a bad change has broken a machine, and the operator has reverted it in git. The
+cluster still needs a run that rolls the old spec out again. That run *finishes the revert*. It is what the operator is
+looking for, so it is listed first even if it is riskier.
 """
 
 from collections.abc import Iterable
@@ -22,6 +23,7 @@ class Risk(StrEnum):
     DATA = "data"
     """The remedy can destroy the last copy of some data, or its risk is unknown."""
     QUORUM = "quorum"
+    """The remedy can cost etcd its quorum."""
 
     @classmethod
     def _missing_(cls, _value: object) -> "Risk":
@@ -68,6 +70,7 @@ class Remedy:
     text: str
     command: str = ""
     loss: Risk = Risk.DATA
+    """What the remedy can lose. The default is that of an unknown risk."""
     first: tuple[Step, ...] = ()
     """The steps that must come before this one, in order."""
     purpose: Purpose = Purpose.FIX
@@ -94,7 +97,9 @@ class Remedy:
 
     @property
     def only_starts_a_run(self) -> bool:
-        return (self.ends_with_a_run or self.purpose is Purpose.RERUN) and not self.first
+        if self.first:
+            return False
+        return self.ends_with_a_run or self.purpose is Purpose.RERUN
 
 
 def safe_remedy(text: str, command: str = "", *first: Step) -> Remedy:
@@ -144,12 +149,20 @@ def sort_by_risk(remedies: Iterable[Remedy]) -> tuple[Remedy, ...]:
     Remedies of equal risk keep their order, except that a rerun comes after the fixes. A remedy that finishes a
     revert moves to the top, unless any remedy in the list stops further removals, which is more urgent.
     """
-    risks = list(Risk)
-    ordered = list(dict.fromkeys(remedies))
-    ordered.sort(key=lambda remedy: (risks.index(remedy.loss), remedy.purpose is Purpose.RERUN))
-    if not any(remedy.purpose is Purpose.BRAKE for remedy in ordered):
-        ordered.sort(key=lambda remedy: not remedy.finishes_a_revert)
-    return tuple(ordered)
+    unique = dict.fromkeys(remedies)
+    ordered = sorted(unique, key=_risk_sort_key)
+    if any(remedy.purpose is Purpose.BRAKE for remedy in ordered):
+        return tuple(ordered)
+
+    revert_remedies = [remedy for remedy in ordered if remedy.finishes_a_revert]
+    other_remedies = [remedy for remedy in ordered if not remedy.finishes_a_revert]
+    return tuple(revert_remedies + other_remedies)
+
+
+def _risk_sort_key(remedy: Remedy) -> tuple[int, bool]:
+    risk_level = list(Risk).index(remedy.loss)
+    is_rerun = remedy.purpose is Purpose.RERUN
+    return risk_level, is_rerun
 
 
 def remedy_to_json(remedy: Remedy) -> dict[str, object]:

@@ -43,7 +43,8 @@ RuleId = Literal[
 ]  # fmt: skip
 """The type of `Finding.rule`: mypy rejects a finding whose rule is not registered below."""
 
-StoredRuleId = Annotated[RuleId | Literal[""], GetPydanticSchema(lambda _, schema_of: schema_of(str))]
+_VALIDATE_AS_STR = GetPydanticSchema(lambda _, schema_of: schema_of(str))
+StoredRuleId = Annotated[RuleId | Literal[""], _VALIDATE_AS_STR]
 """A rule's ID, or "", in stored data. Any text is accepted, because a newer release may have more rules."""
 
 
@@ -85,15 +86,15 @@ class RuleTraits:
     """What to do about a wait that is overdue."""
 
 
-_BAD_VERSION = "The new Kubernetes version cannot be rolled out"
+_BAD_VERSION_HEADLINE = "The new Kubernetes version cannot be rolled out"
 
 BUDGET_RULES = {
-    "G1": RuleTraits(),
-    "G2": RuleTraits(),
-    "G3": RuleTraits(),
-    "G4": RuleTraits(),
-    "G5": RuleTraits(),
-    "G6": RuleTraits(),
+    "G1": RuleTraits(),  # too many machines are being deleted
+    "G2": RuleTraits(),  # too many machines are not Ready or being deleted
+    "G3": RuleTraits(),  # a control-plane deletion has begun before the last successor is Ready
+    "G4": RuleTraits(),  # Cluster API cannot reach the workload cluster, or is being upgraded
+    "G5": RuleTraits(),  # too many replicas are missing or unavailable
+    "G6": RuleTraits(),  # a Machine belongs to no pool, or exceeds its pool's replicas
 }
 """The rules that limit how many machines may be unavailable. Each scope is evaluated separately."""
 REFUSAL_RULES = {
@@ -318,26 +319,26 @@ PRECONDITION_RULES = {
         ends_run=True,
         needs_commit=True,
         is_warning=True,
-        headline=_BAD_VERSION,
+        headline=_BAD_VERSION_HEADLINE,
     ),
     "downgrade": RuleTraits(
         ends_run=True,
         needs_commit=True,
         is_warning=True,
-        headline=_BAD_VERSION,
+        headline=_BAD_VERSION_HEADLINE,
     ),
     "kubelet-skew": RuleTraits(
         ends_run=True,
         needs_commit=True,
         is_warning=True,
-        headline=_BAD_VERSION,
+        headline=_BAD_VERSION_HEADLINE,
     ),
     "version-skew": RuleTraits(
         ends_run=True,
         waits_after_commit=True,  # the workers of a commit can arrive one sync wave before its control plane
         needs_commit=True,
         is_warning=True,
-        headline=_BAD_VERSION,
+        headline=_BAD_VERSION_HEADLINE,
     ),
     "talos-config": RuleTraits(
         ends_run=True,

@@ -44,34 +44,36 @@ def format_with_fix(cause: str, remedies: Iterable[Remedy]) -> str:
 
     This is for a mistake in a file, where the caller prints its own next command.
     """
-    return f"{cause}; {', or '.join(remedy.text for remedy in sort_by_risk(remedies))}"
+    instructions = ", or ".join(remedy.text for remedy in sort_by_risk(remedies))
+    return f"{cause}; {instructions}"
 
 
-def format_with_rule(cause: FindingLike) -> str:
+def format_with_rule(finding: FindingLike) -> str:
     """Return a finding's subject, text and rule, without its remedies."""
-    return _subject_and_text(cause) + _rule_tag(cause)
+    return _subject_and_text(finding) + _rule_tag(finding)
 
 
-def format_findings(causes: Sequence[FindingLike], limit: int = UNLIMITED) -> str:
-    """Return the causes as one line, followed once by all their remedies."""
-    if len(causes) == 1:
-        cause = causes[0]
-        tag = _rule_tag(cause)
-        return format_with_remedies(_subject_and_text(cause), cause.remedies, limit - len(tag)) + tag
+def format_findings(findings: Sequence[FindingLike], limit: int = UNLIMITED) -> str:
+    """Return the findings as one line, followed once by all their remedies."""
+    if len(findings) == 1:
+        finding = findings[0]
+        tag = _rule_tag(finding)
+        cause = _subject_and_text(finding)
+        return format_with_remedies(cause, finding.remedies, limit - len(tag)) + tag
 
-    all_causes = "; ".join(format_with_rule(cause) for cause in causes)
-    return _join_within_limit(all_causes, [cause.remedies for cause in causes], limit)
+    causes = "; ".join(format_with_rule(finding) for finding in findings)
+    return _join_within_limit(causes, [finding.remedies for finding in findings], limit)
 
 
-def format_failure(causes: Sequence[FindingLike], label: str = "", limit: int = UNLIMITED) -> str:
+def format_failure(findings: Sequence[FindingLike], label: str = "", limit: int = UNLIMITED) -> str:
     """Return the status message of a failed step, prefixed with `label`.
 
     The message ends with a full stop only if it has no remedies, because a full stop after a command could be
     copied with it.
     """
     prefix = f"{label}: " if label else ""
-    text = format_findings(causes, limit - len(prefix) - 1)
-    if not any(cause.remedies for cause in causes):
+    text = format_findings(findings, limit - len(prefix) - len("."))
+    if not any(finding.remedies for finding in findings):
         text = text.removesuffix(".") + "."
     return prefix + text
 
@@ -81,19 +83,21 @@ def format_success(summaries: Iterable[str]) -> str:
     return " · ".join(filter(None, summaries))
 
 
-def separate_commands(cause: FindingLike) -> tuple[str, tuple[str, ...]]:
+def separate_commands(finding: FindingLike) -> tuple[str, tuple[str, ...]]:
     """Return a finding's text and, separately, its commands. The text refers to them as in `command 2 below`.
 
     The caller can then wrap the text, and print each command on one line so that it can be copied.
     """
-    all_commands = chain.from_iterable(remedy.commands for remedy in sort_by_risk(cause.remedies))
+    all_commands = chain.from_iterable(remedy.commands for remedy in sort_by_risk(finding.remedies))
     commands = tuple(dict.fromkeys(all_commands))
 
     def reference(command: str) -> str:
-        return f"command {commands.index(command) + 1} below" if len(commands) > 1 else "the command below"
+        if len(commands) == 1:
+            return "the command below"
+        return f"command {commands.index(command) + 1} below"
 
-    advice = "".join(_format_remedies([cause.remedies], format_command=reference))
-    return _subject_and_text(cause) + advice, commands
+    advice = "".join(_format_remedies([finding.remedies], format_command=reference))
+    return _subject_and_text(finding) + advice, commands
 
 
 def group_instructions(remedy: Remedy) -> Iterator[tuple[str, tuple[str, ...]]]:
@@ -103,18 +107,20 @@ def group_instructions(remedy: Remedy) -> Iterator[tuple[str, tuple[str, ...]]]:
         yield instruction, tuple(step.command for step in steps if step.command)
 
 
-def with_connecting_words(groups: Sequence[Sequence[Remedy]]) -> Iterator[tuple[str, Remedy]]:
+def with_connecting_words(remedies_per_finding: Sequence[Sequence[Remedy]]) -> Iterator[tuple[str, Remedy]]:
     """Yield the remedies in the order of `sort_by_risk`, each after its connecting words, such as `or ` or `then `.
 
-    Each of the `groups` holds the remedies of one finding, which are alternatives to each other.
+    The remedies of one finding are alternatives to each other.
     """
     previous: Remedy | None = None
-    for remedy in sort_by_risk(chain.from_iterable(groups)):
-        yield _conjunction(previous, remedy, groups) + _risk_warning(previous, remedy), remedy
+    for remedy in sort_by_risk(chain.from_iterable(remedies_per_finding)):
+        conjunction = _conjunction(previous, remedy, remedies_per_finding)
+        warning = _risk_warning(previous, remedy)
+        yield conjunction + warning, remedy
         previous = remedy
 
 
-def _conjunction(previous: Remedy | None, remedy: Remedy, groups: Sequence[Sequence[Remedy]]) -> str:
+def _conjunction(previous: Remedy | None, remedy: Remedy, remedies_per_finding: Sequence[Sequence[Remedy]]) -> str:
     """Return the word that presents a remedy as the first one, an alternative, a follow-up or an addition."""
     if previous is None:
         return "next: "
@@ -124,7 +130,7 @@ def _conjunction(previous: Remedy | None, remedy: Remedy, groups: Sequence[Seque
         return "then "
     if remedy.loss is not Risk.NOTHING:
         return "or "
-    is_for_same_finding = any(previous in group and remedy in group for group in groups)
+    is_for_same_finding = any(previous in group and remedy in group for group in remedies_per_finding)
     return "or " if is_for_same_finding else "also "
 
 
@@ -132,14 +138,19 @@ def _risk_warning(previous: Remedy | None, remedy: Remedy) -> str:
     """Return the words that warn of a remedy's risk, or "". Consecutive last resorts share one warning."""
     if remedy.finishes_a_revert:
         return f"{revert_introduction(remedy)}, "
-    already_warned = previous is not None and previous.is_last_resort and not previous.finishes_a_revert
-    if remedy.is_last_resort and not already_warned:
-        return "as a last resort, "
-    return ""
+    if not remedy.is_last_resort:
+        return ""
+    if previous is not None and _is_introduced_as_last_resort(previous):
+        return ""
+    return "as a last resort, "
+
+
+def _is_introduced_as_last_resort(remedy: Remedy) -> bool:
+    return remedy.is_last_resort and not remedy.finishes_a_revert
 
 
 def revert_introduction(remedy: Remedy) -> str:
-    """Return the words that introduce a remedy which finishes a revert.
+    """Return the words that introduce a remedy whose run rolls out a revert that was made in git.
 
     Such a remedy is listed first, where a reader expects the safest one, so the words state its risk.
     """
@@ -163,10 +174,12 @@ def format_pause_commands(commands: Sequence[str], limit: int = UNLIMITED) -> st
     return text
 
 
-def _join_within_limit(cause: str, groups: Sequence[Sequence[Remedy]], limit: int) -> str:
+def _join_within_limit(cause: str, remedies_per_finding: Sequence[Sequence[Remedy]], limit: int) -> str:
     """Join the cause and the remedies within `limit` bytes. Drop remedies from the end, and then shorten the cause."""
-    parts = list(_format_remedies(groups, format_command=str))
-    advice_limit = limit - min(_byte_length(cause), limit // 3)  # a third is reserved for the cause
+    parts = list(_format_remedies(remedies_per_finding, format_command=str))
+    # Long remedies must not crowd out the cause, so it keeps up to a third of the space.
+    reserved_for_cause = min(_byte_length(cause), limit // 3)
+    advice_limit = limit - reserved_for_cause
     if _byte_length("".join(parts)) > advice_limit:
         while parts and _byte_length("".join(parts) + _MORE_REMEDIES_NOTE) > advice_limit:
             parts.pop()
@@ -179,9 +192,11 @@ def _join_within_limit(cause: str, groups: Sequence[Sequence[Remedy]], limit: in
     return truncate_bytes(cause, limit - _byte_length(advice)) + advice
 
 
-def _format_remedies(groups: Sequence[Sequence[Remedy]], format_command: Callable[[str], str]) -> Iterator[str]:
+def _format_remedies(
+    remedies_per_finding: Sequence[Sequence[Remedy]], format_command: Callable[[str], str]
+) -> Iterator[str]:
     """Yield the text of each remedy. `format_command` returns what to print for a command."""
-    for words, remedy in with_connecting_words(groups):
+    for words, remedy in with_connecting_words(remedies_per_finding):
         steps = []
         for text, commands in group_instructions(remedy):
             command_line = "; ".join(format_command(command) for command in commands)
@@ -189,12 +204,12 @@ def _format_remedies(groups: Sequence[Sequence[Remedy]], format_command: Callabl
         yield f"; {words}{'; '.join(steps)}"
 
 
-def _subject_and_text(cause: FindingLike) -> str:
-    return ": ".join(filter(None, (cause.subject, cause.text)))
+def _subject_and_text(finding: FindingLike) -> str:
+    return ": ".join(filter(None, (finding.subject, finding.text)))
 
 
-def _rule_tag(cause: FindingLike) -> str:
-    return f" [{cause.rule}]" if cause.rule else ""
+def _rule_tag(finding: FindingLike) -> str:
+    return f" [{finding.rule}]" if finding.rule else ""
 
 
 def _byte_length(text: str) -> int:

@@ -29,6 +29,9 @@ ALL_POOLS_KEY = "all"
 `hooks` is a section of the `siteValues` parameter, which holds the per-cluster settings as YAML.
 """
 
+_WILDCARD_KEY = ""
+"""What `DEFAULTS_KEY` and `ALL_POOLS_KEY` become when parsed. No cluster or pool can have this name."""
+
 _SITE_VALUES = TypeAdapter(dict[str, dict[str, str]])
 
 
@@ -43,14 +46,16 @@ def read_site_values(text: str) -> dict[str, dict[str, str]]:
         return _SITE_VALUES.validate_json(text)
     import yaml  # slow to import, and not needed for the JSON form
 
+    loader = getattr(yaml, "CSafeLoader", yaml.SafeLoader)  # the faster one needs libyaml
     try:
-        document = yaml.load(text, getattr(yaml, "CSafeLoader", yaml.SafeLoader))  # noqa: S506 - a SafeLoader
+        document = yaml.load(text, loader)  # noqa: S506 - a SafeLoader
         by_cluster = {}
         for cluster, settings in document.items():
-            key = "" if cluster == DEFAULTS_KEY else cluster
+            key = _WILDCARD_KEY if cluster == DEFAULTS_KEY else cluster
             by_cluster[key] = {name: _to_parameter_text(name, value) for name, value in settings.items()}
         return _SITE_VALUES.validate_python(by_cluster, strict=True)
     except (yaml.YAMLError, AttributeError, TypeError, RecursionError) as error:
+        # AttributeError and TypeError come from valid YAML of the wrong shape, such as a list of clusters.
         raise ValueError(str(error)) from error
 
 
@@ -63,22 +68,43 @@ def _to_parameter_text(name: str, value: Any) -> Any:
         case "windows", list():
             return "; ".join(value)
         case "canary", dict():
-            shared = value.get(DEFAULTS_KEY, {})
-            pools = {"" if pool == DEFAULTS_KEY else pool: shared | settings for pool, settings in value.items()}
-            return json.dumps(pools, separators=(",", ":"))
+            return _encode_canary(value)
         case "hooks", dict():
-            pools = {"" if pool == ALL_POOLS_KEY else pool: phases for pool, phases in value.items()}
-            return json.dumps(pools, separators=(",", ":"))
+            return _encode_hooks(value)
         case "storage" | "volumes", list():
-            return json.dumps([_with_snake_case_keys(entry) for entry in value], separators=(",", ":"))
+            entries = [_with_snake_case_keys(entry) for entry in value]
+            return _to_compact_json(entries)
         case "checks", list():  # the same text as `encode_checks`; Parameters validates it
-            return escape_substitutions(json.dumps([_with_snake_case_keys(check) for check in value]))
+            checks = [_with_snake_case_keys(check) for check in value]
+            return escape_substitutions(json.dumps(checks))
     return value
 
 
-def _with_snake_case_keys(part: dict[str, Any]) -> dict[str, Any]:
+def _encode_canary(canary: dict[str, Any]) -> str:
+    """Return the run parameter `canary`, in which each pool's settings include the defaults."""
+    defaults = canary.get(DEFAULTS_KEY, {})
+    by_pool = {}
+    for pool, settings in canary.items():
+        key = _WILDCARD_KEY if pool == DEFAULTS_KEY else pool
+        by_pool[key] = defaults | settings
+    return _to_compact_json(by_pool)
+
+
+def _encode_hooks(hooks: dict[str, Any]) -> str:
+    by_pool = {}
+    for pool, phases in hooks.items():
+        key = _WILDCARD_KEY if pool == ALL_POOLS_KEY else pool
+        by_pool[key] = phases
+    return _to_compact_json(by_pool)
+
+
+def _to_compact_json(value: object) -> str:
+    return json.dumps(value, separators=(",", ":"))
+
+
+def _with_snake_case_keys(entry: dict[str, Any]) -> dict[str, Any]:
     """Convert an entry's keys from camelCase to snake_case, including those in a check's nested `source`."""
     converted = {}
-    for key, value in part.items():
+    for key, value in entry.items():
         converted[to_snake(key)] = _with_snake_case_keys(value) if key == "source" else value
     return converted

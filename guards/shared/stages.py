@@ -40,7 +40,7 @@ STAGES_INPUT = "stages"
 # value is `NO_ROUND`.
 ROUND_FIELDS = (
     NUMBER_INPUT,
-    MACHINE_TEMPLATE,
+    MACHINE_TEMPLATE,  # this field holds the Machine's display name
     POOL_INPUT,
     STAGES_INPUT,
     Phase.BEFORE_ROLLOUT.template,
@@ -63,6 +63,7 @@ TEMPLATE_REF_STEP = "referenced"
 """The name of the Argo step that runs a hook defined by `templateRef`."""
 
 
+# The length limits of a node's display name in Argo.
 _MIN_NAME_CHARS = 2
 _MAX_NAME_CHARS = 63
 

@@ -16,6 +16,9 @@ from pydantic import TypeAdapter
 
 from guards.shared.hooks import STORAGE_ENTRY_INPUT
 
+_MAX_NAME_CHARS = 40
+_DIGEST_CHARS = 8
+
 
 class StorageKind(StrEnum):
     """A supported storage system. The value is also the name of its package in `guards.storage`."""
@@ -36,7 +39,7 @@ class Disks(StrEnum):
 DEFAULT_NAMESPACES = {
     StorageKind.ROOK: "rook-ceph",
     StorageKind.LONGHORN: "longhorn-system",
-    StorageKind.CLOUDNATIVEPG: "",
+    StorageKind.CLOUDNATIVEPG: "",  # its Clusters may be in any namespace
     StorageKind.LINSTOR: "piraeus-datastore",
 }
 """The default namespace of each system."""
@@ -69,10 +72,13 @@ class StorageEntry:
             return name
 
         name += f"-{self.namespace}"
-        if len(name) <= 40:
+        if len(name) <= _MAX_NAME_CHARS:
             return name
+
+        # The digest keeps two long names apart if they differ only at the end.
         digest = hashlib.sha256(name.encode()).hexdigest()
-        return f"{name[:31]}-{digest[:8]}"
+        suffix = f"-{digest[:_DIGEST_CHARS]}"
+        return name[: _MAX_NAME_CHARS - len(suffix)] + suffix
 
 
 _ENTRIES = TypeAdapter(tuple[StorageEntry, ...], config={"defer_build": True})
@@ -91,5 +97,11 @@ def parse_storage(text: str) -> tuple[StorageEntry, ...]:
 
 
 def storage_step_inputs(text: str, values: Mapping[str, str]) -> dict[str, dict[str, str]]:
-    """Return the values that only the storage steps get, by hook name. `text` is the run parameter `storage`."""
-    return {entry.name: {STORAGE_ENTRY_INPUT: encode_storage([entry]), **values} for entry in parse_storage(text)}
+    """Return the extra inputs of each storage step by hook name: its own entry, and the common `values`.
+
+    `text` is the run parameter `storage`.
+    """
+    inputs_by_hook = {}
+    for entry in parse_storage(text):
+        inputs_by_hook[entry.name] = {STORAGE_ENTRY_INPUT: encode_storage([entry]), **values}
+    return inputs_by_hook

@@ -31,7 +31,9 @@ _CLAUSE_TOKEN = re.compile(
 def printable(text: str, limit: int) -> str:
     """Return the text as one line of at most `limit` characters, with unprintable characters replaced by spaces."""
     plain = "".join(char if char.isprintable() else " " for char in text)
-    return plain if len(plain) <= limit else plain[: limit - 1] + _ELLIPSIS
+    if len(plain) <= limit:
+        return plain
+    return plain[: limit - len(_ELLIPSIS)] + _ELLIPSIS
 
 
 def truncate_bytes(text: str, limit: int) -> str:
@@ -57,13 +59,13 @@ def split_clauses(text: str) -> list[str]:
     """Split a text into lines at its semicolons and full stops, except inside quotations and parentheses."""
     parts = []
     start = 0
-    depth = 0
+    open_parentheses = 0
     for token in _CLAUSE_TOKEN.finditer(text):
-        if token[0] == "(":
-            depth += 1
-        elif token[0] == ")":
-            depth = max(0, depth - 1)
-        elif token[0] in ("; ", ". ") and depth == 0:
+        if token.group() == "(":
+            open_parentheses += 1
+        elif token.group() == ")":
+            open_parentheses = max(0, open_parentheses - 1)
+        elif token.group() in ("; ", ". ") and open_parentheses == 0:
             parts.append(text[start : token.start()])
             start = token.end()
     parts.append(text[start:])

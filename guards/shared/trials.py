@@ -1,8 +1,10 @@
 """Names that the pods' code and the WorkflowTemplates share for trials.
 
 A hook whose pod cannot start, for example because a Secret is missing, would fail in the middle of a rollout. A *trial*
-finds that out beforehand: it starts the hook's real pod, with a harmless command in place of the hook's own. In a
-drill, a hook that sets `drill: true` is really called instead.
+finds that out beforehand: it starts the hook's real pod, with a harmless command in place of the hook's own.
+
+A *drill* is a Workflow that tests the preconditions, checks and hooks without replacing a machine. In a drill, a hook
+that sets `drill: true` is really called instead.
 """
 
 from collections.abc import Iterable

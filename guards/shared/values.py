@@ -31,7 +31,8 @@ class Reference:
     """The API version, if the reference has one, as an ObjectReference does. Ignored in comparisons."""
 
     def __str__(self) -> str:
-        return f"{self.kind} {self.name}".strip() or "absent"
+        text = f"{self.kind} {self.name}".strip()
+        return text or "absent"
 
     @property
     def kind_and_group(self) -> str:
@@ -63,7 +64,7 @@ class Installation:
     """The kernel's boot time in Unix seconds."""
 
     def runs_on(self, server: str) -> bool:
-        """Return whether this is the host of the Sidero Server with this name."""
+        """Return whether this is the host of the Sidero Server with this name. A Server is named after its UUID."""
         return self.uuid.lower() == server.lower()
 
     def is_same_boot(self, boot_time: int) -> bool:

@@ -5,6 +5,7 @@ from collections.abc import Iterable, Iterator
 from dataclasses import dataclass
 from datetime import UTC, datetime, time, timedelta, tzinfo
 from itertools import takewhile
+from typing import NamedTuple
 from zoneinfo import ZoneInfo, ZoneInfoNotFoundError
 
 from guards.shared.durations import parse_duration
@@ -13,14 +14,22 @@ DAYS = ("mon", "tue", "wed", "thu", "fri", "sat", "sun")
 MAX_WINDOW_DURATION = timedelta(days=7)
 _DAY = timedelta(days=1)
 _FULL_DAY_NAMES = ("monday", "tuesday", "wednesday", "thursday", "friday", "saturday", "sunday")
-_DAY_NUMBERS = {name: number % 7 for number, name in enumerate(DAYS + _FULL_DAY_NAMES)}
+_DAY_NUMBERS = {name: number % len(DAYS) for number, name in enumerate(DAYS + _FULL_DAY_NAMES)}
 _TIME = re.compile(r"([01]?[0-9]|2[0-3]):([0-5][0-9])")
 _DASH = re.compile(r"[\u2010-\u2015\u2212]")
 """The dashes that an editor or a calendar writes instead of a hyphen."""
 _ZONE = re.compile(r"[A-Za-z][\w+/-]*")
 
-Opening = tuple[datetime, datetime]
-"""Start and end of one occurrence of a window, in the window's time zone."""
+_DAYS_BACK = MAX_WINDOW_DURATION.days
+"""How many days ago a window that is still open can have begun."""
+_DAYS_AHEAD = 14
+
+
+class Opening(NamedTuple):
+    """One occurrence of a window, in the window's time zone."""
+
+    begin: datetime
+    end: datetime
 
 
 @dataclass(frozen=True, slots=True)
@@ -45,11 +54,18 @@ class Window:
         """
         zone = time_zone(self.zone)
         today = now.astimezone(zone).date()
-        for offset in range(-7, 15):
+        for offset in range(-_DAYS_BACK, _DAYS_AHEAD + 1):
             begin = datetime.combine(today + timedelta(days=offset), self.start, zone)
-            end = begin + self.duration if self.fixed_end else _add_elapsed(begin, self.duration)
-            if begin.weekday() in self.days and begin.timestamp() < end.timestamp():
-                yield begin, end
+            end = self._end_after(begin)
+            # A short window can vanish when the clocks go forward.
+            has_length = begin.timestamp() < end.timestamp()
+            if begin.weekday() in self.days and has_length:
+                yield Opening(begin, end)
+
+    def _end_after(self, begin: datetime) -> datetime:
+        if self.fixed_end:
+            return begin + self.duration  # Python adds to the local time
+        return _add_elapsed(begin, self.duration)
 
 
 def time_zone(name: str) -> tzinfo:
@@ -84,19 +100,27 @@ def _parse_words(words: list[str]) -> Window:
 
     start = _parse_time_of_day(start_text)
     if dash:
-        duration = _DAY - start if end_text == "24:00" else (_parse_time_of_day(end_text) - start) % _DAY
+        duration = _duration_until(end_text, start)
         if not duration:
             raise ValueError(f"it starts and ends at {start_text}; for a whole day write {start_text} 24h")
     elif rest and _is_duration(rest[0]):
         # A duration may consist of several words, as in `1h 30m`.
         parts = list(takewhile(lambda word: word[0].isdigit(), rest))
-        duration = _parse_length(parts)
+        duration = _parse_duration_words(parts)
         rest = rest[len(parts) :]
     else:
         raise ValueError(f"it has no duration or end; write for example {start_text} 6h or 22:00-04:00")
 
     start_time = (datetime.min + start).time()
-    return Window(days=days, start=start_time, duration=duration, zone=_parse_zone_name(rest), fixed_end=bool(dash))
+    zone = _parse_zone_name(rest)
+    return Window(days=days, start=start_time, duration=duration, zone=zone, fixed_end=bool(dash))
+
+
+def _duration_until(end_text: str, start: timedelta) -> timedelta:
+    """Return the time from `start` to the end `HH:MM`. An end before the start is on the next day."""
+    if end_text == "24:00":
+        return _DAY - start
+    return (_parse_time_of_day(end_text) - start) % _DAY
 
 
 def _is_duration(word: str) -> bool:
@@ -127,8 +151,8 @@ def _parse_days(text: str) -> tuple[int, ...]:
         first, dash, last = part.partition("-")
         begin = _parse_day(first)
         end = _parse_day(last) if dash else begin
-        day_count = (end - begin) % 7 + 1
-        days += [(begin + offset) % 7 for offset in range(day_count)]
+        day_count = (end - begin) % len(DAYS) + 1
+        days += [(begin + offset) % len(DAYS) for offset in range(day_count)]
     return tuple(days)
 
 
@@ -146,7 +170,7 @@ def _parse_time_of_day(text: str) -> timedelta:
     return timedelta(hours=int(match[1]), minutes=int(match[2]))
 
 
-def _parse_length(parts: list[str]) -> timedelta:
+def _parse_duration_words(parts: list[str]) -> timedelta:
     """Parse a window's duration from words such as `["1h", "30m"]`."""
     text = "".join(parts)
     for part in parts:  # each needs a unit, or `1 30m` would be read as 130 minutes
@@ -168,13 +192,14 @@ def upcoming_openings(windows: Iterable[Window], now: datetime) -> list[Opening]
     for window in windows:
         occurrences += window.occurrences_around(now)
     # Compare timestamps: within one zone, Python compares local times, which repeat when daylight saving time ends.
-    occurrences.sort(key=lambda opening: opening[0].timestamp())
+    occurrences.sort(key=lambda opening: opening.begin.timestamp())
 
     merged = occurrences[:1]
-    for begin, end in occurrences[1:]:
-        last_begin, last_end = merged[-1]
-        if begin.timestamp() <= last_end.timestamp():
-            merged[-1] = (last_begin, max(last_end, end, key=datetime.timestamp))
+    for opening in occurrences[1:]:
+        previous = merged[-1]
+        if opening.begin.timestamp() <= previous.end.timestamp():
+            later_end = max(previous.end, opening.end, key=datetime.timestamp)
+            merged[-1] = Opening(previous.begin, later_end)
         else:
-            merged.append((begin, end))
-    return [(begin, end) for begin, end in merged if end.timestamp() > now.timestamp()]
+            merged.append(opening)
+    return [opening for opening in merged if opening.end.timestamp() > now.timestamp()]

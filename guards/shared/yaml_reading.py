@@ -10,7 +10,7 @@ the parser.
 import re
 from collections.abc import Iterator
 from functools import lru_cache
-from typing import Any
+from typing import Any, NamedTuple
 
 import yaml
 
@@ -19,14 +19,23 @@ from guards.shared.located import SourceLocation, YamlNode
 _LOADER: Any = getattr(yaml, "CSafeLoader", yaml.SafeLoader)
 _CORE_TAG_PREFIX = "tag:yaml.org,2002:"
 _CONSTANTS: dict[str, Any] = {
-    **dict.fromkeys(("", "~", "null", "Null", "NULL")),
+    **dict.fromkeys(("", "~", "null", "Null", "NULL"), None),
     **dict.fromkeys(("yes", "Yes", "YES", "on", "On", "ON", "true", "True", "TRUE"), True),
     **dict.fromkeys(("no", "No", "NO", "off", "Off", "OFF", "false", "False", "FALSE"), False),
 }
 _OCTAL = re.compile(r"[-+]?0\d+")
 _INTEGER = re.compile(r"[-+]?(?:0b[01_]+|0x[\da-fA-F_]+|0o[0-7_]+|[\d][\d_]*)")
-_FLOAT = re.compile(r"[-+]?(?:\d[\d_]*\.[\d_]*(?:[eE][-+]?\d+)?|\.\d[\d_]*(?:[eE][-+]?\d+)?|\d[\d_]*[eE][-+]?\d+)")
-_INFINITE = re.compile(r"([-+]?)\.(?:inf|Inf|INF)|\.(?:nan|NaN|NAN)")
+_FLOAT = re.compile(
+    r"""
+    [-+]?
+    (?: \d[\d_]*\.[\d_]* (?:[eE][-+]?\d+)?   # 1.5 or 1.5e3
+      | \.\d[\d_]* (?:[eE][-+]?\d+)?         # .5 or .5e3
+      | \d[\d_]* [eE][-+]?\d+                # 1e3
+    )
+    """,
+    re.VERBOSE,
+)
+_INFINITY_OR_NAN = re.compile(r"([-+]?)\.(?:inf|Inf|INF)|\.(?:nan|NaN|NAN)")
 _TYPES_BY_TAG: dict[str, tuple[type, ...]] = {
     "int": (int,),
     "float": (float, int),
@@ -34,6 +43,8 @@ _TYPES_BY_TAG: dict[str, tuple[type, ...]] = {
     "null": (type(None),),
 }
 """The allowed Python types for each YAML core tag."""
+_MAX_QUOTED_CHARS = 40
+"""How much of an invalid value an error message quotes."""
 
 MAX_NUMBER_CHARS = 400
 """The maximum length of a YAML number, in characters. A longer one is parsed as a string, as in Kubernetes.
@@ -84,27 +95,42 @@ def parse_documents(text: str, path: str, line_offset: int = 0, budget: ValueQuo
                 if node.value is not None:
                     yield node
     except yaml.MarkedYAMLError as error:
-        # An unclosed quote or bracket is detected far below, so report where it opens.
-        is_unclosed = error.context and re.search("quoted|flow", error.context)
-        mark = error.context_mark if is_unclosed else error.problem_mark
-        assert mark is not None
-        place = SourceLocation(path, line_offset + mark.line + 1)
-        parts = (error.context, error.problem, _whitespace_hint(text, mark.line))
+        line_index = _find_error_line(error)
+        place = SourceLocation(path, line_offset + line_index + 1)
+        parts = (error.context, error.problem, _whitespace_hint(text, line_index))
         raise InvalidYaml(place, " ".join(part for part in parts if part)) from error
     except yaml.reader.ReaderError as error:
-        line = line_offset + text.encode()[: error.position].count(b"\n") + 1  # libyaml counts bytes
-        raise InvalidYaml(SourceLocation(path, line), f"{error.reason} (character {error.character!r})") from error
+        bytes_before = text.encode()[: error.position]  # libyaml counts bytes
+        place = SourceLocation(path, line_offset + bytes_before.count(b"\n") + 1)
+        raise InvalidYaml(place, f"{error.reason} (character {error.character!r})") from error
 
 
-def _whitespace_hint(text: str, line_number: int) -> str:
+def _find_error_line(error: yaml.MarkedYAMLError) -> int:
+    """Return the line to report for a syntax error, counted from 0."""
+    mark = error.problem_mark
+    if error.context and re.search("quoted|flow", error.context):
+        # An unclosed quote or bracket is detected far below, so report where it opens.
+        mark = error.context_mark
+    assert mark is not None
+    return mark.line
+
+
+def _whitespace_hint(text: str, line_index: int) -> str:
     """Return a hint about a tab or no-break space on the error's line or the one before it. Empty if there is none."""
-    lines = text.split("\n", line_number + 1)
-    nearby = lines[max(line_number - 1, 0) : line_number + 1]
+    lines = text.split("\n", line_index + 1)
+    nearby = lines[max(line_index - 1, 0) : line_index + 1]
     if any(re.match(" *\t", line) for line in nearby):
         return "(a tab is used for indentation; use spaces)"
     if any("\xa0" in line for line in nearby):
         return "(there is a no-break space, U+00A0; use a space)"
     return ""
+
+
+class _Anchor(NamedTuple):
+    """The node that an anchor names, and its number of values with all aliases expanded."""
+
+    node: YamlNode
+    size: int
 
 
 class _DocumentBuilder:
@@ -115,9 +141,10 @@ class _DocumentBuilder:
         self._max_size = max_size
         self._path = path
         self._line_offset = line_offset
-        self._anchors: dict[str, tuple[YamlNode, int] | None] = {}
-        """Each anchor's node and expanded size, by name. None while the anchor is still being parsed."""
+        self._anchors: dict[str, _Anchor | None] = {}
+        """The anchors by name. None while an anchor is still being parsed."""
         self.size = 0
+        """The number of values so far, with all aliases expanded."""
         self._aliased_values = 0
         self._depth = 0
 
@@ -149,7 +176,7 @@ class _DocumentBuilder:
 
         self._depth -= 1
         if event.anchor:
-            self._anchors[event.anchor] = node, self.size - size_before
+            self._anchors[event.anchor] = _Anchor(node, size=self.size - size_before)
         return node
 
     def _resolve_alias(self, event: Any) -> YamlNode:
@@ -207,7 +234,7 @@ class _DocumentBuilder:
             raise _syntax_error(event, "a key that is not text")
         if event.anchor:
             node = YamlNode(event.value, SourceLocation(self._path, self._line_offset + 1))
-            self._anchors[event.anchor] = node, 1
+            self._anchors[event.anchor] = _Anchor(node, size=1)
         return str(event.value)
 
 
@@ -230,11 +257,21 @@ def _is_plain(event: Any) -> bool:
 
 def _build_scalar(event: Any, place: SourceLocation) -> YamlNode:
     value = _scalar_value(event)
-    raw_text = event.value if event.tag is None and isinstance(value, int | float) else ""
-    tag = (event.tag or "").replace(_CORE_TAG_PREFIX, "!!")
-    if not tag.startswith("!") or tag.removeprefix("!!") in (*_TYPES_BY_TAG, "str"):
-        tag = ""  # only a local tag is kept; the type of the value shows a core tag
-    return YamlNode(value, place, style=event.style or "", raw_text=raw_text, tag=tag)
+    raw_text = ""
+    if event.tag is None and isinstance(value, bool | int | float):
+        raw_text = event.value  # the value alone loses a spelling such as `off` or `1.10`
+    return YamlNode(value, place, style=event.style or "", raw_text=raw_text, tag=_tag_to_keep(event.tag))
+
+
+def _tag_to_keep(full_tag: str | None) -> str:
+    """Return a tag such as `!secret` or `!!binary`. Return "" for a URI, or if the value's type shows the tag."""
+    if full_tag is None:
+        return ""
+    tag = full_tag.replace(_CORE_TAG_PREFIX, "!!")
+    kind = tag.removeprefix("!!")
+    if kind == "str" or kind in _TYPES_BY_TAG:
+        return ""
+    return tag if tag.startswith("!") else ""
 
 
 def _scalar_value(event: Any) -> Any:
@@ -246,7 +283,7 @@ def _scalar_value(event: Any) -> Any:
         return _scalar_text(event)  # unknown tags such as `!secret` or `!vault` are plain data
     value = parse_plain_scalar(event.value)
     if type(value) not in _TYPES_BY_TAG[kind]:
-        raise _syntax_error(event, f"{event.value[:40]!r} is not a valid {kind}")
+        raise _syntax_error(event, f"{event.value[:_MAX_QUOTED_CHARS]!r} is not a valid {kind}")
     return value
 
 
@@ -266,8 +303,9 @@ def parse_plain_scalar(text: str) -> Any:
         return _parse_integer(text)
     if _FLOAT.fullmatch(text):
         return float(text.replace("_", ""))
-    infinite = _INFINITE.fullmatch(text)
-    return float(text.replace(".", "", 1)) if infinite else text
+    if _INFINITY_OR_NAN.fullmatch(text):
+        return float(text.replace(".", "", 1))  # YAML's `.inf` is Python's `inf`
+    return text
 
 
 def _parse_integer(text: str) -> Any:

@@ -5,6 +5,9 @@ request. The write is admitted if a permit or an operator's override covers it, 
 
 The real policy reads the time from a timestamp that the API server adds to the written object. A DELETE writes no
 object, so the policy *has no clock* for it and cannot check an expiry. `delete=True` selects that case.
+
+A run *probes* the gate by writing `status.probe`. The policy always denies that write, and describes itself in the
+denial.
 """
 
 from collections.abc import Callable
@@ -31,7 +34,9 @@ class PermitRevision:
     """
 
     seconds: float
+    """The simulated second of the write."""
     version: int
+    """The resourceVersion."""
     status: Object | None
 
 
@@ -44,7 +49,7 @@ class Admission:
     def __init__(self, seconds: Callable[[], float], wall: Callable[[], datetime]) -> None:
         """Take two clocks: the elapsed simulated seconds, and the API server's wall-clock time."""
         self._seconds = seconds
-        self._wall = wall
+        self._wall_clock = wall
         self.has_clock = True
         """False for the policy of an earlier release, which ignores every expiry."""
         self.bound = False
@@ -91,7 +96,7 @@ class Admission:
         updating = machine.conditions.get("Updating")
 
         def is_unspent(entry: Object) -> bool:
-            granted_at = entry.get("grantedAt") or entry.get("at")
+            granted_at = entry.get("grantedAt") or entry.get("at")  # of a permit, or of an override
             if not granted_at or not updating:
                 return True
             # If an in-place update has begun or ended since the grant, that update has used the permit.
@@ -104,34 +109,51 @@ class Admission:
         """Return whether the admission policy lets the control-plane provider delete this Machine."""
         if not self.gates_delete:
             return True
-        needs_no_permit = self.pre_terminate_hook not in machine.annotations or _is_remediated(machine)
-        return self._apply_binding(needs_no_permit or self.admits_leaving(machine, delete=True))
+        has_hook = self.pre_terminate_hook in machine.annotations
+        if has_hook and not _is_remediated(machine):
+            return self.admits_leaving(machine, delete=True)
+        return self._apply_binding(is_valid=True)
 
     def admits_replicas(self, machine_set: MachineSetRecord, replicas: int, ready: int = 0) -> bool:
         """Return whether the controller may scale the MachineSet to `replicas`.
 
         `ready` is its number of Ready machines.
         """
-        pool = machine_set.deployment
-        existing = machine_set.status.get("replicas")
-        keeps_all = isinstance(existing, int) and replicas >= existing
-        scales_down = replicas < machine_set.replicas
-        is_held_scale_down = pool.name in self.held and scales_down and not keeps_all
-        is_rollout_step = scales_down and replicas < pool.replicas
-        removes_machines = is_held_scale_down or is_rollout_step
+        if not self._needs_permit_to_scale(machine_set, replicas):
+            return self._apply_binding(is_valid=True)
 
         def covers(entry: Object) -> bool:
-            unchanged = entry.get("generation") == machine_set.generation and entry.get("ready", ready) == ready
-            return unchanged and replicas >= entry["floor"]
+            # An entry is void if the MachineSet's spec or its Ready count has changed since the grant.
+            if entry.get("generation") != machine_set.generation:
+                return False
+            if "ready" in entry and entry["ready"] != ready:
+                return False
+            lowest_permitted: int = entry["floor"]
+            return replicas >= lowest_permitted
 
-        needs_permit = removes_machines and machine_set.deleted is None
-        return self._apply_binding(not needs_permit or self._admits(machine_set, covers))
+        return self._apply_binding(self._admits(machine_set, covers))
+
+    def _needs_permit_to_scale(self, machine_set: MachineSetRecord, replicas: int) -> bool:
+        """Return whether this is a step of a rollout, or a scale-down that removes machines of a held pool."""
+        if machine_set.deleted is not None or replicas >= machine_set.replicas:
+            return False
+
+        pool = machine_set.deployment
+        is_rollout_step = replicas < pool.replicas
+        if is_rollout_step:
+            return True
+
+        machine_count = machine_set.status.get("replicas")
+        keeps_all_machines = isinstance(machine_count, int) and replicas >= machine_count
+        return pool.name in self.held and not keeps_all_machines
 
     def admits_switch_to(self, pool: PoolRecord, machine_set: str) -> bool:
         """Return whether the controller may switch to this MachineSet, by creating it or by raising its revision."""
         status = self.cached_revision.status or {}
         current = status.get("currentSets", {}).get(pool.name, machine_set)
-        may_switch = current == machine_set or self._is_ungated(pool) or self._current_sets_expired(status)
+        if current == machine_set:
+            return self._apply_binding(is_valid=True)
+        may_switch = self._is_ungated(pool) or self._current_sets_expired(status)
         return self._apply_binding(may_switch)
 
     def _apply_binding(self, is_valid: bool) -> bool:
@@ -140,7 +162,11 @@ class Admission:
         Without a binding every write is admitted. If the RolloutPermit is missing, the binding denies every write
         before the policy is evaluated, even in an exempt pool.
         """
-        return not self.bound or (self.cached_revision.status is not None and is_valid)
+        if not self.bound:
+            return True
+        if self.cached_revision.status is None:
+            return False
+        return is_valid
 
     def _current_sets_expired(self, status: Object) -> bool:
         """Return whether `currentSets` and all worker permits have expired.
@@ -149,11 +175,15 @@ class Admission:
         permit cannot be used for a newer spec.
         """
         expiries = [status.get("currentSetsExpireAt")]
-        expiries += [permit.get("expiresAt") for permit in _unrevoked_permits(status) if permit["kind"] == "MachineSet"]
+        for permit in _unrevoked_permits(status):
+            if permit["kind"] == "MachineSet":
+                expiries.append(permit.get("expiresAt"))
         return all(self._has_expired(expiry) for expiry in expiries)
 
     def _has_expired(self, expiry: str | None) -> bool:
-        return self.has_clock and expiry is not None and self._wall() >= datetime.fromisoformat(expiry)
+        if not self.has_clock or expiry is None:
+            return False
+        return self._wall_clock() >= datetime.fromisoformat(expiry)
 
     def _active_overrides(self, *, delete: bool) -> Object:
         """Return the overrides in effect by KIND/NAME. An override with an expiry never admits a DELETE."""
@@ -176,6 +206,7 @@ class Admission:
             entries = [permit for permit in entries if not self._has_expired(permit.get("expiresAt"))]
         override = self._active_overrides(delete=delete).get(f"{record.kind}/{record.name}")
         if override is not None:
+            # An override without a UID applies to whichever object has the name.
             entries.append({"uid": record.uid} | override)
 
         if any(entry["uid"] == record.uid and covers(entry) for entry in entries):
@@ -202,21 +233,26 @@ class Admission:
             raise Invalid(f"{prefix} no params found for policy binding with `Deny` parameterNotFoundAction")
         if "probe" in status:
             raise Invalid(f"{prefix} {self._answer_to_probe(status)}")
+        if self._renews_expired_permit(status, old):
+            raise Invalid(f"{prefix} an expired permit cannot be renewed")
 
+    def _renews_expired_permit(self, status: Object, old: Object) -> bool:
+        """Return whether the write changes an expiry that has passed. A permit with a new `grantedAt` is a new one."""
         old_expiries = {}
         for permit in old.get("permits") or []:
             old_expiries[permit["uid"], permit.get("grantedAt")] = permit.get("expiresAt")
         for permit in _unrevoked_permits(status):
             old_expiry = old_expiries.get((permit["uid"], permit.get("grantedAt")))
             if self._has_expired(old_expiry) and permit.get("expiresAt") != old_expiry:
-                raise Invalid(f"{prefix} an expired permit cannot be renewed")
+                return True
+        return False
 
     def _answer_to_probe(self, status: Object) -> str:
         """Return the denial from which a run learns that the gate is live, and what it can do."""
         version = self.cached_revision.version
         answer = f"capi-rollout gate is live at resourceVersion {version}. It ties each permit to a spec."
         if self.has_clock and "currentSetsExpireAt" in status:
-            answer += f" Its clock reads {self._wall():%Y-%m-%dT%H:%M:%SZ}."
+            answer += f" Its clock reads {self._wall_clock():%Y-%m-%dT%H:%M:%SZ}."
         if self.gates_delete:
             answer += " It gates the DELETE of the control-plane provider."
         return answer

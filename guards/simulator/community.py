@@ -63,17 +63,16 @@ def _scale(world: ClusterState, pool: PoolRecord, machines: list[MachineRecord])
     """
     outdated = find_outdated(pool, machines)
     if pool.in_place and _try_update_in_place(world, machines, outdated):
-        outdated = []
+        outdated = []  # no machine has to be replaced
 
-    counts = f"control plane to {pool.replicas} replicas (actual {len(machines)})"
     surge = max_surge_of(pool) if outdated else 0
     if len(machines) < pool.replicas + surge:
         failure = _preflight_failure(world, machines)
         if not failure:
-            created = create_machine(world, pool, pool.template, pool)
+            created = create_machine(world, pool, pool.template, owner=pool)
             add_hooks(world, [created], ETCD_HOOK)
             provision(world, created)
-        return f"Scaling up {counts}: {failure}".removesuffix(": ")
+        return _format_scaling("up", pool, machines, failure)
 
     if not outdated and len(machines) <= pool.replicas:
         return ""
@@ -87,7 +86,12 @@ def _scale(world: ClusterState, pool: PoolRecord, machines: list[MachineRecord])
             delete_machine(world, leaving)
         else:
             world.requeue(pool, PROVIDER_RETRY_SECONDS)
-    return f"Scaling down {counts}: {failure}".removesuffix(": ")
+    return _format_scaling("down", pool, machines, failure)
+
+
+def _format_scaling(direction: str, pool: PoolRecord, machines: list[MachineRecord], failure: str) -> str:
+    message = f"Scaling {direction} control plane to {pool.replicas} replicas (actual {len(machines)})"
+    return f"{message}: {failure}" if failure else message
 
 
 def _try_update_in_place(world: ClusterState, machines: list[MachineRecord], outdated: list[MachineRecord]) -> bool:
@@ -101,7 +105,8 @@ def _try_update_in_place(world: ClusterState, machines: list[MachineRecord], out
 
     eligible = []
     for machine in outdated:
-        if machine.node_seen and machine.template.infrastructure == machine.pool.template.infrastructure:
+        keeps_infrastructure = machine.template.infrastructure == machine.pool.template.infrastructure
+        if machine.node_seen and keeps_infrastructure:
             eligible.append(machine)
     if not eligible:
         return False
@@ -141,7 +146,8 @@ def _handle_pre_terminate_hook(world: ClusterState, machines: list[MachineRecord
 
     other_machines = [machine for machine in machines if machine is not leaving]
     if _remove_member(world, leaving, other_machines):
-        del leaving.annotations[ETCD_HOOK], leaving.annotations[CLEANUP_STARTED_ANNOTATION]
+        del leaving.annotations[ETCD_HOOK]
+        del leaving.annotations[CLEANUP_STARTED_ANNOTATION]
         world.touch(leaving)
     else:
         world.requeue(leaving.pool, HOOK_RETRY_SECONDS)
@@ -176,12 +182,15 @@ def _remove_member(world: ClusterState, leaving: MachineRecord, other_machines: 
         return False
 
     leaving.annotations[ETCD_LEAVING_ANNOTATION] = "true"
-    return world.etcd.remove(leaving) or _give_up_if_overdue(world, leaving)
+    if world.etcd.remove(leaving):
+        return True
+    return _give_up_if_overdue(world, leaving)
 
 
 def _runs_etcd(world: ClusterState, machine: MachineRecord) -> bool:
     member = world.etcd.member_of(machine)
-    return member is not None and member.up and machine.apid.silence is None
+    talos_api_answers = machine.apid.silence is None
+    return member is not None and member.up and talos_api_answers
 
 
 def _give_up_if_overdue(world: ClusterState, leaving: MachineRecord) -> bool:
@@ -213,7 +222,11 @@ def _emit_warning(world: ClusterState, machine: MachineRecord, reason: str, note
         return
 
     series = event.body.get("series")
-    written_at = datetime.fromisoformat(series["lastObservedTime"]) if series else None
-    if written_at is None or world.wall_clock() - written_at >= EVENT_REFRESH_INTERVAL:
-        event.body["series"] = {"count": series["count"] + 1 if series else 2, "lastObservedTime": now}
-        world.touch(event)
+    count = 1  # an Event has no series until it recurs
+    if series:
+        written_at = datetime.fromisoformat(series["lastObservedTime"])
+        if world.wall_clock() - written_at < EVENT_REFRESH_INTERVAL:
+            return
+        count = series["count"]
+    event.body["series"] = {"count": count + 1, "lastObservedTime": now}
+    world.touch(event)

@@ -43,14 +43,14 @@ def _while_draining(context: FaultContext, action: Callable[[], None]) -> None:
 def _hang_without_etcd_hook(context: FaultContext) -> None:
     """Make the new machine hang, and remove its etcd hook. The provider is stopped, or it would restore the hook."""
 
-    def remove() -> None:
+    def remove_hook() -> None:
         stop_provider(context.world)
         machine = faults.get_machine(context.world, context.newcomer)
         del machine.annotations[ETCD_HOOK]
         context.world.touch(machine)
 
     hang_permanently(context)
-    context.after_new_node(1, remove)
+    context.after_new_node(minutes=1, action=remove_hook)
 
 
 _community_fault = partial(Fault, scope="control-plane", parameters=COMMUNITY_PARAMETERS)

@@ -17,6 +17,13 @@ class ConditionValue(NamedTuple):
     message: str = ""
 
 
+class NodeConditions(NamedTuple):
+    """A Machine's conditions NodeReady and NodeHealthy."""
+
+    ready: ConditionValue
+    healthy: ConditionValue
+
+
 PRE_TERMINATE_HOOK = "pre-terminate.delete.hook.machine.cluster.x-k8s.io"
 """Prefix of annotations that block a deletion after the drain until their owner removes them."""
 
@@ -38,10 +45,8 @@ DELETION_OVERDUE = timedelta(minutes=15)
 """Time after which the Ready condition's message reports a deletion as slow."""
 
 
-def machine_conditions(
-    machine: MachineRecord, now: datetime, node: tuple[ConditionValue, ConditionValue]
-) -> dict[str, ConditionValue]:
-    """Return all conditions of one machine. `node` holds the values for NodeReady and NodeHealthy."""
+def machine_conditions(machine: MachineRecord, now: datetime, node: NodeConditions) -> dict[str, ConditionValue]:
+    """Return all conditions of one machine, by type."""
     values: dict[str, ConditionValue] = {
         "Deleting": _deleting_condition(machine),
         "Updating": _updating_condition(machine),
@@ -145,28 +150,28 @@ def _infrastructure_condition(machine: MachineRecord) -> ConditionValue:
     return ConditionValue("False", "NotReady", "MetalMachine status.initialization.provisioned is false")
 
 
-def connection_down_conditions(probed_at: datetime) -> tuple[ConditionValue, ConditionValue]:
+def connection_down_conditions(probed_at: datetime) -> NodeConditions:
     """Return NodeReady and NodeHealthy for when Cluster API considers the workload API unreachable."""
     down = ConditionValue("Unknown", "ConnectionDown", f"Last successful probe at {probed_at:%Y-%m-%dT%H:%M:%SZ}")
-    return down, down
+    return NodeConditions(ready=down, healthy=down)
 
 
-def last_node_conditions(machine: MachineRecord) -> tuple[ConditionValue, ConditionValue] | None:
+def last_node_conditions(machine: MachineRecord) -> NodeConditions | None:
     """Return the NodeReady and NodeHealthy conditions that the Machine already has, or None if either is missing."""
     ready = machine.conditions.get("NodeReady")
     healthy = machine.conditions.get("NodeHealthy")
     if ready is None or healthy is None:
         return None
-    return _value_of(ready), _value_of(healthy)
+    return NodeConditions(_value_of(ready), _value_of(healthy))
 
 
-def node_conditions(machine: MachineRecord) -> tuple[ConditionValue, ConditionValue]:
+def node_conditions(machine: MachineRecord) -> NodeConditions:
     """Return NodeReady and NodeHealthy, derived from the Node in the workload cluster."""
     node = machine.node
     if node is not None and not node.removed:
-        return _node_ready(node), _node_healthy(node)
+        return NodeConditions(_node_ready(node), _node_healthy(node))
     missing = _node_missing(machine)
-    return missing, missing
+    return NodeConditions(ready=missing, healthy=missing)
 
 
 def _node_missing(machine: MachineRecord) -> ConditionValue:
@@ -223,37 +228,39 @@ def up_to_date_condition(machine: MachineRecord) -> ConditionValue:
 
 def _ready_condition(machine: MachineRecord, values: dict[str, ConditionValue], now: datetime) -> ConditionValue:
     """Summarize the other conditions. The message lists those that are False before those that are Unknown."""
-    lines: dict[str, list[str]] = {"False": [], "Unknown": []}
+    lines_by_status: dict[str, list[str]] = {"False": [], "Unknown": []}
     if values["Deleting"].status == "True":
-        lines["False"].append(f"* Deleting: {_deletion_summary(machine, now)}")
+        lines_by_status["False"].append(f"* Deleting: {_deletion_summary(machine, now)}")
     if values["Updating"].status == "True":
-        lines["False"].append(f"* Updating: {values['Updating'].message}")
+        lines_by_status["False"].append(f"* Updating: {values['Updating'].message}")
 
     for type_ in ("BootstrapConfigReady", "InfrastructureReady", "NodeHealthy"):
         status, reason, message = values[type_]
-        is_expected = machine.deleted and reason in ("Deleted", "NodeDeleted", "NodeDoesNotExist")
+        # A deleting Machine is expected to lose its Node and its other objects.
+        is_expected = machine.deleted is not None and reason in ("Deleted", "NodeDeleted", "NodeDoesNotExist")
         if status != "True" and not is_expected:
             separator = "\n  " if message.startswith("*") else " "  # a list is nested
-            lines[status].append(f"* {type_}:{separator}{message}")
+            lines_by_status[status].append(f"* {type_}:{separator}{message}")
 
     gates = {type_: values.get(type_, NOT_REPORTED) for type_ in readiness_gates(machine)}
-    for status in lines:
+    for status in lines_by_status:
         messages = {type_: gate.message for type_, gate in gates.items() if gate.status == status}
-        lines[status] += component_lines(messages)
+        lines_by_status[status] += component_lines(messages)
 
-    if lines["False"]:
-        return ConditionValue("False", "NotReady", "\n".join(lines["False"] + lines["Unknown"]))
-    if lines["Unknown"]:
-        return ConditionValue("Unknown", "ReadyUnknown", "\n".join(lines["Unknown"]))
+    if lines_by_status["False"]:
+        return ConditionValue("False", "NotReady", "\n".join(lines_by_status["False"] + lines_by_status["Unknown"]))
+    if lines_by_status["Unknown"]:
+        return ConditionValue("Unknown", "ReadyUnknown", "\n".join(lines_by_status["Unknown"]))
     return ConditionValue("True", "Ready")
 
 
 def component_lines(messages: dict[str, str]) -> list[str]:
     """Return a line for each condition's message. The static pods share one line if all have the same message."""
     pod_messages = {messages.get(type_) for type_ in STATIC_POD_CONDITIONS}
+    all_pods_agree = len(pod_messages) == 1
     lines = {}
     for type_, message in messages.items():
-        is_merged = len(pod_messages) == 1 and type_ in STATIC_POD_CONDITIONS
+        is_merged = all_pods_agree and type_ in STATIC_POD_CONDITIONS
         name = "Control plane components" if is_merged else type_
         lines[name] = f"* {name}: {message}"
     return list(lines.values())

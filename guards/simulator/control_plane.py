@@ -1,4 +1,4 @@
-"""A simulation of the Talos control-plane provider (CACPPT v0.5.13) during a rollout, normally with maxSurge 0.
+"""A simulation of the Talos control-plane provider of siderolabs (v0.5.13) in a rollout, normally with maxSurge 0.
 
 It deletes the oldest outdated machine, waits until the object is gone and creates a new one. It then waits for the
 Node, etcd and the end of the boot sequence, but not for Ready. Like the real provider, it may therefore delete the next
@@ -35,7 +35,8 @@ def reconcile_control_plane(world: ClusterState, pool: PoolRecord) -> None:
     outdated = find_outdated(pool, machines)
     surge = max_surge_of(pool) if outdated else 0
     if len(machines) < pool.replicas + surge:
-        provision(world, create_machine(world, pool, pool.template, pool))
+        machine = create_machine(world, pool, pool.template, owner=pool)
+        provision(world, machine)
     elif outdated or len(machines) > pool.replicas:
         _scale_down(world, machines, outdated)
 
@@ -89,7 +90,9 @@ def max_surge_of(pool: PoolRecord) -> int:
     max_surge = pool.max_surge
     if max_surge is None:
         return 1
-    return int(max_surge) if isinstance(max_surge, int) or max_surge.isdecimal() else 0
+    if isinstance(max_surge, int):
+        return max_surge
+    return int(max_surge) if max_surge.isdecimal() else 0
 
 
 def _scale_down(world: ClusterState, machines: list[MachineRecord], outdated: list[MachineRecord]) -> None:
@@ -124,9 +127,10 @@ def _marked_for_deletion(machines: list[MachineRecord]) -> list[MachineRecord]:
 
 def _with_failing_component(machines: list[MachineRecord]) -> list[MachineRecord]:
     """Return the machines with a component whose condition is False. Unknown, as after a power loss, does not count."""
+    components = (*STATIC_POD_CONDITIONS, ETCD_MEMBER_HEALTHY)
     failing = []
     for machine in machines:
-        if any(machine.reports(component, "False") for component in (*STATIC_POD_CONDITIONS, ETCD_MEMBER_HEALTHY)):
+        if any(machine.reports(component, "False") for component in components):
             failing.append(machine)
     return failing
 
@@ -176,7 +180,8 @@ def lowest_version(pool: PoolRecord, machines: list[MachineRecord]) -> str:
 
 def copy_counters_to_cluster(world: ClusterState, pool: PoolRecord, machines: list[MachineRecord]) -> None:
     """Update the counters that the Cluster copies from its control plane."""
-    counters = {"desiredReplicas": pool.replicas, "upToDateReplicas": sum(machine.up_to_date for machine in machines)}
+    up_to_date = sum(machine.up_to_date for machine in machines)
+    counters = {"desiredReplicas": pool.replicas, "upToDateReplicas": up_to_date}
     if counters != world.cluster.control_plane_status:
         world.cluster.control_plane_status = counters
         world.touch(world.cluster)

@@ -1,4 +1,8 @@
-"""Simulated Machine deletion: deleted, drained, wiped, removed. Each stage schedules the next."""
+"""Simulated Machine deletion: deleted, drained, wiped, removed. Each stage schedules the next.
+
+`machine.plan` holds the seconds that each stage takes. `machine.deleted` is the deletionTimestamp, and
+`machine.deleting` is the current stage, as the reason of the Deleting condition.
+"""
 
 from guards.simulator.conditions import DELETION_OVERDUE, WAITING_FOR_HOOK, WAITING_FOR_WIPE, pre_terminate_hooks
 from guards.simulator.lifecycle import RETRY_SECONDS, update_machine_status
@@ -34,7 +38,7 @@ def remove_finalizer(world: ClusterState, machine: MachineRecord) -> None:
     deleted, its provider restores the finalizer and nothing changes.
     """
     if machine.deleting == WAITING_FOR_WIPE:
-        machine.server = ""
+        machine.server = ""  # leaves no server to release
         _remove_infrastructure(world, machine)
 
 
@@ -54,19 +58,21 @@ def _start_drain(world: ClusterState, machine: MachineRecord) -> None:
     drain_seconds = min(machine.plan.drain, machine.pool.drain_timeout)
     world.engine.after(drain_seconds, lambda: _start_wipe(world, machine))
     # The message of the Ready condition changes when the deletion becomes overdue.
-    world.engine.after(DELETION_OVERDUE.total_seconds() + 1, lambda: update_machine_status(world, machine))
+    seconds_until_overdue = DELETION_OVERDUE.total_seconds() + 1
+    world.engine.after(seconds_until_overdue, lambda: update_machine_status(world, machine))
 
 
 def _start_wipe(world: ClusterState, machine: MachineRecord) -> None:
     """Delete the infrastructure object, once the drain has ended and no pre-terminate hook is left."""
-    draining = machine.deleting == "DrainingNode"
-    if world.is_paused(machine) or (draining and not world.workload_reachable):
+    is_drain_blocked = machine.deleting == "DrainingNode" and not world.workload_reachable
+    if world.is_paused(machine) or is_drain_blocked:
         world.engine.after(RETRY_SECONDS, lambda: _start_wipe(world, machine))
         return
 
     if pre_terminate_hooks(machine):
         machine.deleting = WAITING_FOR_HOOK
-        machine.hooks_started = machine.hooks_started or world.wall_clock()
+        if machine.hooks_started is None:
+            machine.hooks_started = world.wall_clock()
         update_machine_status(world, machine)
         world.engine.after(RETRY_SECONDS, lambda: _start_wipe(world, machine))
         return
@@ -83,6 +89,7 @@ def _start_wipe(world: ClusterState, machine: MachineRecord) -> None:
 
 
 def _finish_wipe(world: ClusterState, machine: MachineRecord) -> None:
+    """End the wipe, unless the finalizer was removed meanwhile, or a fault has made the wipe hang."""
     if machine.deleting == WAITING_FOR_WIPE and machine.plan.shutdown != NEVER:
         _remove_infrastructure(world, machine)
 

@@ -7,6 +7,7 @@ Source: core/reconcilers/machinedeployment/machinedeployment_rollout_rollingupda
 """
 
 import hashlib
+from enum import IntEnum, auto
 
 from guards.shared.naming import DELETE_MACHINE, SKIP_CHECKS, STABLE_CONTROL_PLANE
 from guards.simulator.admission import DESIRED_REPLICAS_ANNOTATION
@@ -20,6 +21,15 @@ from guards.simulator.state import ClusterState
 REVISION_ANNOTATION = "machinedeployment.clusters.x-k8s.io/revision"
 PREFLIGHT_RETRY_SECONDS = 15.0
 """Seconds until a MachineSet that failed its preflight checks is reconciled again."""
+
+
+class _DeletionPriority(IntEnum):
+    """The groups of a MachineSet's machines, in the order in which they are deleted."""
+
+    DELETING = auto()
+    ANNOTATED = auto()
+    UNHEALTHY = auto()
+    HEALTHY = auto()
 
 
 def reconcile_deployment(world: ClusterState, pool: PoolRecord) -> None:
@@ -55,12 +65,12 @@ def ensure_current_set(world: ClusterState, pool: PoolRecord) -> MachineSetRecor
     if current and _revision(current) == latest:
         return current
 
-    if _is_backing_off(world, pool, [size_of(world, machine_set) for machine_set in sets]):
+    if not _begin_attempt(world, pool, [size_of(world, machine_set) for machine_set in sets]):
         return None
     if not world.admission.admits_switch_to(pool, _set_name(pool)):
         back_off(world, pool)
         return None
-    pool.watched_state = None
+    pool.watched_state = None  # the admitted write ends the back-off
 
     if current is None:
         return create_set(world, pool, replicas=0)
@@ -74,7 +84,8 @@ def _revision(machine_set: MachineSetRecord) -> int:
 
 
 def _set_name(pool: PoolRecord) -> str:
-    return f"{pool.name}-{hashlib.sha256(repr(pool.template).encode()).hexdigest()[:5]}"
+    template_hash = hashlib.sha256(repr(pool.template).encode()).hexdigest()
+    return f"{pool.name}-{template_hash[:5]}"
 
 
 def create_set(world: ClusterState, pool: PoolRecord, replicas: int) -> MachineSetRecord:
@@ -119,9 +130,11 @@ def size_of(world: ClusterState, machine_set: MachineSetRecord) -> ReplicaCounts
 
 def _rolling_update(world: ClusterState, pool: PoolRecord, current: MachineSetRecord) -> None:
     """Scale the current MachineSet, then the old ones, oldest first, stopping at the first rejected write."""
-    sets = [current, *(machine_set for machine_set in machine_sets_of(world, pool) if machine_set is not current)]
+    old_sets = machine_sets_of(world, pool)
+    old_sets.remove(current)
+    sets = [current, *old_sets]
     sizes = [size_of(world, machine_set) for machine_set in sets]
-    if _is_backing_off(world, pool, sizes):
+    if not _begin_attempt(world, pool, sizes):
         return
 
     targets = planned_replicas(pool, new=sizes[0], old=sizes[1:])
@@ -137,16 +150,17 @@ def _rolling_update(world: ClusterState, pool: PoolRecord, current: MachineSetRe
     pool.failures = 0
 
 
-def _is_backing_off(world: ClusterState, pool: PoolRecord, sizes: list[ReplicaCounts]) -> bool:
-    """Return whether the controller is backing off after a rejected write.
+def _begin_attempt(world: ClusterState, pool: PoolRecord, sizes: list[ReplicaCounts]) -> bool:
+    """Record the watched state and return True, unless the controller is backing off after a rejected write.
 
     The back-off ends at the retry time or when a watched object changes.
     """
     watched = pool.generation, dict(pool.annotations), sizes
-    if pool.failures and world.engine.seconds < pool.retry_at and watched == pool.watched_state:
-        return True
+    awaits_retry = pool.failures > 0 and world.engine.seconds < pool.retry_at
+    if awaits_retry and watched == pool.watched_state:
+        return False
     pool.watched_state = watched
-    return False
+    return True
 
 
 def _set_replicas(world: ClusterState, machine_set: MachineSetRecord, replicas: int) -> None:
@@ -172,7 +186,8 @@ def _reconcile_machines(world: ClusterState, machine_set: MachineSetRecord) -> N
         world.engine.after(PREFLIGHT_RETRY_SECONDS, lambda: world.schedule_reconcile(machine_set.deployment))
     else:
         for _ in range(missing):
-            provision(world, create_machine(world, machine_set.deployment, machine_set.template, machine_set))
+            machine = create_machine(world, machine_set.deployment, machine_set.template, owner=machine_set)
+            provision(world, machine)
     _update_status(world, machine_set, {"blocked": failure or ""})
 
 
@@ -182,18 +197,29 @@ def deletion_order(machines: list[MachineRecord]) -> list[MachineRecord]:
     Deleting machines come first, then those annotated for deletion, then unhealthy ones, and then the rest by the
     pool's policy. A Node that is Unknown, as after a power loss, counts as healthy.
     """
+    return sorted(machines, key=_deletion_sort_key)
 
-    def rank(machine: MachineRecord) -> tuple[int, float]:
-        if machine.deleted is not None:
-            return 0, 0
-        if DELETE_MACHINE in machine.annotations:
-            return 1, 0
-        if not machine.node_seen or machine.conditions["NodeHealthy"].status == "False":
-            return 2, 0
-        direction = {"Oldest": 1, "Newest": -1}.get(machine.pool.deletion_order, 0)
-        return 3, direction * int(machine.created.timestamp())
 
-    return sorted(machines, key=lambda machine: (rank(machine), machine.name))
+def _deletion_sort_key(machine: MachineRecord) -> tuple[_DeletionPriority, int, str]:
+    priority = _deletion_priority(machine)
+    age_rank = 0  # unless the pool's policy applies, the name decides
+    if priority is _DeletionPriority.HEALTHY:
+        created_at = int(machine.created.timestamp())
+        if machine.pool.deletion_order == "Oldest":
+            age_rank = created_at
+        elif machine.pool.deletion_order == "Newest":
+            age_rank = -created_at
+    return priority, age_rank, machine.name
+
+
+def _deletion_priority(machine: MachineRecord) -> _DeletionPriority:
+    if machine.deleted is not None:
+        return _DeletionPriority.DELETING
+    if DELETE_MACHINE in machine.annotations:
+        return _DeletionPriority.ANNOTATED
+    if not machine.node_seen or machine.conditions["NodeHealthy"].status == "False":
+        return _DeletionPriority.UNHEALTHY
+    return _DeletionPriority.HEALTHY
 
 
 def may_join_during_upgrade(pool: PoolRecord) -> bool:
@@ -208,7 +234,8 @@ def _preflight_failure(world: ClusterState, machine_set: MachineSetRecord) -> st
     """
     control_plane = world.control_plane
     control_plane_version = control_plane.template.version
-    upgrading = control_plane.status.get("version", control_plane_version) != control_plane_version
+    running_version = control_plane.status.get("version", control_plane_version)
+    upgrading = running_version != control_plane_version
     if upgrading and not may_join_during_upgrade(machine_set.deployment):
         return (
             f"{control_plane.kind} {world.namespace}/{control_plane.name} is upgrading "
@@ -216,6 +243,7 @@ def _preflight_failure(world: ClusterState, machine_set: MachineSetRecord) -> st
         )
 
     set_version = machine_set.template.version
+    # Cluster API prints the versions without their leading "v".
     versions = f"MachineSet version ({set_version[1:]}) and ControlPlane version ({control_plane_version[1:]})"
     if _minor(set_version) > _minor(control_plane_version):
         return (
@@ -249,8 +277,8 @@ def _write_status(world: ClusterState, pool: PoolRecord) -> None:
     observed_before = pool.observed_generation
     if not pool.failures:  # a failed reconcile leaves observedGeneration behind
         pool.observed_generation = pool.generation
-    counts = replica_counters(machines) | {"updated": updated}
-    _update_status(world, pool, counts, force=pool.observed_generation != observed_before)
+    fields = replica_counters(machines) | {"updated": updated}
+    _update_status(world, pool, fields, force=pool.observed_generation != observed_before)
 
 
 def replica_counters(machines: list[MachineRecord]) -> dict[str, object]:
@@ -265,10 +293,10 @@ def replica_counters(machines: list[MachineRecord]) -> dict[str, object]:
 
 
 def _update_status(
-    world: ClusterState, record: PoolRecord | MachineSetRecord, counts: dict[str, object], *, force: bool = False
+    world: ClusterState, record: PoolRecord | MachineSetRecord, fields: dict[str, object], *, force: bool = False
 ) -> None:
-    """Merge `counts` into the status. Publish a new resourceVersion if that changes it, or if `force` is true."""
-    status = record.status | counts
+    """Merge `fields` into the status. Publish a new resourceVersion if that changes it, or if `force` is true."""
+    status = record.status | fields
     if force or status != record.status:
         record.status = status
         world.touch(record)

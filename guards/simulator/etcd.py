@@ -10,6 +10,9 @@ from datetime import datetime
 
 from guards.simulator.records import MachineRecord
 
+_NO_LEADER = 0
+_MEMBER_ID_HEX_DIGITS = 16  # an etcd member ID has 64 bits
+
 
 @dataclass(slots=True, eq=False)
 class EtcdMember:
@@ -51,8 +54,8 @@ class Etcd:
 
     def __init__(self, uid: Callable[[str, str], str], now: Callable[[], datetime]) -> None:
         self.members: list[EtcdMember] = []
-        self.leader = 0
-        """The leader's member ID, or 0 if there is no leader."""
+        self.leader = _NO_LEADER
+        """The leader's member ID, or `_NO_LEADER`."""
         self.alarms: list[str] = []
         """Active alarms, such as `NOSPACE of member 1a2b`."""
         self.loss: QuorumLoss | None = None
@@ -79,7 +82,8 @@ class Etcd:
 
     def add_founder(self, machine: MachineRecord) -> None:
         """Add the machine as a founding voter, without the checks that `join` makes."""
-        self._add(machine).learner = False
+        member = self._add(machine)
+        member.learner = False
 
     def join(self, machine: MachineRecord) -> bool:
         """Add the machine to etcd as a learner, provided that all voting members are running.
@@ -96,9 +100,10 @@ class Etcd:
     def _add(self, machine: MachineRecord) -> EtcdMember:
         self._members_added += 1
         uid = self._uid("EtcdMember", str(self._members_added))
-        number = int(uid.replace("-", "")[:16], 16)
-        self.members.append(EtcdMember(id=number, machine=machine, name=machine.hostname, address=machine.address))
-        return self.members[-1]
+        hex_id = uid.replace("-", "")[:_MEMBER_ID_HEX_DIGITS]
+        member = EtcdMember(id=int(hex_id, 16), machine=machine, name=machine.hostname, address=machine.address)
+        self.members.append(member)
+        return member
 
     def promote(self, machine: MachineRecord) -> bool:
         """Promote the machine's member to voter, adding it first if needed. Return whether it is a voter now."""
@@ -113,12 +118,18 @@ class Etcd:
     def leave(self, machine: MachineRecord) -> bool:
         """Make the machine's etcd member leave gracefully, which requires it to be up. Return whether it is gone."""
         member = self.member_of(machine)
-        return member is None or (member.up and self._remove(member))
+        if member is None:
+            return True
+        if not member.up:
+            return False
+        return self._remove(member)
 
     def remove(self, machine: MachineRecord) -> bool:
         """Remove the machine's etcd member through a peer, even if the member is down. Return whether it is gone."""
         member = self.member_of(machine)
-        return member is None or self._remove(member)
+        if member is None:
+            return True
+        return self._remove(member)
 
     def remove_unknown_members(self, names: Collection[str]) -> None:
         """Force-remove every started etcd member whose name is not in `names`.
@@ -148,7 +159,7 @@ class Etcd:
         """Elect a leader if there is none, and record the first loss of quorum."""
         voters = self.voters
         if not self.has_quorum:
-            self.leader = 0
+            self.leader = _NO_LEADER
             if self.loss is None and voters:
                 up = _uids([member for member in voters if member.up])
                 taken_down = frozenset(self._taken_down)
@@ -173,9 +184,14 @@ class Etcd:
         """
         if self.loss is None:
             return False
-        taken = self.loss.taken_down & frozenset(uids) if uids else self.loss.taken_down
+        taken_down = self.loss.taken_down
+        if uids:
+            taken_down = taken_down.intersection(uids)
+
         # Would etcd have kept its quorum if those members were still running voters?
-        return len(self.loss.up | taken) >= quorum_size(len(self.loss.voters | taken))
+        running = self.loss.up | taken_down
+        voters = self.loss.voters | taken_down
+        return len(running) >= quorum_size(len(voters))
 
 
 def quorum_size(voters: int) -> int:

@@ -96,7 +96,7 @@ class Fault:
 
         If the scenario first makes a machine hang, the text does not mention that.
         """
-        return self.summary + (f" [{self.rule}]" if self.rule else "")
+        return f"{self.summary} [{self.rule}]" if self.rule else self.summary
 
     @property
     def description(self) -> str:

@@ -76,16 +76,19 @@ def cut_workload_api(world: World) -> None:
     later.
     """
     cluster = world.cluster
-    lost_at = cluster.contact_lost_at = world.now()
+    lost_at = world.now()
+    cluster.contact_lost_at = lost_at
 
     def fail_probe() -> None:
-        if cluster.contact_lost_at == lost_at:
+        is_same_outage = cluster.contact_lost_at == lost_at
+        if is_same_outage:
             text = f"Remote connection probe failed, probe last succeeded at {lost_at:%Y-%m-%dT%H:%M:%SZ}"
             cluster.probe = Condition("False", "ProbeFailed", text, world.wall_clock())
             world.touch(cluster)
 
     world.engine.after(PROBE_GRACE_SECONDS, fail_probe)
-    world.engine.after(lifecycle.CONDITIONS_GRACE.total_seconds() + 1, world.refresh_all)
+    seconds_until_stale = lifecycle.CONDITIONS_GRACE.total_seconds() + 1  # just past the grace period
+    world.engine.after(seconds_until_stale, world.refresh_all)
 
 
 def restore_workload_api(world: World) -> None:
@@ -144,10 +147,10 @@ def break_infrastructure(world: World, name: str) -> None:
 def add_orphan_machine(world: World) -> None:
     """Add a healthy orphaned Machine that has the control-plane label but no etcd member."""
     pool = world.control_plane
-    stray = lifecycle.create_machine(world, pool, pool.template, pool)
-    stray.owner = None
-    lifecycle.put_into_service(world, stray)
-    world.etcd.leave(stray)
+    orphan = lifecycle.create_machine(world, pool, pool.template, owner=pool)
+    orphan.owner = None
+    lifecycle.put_into_service(world, orphan)
+    world.etcd.leave(orphan)
 
 
 def pause(world: World, kind: str, name: str) -> None:
@@ -179,7 +182,8 @@ def resume(world: World, kind: str, name: str) -> None:
 def edit_lease(world: World, name: str, **spec: object) -> None:
     """Overwrite fields of a Lease's spec, as another client would."""
     lease = get_lease(world, name)
-    lease.body = lease.body | {"spec": lease.body.get("spec", {}) | spec}
+    new_spec = lease.body.get("spec", {}) | spec
+    lease.body = lease.body | {"spec": new_spec}
     world.touch(lease)
 
 

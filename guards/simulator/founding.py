@@ -49,7 +49,8 @@ def create_workers(world: ClusterState, workers: Mapping[str, int], version: str
     for deployment, replicas in workers.items():
         template = replace(INITIAL_TEMPLATE, version=version, config=f"{deployment}-1")
         pool = _create_pool(world, kind="MachineDeployment", name=deployment, replicas=replicas, template=template)
-        _create_machines(world, pool, owner=create_set(world, pool, replicas))
+        machine_set = create_set(world, pool, replicas)
+        _create_machines(world, pool, owner=machine_set)
 
 
 def _create_pool(world: ClusterState, kind: str, name: str, replicas: int, template: Template) -> PoolRecord:

@@ -51,17 +51,17 @@ class ReconcileResult:
 def reconcile_kubeadm(world: ClusterState, pool: PoolRecord) -> None:
     """Reconcile a KubeadmControlPlane, if that is due, and schedule the next reconcile (Reconcile)."""
     if world.is_paused(pool):
-        pool.watched_state = None
+        pool.watched_state = None  # so that resuming the pool ends its back-off
         return
-    if not _is_due(world, pool):
+    if not _begin_reconcile(world, pool):
         return
 
     machines = world.machines(pool)
     result = _reconcile(world, pool, machines)
     write_status(world, pool, machines, result.waits_for, failed=result.failed)
 
-    pause = PREFLIGHT_RATE_LIMIT_SECONDS if result.waits_for else RATE_LIMIT_SECONDS
-    pool.not_before = round(world.engine.seconds + pause, 3)
+    rate_limit = PREFLIGHT_RATE_LIMIT_SECONDS if result.waits_for else RATE_LIMIT_SECONDS
+    pool.not_before = round(world.engine.seconds + rate_limit, 3)  # the engine counts in milliseconds
     if result.failed:
         back_off(world, pool)
         return
@@ -73,14 +73,21 @@ def reconcile_kubeadm(world: ClusterState, pool: PoolRecord) -> None:
         world.requeue(pool, UNHEALTHY_RETRY_SECONDS)
 
 
-def _is_due(world: ClusterState, pool: PoolRecord) -> bool:
+def _begin_reconcile(world: ClusterState, pool: PoolRecord) -> bool:
     """Return whether the controller reconciles now. It watches its Machines, but neither pods nor the RolloutPermit.
 
+    If it does, record the watched state. If only the rate limit prevents it, schedule a retry.
     See SetupWithManager, and reconcilerWrapper.Reconcile in util/controller for the rate limit.
     """
     now = world.engine.seconds
-    versions = [machine.version for machine in world.machines(pool)]
-    watched = pool.generation, dict(pool.annotations), versions, world.workload_reachable, has_lost_contact(world)
+    resource_versions = [machine.version for machine in world.machines(pool)]
+    watched = (
+        pool.generation,
+        dict(pool.annotations),
+        resource_versions,
+        world.workload_reachable,
+        has_lost_contact(world),
+    )
     if watched == pool.watched_state and now < pool.retry_at:
         return False
     if now < pool.not_before:
@@ -116,7 +123,7 @@ def _scale_up(world: ClusterState, pool: PoolRecord, machines: list[MachineRecor
     """Create a Machine, once all existing ones are healthy (scaleUpControlPlane)."""
     if waits_for := _unhealthy_components(machines):
         return ReconcileResult(retry_after=PREFLIGHT_RETRY_SECONDS, waits_for=waits_for)
-    created = create_machine(world, pool, pool.template, pool)
+    created = create_machine(world, pool, pool.template, owner=pool)
     add_hooks(world, [created], KUBEADM_HOOK)
     provision(world, created)
     return ReconcileResult()
@@ -124,7 +131,8 @@ def _scale_up(world: ClusterState, pool: PoolRecord, machines: list[MachineRecor
 
 def _scale_down(world: ClusterState, machines: list[MachineRecord], victim: MachineRecord) -> ReconcileResult:
     """Delete the victim, once all other machines are healthy (scaleDownControlPlane)."""
-    if waits_for := _unhealthy_components([machine for machine in machines if machine is not victim]):
+    other_machines = [machine for machine in machines if machine is not victim]
+    if waits_for := _unhealthy_components(other_machines):
         return ReconcileResult(retry_after=PREFLIGHT_RETRY_SECONDS, waits_for=waits_for)
     if not world.admission.admits_delete(victim):
         return ReconcileResult(failed=True)
@@ -135,9 +143,9 @@ def _scale_down(world: ClusterState, machines: list[MachineRecord], victim: Mach
 def _unhealthy_components(machines: list[MachineRecord]) -> tuple[str, ...]:
     """Return what is not healthy on these machines. Unknown counts as unhealthy (checkHealthiness)."""
     waits_for = []
-    if not all(_all_conditions_true(machine, *STATIC_POD_CONDITIONS) for machine in machines):
+    if not all(_has_healthy_pods(machine) for machine in machines):
         waits_for.append("control plane components")
-    if not all(_all_conditions_true(machine, ETCD_MEMBER_HEALTHY) for machine in machines):
+    if not all(machine.reports(ETCD_MEMBER_HEALTHY) for machine in machines):
         waits_for.append("etcd cluster")
     return tuple(waits_for)
 
@@ -154,7 +162,7 @@ def _handle_pre_terminate_hook(world: ClusterState, machines: list[MachineRecord
         return retry_later
 
     other_machines = [machine for machine in machines if machine is not victim]
-    if other_machines and not any(_all_conditions_true(machine, *STATIC_POD_CONDITIONS) for machine in other_machines):
+    if other_machines and not any(_has_healthy_pods(machine) for machine in other_machines):
         return retry_later
 
     # No member is removed for the last machine of the cluster, or for a machine without a Node, because members are
@@ -185,6 +193,5 @@ def _keeps_quorum(world: ClusterState, victim: MachineRecord) -> bool:
     return len(staying) - len(unhealthy) >= quorum_size(len(staying))
 
 
-def _all_conditions_true(machine: MachineRecord, *types: str) -> bool:
-    """Return whether the Machine has all these conditions, and all are True."""
-    return all(machine.reports(type_) for type_ in types)
+def _has_healthy_pods(machine: MachineRecord) -> bool:
+    return all(machine.reports(condition_type) for condition_type in STATIC_POD_CONDITIONS)

@@ -43,7 +43,7 @@ def inspect_machines(world: ClusterState, pool: PoolRecord, machines: list[Machi
             COMPONENTS_HEALTHY: _summarize(machines, STATIC_POD_CONDITIONS, errors=[]),
         }
     else:
-        summaries = _connection_down_conditions(world, (ETCD_HEALTHY, COMPONENTS_HEALTHY))
+        summaries = _conditions_while_unreachable(world, (ETCD_HEALTHY, COMPONENTS_HEALTHY))
     set_conditions(world, pool, summaries)
 
 
@@ -67,19 +67,21 @@ def _write_machine_conditions(world: ClusterState, machine: MachineRecord, value
         world.engine.after(machine.plan.notice, lambda: update_machine_status(world, machine))
 
 
-def _connection_down_conditions(world: ClusterState, types: tuple[str, ...]) -> dict[str, ConditionValue]:
+def _conditions_while_unreachable(world: ClusterState, types: tuple[str, ...]) -> dict[str, ConditionValue]:
     """Return ConnectionDown for each of these condition types once the grace period is over, and nothing before."""
     lost_at = world.cluster.contact_lost_at
     if lost_at is None or not has_lost_contact(world):
         return {}
-    condition, _ = connection_down_conditions(lost_at)
+    condition = connection_down_conditions(lost_at).ready  # the same value as NodeReady
     return dict.fromkeys(types, condition)
 
 
 def _health_conditions(world: ClusterState, machine: MachineRecord) -> dict[str, ConditionValue]:
     if not world.workload_reachable:
-        return _connection_down_conditions(world, KUBEADM_GATES)
-    return _static_pod_conditions(machine) | {ETCD_MEMBER_HEALTHY: _etcd_member_condition(world, machine)}
+        return _conditions_while_unreachable(world, KUBEADM_GATES)
+    conditions = _static_pod_conditions(machine)
+    conditions[ETCD_MEMBER_HEALTHY] = _etcd_member_condition(world, machine)
+    return conditions
 
 
 def _static_pod_conditions(machine: MachineRecord) -> dict[str, ConditionValue]:
@@ -91,8 +93,10 @@ def _static_pod_conditions(machine: MachineRecord) -> dict[str, ConditionValue]:
     all_types = (NODE_LABELS_SET, *STATIC_POD_CONDITIONS)
     labels_set = {NODE_LABELS_SET: ConditionValue("True", "Set")}
     if machine.deleted:
-        has_node = node is not None and machine.node_seen and not node.removed
-        return dict.fromkeys(all_types, DELETING) | (labels_set if has_node else {})
+        conditions = dict.fromkeys(all_types, DELETING)
+        if node is not None and machine.node_seen and not node.removed:
+            conditions.update(labels_set)
+        return conditions
 
     if node is None or not machine.node_seen:
         return dict.fromkeys(all_types, _inspection_failed(describe_awaited_node(machine)))
@@ -106,8 +110,12 @@ def _static_pod_conditions(machine: MachineRecord) -> dict[str, ConditionValue]:
     if not machine.booted:
         starting = ConditionValue("False", "Provisioning", "Waiting for startup or readiness probes")
         return labels_set | dict.fromkeys(STATIC_POD_CONDITIONS, starting)
-    failed = {ETCD_POD_HEALTHY: ConditionValue("False", "Failed", "CrashLoopBackOff")} if machine.etcd_stopped else {}
-    return labels_set | dict.fromkeys(STATIC_POD_CONDITIONS, ConditionValue("True", "Running")) | failed
+
+    running = ConditionValue("True", "Running")
+    conditions = labels_set | dict.fromkeys(STATIC_POD_CONDITIONS, running)
+    if machine.etcd_stopped:
+        conditions[ETCD_POD_HEALTHY] = ConditionValue("False", "Failed", "CrashLoopBackOff")
+    return conditions
 
 
 def _etcd_member_condition(world: ClusterState, machine: MachineRecord) -> ConditionValue:
@@ -127,6 +135,7 @@ def _etcd_member_condition(world: ClusterState, machine: MachineRecord) -> Condi
     if member.learner:
         return ConditionValue("False", "NotHealthy", "Waiting for learner etcd member to be promoted")
 
+    # An alarm reads like `NOSPACE of member 1a2b`.
     alarms = [alarm.split()[0] for alarm in world.etcd.alarms if alarm.endswith(f" {member.id:x}")]
     if alarms:
         return ConditionValue("False", "NotHealthy", f"Etcd reports alarms: {', '.join(alarms)}")
@@ -146,16 +155,12 @@ def _members_without_machine(world: ClusterState, machines: list[MachineRecord])
 
 def _summarize(machines: list[MachineRecord], types: tuple[str, ...], errors: list[str]) -> ConditionValue:
     """Summarize conditions of the Machines for the KubeadmControlPlane (aggregateConditionsFromMachinesToKCP)."""
-    statuses = {"False"} if errors else set()
+    has_failure = bool(errors)
     names_by_message: dict[str, list[str]] = {}
     for machine in machines:
-        unmet = {}
-        for type_ in types:
-            # A machine that has no providerID yet does not make the summary Unknown.
-            is_unknown = machine.reports(type_, "Unknown") and machine.infrastructure_ready
-            if is_unknown or machine.reports(type_, "False"):
-                statuses.add(machine.conditions[type_].status)
-                unmet[type_] = machine.conditions[type_].message
+        if any(machine.reports(type_, "False") for type_ in types):
+            has_failure = True
+        unmet = _unmet_condition_messages(machine, types)
         if unmet:
             message = "\n".join(f"  {line}" for line in component_lines(unmet))
             names_by_message.setdefault(message, []).append(machine.name)
@@ -164,8 +169,19 @@ def _summarize(machines: list[MachineRecord], types: tuple[str, ...], errors: li
     for message, names in names_by_message.items():
         noun = "Machines" if len(names) > 1 else "Machine"
         lines.append(f"* {noun} {', '.join(names)}:\n{message}")
-    if "False" in statuses:
+    if has_failure:
         return ConditionValue("False", "NotHealthy", "\n".join(lines + errors))
-    if statuses:
+    if lines:
         return ConditionValue("Unknown", "HealthUnknown", "\n".join(lines))
     return ConditionValue("True", "Healthy")
+
+
+def _unmet_condition_messages(machine: MachineRecord, types: tuple[str, ...]) -> dict[str, str]:
+    """Return the message of each of these conditions that is False or Unknown, by type."""
+    messages = {}
+    for type_ in types:
+        # A machine that has no providerID yet does not make the summary Unknown.
+        is_unknown = machine.reports(type_, "Unknown") and machine.infrastructure_ready
+        if is_unknown or machine.reports(type_, "False"):
+            messages[type_] = machine.conditions[type_].message
+    return messages

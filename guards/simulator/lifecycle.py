@@ -10,6 +10,7 @@ from datetime import timedelta
 from guards.simulator.conditions import (
     WAITING_FOR_MIN_READY,
     ConditionValue,
+    NodeConditions,
     apply_transitions,
     connection_down_conditions,
     last_node_conditions,
@@ -35,9 +36,12 @@ def create_machine(world: ClusterState, pool: PoolRecord, template: Template, ow
     name = world.next_name(pool)
     labels = {"cluster.x-k8s.io/cluster-name": world.cluster.name} | _role_labels(pool, owner)
     # Cluster API gives all three objects one name. The Talos control-plane provider does not.
-    shares_name = pool.kind != "TalosControlPlane"
-    config = world.new_record(pool.bootstrap, name if shares_name else f"{name}-config", labels)
-    infrastructure = world.new_record("MetalMachine", name if shares_name else f"{name}-metal", labels)
+    config_name = infrastructure_name = name
+    if pool.kind == "TalosControlPlane":
+        config_name = f"{name}-config"
+        infrastructure_name = f"{name}-metal"
+    config = world.new_record(pool.bootstrap, config_name, labels)
+    infrastructure = world.new_record("MetalMachine", infrastructure_name, labels)
 
     machine = MachineRecord(
         kind="Machine",
@@ -82,10 +86,10 @@ def _schedule(
     world: ClusterState, machine: MachineRecord, seconds: float, step: Callable[[ClusterState, MachineRecord], None]
 ) -> None:
     """Schedule the next startup step, which is skipped if the machine is deleted or rebooted first."""
-    boots = machine.reboot_count
+    reboots_when_scheduled = machine.reboot_count
 
     def run_step() -> None:
-        if not machine.deleted and machine.reboot_count == boots:
+        if not machine.deleted and machine.reboot_count == reboots_when_scheduled:
             step(world, machine)
 
     world.engine.after(seconds, run_step)
@@ -120,7 +124,9 @@ def _register_node(world: ClusterState, machine: MachineRecord) -> None:
 
 
 def _boot_id(world: ClusterState, machine: MachineRecord) -> str:
-    return world.uid("boot", f"{machine.name}/{machine.reboot_count}" if machine.reboot_count else machine.name)
+    if machine.reboot_count == 0:
+        return world.uid("boot", machine.name)
+    return world.uid("boot", f"{machine.name}/{machine.reboot_count}")
 
 
 def _finish_boot(world: ClusterState, machine: MachineRecord) -> None:
@@ -205,17 +211,17 @@ def update_machine_status(world: ClusterState, machine: MachineRecord) -> None:
     if not world.exists(machine):
         return
     if world.is_paused(machine):
-        paused = apply_transitions(machine.conditions, {"Paused": ConditionValue("True", "Paused")}, world.wall_clock())
-        if machine.conditions and machine.conditions.get("Paused") != paused["Paused"]:
-            machine.conditions = machine.conditions | paused
-            world.touch(machine)
+        _write_paused_condition(world, machine)
         return
     if world.engine.seconds < machine.lag_until:
         return  # a test delays the controller, and has scheduled another update for when the delay ends
 
     values = machine_conditions(machine, world.wall_clock(), _observed_node_conditions(world, machine))
     conditions = apply_transitions(machine.conditions, values, world.wall_clock())
-    node_name = machine.node.name if machine.node and world.workload_reachable else machine.node_seen
+    node_name = machine.node_seen  # the name in status.nodeRef
+    if machine.node and world.workload_reachable:
+        node_name = machine.node.name
+
     is_unchanged = conditions == machine.conditions and node_name == machine.node_seen
     if is_unchanged and machine.generation == machine.observed_generation:
         return
@@ -226,12 +232,22 @@ def update_machine_status(world: ClusterState, machine: MachineRecord) -> None:
     machine.node_seen = node_name
     machine.observed_generation = machine.generation
     if conditions["Available"].reason == WAITING_FOR_MIN_READY:
+        # Look again just after minReadySeconds, when the Machine becomes Available.
         world.engine.after(machine.pool.min_ready + 1, lambda: update_machine_status(world, machine))
     world.touch(machine)
     world.schedule_reconcile(machine.pool)
 
 
-def _observed_node_conditions(world: ClusterState, machine: MachineRecord) -> tuple[ConditionValue, ConditionValue]:
+def _write_paused_condition(world: ClusterState, machine: MachineRecord) -> None:
+    """Set Paused to True, unless the Machine has no status yet."""
+    values = {"Paused": ConditionValue("True", "Paused")}
+    paused = apply_transitions(machine.conditions, values, world.wall_clock())
+    if machine.conditions and machine.conditions.get("Paused") != paused["Paused"]:
+        machine.conditions = machine.conditions | paused
+        world.touch(machine)
+
+
+def _observed_node_conditions(world: ClusterState, machine: MachineRecord) -> NodeConditions:
     """Return the simulated Machine's NodeReady and NodeHealthy conditions.
 
     If the workload cluster is unreachable, both keep their last values for a grace period and then report

@@ -24,6 +24,7 @@ def install_gate(world: ClusterState) -> None:
     record = StoredObject(
         kind=ROLLOUT_PERMIT.name,
         name=name,
+        # The version gives a reinstalled RolloutPermit a new UID.
         uid=world.uid(ROLLOUT_PERMIT.name, f"{name}/{world.version}"),
         created=world.wall_clock(),
         labels=dict(world.cluster.labels),
@@ -31,7 +32,7 @@ def install_gate(world: ClusterState) -> None:
         body={},
     )
     world.add(record)
-    world.admission.store(record.version, {})
+    world.admission.store(record.version, status={})
     world.admission.bound = True
 
 
@@ -55,7 +56,8 @@ def _validate(record: StoredObject, status: Object) -> None:
     for permit in status.get("permits") or []:
         _require_fields(record, permit, target_kind=permit.get("kind"), required={"kind", "name", "uid"})
     for target, override in (status.get("overrides") or {}).items():
-        _require_fields(record, override, target_kind=target.partition("/")[0], required={"by", "reason"})
+        kind, _, _name = target.partition("/")
+        _require_fields(record, override, target_kind=kind, required={"by", "reason"})
 
 
 def _require_fields(record: StoredObject, entry: Object, target_kind: str, required: set[str]) -> None:

@@ -17,10 +17,12 @@ from guards.simulator.timing import NEVER
 
 
 def _omit_own_member(context: FaultContext) -> Callable[[], None]:
+    """Return an action that makes the neighbour leave itself out of its etcd member list."""
     return partial(etcd_faults.omit_from_member_list, context.world, context.neighbour, unlisted=context.neighbour)
 
 
 def _omit_another_member(context: FaultContext) -> Callable[[], None]:
+    """Return an action that makes the neighbour's etcd member list differ from those of its peers."""
     second_machine = f"{context.pool.name}-2"
     return partial(etcd_faults.omit_from_member_list, context.world, context.neighbour, unlisted=second_machine)
 
@@ -33,7 +35,7 @@ def _hang_as_second_voter(context: FaultContext) -> None:
     world = context.world
     name = context.newcomer
     world.plan(name, settle=NEVER, ready=NEVER)
-    context.after_new_node(1, lambda: world.etcd.promote(faults.get_machine(world, name)))
+    context.after_new_node(minutes=1, action=lambda: world.etcd.promote(faults.get_machine(world, name)))
 
 
 def _quorum_fault(name: str, rule: str, summary: str, second_fault: SecondFault) -> Fault:

@@ -111,7 +111,7 @@ class PoolRecord(ObjectRecord):
     If they change, the controller reconciles without waiting for its back-off.
     """
     conditions: dict[str, Condition] = field(default_factory=dict)
-    """KubeadmControlPlanes only."""
+    """The pool's own conditions by type. KubeadmControlPlanes only."""
     condition_generations: dict[str, int] = field(default_factory=dict)
     """The generation for which each of the `conditions` was last written."""
 
@@ -172,9 +172,11 @@ class TalosApiFaults:
     silence: NoAnswerReason | None = None
     """Why the API does not answer, or None if it does."""
     hostname: str = ""
+    """A wrong hostname to report. Empty to report the true one."""
     clock: timedelta = timedelta(0)
     """The machine's clock offset from true time, which also shifts its reported boot time."""
     stage: str = ""
+    """A Talos stage to report, such as `installing`. Empty to report the true one."""
     reboot: RebootFault | None = None
     leaderless: bool = False
     """True if the machine's etcd member reports no leader."""
@@ -221,6 +223,7 @@ class MachineRecord(ObjectRecord):
     delete_fails: bool = False
     """True if the control-plane provider fails to delete this Machine after removing its etcd member."""
     apid: TalosApiFaults = field(default_factory=TalosApiFaults)
+    """The faults of the machine's Talos API, which the service apid provides."""
 
     # Provisioning
     bootstrap_ready: bool = False
@@ -228,6 +231,7 @@ class MachineRecord(ObjectRecord):
     infrastructure_fault: str = ""
     """The provider's message for infrastructure that is no longer ready. Empty if there is no fault."""
     infrastructure_gone: bool = False
+    """True once a deletion has removed the infrastructure and bootstrap objects."""
     node: Node | None = None
     node_seen: str = ""
     """The Node name in status.nodeRef. Empty until Cluster API has seen the Node."""
@@ -240,6 +244,7 @@ class MachineRecord(ObjectRecord):
     """Reason of the Machine's Deleting condition. Empty until the Machine controller notices the deletion."""
     drain_started: datetime | None = None
     hooks_started: datetime | None = None
+    """When the deletion began to wait for pre-terminate hooks."""
     updating_reason: str = ""
     """The reason of the Machine's Updating condition. Empty unless that condition is True."""
     update_fails: bool = False
@@ -255,7 +260,9 @@ class MachineRecord(ObjectRecord):
     @property
     def powered(self) -> bool:
         """True if Talos is running on the machine, whether or not its Node is Ready."""
-        return self.booted_at is not None and not self.is_rebooting and (self.node is None or not self.node.off)
+        if self.booted_at is None or self.is_rebooting:
+            return False
+        return self.node is None or not self.node.off
 
     @property
     def up_to_date(self) -> bool:

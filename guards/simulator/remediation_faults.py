@@ -13,7 +13,7 @@ from guards.core.evidence import NoAnswerReason
 from guards.exits import Exit
 from guards.shared.naming import HOLD_ANNOTATION, SKIP_REMEDIATION, UPDATE_IN_PROGRESS, lease_name
 from guards.simulator import faults
-from guards.simulator.fault import Fault, FaultContext, hang_on_first_boot
+from guards.simulator.fault import MINUTE, Fault, FaultContext, hang_on_first_boot
 from guards.simulator.records import RebootFault
 
 BUDGET_OF_TWO = {"maxConcurrentUnavailable": "2"}
@@ -39,7 +39,7 @@ def hang_followed_by(second_fault: SecondFault) -> Callable[[FaultContext], None
 
     def inject(context: FaultContext) -> None:
         hang_until_reboot(context)
-        context.after_new_node(1, second_fault(context))
+        context.after_new_node(minutes=1, action=second_fault(context))
 
     return inject
 
@@ -72,7 +72,8 @@ def _add_orphan(context: FaultContext) -> Callable[[], None]:
 def _hang_before_the_run(context: FaultContext) -> None:
     """Hang the replacement machine, and let more than `stuckAfter` pass before the run starts."""
     hang_until_reboot(context)
-    context.world.advance(context.stuck_after + 45 * 60)
+    time_to_reach_the_hang = 45 * MINUTE  # ample for the old machine to leave, and the new one to boot
+    context.world.advance(context.stuck_after + time_to_reach_the_hang)
 
 
 def _hang_during_an_outage(context: FaultContext) -> None:
@@ -81,15 +82,15 @@ def _hang_during_an_outage(context: FaultContext) -> None:
     The API comes back 30 s after the machine has been down for `stuckAfter`, the time after which it counts as stuck.
     """
     hang_until_reboot(context)
-    outage_seconds = min(context.stuck_after, 8 * 60)
-    minutes_until_outage = (context.stuck_after - outage_seconds) / 60
+    outage_seconds = min(context.stuck_after, 8 * MINUTE)
+    minutes_until_outage = (context.stuck_after - outage_seconds) / MINUTE
     start_outage = partial(faults.cut_management_api, context.world, outage_seconds + 30)
     context.after_new_node(minutes_until_outage, start_outage)
 
 
 def _hang_and_lose_the_server(context: FaultContext) -> None:
     hang_permanently(context)
-    context.after_new_node(1, partial(faults.break_infrastructure, context.world, context.newcomer))
+    context.after_new_node(minutes=1, action=partial(faults.break_infrastructure, context.world, context.newcomer))
 
 
 def _pause_newcomer(context: FaultContext) -> Callable[[], None]:
@@ -117,136 +118,150 @@ _remediation_fault = partial(Fault, expected=Exit.TIMED_OUT, remediates=True, fo
 
 REMEDIATION_FAULTS = (
     _remediation_fault(
-        "held-by-hook",
-        "a hook blocks the deletion of an old machine; this is never remediated",
+        name="held-by-hook",
+        summary="a hook blocks the deletion of an old machine; this is never remediated",
         inject=lambda context: faults.add_stuck_hook(context.world, context.leaving),
         follows_hang=False,
     ),
-    _remediation_fault("reboot-heals", "a reboot fixes it", rule="act", inject=hang_until_reboot, expected=Exit.DONE),
     _remediation_fault(
-        "delete-after-reboot",
-        "a reboot does not help, so it is deleted",
+        name="reboot-heals", summary="a reboot fixes it", rule="act", inject=hang_until_reboot, expected=Exit.DONE
+    ),
+    _remediation_fault(
+        name="delete-after-reboot",
+        summary="a reboot does not help, so it is deleted",
         rule="act",
         inject=hang_permanently,
         expected=Exit.DONE,
     ),
     _remediation_fault(
-        "budget-spent",
-        "a reboot does not help and uses up maxRemediations",
+        name="budget-spent",
+        summary="a reboot does not help and uses up maxRemediations",
         rule="R-budget",
         inject=hang_permanently,
         expected=Exit.REFUSED,
         parameters={"maxRemediations": "1"},
     ),
     _remediation_fault(
-        "reboots-only",
-        "a reboot does not help and deletes are disabled",
+        name="reboots-only",
+        summary="a reboot does not help and deletes are disabled",
         rule="R-ladder",
         inject=hang_permanently,
         expected=Exit.REFUSED,
         parameters={"remediate": "reboot"},
     ),
     _remediation_fault(
-        "neighbour-down",
-        "another machine is down too",
+        name="neighbour-down",
+        summary="another machine is down too",
         rule="R-others",
         inject=hang_followed_by(on_neighbour(faults.not_ready)),
         parameters=BUDGET_OF_TWO,
     ),
     _remediation_fault(
-        "neighbour-updating",
-        "another machine is being updated in place",
+        name="neighbour-updating",
+        summary="another machine is being updated in place",
         rule="R-updating",
         inject=hang_followed_by(on_neighbour(faults.annotate, UPDATE_IN_PROGRESS)),
         parameters=BUDGET_OF_TWO,
     ),
     _remediation_fault(
-        "neighbour-deleting",
-        "a hook blocks the deletion of another machine",
+        name="neighbour-deleting",
+        summary="a hook blocks the deletion of another machine",
         rule="R-deleting",
         inject=hang_followed_by(_delete_neighbour_with_hook),
         parameters=BUDGET_OF_TWO,
     ),
     _remediation_fault(
-        "restored",
-        "the management cluster is restored from a backup",
+        name="restored",
+        summary="the management cluster is restored from a backup",
         rule="R-restored",
         inject=hang_followed_by(_restore_backup),
     ),
     _remediation_fault(
-        "reboot-refused",
-        "Talos refuses to reboot it",
+        name="reboot-refused",
+        summary="Talos refuses to reboot it",
         rule="R-refused",
         inject=hang_followed_by(on_newcomer(faults.set_reboot_fault, RebootFault.REFUSED)),
         expected=Exit.REFUSED,
     ),
     _remediation_fault(
-        "orphan", "an orphaned control-plane machine appears", rule="R-foreign", inject=hang_followed_by(_add_orphan)
+        name="orphan",
+        summary="an orphaned control-plane machine appears",
+        rule="R-foreign",
+        inject=hang_followed_by(_add_orphan),
     ),
     _remediation_fault(
-        "hands-off",
-        "it is annotated with skip-remediation",
+        name="hands-off",
+        summary="it is annotated with skip-remediation",
         rule="R-hands-off",
         inject=hang_followed_by(on_newcomer(faults.annotate, SKIP_REMEDIATION)),
     ),
     _remediation_fault(
-        "machine-paused", "an operator has paused it", rule="R-paused", inject=hang_followed_by(_pause_newcomer)
+        name="machine-paused",
+        summary="an operator has paused it",
+        rule="R-paused",
+        inject=hang_followed_by(_pause_newcomer),
     ),
     _remediation_fault(
-        "cluster-held", "the Cluster has the hold annotation", rule="R-hold", inject=hang_followed_by(_hold_cluster)
+        name="cluster-held",
+        summary="the Cluster has the hold annotation",
+        rule="R-hold",
+        inject=hang_followed_by(_hold_cluster),
     ),
     _remediation_fault(
-        "down-before",
-        "it had been hanging for an hour when the run began",
+        name="down-before",
+        summary="it had been hanging for an hour when the run began",
         rule="R-before",
         inject=_hang_before_the_run,
         parameters=BUDGET_OF_TWO,
     ),
     _remediation_fault(
-        "own-node",
-        "the run's own pod is on it",
+        name="own-node",
+        summary="the run's own pod is on it",
         rule="R-own-node",
         inject=hang_until_reboot,
         parameters={"nodeName": "{newcomer}"},
     ),
     _remediation_fault(
-        "just-back",
-        "the management API has only just recovered",
+        name="just-back",
+        summary="the management API has only just recovered",
         rule="R-sight",
         inject=_hang_during_an_outage,
         expected=Exit.DONE,
     ),
     _remediation_fault(
-        "neighbour-silent",
-        "another machine does not answer the Talos API",
+        name="neighbour-silent",
+        summary="another machine does not answer the Talos API",
         rule="R-silence",
         inject=hang_followed_by(on_neighbour(faults.fail_talos_api, NoAnswerReason.UNREACHABLE)),
     ),
     _remediation_fault(
-        "wrong-machine",
-        "another machine answers at its address",
+        name="wrong-machine",
+        summary="another machine answers at its address",
         rule="R-identity",
         inject=hang_followed_by(on_newcomer(faults.misreport_hostname, "somebody-else")),
     ),
     _remediation_fault(
-        "maintenance",
-        "its disk is wiped, it waits for a configuration",
+        name="maintenance",
+        summary="its disk is wiped, it waits for a configuration",
         rule="R-maintenance",
         inject=hang_followed_by(on_newcomer(faults.fail_talos_api, NoAnswerReason.UNKNOWN_AUTHORITY)),
     ),
     _remediation_fault(
-        "installing",
-        "Talos is still installing",
+        name="installing",
+        summary="Talos is still installing",
         rule="R-stage",
         inject=hang_followed_by(on_newcomer(faults.set_talos_stage, "installing")),
     ),
     _remediation_fault(
-        "no-infrastructure",
-        "a reboot does not help and the provider has lost the server",
+        name="no-infrastructure",
+        summary="a reboot does not help and the provider has lost the server",
         rule="R-infrastructure",
         inject=_hang_and_lose_the_server,
     ),
     _remediation_fault(
-        "lease-taken", "another run takes the Cluster's Lease", rule="R-withheld", inject=hang_followed_by(_take_lease)
+        name="lease-taken",
+        summary="another run takes the Cluster's Lease",
+        rule="R-withheld",
+        inject=hang_followed_by(_take_lease),
     ),
 )

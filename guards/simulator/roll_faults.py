@@ -34,6 +34,7 @@ def prevent_drain(context: FaultContext) -> None:
 def delay_readiness(seconds: float, context: FaultContext) -> None:
     """Make every new machine become Ready `seconds` after its Node registers."""
     replicas = context.pool.replicas
+    # The initial machines are numbered 1 to `replicas`, and their successors continue from there.
     for number in range(replicas + 1, 2 * replicas + 1):
         context.world.plan(f"{context.pool.name}-{number}", ready=seconds)
 

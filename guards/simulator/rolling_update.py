@@ -16,27 +16,42 @@ class ReplicaCounts(NamedTuple):
     existing: int
     available: int
 
+    def surplus_over(self, replicas: int) -> int:
+        """Return how many machines the MachineSet must delete to get down to `replicas`."""
+        return max(self.existing - replicas, 0)
+
 
 def planned_replicas(pool: PoolRecord, new: ReplicaCounts, old: list[ReplicaCounts]) -> list[int]:
     """Return the next spec.replicas of each MachineSet: the new one first, then the old ones, oldest first."""
-    surge, unavailable = resolve_rollout_limits(pool)
-    sizes = [new, *old]
+    max_surge, max_unavailable = resolve_rollout_limits(pool)
+    new_replicas = _scale_up(new, old, desired=pool.replicas, max_surge=max_surge)
 
-    # A deleting machine still takes up room.
-    room = pool.replicas + surge - sum(max(size.spec, size.existing) for size in sizes)
-    new_replicas = min(pool.replicas, new.spec + max(room, 0))
-
-    # The old MachineSets may shrink as long as `min_available` machines remain, not counting those being deleted.
-    min_available = max(pool.replicas - unavailable, 0)
-    leaving = max(new.existing - min(new.spec, new_replicas), 0)
-    leaving += sum(max(size.existing - size.spec, 0) for size in old)
-    staying = sum(size.spec for size in old) + min(new.spec, new.available) - leaving
-    available = sum(size.available for size in sizes)
-    old_replicas = _scale_down(old, allowance=staying - min_available, spare=available - min_available)
+    # The old MachineSets may shrink as long as `min_available` machines remain.
+    min_available = max(pool.replicas - max_unavailable, 0)
+    staying = _count_staying(new, old, new_replicas)
+    available = new.available + sum(size.available for size in old)
+    old_replicas = _scale_down(old, removable=staying - min_available, spare_available=available - min_available)
 
     planned = [new_replicas, *old_replicas]
-    _break_deadlock(sizes, planned)
+    _break_deadlock([new, *old], planned)
     return planned
+
+
+def _scale_up(new: ReplicaCounts, old: list[ReplicaCounts], *, desired: int, max_surge: int) -> int:
+    """Return the replicas of the new MachineSet, which grows into all the room that maxSurge leaves."""
+    # A deleting machine still takes up room.
+    occupied = sum(max(size.spec, size.existing) for size in [new, *old])
+    room = max(desired + max_surge - occupied, 0)
+    return min(new.spec + room, desired)
+
+
+def _count_staying(new: ReplicaCounts, old: list[ReplicaCounts], new_replicas: int) -> int:
+    """Count the old replicas and the available new ones, less the deletions that are still pending."""
+    old_replicas = sum(size.spec for size in old)
+    new_available = min(new.spec, new.available)
+    old_leaving = sum(size.surplus_over(size.spec) for size in old)
+    new_leaving = new.surplus_over(min(new.spec, new_replicas))
+    return old_replicas + new_available - old_leaving - new_leaving
 
 
 def _break_deadlock(sizes: list[ReplicaCounts], planned: list[int]) -> None:
@@ -44,29 +59,42 @@ def _break_deadlock(sizes: list[ReplicaCounts], planned: list[int]) -> None:
 
     This applies only if no MachineSet is scaling and all new machines are available. It ignores maxUnavailable.
     """
-    is_idle = all(size.spec == size.existing == replicas for size, replicas in zip(sizes, planned, strict=True))
-    degraded = [index for index, size in enumerate(sizes) if size.available < size.existing]
-    if is_idle and degraded and degraded[0] > 0:  # index 0 is the new MachineSet
-        planned[degraded[0]] -= 1
+    for size, replicas in zip(sizes, planned, strict=True):
+        is_idle = size.spec == size.existing == replicas
+        if not is_idle:
+            return
+
+    new, *old = sizes
+    if new.available < new.existing:
+        return
+    for index, size in enumerate(old, start=1):
+        if size.available < size.existing:
+            planned[index] -= 1
+            return
 
 
-def _scale_down(old: list[ReplicaCounts], allowance: int, spare: int) -> list[int]:
+def _scale_down(old: list[ReplicaCounts], removable: int, spare_available: int) -> list[int]:
     """Scale down the old MachineSets, unavailable replicas first, and return their new replica counts.
 
-    At most `allowance` replicas are removed, and at most `spare` of them may be available machines. Each deletion is
-    assumed to hit an available machine, because the controller cannot choose which one is deleted.
+    At most `removable` replicas are removed, and at most `spare_available` of them may be available machines. Each
+    deletion is assumed to hit an available machine, because the controller cannot choose which one is deleted.
     """
     planned = [size.spec for size in old]
     # The first pass removes only unavailable replicas. The second may also remove available ones.
     for keep_available in (True, False):
         for index, size in enumerate(old):
-            target = max(planned[index] - allowance, size.available if keep_available else 0)
-            if target >= planned[index]:
+            current = planned[index]
+            floor = size.available if keep_available else 0
+            target = max(current - removable, floor)
+            if target >= current:
                 continue
+
             if size.available:
-                target = min(max(target, size.existing - max(spare, 0)), planned[index])
-                spare -= min(size.available, max(size.existing - target, 0))
-            allowance -= planned[index] - target
+                lowest_safe = size.existing - max(spare_available, 0)
+                target = max(target, lowest_safe)
+                target = min(target, current)  # an old MachineSet never grows
+                spare_available -= min(size.available, size.surplus_over(target))
+            removable -= current - target
             planned[index] = target
     return planned
 
@@ -79,7 +107,7 @@ def resolve_rollout_limits(pool: PoolRecord) -> tuple[int, int]:
     surge = math.ceil(_to_machine_count(pool.max_surge, pool.replicas, default=1))
     unavailable = math.floor(_to_machine_count(pool.max_unavailable, pool.replicas, default=0))
     if surge == 0 and unavailable == 0:
-        return 0, 1
+        unavailable = 1  # or else no machine could ever be replaced
     return surge, unavailable
 
 

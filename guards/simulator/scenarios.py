@@ -7,7 +7,7 @@ from functools import partial
 from guards.exits import Exit
 from guards.simulator import community_faults, faults, roll_faults
 from guards.simulator.community_faults import COMMUNITY_PARAMETERS
-from guards.simulator.fault import FaultContext
+from guards.simulator.fault import MINUTE, FaultContext
 from guards.simulator.simulation import Simulation
 from guards.simulator.state import SIDEROLABS
 from guards.simulator.volume import Volume
@@ -17,7 +17,6 @@ CLUSTER = "homelab"
 CONTROL_PLANE = f"{CLUSTER}-cp"
 WORKERS = f"{CLUSTER}-workers"
 NEW_VERSION = "v1.35.1"
-MINUTE = 60.0
 
 
 @dataclass(frozen=True, slots=True)
@@ -34,7 +33,7 @@ class Scenario:
     def simulation(
         self, seed: int = 0, api: str = "v1beta2", *, remediator: bool = False, enforce: bool = False
     ) -> Simulation:
-        """Return a new simulation in this scenario's initial state."""
+        """Return a new simulation in this scenario's initial state. `api` is Cluster API's API version."""
         simulation = Simulation(
             seed=seed,
             api=api,
