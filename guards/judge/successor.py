@@ -54,7 +54,7 @@ BLANK_POOL = Pool(
     min_ready=timedelta(0),
     gated=False,
 )
-"""A Pool with placeholder values, into which a manifest's values are copied for the rules of a run."""
+"""A Pool with dummy values. To reuse a rule that takes a live Pool, copy the fields that it reads into this one."""
 
 
 @dataclass(frozen=True, slots=True, repr=False)
@@ -142,11 +142,13 @@ class Successor:
     infrastructure_kind: str = ""
     """The kind of the machine template, which is known even if the template is not at hand."""
     infrastructure: ConfigObject | None = None
+    """The machine template, such as a MetalMachineTemplate."""
     server_class: ConfigObject | None = None
+    """The Sidero ServerClass from which the machine template takes its Servers."""
     servers: tuple[ConfigObject, ...] | None = None
     """The Sidero Servers that the pool may be given."""
     server: ConfigObject | None = None
-    """One of `servers`, while a rule is applied to it (servers.py)."""
+    """The Server that the machine is assumed to get. servers.py sets it to each of `servers` in turn."""
     environments: Mapping[str, ConfigObject] = field(default_factory=dict)
     """The Sidero Environments that are at hand, by name."""
     network: YamlNode | None = None
@@ -185,11 +187,14 @@ class Successor:
     @property
     def environment_name(self) -> str:
         """The Sidero Environment that the machine boots first. Empty if that is unknown."""
-        for part in (self.server, self.server_class):
-            name = part.spec.text("environmentRef", "name") if part else ""
-            if name:
+        for source in (self.server, self.server_class):  # a Server overrides its ServerClass
+            if source is None:
+                continue
+            if name := source.spec.text("environmentRef", "name"):
                 return name
-        return "default" if self.server_class or self.servers else ""
+        if self.server_class or self.servers:
+            return "default"  # Sidero's fallback if neither names an Environment
+        return ""
 
     def cached(self, derive: Callable[["Successor"], T]) -> T:
         """Return `derive(self)`, computed once for all rules."""

@@ -104,11 +104,11 @@ def _find_images(successor: Successor) -> dict[str, RequiredImage]:
         raise ValueError("the result of a patch is unknown")
 
     documents = {key: node.to_python() for key, node in rendering.documents.items()}
-    mirrors = dict(_mirrors(documents))
-    private_registries = list(_private_registries(documents))
+    mirrors = dict(_find_mirrors(documents))
+    private_registries = list(_find_private_registries(documents))
     version = successor.version.text()
-    has_defaults = is_generated(config) and _FULL_VERSION.fullmatch(version)
-    is_cached = bool(_get_nested(documents.get(MAIN_DOCUMENT), "machine", "features", "imageCache", "localEnabled"))
+    has_default_images = is_generated(config) and _FULL_VERSION.fullmatch(version)
+    has_image_cache = _get_nested(documents.get(MAIN_DOCUMENT), "machine", "features", "imageCache", "localEnabled")
 
     images = {}
     for component in _COMPONENTS:
@@ -121,16 +121,16 @@ def _find_images(successor: Successor) -> dict[str, RequiredImage]:
             node = _image_node(rendering, component)
             patch = rendering.find_source_patch(node)
             source_object = patch.part if patch else config
-            if successor.capabilities.live or is_literal_image(source_object, reference):
-                image = image_from_reference(reference, mirrors, private_registries)
-                images[name] = RequiredImage(
-                    role=f"{name} image",
-                    part=source_object,
-                    node=node,
-                    image=image,
-                    must_be_reachable=name == _INSTALLER,
-                )
-        elif component.registry and has_defaults:
+            if not successor.capabilities.live and not is_literal_image(source_object, reference):
+                continue  # the reference in git may not be the one that is applied
+            images[name] = RequiredImage(
+                role=f"{name} image",
+                part=source_object,
+                node=node,
+                image=image_from_reference(reference, mirrors, private_registries),
+                must_be_reachable=name == _INSTALLER,
+            )
+        elif component.registry and has_default_images:
             image = image_from_reference(f"{component.registry}/{name}:{version}", mirrors, private_registries)
             # With an image cache, the machine may never pull it.
             images[name] = RequiredImage(
@@ -139,7 +139,7 @@ def _find_images(successor: Successor) -> dict[str, RequiredImage]:
                 node=successor.version,
                 image=image,
                 is_explicit=False,
-                certain=not is_cached,
+                certain=not has_image_cache,
             )
     return images
 
@@ -157,32 +157,39 @@ def _runs_on(successor: Successor, component: _Component, settings: dict[str, An
     """Return whether the machine runs the component. Those under `cluster` are configured by the control plane."""
     if settings.get("disabled") is True or settings.get("enabled") is False:
         return False
-    return successor.is_control_plane or component.section[0] != "cluster"
+    top_level_key, _ = component.section
+    return successor.is_control_plane or top_level_key != "cluster"
 
 
 def _image_node(rendering: Rendering, component: _Component) -> YamlNode:
     """Return the YAML value that sets the component's image, for its file and line."""
-    document = rendering.documents.get((component.kind, UNNAMED)) if component.kind else None
-    node = document.at(*component.path_in_kind, "image") if document else None
-    if node is None:
-        node, _ = rendering.main.find_nearest(*component.section, "image")
+    if component.kind:
+        document = rendering.documents.get((component.kind, UNNAMED))
+        if document and (image := document.at(*component.path_in_kind, "image")):
+            return image
+    node, _ = rendering.main.find_nearest(*component.section, "image")
     return node
 
 
-def _get_nested(node: Any, *keys: str) -> Any:
+def _get_nested(value: Any, *keys: str) -> Any:
+    """Return the value under these keys of nested dictionaries, or None if one is missing."""
     for key in keys:
-        node = (node or {}).get(key)
-    return node
+        if not value:
+            return None
+        value = value.get(key)
+    return value
 
 
-def _mirrors(documents: _Documents) -> Iterator[tuple[str, Mirror]]:
+def _find_mirrors(documents: _Documents) -> Iterator[tuple[str, Mirror]]:
     """Yield each registry's mirror from the main document, and then from the documents that replace that section."""
     in_main = _get_nested(documents.get(MAIN_DOCUMENT), "machine", "registries", "mirrors") or {}
     for registry, mirror in in_main.items():
         if mirror:
             overrides_path = bool(mirror.get("overridePath"))
-            endpoints = tuple(MirrorEndpoint(url, overrides_path) for url in mirror.get("endpoints") or ())
+            urls = mirror.get("endpoints") or ()
+            endpoints = tuple(MirrorEndpoint(url, overrides_path) for url in urls)
             yield registry, Mirror(endpoints, bool(mirror.get("skipFallback")))
+
     for (kind, registry), mirror in documents.items():
         if mirror and kind == "RegistryMirrorConfig":
             entries = mirror.get("endpoints") or ()  # here each endpoint has its own overridePath
@@ -190,7 +197,7 @@ def _mirrors(documents: _Documents) -> Iterator[tuple[str, Mirror]]:
             yield registry, Mirror(endpoints, bool(mirror.get("skipFallback")))
 
 
-def _private_registries(documents: _Documents) -> Iterator[str]:
+def _find_private_registries(documents: _Documents) -> Iterator[str]:
     """Yield the registries for which the machine has credentials or TLS settings."""
     in_main = _get_nested(documents.get(MAIN_DOCUMENT), "machine", "registries", "config") or {}
     for registry, settings in in_main.items():

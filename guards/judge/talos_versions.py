@@ -24,7 +24,7 @@ from guards.judge.talos.releases import format_minor
 from guards.judge.talos.rendering import is_generated
 from guards.judge.talos.reporting import is_metal
 from guards.judge.talos_images import find_installer_image, image_tag, kubernetes_images
-from guards.judge.versions import MIN_KUBERNETES_IN_NAMES, version_waiver_name
+from guards.judge.versions import MAX_QUOTED_VERSION_CHARS, MIN_KUBERNETES_IN_NAMES, version_waiver_name
 from guards.shared.located import YamlNode
 from guards.talos.versions import MinorVersion, parse_minor_version
 
@@ -53,6 +53,7 @@ _VERSIONS_WITH_NEW_DOCUMENTS = ((1, 12), (1, 14))
 Source: talos/pkg/machinery/config/contract.go.
 """
 _TALOS_VERSION_FORMAT = re.compile(r"v?\d{1,9}\.\d{1,9}($|\.)")
+_TALOS_RELEASE_TAG = re.compile(r"v1\.\d+\.\d")
 _OFFICIAL_INSTALLER = re.compile(r"/installer:|installer[\w-]*/[0-9a-f]{64}:")
 """Talos' own installers and their mirrors. Any other image may have versions of its own."""
 _BOOT_FILE = re.compile(r"(/talos/releases/download|/image/[0-9a-f]{64})?[-/_]v(1\.\d\d?)\.\d")
@@ -61,11 +62,13 @@ _BOOT_FILE = re.compile(r"(/talos/releases/download|/image/[0-9a-f]{64})?[-/_]v(
 
 @dataclass(frozen=True, slots=True)
 class _TalosVersion:
-    """The Talos version that a new machine runs, and how it is known."""
+    """One of a new machine's four Talos versions, and how it is known."""
 
     version: MinorVersion
     source: str
+    """The version and its origin for a message, such as `the installer of Talos v1.12.3`."""
     certain: bool
+    """False if the version is only a guess, so that a mismatch is a warning."""
 
 
 class _KubernetesVersion(NamedTuple):
@@ -95,6 +98,7 @@ def kubernetes_too_old(successor: Successor) -> Iterator[RuleFinding]:
     running = _running_talos(successor)
     declared = _declared_talos(successor)
     if running and declared and running.version < declared.version:
+        # The machine runs an older Talos than declared, which may still support this Kubernetes.
         declared = replace(declared, certain=False)
     candidates = [talos for talos in (running, declared) if talos]
     candidates.sort(key=lambda talos: not talos.certain)  # only one is reported, so an error goes before a warning
@@ -122,7 +126,10 @@ def kubernetes_too_new(successor: Successor) -> Iterator[RuleFinding]:
         return
 
     _, newest = KUBERNETES_RANGE_BY_TALOS[talos.version]
-    advice = "upgrade Talos too, in git" if talos.certain else "fine where the machines run a newer Talos than that"
+    advice = "upgrade Talos too, in git"
+    if not talos.certain:
+        advice = "fine where the machines run a newer Talos than that"
+
     for kubernetes in _kubernetes_versions(successor):
         if kubernetes.version > newest:
             text = f"{kubernetes.description}, at most {format_minor(newest)} is supported by {talos.source}; {advice}"
@@ -139,17 +146,25 @@ def talos_older_than_its_configuration(successor: Successor) -> Iterator[RuleFin
         return
 
     node = _talos_version_node(successor) or config.spec
-    # The two are the same if no patch names an installer.
-    for talos in dict.fromkeys((_running_talos(successor), _boot_talos(successor))):
+    running = _running_talos(successor)
+    boot = _boot_talos(successor)
+    candidates = [running]
+    if boot != running:  # they are the same if no patch names an installer
+        candidates.append(boot)
+
+    for talos in candidates:
         if talos is None or talos.version >= target.version:
             continue
         has_unknown_documents = any(talos.version < since <= target.version for since in _VERSIONS_WITH_NEW_DOCUMENTS)
-        is_unreadable = talos.certain and has_unknown_documents
+        if talos.certain and has_unknown_documents:
+            level, verb = RuleLevel.ERROR, "cannot"
+        else:
+            level, verb = RuleLevel.WARNING, "may not"
         text = (
-            f"{target.source} is newer than {talos.source}, which {'cannot' if is_unreadable else 'may not'} read the "
+            f"{target.source} is newer than {talos.source}, which {verb} read the "
             "generated configuration; upgrade Talos, or lower talosVersion, in git"
         )
-        yield _make_finding(successor, replace(talos, certain=is_unreadable), config, node, text)
+        yield RuleFinding(level, config, node, text, name=version_waiver_name(successor))
 
 
 def installer_beside_the_factory(successor: Successor) -> Iterator[RuleFinding]:
@@ -169,9 +184,14 @@ def _make_finding(
 
 
 def _oldest_kubernetes(talos: MinorVersion) -> MinorVersion | None:
-    # A Talos that is newer than the table has at least its last minimum.
-    supported = KUBERNETES_RANGE_BY_TALOS.get(min(talos, max(KUBERNETES_RANGE_BY_TALOS)))
-    return supported[0] if supported else None
+    """Return the oldest Kubernetes that a Talos supports, or None if that Talos predates the table."""
+    # The minimum of the newest known Talos also applies to all later ones.
+    newest_known_talos = max(KUBERNETES_RANGE_BY_TALOS)
+    talos = min(talos, newest_known_talos)
+    if talos not in KUBERNETES_RANGE_BY_TALOS:
+        return None
+    oldest, _ = KUBERNETES_RANGE_BY_TALOS[talos]
+    return oldest
 
 
 def _kubernetes_versions(successor: Successor) -> Iterator[_KubernetesVersion]:
@@ -183,7 +203,7 @@ def _kubernetes_versions(successor: Successor) -> Iterator[_KubernetesVersion]:
     if version and not all_pinned:
         yield _KubernetesVersion(
             version=version,
-            description=f"version is {successor.version.text()[:40]}",
+            description=f"version is {successor.version.text()[:MAX_QUOTED_VERSION_CHARS]}",
             part=successor.pool,
             node=successor.version,
         )
@@ -204,7 +224,9 @@ def _talos_version_node(successor: Successor) -> YamlNode | None:
     if config is None or not is_generated(config):
         return None
     node = config.spec.at("talosVersion")
-    return node if node and node.value != "" else None
+    if node is None or node.value == "":
+        return None
+    return node
 
 
 def _declared_talos(successor: Successor) -> _TalosVersion | None:
@@ -218,12 +240,17 @@ def _declared_talos(successor: Successor) -> _TalosVersion | None:
 
 
 def _target_talos(successor: Successor) -> _TalosVersion | None:
-    """Return the Talos that the provider generates for: `talosVersion`, but at most and by default its own."""
+    """Return the Talos that the provider generates the configuration for.
+
+    This is `talosVersion`. If that is unset or too new for the provider, it is the Talos that the provider is built on.
+    """
     declared = _declared_talos(successor)
     provider = successor.provider_talos
     if provider is None:
         return declared
-    if _talos_version_node(successor) is None or (declared and provider < declared.version):
+    is_unset = _talos_version_node(successor) is None
+    is_too_new = declared is not None and declared.version > provider
+    if is_unset or is_too_new:
         return _TalosVersion(provider, f"the bootstrap provider's Talos {format_minor(provider)}", certain=True)
     return declared
 
@@ -247,10 +274,11 @@ def _running_talos(successor: Successor) -> _TalosVersion | None:
             return talos
     if installer is None:
         return _boot_talos(successor)  # it installs its own version
-    return _talos_of_installer(installer, is_run=runs_installer)
+    return _talos_of_installer(installer, runs_installer=runs_installer)
 
 
 def _talos_of_os_image(template: ConfigObject) -> _TalosVersion | None:
+    """Guess the Talos version from an OS image's name, ignoring numbers that may be a Kubernetes version."""
     for name in find_image_versions(template):
         for numbers in name.versions:
             if min(KUBERNETES_RANGE_BY_TALOS) <= numbers < MIN_KUBERNETES_IN_NAMES:
@@ -260,13 +288,14 @@ def _talos_of_os_image(template: ConfigObject) -> _TalosVersion | None:
     return None
 
 
-def _talos_of_installer(installer: RequiredImage, *, is_run: bool) -> _TalosVersion | None:
-    """Return the Talos version in the installer's tag. `is_run` says whether the machine is known to run it."""
+def _talos_of_installer(installer: RequiredImage, *, runs_installer: bool) -> _TalosVersion | None:
+    """Return the Talos version in the installer's tag. It is certain only if the machine runs the installer."""
     tag = image_tag(installer.image)
-    version = parse_minor_version(tag) if re.match(r"v1\.\d+\.\d", tag) else None
-    if version is None:
+    version = parse_minor_version(tag)
+    if version is None or not _TALOS_RELEASE_TAG.match(tag):
         return None
-    certain = is_run and installer.part.certain and bool(_OFFICIAL_INSTALLER.search(installer.image.label))
+    is_official = bool(_OFFICIAL_INSTALLER.search(installer.image.label))
+    certain = runs_installer and installer.part.certain and is_official
     return _TalosVersion(version, f"the installer of Talos {tag}{_format_location(installer.node)}", certain)
 
 

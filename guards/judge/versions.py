@@ -18,9 +18,14 @@ from guards.shared import sentences
 from guards.shared.remedies import safe_remedy
 from guards.talos.versions import parse_minor_version
 
-_FULL_VERSION = re.compile(r"v?(0|[1-9]\d{0,8})(\.(0|[1-9]\d{0,8})){2}([-+][-+.\w]*)?", re.ASCII)
+# The patterns accept at most nine digits in a number, as `parse_minor_version` does.
+_NUMBER = r"(0|[1-9]\d{0,8})"
+_FULL_VERSION = re.compile(rf"v?{_NUMBER}\.{_NUMBER}\.{_NUMBER}([-+][-+.\w]*)?", re.ASCII)
 """A version such as `v1.36.1`. The `v` is optional, because the webhooks of Cluster API and its providers add it."""
 _VERSION_WITHOUT_PATCH = re.compile(r"v?\d{1,9}\.\d{1,9}", re.ASCII)
+_FULL_VERSION_PARTS = 3  # major, minor and patch
+_MAX_VERSION_CHARS = 99
+MAX_QUOTED_VERSION_CHARS = 40
 MIN_KUBERNETES_IN_NAMES = (1, 20)
 """In an image's name, a lower number is not taken for a Kubernetes version: it may be that of Talos."""
 
@@ -37,11 +42,12 @@ def version_format(successor: Successor) -> Iterator[RuleFinding]:
     """Report a version that is not vX.Y.Z. Text that does not begin like a version is taken for a placeholder."""
     version = successor.version.text()
     looks_like_version = re.match(r"[vV]?\d", version) and "${" not in version
-    is_final = successor.pool.keeps_a_variable(version) or looks_like_version
-    if not is_final or _FULL_VERSION.fullmatch(version):
+    if not looks_like_version and not successor.pool.keeps_a_variable(version):
+        return  # a placeholder, which is replaced before the pool is applied
+    if _FULL_VERSION.fullmatch(version):
         return
 
-    text = f"version is {version[:40]!r}, expected vX.Y.Z such as v1.36.1"
+    text = f"version is {version[:MAX_QUOTED_VERSION_CHARS]!r}, expected vX.Y.Z such as v1.36.1"
     # Talos uses the version as an image tag, so vX.Y fails there. Other workers may run with it. `verify` has a
     # separate rule for the API server's rejection of such a version when it is newly set.
     may_omit_patch = not successor.is_control_plane and not successor.uses_talos
@@ -57,27 +63,32 @@ def minor_skip(successor: Successor) -> Iterator[RuleFinding]:
     if successor.is_control_plane and successor.before_change is None:
         text = "whether the version is a supported step from the running one; run capi-rollout plan"
         yield RuleFinding(RuleLevel.NOT_CHECKED, successor.pool, successor.version, text, topic="the version step")
-    elif text := _step_violation(successor, "minor-skip"):
+    elif text := _describe_violation(successor, "minor-skip"):
         yield RuleFinding(RuleLevel.ERROR, successor.pool, successor.version, text)
 
 
 def downgrade(successor: Successor) -> Iterator[RuleFinding]:
     """Report a downgrade of a control plane. One minor version only warns, as it may revert an unfinished upgrade."""
-    text = _step_violation(successor, "downgrade")
+    text = _describe_violation(successor, "downgrade")
     if successor.before_change is None or not text:
         return
 
-    old = parse_minor_version(successor.before_change.version.text())
-    new = parse_minor_version(successor.version.text())
-    is_one_minor_back = old is not None and new == (old[0], old[1] - 1)
-    if is_one_minor_back:
+    if _is_one_minor_back(successor.before_change.version.text(), successor.version.text()):
         text += ". If this reverts an unfinished upgrade, a run accepts it. `plan --context` tells whether it does"
         yield RuleFinding(RuleLevel.WARNING, successor.pool, successor.version, text)
     else:
         yield RuleFinding(RuleLevel.ERROR, successor.pool, successor.version, text)
 
 
-def _step_violation(successor: Successor, rule: str) -> str:
+def _is_one_minor_back(old: str, new: str) -> bool:
+    old_version = parse_minor_version(old)
+    if old_version is None:
+        return False
+    major, minor = old_version
+    return parse_minor_version(new) == (major, minor - 1)
+
+
+def _describe_violation(successor: Successor, rule: str) -> str:
     """Return the cause and the fix if a control plane's change of version breaks `rule`, or an empty string."""
     if not successor.is_control_plane or successor.before_change is None:
         return ""
@@ -90,14 +101,18 @@ def _step_violation(successor: Successor, rule: str) -> str:
     if violation is None:
         return ""
     broken_rule, cause, fix = violation
-    return sentences.format_with_fix(cause, [safe_remedy(fix)]) if broken_rule == rule else ""
+    if broken_rule != rule:
+        return ""
+    return sentences.format_with_fix(cause, [safe_remedy(fix)])
 
 
 def worker_skew(successor: Successor) -> Iterator[RuleFinding]:
     """Report workers whose version Cluster API would refuse under the version of their control plane."""
     control_plane = successor.control_plane
+    if control_plane is None:
+        return
     version = successor.version.text()
-    if not (control_plane and _is_parsable(version) and _is_parsable(control_plane.version.text())):
+    if not _is_parsable(version) or not _is_parsable(control_plane.version.text()):
         return
 
     workers = replace(
@@ -115,7 +130,9 @@ def worker_skew(successor: Successor) -> Iterator[RuleFinding]:
 def image_of_another_version(successor: Successor) -> Iterator[RuleFinding]:
     """Warn if the OS image seems to be named after another Kubernetes version than the pool's."""
     pool_version = parse_version_numbers(successor.version.text())
-    if not pool_version or successor.uses_talos or successor.infrastructure is None:  # Talos pulls its kubelet
+    if not pool_version or successor.infrastructure is None:
+        return
+    if successor.uses_talos:  # Talos pulls its kubelet, so the OS image contains none
         return
 
     for field, node, versions in find_image_versions(successor.infrastructure):
@@ -132,13 +149,14 @@ def image_of_another_version(successor: Successor) -> Iterator[RuleFinding]:
 def pinned_component(successor: Successor) -> Iterator[RuleFinding]:
     """Warn if a Talos patch pins the kubelet or another component to a version other than the pool's."""
     pool_version = parse_version_numbers(successor.version.text())
-    if len(pool_version) != 3:
+    if len(pool_version) != _FULL_VERSION_PARTS:
         return
 
     for required in kubernetes_images(successor):
         tag = image_tag(required.image)
-        pinned = parse_version_numbers(tag)
-        if required.is_explicit and len(pinned) == 3 and pinned != pool_version:
+        pinned_version = parse_version_numbers(tag)
+        is_pinned = required.is_explicit and len(pinned_version) == _FULL_VERSION_PARTS
+        if is_pinned and pinned_version != pool_version:
             text = (
                 f"the {required.role} is pinned to {tag}, so version {successor.version.text()} of "
                 f"{successor.pool} does not change it; change its tag too, or remove it from the patch"
@@ -147,7 +165,7 @@ def pinned_component(successor: Successor) -> Iterator[RuleFinding]:
 
 
 def _is_parsable(version: str) -> bool:
-    return len(version) < 100 and parse_minor_version(version) is not None
+    return len(version) <= _MAX_VERSION_CHARS and parse_minor_version(version) is not None
 
 
 def parse_version_numbers(version: str) -> tuple[int, ...]:

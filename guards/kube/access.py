@@ -78,7 +78,9 @@ TALOS_PROVIDER_NAME = "cabpt-controller-manager"
 ENDPOINT_SLICE = Kind("EndpointSlice", "discovery.k8s.io", "endpointslices", ("v1",))
 ROLLOUT_PERMIT = Kind("RolloutPermit", GATE_GROUP, "rolloutpermits", ("v1alpha1",))
 
-INFRA_GROUP_PATTERN = re.compile(r"(?=.{1,253}\Z)infrastructure(\.[a-z0-9]([-a-z0-9]{0,61}[a-z0-9])?)+")
+# An API group is a DNS name: at most 253 characters, in labels of at most 63.
+_DNS_LABEL = r"[a-z0-9]([-a-z0-9]{0,61}[a-z0-9])?"
+INFRA_GROUP_PATTERN = re.compile(rf"(?=.{{1,253}}\Z)infrastructure(\.{_DNS_LABEL})+")
 """The pattern of infrastructure providers' API groups, which by Cluster API's convention start with `infrastructure.`.
 
 No built-in Kubernetes group matches, so naming an infrastructure kind can never grant access to Secrets, Deployments or
@@ -150,6 +152,11 @@ def rules_for(kinds: tuple[Kind, ...], verbs: tuple[str, ...]) -> tuple[RbacRule
     return tuple(RbacRule(group, tuple(resources), verbs) for group, resources in plurals.items())
 
 
+def select_read_only_rules(rules: tuple[RbacRule, ...]) -> tuple[RbacRule, ...]:
+    """Return those of the rules that allow only reading."""
+    return tuple(rule for rule in rules if set(rule.verbs).issubset(READ_VERBS))
+
+
 @cache
 def cluster_rules(
     infrastructure_machines: tuple[tuple[str, str], ...],
@@ -163,7 +170,7 @@ def cluster_rules(
 
     `infrastructure_machines` holds the (API group, plural) of each infrastructure machine kind in the config file.
     `leases` names the Clusters' Leases. `permits` names the RolloutPermits of the Clusters in enforce mode. `providers`
-    holds the Clusters' control-plane and bootstrap kinds.
+    holds the Clusters' control-plane and bootstrap kinds. `remediator` adds the permission to delete Machines.
     """
     capi_kinds = (CLUSTER, MACHINE, MACHINE_SET, MACHINE_DEPLOYMENT, MACHINE_HEALTH_CHECK)
     rules = [
@@ -183,10 +190,13 @@ def cluster_rules(
 
 
 _GET_WORKFLOWS = RbacRule(ARGO_GROUP, (WORKFLOW.plural,), ("get",))
-_WRITE_TASK_RESULTS = RbacRule(ARGO_GROUP, ("workflowtaskresults",), ("create", "patch"))
+_WRITE_TASK_RESULTS = RbacRule(ARGO_GROUP, (TASK_RESULT.plural,), ("create", "patch"))
 """The RBAC rule that every Workflow pod needs: Argo's executor reports through WorkflowTaskResults."""
 
-RUN_RULES = (replace(_WRITE_TASK_RESULTS, verbs=(*_WRITE_TASK_RESULTS.verbs, "get", "update")), _GET_WORKFLOWS)
+RUN_RULES = (
+    RbacRule(ARGO_GROUP, (TASK_RESULT.plural,), ("create", "patch", "get", "update")),
+    _GET_WORKFLOWS,
+)
 """The RBAC rules that the steps need in their Workflow's namespace: to write task results and read the Workflow."""
 
 POD_EVENT_RULES = (RbacRule(EVENTS_GROUP, (EVENT.plural,), ("list",)),)
@@ -194,11 +204,6 @@ POD_EVENT_RULES = (RbacRule(EVENTS_GROUP, (EVENT.plural,), ("list",)),)
 
 DRILL_RULES = (_WRITE_TASK_RESULTS, _GET_WORKFLOWS, *POD_EVENT_RULES)
 """The RBAC rules that a drill's own pods need in their Workflow's namespace."""
-
-
-def select_read_only_rules(rules: tuple[RbacRule, ...]) -> tuple[RbacRule, ...]:
-    """Return those of the rules that allow only reading."""
-    return tuple(rule for rule in rules if set(rule.verbs) <= set(READ_VERBS))
 
 
 HOOK_RULES = (_WRITE_TASK_RESULTS,)
@@ -247,7 +252,10 @@ def backstop_rules(
     rules = list(BACKSTOP_RULES)
     for rule in rules_for(providers, BACKSTOP_VERBS):
         # The backstop never watches, but a poll reads infrastructure machines only if it has all three read verbs.
-        rules.append(replace(rule, verbs=READ_VERBS) if INFRA_GROUP_PATTERN.fullmatch(rule.group) else rule)
+        if INFRA_GROUP_PATTERN.fullmatch(rule.group):
+            rules.append(replace(rule, verbs=READ_VERBS))
+        else:
+            rules.append(rule)
     rules.append(RbacRule(COORDINATION_GROUP, (LEASE.plural,), LEASE_NAMED_VERBS, leases))
     if permits:
         rules.append(RbacRule(GATE_GROUP, (ROLLOUT_PERMIT.plural,), ("get",), names=permits))

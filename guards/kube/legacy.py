@@ -19,8 +19,12 @@ from guards.shared.remedies import Risk
 from guards.shared.rules import RuleId
 from guards.shared.text import split_clauses
 
-_PAUSE_COMMANDS = re.compile(r"\.? Brake: (?:(.+?) \(release with (?:.+?\)\.|.*$)|.*$)")
-"""The end of a status message that lists the commands which pause the rollout. It may be truncated."""
+_PAUSE_COMMANDS = re.compile(
+    r"\.? Brake: (?:"
+    r"(?P<commands>.+?) \(release with (?:.+?\)\.|.*$)"  # complete commands; the parenthesis may be truncated
+    r"|.*$)"  # truncated commands
+)
+"""The commands that pause the rollout, in a status message: `. Brake: COMMAND; COMMAND (release with ...).`"""
 FINDING_LINE = re.compile(r"\s*(?P<text>.*) \[(?P<rule>[\w-]+)\]")
 """A finding followed by the ID of its rule: `TEXT [RULE]`."""
 _CAUSE_WITH_RULE = re.compile(r"(.+?) \[([\w-]+)\](?:; |\.?$)")
@@ -36,12 +40,16 @@ def split_commands(message: str) -> tuple[str, tuple[str, ...]]:
     Truncated commands are dropped. This is not only for old releases: the current release also uses it to parse Argo's
     message for a step that left no outputs.
     """
-    brake = _PAUSE_COMMANDS.search(message)
-    # Keep a full stop if another sentence follows.
-    reason = _PAUSE_COMMANDS.sub(lambda match: "." if message.startswith(" ", match.end()) else "", message)
-    if brake is None or not brake[1]:
+
+    def closing_punctuation(match: re.Match[str]) -> str:
+        another_sentence_follows = message.startswith(" ", match.end())
+        return "." if another_sentence_follows else ""
+
+    reason = _PAUSE_COMMANDS.sub(closing_punctuation, message)
+    pause = _PAUSE_COMMANDS.search(message)
+    if pause is None or not pause["commands"]:
         return reason, ()
-    return reason, tuple(brake[1].split("; "))
+    return reason, tuple(pause["commands"].split("; "))
 
 
 def convert_last_run(last: LastRun, stored: dict[str, Any]) -> LastRun:
@@ -69,8 +77,11 @@ def recover_causes(result: Result) -> Result:
     """
     label = Decision.REFUSED.value if result.sentence.startswith("refused: ") else ""
     message = result.sentence.removeprefix("refused: ")
-    cited = _CAUSE_WITH_RULE.findall(message) if result.exit is Exit.REFUSED else []
-    causes = [_parse_finding(text, rule) for text, rule in cited if rule != "override"]
+    causes = []
+    if result.exit is Exit.REFUSED:
+        for text, rule in _CAUSE_WITH_RULE.findall(message):
+            if rule != "override":  # that rule only warns, so it has not caused the refusal
+                causes.append(_parse_finding(text, rule))
     if not causes:
         causes = [_parse_finding(message, rule="")]
     return replace(result, causes=tuple(causes), label=label)
@@ -82,17 +93,20 @@ def _parse_finding(text: str, rule: str) -> Finding:
     For an unmet precondition, the finding's `key` is the waiver that the advice names. Any other finding gets a `gist`,
     or short form, from the first clause.
     """
-    first, *rest = split_clauses(text.removesuffix(".")) or [""]
-    before_advice = takewhile(lambda clause: not _ADVICE.match(clause), rest)
-    cause = Finding(cast("RuleId", rule), "; ".join([first, *before_advice]))
+    clauses = split_clauses(text.removesuffix(".")) or [""]
+    first_clause, *later_clauses = clauses
+    before_advice = takewhile(lambda clause: not _ADVICE.match(clause), later_clauses)
+    cause_text = "; ".join([first_clause, *before_advice])
+    cause = Finding(cast("RuleId", rule), cause_text)
 
     if waiver := _WAIVER.search(text):
         return replace(cause, key=waiver[1])
-    if rule == "hook" and " stays open" in text:
-        return replace(cause, gist=first, key=Phase.AFTER_MACHINE.value)
+    if rule == "hook" and " stays open" in text:  # a failed afterMachine hook leaves its replacement open
+        return replace(cause, gist=first_clause, key=Phase.AFTER_MACHINE.value)
     if rule:
-        return replace(cause, gist=first)
-    return replace(cause, gist=first.partition(", waiting for ")[0])
+        return replace(cause, gist=first_clause)
+    gist, _, _ = first_clause.partition(", waiting for ")
+    return replace(cause, gist=gist)
 
 
 def parse_cited_rule(reason: str) -> str:
@@ -120,9 +134,14 @@ def _convert_wait(stored: Any) -> Any:
     """Convert the `command` of a stored wait to a remedy. Return a wait without a command unchanged."""
     if not isinstance(stored, dict) or not stored.get("command"):
         return stored
-    if stored.get("rule") == "deadlock":  # the CLI lists the current remedies
-        return {**stored, "reason": str(stored.get("reason")).partition("; next: ")[0]}
-    remedy = {"text": "override the gate, which may destroy data", "loss": Risk.DATA}
+    if stored.get("rule") == "deadlock":
+        # Drop the stored advice, because the CLI lists the current remedies for a deadlock.
+        reason, _, _ = str(stored.get("reason")).partition("; next: ")
+        return {**stored, "reason": reason}
+
     if stored.get("rule") in ("approval", "suspended"):
         remedy = {"text": "let the run continue", "loss": Risk.NOTHING}
-    return {**stored, "remedies": [{**remedy, "command": stored["command"]}]}
+    else:
+        remedy = {"text": "override the gate, which may destroy data", "loss": Risk.DATA}
+    remedy["command"] = stored["command"]
+    return {**stored, "remedies": [remedy]}

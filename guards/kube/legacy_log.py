@@ -36,6 +36,7 @@ _COUNTS_LINE = re.compile(
 _UNSEEN_LINE = re.compile(r"\s*(?:control-plane|workers|cluster): cannot be seen, not counted as down: (.*) \[G4\]")
 _OUTDATED = re.compile(r"\d+ outdated \(([^()]*)\)")
 _MACHINE_AND_REASON = re.compile(r"(?:\(|, )([a-z0-9.-]+): ([^,()]+)")
+"""One entry of a list such as `(w-4: no node yet, w-5: waiting for infrastructure)`."""
 _EXIT_LINE = re.compile(r"exit (?P<code>\d+): (?P<message>.*)")
 _TRUNCATION_SUFFIX = re.compile(r" and \d+ more$")
 _PROVISIONING = ("waiting for infrastructure", "no node yet")
@@ -44,7 +45,7 @@ _PROVISIONING = ("waiting for infrastructure", "no node yet")
 def events_from_log(lines: Sequence[tuple[datetime | None, str]], started_at: datetime) -> tuple[list[Event], int]:
     """Convert the log lines of an older release's run to events, and count the replaced machines.
 
-    A line without a time marks a gap.
+    A line without a time marks a gap, where lines were dropped from the log.
     """
     machines = _MachineTracker.from_log([text for _, text in lines])
     at = started_at
@@ -63,8 +64,7 @@ def events_from_log(lines: Sequence[tuple[datetime | None, str]], started_at: da
             if finding := FINDING_LINE.fullmatch(text):
                 history.append(FindingReported(at, finding["rule"], finding["text"]))
 
-    replaced = sum(min(len(names), machines.replicas[scope]) for scope, names in machines.replaced.items())
-    return history, replaced
+    return history, machines.count_replaced()
 
 
 @dataclass
@@ -72,11 +72,9 @@ class _MachineTracker:
     """Infers machine states from log lines, which name only the machines that are deleting or not Ready."""
 
     scopes: set[str]
+    """The scopes whose lines of counts are read: `control-plane` and `workers`, or `cluster` for both together."""
     scopes_with_deletions: set[str]
-    """The parts of the cluster in which the log shows a machine being deleted.
-
-    A part is the control plane, the workers or the whole cluster.
-    """
+    """The scopes in which the log shows a machine being deleted."""
     old_machines: set[str]
     """The machines that some line lists as outdated or deleting, and that therefore are not successors."""
     new_machines: set[str]
@@ -123,27 +121,37 @@ class _MachineTracker:
             for name, reason in _MACHINE_AND_REASON.findall(line):
                 yield MachineWaiting(at, name, reason.strip())
 
+    def count_replaced(self) -> int:
+        """Return how many new machines have become Ready, counting at most a scope's number of replicas."""
+        total = 0
+        for scope, names in self.replaced.items():
+            total += min(len(names), self.replicas[scope])
+        return total
+
     def _apply_counts(self, at: datetime, counts: re.Match[str]) -> Iterator[Event]:
         """Yield the changes of state that a line of counts implies."""
         scope = counts["scope"]
         after_gap = scope not in self.available  # it is the scope's first line, or the first after a gap
         before = dict(self.states.setdefault(scope, {}))
-        after = _certain_states(before, counts)
-        after |= self._inferred_states(before, after, counts, after_gap=after_gap)
+        after = _read_known_states(before, counts)
+        after |= self._infer_states(before, after, counts, after_gap=after_gap)
         self.available[scope] = int(counts["available"])
         self.replicas[scope] = int(counts["replicas"])
 
         listed = {*_parse_names(counts["deleting"]), *_parse_names(counts["down"])}
         for name, state in after.items():
-            if after_gap and state is MachineState.ABSENT:  # its replica may have been refilled during the gap
+            has_changed = state is not before.get(name)
+            needs_restating = after_gap and name in listed
+            if after_gap and state is MachineState.ABSENT:
+                # No event, because a successor may have taken the machine's place during the gap.
                 self.states[scope][name] = state
-            elif state is not before.get(name) or (after_gap and name in listed):
+            elif has_changed or needs_restating:
                 yield self._set_state(at, scope, name, state)
 
-    def _inferred_states(
+    def _infer_states(
         self,
         before: dict[str, MachineState],
-        certain: dict[str, MachineState],
+        known_states: dict[str, MachineState],
         counts: re.Match[str],
         *,
         after_gap: bool,
@@ -156,15 +164,14 @@ class _MachineTracker:
         scope = counts["scope"]
         unexplained_losses = 0
         if not after_gap:
-            ready_before = sum(before.get(name, MachineState.READY) is MachineState.READY for name in certain)
-            ready_after = sum(state is MachineState.READY for state in certain.values())
-            unexplained_losses = self.available[scope] + ready_after - ready_before - int(counts["available"])
+            expected_available = self.available[scope] + _ready_count_change(before, known_states)
+            unexplained_losses = expected_available - int(counts["available"])
         # Without an earlier count to compare with, only a deletion in this scope suggests a new machine.
         may_be_new = not after_gap or scope in self.scopes_with_deletions
 
         inferred = {}
         for name in dict.fromkeys(_parse_names(counts["down"])):
-            if name in certain:
+            if name in known_states:
                 continue
             looks_new = may_be_new and unexplained_losses <= 0 and name not in self.old_machines
             if name in self.new_machines or looks_new:
@@ -176,13 +183,22 @@ class _MachineTracker:
 
     def _set_state(self, at: datetime, scope: str, name: str, state: MachineState) -> MachineChanged:
         """Record a machine's new state, and return the event for it."""
-        if (self.states[scope].get(name), state) == (MachineState.STARTING, MachineState.READY):
+        was_starting = self.states[scope].get(name) is MachineState.STARTING
+        if was_starting and state is MachineState.READY:
             self.replaced.setdefault(scope, set()).add(name)
         self.states[scope][name] = state
         return MachineChanged(at, name, state, scope)
 
 
-def _certain_states(before: dict[str, MachineState], counts: re.Match[str]) -> dict[str, MachineState]:
+def _ready_count_change(before: dict[str, MachineState], after: dict[str, MachineState]) -> int:
+    """Return how many more of the machines in `after` are Ready than before. Negative if fewer are."""
+    # A machine that no earlier line has named was Ready.
+    old_states = [before.get(name, MachineState.READY) for name in after]
+    new_states = list(after.values())
+    return new_states.count(MachineState.READY) - old_states.count(MachineState.READY)
+
+
+def _read_known_states(before: dict[str, MachineState], counts: re.Match[str]) -> dict[str, MachineState]:
     """Return the states of the machines that are deleting, or that an earlier line has named."""
     deleting = _parse_names(counts["deleting"])
     down = _parse_names(counts["down"])
@@ -204,4 +220,6 @@ def _certain_states(before: dict[str, MachineState], counts: re.Match[str]) -> d
 
 def _parse_names(listed: str) -> list[str]:
     """Parse a list of names from a log line, such as `none` or `w-1, w-2 and 3 more`."""
-    return [] if listed == "none" else _TRUNCATION_SUFFIX.sub("", listed).split(", ")
+    if listed == "none":
+        return []
+    return _TRUNCATION_SUFFIX.sub("", listed).split(", ")

@@ -32,29 +32,32 @@ from guards.kube.fields import (
 from guards.kube.ports import Object
 
 
-def parse_records(item: Object) -> Records:
+def parse_records(rollout_permit: Object) -> Records:
     """Parse the machine replacement records in a RolloutPermit's status. Raises Malformed."""
-    entries = get_dict(item, "status", "replacements")
-    roster = get_dict(item, "status", "roster")
+    entries = get_dict(rollout_permit, "status", "replacements")
+    roster = get_dict(rollout_permit, "status", "roster")
     return Records(
-        replacements=tuple(_parse_replacement(item, name, get_dict(entries, name)) for name in entries),
+        replacements=tuple(_parse_replacement(rollout_permit, name, get_dict(entries, name)) for name in entries),
         roster={pool: frozenset(get_str(roster, pool).split()) for pool in roster},
-        cluster_uid=get_str(item, "status", "clusterUID"),
+        cluster_uid=get_str(rollout_permit, "status", "clusterUID"),
     )
 
 
-def _parse_replacement(item: Object, name: str, entry: Object) -> Replacement:
-    """Parse one entry of `status.replacements`. `item` is the RolloutPermit, which an error message names."""
+def _parse_replacement(rollout_permit: Object, name: str, entry: Object) -> Replacement:
+    """Parse one entry of `status.replacements`. The RolloutPermit is only named in errors."""
     opened_at = get_time(entry, "openedAt")
     cause = get_str(entry, "cause")
     if opened_at is None:
-        raise Malformed(f"{describe_object(item)}: status.replacements.{name} has no openedAt")
+        raise Malformed(f"{describe_object(rollout_permit)}: status.replacements.{name} has no openedAt")
+
+    if cause not in set(Cause):  # a missing or unknown cause is treated like a removal that no run observed
+        cause = Cause.INFERRED
 
     permitted = get_dict(entry, "permitted")
     return Replacement(
         name=name,
         pool=require_str(entry, "pool"),
-        cause=Cause(cause) if cause in set(Cause) else Cause.INFERRED,
+        cause=Cause(cause),
         opened_at=opened_at,
         departed=get_str(entry, "departed"),
         departed_at=get_time(entry, "departedAt"),

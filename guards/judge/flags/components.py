@@ -21,6 +21,9 @@ _DOCUMENT_KINDS = {
     KUBELET: "KubeletConfig",
 }
 """The documents that configure the components from Talos 1.14 on."""
+_MAIN_KIND, _ = MAIN_DOCUMENT
+_KUBERNETES_2 = (2, 0)
+"""There is no Kubernetes 2, so such a tag follows the image's own numbering."""
 
 
 @dataclass(frozen=True, slots=True, repr=False)
@@ -30,6 +33,7 @@ class Setting:
     name: str
     value: YamlNode
     part: ConfigObject
+    """The object that contains the setting."""
     field: str
     """The path of the setting in its object, for messages."""
 
@@ -96,13 +100,12 @@ def _talos_component(
 ) -> Component:
     """Collect a component's settings from its `section` of the main Talos document, and from its own document."""
     rendering = render_config(successor)
-    main_kind, _ = MAIN_DOCUMENT
-    flags = list(_talos_settings(rendering, main_kind, *section, "extraArgs"))
+    flags = list(_talos_settings(rendering, _MAIN_KIND, *section, "extraArgs"))
     flags += _talos_settings(rendering, _DOCUMENT_KINDS[name], "extraArgs")
 
     gates: list[Setting] = []
     if name == KUBELET:
-        gates += _talos_settings(rendering, main_kind, *section, "extraConfig", "featureGates")
+        gates += _talos_settings(rendering, _MAIN_KIND, *section, "extraConfig", "featureGates")
         gates += _talos_settings(rendering, _DOCUMENT_KINDS[name], "config", "featureGates")
 
     version = _image_version(successor, name)  # the image decides what runs, and a patch may pin it
@@ -121,7 +124,10 @@ def _talos_settings(rendering: Rendering, kind: str, *path: str) -> Iterator[Set
     if document is None:
         return
 
-    field = ".".join((kind, *path) if kind else path)
+    field = ".".join(path)
+    if kind != _MAIN_KIND:
+        field = f"{kind}.{field}"
+
     for name, node in document.entries(*path).items():
         values = node.items() if isinstance(node.value, list) else [node]  # a list repeats the flag
         for value in values:
@@ -137,10 +143,13 @@ def _image_version(successor: Successor, name: str) -> MinorVersion | None:
     if name not in images:
         return None
     version = parse_minor_version(image_tag(images[name].image))
-    return version if version and MIN_KUBERNETES_IN_NAMES <= version < (2, 0) else None
+    if version and MIN_KUBERNETES_IN_NAMES <= version < _KUBERNETES_2:
+        return version
+    return None
 
 
 def _is_disabled(rendering: Rendering, name: str) -> bool:
+    """Return whether a patch turns the component off. `text` spells a YAML boolean as Python does."""
     if rendering.main.text("machine", "controlPlane", _CONTROL_PLANE_KEYS[name], "disabled") == "True":
         return True
     document = rendering.documents.get((_DOCUMENT_KINDS[name], UNNAMED))

@@ -8,6 +8,7 @@ so messages quote only names that Kubernetes itself defines or reserves.
 import re
 from collections.abc import Iterator
 from dataclasses import replace
+from typing import NamedTuple
 
 from guards.judge.findings import RuleFinding, RuleLevel
 from guards.judge.flags import table
@@ -24,8 +25,19 @@ _BOOLEANS = {
 """The spellings that the components accept for the value of a feature gate."""
 _PLUGIN_LISTS = ("enable-admission-plugins", "disable-admission-plugins")
 
-Fault = tuple[Setting, str]
-"""A setting that stops a component, and how to describe it."""
+
+class Fault(NamedTuple):
+    """A setting that keeps a component from starting."""
+
+    setting: Setting
+    description: str
+    """Completes "does not start with ...", as in "the removed flag log-dir"."""
+
+
+class _FeatureGate(NamedTuple):
+    setting: Setting
+    is_enabled: bool | None
+    """None if the value is not a boolean."""
 
 
 def removed_flag(successor: Successor) -> Iterator[RuleFinding]:
@@ -59,8 +71,9 @@ def _make_finding(component: Component, setting: Setting, description: str) -> R
 
 def _removed_flags(component: Component) -> Iterator[Fault]:
     for flag in component.flags:
-        if _is_in_effect(table.REMOVED_FLAGS[component.name].get(flag.name), component.version):
-            yield flag, f"the removed flag {flag.name}"
+        removed_since = table.REMOVED_FLAGS[component.name].get(flag.name)
+        if _is_in_effect(removed_since, component.version):
+            yield Fault(flag, f"the removed flag {flag.name}")
 
 
 def _removed_plugins(component: Component) -> Iterator[Fault]:
@@ -68,7 +81,7 @@ def _removed_plugins(component: Component) -> Iterator[Fault]:
         return
     for flag, plugin in _split_flag_values(component, *_PLUGIN_LISTS):
         if _is_in_effect(table.REMOVED_PLUGINS.get(plugin), component.version):
-            yield replace(flag, name=plugin), f"the removed admission plugin {plugin} in {flag.name}"
+            yield Fault(replace(flag, name=plugin), f"the removed admission plugin {plugin} in {flag.name}")
 
 
 def _reserved_labels(component: Component) -> Iterator[Fault]:
@@ -77,37 +90,51 @@ def _reserved_labels(component: Component) -> Iterator[Fault]:
     for flag, entry in _split_flag_values(component, "node-labels"):
         key = entry.partition("=")[0].strip()
         if is_forbidden_label(key):
-            yield flag, f"the reserved label {key} in node-labels"
+            yield Fault(flag, f"the reserved label {key} in node-labels")
 
 
 def _refused_gates(component: Component) -> Iterator[Fault]:
     """Yield the feature gates that were removed, or that are set against the value to which they are locked."""
     emulated_version = _emulated_version(component)
-    for name, (gate, value) in _effective_gates(component).items():
-        locked_since, locked_value = table.LOCKED_GATES.get(name, (None, None))
-        contradicts_lock = value not in (None, locked_value)
+    for name, gate in _effective_gates(component).items():
         if _is_in_effect(table.REMOVED_GATES.get(name), component.version):
-            yield gate, f"the removed feature gate {name}"
-        elif contradicts_lock and emulated_version and _is_in_effect(locked_since, emulated_version):
-            setting = f"{name}={str(value).lower()}"
-            yield gate, f"{setting}, because that feature gate is locked to {str(locked_value).lower()}"
+            yield Fault(gate.setting, f"the removed feature gate {name}")
+        elif emulated_version and _contradicts_lock(gate, emulated_version):
+            value = str(gate.is_enabled).lower()
+            locked_value = str(not gate.is_enabled).lower()
+            yield Fault(gate.setting, f"{name}={value}, because that feature gate is locked to {locked_value}")
 
 
-def _effective_gates(component: Component) -> dict[str, tuple[Setting, bool | None]]:
+def _contradicts_lock(gate: _FeatureGate, version: MinorVersion) -> bool:
+    lock = table.LOCKED_GATES.get(gate.setting.name)
+    if lock is None or gate.is_enabled is None:
+        return False
+    locked_since, locked_value = lock
+    return _is_in_effect(locked_since, version) and gate.is_enabled != locked_value
+
+
+def _effective_gates(component: Component) -> dict[str, _FeatureGate]:
     """Return each feature gate with the value that counts: a flag overrides earlier flags and the kubelet's file."""
-    gates = {gate.name: (gate, _BOOLEANS.get(gate.value.text())) for gate in component.file_gates}
+    gates = {}
+    for setting in component.file_gates:
+        gates[setting.name] = _FeatureGate(setting, _BOOLEANS.get(setting.value.text()))
     for flag, entry in _split_flag_values(component, "feature-gates"):
         key, _, value = entry.partition("=")
         name = re.sub(r"^(kube)?\s*:", "", key).strip()  # `kube:Name` means the same as `Name`
-        gates[name] = (replace(flag, name=name), _BOOLEANS.get(value.strip()))
+        gates[name] = _FeatureGate(replace(flag, name=name), _BOOLEANS.get(value.strip()))
     return gates
 
 
 def _emulated_version(component: Component) -> MinorVersion | None:
-    """Return the version whose locks apply; None if it is unknown. Emulation brings no removed flag or gate back."""
+    """Return the version whose locks apply, or None if it is unknown.
+
+    With `--emulated-version`, a component behaves like an older release. That unlocks the feature gates which were
+    locked since, but brings no removed flag or gate back.
+    """
     oldest = component.version
     for _, entry in _split_flag_values(component, "emulated-version"):
-        version = parse_minor_version(entry.rpartition("=")[2].strip())
+        _, _, number = entry.rpartition("=")  # `1.33` or `kube=1.33`
+        version = parse_minor_version(number.strip())
         if version is None:
             return None
         oldest = min(oldest, version)

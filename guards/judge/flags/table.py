@@ -16,8 +16,8 @@ SCHEDULER = "kube-scheduler"
 KUBELET = "kubelet"
 
 
-def _since(names_by_minor: dict[int, str]) -> dict[str, MinorVersion]:
-    """Return the version under which each name of a table is listed."""
+def _index_by_name(names_by_minor: dict[int, str]) -> dict[str, MinorVersion]:
+    """Turn a table such as `{24: "a b"}` into `{"a": (1, 24), "b": (1, 24)}`."""
     versions = {}
     for number, names in names_by_minor.items():
         for name in names.split():
@@ -25,7 +25,7 @@ def _since(names_by_minor: dict[int, str]) -> dict[str, MinorVersion]:
     return versions
 
 
-_FLAGS = {
+_REMOVED_FLAGS_BY_MINOR = {
     API_SERVER: {
         24: "experimental-logging-sanitization",
         25: "service-account-api-audiences",
@@ -85,7 +85,7 @@ _FLAGS = {
         ),
     },
 }
-_GATES = {
+_REMOVED_GATES_BY_MINOR = {
     25: (
         "CSIServiceAccountToken CSIVolumeFSGroupPolicy ConfigurableFSGroupPolicy EndpointSlice EndpointSliceNodeName "
         "EndpointSliceProxying GenericEphemeralVolume IngressClassNamespacedParams PodDisruptionBudget SelectorIndex "
@@ -236,19 +236,19 @@ _LOCKED_OFF = {
     36: "GitRepoVolumeDriver SeparateCacheWatchRPC",
     37: "DeclarativeValidationTakeover",
 }
-_PLUGINS = {
+_REMOVED_PLUGINS_BY_MINOR = {
     25: "PodSecurityPolicy",
     30: "SecurityContextDeny",
     31: "PersistentVolumeLabel",
     37: "PodGroupWorkloadExists",
 }
 
-REMOVED_FLAGS = {component: _since(names) for component, names in _FLAGS.items()}
-REMOVED_GATES = _since(_GATES)
+REMOVED_FLAGS = {component: _index_by_name(names) for component, names in _REMOVED_FLAGS_BY_MINOR.items()}
+REMOVED_GATES = _index_by_name(_REMOVED_GATES_BY_MINOR)
 """The gates that none of the four components knows any more."""
 LOCKED_GATES = {
-    **{name: (since, True) for name, since in _since(_LOCKED_ON).items()},
-    **{name: (since, False) for name, since in _since(_LOCKED_OFF).items()},
+    **{name: (since, True) for name, since in _index_by_name(_LOCKED_ON).items()},
+    **{name: (since, False) for name, since in _index_by_name(_LOCKED_OFF).items()},
 }
 """The version from which a gate accepts only one value, and that value."""
-REMOVED_PLUGINS = _since(_PLUGINS)
+REMOVED_PLUGINS = _index_by_name(_REMOVED_PLUGINS_BY_MINOR)

@@ -2,6 +2,7 @@
 
 A Talos configuration has a *main document*, with the sections `machine` and `cluster`. Newer versions move settings
 from there into further YAML documents, each with a `kind`. Each check is named after the fault that it reports.
+A rendering's `contract` is the Talos version that the configuration is generated for.
 """
 
 import posixpath
@@ -43,12 +44,16 @@ _SUPERSEDED_FIELDS = {
 }
 """Paths in the main document, each with the kind that replaces it. Talos rejects a configuration that has both."""
 _RETIRED_INSTALLER = re.compile(r"ghcr\.io/siderolabs/installer:(v\d.*)")
+_INSTALLER_RETIRED_SINCE = (1, 14)
+_PLAUSIBLE_KIND = re.compile(r"[A-Z][A-Za-z0-9]{0,39}Config")
 _FIX = "correct it in git"
 
 
 def unusable_spec(successor: Successor, rendering: Rendering) -> Iterator[RuleFinding]:
     """Report the fields, apart from the patches' contents, that the bootstrap provider or Sidero would reject."""
-    for part in filter(None, (successor.talos_config, successor.server_class, rendering.server)):
+    for part in (successor.talos_config, successor.server_class, rendering.server):
+        if part is None:
+            continue
         for key in PATCH_LISTS:
             node = part.spec.at(key)
             if node and not isinstance(node.value, list):
@@ -61,8 +66,9 @@ def _check_talos_config(config: ConfigObject, *, live: bool) -> Iterator[RuleFin
     """Report an invalid `generateType` or `hostname.source`, and missing `data`."""
 
     def is_invalid(node: YamlNode, allowed: tuple[str, ...]) -> bool:
-        is_final = live or not config.placeholder.search(node.text())
-        return is_final and node.text() not in allowed
+        if not live and config.placeholder.search(node.text()):
+            return False  # the value is filled in when the object is applied
+        return node.text() not in allowed
 
     consequence = f"so a new machine gets no configuration; {_FIX}"
     generate_type = config.spec.at("generateType")
@@ -85,11 +91,10 @@ def malformed_patch(successor: Successor, rendering: Rendering) -> Iterator[Rule
     version = format_minor(declared_talos_version(successor) or TESTED_TALOS)
     for patch in rendering.patches:
         if patch.name == DATA_FIELD and patch.part.placeholder.match(patch.text):
-            continue
+            continue  # the whole configuration is encrypted, or filled in later
         if patch.parse_error:
-            yield patch_finding(
-                patch, YamlNode(None, patch.parse_error.place), f"the patch {patch.parse_error}; {_FIX}"
-            )
+            error_node = YamlNode(None, patch.parse_error.place)
+            yield patch_finding(patch, error_node, f"the patch {patch.parse_error}; {_FIX}")
         for document in patch.documents:
             for node, text in find_patch_faults(document, version):
                 yield patch_finding(patch, node, f"{text}; {_FIX}")
@@ -115,7 +120,8 @@ def json6902_on_several_documents(successor: Successor, rendering: Rendering) ->
             )
         else:
             text = f"the patch is empty, which Talos refuses beside {other_document}; remove it"
-        yield patch_finding(patch, patch.documents[0] if patch.documents else patch.node, text)
+        node = patch.documents[0] if patch.documents else patch.node
+        yield patch_finding(patch, node, text)
 
 
 def conflicting_documents(successor: Successor, rendering: Rendering) -> Iterator[RuleFinding]:
@@ -123,6 +129,7 @@ def conflicting_documents(successor: Successor, rendering: Rendering) -> Iterato
     if not rendering.is_exact:
         return
 
+    target_version = rendering.contract or TESTED_TALOS
     for path, kind in _SUPERSEDED_FIELDS.items():
         node = rendering.main.at(*path)
         if node is None or not node.value:
@@ -131,7 +138,7 @@ def conflicting_documents(successor: Successor, rendering: Rendering) -> Iterato
         field = ".".join(path)
         if (kind, UNNAMED) in rendering.documents:
             yield from _report_conflict(successor, rendering, field, node, kind)
-        elif kind == "KubeletConfig" and (rendering.contract or TESTED_TALOS) > TESTED_TALOS:
+        elif kind == "KubeletConfig" and target_version > TESTED_TALOS:
             text = f"a bootstrap provider built on Talos 1.14 generates a {kind}, which conflicts with {field}"
             yield value_finding(successor, rendering, node, f"{text}; then move the setting into it", RuleLevel.WARNING)
 
@@ -142,7 +149,7 @@ def _report_conflict(
     """Report a field of the main document beside the document `kind`. The fix depends on what has set the field."""
     document = rendering.documents[kind, UNNAMED]
     patch = rendering.find_source_patch(node)
-    if patch is None:
+    if patch is None:  # the bootstrap provider has generated the field
         if rendering.contract and kind == "HostnameConfig":
             text = f"a {kind} conflicts with the generated {field}; set that to false, or raise talosVersion to v1.12"
             yield value_finding(successor, rendering, document, text)
@@ -205,11 +212,13 @@ def unwritable_file(successor: Successor, rendering: Rendering) -> Iterator[Rule
         verb = file.text("op")
         path = file.text("path")
         source_patch = rendering.find_source_patch(file)
-        placeholder = (source_patch.part if source_patch else successor.pool).placeholder
+        source_object = source_patch.part if source_patch else successor.pool
+        placeholder = source_object.placeholder
         if placeholder.search(verb) or placeholder.match(path.lstrip("/")):
             continue  # the operation or the top-level folder is not known yet
 
-        is_in_var = path.lstrip("/").partition("/")[0] == "var"
+        top_folder, _, _ = path.lstrip("/").partition("/")
+        is_in_var = top_folder == "var"
         if verb not in ("create", "append", "overwrite"):
             text = f"an op in machine.files is not create, append or overwrite, so Talos fails at boot; {_FIX}"
             yield value_finding(successor, rendering, file, text)
@@ -224,6 +233,7 @@ def unwritable_file(successor: Successor, rendering: Rendering) -> Iterator[Rule
 
 
 def _is_creatable_in_etc(path: str) -> bool:
+    """Return whether the path is one of Talos' two exceptions: a static pod, or the container runtime's settings."""
     folder = posixpath.normpath(posixpath.dirname(path))
     return folder == "/etc/kubernetes/manifests" or path == "/etc/cri/conf.d/20-customization.part"
 
@@ -234,8 +244,10 @@ def retired_installer(successor: Successor, rendering: Rendering) -> Iterator[Ru
     if node is None:
         return
     match = _RETIRED_INSTALLER.fullmatch(node.text())
-    version = parse_minor_version(match[1]) if match else None
-    if version and version >= (1, 14):
+    if match is None:
+        return
+    version = parse_minor_version(match[1])
+    if version and version >= _INSTALLER_RETIRED_SINCE:
         text = "ghcr.io/siderolabs/installer is not published from v1.14 on; use an installer of the Image Factory"
         yield soften_unless_metal(successor, value_finding(successor, rendering, node, text))
 
@@ -243,7 +255,9 @@ def retired_installer(successor: Successor, rendering: Rendering) -> Iterator[Ru
 def find_installer_node(rendering: Rendering) -> YamlNode | None:
     """Return the configuration's installer image, or None if no patch sets one."""
     unattended = rendering.documents.get(("UnattendedInstallConfig", UNNAMED))
-    return (unattended and unattended.at("installer", "image")) or rendering.main.at("machine", "install", "image")
+    if unattended and (image := unattended.at("installer", "image")):
+        return image
+    return rendering.main.at("machine", "install", "image")
 
 
 def _describe_document(successor: Successor, rendering: Rendering, kind: str, document: YamlNode) -> str:
@@ -251,11 +265,13 @@ def _describe_document(successor: Successor, rendering: Rendering, kind: str, do
 
     The kind is quoted only if it looks like a Talos kind, because any other text from a patch could be a secret.
     """
-    kind_name = kind if re.fullmatch(r"[A-Z][A-Za-z0-9]{0,39}Config", kind) else "document"
-    precedes_all_patches = rendering.steps and (kind, UNNAMED) in rendering.steps[0].before
+    kind_name = kind if _PLAUSIBLE_KIND.fullmatch(kind) else "document"
+    precedes_all_patches = bool(rendering.steps) and (kind, UNNAMED) in rendering.steps[0].before
     if not (precedes_all_patches and rendering.contract):
         patch = rendering.find_source_patch(document)
-        return f"the {kind_name} from {patch.name} of {patch.part}" if patch else f"a {kind_name} from a patch"
+        if patch is None:
+            return f"a {kind_name} from a patch"
+        return f"the {kind_name} from {patch.name} of {patch.part}"
 
     if declared_talos_version(successor):
         return f"the {kind_name} that talosVersion {format_minor(rendering.contract)} generates"

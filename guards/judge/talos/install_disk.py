@@ -31,16 +31,19 @@ def no_install_disk(successor: Successor) -> Iterator[RuleFinding]:
     if talos_version > TESTED_TALOS:  # a newer Talos may take its disk from another setting
         return
 
-    is_pinned = bool(template and template.spec.text("serverRef", "name"))
-    has_servers = template is None or is_pinned or template.spec.at("serverClassRef")
-    if successor.infrastructure_kind == SIDERO_TEMPLATE and has_servers:
+    is_pinned = False
+    may_select_servers = True  # assumed if the template could not be read
+    if template is not None:
+        is_pinned = bool(template.spec.text("serverRef", "name"))
+        may_select_servers = is_pinned or template.spec.at("serverClassRef") is not None
+
+    if successor.infrastructure_kind == SIDERO_TEMPLATE and may_select_servers:
         yield from _check_sidero_servers(successor, config, pool_rendering, is_pinned=is_pinned)
     elif not _has_disk(pool_rendering.documents) and _drops_the_disk(pool_rendering):
         # It is only a warning, because a machine that boots from a disk image installs nothing.
         text = f"a patch replaces machine.install or removes its disk, and then {_NO_DISK}"
-        yield RuleFinding(
-            RuleLevel.WARNING, config, config.spec, f"{text}; a server that boots from the network needs one"
-        )
+        text += "; a server that boots from the network needs one"
+        yield RuleFinding(RuleLevel.WARNING, config, config.spec, text)
 
 
 def _check_sidero_servers(
@@ -59,7 +62,8 @@ def _check_sidero_servers(
         if rendering.is_exact and not _has_disk(rendering.documents):
             servers_without_disk.append(rendering.server)
 
-    has_all_patches = known_server_count > 0 and config.certain and (is_pinned or successor.server_class)
+    knows_class_patches = is_pinned or successor.server_class is not None
+    has_all_patches = config.certain and knows_class_patches and known_server_count > 0
     if not has_all_patches:
         if not _has_disk(pool_rendering.documents):
             text = f"the install disk, because {_NO_DISK} and the ServerClass or its Servers are not at hand"
@@ -76,9 +80,13 @@ def _check_sidero_servers(
 
 def _has_disk(documents: Documents) -> bool:
     if ("UnattendedInstallConfig", UNNAMED) in documents:
-        return True
-    install = documents[MAIN_DOCUMENT].at("machine", "install") if MAIN_DOCUMENT in documents else None
-    return bool(install and (install.text("disk") or install.at("diskSelector")))
+        return True  # this document replaces machine.install from Talos 1.14 on
+    if MAIN_DOCUMENT not in documents:
+        return False
+    install = documents[MAIN_DOCUMENT].at("machine", "install")
+    if install is None:
+        return False
+    return bool(install.text("disk") or install.at("diskSelector"))
 
 
 def _drops_the_disk(rendering: Rendering) -> bool:

@@ -24,7 +24,10 @@ def wrong_machine_type(successor: Successor, rendering: Rendering) -> Iterator[R
         return
     for check in (_wrong_generate_type, _wrong_type_field):
         for finding in check(successor, rendering, config):
-            yield finding if finding.part.certain else replace(finding, level=RuleLevel.WARNING)
+            if finding.part.certain:
+                yield finding
+            else:  # the new machine may not get the object as it is written
+                yield replace(finding, level=RuleLevel.WARNING)
 
 
 def _wrong_generate_type(successor: Successor, rendering: Rendering, config: ConfigObject) -> Iterator[RuleFinding]:
@@ -51,7 +54,9 @@ def _wrong_type_field(successor: Successor, rendering: Rendering, config: Config
         return
 
     # The field can be missing only from a configuration that is given in `data`. Talos then starts a worker.
-    if is_generated(config) or not rendering.is_exact or not rendering.main.at("machine"):
+    if is_generated(config):
+        return
+    if not rendering.is_exact or not rendering.main.at("machine"):
         return
     if not successor.capabilities.live and config.placeholder.search(config.spec.text("data")):
         return  # it may be filled in later
@@ -60,11 +65,14 @@ def _wrong_type_field(successor: Successor, rendering: Rendering, config: Config
 
 
 def _describe_mismatch(successor: Successor, machine_type: str) -> str:
-    """Return the cause and the fix. Empty if the type fits, or is not one of Talos', which other rules report."""
+    """Return the cause and the fix, or an empty string if there is no mismatch."""
+    if machine_type not in MACHINE_TYPES:
+        return ""  # other rules report an invalid type
+
     expected_type = "controlplane" if successor.is_control_plane else "worker"
     if machine_type == "init":
         effect = "starts an etcd cluster of its own"
-    elif MACHINE_TYPES.get(machine_type, expected_type) == expected_type:
+    elif MACHINE_TYPES[machine_type] == expected_type:
         return ""
     elif successor.is_control_plane:
         effect = "is a worker, and never becomes an etcd member"

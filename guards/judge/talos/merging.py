@@ -1,7 +1,7 @@
 """Apply Talos patches to the part of a configuration that is known without generating it.
 
 Talos has two forms of patch: a *strategic merge* patch is a partial configuration, and a *JSON6902* patch is a list of
-operations. A `YamlNode` is a YAML value with its file and line. Unchanged values keep their Node, so each value of the
+operations. A `YamlNode` is a YAML value with its file and line. Unchanged values are not copied, so each value of the
 result can be traced to the patch that set it. Patching an absent path is no error here, because Talos may generate it.
 
 Source: configpatcher and merge in talos/pkg/machinery/config.
@@ -19,6 +19,12 @@ MAIN_DOCUMENT = "", ""
 UNNAMED = ""
 """The name in the key of a document that has only a kind, such as the HostnameConfig."""
 
+_SECTION_DEPTH = 2
+"""The number of keys in the path of a section, such as `/machine/install`."""
+_KEYS_READ_BY_RULES = ("image", "registries", "files")
+_MAX_INDEX_DIGITS = 9
+"""No real list needs more, and `int` raises an error for a very long number."""
+
 _Key = TypeVar("_Key")
 
 
@@ -33,7 +39,9 @@ def apply_talos_patch(documents: Documents, patch: YamlNode) -> Documents:
     document = documents.get(key)
     if isinstance(patch.value, list):
         for operation in patch.items():
-            document = _apply_operation(document or YamlNode({}, patch.place), operation)
+            if document is None:
+                document = YamlNode({}, patch.place)
+            document = _apply_operation(document, operation)
     elif isinstance(patch.value, dict):
         document = _merge(document, patch)
     else:
@@ -52,7 +60,9 @@ def _merge(base: YamlNode | None, patch: YamlNode, field: str = "") -> YamlNode 
         return _merge_mapping(base, patch, field)
     if isinstance(patch.value, list):
         return _merge_list(base, patch)
-    return base if patch.value in (None, "") else patch
+    if patch.value in (None, ""):
+        return base  # an empty value does not override an earlier one
+    return patch
 
 
 def _merge_mapping(base: YamlNode | None, patch: YamlNode, field: str) -> YamlNode | None:
@@ -68,7 +78,10 @@ def _merge_mapping(base: YamlNode | None, patch: YamlNode, field: str) -> YamlNo
 
 
 def _merge_list(base: YamlNode | None, patch: YamlNode) -> YamlNode:
-    """Append the patch's items, and remove those that match an item with `$patch: delete` in its first key."""
+    """Append the patch's items, and then apply its deletions.
+
+    A deletion selects by its first key: `{interface: eth0, $patch: delete}` removes each item with that interface.
+    """
     items = list(base.items()) if base else []
     items += [item for item in patch.items() if not _is_deletion(item)]
     for selector in patch.items():
@@ -107,8 +120,8 @@ def _move_or_copy(document: YamlNode, path: Sequence[str], operation: YamlNode) 
     if value is None:
         # The source may be a value that Talos generates. A dummy can take its place, unless the target is a whole
         # section, or a field whose value a rule examines.
-        is_whole_section = len(path) <= 2
-        if is_whole_section or any(key in ("image", "registries", "files") for key in path):
+        is_whole_section = len(path) <= _SECTION_DEPTH
+        if is_whole_section or any(key in _KEYS_READ_BY_RULES for key in path):
             raise UnpredictablePatch
         value = YamlNode("generated", operation.place)
     elif operation.text("op") == "move":
@@ -117,14 +130,16 @@ def _move_or_copy(document: YamlNode, path: Sequence[str], operation: YamlNode) 
 
 
 def _split_pointer(pointer: str) -> list[str]:
-    return [key.replace("~1", "/").replace("~0", "~") for key in pointer.split("/")[1:]]
+    """Return the keys of a JSON pointer such as `/machine/install`, with the escapes of RFC 6901 undone."""
+    escaped_keys = pointer.split("/")[1:]
+    return [key.replace("~1", "/").replace("~0", "~") for key in escaped_keys]
 
 
 def _list_index(key: str, length: int) -> int | None:
     """Return the list index for one segment of a JSON pointer, or None if it is no index. `-` means the end."""
     if key == "-":
         return length
-    if key.isdecimal() and len(key) < 10:
+    if key.isdecimal() and len(key) <= _MAX_INDEX_DIGITS:
         return int(key)
     return None
 
@@ -133,20 +148,24 @@ def _value_at(node: YamlNode | None, path: Sequence[str]) -> YamlNode | None:
     for key in path:
         if node is None:
             return None
-        index = _list_index(key, len(node.items())) if isinstance(node.value, list) else None
+        index = _list_index(key, len(node.items()))
+        if not isinstance(node.value, list):
+            index = None  # in a mapping, a number is an ordinary key
         node = node.at(key if index is None else index)
     return node
 
 
 def _with_value(node: YamlNode | None, path: Sequence[str], value: YamlNode | None, operation: YamlNode) -> YamlNode:
     """Return `node` with the value at the path, or without it if `value` is None."""
-    key, *rest = path
-    if rest:
+    key, *child_path = path
+    if child_path:
         child = _value_at(node, [key])
-        if node is not None and child is None and value is None:
-            return node  # there is nothing to remove
-        value = _with_value(child, rest, value, operation)
+        is_already_removed = value is None and child is None
+        if node is not None and is_already_removed:
+            return node
+        value = _with_value(child, child_path, value, operation)
 
+    # An absent parent is created: as a list if the key is an index, and otherwise as a mapping.
     items = list(node.items()) if node else []
     index = _list_index(key, len(items))
     may_be_a_list = node is None or isinstance(node.value, list)
@@ -158,7 +177,7 @@ def _with_value(node: YamlNode | None, path: Sequence[str], value: YamlNode | No
     # Slices tolerate an index beyond the end, which may be that of a generated item.
     if value is None:
         del items[index : index + 1]
-    elif rest or operation.text("op") == "replace":
+    elif child_path or operation.text("op") == "replace":
         items[index : index + 1] = [value]
     else:
         items.insert(index, value)

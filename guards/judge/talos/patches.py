@@ -8,6 +8,7 @@ the keys and certificates that the bootstrap provider has generated.
 import difflib
 import re
 from collections.abc import Collection, Iterator
+from typing import NamedTuple
 
 from guards.judge.talos.releases import SECTION_FIELDS, TESTED_TALOS
 from guards.shared.located import YamlNode
@@ -20,9 +21,14 @@ SECTIONS = ("version", "debug", "persist", "machine", "cluster")
 _ROOT_PATHS = ("", "/", "/machine", "/cluster")
 _REMOVES_CONFIG_TEXT = "removes the generated configuration, so no machine could boot"
 _PLAUSIBLE_KEY = re.compile(r"[a-z][A-Za-z]{0,39}")
+"""A short camelCase word, like Talos' own keys. Any other text may be a secret."""
 
-Fault = tuple[YamlNode, str]
-"""A faulty value, and the description of what is wrong with it."""
+
+class Fault(NamedTuple):
+    """A faulty value of a patch."""
+
+    node: YamlNode
+    description: str
 
 
 def find_patch_faults(document: YamlNode, talos_version: str) -> Iterator[Fault]:
@@ -40,17 +46,17 @@ def _strategic_faults(document: YamlNode, *, check_keys: bool) -> Iterator[Fault
     """Yield the faults of a strategic merge patch. `check_keys` also checks the keys within each section."""
     keys = document.entries()
     if not keys:
-        yield document, f"the strategic patch has no keys, expected a mapping of {', '.join(SECTIONS)}"
+        yield Fault(document, f"the strategic patch has no keys, expected a mapping of {', '.join(SECTIONS)}")
     elif "kind" in keys or "apiVersion" in keys:
         if not document.text("apiVersion") or not document.text("kind"):
-            yield document, "a Talos document needs both apiVersion and kind; this patch has only one"
+            yield Fault(document, "a Talos document needs both apiVersion and kind; this patch has only one")
     elif document.text("$patch"):
-        yield document, f"$patch of everything {_REMOVES_CONFIG_TEXT}"
+        yield Fault(document, f"$patch of everything {_REMOVES_CONFIG_TEXT}")
     else:
         for key, node in keys.items():
             if key not in SECTIONS:
                 sections = ", ".join(SECTIONS)
-                yield node, f"unknown key {_mask_key(key, node)}; expected {sections}, or apiVersion and kind"
+                yield Fault(node, f"unknown key {_mask_key(key, node)}; expected {sections}, or apiVersion and kind")
             elif key in SECTION_FIELDS:
                 yield from _section_faults(key, node, check_keys=check_keys)
 
@@ -58,38 +64,42 @@ def _strategic_faults(document: YamlNode, *, check_keys: bool) -> Iterator[Fault
 def _section_faults(name: str, section: YamlNode, *, check_keys: bool) -> Iterator[Fault]:
     """Yield the faults of the section `machine` or `cluster` of a patch."""
     if section.text("$patch"):
-        yield section, f"$patch of {name} {_REMOVES_CONFIG_TEXT}"
+        yield Fault(section, f"$patch of {name} {_REMOVES_CONFIG_TEXT}")
     elif section.value is not None and not isinstance(section.value, dict):
-        yield section, f"{name} is not a mapping"
+        yield Fault(section, f"{name} is not a mapping")
 
     if not check_keys:
         return
     for key, node in section.entries().items():
         if key not in SECTION_FIELDS[name] and key != "$patch":
-            yield node, f"unknown key {name}.{_mask_key(key, node)}{_closest_key_hint(key, SECTION_FIELDS[name])}"
+            hint = _closest_key_hint(key, SECTION_FIELDS[name])
+            yield Fault(node, f"unknown key {name}.{_mask_key(key, node)}{hint}")
 
 
 def _mask_key(key: str, node: YamlNode) -> str:
     """Mask a key that may be part of a value: in `{token: a,b}` and `token:a: b`, YAML reads the value as a key."""
-    return key if _PLAUSIBLE_KEY.fullmatch(key) and node.value is not None else "*"
+    if _PLAUSIBLE_KEY.fullmatch(key) and node.value is not None:
+        return key
+    return "*"
 
 
 def _closest_key_hint(key: str, valid_keys: Collection[str]) -> str:
-    closest = difflib.get_close_matches(key, valid_keys, 1)
+    closest = difflib.get_close_matches(key, valid_keys, n=1)
     return f"; the closest is {closest[0]}" if closest else ""
 
 
-def _operation_faults(entry: YamlNode) -> Iterator[Fault]:
+def _operation_faults(operation: YamlNode) -> Iterator[Fault]:
     """Yield the first fault of one JSON6902 operation, if it has any."""
-    verb = entry.text("op")
-    path = entry.text("path")
-    if verb not in JSON6902_VERBS or "path" not in entry.entries():
-        yield entry, f"an operation needs an op ({', '.join(JSON6902_VERBS)}) with a path"
+    verb = operation.text("op")
+    path = operation.text("path")
+    source = operation.at("from")
+    if verb not in JSON6902_VERBS or "path" not in operation.entries():
+        yield Fault(operation, f"an operation needs an op ({', '.join(JSON6902_VERBS)}) with a path")
     elif path and not path.startswith("/"):
-        yield entry, "the path of an operation must begin with /"
-    elif verb in ("add", "replace") and "value" not in entry.entries():
-        yield entry, f"the {verb} operation has no value"
-    elif verb == "move" and entry.at("from") and entry.text("from") in _ROOT_PATHS:
-        yield entry, f"move of {entry.text('from') or 'everything'} {_REMOVES_CONFIG_TEXT}"
+        yield Fault(operation, "the path of an operation must begin with /")
+    elif verb in ("add", "replace") and "value" not in operation.entries():
+        yield Fault(operation, f"the {verb} operation has no value")
+    elif verb == "move" and source and source.text() in _ROOT_PATHS:
+        yield Fault(operation, f"move of {source.text() or 'everything'} {_REMOVES_CONFIG_TEXT}")
     elif path in _ROOT_PATHS and verb in ("add", "replace", "remove", "move"):
-        yield entry, f"{verb} of {path or 'everything'} {_REMOVES_CONFIG_TEXT}"
+        yield Fault(operation, f"{verb} of {path or 'everything'} {_REMOVES_CONFIG_TEXT}")

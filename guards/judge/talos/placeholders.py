@@ -17,6 +17,7 @@ NO_OP_PATCH = "machine: {}"
 _DECODING_ERROR = re.compile(r"unknown keys found|not registered|cannot unmarshal|cannot construct")
 """Errors about an invalid key or type. Blanking cannot cause these, unlike errors about a missing value."""
 _PATH_ERROR = re.compile(r"rfc6902|failed to delete path|patch delete")
+"""Errors about a patch that cannot be applied, for example because its path does not exist."""
 _DEFINING_KEYS = ("apiVersion", "kind", "op", "path", "from")
 """The keys without whose values the rest of a document, or of a JSON6902 operation, says nothing."""
 
@@ -34,8 +35,10 @@ def blank_placeholders(text: str, placeholder: re.Pattern[str]) -> str:
         for document in known_documents:
             if isinstance(document, yaml.SequenceNode):
                 document.value = [entry for entry in document.value if not _is_unknown_entry(entry, placeholder)]
-            _blank_in_place(document, placeholder, set())
-        return str(yaml.serialize_all(known_documents)) if known_documents else NO_OP_PATCH
+            _blank_in_place(document, placeholder, visited=set())
+        if not known_documents:
+            return NO_OP_PATCH
+        return str(yaml.serialize_all(known_documents))
     except (yaml.YAMLError, RecursionError):  # a placeholder may stand for several lines
         return NO_OP_PATCH
 
@@ -57,7 +60,7 @@ def _is_placeholder(node: yaml.Node, placeholder: re.Pattern[str]) -> bool:
 
 def _blank_in_place(node: yaml.Node, placeholder: re.Pattern[str], visited: set[int]) -> None:
     """Replace each placeholder below `node` with null, and drop the list items and keys that are placeholders."""
-    if id(node) in visited:  # an alias
+    if id(node) in visited:  # a YAML alias repeats a node, and can form a cycle
         return
     visited.add(id(node))
 
@@ -86,54 +89,69 @@ def find_certain_rejection(
     `originals` has the base's data followed by the patches, and `blanked_texts` has the same without placeholders.
     Neither rejection alone is proof: `${VIP}` is an invalid address, and null in its place is a missing one.
     """
-    original_rejection = talosctl.find_rejection(base, originals[1:])
+    original_data, *original_patches = originals
+    blanked_data, *blanked_patches = blanked_texts
+
+    original_rejection = talosctl.find_rejection(base, original_patches)
     if original_rejection is None or originals == blanked_texts:
         return original_rejection
 
-    rejection = talosctl.find_rejection(replace(base, data=blanked_texts[0]), blanked_texts[1:])
+    rejection = talosctl.find_rejection(replace(base, data=blanked_data), blanked_patches)
     if rejection is None:
         return None
 
     if _DECODING_ERROR.search(rejection.message):
-        is_complete = originals[rejection.patch_index + 1] == blanked_texts[rejection.patch_index + 1]
-        # Blanking has renumbered the lines of an incomplete patch.
-        return rejection if is_complete else replace(rejection, message=re.sub(r"line \d+:", "", rejection.message))
+        text_index = rejection.patch_index + 1  # the base's data precedes the patches
+        if originals[text_index] == blanked_texts[text_index]:
+            return rejection
+        # Blanking has renumbered the lines, so talosctl's line numbers would mislead.
+        return replace(rejection, message=re.sub(r"line \d+:", "", rejection.message))
 
     common_errors = [error for error in _error_lines(rejection) if error in _error_lines(original_rejection)]
     if common_errors:
         return replace(rejection, message="\n".join(common_errors))
 
     # A patch without placeholders may fail merely because it builds on something that blanking has removed.
-    is_base_unknown = originals[0] != blanked_texts[0]
+    is_base_unknown = original_data != blanked_data
     is_a_patch_unknown = NO_OP_PATCH in blanked_texts
     if is_base_unknown or is_a_patch_unknown or _PATH_ERROR.search(rejection.message):
         return None
-    return _rejection_of_a_complete_patch(talosctl, base, originals[1:], blanked_texts[1:])
+    return _blame_patch_without_placeholders(talosctl, base, original_patches, blanked_patches)
 
 
-def _rejection_of_a_complete_patch(
-    talosctl: Talosctl, base: BaseConfig, originals: Sequence[str], blanked_texts: Sequence[str]
+def _blame_patch_without_placeholders(
+    talosctl: Talosctl, base: BaseConfig, original_patches: Sequence[str], blanked_patches: Sequence[str]
 ) -> Rejection | None:
     """Return the errors that a patch without placeholders causes, and that no later patch fixes.
 
     This walks backwards through the rejected patches. It validates the patches before each one, and attributes an
     error to a patch only if the error was absent until then.
     """
-    rejection = talosctl.find_rejection(base, blanked_texts)
+    rejection = talosctl.find_rejection(base, blanked_patches)
     final_errors = _error_lines(rejection)
-    while rejection and rejection.patch_index >= 0:
-        earlier = talosctl.find_rejection(base, blanked_texts[: rejection.patch_index])
-        earlier_errors = _error_lines(earlier)
-        new_errors = [
-            error for error in _error_lines(rejection) if error in final_errors and error not in earlier_errors
-        ]
-        if new_errors and originals[rejection.patch_index] == blanked_texts[rejection.patch_index]:
+    while rejection and rejection.patch_index >= 0:  # -1 blames the base
+        index = rejection.patch_index
+        earlier_rejection = talosctl.find_rejection(base, blanked_patches[:index])
+        earlier_errors = _error_lines(earlier_rejection)
+        unfixed_errors = [error for error in _error_lines(rejection) if error in final_errors]
+        new_errors = [error for error in unfixed_errors if error not in earlier_errors]
+
+        has_placeholders = original_patches[index] != blanked_patches[index]
+        if new_errors and not has_placeholders:
             return replace(rejection, message="\n".join(new_errors))
-        rejection = earlier
+        rejection = earlier_rejection
     return None
 
 
 def _error_lines(rejection: Rejection | None) -> list[str]:
-    """Return the lines of the message, without the headings that count them."""
-    lines = [line.strip("\t* ") for line in rejection.message.splitlines()] if rejection else []
-    return [line for line in lines if line and not line.endswith("occurred:") and not line.startswith("WARNING: ")]
+    """Return the lines of the message, without warnings and headings such as `2 errors occurred:`."""
+    if rejection is None:
+        return []
+    errors = []
+    for bulleted_line in rejection.message.splitlines():
+        line = bulleted_line.strip("\t* ")
+        if line.endswith("occurred:") or line.startswith("WARNING: "):
+            continue
+        if line:
+            errors.append(line)
+    return errors

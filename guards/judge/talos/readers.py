@@ -18,7 +18,8 @@ from guards.shared.located import YamlNode
 from guards.talos.versions import MinorVersion, parse_minor_version
 
 _OFFICIAL_INSTALLER = re.compile(r".*(?:siderolabs/installer|installer[\w-]*/[0-9a-f]{64}):(v1\.\d+)\.\d.*")
-_PROVIDER_VERSION = "the version of the Talos bootstrap provider"
+"""Talos' generic installer, or one that the Image Factory names after a SHA-256. The group is the minor version."""
+_PROVIDER_VERSION_TEXT = "the version of the Talos bootstrap provider"
 
 
 class Feature(NamedTuple):
@@ -44,14 +45,15 @@ def too_new_for_the_provider(successor: Successor, rendering: Rendering) -> Iter
         if patch.part is config and not patch.is_implied:  # Sidero's patches never reach the provider
             features += find_new_features(patch)
 
+    uses_default_version = is_generated(config) and not config.spec.text("talosVersion")
     if successor.provider_talos:
         yield from _report_unknown_features(features, successor.provider_talos)
     elif features:
         newest = max(features, key=lambda feature: feature.since)
-        text = f"{_PROVIDER_VERSION}; for {newest.name} it must be built on {format_minor(newest.since)}"
+        text = f"{_PROVIDER_VERSION_TEXT}; for {newest.name} it must be built on {format_minor(newest.since)}"
         yield RuleFinding(RuleLevel.NOT_CHECKED, config, newest.node, text)
-    elif rendering.contract is None and is_generated(config) and not config.spec.text("talosVersion"):
-        text = f"{_PROVIDER_VERSION}, which is the default of talosVersion"
+    elif uses_default_version and rendering.contract is None:  # the version to generate for is unknown
+        text = f"{_PROVIDER_VERSION_TEXT}, which is the default of talosVersion"
         yield RuleFinding(RuleLevel.NOT_CHECKED, config, config.spec, text)
 
 
@@ -76,8 +78,10 @@ def too_new_for_the_installer(successor: Successor, rendering: Rendering) -> Ite
     # Generated documents depend on `talosVersion`, which `talos_older_than_its_configuration` checks.
     generated_documents = rendering.steps[0].before
     for (kind, name), document in rendering.documents.items():
+        if (kind, name) in generated_documents:
+            continue
         since = NEW_KINDS.get(kind)
-        if since and since > version and (kind, name) not in generated_documents:
+        if since and since > version:
             text = (
                 f"{kind} needs Talos {format_minor(since)}, but the installer is of {tag}; upgrade it, or remove that"
             )
@@ -87,7 +91,9 @@ def too_new_for_the_installer(successor: Successor, rendering: Rendering) -> Ite
 def _official_installer_tag(rendering: Rendering) -> str:
     """Return the installer's tag up to the minor version. It is empty unless the image is one of Talos' own."""
     image = find_installer_node(rendering)
-    match = _OFFICIAL_INSTALLER.fullmatch(image.text()) if image else None
+    if image is None:
+        return ""
+    match = _OFFICIAL_INSTALLER.fullmatch(image.text())
     return match[1] if match else ""
 
 

@@ -44,6 +44,7 @@ _KINDS_BY_VERSION = {
         "Sysfs UdevRules UnattendedInstall Veth"
     ),
 }
+"""The document kinds that each Talos version has added, without their suffix `Config`."""
 NEW_KINDS = {f"{name}Config": since for since, names in _KINDS_BY_VERSION.items() for name in names.split()}
 """The first Talos version of each document kind that is newer than v1.9.
 
@@ -81,4 +82,5 @@ def talos_of_provider_image(image: str) -> MinorVersion | None:
 
 
 def format_minor(version: MinorVersion) -> str:
-    return f"v{version[0]}.{version[1]}"
+    major, minor = version
+    return f"v{major}.{minor}"

@@ -27,6 +27,10 @@ HOSTNAME_PATCH = "hostname.source"
 NETWORK_PATCH = "the Cluster's clusterNetwork"
 PATCH_LISTS = ("configPatches", "strategicPatches")
 
+_STABLE_HOSTNAME_SINCE = (1, 2)
+_DUMMY_HOSTNAME = "machine"
+"""Stands for the name of the next machine, which is not known yet."""
+
 
 @dataclass(frozen=True, slots=True, repr=False)
 class Patch:
@@ -49,8 +53,9 @@ class Patch:
     @property
     def is_json6902(self) -> bool:
         """Whether Talos reads the patch as JSON6902 operations, which it also does with an empty patch."""
-        is_list = not self.documents or isinstance(self.documents[0].value, list)
-        return is_list and self.name != DATA_FIELD and self.parse_error is None
+        if self.name == DATA_FIELD or self.parse_error is not None:
+            return False
+        return not self.documents or isinstance(self.documents[0].value, list)
 
 
 @dataclass(frozen=True, slots=True, repr=False)
@@ -90,27 +95,27 @@ class Rendering:
                 return None if _contains(step.before, node) else step.patch
         return None
 
-    def before_patch(self, count: int) -> "Rendering":
-        """Return the rendering before the patch at index `count`."""
-        return replace(self, documents=self.steps[count].before, steps=self.steps[:count])
+    def before_patch(self, index: int) -> "Rendering":
+        """Return the rendering before the patch at `index`."""
+        return replace(self, documents=self.steps[index].before, steps=self.steps[:index])
 
     def with_patches(self, patches: Iterator[Patch]) -> "Rendering":
         """Return this rendering after further patches. A patch that cannot be applied makes the result inexact."""
         steps = list(self.steps)
         documents = self.documents
-        exact = self.is_exact
+        is_exact = self.is_exact
 
         for patch in patches:
             before = documents
             if patch.parse_error is not None:
-                exact = False
+                is_exact = False
             try:
                 for document in patch.documents:
                     documents = apply_talos_patch(documents, document)
             except (UnpredictablePatch, RecursionError):
-                exact = False
+                is_exact = False
             steps.append(PatchStep(patch, before, documents))
-        return replace(self, documents=documents, steps=tuple(steps), is_exact=exact)
+        return replace(self, documents=documents, steps=tuple(steps), is_exact=is_exact)
 
 
 def render_config(successor: Successor) -> Rendering:
@@ -125,12 +130,17 @@ def render_per_server(successor: Successor) -> list[Rendering]:
 
 def _render(successor: Successor) -> Rendering:
     config = successor.talos_config
-    contract = _resolve_contract(successor, config) if config and is_generated(config) else None
+    contract = None
+    if config and is_generated(config):
+        contract = _resolve_contract(successor, config)
+
     rendering = Rendering(contract, _generated_documents(contract))
     if config:
         rendering = rendering.with_patches(_provider_patches(successor, config, contract))
-    for part in filter(None, (successor.server_class, successor.server)):
-        rendering = rendering.with_patches(_patches_of(successor, part))
+    if successor.server_class:
+        rendering = rendering.with_patches(_patches_of(successor, successor.server_class))
+    if successor.server:
+        rendering = rendering.with_patches(_patches_of(successor, successor.server))
     return rendering
 
 
@@ -150,7 +160,9 @@ def is_generated(config: ConfigObject) -> bool:
 
 def declared_talos_version(successor: Successor) -> MinorVersion | None:
     """Return the version in the pool's `talosVersion`, or None if it is unset or malformed."""
-    return parse_minor_version(successor.talos_config.spec.text("talosVersion")) if successor.talos_config else None
+    if successor.talos_config is None:
+        return None
+    return parse_minor_version(successor.talos_config.spec.text("talosVersion"))
 
 
 def _resolve_contract(successor: Successor, config: ConfigObject) -> MinorVersion | None:
@@ -161,8 +173,10 @@ def _resolve_contract(successor: Successor, config: ConfigObject) -> MinorVersio
     """
     declared_version = declared_talos_version(successor)
     provider = successor.provider_talos
+    if declared_version and provider:
+        return min(declared_version, provider)
     if declared_version:
-        return min(declared_version, provider or declared_version)
+        return declared_version
     if config.spec.text("talosVersion"):  # malformed, or yet to be filled in
         return None
 
@@ -181,7 +195,8 @@ def _generated_documents(contract: MinorVersion | None) -> Documents:
     if contract is None:
         return {}
     if contract < HOSTNAME_CONFIG_SINCE:
-        return {MAIN_DOCUMENT: to_node({"machine": {"features": {"stableHostname": contract > (1, 1)}}}, NO_LOCATION)}
+        features = {"stableHostname": contract >= _STABLE_HOSTNAME_SINCE}
+        return {MAIN_DOCUMENT: to_node({"machine": {"features": features}}, NO_LOCATION)}
 
     # A provider that is built on Talos 1.14 generates no machine.install for it.
     main = {"machine": {"install": {"grubUseUKICmdline": True}}} if contract <= TESTED_TALOS else {}
@@ -203,12 +218,12 @@ def _provider_patches(successor: Successor, config: ConfigObject, contract: Mino
     if contract is None or source is None or not source.text():
         yield from _patches_of(successor, config)
     elif declared_talos_version(successor) and contract >= HOSTNAME_CONFIG_SINCE:
-        # The provider decides this by the text of talosVersion, not by what it generates.
+        # The provider uses a HostnameConfig only if talosVersion is set, even if its default is new enough.
         yield from _patches_of(successor, config)
-        document = {"apiVersion": "v1alpha1", "kind": "HostnameConfig", "auto": "off", "hostname": "machine"}
+        document = {"apiVersion": "v1alpha1", "kind": "HostnameConfig", "auto": "off", "hostname": _DUMMY_HOSTNAME}
         yield _implied_patch(config, HOSTNAME_PATCH, source, document)
     else:
-        yield _implied_patch(config, HOSTNAME_PATCH, source, {"machine": {"network": {"hostname": "machine"}}})
+        yield _implied_patch(config, HOSTNAME_PATCH, source, {"machine": {"network": {"hostname": _DUMMY_HOSTNAME}}})
         yield from _patches_of(successor, config)
 
 
@@ -231,14 +246,19 @@ def _subnets(successor: Successor) -> dict[str, list[str]]:
 def _patches_of(successor: Successor, part: ConfigObject) -> Iterator[Patch]:
     """Yield an object's JSON6902 patches and then its strategic patches."""
     for index, entry in enumerate(part.spec.items("configPatches")):
-        # The API server drops a null value, and the controllers send null for an absent one.
-        operation = YamlNode({"value": YamlNode(None, entry.place), **entry.entries()}, entry.place)
-        text = json.dumps([operation.to_python()], ensure_ascii=False)
-        yield Patch(
-            part, f"configPatches[{index}]", node=entry, text=text, documents=(YamlNode([operation], entry.place),)
-        )
+        yield _json6902_patch(part, f"configPatches[{index}]", entry)
     for index, entry in enumerate(part.spec.items("strategicPatches")):
         yield _parse_patch(successor, part, f"strategicPatches[{index}]", entry)
+
+
+def _json6902_patch(part: ConfigObject, name: str, entry: YamlNode) -> Patch:
+    """Return an entry of `configPatches` as a patch with a single operation."""
+    # The API server drops a null value, and the controllers send null for an absent one.
+    defaults = {"value": YamlNode(None, entry.place)}
+    operation = YamlNode(defaults | entry.entries(), entry.place)
+    document = YamlNode([operation], entry.place)
+    text = json.dumps([operation.to_python()], ensure_ascii=False)
+    return Patch(part, name, node=entry, text=text, documents=(document,))
 
 
 def _parse_patch(successor: Successor, part: ConfigObject, name: str, entry: YamlNode) -> Patch:
@@ -253,11 +273,12 @@ def _parse_patch(successor: Successor, part: ConfigObject, name: str, entry: Yam
 
 
 def _contains(documents: Documents, target: YamlNode) -> bool:
-    """Return whether this very Node object, and not merely an equal value, is part of the documents."""
+    """Return whether this very YamlNode, and not merely an equal value, is part of the documents."""
     pending = list(documents.values())
     while pending:
         node = pending.pop()
         if node is target:
             return True
-        pending += (*node.entries().values(), *node.items())
+        pending += node.entries().values()
+        pending += node.items()
     return False

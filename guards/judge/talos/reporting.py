@@ -82,14 +82,23 @@ def for_each_server(check: RenderingCheck) -> Callable[[Successor], Iterator[Rul
         for rendering in render_per_server(successor):
             server = rendering.server
             assert server
-            has_patches = len(rendering.steps) > len(pool_rendering.steps)
-            server_findings = check(successor, rendering) if has_patches else pool_findings.values()
+            server_findings: Iterable[RuleFinding] = pool_findings.values()
+            server_has_patches = len(rendering.steps) > len(pool_rendering.steps)
+            if server_has_patches:
+                server_findings = check(successor, rendering)
+
             for finding in server_findings:
-                is_caused_by_server = finding.identity not in pool_findings
-                if is_caused_by_server and finding.part is not server:
-                    text = f"with its patches, {finding.part}: {finding.text}"
-                    finding = make_finding(finding.level, server, server.spec, text)
+                if finding.identity not in pool_findings:
+                    finding = _attribute_to_server(finding, server)
                 findings.setdefault(finding.identity, finding)
         return iter(findings.values())
 
     return rule
+
+
+def _attribute_to_server(finding: RuleFinding, server: ConfigObject) -> RuleFinding:
+    """Move a finding to the Server whose patches cause it. Its text still names the object with the faulty value."""
+    if finding.part is server:
+        return finding
+    text = f"with its patches, {finding.part}: {finding.text}"
+    return make_finding(finding.level, server, server.spec, text)

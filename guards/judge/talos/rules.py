@@ -35,6 +35,7 @@ _BUILT_IN_CHECKS: tuple[RenderingCheck, ...] = (
 
 def rejected_by_talosctl(successor: Successor, rendering: Rendering) -> Iterator[RuleFinding]:
     """Report what talosctl rejects, except in the patches of an object in which a built-in check finds an error."""
+    # The built-in checks are rules of their own, so their errors are not yielded again here.
     findings = list(_built_in_errors(successor, rendering))
     if not findings:
         findings = list(validate_with_talosctl(successor, rendering))
@@ -63,9 +64,12 @@ def unseen_sidero_patches(successor: Successor) -> Iterator[RuleFinding]:
     template = successor.infrastructure
     if config is None or successor.infrastructure_kind != SIDERO_TEMPLATE:
         return
-    is_pinned = bool(template and template.spec.at("serverRef"))
-    if template and not (is_pinned or template.spec.at("serverClassRef")):
-        return
+
+    is_pinned = False
+    if template is not None:
+        is_pinned = template.spec.at("serverRef") is not None
+        if not is_pinned and template.spec.at("serverClassRef") is None:
+            return  # the template selects no Server
 
     missing = []
     if successor.server_class is None and not is_pinned:  # a pinned Server needs no ServerClass

@@ -34,8 +34,10 @@ from guards.talos.versions import MinorVersion, parse_minor_version
 MAX_SERVER_PATCH_SETS = 20
 """For how many different sets of Server patches talosctl runs. Each takes two processes, and a run is waiting."""
 _INSTALLER_TAG = re.compile(r"installer[\w/.-]{0,200}:(v\d+\.\d+)")
-_VERSION = re.compile(r"v\d+\.\d+\.\d+[-.\w]*")
+_FULL_VERSION = re.compile(r"v\d+\.\d+\.\d+[-.\w]*")
 _SUBNET_PATH = re.compile(r"/cluster/network/(pod|service)Subnets/")
+_UNKNOWN_VERSION: MinorVersion = (0, 0)
+"""Compares as older than every real version."""
 _TALOSCTL_SETTING = f"preconditions.talosctl.tag in runs, otherwise {TALOSCTL_ENV_VAR}"
 
 
@@ -48,7 +50,7 @@ class _Verdict:
     """The index of the rejected patch, or -1 for the base."""
     cause: str = ""
     """Empty if the configuration is valid."""
-    may_be_newer: bool = False
+    may_need_newer_talos: bool = False
     """Whether a newer talosctl might accept what this one has rejected."""
 
 
@@ -57,16 +59,19 @@ def validate_with_talosctl(successor: Successor, rendering: Rendering) -> Iterat
     config = successor.talos_config
     if config is None:
         return
-    if rendering.contract is None and is_generated(config) and config.spec.text("talosVersion"):
-        return  # that version is unusable, so what the provider would generate is unknown
+    declares_version = is_generated(config) and bool(config.spec.text("talosVersion"))
+    if declares_version and rendering.contract is None:
+        return  # talosVersion cannot be parsed, so what the provider would generate is unknown
     if reason := _reason_to_skip(successor, config, rendering):
-        if any(not patch.is_implied for patch in rendering.patches):
+        has_user_patches = any(not patch.is_implied for patch in rendering.patches)
+        if has_user_patches:
             yield RuleFinding(RuleLevel.NOT_CHECKED, config, config.spec, reason)
         return
 
     patches = _patches_to_apply(rendering)
     base = _build_base(successor, config, rendering)
-    base_patch = Patch(config, DATA_FIELD, node=config.spec.at(DATA_FIELD) or config.spec, text=base.data)
+    base_node = config.spec.at(DATA_FIELD) or config.spec
+    base_patch = Patch(config, DATA_FIELD, node=base_node, text=base.data)
     inputs = [base_patch, *patches]
     originals = [patch.text for patch in inputs]
 
@@ -100,9 +105,9 @@ def _patches_to_apply(rendering: Rendering) -> list[Patch]:
 def _build_base(successor: Successor, config: ConfigObject, rendering: Rendering) -> BaseConfig:
     version = successor.version.text()
     return BaseConfig(
-        MACHINE_TYPES.get(config.spec.text("generateType"), "worker"),
-        format_minor(rendering.contract or TESTED_TALOS),
-        version if _VERSION.fullmatch(version) else "",
+        machine_type=MACHINE_TYPES.get(config.spec.text("generateType"), "worker"),
+        talos_version=format_minor(rendering.contract or TESTED_TALOS),
+        kubernetes_version=version if _FULL_VERSION.fullmatch(version) else "",
         data="" if is_generated(config) else config.spec.text(DATA_FIELD),
         bare_metal=is_metal(successor),
     )
@@ -112,18 +117,18 @@ def _note_older_provider(
     successor: Successor, config: ConfigObject, patches: Sequence[Patch], verdict: _Verdict
 ) -> Iterator[RuleFinding]:
     """Yield a note if talosctl may have accepted keys that the bootstrap provider does not know yet."""
-    provider = successor.provider_talos
-    if not provider:
+    provider_version = successor.provider_talos
+    if not provider_version:
         return
-    talosctl = parse_minor_version(verdict.talosctl_version)
-    if not talosctl or talosctl <= provider:
+    talosctl_version = parse_minor_version(verdict.talosctl_version)
+    if not talosctl_version or talosctl_version <= provider_version:
         return
 
     for patch in patches:
         if patch.part is config and any(document.text("kind") for document in patch.documents):
             text = (
                 "keys of Talos documents that are newer than the bootstrap provider; "
-                f"use talosctl {format_minor(provider)} ({_TALOSCTL_SETTING})"
+                f"use talosctl {format_minor(provider_version)} ({_TALOSCTL_SETTING})"
             )
             yield RuleFinding(RuleLevel.NOT_CHECKED, config, config.spec, text)
             return
@@ -133,10 +138,11 @@ def _reason_to_skip(successor: Successor, config: ConfigObject, rendering: Rende
     """Return what goes unchecked if talosctl must not run for this rendering, or "" if it should run."""
     if successor.capabilities.talosctl is None:
         return "the nested keys and the values of Talos patches, which need talosctl"
-    if not config.certain or config is successor.pool:
+    is_unused_template = config is successor.pool  # such a template stands in for its missing pool
+    if not config.certain or is_unused_template:
         return "talosctl's verdict on a Talos template that a ClusterClass may patch, or that no pool uses"
     server_patches = _server_patches(rendering)
-    if server_patches and server_patches not in successor.cached(_first_patch_sets):
+    if server_patches and server_patches not in successor.cached(_patch_sets_to_validate):
         return f"talosctl's verdict on more than {MAX_SERVER_PATCH_SETS} different sets of Server patches"
     return ""
 
@@ -145,10 +151,11 @@ def _server_patches(rendering: Rendering) -> tuple[str, ...]:
     return tuple(patch.text for patch in rendering.patches if patch.part is rendering.server)
 
 
-def _first_patch_sets(successor: Successor) -> list[tuple[str, ...]]:
+def _patch_sets_to_validate(successor: Successor) -> list[tuple[str, ...]]:
     """Return the distinct sets of Server patches that talosctl validates, up to the limit."""
-    distinct = dict.fromkeys(_server_patches(rendering) for rendering in render_per_server(successor))
-    return [patches for patches in distinct if patches][:MAX_SERVER_PATCH_SETS]
+    patch_sets = [_server_patches(rendering) for rendering in render_per_server(successor)]
+    distinct_sets = dict.fromkeys(patches for patches in patch_sets if patches)
+    return list(distinct_sets)[:MAX_SERVER_PATCH_SETS]
 
 
 def _cached_verdict(
@@ -176,27 +183,27 @@ def _ask_talosctl(
         talosctl_version=talosctl.version,
         patch_index=rejection.patch_index,
         cause=safe_cause,
-        may_be_newer=rejection.may_need_newer_talos,
+        may_need_newer_talos=rejection.may_need_newer_talos,
     )
 
 
 def _rejection_finding(successor: Successor, rendering: Rendering, patch: Patch, verdict: _Verdict) -> RuleFinding:
     """Turn talosctl's rejection of a patch into a finding. It is an error only if a real machine would fail too."""
     rejection = f"talosctl {verdict.talosctl_version} rejects {patch.name}: {verdict.cause}"
-    talosctl_version = parse_minor_version(verdict.talosctl_version) or (0, 0)
+    talosctl_version = parse_minor_version(verdict.talosctl_version) or _UNKNOWN_VERSION
 
     needs_unknown_network = successor.network is None and _SUBNET_PATH.search(patch.text)
     if verdict.cause == FAILED_TEST or needs_unknown_network:
         text = f"{rejection}, but it may pass with the values that the provider generates"
         return RuleFinding(RuleLevel.NOT_CHECKED, patch.part, patch.node, text)
 
-    if verdict.may_be_newer and _newest_talos_version(successor, rendering, patch) > talosctl_version:
+    if verdict.may_need_newer_talos and _newest_talos_version(successor, rendering, patch) > talosctl_version:
         fix = f"correct it in git, or use their talosctl ({_TALOSCTL_SETTING})"
         text = f"{rejection}, but the machines run a newer Talos; {fix}"
         return RuleFinding(RuleLevel.UNKNOWN, patch.part, patch.node, text)
 
     text = f"{rejection}; a new machine would not start, so correct it in git"
-    if verdict.may_be_newer:
+    if verdict.may_need_newer_talos:
         text += f", or use a newer talosctl if that knows it ({_TALOSCTL_SETTING})"
     elif verdict.cause.startswith(GENERIC_CAUSE) or WRONG_TYPE in verdict.cause:
         kind = "controlplane" if successor.is_control_plane else "worker"
@@ -210,7 +217,7 @@ def _rejection_finding(successor: Successor, rendering: Rendering, patch: Patch,
 
 
 def _newest_talos_version(successor: Successor, rendering: Rendering, patch: Patch) -> MinorVersion:
-    """Return the newest Talos version whose keys the patch may use, or (0, 0) if nothing indicates one."""
+    """Return the newest Talos version whose keys the patch may use, or `_UNKNOWN_VERSION`."""
     # talosVersion often stays at the version that the cluster was created with, while the installer is upgraded.
     versions = []
     for applied_patch in rendering.patches:
@@ -218,9 +225,12 @@ def _newest_talos_version(successor: Successor, rendering: Rendering, patch: Pat
     if not versions:
         versions = [feature.since for feature in find_new_features(patch)]
     versions.append(declared_talos_version(successor))
-    newest = max((version for version in versions if version), default=(0, 0))
+    known_versions = [version for version in versions if version]
+    newest = max(known_versions, default=_UNKNOWN_VERSION)
 
-    is_parsed_by_provider = patch.part is successor.talos_config and patch.documents and not patch.is_json6902
+    # The provider rejects a key that it does not know, however new the machine's Talos is.
+    is_strategic = bool(patch.documents) and not patch.is_json6902
+    is_parsed_by_provider = is_strategic and patch.part is successor.talos_config
     if is_parsed_by_provider and successor.provider_talos:
         return min(newest, successor.provider_talos)
     return newest

@@ -5,6 +5,7 @@ An `action` describes the request at the start of an error message, as in `get m
 
 from typing import Any
 
+from guards.kube.access import CLUSTER_WIDE
 from guards.kube.api.strict import parse_strict_json
 from guards.kube.api.transport import Response
 from guards.kube.errors import (
@@ -34,6 +35,8 @@ _ERRORS_BY_STATUS: dict[int, type[KubeError]] = {
 
 MAX_MESSAGE_CHARS = 600
 """The maximum number of characters of the API server's message that an error keeps."""
+_MAX_DECODED_BYTES = 2000
+"""How much is decoded of an error that is not JSON, such as a proxy's HTML page."""
 
 
 def require_success(response: Response, action: str) -> Response:
@@ -54,8 +57,8 @@ def verify_deletion(response: Response, action: str, api_version: str, kind: str
     if (body.get("apiVersion"), body.get("kind"), body.get("status")) == ("v1", "Status", "Success"):
         return
 
-    item = _require_kind(body, action, api_version, kind)
-    actual_uid = require_metadata(item, action, namespace="").get("uid")
+    obj = _require_kind(body, action, api_version, kind)
+    actual_uid = require_metadata(obj, action, namespace=CLUSTER_WIDE).get("uid")
     if actual_uid != uid:
         raise Unreachable(f"{action}: the answer is a {kind} of UID {_excerpt(str(actual_uid))}, expected {uid}")
 
@@ -91,8 +94,12 @@ def find_resource_name(response: Response, action: str, kind: str) -> str:
     resources = parse_document(response, action, "v1", "APIResourceList").get("resources")
     if not isinstance(resources, list) or not all(isinstance(entry, dict) for entry in resources):
         raise Unreachable(f"{action}: resources is {_excerpt(repr(resources))}, expected a list of objects")
-    names = (str(entry.get("name")) for entry in resources if entry.get("kind") == kind)
-    return next((name for name in names if "/" not in name), "")  # skips subresources such as `machines/status`
+    for resource in resources:
+        name = str(resource.get("name"))
+        is_subresource = "/" in name  # `machines/status` has the same kind as `machines`
+        if resource.get("kind") == kind and not is_subresource:
+            return name
+    return ""
 
 
 def error_from_status(response: Response, action: str) -> KubeError:
@@ -110,11 +117,13 @@ def error_from_write(response: Response, action: str, unknown_outcome: str) -> K
     The message begins with `action`, or with `unknown_outcome` if the write may have been applied despite the error.
     """
     error = error_from_status(response, action)
-    if response.status == 429:
+    if response.status == 429:  # the server throttles a request before it processes it
         return Unreachable(f"{error}; not applied: repeat the safety checks")
     if response.status == 404 and missing_object_name(response) is None:
         return NotServed(f"{error}; is the controller of this kind installed?")
-    return error_from_status(response, unknown_outcome) if isinstance(error, Unreachable) else error
+    if isinstance(error, Unreachable):  # no clear rejection: a 504, for example, can follow a successful write
+        return error_from_status(response, unknown_outcome)
+    return error
 
 
 def missing_object_name(response: Response) -> str | None:
@@ -123,21 +132,23 @@ def missing_object_name(response: Response) -> str | None:
         status = parse_strict_json(response.body)
     except ValueError:
         return None
-    details = status.get("details") if isinstance(status, dict) else None
-    name = details.get("name") if isinstance(details, dict) else None
-    return name if isinstance(name, str) and name else None
+    match status:
+        case {"details": {"name": str(name)}} if name:
+            return name
+        case _:
+            return None
 
 
-def require_metadata(item: Any, action: str, namespace: str) -> dict[str, Any]:
+def require_metadata(obj: Any, action: str, namespace: str) -> dict[str, Any]:
     """Return an object's metadata. Raise Unreachable if it has none or belongs to another namespace."""
-    fields = item.get("metadata") if isinstance(item, dict) else None
-    if not isinstance(fields, dict) or not isinstance(fields.get("name"), str):
+    metadata = obj.get("metadata") if isinstance(obj, dict) else None
+    if not isinstance(metadata, dict) or not isinstance(metadata.get("name"), str):
         raise Unreachable(f"{action}: an object has no metadata.name")
-    if namespace and fields.get("namespace") != namespace:
+    if namespace and metadata.get("namespace") != namespace:
         raise Unreachable(
-            f"{action}: got {fields['name']} of namespace {fields.get('namespace')}, asked for {namespace}"
+            f"{action}: got {metadata['name']} of namespace {metadata.get('namespace')}, asked for {namespace}"
         )
-    return fields
+    return metadata
 
 
 def _error_message(body: bytes) -> str:
@@ -145,7 +156,7 @@ def _error_message(body: bytes) -> str:
     try:
         status = parse_strict_json(body)
     except ValueError:
-        return _excerpt(body[:2000].decode(errors="replace"))
+        return _excerpt(body[:_MAX_DECODED_BYTES].decode(errors="replace"))
     if isinstance(status, dict):
         return _excerpt(str(status.get("message") or status))
     return _excerpt(repr(status))

@@ -3,6 +3,8 @@
 A read is retried within the call's time limit, and none starts during the server's Retry-After period. A write is sent
 exactly once and is never retried at this or any lower layer. Any response other than a clear success or rejection
 leaves its outcome unknown, which the error states.
+
+An `action` describes the request at the start of an error message, as in `get machines default/cp-1`.
 """
 
 import threading
@@ -91,13 +93,14 @@ class RequestSender:
             except Unreachable as failure:
                 raise Unreachable(f"{action}: {self.connection.server}: {failure}") from failure
             else:
-                if response.status == 401 and not renewed:
+                if response.status == 401 and not renewed:  # the credentials may have expired
                     renewed = True
                     self.connection.renew()
                     continue
                 if response.status not in answers.TRANSIENT_STATUSES:
-                    is_allowed = response.status in allowed_statuses
-                    return response if is_allowed else answers.require_success(response, action)
+                    if response.status in allowed_statuses:
+                        return response
+                    return answers.require_success(response, action)
                 requested_delay = parse_retry_after(response.headers)
                 error = answers.error_from_status(response, action)
 
@@ -161,7 +164,9 @@ class RequestSender:
         self._sleep(seconds_left)
 
     def _record_retry_after(self, response: Response) -> None:
-        requested_delay = parse_retry_after(response.headers) if response.status in answers.TRANSIENT_STATUSES else None
+        if response.status not in answers.TRANSIENT_STATUSES:
+            return
+        requested_delay = parse_retry_after(response.headers)
         if requested_delay is not None:
             self._back_off_until = max(self._back_off_until, self.clock.monotonic() + requested_delay)
 
@@ -188,12 +193,7 @@ class RequestSender:
             raise ConnectionFailed(f"no answer within {self._limits.total:.0f}s")
         response = transport.send(method, self._url(path), headers, body, seconds=seconds_left)
         self._record_retry_after(response)
-
-        # Some proxies repeat the whole request in their error page.
-        secret = headers.get("Authorization", "").split(" ")[-1].encode()
-        if len(secret) < MIN_SECRET_BYTES:
-            return response
-        return replace(response, body=response.body.replace(secret, b"(credential)"))
+        return _redact_credential(response, headers)
 
     def _transport(self) -> Transport:
         """Return this thread's connection.
@@ -222,3 +222,11 @@ class RequestSender:
         if credential:
             headers["Authorization"] = credential
         return headers
+
+
+def _redact_credential(response: Response, headers: dict[str, str]) -> Response:
+    """Remove the credential in a request's `headers` from its response. Some proxies echo them in an error page."""
+    secret = headers.get("Authorization", "").split(" ")[-1].encode()
+    if len(secret) < MIN_SECRET_BYTES:
+        return response
+    return replace(response, body=response.body.replace(secret, b"(credential)"))

@@ -10,6 +10,7 @@ from collections.abc import Callable, Iterable, Iterator
 from contextlib import AbstractContextManager
 from datetime import datetime, timedelta
 from functools import partial
+from http import HTTPStatus
 from typing import NoReturn, TypeVar
 from urllib.parse import quote, urlencode
 
@@ -31,7 +32,7 @@ from guards.shared.values import Boot
 T = TypeVar("T")
 
 _STRICT = {"fieldValidation": "Strict"}
-_DRY_RUN = {"dryRun": "All"}
+_STRICT_DRY_RUN = {**_STRICT, "dryRun": "All"}
 _WATCH_GRACE_SECONDS = 10
 """The seconds that a watch may outlast its requested timeout, so that the API server ends it and not the client."""
 _escape_segment = partial(quote, safe="")
@@ -63,6 +64,7 @@ class Client:
         self._versions = VersionTracker(monotonic)
         self._discovery = Discovery(self._calls)
         self._watched: set[tuple[Kind, str, str]] = set()
+        """The kind, namespace and label selector of each watch that has been started."""
 
     # -- ManagementCluster
 
@@ -78,14 +80,16 @@ class Client:
 
     def _get(self, kind: Kind, version: str, namespace: str, name: str) -> Object:
         action = f"get {kind.resource} {_qualified_name(namespace, name)}"
-        response = self._calls.read(_path(kind, version, namespace, name), action, allowed_statuses=frozenset({404}))
-        if response.status == 404 and answers.missing_object_name(response) != name:
+        path = _path(kind, version, namespace, name)
+        response = self._calls.read(path, action, allowed_statuses=frozenset({HTTPStatus.NOT_FOUND}))
+        if response.status == HTTPStatus.NOT_FOUND and answers.missing_object_name(response) != name:
             self._raise_not_served(kind, action)
 
         parse = _object_parser(kind, version, namespace, name)
-        item = parse(answers.require_success(response, action), action)
-        self._versions.record_object(item["metadata"].get("uid"), item["metadata"].get("resourceVersion"), action)
-        return item
+        obj = parse(answers.require_success(response, action), action)
+        metadata = obj["metadata"]
+        self._versions.record_object(metadata.get("uid"), metadata.get("resourceVersion"), action)
+        return obj
 
     def list(self, kind: Kind, namespace: str, labels: str, read: Callable[[Object], T]) -> "list[T]":
         self.read_limiter.record_request()
@@ -113,25 +117,28 @@ class Client:
         deadline = self._calls.new_deadline()
         pager = Pager(self._limits)
 
-        def request(token: str, limit: int) -> Response:
+        def request_page(continue_token: str, limit: int) -> Response:
             query = {"limit": str(limit)}
-            query |= _non_empty(labelSelector=labels, fieldSelector=kind.field_selector, **{"continue": token})
+            query |= _non_empty(labelSelector=labels, fieldSelector=kind.field_selector)
+            if continue_token:
+                query["continue"] = continue_token
             path = f"{_path(kind, version, namespace)}?{urlencode(query)}"
-            return self._calls.read(path, action, deadline=deadline, allowed_statuses=frozenset({404, 410}))
+            handled_statuses = frozenset({HTTPStatus.NOT_FOUND, HTTPStatus.GONE})
+            return self._calls.read(path, action, deadline=deadline, allowed_statuses=handled_statuses)
 
-        def fetch(token: str) -> Object:
-            response = pager.fetch(partial(request, token))
-            if response.status == 410 and token:
+        def fetch_page(continue_token: str) -> Object:
+            response = pager.fetch(partial(request_page, continue_token))
+            if response.status == HTTPStatus.GONE and continue_token:
                 raise ContinueTokenExpired
-            if response.status == 404:
+            if response.status == HTTPStatus.NOT_FOUND:
                 self._raise_not_served(kind, action)
             answers.require_success(response, action)
             return answers.parse_document(response, action, _api_version(kind, version), f"{kind.name}List")
 
-        def accept(resource_version: int) -> None:
+        def record_version(resource_version: int) -> None:
             self._versions.record_list(_collection_key(kind, namespace), resource_version, action)
 
-        return read_pages(fetch, accept, read, action, namespace)
+        return read_pages(fetch_page, record_version, read, action, namespace)
 
     def _raise_not_served(self, kind: Kind, action: str) -> NoReturn:
         """Raise NotServed for a 404 response that is about the resource type, not about a particular object.
@@ -168,8 +175,8 @@ class Client:
         """Create an object with strict field validation, and return the stored object."""
         action = f"create {kind.resource} in {namespace}"
         version = self.served_version(kind)
-        query = _STRICT | (_DRY_RUN if dry_run else {})
-        name = str(body["metadata"].get("name") or "")
+        query = _STRICT_DRY_RUN if dry_run else _STRICT
+        name = str(body["metadata"].get("name") or "")  # empty with `generateName`
         return self._calls.write(
             "POST",
             f"{_path(kind, version, namespace)}?{urlencode(query)}",
@@ -188,7 +195,7 @@ class Client:
 
     def update_status(self, kind: Kind, namespace: str, body: Object, *, dry_run: bool = False) -> Object:
         """Replace an object's status subresource, with the same preconditions as `update`."""
-        query = _STRICT | (_DRY_RUN if dry_run else {})
+        query = _STRICT_DRY_RUN if dry_run else _STRICT
         return self._put(kind, namespace, body, subresource="/status", query=query)
 
     def _put(self, kind: Kind, namespace: str, body: Object, subresource: str, query: dict[str, str]) -> Object:
@@ -270,9 +277,13 @@ class Client:
     def _watcher(self, kind: Kind, namespace: str, labels: str) -> Watcher:
         """Return a watcher for one kind, which makes `wait` return when a matching object changes."""
 
-        def open_watch(version: int | None, seconds: int) -> AbstractContextManager[tuple[Response, Iterator[bytes]]]:
+        def open_watch(
+            resource_version: int | None, seconds: int
+        ) -> AbstractContextManager[tuple[Response, Iterator[bytes]]]:
             query = {"watch": "true", "allowWatchBookmarks": "true", "timeoutSeconds": str(seconds)}
-            query |= _non_empty(labelSelector=labels, resourceVersion=str(version or ""))
+            query |= _non_empty(labelSelector=labels)
+            if resource_version:
+                query["resourceVersion"] = str(resource_version)
             path = f"{_path(kind, self.served_version(kind), namespace)}?{urlencode(query)}"
             return self._calls.stream(path, seconds=seconds + _WATCH_GRACE_SECONDS)
 
@@ -324,11 +335,11 @@ def _object_parser(kind: Kind, version: str, namespace: str, name: str) -> Calla
     """
 
     def read(response: Response, action: str) -> Object:
-        item = answers.parse_document(response, action, _api_version(kind, version), kind.name)
-        actual_name = answers.require_metadata(item, action, namespace)["name"]
+        obj = answers.parse_document(response, action, _api_version(kind, version), kind.name)
+        actual_name = answers.require_metadata(obj, action, namespace)["name"]
         if name and actual_name != name:
             raise Unreachable(f"{action}: the answer is {actual_name}")
-        return item
+        return obj
 
     return read
 
@@ -336,5 +347,5 @@ def _object_parser(kind: Kind, version: str, namespace: str, name: str) -> Calla
 def _require_preconditions(action: str, uid: object, resource_version: object) -> None:
     """Raise ValueError unless a write has both a UID and a resourceVersion, so that a bug cannot hit another object."""
     for label, value in (("UID", uid), ("resourceVersion", resource_version)):
-        if not isinstance(value, str) or value in ("", "0"):
+        if not isinstance(value, str) or value in ("", "0"):  # resourceVersion "0" means any version
             raise ValueError(f"{action}: without a {label} ({value!r}) this could hit another object or state")
