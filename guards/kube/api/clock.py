@@ -13,6 +13,8 @@ from pathlib import Path
 
 from guards.shared.values import Boot
 
+_PLAUSIBLE_YEARS = range(2000, 3000)
+"""A `Date` header with any other year, such as 1970 or 9999, must not set the clock."""
 _BOOTTIME_CLOCK = getattr(time, "CLOCK_BOOTTIME", None)
 BOOT_ID_PATH = Path("/proc/sys/kernel/random/boot_id")
 
@@ -76,7 +78,7 @@ class ServerClock:
             if self._is_synchronized:
                 self._server_offset = offset
             else:
-                self._origin += offset
+                self._origin += offset  # the first response sets this clock, so no offset remains
                 self._is_synchronized = True
 
     def _to_utc(self, monotonic: float) -> datetime:
@@ -94,4 +96,4 @@ def parse_http_date(text: str | None) -> datetime | None:
         date = date.astimezone(UTC)
     except (TypeError, ValueError, OverflowError):
         return None
-    return date if 2000 <= date.year < 3000 else None
+    return date if date.year in _PLAUSIBLE_YEARS else None

@@ -15,44 +15,43 @@ class Discovery:
 
     def __init__(self, calls: RequestSender) -> None:
         self._calls = calls
-        self._served: dict[str, tuple[str, ...]] = {}
+        self._versions_by_group: dict[str, tuple[str, ...]] = {}
         """The served versions of each API group."""
         self._kinds: dict[tuple[str, str], Kind] = {}
         """The discovered kinds, by API group and name."""
 
     def served_version(self, kind: Kind) -> str:
         """Return the first of `kind.versions` that the server serves. Raises NotServed."""
-        served = self._served.get(kind.group, ())
+        served = self._versions_by_group.get(kind.group, ())
         if not any(version in served for version in kind.versions):  # an upgrade may have added one
             served = self._fetch_versions(kind.group, kind.name)
 
         for version in kind.versions:
             if version in served:
                 return version
-        raise NotServed(
-            f"{kind.name}: {kind.group} is served at {', '.join(served)}; this program reads {', '.join(kind.versions)}"
-        )
+        supported = ", ".join(kind.versions)
+        raise NotServed(f"{kind.name}: {kind.group} is served at {', '.join(served)}; this program reads {supported}")
 
     def find_kind(self, group: str, name: str) -> Kind:
         """Return the named kind with its plural, at the first version that has it. Raises NotServed."""
-        served = self._served.get(group) or self._fetch_versions(group, name)
+        served = self._versions_by_group.get(group) or self._fetch_versions(group, name)
         cached = self._kinds.get((group, name))
         if cached is not None and cached.versions[0] in served:
             return cached
 
         for version in served:
-            if resource := self._fetch_plural(group, version, name):
-                kind = Kind(name, group, plural=resource, versions=(version,))
+            if plural := self._fetch_plural(group, version, name):
+                kind = Kind(name, group, plural=plural, versions=(version,))
                 self._kinds[group, name] = kind
                 return kind
         raise NotServed(f"{name}: {group} is served at {', '.join(served)}, without this kind: is its CRD installed?")
 
     def invalidate(self, group: str) -> None:
         """Drop the cached versions of an API group."""
-        self._served.pop(group, None)
+        self._versions_by_group.pop(group, None)
 
-    def _fetch_versions(self, group: str, name: str) -> tuple[str, ...]:
-        """Fetch and cache the versions of an API group. `name` is the wanted kind, for the error message."""
+    def _fetch_versions(self, group: str, kind_name: str) -> tuple[str, ...]:
+        """Fetch and cache the versions of an API group. `kind_name` is the wanted kind, for the error message."""
         if not group:
             return ("v1",)  # the core group has no other version, and is not listed under /apis
 
@@ -60,14 +59,15 @@ class Discovery:
         try:
             response = self._calls.read(f"/apis/{group}", action)
         except NotFound as error:
-            raise NotServed(f"{name}: no API group {group}: is its controller installed? ({error})") from error
-        self._served[group] = answers.parse_group_versions(response, action)
-        return self._served[group]
+            raise NotServed(f"{kind_name}: no API group {group}: is its controller installed? ({error})") from error
+        self._versions_by_group[group] = answers.parse_group_versions(response, action)
+        return self._versions_by_group[group]
 
     def _fetch_plural(self, group: str, version: str, name: str) -> str:
         """Return the plural resource name of a kind, or "" if this API version does not have the kind."""
         action = f"discover {group}/{version}"
         try:
-            return answers.find_resource_name(self._calls.read(f"/apis/{group}/{version}", action), action, name)
+            response = self._calls.read(f"/apis/{group}/{version}", action)
+            return answers.find_resource_name(response, action, name)
         except NotFound:
             return ""  # this version was removed between two requests

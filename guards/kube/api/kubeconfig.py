@@ -27,6 +27,8 @@ from guards.shared.files import read_limited
 if TYPE_CHECKING:
     from kubernetes.client import Configuration
 
+_MIN_SUGGESTION_SIMILARITY = 0.3
+"""How similar, from 0 to 1, a context's name must be to a mistyped name to count as a close match."""
 EXPIRY_MARGIN_SECONDS = 5.0
 """How many seconds before its expiry a credential plugin's token is renewed.
 
@@ -41,30 +43,40 @@ def connect_with_kubeconfig(kubeconfig: str | None, context: str | None, environ
     """
     files = _find_files(kubeconfig, environ)
     documents = [_read_kubeconfig(path) for path in files]
-    contexts = _namespaces_by_context(documents)
+    namespaces = _namespaces_by_context(documents)
+    path_list = os.pathsep.join(str(path) for path in files)
 
     current_contexts = [document["current-context"] for document in documents if document.get("current-context")]
-    chosen = context or next(iter(current_contexts), None)
-    source = os.pathsep.join(str(path) for path in files)
-    if not chosen:
-        known = ", ".join(sorted(contexts)) or "none"
-        raise NotConfigured(f"{source}: no current-context (contexts: {known}). Next: pass --context NAME")
-    if chosen not in contexts:
-        suggestions = difflib.get_close_matches(chosen, contexts, cutoff=0.3) or sorted(contexts)
-        hint = f"did you mean {suggestions[0]!r}? " if suggestions else ""
-        raise NotConfigured(f"{source}: no context {chosen!r}; {hint}Next: kubectl config get-contexts")
+    overruled: tuple[str, ...] = ()
+    if not context and current_contexts:
+        context = current_contexts[0]  # as with kubectl, the first file wins
+        overruled = tuple(str(name) for name in current_contexts if name != context)
+    chosen = _require_context(context, sorted(namespaces), path_list)
 
-    overruled = () if context else tuple(str(name) for name in current_contexts if name != chosen)
-    where = f"context {chosen}"
+    context_label = f"context {chosen}"
     user_name = _find_entry(documents, "context", chosen).get("user")
     user = _find_entry(documents, "user", user_name)
-    headers = impersonation_headers(user, where)
+    headers = impersonation_headers(user, context_label)
 
     def load() -> Endpoint:
-        endpoint = _endpoint(_load_configuration(source, chosen), where)
-        return replace(endpoint, proxy=_select_proxy(endpoint, environ, where), headers=headers)
+        endpoint = _endpoint(_load_configuration(path_list, chosen), context_label)
+        return replace(endpoint, proxy=_select_proxy(endpoint, environ, context_label), headers=headers)
 
-    return Connection(context=chosen, namespace=contexts[chosen], load=load, overruled=overruled)
+    return Connection(context=chosen, namespace=namespaces[chosen], load=load, overruled=overruled)
+
+
+def _require_context(name: str | None, known_names: list[str], path_list: str) -> str:
+    """Return `name` if such a context exists. Otherwise, raise NotConfigured."""
+    if not name:
+        choices = ", ".join(known_names) or "none"
+        raise NotConfigured(f"{path_list}: no current-context (contexts: {choices}). Next: pass --context NAME")
+    if name in known_names:
+        return name
+
+    close_matches = difflib.get_close_matches(name, known_names, cutoff=_MIN_SUGGESTION_SIMILARITY)
+    suggestions = close_matches or known_names
+    hint = f"did you mean {suggestions[0]!r}? " if suggestions else ""
+    raise NotConfigured(f"{path_list}: no context {name!r}; {hint}Next: kubectl config get-contexts")
 
 
 def _find_files(kubeconfig: str | None, environ: Mapping[str, str]) -> list[Path]:
@@ -76,7 +88,9 @@ def _find_files(kubeconfig: str | None, environ: Mapping[str, str]) -> list[Path
 
     path_list = environ.get("KUBECONFIG", "")
     paths = [Path(part).expanduser() for part in path_list.split(os.pathsep) if part]
-    existing = [path for path in paths or [Path("~/.kube/config").expanduser()] if path.is_file()]
+    if not paths:
+        paths = [Path("~/.kube/config").expanduser()]
+    existing = [path for path in paths if path.is_file()]
     if not existing:
         problem = f"KUBECONFIG={path_list} names no existing file" if path_list else "there is no ~/.kube/config"
         raise NotConfigured(f"no cluster configured: {problem}. Next: pass --kubeconfig FILE, or set KUBECONFIG")
@@ -122,23 +136,24 @@ def _find_entry(documents: list[dict[str, Any]], kind: str, name: object) -> Map
     return {}
 
 
-def _load_configuration(source: str, context: str) -> "Configuration":
-    """Load a context with the official client, which runs any credential plugin. `source` lists the files."""
+def _load_configuration(path_list: str, context: str) -> "Configuration":
+    """Load a context with the official client, which runs any credential plugin. `path_list` lists the files."""
     try:
         from kubernetes.client import Configuration
         from kubernetes.config import kube_config
     except ImportError as error:
-        needs = "a kubeconfig is read by the official Kubernetes client, which is not installed"
-        raise NotConfigured(f"{source}: {needs} ({error}). Next: pip install kubernetes") from error
+        problem = "a kubeconfig is read by the official Kubernetes client, which is not installed"
+        raise NotConfigured(f"{path_list}: {problem} ({error}). Next: pip install kubernetes") from error
 
-    official: Any = kube_config
-    with _loader_errors(source, context):
-        loader = official.KubeConfigLoader(official.KubeConfigMerger(source).config, context, config_base_path=None)
+    untyped_module: Any = kube_config
+    with _loader_errors(path_list, context):
+        merged_config = untyped_module.KubeConfigMerger(path_list).config
+        loader = untyped_module.KubeConfigLoader(merged_config, context, config_base_path=None)
 
     def authenticate() -> "Configuration":
         fresh = Configuration()
         fresh.proxy = None  # the official client ignores NO_PROXY here; see _select_proxy
-        with _loader_errors(source, context):
+        with _loader_errors(path_list, context):
             loader.load_and_set(fresh)
         return fresh
 
@@ -153,7 +168,10 @@ def _load_configuration(source: str, context: str) -> "Configuration":
         """
         with lock:
             expiry = getattr(loader, "expiry", None)
-            if configuration.api_key and expiry and expiry.timestamp() - time.time() <= EXPIRY_MARGIN_SECONDS:
+            if not configuration.api_key or not expiry:
+                return
+            seconds_left = expiry.timestamp() - time.time()
+            if seconds_left <= EXPIRY_MARGIN_SECONDS:
                 configuration.api_key = authenticate().api_key
 
     configuration.refresh_api_key_hook = refresh  # type: ignore[assignment]  # inferred as None
@@ -161,7 +179,7 @@ def _load_configuration(source: str, context: str) -> "Configuration":
 
 
 @contextmanager
-def _loader_errors(source: str, context: str) -> Iterator[None]:
+def _loader_errors(path_list: str, context: str) -> Iterator[None]:
     """Convert the errors that the official loader raises or logs into NotConfigured."""
     from kubernetes.config import ConfigException
 
@@ -173,10 +191,10 @@ def _loader_errors(source: str, context: str) -> Iterator[None]:
     if errors.messages:
         # The loader only logs a failing credential plugin, and would go on without credentials.
         message = errors.messages[0]
-        raise NotConfigured(f"{source}: context {context!r}: {message}. Next: kubectl --context {context} version")
+        raise NotConfigured(f"{path_list}: context {context!r}: {message}. Next: kubectl --context {context} version")
 
 
-def _select_proxy(endpoint: Endpoint, environ: Mapping[str, str], source: str) -> str | None:
+def _select_proxy(endpoint: Endpoint, environ: Mapping[str, str], context_label: str) -> str | None:
     """Return the cluster's proxy-url, or else the environment's proxy.
 
     Errors omit the URL, which may hold a password.
@@ -189,24 +207,29 @@ def _select_proxy(endpoint: Endpoint, environ: Mapping[str, str], source: str) -
         try:
             selected = proxies.from_environment(endpoint.url, environ)
         except ValueError:
-            raise NotConfigured(f"{source}: its server is not a URL. Next: kubectl config view --minify") from None
+            raise NotConfigured(
+                f"{context_label}: its server is not a URL. Next: kubectl config view --minify"
+            ) from None
         if selected is None:
             return None
         origin, proxy = selected
         fix = f"correct {origin}, or add the API server to NO_PROXY"
 
     if not proxies.is_supported(proxy):
-        raise NotConfigured(f"{source}: {origin} is neither http:// nor https:// with a valid host. Next: {fix}")
+        raise NotConfigured(f"{context_label}: {origin} is neither http:// nor https:// with a valid host. Next: {fix}")
     return proxy
 
 
-def _endpoint(configuration: "Configuration", source: str) -> Endpoint:
-    """Convert the official client's configuration. `source` names the context in error messages."""
+def _endpoint(configuration: "Configuration", context_label: str) -> Endpoint:
+    """Convert the official client's configuration. `context_label` names the context in error messages."""
 
     def authorization() -> str | None:
         # This call also renews a credential plugin's token if it is about to expire.
         token = configuration.get_api_key_with_prefix("BearerToken", alias="authorization")
-        return token and validate_authorization(token.strip(), source)  # a tokenFile usually ends with a newline
+        if not token:
+            return token
+        stripped_token = token.strip()  # a tokenFile usually ends with a newline
+        return validate_authorization(stripped_token, context_label)
 
     return Endpoint(
         url=str(configuration.host),

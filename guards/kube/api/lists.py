@@ -19,6 +19,7 @@ T = TypeVar("T")
 
 DEFAULT_PAGE_SIZE = 500
 MAX_PAGES = 400
+"""The page count at which a list fails, so that a server which keeps sending continue tokens cannot hang a run."""
 MAX_LIST_ATTEMPTS = 3
 """The maximum number of times that a paginated list is started if its continue token keeps expiring."""
 MAX_LAG_SECONDS = 300.0
@@ -40,23 +41,23 @@ class Pager:
 
     def __init__(self, limits: Limits) -> None:
         self._limits = limits
-        self._count = limits.page or DEFAULT_PAGE_SIZE
-        self._max_count = max(self._count, DEFAULT_PAGE_SIZE)
+        self._objects_per_page = limits.page or DEFAULT_PAGE_SIZE
+        self._max_objects_per_page = max(self._objects_per_page, DEFAULT_PAGE_SIZE)
 
     def fetch(self, request: Callable[[int], Response]) -> Response:
         """Call `request(limit)` until its response fits `Limits.page_bytes` or `limit` is 1. Raises TooLarge."""
         page_bytes = self._limits.page_bytes
         if page_bytes is None:
-            return request(self._count)
+            return request(self._objects_per_page)
 
         while True:
-            count = self._count
+            count = self._objects_per_page
             try:
                 response = request(count)
             except TooLarge:
                 if count == 1:
                     raise
-                self._resize(page_bytes, self._limits.body)
+                self._resize(page_bytes, self._limits.body)  # the response was at least this large
                 continue
 
             self._resize(page_bytes, len(response.body))
@@ -69,8 +70,9 @@ class Pager:
 
         The count at most doubles, because the next objects may be much larger.
         """
-        ideal_count = self._count * page_bytes // (2 * max(last_page_bytes, 1))
-        self._count = max(1, min(ideal_count, 2 * self._count, self._max_count))
+        ideal_count = self._objects_per_page * page_bytes // (2 * max(last_page_bytes, 1))
+        upper_bound = min(2 * self._objects_per_page, self._max_objects_per_page)
+        self._objects_per_page = max(1, min(ideal_count, upper_bound))
 
 
 class VersionTracker:
@@ -82,11 +84,11 @@ class VersionTracker:
 
     def __init__(self, monotonic: Callable[[], float]) -> None:
         self._monotonic = monotonic
-        self._newest: defaultdict[str, int] = defaultdict(int)
+        self._collection_versions: defaultdict[str, int] = defaultdict(int)
         """The highest resourceVersion seen of each collection."""
         self._behind_since: dict[str, float] = {}
         """For each collection whose lists are currently stale, the time of the first stale response."""
-        self._objects: defaultdict[str, int] = defaultdict(int)
+        self._object_versions: defaultdict[str, int] = defaultdict(int)
         """The highest resourceVersion seen of each object, by UID."""
         self._first_regression = ""
         self._lock = threading.Lock()
@@ -108,17 +110,18 @@ class VersionTracker:
         if not isinstance(uid, str) or not isinstance(version, str) or not version.isdecimal():
             return  # not a valid API object, which its parser will report
         with self._lock:
-            newest = self._objects[uid]
-            self._objects[uid] = max(newest, int(version))
+            newest = self._object_versions[uid]
+            self._object_versions[uid] = max(newest, int(version))
             if int(version) < newest:
                 self._record_regression(f"{action}: resourceVersion {version}, but {newest} was seen before")
 
     def _record_regression(self, message: str) -> None:
-        self._first_regression = self._first_regression or message
+        if not self._first_regression:
+            self._first_regression = message
 
     def newest_version(self, collection: str) -> int | None:
         with self._lock:
-            return self._newest.get(collection)
+            return self._collection_versions.get(collection)
 
     def record_list(self, collection: str, version: int, action: str) -> None:
         """Record a list's resourceVersion. Raise Unreachable if an earlier list of the same objects was newer.
@@ -127,14 +130,15 @@ class VersionTracker:
         In that case, raise `VersionRegressed` instead.
         """
         with self._lock:
-            newest = self._newest[collection]
+            newest = self._collection_versions[collection]
             if version >= newest:
-                self._newest[collection] = version
+                self._collection_versions[collection] = version
                 self._behind_since.pop(collection, None)
                 return
 
             now = self._monotonic()
-            lag = now - self._behind_since.setdefault(collection, now)
+            behind_since = self._behind_since.setdefault(collection, now)
+            lag = now - behind_since
             stale = f"{action}: stale list: resourceVersion {version}, but {newest} was seen before"
             self._record_regression(stale)
 
@@ -178,14 +182,14 @@ def _read_from_first_page(
 ) -> list[T]:
     """Make one attempt at `read_pages`. Raise Unreachable if an object or a continue token repeats."""
     rows: list[T] = []
-    names: set[tuple[str, str]] = set()
+    seen_keys: set[tuple[str, str]] = set()
 
     def add_item(item: Object) -> None:
-        data = require_metadata(item, action, namespace)
-        name = (str(data.get("namespace")), data["name"])
-        if name in names:
-            raise Unreachable(f"{action}: {data['name']} is listed twice")
-        names.add(name)
+        metadata = require_metadata(item, action, namespace)
+        key = (str(metadata.get("namespace")), metadata["name"])
+        if key in seen_keys:
+            raise Unreachable(f"{action}: {metadata['name']} is listed twice")
+        seen_keys.add(key)
         rows.append(read(item))
 
     version: int | None = None

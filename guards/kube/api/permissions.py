@@ -33,10 +33,16 @@ class Reviewer(Protocol):
 def used_kinds(
     parameters: Parameters, provider: tuple[Kind, ...] = (TALOS_CONTROL_PLANE, TALOS_CONFIG)
 ) -> tuple[Kind, ...]:
-    """Return the kinds that a run of this scope reads, except infrastructure machines, whose kind is discovered."""
-    control_plane = provider if parameters.reads(Scope.CONTROL_PLANE) else ()
-    workers = (MACHINE_DEPLOYMENT, MACHINE_SET) if parameters.reads(Scope.WORKERS) else ()
-    return (CLUSTER, MACHINE, MACHINE_HEALTH_CHECK, *control_plane, *workers)
+    """Return the kinds that a run of this scope reads, except infrastructure machines, whose kind is discovered.
+
+    `provider` holds the kinds of the control plane and of its bootstrap configuration.
+    """
+    kinds = [CLUSTER, MACHINE, MACHINE_HEALTH_CHECK]
+    if parameters.reads(Scope.CONTROL_PLANE):
+        kinds += provider
+    if parameters.reads(Scope.WORKERS):
+        kinds += [MACHINE_DEPLOYMENT, MACHINE_SET]
+    return tuple(kinds)
 
 
 def missing_permissions(
@@ -87,6 +93,7 @@ def missing_lease_permissions(cluster: ManagementCluster, parameters: Parameters
     namespace = parameters.cluster_namespace
     name = lease_name(parameters.cluster_name)
     requested_verbs = set(verbs)
+    # RBAC cannot restrict `create` to a name, so that verb is checked for the whole namespace.
     unnamed_verbs = [verb for verb in LEASE_CREATE_VERBS if verb in requested_verbs]
     named_verbs = [verb for verb in LEASE_NAMED_VERBS if verb in requested_verbs]
 

@@ -82,6 +82,7 @@ def _pool_classes(endpoint: Endpoint, on_open: Callable[[socket.socket], None], 
             # Add the endpoint's headers at this low level, because ProxyManager would join a repeated header,
             # such as Impersonate-Group, into a single value.
             for name, value in endpoint.headers:
+                # http.client encodes text as Latin-1, so this puts the value's UTF-8 bytes on the wire.
                 self.putheader(name, value.encode().decode("latin-1"))
             super().endheaders(*args, **kwargs)
 
@@ -90,7 +91,8 @@ def _pool_classes(endpoint: Endpoint, on_open: Callable[[socket.socket], None], 
             # Build a new context for each connection, because the CA file may have been replaced.
             self.ssl_context = tls_context(endpoint, self.cert_reqs)
             if self.proxy and self.proxy_config and self.proxy.scheme == "https":
-                self.proxy_config = self.proxy_config._replace(ssl_context=tls_context(endpoint, self.cert_reqs))
+                proxy_context = tls_context(endpoint, self.cert_reqs)
+                self.proxy_config = self.proxy_config._replace(ssl_context=proxy_context)
             super().connect()
 
     class PlainPool(HTTPConnectionPool):

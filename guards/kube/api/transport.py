@@ -85,15 +85,17 @@ class Transport:
         self.endpoint = endpoint
         self._limits = limits
         self._pools = create_pool_manager(endpoint, self._keep_duplicate, self._dial)
-        self._dialing: Future[socket.socket] = Future()
-        self._duplicate: socket.socket | None = None
+        self._pending_socket: Future[socket.socket] = Future()
+        """The result of the latest attempt to connect. Cancelling it releases the thread that waits for it."""
+        self._duplicate_socket: socket.socket | None = None
+        """A second file descriptor for the current connection, through which another thread can shut it down."""
         self._aborted = False
 
     def send(self, method: str, url: str, headers: dict[str, str], body: Any = None, *, seconds: float) -> Response:
         """Send one request and return its complete response within `seconds`, regardless of the status."""
-        read = min(self._limits.read, seconds)
+        read_timeout = min(self._limits.read, seconds)
         request = partial(self._request, method, url, headers, body)
-        with self._exchange(request, read=read, total=seconds) as response:
+        with self._exchange(request, read=read_timeout, total=seconds) as response:
             content = b"" if method == "HEAD" else self._read_body(response)
             return Response(response.status, response.headers, content)
 
@@ -114,8 +116,8 @@ class Transport:
         """Close all connections, aborting a request that another thread is waiting for."""
         self._abort()
         self._pools.clear()
-        if self._duplicate is not None:
-            self._duplicate.close()
+        if self._duplicate_socket is not None:
+            self._duplicate_socket.close()
 
     @contextmanager
     def _exchange(self, request: Callable[[Timeout], BaseHTTPResponse], *, read: float, total: float) -> Iterator[Any]:
@@ -130,29 +132,38 @@ class Transport:
 
         response: Any = None
         try:
-            response = request(Timeout(connect=min(self._limits.connect, total), read=read))
+            connect_timeout = min(self._limits.connect, total)
+            response = request(Timeout(connect=connect_timeout, read=read))
             yield response
         except (HTTPError, OSError) as error:
             if not self._aborted:
-                kind, detail = _cause(error)
+                kind, detail = _describe_root_cause(error)
                 raise ConnectionFailed(f"{kind}: {detail}{self._proxy_suffix()}", kind) from error
         finally:
             timer.cancel()
-            unfinished = response is None or not response.closed
-            if unfinished:
-                self._shut_down_socket()  # a connection with an unread response cannot be reused
-            if response is not None:
-                response.close()
-            if unfinished:
-                self._close_duplicate()
+            self._release(response)
 
         if self._aborted:
             # An abort does not always raise: if it cuts off the headers, http.client reports an empty response.
             raise ConnectionFailed(f"no complete response within {total:.0f}s{self._proxy_suffix()}")
 
+    def _release(self, response: BaseHTTPResponse | None) -> None:
+        """Close a response. Unless it was read to its end, also drop the connection, which cannot be reused."""
+        if response is not None and response.closed:
+            response.close()
+            return
+
+        self._shut_down_socket()
+        if response is not None:
+            response.close()
+        self._close_duplicate()
+
     def _proxy_suffix(self) -> str:
         """Return an error suffix that names the proxy, if any. A proxy from the environment is easily overlooked."""
-        return f", through proxy {split_login(self.endpoint.proxy)[0]}" if self.endpoint.proxy else ""
+        if not self.endpoint.proxy:
+            return ""
+        url, _login = split_login(self.endpoint.proxy)
+        return f", through proxy {url}"
 
     def _request(self, method: str, url: str, headers: dict[str, str], body: Any, timeout: Timeout) -> BaseHTTPResponse:
         text = None if body is None else json.dumps(body)
@@ -179,13 +190,13 @@ class Transport:
 
         Raise TimeoutError if the request's deadline passes first, or if `close` is called.
         """
-        dialing: Future[socket.socket] = Future()
-        self._dialing = dialing
+        pending_socket: Future[socket.socket] = Future()
+        self._pending_socket = pending_socket
         if self._aborted:
             raise TimeoutError
-        threading.Thread(target=_connect, args=(connect, dialing), daemon=True).start()
+        threading.Thread(target=_connect, args=(connect, pending_socket), daemon=True).start()
         try:
-            return dialing.result()
+            return pending_socket.result()
         except CancelledError:
             raise TimeoutError from None
 
@@ -195,16 +206,16 @@ class Transport:
         The original cannot be used for that, because TLS takes it over. Shutting down the duplicate ends the same
         connection.
         """
-        if self._duplicate is not None:
-            self._duplicate.close()
-        self._duplicate = connection.dup()
-        if self._aborted:
+        if self._duplicate_socket is not None:
+            self._duplicate_socket.close()
+        self._duplicate_socket = connection.dup()
+        if self._aborted:  # the abort came before there was a socket to shut down
             self._abort()
 
     def _abort(self) -> None:
         """Interrupt the current request, whether it is still connecting or already reading."""
         self._aborted = True
-        self._dialing.cancel()
+        self._pending_socket.cancel()
         self._shut_down_socket()
 
     def _close_duplicate(self) -> None:
@@ -213,7 +224,7 @@ class Transport:
         The connection stays open as long as the duplicate does. A server that keeps sending would fill the buffer and
         never notice that the client has gone.
         """
-        duplicate, self._duplicate = self._duplicate, None
+        duplicate, self._duplicate_socket = self._duplicate_socket, None
         if duplicate is not None:
             duplicate.close()
 
@@ -222,26 +233,26 @@ class Transport:
 
         Just closing the socket would not be enough, because this object holds a second file descriptor for it.
         """
-        if self._duplicate is not None:
+        if self._duplicate_socket is not None:
             with suppress(OSError):  # closed already
-                self._duplicate.shutdown(socket.SHUT_RDWR)
+                self._duplicate_socket.shutdown(socket.SHUT_RDWR)
 
 
-def _connect(connect: Callable[[], socket.socket], dialing: Future[socket.socket]) -> None:
-    """Open a socket and pass it, or the error, to `dialing`. Close the socket if the request has been aborted."""
+def _connect(connect: Callable[[], socket.socket], pending_socket: Future[socket.socket]) -> None:
+    """Open a socket and pass it, or the error, to `pending_socket`. Close the socket after an abort."""
     try:
         connection = connect()
     except Exception as error:
         with suppress(InvalidStateError):  # the request was aborted, so nobody waits for the error
-            dialing.set_exception(error)
+            pending_socket.set_exception(error)
         return
     try:
-        dialing.set_result(connection)
+        pending_socket.set_result(connection)
     except InvalidStateError:
         connection.close()
 
 
-def _cause(error: BaseException) -> tuple[str, str]:
+def _describe_root_cause(error: BaseException) -> tuple[str, str]:
     """Return the kind and the message of the innermost error, as in ProtocolError('…', ConnectionResetError(…))."""
     while (inner := error.__cause__ or error.__context__) is not None:
         error = inner

@@ -9,6 +9,7 @@ import threading
 from collections.abc import Callable, Iterable, Iterator
 from contextlib import AbstractContextManager
 from dataclasses import dataclass
+from http import HTTPStatus
 
 from guards.kube.access import Kind
 from guards.kube.api.answers import error_from_status
@@ -95,10 +96,11 @@ class Watcher:
     ) -> None:
         self._target = target
         self._throttle = throttle
-        self._mark = mark
+        self._mark_changed = mark
         self._monotonic = monotonic
         self._stop = stop
-        self._bookmark = 0
+        self._bookmark_version = 0
+        """The highest resourceVersion in any BOOKMARK event, or 0 before the first."""
         self._expired_version = 0
         """The resourceVersion that the API server last rejected as expired.
 
@@ -129,20 +131,21 @@ class Watcher:
 
     def _watch_once(self) -> None:
         """Open one watch from the newest known resourceVersion, and handle its events until the server ends it."""
-        version = max(self._target.last_list_version() or 0, self._bookmark)
+        list_version = self._target.last_list_version() or 0
+        version = max(list_version, self._bookmark_version)
         start_version = version if version > self._expired_version else None
         timeout = random.randint(*TIMEOUT_RANGE_SECONDS)  # noqa: S311
 
         with self._target.open_watch(start_version, timeout) as (response, chunks):
-            if response.status != 200:
-                self._mark(self._target.kind)
-                if response.status == 410:
+            if response.status != HTTPStatus.OK:
+                self._mark_changed(self._target.kind)
+                if response.status == HTTPStatus.GONE:  # the resourceVersion is too old to resume from
                     self._expired_version = version
                 raise error_from_status(response, f"watch {self._target.kind}")
 
             if self._may_have_missed_events:
                 self._may_have_missed_events = False
-                self._mark(self._target.kind)
+                self._mark_changed(self._target.kind)
             for line in split_stream_lines(chunks):
                 self._handle_event(line, version)
 
@@ -150,11 +153,11 @@ class Watcher:
         """Remember a bookmark's resourceVersion, or report the kind as changed for any other event."""
         version = parse_bookmark_version(line)
         if version:
-            self._bookmark = max(self._bookmark, version)
+            self._bookmark_version = max(self._bookmark_version, version)
             return
-        self._mark(self._target.kind)
+        self._mark_changed(self._target.kind)
         if line.startswith(b'{"type":"ERROR"'):
-            self._expired_version = max(start_version, self._bookmark)
+            self._expired_version = max(start_version, self._bookmark_version)
             raise KubeError  # `run` restarts the watch, as after any other failure
 
 

@@ -44,7 +44,8 @@ def find_failed_added_step(workflow: Object) -> Object | None:
 
     failed_nodes = []
     for node_id, node in nodes.items():
-        if get_str(node, "phase") in FAILED_PHASES and node_id not in attempt_ids and _is_user_step(node):
+        is_final_failure = get_str(node, "phase") in FAILED_PHASES and node_id not in attempt_ids
+        if is_final_failure and _is_added_step(node):
             failed_nodes.append(node)
     if not failed_nodes:
         return None
@@ -53,16 +54,24 @@ def find_failed_added_step(workflow: Object) -> Object | None:
 
 def _has_reached_its_end(nodes: Object, workflow_name: str) -> bool:
     """Return whether the entrypoint has succeeded, or has started its last step without failing."""
-    entrypoint: Object = next((node for node in nodes.values() if get_str(node, "name") == workflow_name), {})
+    # Argo names the entrypoint's node after the Workflow.
+    entrypoints = (node for node in nodes.values() if get_str(node, "name") == workflow_name)
+    entrypoint: Object = next(entrypoints, {})
     phase = get_str(entrypoint, "phase")
-    is_ending = any(
-        own_template_name(node) == ENDING_TEMPLATE and get_str(node, "type") == "Steps" for node in nodes.values()
-    )
-    return phase == "Succeeded" or (is_ending and phase not in FAILED_PHASES)
+    has_started_last_step = any(_is_last_step(node) for node in nodes.values())
+    if phase in FAILED_PHASES:
+        return False
+    return phase == "Succeeded" or has_started_last_step
 
 
-def _is_user_step(node: Object) -> bool:
+def _is_last_step(node: Object) -> bool:
+    return own_template_name(node) == ENDING_TEMPLATE and get_str(node, "type") == "Steps"
+
+
+def _is_added_step(node: Object) -> bool:
     """Return whether the Argo node belongs to a user's step, and does work of its own."""
-    if get_str(node, "type") not in _WORKING_NODE_TYPES or get_str(node, "templateName") in STEP_NAMES:
+    if get_str(node, "type") not in _WORKING_NODE_TYPES:
+        return False
+    if get_str(node, "templateName") in STEP_NAMES:
         return False
     return not _BUILT_IN_NODE_NAME.search(get_str(node, "name"))

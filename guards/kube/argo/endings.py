@@ -49,11 +49,18 @@ def classify_ending(workflow: Object, result: Result | None, stored: LastRun | N
     if result is not None and result.exit in _DELIBERATE_EXITS:
         return _classify_deliberate_end(result)
 
-    # No step decided to end the run, so look for an accident.
+    return _classify_unplanned_end(workflow)
+
+
+def _classify_unplanned_end(workflow: Object) -> Ending:
+    """Classify a run that no step decided to end: it is either a known kind of accident, or a failure."""
     failed_steps = [step for step in read_steps(workflow) if step.phase in FAILED_PHASES]
     if failed_steps:
-        return Ending.LOST_POD if all(_has_lost_its_pod(step) for step in failed_steps) else Ending.FAILED
-    if get_str(workflow, "status", "phase") == "Error" and _TOO_LARGE.search(get_str(workflow, "status", "message")):
+        only_lost_pods = all(_has_lost_its_pod(step) for step in failed_steps)
+        return Ending.LOST_POD if only_lost_pods else Ending.FAILED
+
+    is_argo_error = get_str(workflow, "status", "phase") == "Error"
+    if is_argo_error and _TOO_LARGE.search(get_str(workflow, "status", "message")):
         return Ending.FULL
     return Ending.FAILED
 
@@ -73,7 +80,9 @@ def _needs_operator(workflow: Object, ended_at: datetime) -> bool:
     # At its deadline, Argo ends the pods with the same signal as an eviction.
     started_at = get_time(workflow, "status", "startedAt")
     deadline = read_active_deadline(workflow)
-    return bool(started_at and deadline and ended_at >= started_at + deadline)
+    if not started_at or not deadline:
+        return False
+    return ended_at >= started_at + deadline
 
 
 def _classify_deliberate_end(result: Result) -> Ending:
@@ -86,8 +95,8 @@ def _classify_deliberate_end(result: Result) -> Ending:
         return Ending.FAILED
 
     cause, *other_findings = result.findings
-    other_rules = {finding.rule for finding in other_findings if finding.rule}  # findings without a rule are only notes
-    if other_rules - {cause.rule}:
+    # Findings without a rule are only notes.
+    if any(finding.rule != cause.rule for finding in other_findings if finding.rule):
         return Ending.FAILED
 
     if cause.rule == "hold":
@@ -101,7 +110,8 @@ def _has_lost_its_pod(step: StepResult) -> bool:
     """Return whether the step failed only because its pod was deleted, or exited with a code that Argo retries."""
     match = _EXIT_CODE.search(step.message)
     if match is None:
-        return get_str(step.node, "type") == "Pod" and get_str(step.node, "phase") == "Error"  # such as "pod deleted"
+        # A pod that vanished has no exit code. Argo reports an Error, such as "pod deleted".
+        return get_str(step.node, "type") == "Pod" and get_str(step.node, "phase") == "Error"
 
     exit_code = int(match[1])
     if exit_code == Exit.INTERRUPTED:

@@ -17,6 +17,8 @@ from guards.kube.ports import Object
 from guards.output.event_log import EVENTS_OUTPUT
 
 _EVENT_CLASSES = {event_class.type: event_class for event_class in get_args(Event)}
+_TIME_FIELDS = ("at", "created", "ready")
+"""The fields in which an event can hold a time. Not every event class has all of them."""
 
 
 def get_output(node: Object, name: str) -> str:
@@ -65,7 +67,7 @@ def _decode_events(rows: list[Any]) -> list[Event]:
     """Convert JSON objects to events, skipping unknown types. If any known event is invalid, return none."""
     known_rows = [row for row in rows if str(row.get("type")) in _EVENT_CLASSES]
     try:
-        events = [_adapter(row["type"]).validate_python(row) for row in known_rows]
+        events = [_event_validator(row["type"]).validate_python(row) for row in known_rows]
     except ValidationError:
         return []
     if any(_lacks_time_zone(event) for event in events):
@@ -74,10 +76,10 @@ def _decode_events(rows: list[Any]) -> list[Event]:
 
 
 def _lacks_time_zone(event: Event) -> bool:
-    times = (getattr(event, name, None) for name in ("at", "created", "ready"))
+    times = (getattr(event, name, None) for name in _TIME_FIELDS)
     return any(isinstance(time, datetime) and time.tzinfo is None for time in times)
 
 
 @cache
-def _adapter(name: str) -> TypeAdapter[Event]:
-    return TypeAdapter(_EVENT_CLASSES[name])
+def _event_validator(event_type: str) -> TypeAdapter[Event]:
+    return TypeAdapter(_EVENT_CLASSES[event_type])

@@ -28,9 +28,7 @@ def read_history(workflow: Object) -> History:
     Raise Malformed if it cannot be parsed.
     """
     if not _end_events(workflow):  # an earlier release stored only its log
-        logged_events, _ = _parse_legacy_log(workflow)
-        gaps = (f"{line.step}: {line.text}" for line in read_log_lines(workflow) if line.at is None)
-        return History(tuple(logged_events), tuple(gaps))
+        return _read_legacy_history(workflow)
 
     events: list[Event] = []
     missing = []
@@ -45,7 +43,15 @@ def read_history(workflow: Object) -> History:
             events.append(event)
             if isinstance(event, EventsDropped):
                 missing.append(f"{step}: {event.count} {event.of} events were dropped")
-    return History(tuple(events), tuple(dict.fromkeys(missing)))
+    distinct_notes = tuple(dict.fromkeys(missing))
+    return History(tuple(events), missing=distinct_notes)
+
+
+def _read_legacy_history(workflow: Object) -> History:
+    events, _ = _parse_legacy_log(workflow)
+    # A line without a time is a note that log lines are missing.
+    missing = [f"{line.step}: {line.text}" for line in read_log_lines(workflow) if line.at is None]
+    return History(tuple(events), tuple(missing))
 
 
 def count_replaced_machines(workflow: Object) -> int | None:
@@ -62,9 +68,9 @@ def count_replaced_machines(workflow: Object) -> int | None:
     if end_events := _end_events(workflow):
         totals += [end.replaced for end in end_events if end.replaced is not None]
     else:
-        events, count = _parse_legacy_log(workflow)
+        events, replaced_count = _parse_legacy_log(workflow)
         if any(isinstance(event, MachineChanged) for event in events):
-            totals.append(count)
+            totals.append(replaced_count)
     return max(totals, default=None)
 
 

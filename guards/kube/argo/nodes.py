@@ -12,6 +12,7 @@ import re
 import zlib
 from collections.abc import Iterable, Iterator
 from dataclasses import dataclass, field
+from typing import NamedTuple
 
 from guards.kube.argo.rounds import is_in_template_ref
 from guards.kube.errors import Malformed
@@ -23,7 +24,7 @@ from guards.shared.suspension import WAIT_STEP
 STEP_NAMES = ("preflight", "control-plane", "workers", WAIT_STEP)
 FAILED_PHASES = ("Failed", "Error")
 
-_INDEX = re.compile(r"\[(\d+)\]")
+_BRACKETED_INDEX = re.compile(r"\[(\d+)\]")
 
 
 @dataclass(frozen=True, slots=True)
@@ -41,6 +42,14 @@ class StepResult:
     """The Workflow node of the step's last attempt."""
     pod_count: int = field(default=0, compare=False)
     """The number of pods that Argo has started for this execution of the step."""
+
+
+class _ExecutionKey(NamedTuple):
+    """What the Retry node and the pods of one execution have in common. Keys sort in the order of execution."""
+
+    position: tuple[int, ...]
+    step_index: int
+    """The step's index in `STEP_NAMES`."""
 
 
 def queue_nodes(nodes: Iterable[Object]) -> list[Object]:
@@ -101,7 +110,7 @@ def node_position(node: Object) -> tuple[int, ...]:
 
     Sorting by them puts the nodes in the order in which Argo runs them.
     """
-    return tuple(map(int, _INDEX.findall(get_str(node, "name"))))
+    return tuple(map(int, _BRACKETED_INDEX.findall(get_str(node, "name"))))
 
 
 def list_executions(workflow: Object) -> list[tuple[str, list[Object]]]:
@@ -109,13 +118,13 @@ def list_executions(workflow: Object) -> list[tuple[str, list[Object]]]:
 
     A step can appear several times, because it runs again after each suspension.
     """
-    # The Retry node and the pods of one execution share their position and their step.
-    groups: dict[tuple[tuple[int, ...], int], list[Object]] = {}
+    groups: dict[_ExecutionKey, list[Object]] = {}
     for node in list_argo_nodes(workflow):
         if _is_part_of_execution(node):
             step_index = STEP_NAMES.index(get_str(node, "templateName"))
-            groups.setdefault((node_position(node), step_index), []).append(node)
-    return [(STEP_NAMES[step_index], nodes) for (_, step_index), nodes in sorted(groups.items())]
+            key = _ExecutionKey(node_position(node), step_index)
+            groups.setdefault(key, []).append(node)
+    return [(STEP_NAMES[key.step_index], groups[key]) for key in sorted(groups)]
 
 
 def _is_part_of_execution(node: Object) -> bool:
@@ -123,8 +132,10 @@ def _is_part_of_execution(node: Object) -> bool:
     name = get_str(node, "templateName")
     if name not in STEP_NAMES:
         return False
-    was_not_needed = name in ("preflight", WAIT_STEP) and get_str(node, "phase") in ("Skipped", "Omitted")
-    return get_str(node, "type") not in ("Steps", "StepGroup", "Suspend") and not was_not_needed
+    is_optional = name in ("preflight", WAIT_STEP)
+    was_skipped = is_optional and get_str(node, "phase") in ("Skipped", "Omitted")
+    is_group_or_pause = get_str(node, "type") in ("Steps", "StepGroup", "Suspend")
+    return not (was_skipped or is_group_or_pause)
 
 
 def iter_step_pods(workflow: Object) -> Iterator[tuple[str, Object]]:
@@ -176,7 +187,8 @@ def _decompress(compressed: str) -> Object:
 
 def read_retried_step(retry: Object, nodes: Object) -> StepResult:
     """Return the step that has this Retry node. `nodes` are the Workflow's Argo nodes by ID."""
-    children = [nodes[child] for child in retry.get("children") or () if child in nodes]
+    child_ids = retry.get("children") or ()
+    children = [nodes[child_id] for child_id in child_ids if child_id in nodes]
     name = get_str(retry, "templateName")
     attempt_nodes = [child for child in children if get_str(child, "templateName") == name]
     return _build_step(name, [retry, *attempt_nodes])
@@ -189,11 +201,13 @@ def _build_step(name: str, nodes: list[Object]) -> StepResult:
     last_attempt = attempts[-1] if attempts else retry
     assert last_attempt is not None
 
-    outputs = {get_str(row, "name"): get_str(row, "value") for row in get_list(last_attempt, "outputs", "parameters")}
+    step_node = retry or last_attempt  # a failed attempt does not fail a step that Argo will retry
+    parameters = get_list(last_attempt, "outputs", "parameters")
+    outputs = {get_str(output, "name"): get_str(output, "value") for output in parameters}
     return StepResult(
         name=name,
-        phase=get_str(retry or last_attempt, "phase"),
-        message=get_str(last_attempt, "message") or get_str(retry or last_attempt, "message"),
+        phase=get_str(step_node, "phase"),
+        message=get_str(last_attempt, "message") or get_str(step_node, "message"),
         summary=outputs.get("summary", ""),
         decision=outputs.get("decision", ""),
         node=last_attempt,
@@ -202,4 +216,5 @@ def _build_step(name: str, nodes: list[Object]) -> StepResult:
 
 
 def sort_by_start_time(nodes: Iterable[Object]) -> list[Object]:
+    """Sort oldest first. Times are compared as text, so that a node without one ("None") comes last."""
     return sorted(nodes, key=lambda node: str(get_time(node, "startedAt")))

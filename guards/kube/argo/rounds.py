@@ -8,6 +8,8 @@ names the Steps node that contains it:
       after-machine           a Steps node: the group of hooks of one phase
         smoke-test            one hook
           smoke-test(0)       the pod of its first attempt
+
+A *hook phase* (`Phase`) is when hooks run, such as `afterMachine`. An Argo node's `phase` is its state, such as Failed.
 """
 
 import json
@@ -29,7 +31,7 @@ from guards.shared.stages import MACHINE_TEMPLATE, NUMBER_INPUT, POOL_INPUT, ROU
 
 PHASES_BY_TEMPLATE = {phase.template: phase for phase in Phase}
 _FAILED_PHASES = ("Failed", "Error")
-_IN_REFERENCE = re.compile(rf"\]\.{TEMPLATE_REF_STEP}[\[.(]")
+_IN_TEMPLATE_REF = re.compile(rf"\]\.{TEMPLATE_REF_STEP}[\[.(]")
 
 
 class _FailedHook(NamedTuple):
@@ -44,7 +46,7 @@ def is_in_template_ref(node: Object) -> bool:
 
     Template names cannot show this, because a user's template may have the same name as one of this project's.
     """
-    return bool(_IN_REFERENCE.search(get_str(node, "name")))
+    return bool(_IN_TEMPLATE_REF.search(get_str(node, "name")))
 
 
 def own_template_name(node: Object) -> str:
@@ -111,51 +113,64 @@ def find_supervisor_node(nodes: dict[str, Object], sequence: str, step: str) -> 
     return {}
 
 
+def _iter_hook_groups(nodes: Object) -> Iterator[tuple[str, Phase]]:
+    """Yield the Argo node ID and the hook phase of each group of hooks."""
+    for node_id, node in nodes.items():
+        hook_phase = PHASES_BY_TEMPLATE.get(own_template_name(node))
+        if hook_phase is not None and get_str(node, "type") == "Steps":
+            yield node_id, hook_phase
+
+
 def read_hook_runs(nodes: Object, run: str = "") -> Iterator[HookRun]:
     """Yield the result of each finished group of hooks, such as one machine's `beforeMachine` hooks.
 
     If the Workflow's name is given as `run`, skip results that `argo resubmit --memoized` copied from another Workflow.
     """
-    for node_id, node in nodes.items():
-        phase = PHASES_BY_TEMPLATE.get(own_template_name(node))
-        if phase is None or get_str(node, "type") != "Steps":
-            continue
-        if get_str(node, "phase") not in ("Succeeded", *_FAILED_PHASES):
+    for group_id, hook_phase in _iter_hook_groups(nodes):
+        group = nodes[group_id]
+        if get_str(group, "phase") not in ("Succeeded", *_FAILED_PHASES):
             continue
 
-        call = get_input(node, CALL_PARAMETER)
-        values = shared_inputs_in_call(call)
-        if run and values.get("run", "") not in ("", run):  # copied by `argo resubmit --memoized`
+        call = get_input(group, CALL_PARAMETER)  # names the hooks to run, and holds their inputs
+        inputs = shared_inputs_in_call(call)
+        is_from_another_run = inputs.get("run", "") not in ("", run)
+        if run and is_from_another_run:
             continue
 
         names = hook_names_in_call(call)
-        results = {name: get_output(node, name) for name in names}
-        failure, remedies = _describe_failure(nodes, node_id, phase)
+        outputs = {name: get_output(group, name) for name in names}
+        failure, remedies = _describe_failure(nodes, group_id, hook_phase)
+        round_node = nodes.get(get_str(group, "boundaryID"), {})
         yield HookRun(
-            round=_round_number(nodes.get(get_str(node, "boundaryID"), {})),
-            phase=phase,
+            round=_round_number(round_node),
+            phase=hook_phase,
             names=names,
             failure=failure,
             remedies=remedies,
-            results={name: value for name, value in results.items() if len(value.encode()) <= MAX_HOOK_RESULT_BYTES},
-            machine=values.get("machine", ""),
-            successor=values.get("successor", ""),
+            results=_drop_oversized(outputs),
+            machine=inputs.get("machine", ""),
+            successor=inputs.get("successor", ""),
         )
 
 
-def _describe_failure(nodes: Object, node_id: str, phase: Phase) -> tuple[str, tuple[Remedy, ...]]:
+def _drop_oversized(outputs: dict[str, str]) -> dict[str, str]:
+    return {name: text for name, text in outputs.items() if len(text.encode()) <= MAX_HOOK_RESULT_BYTES}
+
+
+def _describe_failure(nodes: Object, group_id: str, phase: Phase) -> tuple[str, tuple[Remedy, ...]]:
     """Describe the hook that failed in this hook phase, and return its remedies. Both are empty if all succeeded.
 
     The `afterRollout` hooks continue after a failure, so the Argo node that contains them can succeed although a hook
     failed.
     """
-    if hook := _find_failed_hook(nodes, node_id, phase):
+    if hook := _find_failed_hook(nodes, group_id, phase):
         refusal = parse_refusal(get_output(hook.node, REFUSAL_OUTPUT))
         if refusal is None:
-            refusal = Refusal(flatten_hook_message(get_str(hook.node, "message")) or "no message", remedies=())
+            message = flatten_hook_message(get_str(hook.node, "message"))
+            refusal = Refusal(message or "no message", remedies=())
         return f"{hook.title} failed ({refusal.cause})", refusal.remedies
 
-    group = nodes[node_id]
+    group = nodes[group_id]
     if get_str(group, "phase") in _FAILED_PHASES:
         return f"{phase} hooks failed ({get_str(group, 'message')})", ()
     return "", ()
@@ -167,42 +182,43 @@ def first_failed_hook(nodes: Object) -> tuple[str, str] | None:
     None if no hook has failed, or if that hook is a storage step, which states its cause itself.
     """
     failed_hooks = []
-    for node_id, node in nodes.items():
-        phase = PHASES_BY_TEMPLATE.get(own_template_name(node))
-        if phase is None or get_str(node, "type") != "Steps":
-            continue
-        if hook := _find_failed_hook(nodes, node_id, phase):
+    for group_id, hook_phase in _iter_hook_groups(nodes):
+        if hook := _find_failed_hook(nodes, group_id, hook_phase):
             failed_hooks.append(hook)
     if not failed_hooks:
         return None
 
-    first = min(failed_hooks, key=lambda hook: get_str(hook.node, "startedAt"))
-    if get_str(first.node, "type") != "Pod" or parse_refusal(get_output(first.node, REFUSAL_OUTPUT)):
+    earliest_hook = min(failed_hooks, key=lambda hook: get_str(hook.node, "startedAt"))
+    if get_str(earliest_hook.node, "type") != "Pod":
         return None
-    return first.title, get_str(first.node, "id")
+    if parse_refusal(get_output(earliest_hook.node, REFUSAL_OUTPUT)):
+        return None
+    return earliest_hook.title, get_str(earliest_hook.node, "id")
 
 
 def _find_failed_hook(nodes: Object, group_id: str, phase: Phase) -> _FailedHook | None:
     """Return the hook that failed in this group of hooks, or None."""
     group = nodes[group_id]
-    if get_str(group, "phase") not in _FAILED_PHASES and phase is not Phase.AFTER_ROLLOUT:
+    continues_after_failure = phase is Phase.AFTER_ROLLOUT
+    if get_str(group, "phase") not in _FAILED_PHASES and not continues_after_failure:
         return None
 
-    prefix = get_str(group, "name") + "["
+    prefix = get_str(group, "name") + "["  # as in `after-machine[0].smoke-test`
     descendants = [node for node in nodes.values() if get_str(node, "name").startswith(prefix)]
-    hook = next((node for node in descendants if _is_failed_step(node, group_id)), None)
+    hook = next((node for node in descendants if _is_failed_hook_of(node, group_id)), None)
     if hook is None:
         return None
 
-    name = get_str(hook, "name")
-    pods = [node for node in descendants if get_str(node, "name").startswith(name) and node["type"] == "Pod"]
+    hook_path = get_str(hook, "name")
+    hook_nodes = (node for node in descendants if get_str(node, "name").startswith(hook_path))
+    pods = [node for node in hook_nodes if node["type"] == "Pod"]
     failed_pods = [pod for pod in pods if get_str(pod, "phase") in _FAILED_PHASES]
     last_failed = max(failed_pods or pods, key=lambda pod: get_str(pod, "startedAt"), default=hook)
-    hook_name = name.rpartition(".")[2]
+    hook_name = hook_path.rpartition(".")[2]
     return _FailedHook(title=f"{phase} hook {hook_name}", node=last_failed)
 
 
-def _is_failed_step(node: Object, group_id: str) -> bool:
+def _is_failed_hook_of(node: Object, group_id: str) -> bool:
     """Return whether the node is a hook of this group that has failed after all its retries."""
     if get_str(node, "boundaryID") != group_id or get_str(node, "type") == "StepGroup":
         return False

@@ -26,7 +26,8 @@ def why_not_running(workflow: Object, parameters: Parameters, step: str) -> str 
     phase = get_str(workflow, "status", "phase")
     shutdown = get_str(workflow, "spec", "shutdown")
     if phase != "Running" or shutdown:
-        return f"{subject} is {shutdown or phase or 'without a phase'}, must be Running"
+        state = shutdown or phase or "without a phase"
+        return f"{subject} is {state}, must be Running"
     if is_suspended(workflow):
         return f"{subject} is suspended"
 
@@ -47,8 +48,9 @@ def why_not_rolling(workflow: Object, parameters: Parameters, step: str) -> str 
 def read_active_deadline(workflow: Object) -> timedelta:
     """Return the `activeDeadlineSeconds` of a Workflow or a WorkflowTemplate, or 0 if it has none."""
     try:
-        inherited = get_duration(workflow, "status", "storedWorkflowTemplateSpec", "activeDeadlineSeconds")
-        return get_duration(workflow, "spec", "activeDeadlineSeconds") or inherited or timedelta(0)
+        template_deadline = get_duration(workflow, "status", "storedWorkflowTemplateSpec", "activeDeadlineSeconds")
+        own_deadline = get_duration(workflow, "spec", "activeDeadlineSeconds")
+        return own_deadline or template_deadline or timedelta(0)
     except Malformed:
         # Argo allows more seconds than fit into 32 bits. Treat such a deadline as none instead of failing the run.
         return timedelta(0)

@@ -28,8 +28,12 @@ def read_submission(workflow: Object, generation: str) -> Submission:
     """Return how the run was submitted. `generation` is its parameter `tcpGeneration`. Raises Malformed."""
     arguments = {}
     for argument in get_list(workflow, "spec", "arguments", "parameters"):
-        if get_str(argument, "name") in _INHERITED_PARAMETERS and get_str(argument, "value"):
-            arguments[get_str(argument, "name")] = get_str(argument, "value")
+        name = get_str(argument, "name")
+        if name not in _INHERITED_PARAMETERS:
+            continue
+        if value := get_str(argument, "value"):
+            arguments[name] = value
+
     return Submission(
         name=require_str(workflow, "metadata", "name"),
         uid=require_str(workflow, "metadata", "uid"),

@@ -14,7 +14,7 @@ from datetime import datetime
 from guards.core.verdict import Approval, Wait
 from guards.kube import legacy
 from guards.kube.argo.event_output import get_input, get_output
-from guards.kube.argo.nodes import list_argo_nodes, node_position
+from guards.kube.argo.nodes import FAILED_PHASES, list_argo_nodes, node_position
 from guards.kube.fields import get_dict, get_list, get_str, get_time
 from guards.kube.ports import Object
 from guards.shared.suspension import (
@@ -77,8 +77,11 @@ def find_active_suspension(workflow: Object) -> Suspension | None:
     nodes = list_argo_nodes(workflow)
     cancelled = _cancelled_requests(workflow)
     for node in nodes:
-        if is_active_suspend_node(node) and get_input(node, "id") not in cancelled:
-            return _parse_suspension(get_str(node, "templateName"), node, watched=bool(get_input(node, "id")))
+        if not is_active_suspend_node(node):
+            continue
+        request_id = get_input(node, "id")  # empty in older WorkflowTemplates, which lack the `wait` step
+        if request_id not in cancelled:
+            return _parse_suspension(get_str(node, "templateName"), node, watched=bool(request_id))
 
     # A timed wait, such as for a maintenance window, has a running `wait` step but no Suspend node.
     for node in nodes:
@@ -121,22 +124,29 @@ def find_requested_approval(workflow: Object) -> Approval | None:
 
     Raises Malformed.
     """
-    nodes = list_argo_nodes(workflow)
-    latest_wait = max(filter(_is_waiting_group, nodes), key=node_position, default={})
-    prefix = get_str(latest_wait, "name") + "["
-    approvals = filter(_is_approval, nodes)
-    node = next((approval for approval in approvals if get_str(approval, "name").startswith(prefix)), None)
+    node = _find_approval_of_latest_wait(list_argo_nodes(workflow))
     if node is None:
         return None
 
     phase = get_str(node, "phase")
+    request_id = get_input(node, "id")
     return Approval(
-        id=get_input(node, "id"),
+        id=request_id,
         key=get_input(node, "key"),
         resumed=phase == "Succeeded",
-        rejected=phase in ("Failed", "Error") and not get_str(workflow, "spec", "shutdown"),
-        void=get_input(node, "id") in _cancelled_requests(workflow) or _is_from_another_run(node, workflow),
+        # Stopping the whole Workflow also fails the node, but is not a rejection.
+        rejected=phase in FAILED_PHASES and not get_str(workflow, "spec", "shutdown"),
+        void=request_id in _cancelled_requests(workflow) or _is_from_another_run(node, workflow),
     )
+
+
+def _find_approval_of_latest_wait(nodes: list[Object]) -> Object | None:
+    latest_wait = max(filter(_is_waiting_group, nodes), key=node_position, default={})
+    child_prefix = get_str(latest_wait, "name") + "["  # Argo names a child `PARENT[0].CHILD`
+    for node in nodes:
+        if _is_approval(node) and get_str(node, "name").startswith(child_prefix):
+            return node
+    return None
 
 
 def can_suspend(workflow: Object) -> bool:
@@ -148,8 +158,9 @@ def can_suspend(workflow: Object) -> bool:
     names = {get_str(template, "name") for template in templates}
     if not names:
         return True  # the Workflow has no stored template to check
-    has_legacy_step = WINDOW_TEMPLATE in names
-    return has_legacy_step or names >= {WAIT_STEP, WAITING_TEMPLATE}
+    if WINDOW_TEMPLATE in names:
+        return True  # earlier releases suspend with this step
+    return WAIT_STEP in names and WAITING_TEMPLATE in names
 
 
 def _cancelled_requests(workflow: Object) -> set[str]:
@@ -161,7 +172,8 @@ def _cancelled_requests(workflow: Object) -> set[str]:
     attempts = (node for node in list_argo_nodes(workflow) if get_str(node, "templateName") == WAIT_STEP)
     request_ids = {get_output(attempt, RELEASED_OUTPUT) for attempt in attempts}
     request_ids.add(get_output(get_dict(workflow, "status"), RELEASED_OUTPUT))
-    return request_ids - {""}
+    request_ids.discard("")  # the output is empty if nothing was cancelled
+    return request_ids
 
 
 def _is_from_another_run(node: Object, workflow: Object) -> bool:
@@ -170,6 +182,7 @@ def _is_from_another_run(node: Object, workflow: Object) -> bool:
 
 
 def _is_waiting_group(node: Object) -> bool:
+    """Return whether this Argo node groups a `wait` step with its Suspend node, if it has one."""
     return get_str(node, "type") == "Steps" and get_str(node, "templateName") == WAITING_TEMPLATE
 
 

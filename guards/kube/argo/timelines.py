@@ -37,13 +37,13 @@ def format_attempt_logs(workflow: Object, uid: str) -> Iterator[str]:
     if get_str(workflow, "metadata", "uid") != uid:
         return
 
-    for step, attempts in list_executions(workflow):
-        pods = sort_by_start_time(node for node in attempts if get_str(node, "type") == "Pod")
+    for step, nodes in list_executions(workflow):
+        pods = sort_by_start_time(node for node in nodes if get_str(node, "type") == "Pod")
         for number, node in enumerate(pods, 1):
             yield _format_heading(f"{step}, attempt {number} of {len(pods)}", node)
             yield from _stored_lines(node)
         if not pods:
-            yield _format_heading(step, attempts[0])
+            yield _format_heading(step, nodes[0])
 
     for period in find_queue_periods(workflow):
         yield f"--- queue, {period.since:%Y-%m-%dT%H:%M:%SZ}, {period}"
@@ -71,9 +71,10 @@ def read_log_lines(workflow: Object) -> Iterator[LogLine]:
 def _split_timestamp(stored_line: str, created_at: datetime) -> tuple[datetime | None, str]:
     """Split a stored line into its time and its text. The time is None if the line has no valid timestamp."""
     if match := _TIMESTAMPED_LINE.fullmatch(stored_line):
-        month, day, hour, minute, second = map(int, match.groups()[:5])
+        *time_fields, text = match.groups()
+        month, day, hour, minute, second = map(int, time_fields)
         # Use the year closest to the Workflow's creation: for a run from December, January is in the next year.
         year = created_at.year + round((created_at.month - month) / 12)
         with suppress(ValueError):
-            return datetime(year, month, day, hour, minute, second, tzinfo=UTC), match[6]
+            return datetime(year, month, day, hour, minute, second, tzinfo=UTC), text
     return None, stored_line

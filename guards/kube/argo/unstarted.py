@@ -55,20 +55,23 @@ def explain_unstarted_pods(
     If `cluster` is None or the list fails, Argo's own message is used as the cause.
     """
     nodes = nodes_by_id(workflow)
-    candidates = {
-        node_id: node for node_id, node in nodes.items() if _may_not_have_started(node) and should_examine(node)
-    }
+    candidates = {}
+    for node_id, node in nodes.items():
+        if _may_not_have_started(node) and should_examine(node):
+            candidates[node_id] = node
     if not candidates:
         return workflow
 
     events = _list_events(cluster, workflow) if cluster else []
 
+    explained_nodes = dict(nodes)
     for node_id, node in candidates.items():
         cause = _find_cause(node_id, node, events)
         if cause not in _NORMAL_STARTUP_MESSAGES:
-            explained = node | {"message": CANNOT_START_PREFIX + printable(cause, _MAX_CAUSE_CHARS)}
-            nodes = nodes | {node_id: explained}
-    return workflow | {"status": workflow["status"] | {"nodes": nodes}}
+            message = CANNOT_START_PREFIX + printable(cause, _MAX_CAUSE_CHARS)
+            explained_nodes[node_id] = node | {"message": message}
+    status = workflow["status"] | {"nodes": explained_nodes}
+    return workflow | {"status": status}
 
 
 def _list_events(cluster: Lister, workflow: Object) -> list[_Event]:
@@ -83,6 +86,7 @@ def _find_cause(node_id: str, node: Object, events: list[_Event]) -> str:
     """Return the most detailed warning that still applies to the node's pod, or else Argo's message."""
     name, _, number = node_id.rpartition("-")  # the pod is named NAME-NUMBER or NAME-TEMPLATE-NUMBER
     pod_events = [event for event in events if event.pod.startswith(name) and event.pod.endswith(f"-{number}")]
+    # Once the pod has timed out, Argo's message no longer gives the cause.
     argo_message = get_str(node, "message") if get_str(node, "phase") == "Pending" else ""
     return max(_unresolved_warnings(pod_events), key=len, default=argo_message)
 
@@ -137,35 +141,40 @@ def pending_duration(node: Object, now: datetime) -> timedelta:
 
 def _may_not_have_started(node: Object) -> bool:
     """Return whether the node's pod is still pending, or has timed out, possibly without ever starting."""
-    timed_out = get_str(node, "phase") in FAILED_PHASES and _TIMED_OUT.search(get_str(node, "message"))
-    return get_str(node, "type") == "Pod" and bool(get_str(node, "phase") == "Pending" or timed_out)
+    phase = get_str(node, "phase")
+    if phase in FAILED_PHASES:
+        may_be_stuck = _TIMED_OUT.search(get_str(node, "message")) is not None
+    else:
+        may_be_stuck = phase == "Pending"
+    return get_str(node, "type") == "Pod" and may_be_stuck
 
 
-def _parse_event(item: Object) -> _Event:
-    pod = get_str(item, "regarding", "name") if get_str(item, "regarding", "kind") == "Pod" else ""
+def _parse_event(event: Object) -> _Event:
+    pod = get_str(event, "regarding", "name") if get_str(event, "regarding", "kind") == "Pod" else ""
     return _Event(
         pod=pod,
-        container=get_str(item, "regarding", "fieldPath"),
-        reason=get_str(item, "reason"),
-        note=get_str(item, "note"),
+        container=get_str(event, "regarding", "fieldPath"),
+        reason=get_str(event, "reason"),
+        note=get_str(event, "note"),
     )
 
 
 def _unresolved_warnings(events: list[_Event]) -> Iterable[str]:
     """Yield a pod's warnings, except those that it has overcome, such as FailedScheduling once it is scheduled."""
-    started = {event.container for event in events if event.reason == "Started"}
-    pulled = {event.container for event in events if event.reason == "Pulled"}
-    scheduled = any(event.reason == "Scheduled" for event in events)
-    has_containers = any(event.container for event in events)
+    started_containers = {event.container for event in events if event.reason == "Started"}
+    pulled_containers = {event.container for event in events if event.reason == "Pulled"}
+    is_scheduled = any(event.reason == "Scheduled" for event in events)
+    has_container_events = any(event.container for event in events)
 
     for event in events:
         if event.reason == "FailedScheduling":
-            is_resolved = scheduled
+            is_resolved = is_scheduled
         elif event.reason in _POD_FAILURES:
-            is_resolved = has_containers
+            is_resolved = has_container_events  # the kubelet turns to containers only after volumes and sandbox
         elif event.reason in _CONTAINER_FAILURES:
             is_about_pull = "pull" in event.note.lower()
-            is_resolved = event.container in started or (is_about_pull and event.container in pulled)
+            was_pulled_later = is_about_pull and event.container in pulled_containers
+            is_resolved = event.container in started_containers or was_pulled_later
         else:
             continue
         if not is_resolved:

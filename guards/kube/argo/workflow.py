@@ -53,6 +53,7 @@ If they are not recorded by then, the run's outcome is unknown.
 """
 
 _EXIT_CODE = re.compile(r"exit code (\d{1,3})\)?:? ?(.*)", re.DOTALL)
+_FAILURE_EXITS = frozenset(Exit) - {Exit.DONE}
 _SUCCESSFUL_PHASES = ("Succeeded", "Skipped", "Omitted")
 _NOTHING_TO_DO = (Decision.SUPERSEDED, Decision.BOOTSTRAPPING, Decision.CONVERGED, Decision.SCALING)
 """The preflight decisions that mean there is nothing to roll out, so that the run succeeds without further steps."""
@@ -63,7 +64,7 @@ _POLL_INTERVAL_SECONDS = 2
 def wait_for_run_result(cluster: ManagementCluster, clock: Clock, parameters: Parameters) -> Result:
     """Return the run's exit code and status message. The code is also non-zero if the outcome cannot be determined."""
     subject = f"Workflow {parameters.workflow_namespace}/{parameters.workflow_name}"
-    if not parameters.workflow_name or not parameters.workflow_namespace or not parameters.workflow_uid:
+    if not all((parameters.workflow_name, parameters.workflow_namespace, parameters.workflow_uid)):
         return Result(Exit.USAGE, "report needs --workflow-name, --workflow-namespace and --workflow-uid")
 
     deadline = clock.now() + STATUS_SETTLE_TIMEOUT
@@ -71,7 +72,8 @@ def wait_for_run_result(cluster: ManagementCluster, clock: Clock, parameters: Pa
     while True:
         try:
             workflow = cluster.get(WORKFLOW, parameters.workflow_namespace, parameters.workflow_name)
-            result = derive_run_result(explain_unstarted_pods(cluster, workflow, is_failed_hook), parameters)
+            explained_workflow = explain_unstarted_pods(cluster, workflow, is_failed_hook)
+            result = derive_run_result(explained_workflow, parameters)
         except NotFound:
             return Result(Exit.BUG, f"{subject} does not exist: the outcome is not established")
         except KubeError as error:
@@ -97,7 +99,9 @@ def derive_run_result(workflow: Object, parameters: Parameters) -> Result | None
     if get_str(workflow, "metadata", "uid") != parameters.workflow_uid:
         return Result(Exit.BUG, f"Workflow {parameters.workflow_name} was recreated with another UID")
 
-    result = find_queue_failure(workflow) or _find_trial_failure(workflow) or _result_of_steps(workflow, parameters)
+    result = find_queue_failure(workflow) or _find_trial_failure(workflow)
+    if result is None:
+        result = _result_of_steps(workflow, parameters)
     if result is None or result.exit is Exit.DONE:
         result = _added_step_failure(workflow) or result
     if result is None:
@@ -109,17 +113,17 @@ def _find_trial_failure(workflow: Object) -> Result | None:
     """Return the result of a run that failed while trying whether its hooks' pods can start, or None."""
     nodes = list_argo_nodes(workflow)
     trial_groups = [node for node in nodes if get_str(node, "templateName") == TRIALS_TEMPLATE]
-    failed = [node for node in trial_groups if get_str(node, "phase") in FAILED_PHASES]
-    if not failed:
+    failed_groups = [node for node in trial_groups if get_str(node, "phase") in FAILED_PHASES]
+    if not failed_groups:
         return None
 
     verdict_nodes = (node for node in nodes if get_str(node, "templateName") == VERDICT_TEMPLATE)
-    pods = sort_by_start_time(node for node in verdict_nodes if get_str(node, "type") == "Pod")
+    verdict_pods = sort_by_start_time(node for node in verdict_nodes if get_str(node, "type") == "Pod")
     if get_str(workflow, "spec", "shutdown"):
         return _stop_result("the run was stopped before its first permit", _RESUBMIT_REMEDY)
 
-    last_pod = pods[-1] if pods else None
-    message = get_str(last_pod or failed[0], "message")
+    last_pod = verdict_pods[-1] if verdict_pods else None
+    message = get_str(last_pod or failed_groups[0], "message")
     if result := parse_failure_message(message, last_pod):
         return result
     return Result(Exit.BUG, f"the trials ended without a verdict: {message or 'no message'}")
@@ -133,7 +137,8 @@ def add_after_rollout_failure(workflow: Object, result: Result) -> Result:
 
     # The `conclude` step computes the input of these hooks, so they cannot start if it has failed.
     conclude_nodes = (node for node in nodes.values() if own_template_name(node) == CONCLUDE_STEP)
-    if any(get_str(node, "type") == "Retry" and get_str(node, "phase") in FAILED_PHASES for node in conclude_nodes):
+    conclude_steps = (node for node in conclude_nodes if get_str(node, "type") == "Retry")
+    if any(get_str(step, "phase") in FAILED_PHASES for step in conclude_steps):
         failures.append(f"the {Phase.AFTER_ROLLOUT} hooks could not be started")
     if not failures:
         return result
@@ -146,12 +151,13 @@ def add_after_rollout_failure(workflow: Object, result: Result) -> Result:
 
 
 def _logs_remedy(workflow: Object) -> Remedy:
-    logs = f"argo logs -n {get_str(workflow, 'metadata', 'namespace')} {get_str(workflow, 'metadata', 'name')}"
-    return inspection_remedy("find the cause and fix it", logs)
+    namespace = get_str(workflow, "metadata", "namespace")
+    name = get_str(workflow, "metadata", "name")
+    return inspection_remedy("find the cause and fix it", f"argo logs -n {namespace} {name}")
 
 
 def _failure_result(code: Exit, cause: str, remedy: Remedy) -> Result:
-    return Result.failed(code, Finding("", cause, remedies=(remedy,)))
+    return Result.failed(code, Finding(rule="", text=cause, remedies=(remedy,)))
 
 
 def _stop_result(cause: str, remedy: Remedy) -> Result:
@@ -174,7 +180,9 @@ def find_queue_failure(workflow: Object) -> Result | None:
     None for any other run. Raises Malformed.
     """
     for node in queue_nodes(list_argo_nodes(workflow)):
-        if get_str(node, "phase") not in FAILED_PHASES or node.get("children"):  # with children, it had a slot
+        if get_str(node, "phase") not in FAILED_PHASES:
+            continue
+        if node.get("children"):  # the run got its slot, and failed later
             continue
         if get_str(workflow, "spec", "shutdown"):
             return _stop_result("the run was stopped in the queue, so the rollout stays held", _RESUBMIT_REMEDY)
@@ -186,10 +194,11 @@ def find_queue_failure(workflow: Object) -> Result | None:
 def _result_of_steps(workflow: Object, parameters: Parameters) -> Result | None:
     """Return the result according to the run's built-in steps, or None while any of them is unfinished."""
     steps = read_steps(workflow)
-    if failed := next((step for step in steps if step.phase in FAILED_PHASES), None):
-        result = _step_failure(failed)
-        was_stopped = get_str(workflow, "spec", "shutdown") and result.exit in (Exit.INTERRUPTED, Exit.BUG)
-        if failed.name == WAIT_STEP and was_stopped:
+    if failed_step := next((step for step in steps if step.phase in FAILED_PHASES), None):
+        result = _step_failure(failed_step)
+        was_stopped = bool(get_str(workflow, "spec", "shutdown"))
+        has_own_cause = result.exit not in (Exit.INTERRUPTED, Exit.BUG)
+        if failed_step.name == WAIT_STEP and was_stopped and not has_own_cause:
             return _stopped_while_waiting(parameters)
         return result
 
@@ -216,20 +225,23 @@ def result_from_finished_steps(steps: list[StepResult]) -> Result | None:
     steps = [step for step in steps if step.phase == "Succeeded"]
     for index, step in enumerate(steps):
         if step.name == "preflight" and step.decision in _NOTHING_TO_DO:
-            if index > 0 and step.decision == Decision.CONVERGED:
+            follows_other_steps = index > 0
+            if follows_other_steps and step.decision == Decision.CONVERGED:
                 summaries = [finished.summary for finished in steps[: index + 1]]
                 return Result(Exit.DONE, sentences.format_success(summaries))
             return Result(Exit.DONE, step.summary, Decision(step.decision))
 
     if not steps or steps[-1].name == "preflight":
-        return None
-    return Result(Exit.DONE, sentences.format_success(step.summary for step in steps if step.name != "preflight"))
+        return None  # the steps that roll out have yet to be recorded
+    summaries = [step.summary for step in steps if step.name != "preflight"]
+    return Result(Exit.DONE, sentences.format_success(summaries))
 
 
 def _stopped_while_waiting(parameters: Parameters) -> Result:
     cause = "the run was stopped while it was suspended, so the rollout stays held"
-    submit = cli_hint("submit", parameters.cluster_name, parameters.cluster_namespace, format_rerun_flags(parameters))
-    return _stop_result(cause, suggest_rerun(submit))
+    flags = format_rerun_flags(parameters)
+    command = cli_hint("submit", parameters.cluster_name, parameters.cluster_namespace, flags)
+    return _stop_result(cause, suggest_rerun(command))
 
 
 def _step_failure(step: StepResult) -> Result:
@@ -247,7 +259,7 @@ def parse_failure_message(message: str, node: Object | None = None) -> Result | 
     if match is None:
         return None
     digits, detail = match.groups()
-    if int(digits) not in set(Exit) or int(digits) == Exit.DONE:
+    if int(digits) not in _FAILURE_EXITS:
         return None
     code = Exit(int(digits))
 

@@ -87,8 +87,8 @@ def assemble_snapshot(rows: ParsedObjects, taken_at: datetime, server_ahead: tim
         pools.append(_build_worker_pool(deployment, owners, rows.cluster.topology))
 
     # Since 1.9, Cluster API writes v1beta2 conditions. One Machine without them may just be new.
-    before_1_9 = not any(row.health for row in rows.machines)
-    machines = [_build_machine(row, rows, owners, before_1_9) for row in rows.machines]
+    is_legacy_capi = not any(row.health for row in rows.machines)
+    machines = [_build_machine(row, rows, owners, is_legacy_capi) for row in rows.machines]
 
     machine_labels = [(row.name, row.labels) for row in rows.machines]
     return Snapshot(
@@ -96,7 +96,7 @@ def assemble_snapshot(rows: ParsedObjects, taken_at: datetime, server_ahead: tim
         cluster=rows.cluster,
         pools=tuple(sorted(pools, key=lambda pool: (pool.scope, pool.name))),
         machines=tuple(sorted(machines, key=lambda machine: machine.name)),
-        notes=(*_version_notes(rows, before_1_9), *owners.assessment.notes),
+        notes=(*_version_notes(rows, is_legacy_capi), *owners.assessment.notes),
         health_checks=match_health_checks(rows.health_checks, rows.cluster.name, machine_labels),
         server_ahead=server_ahead,
     )
@@ -126,8 +126,8 @@ def _is_owned_by(row: MachineRow | PoolRow, kind: str, owners: Mapping[str, Pool
     return row.owner.kind == kind and row.owner.uid in owners
 
 
-def _version_notes(rows: ParsedObjects, before_1_9: bool) -> Iterator[str]:
-    if before_1_9 and any(row.legacy_health for row in rows.machines):
+def _version_notes(rows: ParsedObjects, is_legacy_capi: bool) -> Iterator[str]:
+    if is_legacy_capi and any(row.legacy_health for row in rows.machines):
         yield (
             "Cluster API before 1.9 writes no v1beta2 conditions: NodeHealthy stands in for Ready, "
             "upgrade to see deleting and provisioning states"
@@ -147,7 +147,7 @@ def _assess_control_plane(rows: ParsedObjects, now: datetime) -> Assessment:
     """Ask the provider's adapter which control-plane machines are outdated, and which is removed next."""
     pool = rows.control_plane
     if pool is None:
-        return Assessment({})
+        return Assessment(outdated={})
 
     members = []
     for machine in rows.machines:
@@ -156,11 +156,11 @@ def _assess_control_plane(rows: ParsedObjects, now: datetime) -> Assessment:
             config = rows.talos_configs.get(machine.bootstrap)
             members.append(replace(machine.member, origin=origin, config=config))
 
-    paused = ""
+    paused_object = ""
     if rows.cluster.paused:
-        paused = f"Cluster {rows.cluster.name}"
+        paused_object = f"Cluster {rows.cluster.name}"
     elif pool.paused:
-        paused = f"{pool.kind} {pool.name}"
+        paused_object = f"{pool.kind} {pool.name}"
 
     control_plane = ControlPlane(
         name=pool.name,
@@ -168,29 +168,29 @@ def _assess_control_plane(rows: ParsedObjects, now: datetime) -> Assessment:
         members=members,
         now=now,
         failure_domains=rows.cluster.failure_domains,
-        paused_object=paused,
+        paused_object=paused_object,
         events=rows.events,
     )
     return _adapter_for(pool).assess(control_plane)
 
 
-def _build_control_plane_pool(row: PoolRow, rows: ParsedObjects, assessment: Assessment) -> Pool:
+def _build_control_plane_pool(control_plane: PoolRow, rows: ParsedObjects, assessment: Assessment) -> Pool:
     """Build the control plane's Pool from its parsed object and its adapter's assessment."""
-    adapter = _adapter_for(row)
+    adapter = _adapter_for(control_plane)
     remediating = []
     if adapter.remediates_itself:
-        remediating = [machine.name for machine in rows.machines if _is_remediation_requested(machine, row)]
+        remediating = [machine.name for machine in rows.machines if _is_remediation_requested(machine, control_plane)]
     return replace(
-        _build_base_pool(row, Scope.CONTROL_PLANE),
+        _build_base_pool(control_plane, Scope.CONTROL_PLANE),
         unknown=(*rows.unknown_reasons, *assessment.unknown),
-        version=row.state.version,
-        held_up=row.state.health_problems,
-        etcd_healthy=row.state.etcd_healthy,
-        rotates_before=row.state.rotates_before,
+        version=control_plane.state.version,
+        held_up=control_plane.state.health_problems,
+        etcd_healthy=control_plane.state.etcd_healthy,
+        rotates_before=control_plane.state.rotates_before,
         provider=adapter.provider,
         remediating=tuple(remediating),
         from_topology=rows.cluster.topology is not None,
-        pending=topology.pending_control_plane_upgrade(rows.cluster.topology, row.state.version),
+        pending=topology.pending_control_plane_upgrade(rows.cluster.topology, control_plane.state.version),
         removal_order=assessment.removal_order,
         expendable=assessment.expendable,
         deletions=assessment.deletions,
@@ -198,34 +198,34 @@ def _build_control_plane_pool(row: PoolRow, rows: ParsedObjects, assessment: Ass
     )
 
 
-def _is_remediation_requested(row: MachineRow, control_plane: PoolRow) -> bool:
+def _is_remediation_requested(machine: MachineRow, control_plane: PoolRow) -> bool:
     """Return whether a MachineHealthCheck has asked the control plane to replace this Machine."""
-    if not row.member or not _is_member_of(row, control_plane):
+    if not machine.member or not _is_member_of(machine, control_plane):
         return False
-    health_check = row.member.conditions.get("HealthCheckSucceeded", MISSING_CONDITION)
-    remediation = row.member.conditions.get("OwnerRemediated", MISSING_CONDITION)
+    health_check = machine.member.conditions.get("HealthCheckSucceeded", MISSING_CONDITION)
+    remediation = machine.member.conditions.get("OwnerRemediated", MISSING_CONDITION)
     return health_check.status is Ready.FALSE and remediation.status is Ready.FALSE
 
 
-def _build_worker_pool(row: PoolRow, owners: _Owners, cluster_topology: Topology | None) -> Pool:
+def _build_worker_pool(deployment: PoolRow, owners: _Owners, cluster_topology: Topology | None) -> Pool:
     """Build a MachineDeployment's Pool, including any upgrade that a ClusterClass has yet to apply to it."""
-    sets = owners.sets_by_deployment[row.uid]
-    pending = topology.pending_worker_upgrade(cluster_topology, row.topology_name, row.template.version)
+    sets = owners.sets_by_deployment[deployment.uid]
+    pending = topology.pending_worker_upgrade(cluster_topology, deployment.topology_name, deployment.template.version)
     pending_template = ""
     if cluster_topology and pending:
-        upgraded = replace(row.template, version=cluster_topology.version)
-        pending_template = template_fingerprint(upgraded, row.rollout_after)
+        upgraded = replace(deployment.template, version=cluster_topology.version)
+        pending_template = template_fingerprint(upgraded, deployment.rollout_after)
     return replace(
-        _build_base_pool(row, Scope.WORKERS),
-        paused=_paused_objects(row, *sets),
-        unfinished=machine_sets.why_unfinished(row, sets, owners.outdated),
-        sets=tuple(_sets_oldest_first(row, owners)),
-        from_topology=cluster_topology is not None and bool(row.topology_name),
+        _build_base_pool(deployment, Scope.WORKERS),
+        paused=_paused_objects(deployment, *sets),
+        unfinished=machine_sets.why_unfinished(deployment, sets, owners.outdated),
+        sets=tuple(_sets_oldest_first(deployment, owners)),
+        from_topology=cluster_topology is not None and bool(deployment.topology_name),
         pending=pending,
         pending_template=pending_template,
-        joins_with_kubeadm=row.template.bootstrap.kind == KUBEADM.bootstrap_template.name,
-        template=template_fingerprint(row.template, row.rollout_after),
-        blocked=_why_blocked(row, sets),
+        joins_with_kubeadm=deployment.template.bootstrap.kind == KUBEADM.bootstrap_template.name,
+        template=template_fingerprint(deployment.template, deployment.rollout_after),
+        blocked=_why_blocked(deployment, sets),
     )
 
 
@@ -235,20 +235,20 @@ def _sets_oldest_first(deployment: PoolRow, owners: _Owners) -> Iterator[Machine
     # For an in-place update, the current MachineSet lists the old sets whose Machines move to it. An outdated set
     # may still have such a list from an earlier rollout.
     move_sources: set[str] = set()
-    for row in sets:
-        if not owners.outdated[row.uid]:
-            move_sources.update(row.move_sources)
+    for machine_set in sets:
+        if not owners.outdated[machine_set.uid]:
+            move_sources.update(machine_set.move_sources)
 
-    for row in sorted(sets, key=lambda row: (row.created_at, row.name)):
+    for machine_set in sorted(sets, key=lambda machine_set: (machine_set.created_at, machine_set.name)):
         yield MachineSet(
-            name=row.name,
-            uid=row.uid,
-            generation=row.generation,
-            replicas=row.replicas,
-            outdated=bool(owners.outdated[row.uid]),
-            moves=row.name in move_sources,
-            ready=row.ready_replicas,
-            earlier_values=describe_revert_values(row.template, deployment.template),
+            name=machine_set.name,
+            uid=machine_set.uid,
+            generation=machine_set.generation,
+            replicas=machine_set.replicas,
+            outdated=bool(owners.outdated[machine_set.uid]),
+            moves=machine_set.name in move_sources,
+            ready=machine_set.ready_replicas,
+            earlier_values=describe_revert_values(machine_set.template, deployment.template),
         )
 
 
@@ -280,7 +280,7 @@ def _build_base_pool(row: PoolRow, scope: Role) -> Pool:
         unfinished=(),
         unknown=(),
         min_ready=row.min_ready,
-        gated=row.has_readiness_gates or row.min_ready > timedelta(0),
+        gated=row.has_readiness_gates or row.min_ready > timedelta(0),  # unrelated to the rollout's gate
         version=row.template.version,
         deletion_order=row.deletion_order,
         skipped_checks=row.skipped_checks,
@@ -291,18 +291,21 @@ def _build_base_pool(row: PoolRow, scope: Role) -> Pool:
 # machines
 
 _COPIED_FIELDS = tuple(fact.name for fact in fields(MachineFacts))
+"""The fields that a MachineRow and a Machine both inherit from MachineFacts."""
 
 
-def _build_machine(row: MachineRow, rows: ParsedObjects, owners: _Owners, before_1_9: bool) -> Machine:
+def _build_machine(row: MachineRow, rows: ParsedObjects, owners: _Owners, is_legacy_capi: bool) -> Machine:
     """Build a Machine with its pool and health. Legacy conditions are used only for Cluster API before 1.9."""
     membership = _find_membership(row, rows, owners)
     reported_health = row.health
-    if reported_health is None and before_1_9:
+    if reported_health is None and is_legacy_capi:
         reported_health = row.legacy_health
     health = reported_health or UNKNOWN_HEALTH
 
     facts = {name: getattr(row, name) for name in _COPIED_FIELDS}
+    # A stale status does not show whether the kubelet is reporting now.
     facts["kubelet_silent"] = row.kubelet_silent and not health.stale
+    is_unread = reported_health is None and row.only_old_conditions and bool(row.node)
     return Machine(
         **facts,
         scope=Scope.CONTROL_PLANE if row.control_plane else Scope.WORKERS,
@@ -312,7 +315,7 @@ def _build_machine(row: MachineRow, rows: ParsedObjects, owners: _Owners, before
         ready_reason=health.ready.reason,
         ready_since=health.ready.since,
         stale=health.stale,
-        unread=reported_health is None and row.only_old_conditions and bool(row.node),
+        unread=is_unread,
         connection_down=health.connection_down,
         available=health.available,
         outdated=membership.why_outdated,
@@ -320,20 +323,20 @@ def _build_machine(row: MachineRow, rows: ParsedObjects, owners: _Owners, before
     )
 
 
-def _find_membership(row: MachineRow, rows: ParsedObjects, owners: _Owners) -> _Membership:
+def _find_membership(machine: MachineRow, rows: ParsedObjects, owners: _Owners) -> _Membership:
     """Follow a Machine's owner references to its pool."""
-    if row.cluster != rows.cluster.name:
-        return _Membership(why_orphaned=f"belongs to Cluster {row.cluster or '(none)'} by spec.clusterName")
-    if rows.control_plane and _is_member_of(row, rows.control_plane):
-        return _Membership(rows.control_plane.name, owners.assessment.outdated[row.name])
-    if not row.control_plane and _is_owned_by(row, "MachineSet", owners.sets):
-        machine_set = owners.sets[row.owner.uid]
+    if machine.cluster != rows.cluster.name:
+        return _Membership(why_orphaned=f"belongs to Cluster {machine.cluster or '(none)'} by spec.clusterName")
+    if rows.control_plane and _is_member_of(machine, rows.control_plane):
+        return _Membership(rows.control_plane.name, owners.assessment.outdated[machine.name])
+    if not machine.control_plane and _is_owned_by(machine, "MachineSet", owners.sets):
+        machine_set = owners.sets[machine.owner.uid]
         deployment = owners.deployments[machine_set.owner.uid]
         return _Membership(deployment.name, owners.outdated[machine_set.uid])
-    if row.owner.kind:
-        return _Membership(why_orphaned=f"is owned by an unknown {row.owner.kind}")
+    if machine.owner.kind:
+        return _Membership(why_orphaned=f"is owned by an unknown {machine.owner.kind}")
     return _Membership(why_orphaned="has no owner")
 
 
-def _is_member_of(row: MachineRow, control_plane: PoolRow) -> bool:
-    return row.control_plane and row.owner == (control_plane.kind, control_plane.uid)
+def _is_member_of(machine: MachineRow, control_plane: PoolRow) -> bool:
+    return machine.control_plane and machine.owner == (control_plane.kind, control_plane.uid)

@@ -3,7 +3,7 @@
 The reasons end up in logs and notifications. A bootstrap provider's error can quote the machine configuration,
 which contains secrets, so such messages are redacted first.
 
-In all functions, `item` is the API object and `version` is the API version at which it was read.
+In all functions, `version` is the API version at which the object was read.
 """
 
 import re
@@ -29,7 +29,15 @@ MAX_CAUSE_CHARS = 320
 The longest MachineSet preflight message (version skew) has about 230.
 """
 
+_MAX_REDACTION_INPUT_CHARS = 2 * MAX_CAUSE_CHARS
+"""How much of a line is searched for secrets. The rest is dropped, which bounds the work on a huge message."""
+_FLATTEN_INPUT_FACTOR = 8
+"""How many times the output limit is read from a message, which shrinks when its whitespace is collapsed."""
+_PREAMBLE = ""
+"""The key in a parsed Ready message for the text before the first condition type."""
+
 _BOOTSTRAP_CONDITIONS = ("BootstrapConfigReady", "BootstrapReady")
+"""The same condition under its v1beta2 name and its v1beta1 name."""
 _UNINFORMATIVE_REASONS = {"NotReady", "NoReasonReported", "WaitingForDataSecret", "WaitingForInfrastructure"}
 _FLAG_IS_FALSE = re.compile(r"\w+ status\.[\w.]+ is false")
 """The pattern of the placeholder message that Cluster API writes while a provider reports no condition."""
@@ -53,8 +61,18 @@ _SENSITIVE_TEXT = re.compile(
 """The parts of an error that may be secret, including whatever follows a word such as `token=` or `password:`."""
 _LONG_WORD = re.compile(r"[\w+/=.-]{16,}")
 """A word that is long enough to be a key or a token. It is redacted unless it looks like a field path."""
-_FIELD_NAME = re.compile(r"|-|\d{1,3}|v1alpha1|[A-Za-z][a-z]{1,15}([A-Z][a-z]{2,15}){0,4}([A-Z]{2,4}s?)?")
-"""One segment of a field path: a list index, `v1alpha1`, or a name in camel case such as `certSANs`."""
+_FIELD_NAME = re.compile(
+    r"""
+                                  # nothing, as before the leading slash of a JSON pointer
+    | - | \d{1,3}                 # the end of a list in a JSON patch, or a list index
+    | v1alpha1
+    | [A-Za-z][a-z]{1,15}         # a name in camel case, such as certSANs: its first word,
+      ([A-Z][a-z]{2,15}){0,4}     # further words,
+      ([A-Z]{2,4}s?)?             # and a final acronym
+    """,
+    re.VERBOSE,
+)
+"""One segment of a field path. The tight bounds make it unlikely that a random key passes for a name."""
 
 
 def redact_config(message: str) -> str:
@@ -63,10 +81,15 @@ def redact_config(message: str) -> str:
     These are the lines after the first, where Talos appends the rejected YAML, and the single values that decoders
     quote.
     """
-    first, _, rest = message.strip().partition("\n")
-    line = _SENSITIVE_TEXT.sub("…", first[: 2 * MAX_CAUSE_CHARS])
-    line = _LONG_WORD.sub(lambda word: word[0] if _is_field_path(word[0]) else "…", line)
-    return f"{line} …" if rest else line
+    first_line, _, other_lines = message.strip().partition("\n")
+    line = _SENSITIVE_TEXT.sub("…", first_line[:_MAX_REDACTION_INPUT_CHARS])
+    line = _LONG_WORD.sub(_redact_unless_field_path, line)
+    return f"{line} …" if other_lines else line
+
+
+def _redact_unless_field_path(match: re.Match[str]) -> str:
+    word = match[0]
+    return word if _is_field_path(word) else "…"
 
 
 def _is_field_path(word: str) -> bool:
@@ -75,9 +98,11 @@ def _is_field_path(word: str) -> bool:
 
 def flatten_message(message: str, limit: int = MAX_CAUSE_CHARS) -> str:
     """Flatten a condition's message, which may be a nested bullet list, into one line of at most `limit` characters."""
-    entries = [" ".join(entry.split()) for entry in _BULLET.split(message[: 8 * limit])]
+    bullets = _BULLET.split(message[: _FLATTEN_INPUT_FACTOR * limit])
+    entries = [" ".join(bullet.split()) for bullet in bullets]
     line = "; ".join(entry for entry in entries if entry)
-    return printable(line.replace(":; ", ": "), limit)
+    line = line.replace(":; ", ": ")  # an entry that ends with a colon introduces the next one
+    return printable(line, limit)
 
 
 def describe_condition(condition_type: str, reported: Condition, limit: int = MAX_CAUSE_CHARS) -> str:
@@ -91,64 +116,69 @@ def describe_condition(condition_type: str, reported: Condition, limit: int = MA
     return flatten_message(f"{reported.reason}: {message}".strip(": "), limit)
 
 
-def awaits_bootstrap_data(item: Object, version: str) -> bool:
+def awaits_bootstrap_data(machine: Object, version: str) -> bool:
     """Return whether the bootstrap provider has yet to generate the Machine's configuration."""
-    return _first_condition(item, version, *_BOOTSTRAP_CONDITIONS).status is Ready.FALSE
+    return _first_condition(machine, version, *_BOOTSTRAP_CONDITIONS).status is Ready.FALSE
 
 
-def bootstrap_cause(item: Object, version: str) -> str:
+def bootstrap_cause(machine: Object, version: str) -> str:
     """Return why the Machine has no bootstrap data; empty if the provider gives no cause."""
-    reason, message = _provider_reason_and_message(item, version, *_BOOTSTRAP_CONDITIONS)
+    reason, message = _provider_reason_and_message(machine, version, *_BOOTSTRAP_CONDITIONS)
     return flatten_message(f"{reason}: {redact_config(message)}".strip(": "))
 
 
-def is_infrastructure_unready(item: Object, version: str) -> bool:
+def is_infrastructure_unready(machine: Object, version: str) -> bool:
     """Return whether the Machine's InfrastructureReady condition is False.
 
     The `infrastructureProvisioned` flag cannot show a later failure, because Cluster API never resets it.
     """
-    return _first_condition(item, version, "InfrastructureReady").status is Ready.FALSE
+    return _first_condition(machine, version, "InfrastructureReady").status is Ready.FALSE
 
 
-def infrastructure_cause(item: Object, version: str) -> str:
+def infrastructure_cause(machine: Object, version: str) -> str:
     """Return why the Machine's infrastructure is not ready; empty if the provider gives no cause."""
-    parts = _provider_reason_and_message(item, version, "InfrastructureReady")
+    parts = _provider_reason_and_message(machine, version, "InfrastructureReady")
     return flatten_message(": ".join(part for part in parts if part))
 
 
-def missing_node_cause(item: Object, version: str, limit: int) -> str:
+def missing_node_cause(machine: Object, version: str, limit: int) -> str:
     """Return Cluster API's message about the Node that it is waiting for."""
-    node = get_condition(item, CONDITIONS_PATH[version], "NodeHealthy")
-    return flatten_message(node.message or _summary_entry(item, version, "NodeHealthy"), limit)
+    node_healthy = get_condition(machine, CONDITIONS_PATH[version], "NodeHealthy")
+    return flatten_message(node_healthy.message or _summary_entry(machine, version, "NodeHealthy"), limit)
 
 
-def not_ready_cause(item: Object, version: str, limit: int = MAX_CAUSE_CHARS) -> str:
+def not_ready_cause(machine: Object, version: str, limit: int = MAX_CAUSE_CHARS) -> str:
     """Return why a Machine with a Node is not Ready: the Node's conditions, a health check or a readiness gate."""
-    ready = get_condition(item, CONDITIONS_PATH[version], "Ready")
+    ready = get_condition(machine, CONDITIONS_PATH[version], "Ready")
     if ready.status is Ready.TRUE:
         return ""
 
-    node = _first_condition(item, version, "NodeHealthy")
+    node_healthy = _first_condition(machine, version, "NodeHealthy")
     lines = list(_summary_lines(ready.message))
-    if node.status is not Ready.TRUE and "NodeHealthy" not in _parse_summary(ready.message):
-        lines.insert(0, node.message.removeprefix("* "))
+    if node_healthy.status is not Ready.TRUE and "NodeHealthy" not in _parse_summary(ready.message):
+        lines.insert(0, node_healthy.message.removeprefix("* "))
     return flatten_message("\n* ".join(lines), limit)
 
 
-def scaling_cause(item: Object, version: str) -> str:
+def scaling_cause(pool: Object, version: str) -> str:
     """Return why a pool or MachineSet cannot create Machines: a preflight check, a missing template or an error."""
-    scaling = get_condition(item, CONDITIONS_PATH[version], "ScalingUp")
-    if scaling.status is Ready.UNKNOWN:
-        cause = describe_condition("ScalingUp", scaling) if scaling.reason == "InternalError" else ""
-    else:
+    scaling = get_condition(pool, CONDITIONS_PATH[version], "ScalingUp")
+    cause = ""
+    if scaling.status is not Ready.UNKNOWN:
         cause = _without_scaling_summary(scaling.message)
-    return cause or _creation_failure(get_condition(item, LEGACY_CONDITIONS_PATH[version], "MachinesCreated"))
+    elif scaling.reason == "InternalError":
+        cause = describe_condition("ScalingUp", scaling)
+    if cause:
+        return cause
+
+    created = get_condition(pool, LEGACY_CONDITIONS_PATH[version], "MachinesCreated")
+    return _creation_failure(created)
 
 
-def control_plane_cause(item: Object) -> str:
+def control_plane_cause(control_plane: Object) -> str:
     """Return why a TalosControlPlane cannot create or remove a Machine."""
-    created = get_condition(item, ("status", "conditions"), "MachinesCreated")
-    resized = get_condition(item, ("status", "conditions"), "Resized")
+    created = get_condition(control_plane, ("status", "conditions"), "MachinesCreated")
+    resized = get_condition(control_plane, ("status", "conditions"), "Resized")
     cause = _without_scaling_summary(resized.message) if resized.status is Ready.FALSE else ""
     return _creation_failure(created) or cause
 
@@ -166,47 +196,49 @@ def _without_scaling_summary(message: str) -> str:
     return flatten_message(_SCALING_PREFIX.sub("", message, count=1))
 
 
-def _first_condition(item: Object, version: str, *condition_types: str) -> Condition:
+def _first_condition(machine: Object, version: str, *condition_types: str) -> Condition:
     """Look up the `condition_types` in order, and return the first condition that the Machine has.
 
     The v1beta2 conditions are searched. If the Machine has none, its v1beta1 conditions are searched instead.
     """
-    path = CONDITIONS_PATH[version] if get_list(item, *CONDITIONS_PATH[version]) else LEGACY_CONDITIONS_PATH[version]
+    path = CONDITIONS_PATH[version]
+    if not get_list(machine, *path):
+        path = LEGACY_CONDITIONS_PATH[version]
     for condition_type in condition_types:
-        candidate = get_condition(item, path, condition_type)
+        candidate = get_condition(machine, path, condition_type)
         if candidate.found:
             return candidate
     return MISSING_CONDITION
 
 
-def _provider_reason_and_message(item: Object, version: str, *condition_types: str) -> tuple[str, str]:
+def _provider_reason_and_message(machine: Object, version: str, *condition_types: str) -> tuple[str, str]:
     """Return the reason and message of a Machine condition that Cluster API copies from a provider's object.
 
     Generic texts that give no cause, such as `NoReasonReported`, are replaced by "".
     """
-    mirrored = _first_condition(item, version, *condition_types)
+    mirrored = _first_condition(machine, version, *condition_types)
     if mirrored.status is Ready.TRUE:
         return "", ""
 
-    message = mirrored.message or _summary_entry(item, version, condition_types[0])
+    message = mirrored.message or _summary_entry(machine, version, condition_types[0])
     if _FLAG_IS_FALSE.fullmatch(message):
         message = ""
     reason = "" if mirrored.reason in _UNINFORMATIVE_REASONS else mirrored.reason
     return reason, message
 
 
-def _summary_entry(item: Object, version: str, condition_type: str) -> str:
+def _summary_entry(machine: Object, version: str, condition_type: str) -> str:
     """Return what the message of the Machine's Ready condition says about the condition of this type."""
-    ready = get_condition(item, CONDITIONS_PATH[version], "Ready")
+    ready = get_condition(machine, CONDITIONS_PATH[version], "Ready")
     return _parse_summary(ready.message).get(condition_type, "")
 
 
 def _parse_summary(message: str) -> dict[str, str]:
     """Split the message of a Ready condition by condition type.
 
-    It has lines such as `* NodeHealthy: ...`. Any text before the first of them is stored under the key "".
+    It has lines such as `* NodeHealthy: ...`. Any text before the first of them is stored under `_PREAMBLE`.
     """
-    parts = ["", *_SUMMARY_ENTRY.split(message)]  # types alternate with their details
+    parts = [_PREAMBLE, *_SUMMARY_ENTRY.split(message)]  # types alternate with their details
     entries = zip(parts[::2], parts[1::2], strict=True)
     return {condition_type: detail.strip().removeprefix("* ") for condition_type, detail in entries}
 
@@ -217,4 +249,7 @@ def _summary_lines(message: str) -> Iterator[str]:
         if condition_type in _BOOTSTRAP_CONDITIONS:
             yield f"{condition_type}: {redact_config(detail)}"
             return  # what follows may be more lines of the quoted configuration
-        yield detail if condition_type in ("", "NodeHealthy") else f"{condition_type}: {detail}"
+        if condition_type in (_PREAMBLE, "NodeHealthy"):
+            yield detail
+        else:
+            yield f"{condition_type}: {detail}"

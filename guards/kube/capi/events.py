@@ -24,6 +24,8 @@ MAX_NOTE_BYTES = 1_024
 """The maximum size in bytes of an Event's note that the API server accepts."""
 REPORTER = "capi-rollout"
 _MAX_INSTANCE_CHARS = 128
+"""The API server's limit for an Event's `reportingInstance`."""
+_SHORT_UID_CHARS = 8
 
 
 class _Subject(NamedTuple):
@@ -58,9 +60,11 @@ def emit_remediation_event(
         _Subject(CLUSTER, snapshot.cluster.name, snapshot.cluster.uid),
     )
     verb = remediation.action.capitalize()
+    short_uid = remediation.uid[:_SHORT_UID_CHARS]
+    note = f"{remediation}: {remediation.why}"
     for subject in subjects:
-        key = f"{remediation.action}-{remediation.uid[:8]}-{subject.kind.name.lower()}"
-        content = _Content(key=key, action=verb, reason=f"Remediation{verb}", note=f"{remediation}: {remediation.why}")
+        key = f"{remediation.action}-{short_uid}-{subject.kind.name.lower()}"
+        content = _Content(key=key, action=verb, reason=f"Remediation{verb}", note=note)
         _create_event(cluster, clock, parameters, subject, content)
 
 
@@ -86,8 +90,8 @@ def emit_end_event(cluster: ManagementCluster, clock: Clock, parameters: Paramet
     note = prefix + result.text_within(MAX_NOTE_BYTES - len(prefix))
 
     try:
-        item = cluster.get(CLUSTER, parameters.cluster_namespace, parameters.cluster_name)
-        uid = require_str(item, "metadata", "uid")
+        cluster_object = cluster.get(CLUSTER, parameters.cluster_namespace, parameters.cluster_name)
+        uid = require_str(cluster_object, "metadata", "uid")
     except KubeError:
         return
 
@@ -120,13 +124,14 @@ def _build_reference(subject: _Subject, version: str, namespace: str) -> Object:
 
 
 def _build_event(clock: Clock, parameters: Parameters, regarding: Object, content: _Content) -> Object:
+    instance = f"{parameters.workflow_namespace}/{parameters.workflow_name}"
     return {
         "apiVersion": f"{EVENTS_GROUP}/{EVENT.versions[0]}",
         "kind": EVENT.name,
         "metadata": {"name": f"capi-rollout-{content.key}", "namespace": parameters.cluster_namespace},
         "eventTime": clock.now().strftime("%Y-%m-%dT%H:%M:%S.%fZ"),
         "reportingController": REPORTER,
-        "reportingInstance": f"{parameters.workflow_namespace}/{parameters.workflow_name}"[:_MAX_INSTANCE_CHARS],
+        "reportingInstance": instance[:_MAX_INSTANCE_CHARS],
         "action": content.action,
         "reason": content.reason,
         "type": "Warning" if content.warning else "Normal",

@@ -16,6 +16,7 @@ from guards.shared.labels import Selector
 
 DEFAULT_STARTUP_TIMEOUT = timedelta(minutes=10)
 """Cluster API's default node startup timeout, which applies if the field is absent."""
+_MAX_QUOTED_CHARS = 40
 _READINESS_CONDITIONS = ("Ready", "NodeReady", "NodeHealthy")
 """The conditions that cease to be True while a machine reboots."""
 
@@ -33,46 +34,51 @@ class HealthCheckRow:
     """The shortest timeout among the conditions that a reboot would trigger. None if there is no such condition."""
 
 
-def parse_health_check(item: Object, version: str) -> HealthCheckRow:
+def parse_health_check(health_check: Object, version: str) -> HealthCheckRow:
     return HealthCheckRow(
-        name=require_str(item, "metadata", "name"),
-        cluster=get_str(item, "spec", "clusterName"),
-        startup_timeout=_startup_timeout(item, version),
-        selector=get_selector(item, "spec", "selector"),
-        unhealthy_timeout=min(_unhealthy_timeouts(item, version), default=None),
+        name=require_str(health_check, "metadata", "name"),
+        cluster=get_str(health_check, "spec", "clusterName"),
+        startup_timeout=_startup_timeout(health_check, version),
+        selector=get_selector(health_check, "spec", "selector"),
+        unhealthy_timeout=min(_unhealthy_timeouts(health_check, version), default=None),
     )
 
 
-def _unhealthy_timeouts(item: Object, version: str) -> Iterator[timedelta]:
+def _unhealthy_timeouts(health_check: Object, version: str) -> Iterator[timedelta]:
     """Yield the timeout of each unhealthy Node or Machine condition that a reboot would trigger."""
-    checks_path = ("spec", "checks") if version == "v1beta2" else ("spec",)
-    node_field = "unhealthyNodeConditions" if version == "v1beta2" else "unhealthyConditions"
-    conditions = get_list(item, *checks_path, node_field) + get_list(item, *checks_path, "unhealthyMachineConditions")
+    checks_path: tuple[str, ...]
+    if version == "v1beta2":
+        checks_path = ("spec", "checks")
+        node_conditions = get_list(health_check, *checks_path, "unhealthyNodeConditions")
+    else:
+        checks_path = ("spec",)
+        node_conditions = get_list(health_check, *checks_path, "unhealthyConditions")
+    machine_conditions = get_list(health_check, *checks_path, "unhealthyMachineConditions")
 
-    for entry in conditions:
+    for entry in node_conditions + machine_conditions:
         if get_str(entry, "type") not in _READINESS_CONDITIONS or get_str(entry, "status") == "True":
             continue
-        if duration := get_str(entry, "timeout"):
-            yield parse_go_duration(item, duration, (*checks_path, "timeout"))
+        if duration := get_str(entry, "timeout"):  # v1beta1 has a string, and v1beta2 a number of seconds
+            yield parse_go_duration(health_check, duration, (*checks_path, "timeout"))
         else:
             yield get_duration(entry, "timeoutSeconds") or timedelta(0)
 
     # Expressions are not evaluated here. If one mentions such a condition, assume that it matches without delay.
-    for entry in get_list(item, *checks_path, "unhealthyExpressions"):
+    for entry in get_list(health_check, *checks_path, "unhealthyExpressions"):
         if any(name in str(entry) for name in _READINESS_CONDITIONS):
             yield timedelta(0)
 
 
-def _startup_timeout(item: Object, version: str) -> timedelta | None:
+def _startup_timeout(health_check: Object, version: str) -> timedelta | None:
     """Return a MachineHealthCheck's node startup timeout, or None if it is disabled with 0."""
     if version == "v1beta2":
-        configured = get_duration(item, "spec", "checks", "nodeStartupTimeoutSeconds")
-        period = DEFAULT_STARTUP_TIMEOUT if configured is None else configured
+        configured = get_duration(health_check, "spec", "checks", "nodeStartupTimeoutSeconds")
+        timeout = DEFAULT_STARTUP_TIMEOUT if configured is None else configured
     else:
         path = ("spec", "nodeStartupTimeout")
-        duration = get_str(item, *path)
-        period = parse_go_duration(item, duration, path) if duration else DEFAULT_STARTUP_TIMEOUT
-    return period or None
+        duration = get_str(health_check, *path)
+        timeout = parse_go_duration(health_check, duration, path) if duration else DEFAULT_STARTUP_TIMEOUT
+    return timeout or None
 
 
 def parse_go_duration(item: Object, duration: str, path: tuple[str, ...]) -> timedelta:
@@ -80,7 +86,7 @@ def parse_go_duration(item: Object, duration: str, path: tuple[str, ...]) -> tim
     try:
         return timedelta(seconds=min(parse_go_seconds(duration), MAX_SECONDS))
     except ValueError:
-        problem = f"{path[-1]} is {duration[:40]!r}, expected a duration like 10m0s"
+        problem = f"{path[-1]} is {duration[:_MAX_QUOTED_CHARS]!r}, expected a duration like 10m0s"
         raise field_error(item, problem, path) from None
 
 

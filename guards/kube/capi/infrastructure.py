@@ -64,7 +64,7 @@ class InfrastructureReader:
     def _origins_of_one_kind(self, machines: list[Reference]) -> Origins:
         """Return the templates of machines that share a kind. Retry once if an upgrade has removed the API version."""
         machines_by_name = {machine.name: machine for machine in machines if machine.name}
-        sample = machines[0]
+        sample = machines[0]  # any of them identifies the kind
         kind = self._discover(sample)
         self._check_permissions(kind)
         try:
@@ -90,7 +90,8 @@ class InfrastructureReader:
         try:
             return self.listings.cluster.discovered(sample.group, sample.kind)
         except NotServed as error:
-            kind = infrastructure_kind(sample.kind, sample.group, sample.version or "…")
+            version = sample.version or "…"  # a placeholder for the operator to fill in
+            kind = infrastructure_kind(sample.kind, sample.group, version)
             raise _UnreadableKind(_not_served_message(kind, error)) from error
 
     def _check_permissions(self, kind: Kind) -> None:
@@ -101,14 +102,18 @@ class InfrastructureReader:
         """
         if kind in self._readable_kinds:
             return
-        if kind not in self._denials:
-            cluster = self.listings.cluster
-            namespace = self.listings.namespace
-            missing = [verb for verb in READ_VERBS if not cluster.allowed(verb, kind.group, kind.plural, namespace)]
-            if not missing:
-                self._readable_kinds.add(kind)
-                return
-            self._denials[kind] = _forbidden_message(kind, f"not permitted: {', '.join(missing)} in {namespace}")
+        if kind in self._denials:
+            raise _UnreadableKind(self._denials[kind])
+
+        cluster = self.listings.cluster
+        namespace = self.listings.namespace
+        denied_verbs = [verb for verb in READ_VERBS if not cluster.allowed(verb, kind.group, kind.plural, namespace)]
+        if not denied_verbs:
+            self._readable_kinds.add(kind)
+            return
+
+        reason = f"not permitted: {', '.join(denied_verbs)} in {namespace}"
+        self._denials[kind] = _forbidden_message(kind, reason)
         raise _UnreadableKind(self._denials[kind])
 
 

@@ -1,6 +1,6 @@
 """A cache of parsed Kubernetes objects by kind. A kind stays cached until the caller invalidates it.
 
-When the kind is listed again, only the objects that have changed are parsed.
+When the kind is listed again, only the objects that have changed are parsed. A parsed object is called a *row*.
 """
 
 from collections.abc import Callable, Iterable
@@ -40,6 +40,7 @@ class ObjectCache:
         self._rate_limiter = rate_limiter
         self._cache: dict[Kind, Any] = {}
         self._rows_by_revision: dict[Kind, dict[_Revision, Any]] = {}
+        """The rows of each kind's latest list. They outlast `invalidate`, so that the next list can reuse them."""
 
     @property
     def kinds(self) -> frozenset[Kind]:
@@ -77,7 +78,7 @@ class ObjectCache:
         """
         was_cached = kind in self._cache
         rows = self.list_all(kind, parse)
-        if was_cached and not needed <= {key(row) for row in rows}:
+        if was_cached and not needed.issubset(map(key, rows)):
             self.invalidate([kind])
             rows = self.list_all(kind, parse)
         return rows
@@ -86,14 +87,14 @@ class ObjectCache:
         """Return the parsed objects of a kind. Any object in `needed` that the list response lacks is fetched by name.
 
         The list request selects by a label that an object may lack or lose, so an unlisted object may still exist.
-        `needed` maps each object's name to its key in the returned dict.
+        `parse` returns a (key, value) pair. `needed` maps each object's name to its key in the returned dict.
         """
         rows = self.list_all(kind, parse)
         known = {key for key, _ in rows}
         unlisted_names = sorted(name for name, key in needed.items() if key not in known)
         for name in unlisted_names:
             with suppress(NotFound):
-                rows.append(self.fetch_one(kind, name, parse))
+                rows.append(self.fetch_one(kind, name, parse))  # `rows` is the cached list, so this is cached too
         return dict(rows)
 
     def _list(self, kind: Kind, parse: ObjectParser[T], labels: str) -> list[T]:

@@ -50,102 +50,117 @@ class Health:
     """Whether the status is stale because Cluster API has lost its connection to the workload cluster."""
 
 
-def read_health(item: Object, path: tuple[str, ...]) -> Health:
+def read_health(machine: Object, path: tuple[str, ...]) -> Health:
     """Return the Machine's health according to its v1beta2-style conditions, which are at `path`."""
-    ready = get_condition(item, path, "Ready")
-    node_healthy = get_condition(item, path, "NodeHealthy")
-    health = _build_health(item, ready, node_healthy, get_condition(item, path, "Available").status)
+    ready = get_condition(machine, path, "Ready")
+    node_healthy = get_condition(machine, path, "NodeHealthy")
+    available = get_condition(machine, path, "Available")
+    health = _build_health(machine, ready, node_healthy, available.status)
 
     is_unknown_with_healthy_node = ready.status is Ready.UNKNOWN and node_healthy.status is Ready.TRUE
-    if is_unknown_with_healthy_node and _gates_are_unseen(item, path):
+    if is_unknown_with_healthy_node and _gates_are_unseen(machine, path):
         return replace(health, stale=True)
     return health
 
 
-def read_legacy_health(item: Object) -> Health:
+def read_legacy_health(machine: Object) -> Health:
     """Return the Machine's health according to its NodeHealthy condition.
 
     This is needed for Cluster API before 1.9, where a Machine's Ready condition ignores the state of its Node.
     """
-    node_healthy = get_condition(item, LEGACY_CONDITIONS_PATH["v1beta1"], "NodeHealthy")
-    return _build_health(item, node_healthy, node_healthy, node_healthy.status)
+    node_healthy = get_condition(machine, LEGACY_CONDITIONS_PATH["v1beta1"], "NodeHealthy")
+    return _build_health(machine, ready=node_healthy, node_healthy=node_healthy, available=node_healthy.status)
 
 
-def _build_health(item: Object, ready: Condition, node_healthy: Condition, available: Ready) -> Health:
+def _build_health(machine: Object, ready: Condition, node_healthy: Condition, available: Ready) -> Health:
     """Combine a Machine's Ready and NodeHealthy conditions, and decide whether they are stale."""
     unseen_reasons = set()
     if ready.status is Ready.UNKNOWN:
         unseen_reasons = {ready.reason, node_healthy.reason} & UNSEEN_REASONS
-    if not get_str(item, "status", "nodeRef", "name"):
+    if not get_str(machine, "status", "nodeRef", "name"):
         unseen_reasons.discard("InspectionFailed")  # there is no Node to inspect yet
+
+    is_stale = bool(unseen_reasons)
+    if not is_stale:
+        is_stale = _is_unreconciled(machine) and ready.found
     return Health(
         ready=ready,
         available=available,
-        stale=bool(unseen_reasons) or (_is_unreconciled(item) and ready.found),
+        stale=is_stale,
         connection_down="ConnectionDown" in unseen_reasons,
     )
 
 
-def _gates_are_unseen(item: Object, path: tuple[str, ...]) -> bool:
+def _gates_are_unseen(machine: Object, path: tuple[str, ...]) -> bool:
     """Return whether each readiness gate of a control-plane Machine is True, or Unknown for lack of a connection.
 
     One failed connection to etcd makes KubeadmControlPlane set a gate of every Machine to Unknown. Gates that are all
     True also count, because a different controller computes Ready and may leave it Unknown for a moment after they
     recover.
     """
-    gate_types = [get_str(gate, "conditionType") for gate in get_list(item, "spec", "readinessGates")]
-    gates = [get_condition(item, path, gate_type) for gate_type in gate_types]
+    gate_types = [get_str(gate, "conditionType") for gate in get_list(machine, "spec", "readinessGates")]
+    gates = [get_condition(machine, path, gate_type) for gate_type in gate_types]
 
-    unmet_gates = (gate for gate in gates if gate.status is not Ready.TRUE)
-    unseen = all(gate.status is Ready.UNKNOWN and gate.reason in UNSEEN_REASONS for gate in unmet_gates)
-    return bool(gates) and unseen and get_label(item, CONTROL_PLANE_LABEL) is not None
+    if not gates:
+        return False
+
+    for gate in gates:
+        is_unseen = gate.status is Ready.UNKNOWN and gate.reason in UNSEEN_REASONS
+        if gate.status is not Ready.TRUE and not is_unseen:
+            return False
+    return get_label(machine, CONTROL_PLANE_LABEL) is not None
 
 
-def _is_unreconciled(item: Object) -> bool:
+def _is_unreconciled(machine: Object) -> bool:
     """Return whether Cluster API has yet to reconcile the Machine's current generation."""
-    observed = get_int(item, "status", "observedGeneration")
-    return observed is not None and observed < (get_int(item, "metadata", "generation") or 0)
+    observed = get_int(machine, "status", "observedGeneration")
+    if observed is None:
+        return False
+    generation = get_int(machine, "metadata", "generation") or 0
+    return observed < generation
 
 
-def node_ready_condition(item: Object, version: str) -> Condition:
+def node_ready_condition(machine: Object, version: str) -> Condition:
     """Return the Machine's NodeReady condition, which mirrors the Ready condition of its Node.
 
     Before Cluster API 1.9 there is no such condition, so return NodeHealthy. That one also reflects memory, disk and
     PID pressure on the Node.
     """
-    if get_list(item, *CONDITIONS_PATH[version]):
-        return get_condition(item, CONDITIONS_PATH[version], "NodeReady")
-    return get_condition(item, LEGACY_CONDITIONS_PATH[version], "NodeHealthy")
+    if get_list(machine, *CONDITIONS_PATH[version]):
+        return get_condition(machine, CONDITIONS_PATH[version], "NodeReady")
+    return get_condition(machine, LEGACY_CONDITIONS_PATH[version], "NodeHealthy")
 
 
 def is_kubelet_silent(node_ready: Condition) -> bool:
     """Return whether the kubelet has stopped reporting or the Node was deleted. A missing condition is inconclusive."""
-    return node_ready.found and (node_ready.status is Ready.UNKNOWN or node_ready.reason == "NodeDeleted")
+    if not node_ready.found:
+        return False
+    return node_ready.status is Ready.UNKNOWN or node_ready.reason == "NodeDeleted"
 
 
-def is_failing(item: Object, path: tuple[str, ...]) -> bool:
+def is_failing(machine: Object, path: tuple[str, ...]) -> bool:
     """Return whether the Machine's Node is unhealthy, or the Machine has failed a MachineHealthCheck."""
-    return any(get_condition(item, path, kind).status is Ready.FALSE for kind in _HEALTH_CONDITIONS)
+    return any(get_condition(machine, path, kind).status is Ready.FALSE for kind in _HEALTH_CONDITIONS)
 
 
-def was_never_available(item: Object, path: tuple[str, ...]) -> bool:
+def was_never_available(machine: Object, path: tuple[str, ...]) -> bool:
     """Return whether Available has been False since the Machine was created.
 
     Ready cannot show that, because it alternates between False and Unknown while a machine starts.
     """
-    available = get_condition(item, path, "Available")
+    available = get_condition(machine, path, "Available")
     if available.status is not Ready.FALSE or available.since is None:
         return False
     # After a restore from a backup, a condition can be much older than its Machine, which must not count.
-    return abs(available.since - creation_time(item)) <= SAME_MOMENT_TOLERANCE
+    return abs(available.since - creation_time(machine)) <= SAME_MOMENT_TOLERANCE
 
 
-def was_never_ready(item: Object, node_ready: Condition) -> bool:
+def was_never_ready(machine: Object, node_ready: Condition) -> bool:
     """Return whether the Node has not been Ready since the Machine was created, or since the Node appeared."""
     # A Machine enters the phase Running when its Node is found, and `lastUpdated` is when the phase last changed.
-    is_running = get_str(item, "status", "phase") == "Running"
-    found_at = get_time(item, "status", "lastUpdated") if is_running else None
+    is_running = get_str(machine, "status", "phase") == "Running"
+    found_at = get_time(machine, "status", "lastUpdated") if is_running else None
     if node_ready.status is Ready.TRUE or node_ready.since is None:
         return False
-    start_times = (creation_time(item), found_at)
+    start_times = (creation_time(machine), found_at)
     return any(abs(node_ready.since - start) <= SAME_MOMENT_TOLERANCE for start in start_times if start)

@@ -24,19 +24,25 @@ def find_outdated_reasons(deployment: PoolRow, sets: Iterable[PoolRow], now: dat
     current: PoolRow | None = None
 
     # Visit the sets in Cluster API's order of preference, so that the first one that qualifies is the current one.
-    for row in sorted(sets, key=lambda row: (-row.replicas, row.created_at, row.name)):
-        differences = template_differences(row.template, deployment.template)
+    for machine_set in sorted(sets, key=_preference_key):
+        differences = template_differences(machine_set.template, deployment.template)
         if differences:
-            outdated[row.uid] = differences
-        elif after is not None and row.created_at < after <= now:
-            outdated[row.uid] = (f"MachineSet {row.name} is older than rollout.after {after:{_TIME_FORMAT}}",)
+            outdated[machine_set.uid] = differences
+        elif after is not None and machine_set.created_at < after <= now:
+            reason = f"MachineSet {machine_set.name} is older than rollout.after {after:{_TIME_FORMAT}}"
+            outdated[machine_set.uid] = (reason,)
         elif current is not None:
-            duplicate = f"MachineSet {row.name} has the same template as {current.name}, which Cluster API prefers"
-            outdated[row.uid] = (duplicate,)
+            reason = f"MachineSet {machine_set.name} has the same template as {current.name}, which Cluster API prefers"
+            outdated[machine_set.uid] = (reason,)
         else:
-            current = row
-            outdated[row.uid] = ()
+            current = machine_set
+            outdated[machine_set.uid] = ()
     return outdated
+
+
+def _preference_key(machine_set: PoolRow) -> tuple[int, datetime, str]:
+    """Sort by most replicas, then oldest, then name."""
+    return (-machine_set.replicas, machine_set.created_at, machine_set.name)
 
 
 def why_unfinished(deployment: PoolRow, sets: Collection[PoolRow], outdated: OutdatedReasons) -> tuple[str, ...]:
@@ -45,18 +51,20 @@ def why_unfinished(deployment: PoolRow, sets: Collection[PoolRow], outdated: Out
     Either an old MachineSet still has replicas, or there is no MachineSet for the current template yet.
     """
     messages = []
-    for row in sets:
-        replicas = max(row.replicas, row.status_replicas)
-        if not outdated[row.uid] or not replicas:
+    for machine_set in sets:
+        replicas = max(machine_set.replicas, machine_set.status_replicas)
+        if not outdated[machine_set.uid] or not replicas:
             continue
-        if row.template != deployment.template:
-            messages.append(f"MachineSet {row.name} of an older template still has {replicas} replicas")
+        if machine_set.template != deployment.template:
+            messages.append(f"MachineSet {machine_set.name} of an older template still has {replicas} replicas")
         else:
-            messages.append(f"{outdated[row.uid][0]}, and still has {replicas} replicas")
+            reason = outdated[machine_set.uid][0]  # the set is older than rollout.after, or a duplicate
+            messages.append(f"{reason}, and still has {replicas} replicas")
 
-    if all(outdated[row.uid] for row in sets):
+    if all(outdated[machine_set.uid] for machine_set in sets):
         message = "there is no MachineSet for the current template yet"
-        if any(row.template == deployment.template for row in sets):  # only its age can rule such a set out
+        # A set with the current template can only have been ruled out by its age.
+        if any(machine_set.template == deployment.template for machine_set in sets):
             message += f" that is not older than rollout.after {deployment.rollout_after:{_TIME_FORMAT}}"
         messages.append(message)
     return tuple(messages)

@@ -4,6 +4,7 @@ import re
 from collections.abc import Iterator, Mapping
 from dataclasses import dataclass, field
 from datetime import timedelta
+from functools import partial
 
 from guards.core.evidence import is_ip
 from guards.core.model import MachineFacts, Ready
@@ -68,9 +69,9 @@ pause.
 MAX_DELETION_CHARS = 600
 """The maximum number of characters kept from a deletion's message. A drain's message lists pods and budgets."""
 
-_HOST_NAME = re.compile(
-    r"(?=.{1,253}\Z)[A-Za-z0-9]([-A-Za-z0-9]{0,61}[A-Za-z0-9])?(\.[A-Za-z0-9]([-A-Za-z0-9]{0,61}[A-Za-z0-9])?)*"
-)
+_DNS_LABEL = r"[A-Za-z0-9]([-A-Za-z0-9]{0,61}[A-Za-z0-9])?"
+_HOST_NAME = re.compile(rf"(?=.{{1,253}}\Z){_DNS_LABEL}(\.{_DNS_LABEL})*")
+"""A DNS name: at most 253 characters, in labels of at most 63."""
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
@@ -98,179 +99,194 @@ class MachineRow(MachineFacts):
     """The Machine as input for the control-plane adapter. None for a worker."""
 
 
-def parse_machine(item: Object, version: str, required_conditions: tuple[str, ...] = ()) -> MachineRow:
+def parse_machine(machine: Object, version: str, required_conditions: tuple[str, ...] = ()) -> MachineRow:
     """Parse a Machine object into a MachineRow.
 
     `required_conditions` lists the extra conditions that a machine must meet to count as available. Some may be only
     for control-plane machines or only for workers, and are skipped for a Machine of the other role.
     """
     conditions_path = CONDITIONS_PATH[version]
-    has_new_conditions = bool(get_list(item, *conditions_path))
+    read_condition = partial(get_condition, machine, conditions_path)
+    has_new_conditions = bool(get_list(machine, *conditions_path))
     # The legacy conditions stand in only for a Machine that has no v1beta2-style ones.
-    only_old_conditions = bool(get_list(item, *LEGACY_CONDITIONS_PATH[version])) and not has_new_conditions
+    only_old_conditions = bool(get_list(machine, *LEGACY_CONDITIONS_PATH[version])) and not has_new_conditions
+    has_legacy_health = version == "v1beta1" and only_old_conditions
 
-    deleting_since = get_time(item, "metadata", "deletionTimestamp")
-    node = get_str(item, "status", "nodeRef", "name")
-    infrastructure_ready = _is_provisioned(item, version) and not causes.is_infrastructure_unready(item, version)
+    deleting_since = get_time(machine, "metadata", "deletionTimestamp")
+    node = get_str(machine, "status", "nodeRef", "name")
+    infrastructure_ready = _is_provisioned(machine, version) and not causes.is_infrastructure_unready(machine, version)
 
-    control_plane = get_label(item, CONTROL_PLANE_LABEL) is not None
+    control_plane = get_label(machine, CONTROL_PLANE_LABEL) is not None
     scope: Role = Scope.CONTROL_PLANE if control_plane else Scope.WORKERS
     required_types = required_condition_types(required_conditions, scope)
-    awaits_bootstrap_data = not node and causes.awaits_bootstrap_data(item, version)
+    awaits_bootstrap_data = not node and causes.awaits_bootstrap_data(machine, version)
 
-    update = read_update(item, conditions_path)
-    node_ready = node_ready_condition(item, version)
-    pause = get_condition(item, conditions_path, "Paused")
-    transition_times = (pause.since, *(get_condition(item, conditions_path, kind).since for kind in required_types))
+    update = read_update(machine, conditions_path)
+    node_ready = node_ready_condition(machine, version)
+    pause = read_condition("Paused")
+    requirements = [read_condition(name) for name in required_types]
+    transition_times = [condition.since for condition in (pause, *requirements) if condition.since]
 
     return MachineRow(
         # Identity and lifecycle
-        name=require_str(item, "metadata", "name"),
-        uid=require_str(item, "metadata", "uid"),
-        resource_version=require_str(item, "metadata", "resourceVersion"),
-        cluster=get_str(item, "spec", "clusterName"),
+        name=require_str(machine, "metadata", "name"),
+        uid=require_str(machine, "metadata", "uid"),
+        resource_version=require_str(machine, "metadata", "resourceVersion"),
+        cluster=get_str(machine, "spec", "clusterName"),
         control_plane=control_plane,
-        owner=get_owner(item),
-        created_at=creation_time(item),
+        owner=get_owner(machine),
+        created_at=creation_time(machine),
         deleting_since=deleting_since,
-        deletion=_describe_deletion(get_condition(item, conditions_path, "Deleting")) if deleting_since else "",
-        teardown=read_teardown(item, get_condition(item, conditions_path, "Deleting")) if deleting_since else None,
+        deletion=_describe_deletion(read_condition("Deleting")) if deleting_since else "",
+        teardown=read_teardown(machine, read_condition("Deleting")) if deleting_since else None,
         # Health and provisioning
-        health=read_health(item, conditions_path) if has_new_conditions else None,
-        legacy_health=read_legacy_health(item) if version == "v1beta1" and only_old_conditions else None,
+        health=read_health(machine, conditions_path) if has_new_conditions else None,
+        legacy_health=read_legacy_health(machine) if has_legacy_health else None,
         only_old_conditions=only_old_conditions,
         node=node,
-        node_awaited="" if node else causes.missing_node_cause(item, version, MAX_REASON_CHARS),
+        node_awaited="" if node else causes.missing_node_cause(machine, version, MAX_REASON_CHARS),
         infrastructure_ready=infrastructure_ready,
         awaits_bootstrap_data=awaits_bootstrap_data,
-        cause=_why_not_ready(item, version, bootstrap=awaits_bootstrap_data, infrastructure=not infrastructure_ready),
-        version=get_str(item, "spec", "version"),
-        bootstrap=get_str(item, "spec", "bootstrap", "configRef", "name"),
-        infrastructure=parse_reference(item, "spec", "infrastructureRef"),
+        cause=_why_not_ready(
+            machine, version, awaits_bootstrap_data=awaits_bootstrap_data, infrastructure_ready=infrastructure_ready
+        ),
+        version=get_str(machine, "spec", "version"),
+        bootstrap=get_str(machine, "spec", "bootstrap", "configRef", "name"),
+        infrastructure=parse_reference(machine, "spec", "infrastructureRef"),
         # In-place updates
         updating=update.state,
-        old_kubelet=outdated_kubelet_version(item) if update.changed_at else "",
+        old_kubelet=outdated_kubelet_version(machine) if update.changed_at else "",
         update_failed=update.failed,
         update_changed_at=update.changed_at,
         # Availability, and the state of the host and the Node
-        unmet=tuple(_unmet_conditions(item, conditions_path, required_types)),
-        paused=get_annotation(item, PAUSED_ANNOTATION) is not None,
-        addresses=tuple(_ip_addresses(item)),
-        hostnames=_hostnames(item),
+        unmet=tuple(_unmet_conditions(machine, conditions_path, required_types)),
+        paused=get_annotation(machine, PAUSED_ANNOTATION) is not None,
+        addresses=tuple(_ip_addresses(machine)),
+        hostnames=_hostnames(machine),
         kubelet_silent=is_kubelet_silent(node_ready),
         node_ready=node_ready.status,
         node_ready_since=node_ready.since,
-        has_host=_has_host(item, version),
-        server=_sidero_server(item),
-        never_available=was_never_available(item, conditions_path),
-        node_never_ready=not node or (update.changed_at is None and was_never_ready(item, node_ready)),
-        was_paused=_was_paused(item, pause),
+        has_host=_has_host(machine, version),
+        server=_sidero_server(machine),
+        never_available=was_never_available(machine, conditions_path),
+        node_never_ready=_was_node_never_ready(machine, node_ready, was_updated=update.changed_at is not None),
+        was_paused=_was_paused(machine, pause),
         shows_pause=pause.status is Ready.TRUE,
-        requirements_since=max(filter(None, transition_times), default=None),
-        certificates_expire_at=get_time(item, "status", "certificatesExpiryDate"),
+        requirements_since=max(transition_times, default=None),
+        certificates_expire_at=get_time(machine, "status", "certificatesExpiryDate"),
         # Marks that operators and other controllers have set
-        remediation_blocked_by=tuple(_remediation_blockers(item, version)),
-        skips_remediation=get_annotation(item, SKIP_REMEDIATION) is not None,
-        goes_first=get_annotation(item, DELETE_MACHINE) is not None,
-        leaving=get_annotation(item, ETCD_LEAVING) == "true",
-        failing=is_failing(item, conditions_path),
-        labels=get_metadata_map(item, "labels"),
-        member=_parse_member(item, version) if control_plane else None,
+        remediation_blocked_by=tuple(_remediation_blockers(machine, version)),
+        skips_remediation=get_annotation(machine, SKIP_REMEDIATION) is not None,
+        goes_first=get_annotation(machine, DELETE_MACHINE) is not None,
+        leaving=get_annotation(machine, ETCD_LEAVING) == "true",
+        failing=is_failing(machine, conditions_path),
+        labels=get_metadata_map(machine, "labels"),
+        member=_parse_member(machine, version) if control_plane else None,
     )
 
 
-def _is_provisioned(item: Object, version: str) -> bool:
-    if version == "v1beta2":
-        return get_bool(item, "status", "initialization", "infrastructureProvisioned")
-    return get_bool(item, "status", "infrastructureReady")
-
-
-def _has_host(item: Object, version: str) -> bool:
-    """Return whether the infrastructure provider has assigned a host to the Machine."""
-    if get_str(item, "spec", "providerID") or get_list(item, "status", "addresses"):
+def _was_node_never_ready(machine: Object, node_ready: Condition, *, was_updated: bool) -> bool:
+    """Return whether the Machine has no Node, or one that has never been Ready and was not updated in place."""
+    if not get_str(machine, "status", "nodeRef", "name"):
         return True
-    return _is_provisioned(item, version)
+    return not was_updated and was_never_ready(machine, node_ready)
 
 
-def _hostnames(item: Object) -> tuple[str, ...]:
-    return tuple(name for name in _addresses_of_type(item, "Hostname") if _HOST_NAME.fullmatch(name))
+def _is_provisioned(machine: Object, version: str) -> bool:
+    if version == "v1beta2":
+        return get_bool(machine, "status", "initialization", "infrastructureProvisioned")
+    return get_bool(machine, "status", "infrastructureReady")
 
 
-def _sidero_server(item: Object) -> str:
+def _has_host(machine: Object, version: str) -> bool:
+    """Return whether the infrastructure provider has assigned a host to the Machine."""
+    if get_str(machine, "spec", "providerID") or get_list(machine, "status", "addresses"):
+        return True
+    return _is_provisioned(machine, version)
+
+
+def _hostnames(machine: Object) -> tuple[str, ...]:
+    return tuple(name for name in _addresses_of_type(machine, "Hostname") if _HOST_NAME.fullmatch(name))
+
+
+def _sidero_server(machine: Object) -> str:
     """Return the name of the Sidero Server in the Machine's providerID, or "".
 
     Only a valid object name is accepted, because it ends up in commands that an operator will copy.
     """
-    match = re.fullmatch(r"sidero://([a-z0-9][a-z0-9.-]{0,252})", get_str(item, "spec", "providerID"))
+    match = re.fullmatch(r"sidero://([a-z0-9][a-z0-9.-]{0,252})", get_str(machine, "spec", "providerID"))
     return match[1] if match else ""
 
 
-def _parse_member(item: Object, version: str) -> ControlPlaneMachine:
+def _parse_member(machine: Object, version: str) -> ControlPlaneMachine:
     """Parse the fields of a control-plane Machine that the provider's adapter needs."""
     return ControlPlaneMachine(
-        name=require_str(item, "metadata", "name"),
-        created_at=creation_time(item),
-        version=get_str(item, "spec", "version"),
-        deleting=is_deleting(item),
-        has_node=bool(get_str(item, "status", "nodeRef", "name")),
-        failure_domain=get_str(item, "spec", "failureDomain"),
-        annotations=frozenset(get_metadata_map(item, "annotations")),
-        conditions=conditions_by_type(item, CONDITIONS_PATH[version]),
-        deleting_since=get_time(item, "metadata", "deletionTimestamp"),
-        hooks_since=get_time(item, "status", "deletion", "waitForPreTerminateHookStartTime"),
-        has_drain_timeout=read_drain_timeout(item, version, ("spec",)) is not None,
+        name=require_str(machine, "metadata", "name"),
+        created_at=creation_time(machine),
+        version=get_str(machine, "spec", "version"),
+        deleting=is_deleting(machine),
+        has_node=bool(get_str(machine, "status", "nodeRef", "name")),
+        failure_domain=get_str(machine, "spec", "failureDomain"),
+        annotations=frozenset(get_metadata_map(machine, "annotations")),
+        conditions=conditions_by_type(machine, CONDITIONS_PATH[version]),
+        deleting_since=get_time(machine, "metadata", "deletionTimestamp"),
+        hooks_since=get_time(machine, "status", "deletion", "waitForPreTerminateHookStartTime"),
+        has_drain_timeout=read_drain_timeout(machine, version, ("spec",)) is not None,
     )
 
 
-def _why_not_ready(item: Object, version: str, *, bootstrap: bool, infrastructure: bool) -> str:
-    """Return why the Machine is not Ready.
-
-    `bootstrap` is true if the Machine is still waiting for its bootstrap data, and `infrastructure` if it is still
-    waiting for its infrastructure.
-    """
-    if bootstrap:
-        return causes.bootstrap_cause(item, version)
-    if infrastructure:
-        return causes.infrastructure_cause(item, version)
-    return causes.not_ready_cause(item, version)
+def _why_not_ready(machine: Object, version: str, *, awaits_bootstrap_data: bool, infrastructure_ready: bool) -> str:
+    """Return the cause at the first stage that is incomplete: bootstrap data, infrastructure, then the Node."""
+    if awaits_bootstrap_data:
+        return causes.bootstrap_cause(machine, version)
+    if not infrastructure_ready:
+        return causes.infrastructure_cause(machine, version)
+    return causes.not_ready_cause(machine, version)
 
 
 def _describe_deletion(deleting: Condition) -> str:
     """Return the deletion's state, such as `DrainingNode: …`. Empty until the controller has started the deletion."""
-    return causes.describe_condition("Deleting", deleting, MAX_DELETION_CHARS) if deleting.status is Ready.TRUE else ""
+    if deleting.status is not Ready.TRUE:
+        return ""
+    return causes.describe_condition("Deleting", deleting, MAX_DELETION_CHARS)
 
 
-def _unmet_conditions(item: Object, conditions_path: tuple[str, ...], kinds: tuple[str, ...]) -> Iterator[str]:
+def _unmet_conditions(
+    machine: Object, conditions_path: tuple[str, ...], required_types: tuple[str, ...]
+) -> Iterator[str]:
     """Yield the required conditions that are not True. A missing condition counts as unmet."""
-    for kind in kinds:
-        requirement = get_condition(item, conditions_path, kind)
+    for condition_type in required_types:
+        requirement = get_condition(machine, conditions_path, condition_type)
         if not requirement.found:
-            yield f"{kind} is missing"
+            yield f"{condition_type} is missing"
         elif requirement.status is not Ready.TRUE:
-            why = causes.describe_condition(kind, requirement, MAX_REASON_CHARS)
-            yield f"{kind} is {requirement.status}: {why}".removesuffix(": ")
+            why = causes.describe_condition(condition_type, requirement, MAX_REASON_CHARS)
+            yield f"{condition_type} is {requirement.status}: {why}".removesuffix(": ")
 
 
-def _ip_addresses(item: Object) -> Iterator[str]:
+def _ip_addresses(machine: Object) -> Iterator[str]:
     """Return the Machine's IP addresses, internal ones first.
 
     Entries that are not IPs are omitted, as they are never queried.
     """
-    return filter(is_ip, (*_addresses_of_type(item, "InternalIP"), *_addresses_of_type(item, "ExternalIP")))
+    internal = _addresses_of_type(machine, "InternalIP")
+    external = _addresses_of_type(machine, "ExternalIP")
+    return filter(is_ip, internal + external)
 
 
-def _addresses_of_type(item: Object, kind: str) -> list[str]:
-    return [get_str(row, "address") for row in get_list(item, "status", "addresses") if get_str(row, "type") == kind]
+def _addresses_of_type(machine: Object, address_type: str) -> list[str]:
+    entries = get_list(machine, "status", "addresses")
+    return [get_str(entry, "address") for entry in entries if get_str(entry, "type") == address_type]
 
 
-def _was_paused(item: Object, paused: Condition) -> bool:
+def _was_paused(machine: Object, paused: Condition) -> bool:
     """Return whether the Machine is paused now, or its Paused condition has changed since its creation."""
     if paused.status is Ready.TRUE:
         return True
-    return paused.since is not None and paused.since > creation_time(item) + FIRST_RECONCILE_GRACE
+    return paused.since is not None and paused.since > creation_time(machine) + FIRST_RECONCILE_GRACE
 
 
-def _remediation_blockers(item: Object, version: str) -> Iterator[str]:
+def _remediation_blockers(machine: Object, version: str) -> Iterator[str]:
     """Yield the reasons not to reboot or delete the Machine.
 
     For example, an operator or a MachineHealthCheck has marked it with an annotation or condition. A Ready Node is also
@@ -278,22 +294,22 @@ def _remediation_blockers(item: Object, version: str) -> Iterator[str]:
     """
     conditions_path = CONDITIONS_PATH[version]
     for key in (SKIP_REMEDIATION, REMEDIATE_MACHINE, DELETE_MACHINE):
-        if get_annotation(item, key) is not None:
+        if get_annotation(machine, key) is not None:
             yield f"it carries the annotation {key}"
 
-    kinds = ["ExternallyRemediated"]
-    if get_owner(item).kind == "MachineSet":  # a TalosControlPlane ignores these conditions
-        kinds = ["OwnerRemediated", "HealthCheckSucceeded", *kinds]
-    for kind in kinds:
-        if get_condition(item, conditions_path, kind).status is Ready.FALSE:
-            yield f"its condition {kind} is False: a MachineHealthCheck is remediating it"
+    condition_types = ["ExternallyRemediated"]
+    if get_owner(machine).kind == "MachineSet":  # a TalosControlPlane ignores these conditions
+        condition_types = ["OwnerRemediated", "HealthCheckSucceeded", *condition_types]
+    for condition_type in condition_types:
+        if get_condition(machine, conditions_path, condition_type).status is Ready.FALSE:
+            yield f"its condition {condition_type} is False: a MachineHealthCheck is remediating it"
 
-    node = node_ready_condition(item, version)
-    ready = get_condition(item, conditions_path, "Ready")
+    node_ready = node_ready_condition(machine, version)
+    ready = get_condition(machine, conditions_path, "Ready")
     if ready.status is Ready.TRUE:
         return
-    if not node.found:
+    if not node_ready.found:
         yield "no condition reports whether its Node is Ready"
-    elif node.status is Ready.TRUE:
-        why = causes.not_ready_cause(item, version, MAX_REASON_CHARS) or causes.flatten_message(ready.reason)
+    elif node_ready.status is Ready.TRUE:
+        why = causes.not_ready_cause(machine, version, MAX_REASON_CHARS) or causes.flatten_message(ready.reason)
         yield f"its Node is Ready, something else is wrong, which a reboot may make worse: {why}"

@@ -72,7 +72,7 @@ class Observer:
     Its burst allowance is refilled whenever a machine makes progress.
     """
     _relisted_at: datetime | None = None
-    _watching: frozenset[Kind] = frozenset()
+    _watched_kinds: frozenset[Kind] = frozenset()
     _disrupted_scopes: frozenset[Scope] = frozenset()
     """The parts of the cluster (control plane, workers) in which a machine has been seen deleting or not Ready.
 
@@ -91,7 +91,7 @@ class Observer:
 
     It is reset whenever a poll lists all objects again.
     """
-    _generation: int | None = None
+    _control_plane_generation: int | None = None
     """The control plane's generation at the last poll."""
     _last_poll_failed: bool = False
     _cache: ObjectCache = field(init=False)
@@ -109,12 +109,8 @@ class Observer:
         after_failure = self._last_poll_failed
         self._last_poll_failed = True  # reset below, unless a request raises
 
-        if self._relisted_at is None or now - self._relisted_at >= FULL_RELIST_INTERVAL:
-            self._cache.invalidate(self.kinds)
-            self._infrastructure.forget_denials()
-            self._relisted_at = now
-        self._cache.invalidate((*changed, *ALWAYS_READ_KINDS))
-        is_full_relist = not self.kinds
+        self._invalidate_cache(changed, now)
+        is_full_relist = not self.kinds  # nothing is left in the cache
         if is_full_relist:
             self._adapter = None
 
@@ -148,6 +144,15 @@ class Observer:
         """
         return self._cache.kinds
 
+    def _invalidate_cache(self, changed: Iterable[Kind], now: datetime) -> None:
+        """Drop the kinds that this poll must read again: those that may have changed, and periodically all."""
+        if self._relisted_at is None or now - self._relisted_at >= FULL_RELIST_INTERVAL:
+            self._cache.invalidate(self.kinds)
+            self._infrastructure.forget_denials()
+            self._relisted_at = now
+        self._cache.invalidate(changed)
+        self._cache.invalidate(ALWAYS_READ_KINDS)
+
     def _read_objects(self) -> ParsedObjects:
         """Read the Cluster API objects of the pools that this run rolls out: the control plane, the workers or both.
 
@@ -158,7 +163,8 @@ class Observer:
         objects = self._read_scopes(scopes)
         for machine in objects.machines:
             if _is_disrupted(machine):
-                self._disrupted_scopes |= {Scope.CONTROL_PLANE if machine.control_plane else Scope.WORKERS}
+                scope = Scope.CONTROL_PLANE if machine.control_plane else Scope.WORKERS
+                self._disrupted_scopes |= {scope}
 
         if self._access_error or self._disrupted_scopes.issubset(scopes):
             return objects
@@ -180,9 +186,9 @@ class Observer:
 
         machines = self._cache.list_all(MACHINE, self._parse_machine)
         if reference and control_plane and self._may_be_upgraded(control_plane, machines):
-            self._adapter = None
+            self._adapter = None  # try the newest API version first again
             control_plane = self._read_control_plane(reference)
-        self._generation = control_plane.generation if control_plane else None
+        self._control_plane_generation = control_plane.generation if control_plane else None
 
         objects = ParsedObjects(
             cluster=facts,
@@ -195,7 +201,8 @@ class Observer:
         )
         if control_plane and self._adapter:
             events = read_machine_events(self.cluster, self.parameters.cluster_namespace, self._adapter, machines)
-            objects = self._with_origins(replace(objects, events=events), control_plane, self._adapter)
+            objects = replace(objects, events=events)
+            objects = self._with_origins(objects, control_plane, self._adapter)
         if Scope.WORKERS in scopes:
             objects = self._with_deployments(objects)
         return replace(objects, health_checks=tuple(self._list_health_checks()))
@@ -238,21 +245,25 @@ class Observer:
 
         hook = preferred.gate.hook if isinstance(preferred.gate, DeleteGate) else None
         has_newer_hook = any(row.member and hook in row.member.annotations for row in machines)
-        return has_newer_hook or self._generation not in (None, control_plane.generation)
+        has_spec_changed = self._control_plane_generation not in (None, control_plane.generation)
+        return has_newer_hook or has_spec_changed
 
     def _get_control_plane(self, adapter: Adapter, name: str) -> rows.PoolRow | None:
         try:
-            item = self.cluster.get(adapter.kind, self.parameters.cluster_namespace, name)
+            control_plane = self.cluster.get(adapter.kind, self.parameters.cluster_namespace, name)
         except NotFound:
             return None  # the rules report the missing control plane
         except Forbidden as error:
-            if isinstance(error, Unauthenticated) or is_configured_kind(adapter.kind.name, self.parameters):
+            if isinstance(error, Unauthenticated):
+                raise
+            if is_configured_kind(adapter.kind.name, self.parameters):
                 raise
             return None  # the Role was exported for another provider, which the snapshot reports
-        return rows.parse_control_plane(item, read_api_version(item, registry.KINDS[adapter.kind.name]))
+        version = read_api_version(control_plane, registry.KINDS[adapter.kind.name])
+        return rows.parse_control_plane(control_plane, version)
 
-    def _parse_machine(self, item: Object, version: str) -> MachineRow:
-        return parse_machine(item, version, self.parameters.required_conditions)
+    def _parse_machine(self, machine: Object, version: str) -> MachineRow:
+        return parse_machine(machine, version, self.parameters.required_conditions)
 
     def _with_origins(self, objects: ParsedObjects, control_plane: rows.PoolRow, adapter: Adapter) -> ParsedObjects:
         """Add each control-plane machine's infrastructure template and bootstrap config to the polled objects.
@@ -266,12 +277,14 @@ class Observer:
 
         # The reference without a name checks that the kind of future machines can be read too.
         template = control_plane.state.infrastructure
-        kind = replace(template, kind=template.kind.removesuffix("Template"), name="")
-        infrastructure, unknown = self._infrastructure.find_origins([kind, *(row.infrastructure for row in members)])
+        future_machine = replace(template, kind=template.kind.removesuffix("Template"), name="")
+        references = [member.infrastructure for member in members]
+        origins, unknown_reasons = self._infrastructure.find_origins([future_machine, *references])
 
-        names = {row.bootstrap: row.bootstrap for row in members if row.bootstrap}
+        # The cache asks for each object's name and its key in the result. A config's key is its name.
+        config_keys = {member.bootstrap: member.bootstrap for member in members if member.bootstrap}
         try:
-            configs = self._cache.list_or_fetch(adapter.bootstrap, rows.parse_talos_config, names)
+            configs = self._cache.list_or_fetch(adapter.bootstrap, rows.parse_talos_config, config_keys)
         except NotServed as error:
             oldest_adapter = registry.adapters_for_kind(adapter.kind.name)[-1]
             if adapter is oldest_adapter:
@@ -279,16 +292,18 @@ class Observer:
             # Do not fall back to the older API version: it lacks fields, so the configs could not be compared.
             reason = f"the bootstrap provider is older than the control-plane provider; upgrade it too ({error})"
             configs = {}
-            unknown = (*unknown, reason)
-        return replace(objects, infrastructure=infrastructure, unknown_reasons=unknown, talos_configs=configs)
+            unknown_reasons += (reason,)
+        return replace(objects, infrastructure=origins, unknown_reasons=unknown_reasons, talos_configs=configs)
 
     def _with_deployments(self, objects: ParsedObjects) -> ParsedObjects:
         """Add the MachineSets and MachineDeployments. List them again if the Machines show that the cache is stale."""
-        workers = frozenset(row.uid for row in objects.machines if not row.control_plane and row.deleting_since is None)
-        if self._worker_uids - workers:
+        workers = [machine for machine in objects.machines if not machine.control_plane]
+        worker_uids = frozenset(worker.uid for worker in workers if worker.deleting_since is None)
+        departed_uids = self._worker_uids - worker_uids
+        if departed_uids:
             # A worker has left, so its MachineSet may have been scaled down before the watch could report that.
             self._cache.invalidate((MACHINE_SET, MACHINE_DEPLOYMENT))
-        self._worker_uids = workers
+        self._worker_uids = worker_uids
 
         set_uids = {row.owner.uid for row in objects.machines if row.owner.kind == MACHINE_SET.name}
         sets = self._cache.list_including(MACHINE_SET, rows.parse_machine_set, _uid, set_uids)
@@ -302,15 +317,19 @@ class Observer:
 
     def watch(self) -> None:
         """Watch the kinds that were read, so that the clock's `wait` returns early when one of them changes."""
-        unwatched = self.kinds - self._watching - {CLUSTER, MACHINE_HEALTH_CHECK}
+        # Watches select by the cluster-name label, which these two kinds need not have.
+        watchable = self.kinds - {CLUSTER, MACHINE_HEALTH_CHECK}
+        unwatched = watchable - self._watched_kinds
         if unwatched:
             self.cluster.watch(unwatched, self.parameters.cluster_namespace, self._label_selector)
-            self._watching |= unwatched
+            self._watched_kinds |= unwatched
 
 
 def _is_disrupted(machine: MachineRow) -> bool:
+    if machine.deleting_since is not None:
+        return True
     health = machine.health or machine.legacy_health
-    return machine.deleting_since is not None or health is None or health.ready.status is not Ready.TRUE
+    return health is None or health.ready.status is not Ready.TRUE
 
 
 def _uid(row: rows.PoolRow) -> str:

@@ -10,7 +10,8 @@ from guards.shared.values import Reference
 
 def is_configured_kind(kind: str, parameters: Parameters) -> bool:
     """Return whether this control-plane kind belongs to the configured provider, so the steps' Role may read it."""
-    return any(adapter.provider == parameters.control_plane_provider for adapter in registry.adapters_for_kind(kind))
+    providers = [adapter.provider for adapter in registry.adapters_for_kind(kind)]
+    return parameters.control_plane_provider in providers
 
 
 def add_provider_limits(snapshot: Snapshot, parameters: Parameters) -> Snapshot:
@@ -25,9 +26,11 @@ def add_provider_limits(snapshot: Snapshot, parameters: Parameters) -> Snapshot:
 
     adapters = registry.adapters_for_kind(reference.kind)
     if not adapters:
-        why = registry.unsupported_kind_message(reference.kind)
-        notes = [f"{why}: its rollouts are not gated"] if parameters.enforce else []
-        return replace(snapshot, unsupported_control_plane=why, notes=(*snapshot.notes, *notes))
+        reason = registry.unsupported_kind_message(reference.kind)
+        notes = list(snapshot.notes)
+        if parameters.enforce:
+            notes.append(f"{reason}: its rollouts are not gated")
+        return replace(snapshot, unsupported_control_plane=reason, notes=tuple(notes))
 
     mismatch = _describe_provider_mismatch(snapshot, reference, parameters)
     pools = []
@@ -36,12 +39,14 @@ def add_provider_limits(snapshot: Snapshot, parameters: Parameters) -> Snapshot:
             pool = replace(pool, ungated=_why_ungated(pool, mismatch, parameters))
         pools.append(pool)
 
-    remediable = any(adapter.remediable for adapter in adapters)
+    why_no_remediation = ""
+    if not any(adapter.remediable for adapter in adapters):
+        why_no_remediation = f"runs do not remediate the machines of a {reference.kind} cluster"
     return replace(
         snapshot,
         pools=tuple(pools),
         wrong_provider=mismatch,
-        no_remediation="" if remediable else f"runs do not remediate the machines of a {reference.kind} cluster",
+        no_remediation=why_no_remediation,
     )
 
 

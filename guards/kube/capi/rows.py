@@ -72,6 +72,7 @@ class PoolRow:
     created_at: datetime
     status_replicas: int
     changed_at: datetime | None = None
+    """When the spec last changed, if known."""
     template: MachineTemplate = NO_TEMPLATE
     """The machine template. Set only for a MachineDeployment or a MachineSet."""
     move_sources: tuple[str, ...] = ()
@@ -99,39 +100,44 @@ class PoolRow:
     """For a control plane, its API version. The version and `kind` determine which provider adapter reads it."""
 
 
-def parse_cluster(item: Object, version: str) -> ClusterFacts:
+def parse_cluster(cluster: Object, version: str) -> ClusterFacts:
     """Parse the fields of a Cluster object that the rollout rules use."""
-    connection = get_condition(item, CONDITIONS_PATH[version], "RemoteConnectionProbe")
+    connection = get_condition(cluster, CONDITIONS_PATH[version], "RemoteConnectionProbe")
     # At v1beta1, ControlPlaneInitialized may appear only among the legacy conditions.
-    initialized = any(
-        get_condition(item, path, "ControlPlaneInitialized").status is Ready.TRUE
+    has_initialized_condition = any(
+        get_condition(cluster, path, "ControlPlaneInitialized").status is Ready.TRUE
         for path in (CONDITIONS_PATH[version], LEGACY_CONDITIONS_PATH[version])
     )
-    control_plane = parse_reference(item, "spec", "controlPlaneRef")
+    control_plane = parse_reference(cluster, "spec", "controlPlaneRef")
+    has_control_plane = bool(control_plane.kind or control_plane.name)
     counters_path = (*_status_path(version), "controlPlane")
 
     return ClusterFacts(
-        name=require_str(item, "metadata", "name"),
-        namespace=require_str(item, "metadata", "namespace"),
-        uid=require_str(item, "metadata", "uid"),
-        paused=get_bool(item, "spec", "paused") or _has_paused_annotation(item),
-        deleting=is_deleting(item),
-        marks=_rollout_annotations(item),
-        control_plane_ref=control_plane if control_plane.kind or control_plane.name else None,
-        control_plane_initialized=get_bool(item, "status", "initialization", "controlPlaneInitialized") or initialized,
+        name=require_str(cluster, "metadata", "name"),
+        namespace=require_str(cluster, "metadata", "namespace"),
+        uid=require_str(cluster, "metadata", "uid"),
+        paused=get_bool(cluster, "spec", "paused") or _has_paused_annotation(cluster),
+        deleting=is_deleting(cluster),
+        marks=_rollout_annotations(cluster),
+        control_plane_ref=control_plane if has_control_plane else None,
+        control_plane_initialized=_has_initialized_flag(cluster) or has_initialized_condition,
         remote_connection=connection.status,
         remote_connection_message=flatten_message(connection.message),
-        failure_domains=_control_plane_domains(item, version),
-        topology=read_topology(item, version),
+        failure_domains=_control_plane_domains(cluster, version),
+        topology=read_topology(cluster, version),
         remote_connection_since=connection.since,
-        control_plane_replicas=get_int(item, *counters_path, "desiredReplicas"),
-        control_plane_up_to_date=get_int(item, *counters_path, "upToDateReplicas"),
+        control_plane_replicas=get_int(cluster, *counters_path, "desiredReplicas"),
+        control_plane_up_to_date=get_int(cluster, *counters_path, "upToDateReplicas"),
     )
 
 
-def _rollout_annotations(item: Object) -> dict[str, str]:
+def _has_initialized_flag(cluster: Object) -> bool:
+    return get_bool(cluster, "status", "initialization", "controlPlaneInitialized")
+
+
+def _rollout_annotations(cluster: Object) -> dict[str, str]:
     """Return the annotations with which operators control a run, such as `capi-rollout/hold`."""
-    annotations = get_metadata_map(item, "annotations")
+    annotations = get_metadata_map(cluster, "annotations")
     return {key: value for key, value in annotations.items() if key.startswith(KEY_PREFIX)}
 
 
@@ -140,27 +146,29 @@ def _status_path(version: str) -> tuple[str, ...]:
     return CONDITIONS_PATH[version][:-1]
 
 
-def _control_plane_domains(item: Object, version: str) -> tuple[str, ...]:
+def _control_plane_domains(cluster: Object, version: str) -> tuple[str, ...]:
     """Return the failure domains that may host control-plane machines. v1beta2 has a list, and v1beta1 a map."""
     path = ("status", "failureDomains")
     if version == "v1beta2":
-        return tuple(get_str(domain, "name") for domain in get_list(item, *path) if get_bool(domain, "controlPlane"))
-    return tuple(name for name in sorted(get_dict(item, *path)) if get_bool(item, *path, name, "controlPlane"))
+        domains = get_list(cluster, *path)
+        return tuple(get_str(domain, "name") for domain in domains if get_bool(domain, "controlPlane"))
+    names = sorted(get_dict(cluster, *path))
+    return tuple(name for name in names if get_bool(cluster, *path, name, "controlPlane"))
 
 
-def parse_deployment(item: Object, version: str) -> PoolRow:
-    row = _parse_common_fields(item, parse_strategy(item, *deployment_strategy_path(version)))
+def parse_deployment(deployment: Object, version: str) -> PoolRow:
+    row = _parse_common_fields(deployment, parse_strategy(deployment, *deployment_strategy_path(version)))
     return replace(
         row,
-        paused=row.paused or get_bool(item, "spec", "paused"),
-        template=parse_machine_template(item),
-        rollout_after=get_time(item, *rollout_after_path(version)),
-        min_ready=get_duration(item, *min_ready_path(version)) or timedelta(0),
-        has_readiness_gates=bool(get_list(item, "spec", "template", "spec", "readinessGates")),
-        deletion_order=get_str(item, *deletion_order_path(version)),
-        skipped_checks=parse_skipped_checks(item),
-        topology_name=topology_name(item),
-        blocked_reason=scaling_cause(item, version),
+        paused=row.paused or get_bool(deployment, "spec", "paused"),
+        template=parse_machine_template(deployment),
+        rollout_after=get_time(deployment, *rollout_after_path(version)),
+        min_ready=get_duration(deployment, *min_ready_path(version)) or timedelta(0),
+        has_readiness_gates=bool(get_list(deployment, "spec", "template", "spec", "readinessGates")),
+        deletion_order=get_str(deployment, *deletion_order_path(version)),
+        skipped_checks=parse_skipped_checks(deployment),
+        topology_name=topology_name(deployment),
+        blocked_reason=scaling_cause(deployment, version),
     )
 
 
@@ -190,27 +198,27 @@ def min_ready_path(version: str) -> tuple[str, ...]:
     return ("spec", "minReadySeconds")
 
 
-def parse_machine_set(item: Object, version: str) -> PoolRow:
-    row = _parse_common_fields(item, _NO_STRATEGY)
+def parse_machine_set(machine_set: Object, version: str) -> PoolRow:
+    row = _parse_common_fields(machine_set, _NO_STRATEGY)
     return replace(
         row,
-        template=parse_machine_template(item),
-        blocked_reason=scaling_cause(item, version),
-        move_sources=read_move_sources(item),
-        ready_replicas=get_int(item, *_status_path(version), "readyReplicas") or 0,
+        template=parse_machine_template(machine_set),
+        blocked_reason=scaling_cause(machine_set, version),
+        move_sources=read_move_sources(machine_set),
+        ready_replicas=get_int(machine_set, *_status_path(version), "readyReplicas") or 0,
     )
 
 
-def parse_control_plane(item: Object, version: str) -> PoolRow:
+def parse_control_plane(control_plane: Object, version: str) -> PoolRow:
     """Parse a control plane with the adapter for its kind and API version."""
-    adapter = registry.adapter_for_version(require_str(item, "kind"), version)
+    adapter = registry.adapter_for_version(require_str(control_plane, "kind"), version)
     if adapter is None:
-        raise Malformed(f"{describe_object(item)}: no adapter reads this kind at {version}")
-    row = _parse_common_fields(item, parse_strategy(item, *adapter.strategy_path))
-    state = adapter.read(item)
+        raise Malformed(f"{describe_object(control_plane)}: no adapter reads this kind at {version}")
+    row = _parse_common_fields(control_plane, parse_strategy(control_plane, *adapter.strategy_path))
+    state = adapter.read(control_plane)
     return replace(
         row,
-        replicas=get_replicas(item, *adapter.replicas_path),
+        replicas=get_replicas(control_plane, *adapter.replicas_path),
         blocked_reason=state.blocked_reason,
         state=state,
         api_version=version,
@@ -236,9 +244,9 @@ def _parse_common_fields(item: Object, strategy: Strategy) -> PoolRow:
     )
 
 
-def parse_talos_config(item: Object, version: str) -> tuple[str, Fingerprints]:
+def parse_talos_config(config: Object, version: str) -> tuple[str, Fingerprints]:
     """Return a TalosConfig's name and the fingerprints of its spec. Its status and secret data are not kept."""
-    return require_str(item, "metadata", "name"), talos_fingerprints(get_dict(item, "spec"))
+    return require_str(config, "metadata", "name"), talos_fingerprints(get_dict(config, "spec"))
 
 
 def parse_infrastructure_machine(item: Object, version: str) -> tuple[Reference, Reference | None]:

@@ -11,7 +11,7 @@ BUGS = (
     Bug("worst-condition", "guards/kube/capi/conditions.py", "return max(candidates,", "return min(candidates,",
         "tests/guards/kube/capi/test_machine_readiness.py::test_machine_with_both_a_true_and_a_false_ready_condition_is_not_ready"),
     Bug("owner-by-kind-only", "guards/kube/capi/assemble.py",
-        "row.owner == (control_plane.kind, control_plane.uid)", 'row.owner[0] == "TalosControlPlane"',
+        "machine.owner == (control_plane.kind, control_plane.uid)", 'machine.owner[0] == "TalosControlPlane"',
         "tests/guards/kube/capi/test_assemble.py::test_machine_with_control_plane_label_but_no_matching_owner_is_orphaned"),
     Bug("secret-leaves-the-edge", "guards/kube/capi/templates.py", "= _hash(normalized)",
         "= str(normalized)", "tests/guards/kube/capi/test_rows.py::test_parsed_talos_config_contains_no_secret_values"),

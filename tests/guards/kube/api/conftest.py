@@ -69,7 +69,7 @@ def calls(server: Faulty, fake_time: FakeTime) -> Iterator[RequestSender]:
 def hasty(server: Faulty) -> Iterator[Client]:
     """Yield a client with very short real-time limits and a pre-filled discovery cache."""
     made = Client(connection_to(server), HASTY)
-    made._discovery._served.update({group: tuple(versions) for group, versions in server.versions.items()})
+    made._discovery._versions_by_group.update({group: tuple(versions) for group, versions in server.versions.items()})
     yield made
     made.close()
 

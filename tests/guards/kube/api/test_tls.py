@@ -41,7 +41,7 @@ def client_of(server: Faulty, ca: Path, limits: Limits, fake_time: FakeTime | No
 
     clocks = {"sleep": fake_time.sleep, "monotonic": fake_time.monotonic} if fake_time else {}
     made = Client(Connection("test", "default", load), limits, **clocks)
-    made._discovery._served.update({group: tuple(versions) for group, versions in server.versions.items()})
+    made._discovery._versions_by_group.update({group: tuple(versions) for group, versions in server.versions.items()})
     try:
         yield made
     finally:

@@ -10,7 +10,7 @@ import pytest
 from urllib3.exceptions import ProtocolError
 
 from guards.kube.api.endpoint import Endpoint
-from guards.kube.api.transport import ConnectionFailed, Limits, Response, Transport, _cause
+from guards.kube.api.transport import ConnectionFailed, Limits, Response, Transport, _describe_root_cause
 from guards.kube.errors import Unreachable
 from tests.support.api.faulty import Faulty, reply, reset
 
@@ -110,10 +110,10 @@ def handshake() -> ssl.SSLError:
     ids=str,
 )
 def test_connection_error_is_described_by_innermost_cause(error: BaseException, said: str) -> None:
-    assert ": ".join(_cause(error)) == said
+    assert ": ".join(_describe_root_cause(error)) == said
     raised_from, raised_meanwhile = ProtocolError("Connection broken"), ProtocolError("Connection broken")
     raised_from.__cause__, raised_meanwhile.__context__ = error, error
-    assert _cause(raised_from) == _cause(raised_meanwhile) == _cause(error)
+    assert _describe_root_cause(raised_from) == _describe_root_cause(raised_meanwhile) == _describe_root_cause(error)
 
 
 def test_a_name_lookup_is_abandoned_at_the_deadline(server: Faulty, monkeypatch: pytest.MonkeyPatch) -> None:

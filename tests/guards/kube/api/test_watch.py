@@ -76,7 +76,7 @@ class Scripted:
         self.pauses: list[float] = []
         self.rounds = rounds
         self.watcher: Watcher = client._watcher(MACHINE, "default", "")
-        self.watcher._mark = lambda kind: self.changed.append(kind.name)  # type: ignore[method-assign]
+        self.watcher._mark_changed = lambda kind: self.changed.append(kind.name)  # type: ignore[method-assign]
         self.watcher._stop = self  # type: ignore[assignment]
         self.watcher.run()
 
