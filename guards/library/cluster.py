@@ -64,10 +64,10 @@ class Cluster:
 
     def __init__(self, opener: Opener, values: Mapping[str, str]) -> None:
         self._open = opener
-        self._values = dict(values)
+        self._run_parameters = dict(values)
 
     def __repr__(self) -> str:
-        return f"<Cluster {self._values['clusterNamespace']}/{self._values['clusterName']}>"
+        return f"<Cluster {self._run_parameters['clusterNamespace']}/{self._run_parameters['clusterName']}>"
 
     @classmethod
     def connect(
@@ -95,13 +95,14 @@ class Cluster:
         if not isinstance(cluster, str):
             raise GuardError(f"cluster is {short_repr(cluster)}, expected NAME or NAMESPACE/NAME")
         with as_guard_errors():
-            connection = connect(None if kubeconfig is None else os.fspath(kubeconfig), context)
+            kubeconfig_path = None if kubeconfig is None else os.fspath(kubeconfig)
+            connection = connect(kubeconfig_path, context)
         pod_namespace = connection.namespace if connection.context == IN_CLUSTER else ""
 
         @contextmanager
         def opener() -> Iterator[tuple[ManagementCluster, Clock]]:
             with closing(Client(connection)) as client:
-                yield ReadOnlyCluster(client), client
+                yield ReadOnlyCluster(client), client  # the client is also the clock
 
         with as_guard_errors(), opener() as (api, _):
             template_namespace = workflow_namespace or pod_namespace or ARGO_NAMESPACE
@@ -126,18 +127,20 @@ class Cluster:
         if at is not None and (not isinstance(at, datetime) or at.tzinfo is None):
             raise GuardError(f"at is {short_repr(at)}, expected a datetime with a time zone")
 
-        recorded_at = (at or ServerClock().now()).astimezone(UTC)
+        if at is None:
+            at = ServerClock().now()
+        recorded_at = at.astimezone(UTC)
         with as_guard_errors():
             recording = Recording(recorded.flatten_objects(objects), recorded_at)
 
-        with as_guard_errors(), recording.open():
+        with as_guard_errors(), recording.open():  # so that an error names the malformed object
             namespace, name = recorded.find_cluster(recording, cluster)
             recorded.require_complete(recording, namespace, name)
-            values = settings.infer_from_objects(recording, namespace, name)
+            run_parameters = settings.infer_from_objects(recording, namespace, name)
             for template in recording.objects_of_kind(WORKFLOW_TEMPLATE_KIND):
                 if get_str(template, "metadata", "name") == WORKFLOW_TEMPLATE:
-                    values = settings.read_from_template(recording, template, namespace, name)
-        return cls(recording.open, values)
+                    run_parameters = settings.read_from_template(recording, template, namespace, name)
+        return cls(recording.open, run_parameters)
 
     def machines(self) -> tuple[Machine, ...]:
         """Return the cluster's Machines, except those of exempt pools.
@@ -146,7 +149,7 @@ class Cluster:
             GuardError: The cluster cannot be read.
         """
         with as_guard_errors(), self._open() as (api, clock):
-            snapshot = Observer(api, clock, read_parameters(self._values)).poll()
+            snapshot = Observer(api, clock, read_parameters(self._run_parameters)).poll()
         return tuple(map(_to_public_machine, snapshot.machines))
 
 
@@ -160,9 +163,9 @@ def _read_live_settings(api: ManagementCluster, cluster: str, workflow_namespace
     if template:
         return settings.read_from_template(api, template, namespace, name)
 
-    values = settings.infer_from_objects(api, namespace, name)
-    settings.require_not_installed(api, workflow_namespace, values)
-    return values
+    run_parameters = settings.infer_from_objects(api, namespace, name)
+    settings.require_not_installed(api, workflow_namespace, run_parameters)
+    return run_parameters
 
 
 def _to_public_machine(machine: model.Machine) -> Machine:

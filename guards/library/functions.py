@@ -49,8 +49,8 @@ def preflight(cluster: Cluster, parameters: RunParameters | None = None) -> Resu
     """
     with _open_reader(cluster, parameters) as reader:
         poll = reader.poll()
-        lease_state, holder = reader.lease.peek()
-    return to_public_result(moment.preflight_now(poll, lease_state, holder), _list_run_only_checks(poll.parameters))
+        lease_state, why_locked = reader.lease.peek()
+    return to_public_result(moment.preflight_now(poll, lease_state, why_locked), _list_run_only_checks(poll.parameters))
 
 
 def within_budget(
@@ -70,7 +70,7 @@ def within_budget(
     Raises:
         GuardError: The cluster cannot be read, or an argument is invalid.
     """
-    if max_unavailable is not None and (type(max_unavailable) is not int or max_unavailable < 0):
+    if max_unavailable is not None and not _is_count(max_unavailable):
         raise GuardError(f"max_unavailable is {short_repr(max_unavailable)}, expected an int of 0 or more")
     with _open_reader(cluster, {"scope": scope}) as reader:
         poll = reader.poll()
@@ -136,11 +136,12 @@ def _open_reader(cluster: Cluster, run_parameters: RunParameters | None) -> Iter
         overrides = format_parameters(run_parameters)
     except ValueError as error:
         raise GuardError(str(error)) from error
-    if overrides.keys() & {"clusterName", "clusterNamespace"}:
+    if "clusterName" in overrides or "clusterNamespace" in overrides:
         raise GuardError(f"the parameters name a cluster, but it is {cluster!r}. Next: remove that parameter")
 
     with as_guard_errors(), cluster._open() as (api, clock):
-        parameters = read_parameters(cluster._values | overrides)
+        parameters = read_parameters(cluster._run_parameters | overrides)
+        # The other probes need access that only a run has. The result lists them as not checked.
         prober = None
         if Probe.REFERENCES in _enabled_probes(parameters):
             prober = Prober(api, parameters, [Probe.REFERENCES])
@@ -153,7 +154,9 @@ def _open_reader(cluster: Cluster, run_parameters: RunParameters | None) -> Iter
 
 
 def _enabled_probes(parameters: Parameters) -> list[Probe]:
-    return list(parse_probes(parameters.preconditions)) if parameters.enforce else []
+    if not parameters.enforce:
+        return []
+    return list(parse_probes(parameters.preconditions))
 
 
 def _list_run_only_checks(parameters: Parameters) -> tuple[str, ...]:
@@ -162,7 +165,8 @@ def _list_run_only_checks(parameters: Parameters) -> tuple[str, ...]:
         return ()
     checks = [f"check {check.name}" for check in decode_checks(parameters.checks)]
     probes = [f"precondition {probe}" for probe in _enabled_probes(parameters) if probe is not Probe.REFERENCES]
-    return ("admission policy", "heartbeats", *dict.fromkeys(checks), *probes)
+    unique_checks = dict.fromkeys(checks)
+    return ("admission policy", "heartbeats", *unique_checks, *probes)
 
 
 def _poll_until_settled(reader: _Reader, limit: timedelta) -> verdict.Result:
@@ -187,6 +191,10 @@ def _poll_until_settled(reader: _Reader, limit: timedelta) -> verdict.Result:
         time_left = limit - (reader.clock.now() - started_at)
         delay = max(timedelta(0), min(POLL_INTERVAL, time_left))
         reader.clock.wait(delay.total_seconds())
+
+
+def _is_count(value: object) -> bool:
+    return type(value) is int and value >= 0  # isinstance would accept a bool
 
 
 def _parse_timeout(timeout: object) -> timedelta:

@@ -47,7 +47,7 @@ def find_cluster(recording: Recording, requested_name: str | None) -> tuple[str,
 
     matching = []
     for (namespace, name), full_name in full_names.items():
-        if requested_name in (None, name, full_name):
+        if requested_name is None or requested_name in (name, full_name):
             matching.append((namespace, name))
     if len(matching) != 1:
         choices = ", ".join(full_names.values())
@@ -61,22 +61,27 @@ def require_complete(recording: Recording, namespace: str, name: str) -> None:
     For example, without the TalosConfigs, outdated control-plane machines would seem to be up to date.
     """
     status = get_dict(recording.get(CLUSTER, namespace, name), "status")
+    # A v1beta1 Cluster reports its workers under `status.v1beta2`.
     workers = get_dict(status, "workers") or get_dict(status, "v1beta2", "workers")
     if workers.get("replicas") and not recording.objects_of_kind(MACHINE_DEPLOYMENT):
         raise GuardError(f"Cluster {name} has workers, but no MachineDeployment was recorded. Next: `{RECORD_COMMAND}`")
 
-    # Each owner reference names a kind that must have been recorded too.
-    owner_kinds = {MACHINE_SET.name: MACHINE_SET, MACHINE_DEPLOYMENT.name: MACHINE_DEPLOYMENT, **registry.KINDS}
-    for item in (*recording.objects_of_kind(MACHINE), *recording.objects_of_kind(MACHINE_SET)):
-        if get_str(item, "metadata", "namespace") != namespace or get_label(item, CLUSTER_LABEL) != name:
-            continue
-        for owner in get_list(item, "metadata", "ownerReferences"):
-            kind = owner_kinds.get(get_str(owner, "kind"))
-            if kind and not recording.objects_of_kind(kind):
-                raise GuardError(
-                    f"{describe_object(item)} belongs to a {kind}, but none was recorded. Next: `{RECORD_COMMAND}`"
-                )
-            if get_str(owner, "kind") == TALOS_CONTROL_PLANE.name and not recording.objects_of_kind(TALOS_CONFIG):
-                raise GuardError(
-                    f"{describe_object(item)} has a {TALOS_CONFIG}, but none was recorded. Next: `{RECORD_COMMAND}`"
-                )
+    for kind in (MACHINE, MACHINE_SET):
+        for resource in recording.objects_of_kind(kind):
+            is_in_namespace = get_str(resource, "metadata", "namespace") == namespace
+            if is_in_namespace and get_label(resource, CLUSTER_LABEL) == name:
+                _require_owner_kinds(recording, resource)
+
+
+def _require_owner_kinds(recording: Recording, resource: Object) -> None:
+    """Raise GuardError if the owners of a Machine or MachineSet imply a kind that was not recorded."""
+    known_kinds = {MACHINE_SET.name: MACHINE_SET, MACHINE_DEPLOYMENT.name: MACHINE_DEPLOYMENT, **registry.KINDS}
+    not_recorded = f"but none was recorded. Next: `{RECORD_COMMAND}`"
+
+    for owner in get_list(resource, "metadata", "ownerReferences"):
+        kind_name = get_str(owner, "kind")
+        kind = known_kinds.get(kind_name)
+        if kind and not recording.objects_of_kind(kind):
+            raise GuardError(f"{describe_object(resource)} belongs to a {kind}, {not_recorded}")
+        if kind_name == TALOS_CONTROL_PLANE.name and not recording.objects_of_kind(TALOS_CONFIG):
+            raise GuardError(f"{describe_object(resource)} has a {TALOS_CONFIG}, {not_recorded}")

@@ -95,11 +95,12 @@ def to_public_findings(result: verdict.Result) -> tuple[Finding, ...]:
     """Convert the findings of an internal result, with each finding's remedies sorted by risk."""
     findings = []
     for finding in result.findings:
-        ordered = tuple(_public_remedy(remedy) for remedy in remedies.sort_by_risk(finding.remedies))
+        ordered = tuple(_to_public_remedy(remedy) for remedy in remedies.sort_by_risk(finding.remedies))
         findings.append(Finding(rule=finding.rule, subject=finding.subject, text=finding.text, remedies=ordered))
     return tuple(findings)
 
 
-def _public_remedy(remedy: remedies.Remedy) -> Remedy:
-    first = tuple(Remedy(step.text, step.command, remedy.loss.value) for step in remedy.first)
-    return Remedy(remedy.text, remedy.command, loss=remedy.loss.value, first=first)
+def _to_public_remedy(remedy: remedies.Remedy) -> Remedy:
+    """Convert a remedy. The steps that must come before it inherit its `loss`."""
+    earlier_steps = tuple(Remedy(step.text, step.command, remedy.loss.value) for step in remedy.first)
+    return Remedy(remedy.text, remedy.command, loss=remedy.loss.value, first=earlier_steps)

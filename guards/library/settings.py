@@ -34,7 +34,11 @@ def get_installed_template(api: ManagementCluster, workflow_namespace: str) -> O
 
 def find_cluster_namespace(name: str, template: Object | None) -> str:
     """Return the namespace in which the WorkflowTemplate lists a Cluster of this name, or else `default`."""
-    site_input = find_site_values_input(template or {})
+    if template is None:
+        return "default"
+
+    # The input `siteValues` holds the settings from rollout.yaml, keyed by NAMESPACE/NAME.
+    site_input = find_site_values_input(template)
     if "valueFrom" in site_input:  # a large fleet has its settings in ConfigMaps
         raise GuardError(f'the namespace of {name} is unknown. Next: pass "NAMESPACE/{name}"')
     site_values = get_str(site_input, "value")
@@ -53,8 +57,8 @@ def find_cluster_namespace(name: str, template: Object | None) -> str:
 
 def read_from_template(api: ManagementCluster, template: Object, namespace: str, name: str) -> dict[str, str]:
     """Return the parameters that a run of the installed WorkflowTemplate would have."""
-    config_maps = config_map_reader(api, get_str(template, "metadata", "namespace"))
-    values = read_installed_parameters(template, namespace, name, config_maps)
+    read_config_map = config_map_reader(api, get_str(template, "metadata", "namespace"))
+    values = read_installed_parameters(template, namespace, name, read_config_map)
 
     # A template of a later release may have parameters that this one does not know.
     known_keys = [parameter.name for parameter in KNOBS if parameter.name != "siteValues"]
@@ -65,8 +69,10 @@ def infer_from_objects(api: ManagementCluster, namespace: str, name: str) -> dic
     """Return the default parameters, with the mode and the control-plane provider that the objects show."""
     values = {"clusterName": name, "clusterNamespace": namespace}
     read_parameters(values)  # validates the names before a request uses them
-    enforce = _exists(api, ROLLOUT_PERMIT, namespace, permit_name(name))
-    return values | {"enforce": str(enforce).lower(), "controlPlaneProvider": _detect_provider(api, namespace, name)}
+    has_permit = _exists(api, ROLLOUT_PERMIT, namespace, permit_name(name))
+    values["enforce"] = "true" if has_permit else "false"
+    values["controlPlaneProvider"] = _detect_provider(api, namespace, name)
+    return values
 
 
 def require_not_installed(api: ManagementCluster, workflow_namespace: str, values: Mapping[str, str]) -> None:

@@ -75,15 +75,15 @@ class Recording(_RejectWrites):
         self._by_kind: dict[tuple[str, str], list[Object]] = {}
 
         unique_objects = {}  # recordings can overlap, and one machine must not count twice
-        for item in objects:
-            group = get_str(item, "apiVersion").rpartition("/")[0]
-            kind = get_str(item, "kind")
-            namespace = get_str(item, "metadata", "namespace")
-            name = get_str(item, "metadata", "name")
-            unique_objects[group, kind, namespace, name] = item
+        for resource in objects:
+            group, _, _ = get_str(resource, "apiVersion").rpartition("/")
+            kind = get_str(resource, "kind")
+            namespace = get_str(resource, "metadata", "namespace")
+            name = get_str(resource, "metadata", "name")
+            unique_objects[group, kind, namespace, name] = resource
 
-        for (group, kind, _, _), item in unique_objects.items():
-            self._by_kind.setdefault((group, kind), []).append(item)
+        for (group, kind, _, _), resource in unique_objects.items():
+            self._by_kind.setdefault((group, kind), []).append(resource)
 
     @contextmanager
     def open(self) -> Iterator[tuple[Self, Self]]:
@@ -111,33 +111,37 @@ class Recording(_RejectWrites):
         return Kind(name, group, pluralize_kind(name), (_version_of(recorded[0]),))
 
     def get(self, kind: Kind, namespace: str, name: str) -> Object:
-        for item in self._in_namespace(kind, namespace):
-            if get_str(item, "metadata", "name") == name:
-                return item
+        for resource in self._in_namespace(kind, namespace):
+            if get_str(resource, "metadata", "name") == name:
+                return resource
         raise NotFound(f"{kind} {namespace}/{name} was not recorded")
 
     def list(self, kind: Kind, namespace: str, labels: str, read: Callable[[Object], T]) -> "list[T]":
         selector = dict(term.split("=", 1) for term in labels.split(",") if term)
         matching = []
-        for item in self._in_namespace(kind, namespace):
-            if all(get_label(item, key) == value for key, value in selector.items()):
-                matching.append(read(item))
+        for resource in self._in_namespace(kind, namespace):
+            if all(get_label(resource, key) == value for key, value in selector.items()):
+                matching.append(read(resource))
         return matching
 
     def _in_namespace(self, kind: Kind, namespace: str) -> Sequence[Object]:
         self.served_version(kind)  # raises NotServed, as a server would
         objects = self.objects_of_kind(kind)
-        matching = [item for item in objects if namespace in (CLUSTER_WIDE, get_str(item, "metadata", "namespace"))]
-        return sorted(matching, key=lambda item: get_str(item, "metadata", "name"))
+        if namespace != CLUSTER_WIDE:
+            objects = [resource for resource in objects if get_str(resource, "metadata", "namespace") == namespace]
+        return sorted(objects, key=lambda resource: get_str(resource, "metadata", "name"))
 
     def allowed(self, verb: str, group: str, resource: str, namespace: str, name: str = "") -> bool:
         return verb in READ_VERBS
 
     def went_back(self) -> str:
+        """Report no resourceVersion that went backwards, because a recording never changes."""
         return ""
 
     def watch(self, kinds: Iterable[Kind], namespace: str, labels: str) -> None:
         """Do nothing, because a recording never changes."""
+
+    # -- the Clock interface
 
     def now(self) -> datetime:
         return self._at
@@ -152,5 +156,5 @@ class Recording(_RejectWrites):
         raise AssertionError("no time passes in a recording")
 
 
-def _version_of(item: Object) -> str:
-    return get_str(item, "apiVersion").rpartition("/")[2]
+def _version_of(resource: Object) -> str:
+    return get_str(resource, "apiVersion").rpartition("/")[2]

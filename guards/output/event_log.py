@@ -66,7 +66,9 @@ class EventLog:
 
     def __init__(self, limit: int = MAX_EVENTS_BYTES) -> None:
         # Each type gets its share of the limit: one half for its first events, and one half for its last.
-        half_share_bytes = (limit - _RESERVED_BYTES) // (2 * sum(SHARES_BY_EVENT_TYPE.values()))
+        total_shares = sum(SHARES_BY_EVENT_TYPE.values())
+        bytes_per_share = (limit - _RESERVED_BYTES) // total_shares
+        half_share_bytes = bytes_per_share // 2
         self._buffers = {
             event_type: HeadTailBuffer[_Entry](half_share_bytes * share)
             for event_type, share in SHARES_BY_EVENT_TYPE.items()
@@ -91,7 +93,8 @@ class EventLog:
             entries += buffer.items()
             if buffer.first_dropped is not None:
                 number, event = buffer.first_dropped
-                entries.append(_Entry(number, EventsDropped(event.at, of=event_type, count=buffer.dropped_count)))
+                placeholder = EventsDropped(event.at, of=event_type, count=buffer.dropped_count)
+                entries.append(_Entry(number, placeholder))
 
         entries.sort(key=lambda entry: entry.number)
         return "[" + _SEPARATOR.join(encode_event(entry.event) for entry in entries) + "]"
@@ -102,8 +105,8 @@ def encode_event(event: Event) -> str:
     if isinstance(event, Ended):
         event = replace(event, commands=all_commands_or_none(event.commands, MAX_COMMANDS_BYTES))
         event = replace(event, causes=shrink_findings(event.causes, MAX_CAUSES_BYTES))
-    plain = _to_json(event, TEXT_LIMITS.get(event.type, _DEFAULT_TEXT_LIMIT))
-    return json.dumps({"type": event.type, **plain}, ensure_ascii=False, separators=(",", ":"))
+    members = _to_json(event, TEXT_LIMITS.get(event.type, _DEFAULT_TEXT_LIMIT))
+    return json.dumps({"type": event.type, **members}, ensure_ascii=False, separators=(",", ":"))
 
 
 def _to_json(value: Any, limit: int) -> Any:

@@ -66,11 +66,12 @@ class Journal:
         self._full_events = event_log.EventLog()
         self._short_events = event_log.EventLog(event_log.MAX_RETRIED_EVENTS_BYTES)
 
-        self._replaced: int | None = None
-        self._updated: int | None = None
+        self._replaced_count: int | None = None
+        self._updated_count: int | None = None
         self._result: Result | None = None
-        self._approval_to_cancel: str | None = None
-        """The ID of the approval request to cancel, or "" for none. It stays None in every step but `wait`."""
+        self._is_wait_step = False
+        self._approval_to_cancel = ""
+        """The ID of the approval request that the `wait` step cancels. Empty if there is none."""
         self._lock = threading.Lock()
 
     @classmethod
@@ -98,8 +99,8 @@ class Journal:
         The final `end` event reports those counts.
         """
         with self._lock:
-            self._replaced = replaced
-            self._updated = updated or None
+            self._replaced_count = replaced
+            self._updated_count = updated or None  # None leaves the count out of the `end` event
             for event in events:
                 self._store_event(event)
 
@@ -130,6 +131,7 @@ class Journal:
         as approving.
         """
         self._approval_to_cancel = approval
+        self._is_wait_step = True
 
     @property
     def cancelled_approval(self) -> str:
@@ -140,7 +142,7 @@ class Journal:
         """
         if self._result is None or self._result.exit in RETRIED_EXIT_CODES:
             return ""
-        return self._approval_to_cancel or ""
+        return self._approval_to_cancel
 
     def finish(self, now: datetime, result: Result) -> Result:
         """Write the step's final result to the log and all outputs, and return it.
@@ -164,10 +166,6 @@ class Journal:
 
     def _end_event(self, now: datetime, result: Result) -> Ended:
         """Return the `end` event for a result, with its message and causes cut to their size limits."""
-        # Only a refusal is caused by a rule. A timeout mentions rules merely to show what the step was waiting for.
-        refusals = result.causes if result.exit is Exit.REFUSED else ()
-        rule = next((cause.rule for cause in reversed(refusals) if cause.rule), "")
-
         message = result.reason_within(event_log.TEXT_LIMITS[Ended.type])
         causes = result.findings
         if result.exit in RETRIED_EXIT_CODES:
@@ -178,9 +176,9 @@ class Journal:
             exit=int(result.exit),
             message=message,
             commands=result.commands,
-            rule=rule,
-            replaced=self._replaced,
-            updated=self._updated,
+            rule=_find_refusing_rule(result),
+            replaced=self._replaced_count,
+            updated=self._updated_count,
             causes=causes,
             label=result.label,
         )
@@ -195,12 +193,15 @@ class Journal:
             limit = event_log.TEXT_LIMITS[FindingReported.type]
             message = sentences.format_with_remedies(finding.text, finding.remedies, limit)
             event = event or FindingReported(now, finding.rule, message, finding.subject)
-            text = f"  {sentences.format_findings([finding], LINE_LIMIT - 2)}"
+            indent = "  "
+            text = indent + sentences.format_findings([finding], LINE_LIMIT - len(indent))
+
         with self._lock:
             if self._result is None:
                 if event is not None:
                     self._store_event(event)
-                self._emit(now, self._add_to_timelines(now, text), event)
+                line = self._add_to_timelines(now, text)
+                self._emit(now, line, event)
 
     def replace_timeline(self, lines: Iterable[str]) -> None:
         """Set this step's Argo output parameter `timeline` to `lines`, the combined log of all the run's steps.
@@ -247,14 +248,23 @@ class Journal:
 
         self.write_outputs({"decision": str(result.decision or ""), "summary": result.text_within(MAX_SUMMARY_BYTES)})
         self.write_outputs(_suspension_outputs(result))
-        is_wait_step = self._approval_to_cancel is not None
-        if is_wait_step:
+        if self._is_wait_step:
             self.write_outputs({suspension.RELEASED_OUTPUT: self.cancelled_approval})
 
-        may_run_again = result.exit in RETRIED_EXIT_CODES or result.suspension or is_wait_step
+        may_run_again = result.exit in RETRIED_EXIT_CODES or result.suspension or self._is_wait_step
         timeline = self._short_timeline if may_run_again else self._full_timeline
         events = self._short_events if may_run_again else self._full_events
         self.write_outputs({"timeline": timeline.text(), event_log.EVENTS_OUTPUT: events.text()})
+
+
+def _find_refusing_rule(result: Result) -> str:
+    """Return the ID of the last rule among the causes of a refusal. Empty if there is none."""
+    # Only a refusal is caused by a rule. A timeout mentions rules merely to show what the step was waiting for.
+    if result.exit is Exit.REFUSED:
+        for cause in reversed(result.causes):
+            if cause.rule:
+                return cause.rule
+    return ""
 
 
 def _suspension_outputs(result: Result) -> dict[str, str]:
@@ -266,12 +276,13 @@ def _suspension_outputs(result: Result) -> dict[str, str]:
     if result.resume_in:
         duration = f"{math.ceil(result.resume_in.total_seconds())}s"
 
+    waiting_subject = wait.before or "rollout"
     reason = printable(sentences.format_findings([wait.finding], LINE_LIMIT), LINE_LIMIT)
     return {
         suspension.SUSPEND_OUTPUT: duration,
         suspension.REASON_OUTPUT: _escape_tags(reason),
         suspension.KEY_OUTPUT: _escape_tags(wait.suspension_key),
-        suspension.TITLE_OUTPUT: display_name(f"{wait.before or 'rollout'}-waits-for-{wait.rule}"),
+        suspension.TITLE_OUTPUT: display_name(f"{waiting_subject}-waits-for-{wait.rule}"),
     }
 
 

@@ -16,7 +16,9 @@ from guards.shared.remedies import safe_remedy
 from guards.shared.storage import Disks
 from guards.storage.contradictions import SIDERO_ERASURE, DiskErasure, RemovalCircumstances
 
-_MODE = "automatedCleaningMode"
+_MODE_FIELD = "automatedCleaningMode"
+_DEFAULT_MODE = "metadata"
+"""The mode of a BareMetalHost that sets none. It erases the partition tables."""
 
 
 def read_circumstances(
@@ -37,30 +39,30 @@ def deletes_nodes_at_once(pool: Pool) -> bool:
     return pool.provider == TALOS.provider
 
 
-def _read_erasure(context: ProbeContext, infrastructure: Object) -> DiskErasure | None:
+def _read_erasure(context: ProbeContext, infrastructure_ref: Object) -> DiskErasure | None:
     """Return what the provider of the referenced infrastructure machine does to its disks, or None if unknown."""
-    kind = get_str(infrastructure, "kind")
+    kind = get_str(infrastructure_ref, "kind")
     if kind == "MetalMachine":
         return SIDERO_ERASURE
     if kind != "Metal3Machine":
         return None
 
-    modes = _cleaning_modes(context, get_str(infrastructure, "name"))
+    modes = _cleaning_modes(context, get_str(infrastructure_ref, "name"))
     if modes == {"disabled"}:
-        enable_cleaning = safe_remedy(f"set {_MODE}: metadata in the Metal3MachineTemplate")
+        enable_cleaning = safe_remedy(f"set {_MODE_FIELD}: metadata in the Metal3MachineTemplate")
         effect = "Metal3's cleaning is disabled, so a successor may find old data"
         return DiskErasure(Disks.KEPT, effect, (enable_cleaning,))
 
     disable_cleaning = safe_remedy(
-        f"set {_MODE}: disabled in the Metal3MachineTemplates of the old and the new machines"
+        f"set {_MODE_FIELD}: disabled in the Metal3MachineTemplates of the old and the new machines"
     )
-    if modes:
+    if modes:  # the machine or its host enables the cleaning
         return DiskErasure(Disks.WIPED, "Metal3 cleans the disks of the host", (disable_cleaning,))
 
     allow_reading = safe_remedy(
         "if the BareMetalHosts disable the cleaning, set preconditions.hosts: true, so that runs may read them"
     )
-    assumption = f"Metal3 cleans the disks by default, and the host's {_MODE} is unknown"
+    assumption = f"Metal3 cleans the disks by default, and the host's {_MODE_FIELD} is unknown"
     return DiskErasure(Disks.WIPED, assumption, (disable_cleaning, allow_reading))
 
 
@@ -71,15 +73,19 @@ def _cleaning_modes(context: ProbeContext, name: str) -> set[str]:
     """
     modes = set()
     try:
-        machines = context.list_by_name(context.cluster.discovered(INFRA_GROUP, "Metal3Machine"), context.namespace)
-        if mode := get_str(machines.get(name, {}), "spec", _MODE):
+        machine_kind = context.cluster.discovered(INFRA_GROUP, "Metal3Machine")
+        machines = context.list_by_name(machine_kind, context.namespace)
+        if mode := get_str(machines.get(name, {}), "spec", _MODE_FIELD):
             modes.add(mode)
-        hosts = context.list_by_name(context.cluster.discovered(METAL3_GROUP, "BareMetalHost"), context.namespace)
+        host_kind = context.cluster.discovered(METAL3_GROUP, "BareMetalHost")
+        hosts = context.list_by_name(host_kind, context.namespace)
     except (Forbidden, NotServed):  # only `preconditions.hosts` lets a run list the hosts
         return modes
 
     for host in hosts.values():
         consumer = get_dict(host, "spec", "consumerRef")
-        if (get_str(consumer, "kind"), get_str(consumer, "name")) == ("Metal3Machine", name):
-            modes.add(get_str(host, "spec", _MODE) or "metadata")
+        consumer_kind = get_str(consumer, "kind")
+        consumer_name = get_str(consumer, "name")
+        if consumer_kind == "Metal3Machine" and consumer_name == name:
+            modes.add(get_str(host, "spec", _MODE_FIELD) or _DEFAULT_MODE)
     return modes

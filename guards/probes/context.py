@@ -58,7 +58,7 @@ class ProbeContext:
     """Whether to evaluate as if every machine were to be replaced."""
     installations: dict[str, Installation] = field(default_factory=dict)
     """The Talos installation that the `hosts` probe has identified on each host to reboot, by Machine name."""
-    _results: dict[Hashable, Any] = field(default_factory=dict)
+    _evaluation_cache: dict[Hashable, Any] = field(default_factory=dict)
 
     @property
     def namespace(self) -> str:
@@ -71,19 +71,19 @@ class ProbeContext:
     def list_by_name(self, kind: Kind, namespace: str, labels: str = "") -> Mapping[str, Object]:
         """Return the objects of a kind by name. An empty namespace lists a cluster-scoped kind."""
         key = (kind, namespace, labels)
-        return self.cached(key, lambda: dict(self.cluster.list(kind, namespace, labels, _by_name)))
+        return self.cached(key, lambda: dict(self.cluster.list(kind, namespace, labels, _with_name)))
 
     def cached(self, key: Hashable, read: Callable[[], T]) -> T:
         """Return the result of `read`, cached under `key` for one evaluation of the preconditions.
 
         An API error is cached too, and raised again on later calls.
         """
-        if key not in self._results:
+        if key not in self._evaluation_cache:
             try:
-                self._results[key] = read()
+                self._evaluation_cache[key] = read()
             except KubeError as error:
-                self._results[key] = error
-        result: T | KubeError = self._results[key]
+                self._evaluation_cache[key] = error
+        result: T | KubeError = self._evaluation_cache[key]
         if isinstance(result, KubeError):
             raise result
         return result
@@ -96,16 +96,16 @@ class ProbeContext:
     def pool_object(self, pool: Pool) -> Object:
         """Return the pool's Kubernetes object. Raise Conflict if its UID or generation has changed since the poll."""
         key = "pool", pool.uid
-        cached_item = self.process_cache.get(key)
-        if cached_item is None or get_int(cached_item, "metadata", "generation") != pool.generation:
+        cached_resource = self.process_cache.get(key)
+        if cached_resource is None or get_int(cached_resource, "metadata", "generation") != pool.generation:
             self.process_cache[key] = self._read_pool(pool)
 
-        item: Object = self.process_cache[key]
-        uid = require_str(item, "metadata", "uid")
-        generation = get_int(item, "metadata", "generation")
+        resource: Object = self.process_cache[key]
+        uid = require_str(resource, "metadata", "uid")
+        generation = get_int(resource, "metadata", "generation")
         if uid != pool.uid or generation != pool.generation:
             raise Conflict(f"{pool} has changed since the poll")
-        return item
+        return resource
 
     def adapter_of(self, pool: Pool) -> Adapter:
         """Return the provider adapter that matches the kind and API version of this control-plane pool."""
@@ -127,17 +127,21 @@ class ProbeContext:
             return adapter.bootstrap.name, get_dict(self.pool_object(pool), *adapter.config_path)
 
         template_ref = parse_machine_template(self.pool_object(pool)).bootstrap
-        template = self.find_template(template_ref) if template_ref.name else None
+        if not template_ref.name:
+            return None
+        template = self.find_template(template_ref)
         if template is None:
             return None
         return template_ref.kind.removesuffix("Template"), get_dict(template, "spec", "template", "spec")
 
     def _read_pool(self, pool: Pool) -> Object:
         if pool.scope is Scope.CONTROL_PLANE:
+            # Two providers can share a kind, so request only the API versions of this pool's provider.
             adapters = registry.adapters_for_kind(pool.kind)
             versions = tuple(adapter.version for adapter in adapters if adapter.provider == pool.provider)
             kind = registry.KINDS[pool.kind]
-            return self.cluster.get(Kind(kind.name, kind.group, kind.plural, versions), self.namespace, pool.name)
+            provider_kind = Kind(kind.name, kind.group, kind.plural, versions)
+            return self.cluster.get(provider_kind, self.namespace, pool.name)
 
         labels = f"{CLUSTER_LABEL}={self.snapshot.cluster.name}"
         deployment = self.list_by_name(MACHINE_DEPLOYMENT, self.namespace, labels).get(pool.name)
@@ -146,8 +150,8 @@ class ProbeContext:
         return deployment
 
 
-def _by_name(item: Object) -> tuple[str, Object]:
-    return require_str(item, "metadata", "name"), item
+def _with_name(resource: Object) -> tuple[str, Object]:
+    return require_str(resource, "metadata", "name"), resource
 
 
 ProbeFunction = Callable[[ProbeContext, Pool], Iterable[Outcome]]

@@ -28,11 +28,15 @@ def allow_rebootable_hosts(context: ProbeContext, inventory: Inventory) -> Inven
     outdated_machines: dict[str, Machine] = {}
     for pool in context.snapshot.pools:
         if pool.reference in inventory.templates:
-            outdated_machines |= {machine.name: machine for machine in machines_to_replace(context.snapshot, pool)}
+            for machine in machines_to_replace(context.snapshot, pool):
+                outdated_machines[machine.name] = machine
 
     to_reboot = [host for host in inventory.hosts if host.needs_reboot and host.machine in outdated_machines]
-    addresses = {host.name: (*outdated_machines[host.machine].addresses, *host.addresses) for host in to_reboot}
-    problems = _try_hosts(context, to_reboot, addresses)
+    addresses = {}
+    for host in to_reboot:
+        machine = outdated_machines[host.machine]
+        addresses[host.name] = (*machine.addresses, *host.addresses)
+    problems = _identify_hosts(context, to_reboot, addresses)
 
     hosts = []
     for host in inventory.hosts:
@@ -45,16 +49,20 @@ def allow_rebootable_hosts(context: ProbeContext, inventory: Inventory) -> Inven
     return replace(inventory, hosts=tuple(hosts))
 
 
-def _try_hosts(
+def _identify_hosts(
     context: ProbeContext, hosts: list[Host], addresses: dict[str, tuple[str, ...]]
 ) -> dict[str, HostProblem | None]:
-    """Contact the hosts, and return for each name why the run could not reboot that host, or None if it could."""
+    """Contact the hosts, and return for each name why the run could not reboot that host, or None if it could.
+
+    Each installation that is identified is added to `context.installations`.
+    """
     talos = context.tools.hosts
     if talos is None:  # only a pod has the credential; elsewhere, the probe reports the hosts as not checked
-        return dict.fromkeys(addresses)
+        return {host.name: None for host in hosts}
     if credential_error := _credential_problem(talos, context):
         cause = f"has no power management, and the run cannot reboot it ({credential_error})"
-        return dict.fromkeys(addresses, HostProblem(cause, "store a Talos credential (docs/hosts.md#the-credential)"))
+        problem = HostProblem(cause, "store a Talos credential (docs/hosts.md#the-credential)")
+        return {host.name: problem for host in hosts}
 
     problems: dict[str, HostProblem | None] = {}
     answers = talos.identify(addresses)
@@ -62,7 +70,9 @@ def _try_hosts(
         answer = _find_installation(host, answers[host.name])
         if isinstance(answer, Installation):
             context.installations[host.machine] = answer
-        problems[host.name] = answer if isinstance(answer, HostProblem) else None
+            problems[host.name] = None
+        else:
+            problems[host.name] = answer
     return problems
 
 
@@ -84,8 +94,9 @@ def _find_installation(host: Host, answers: Iterable[Installation | FailedQuery]
     for answer in answers:
         if isinstance(answer, FailedQuery):
             failures.append(answer.text)
-            may_recover = may_recover or answer.why is NoAnswerReason.UNREACHABLE
-        elif answer.runs_on(host.name):
+            if answer.why is NoAnswerReason.UNREACHABLE:
+                may_recover = True
+        elif answer.runs_on(host.name):  # Sidero names a Server after its UUID
             return answer
         else:
             failures.append(f"{answer.address}: the host has the UUID {answer.uuid}")

@@ -21,6 +21,9 @@ from guards.shared.remedies import Remedy, safe_remedy
 from guards.shared.text import printable
 from guards.shared.values import Reference
 
+_MAX_NAME_CHARS = 253  # the longest name of a Kubernetes object
+_MAX_SUBJECT_CHARS = 400
+_MAX_MESSAGE_CHARS = 600
 _METAL3_REFERENCES = ("dataTemplate", "userData", "metaData", "networkData")
 _ANY_KEY = ""
 """Stands for the key of a Secret that only has to exist."""
@@ -31,6 +34,14 @@ class _SecretKey(NamedTuple):
 
     name: str
     key: str
+
+
+class _Metal3Reference(NamedTuple):
+    """An object that a field of a Metal3MachineTemplate refers to. An empty namespace means the template's own."""
+
+    field: str
+    name: str
+    namespace: str
 
 
 def references(context: ProbeContext, pool: Pool) -> Iterator[Outcome]:
@@ -44,13 +55,13 @@ def references(context: ProbeContext, pool: Pool) -> Iterator[Outcome]:
 
         if template_ref.group == BOOTSTRAP_GROUP:
             secrets += _secrets_in(spec)
-        for key, name, namespace in _metal3_references(template_ref, spec):
+        for field, name, namespace in _metal3_references(template_ref, spec):
             if namespace not in ("", context.namespace):
-                message = f"{key} of {template_ref} is in another namespace"
+                message = f"{field} of {template_ref} is in another namespace"
                 yield Outcome(
                     rule="missing-secret", status=Status.SKIPPED, pool=pool.reference, name=name, text=message
                 )
-            elif key == "dataTemplate":
+            elif field == "dataTemplate":
                 templates.append(Reference(template_ref.group, "Metal3DataTemplate", name))
             else:
                 secrets.append(_SecretKey(name, _ANY_KEY))
@@ -66,11 +77,11 @@ def _direct_references(context: ProbeContext, pool: Pool) -> tuple[list[Referenc
         config = get_dict(context.pool_object(pool), *context.adapter_of(pool).config_path)
         return [infrastructure], _secrets_in(config)
 
-    machine = parse_machine_template(context.pool_object(pool))
-    if machine.bootstrap.name:
-        return [infrastructure, machine.bootstrap], []
-    if machine.data_secret:
-        return [infrastructure], [_SecretKey(machine.data_secret, "value")]
+    template = parse_machine_template(context.pool_object(pool))
+    if template.bootstrap.name:
+        return [infrastructure, template.bootstrap], []
+    if template.data_secret:
+        return [infrastructure], [_SecretKey(template.data_secret, "value")]  # Cluster API's key for bootstrap data
     return [infrastructure], []
 
 
@@ -89,7 +100,7 @@ def _read_template_spec(context: ProbeContext, pool: Pool, template_ref: Referen
             text=message,
             remedies=(fix,),
         )
-    except Unauthenticated:
+    except Unauthenticated:  # a subclass of Forbidden, but invalid credentials must not be ignored
         raise
     except Forbidden:
         return _unreadable_template(context, pool, template_ref)
@@ -109,10 +120,15 @@ def _unreadable_template(context: ProbeContext, pool: Pool, template_ref: Refere
     is_own_bootstrap = adapter is not None and template_ref.kind == adapter.bootstrap_template.name
     is_configured = template_ref.group != BOOTSTRAP_GROUP or is_own_bootstrap
 
-    fix = "check `infrastructure` in rollout.yaml, export and sync" if is_configured else "grant that to check it"
+    if is_configured:
+        status = Status.UNKNOWN
+        fix = "check `infrastructure` in rollout.yaml, export and sync"
+    else:
+        status = Status.SKIPPED
+        fix = "grant that to check it"
+
     plural = pluralize_kind(template_ref.kind)
     message = f"{template_ref}: listing {plural} in namespace {context.namespace} is forbidden"
-    status = Status.UNKNOWN if is_configured else Status.SKIPPED
     return Outcome(
         rule="missing-template",
         status=status,
@@ -131,13 +147,13 @@ def _missing_template(context: ProbeContext, pool: Pool, template_ref: Reference
         status=Status.FAILED,
         pool=pool.reference,
         name=template_ref.name,
-        text=printable(message, 600),
+        text=printable(message, _MAX_MESSAGE_CHARS),
         remedies=_creation_remedies(template_ref),
     )
 
 
-def _creation_remedies(missing: object) -> tuple[Remedy, ...]:
-    return (safe_remedy(f"create {printable(str(missing), 400)}, or correct the reference in git"),)
+def _creation_remedies(missing: Reference | str) -> tuple[Remedy, ...]:
+    return (safe_remedy(f"create {printable(str(missing), _MAX_SUBJECT_CHARS)}, or correct the reference in git"),)
 
 
 def _secrets_in(config: Object) -> list[_SecretKey]:
@@ -148,12 +164,14 @@ def _secrets_in(config: Object) -> list[_SecretKey]:
     return [_SecretKey(get_str(source, "name"), get_str(source, "key")) for source in named_sources]
 
 
-def _metal3_references(template_ref: Reference, spec: Object) -> list[tuple[str, str, str]]:
+def _metal3_references(template_ref: Reference, spec: Object) -> list[_Metal3Reference]:
     """Return the field, name and namespace of each object that a Metal3MachineTemplate refers to."""
     if template_ref.kind != "Metal3MachineTemplate":
         return []
-    keys = [key for key in _METAL3_REFERENCES if get_str(spec, key, "name")]
-    return [(key, get_str(spec, key, "name"), get_str(spec, key, "namespace")) for key in keys]
+    fields = [field for field in _METAL3_REFERENCES if get_str(spec, field, "name")]
+    return [
+        _Metal3Reference(field, get_str(spec, field, "name"), get_str(spec, field, "namespace")) for field in fields
+    ]
 
 
 def _read_secret_keys(context: ProbeContext, name: str) -> frozenset[str] | None:
@@ -167,31 +185,27 @@ def _read_secret_keys(context: ProbeContext, name: str) -> frozenset[str] | None
 
 
 def _check_secret(context: ProbeContext, pool: Pool, name: str, key: str) -> Iterator[Outcome]:
-    """Yield an outcome if the Secret is missing, is unreadable or lacks `key`. An empty `key` requires no key."""
-    subject = f"Secret {context.namespace}/{printable(name, 253)}"
+    """Yield an outcome if the Secret is missing, is unreadable or lacks `key`."""
+    subject = f"Secret {context.namespace}/{printable(name, _MAX_NAME_CHARS)}"
     try:
         keys = context.cached((SECRET, name), lambda: _read_secret_keys(context, name))
     except NotFound:
-        problem = "does not exist"
-    else:
-        if keys is None:
-            yield Outcome(
-                rule="missing-secret",
-                status=Status.SKIPPED,
-                pool=pool.reference,
-                name=name,
-                text=f"{subject} may not be read",
-            )
-            return
-        problem = f"has no key {printable(key, 253)}" if key and key not in keys else ""
+        yield _unusable_secret(pool, name, subject, "does not exist")
+        return
 
-    if problem:
-        message = f"{subject} {problem}, so a replacement cannot start"
-        yield Outcome(
-            rule="missing-secret",
-            status=Status.FAILED,
-            pool=pool.reference,
-            name=name,
-            text=message,
-            remedies=_creation_remedies(subject),
-        )
+    if keys is None:
+        message = f"{subject} may not be read"
+        yield Outcome(rule="missing-secret", status=Status.SKIPPED, pool=pool.reference, name=name, text=message)
+    elif key != _ANY_KEY and key not in keys:
+        yield _unusable_secret(pool, name, subject, f"has no key {printable(key, _MAX_NAME_CHARS)}")
+
+
+def _unusable_secret(pool: Pool, name: str, subject: str, problem: str) -> Outcome:
+    return Outcome(
+        rule="missing-secret",
+        status=Status.FAILED,
+        pool=pool.reference,
+        name=name,
+        text=f"{subject} {problem}, so a replacement cannot start",
+        remedies=_creation_remedies(subject),
+    )

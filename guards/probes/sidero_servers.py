@@ -4,7 +4,7 @@ A released Server loses its ServerBinding, boots Sidero's agent from the network
 marked as clean. A Server's spec can hold its BMC password, so no function returns or quotes the spec.
 """
 
-from collections.abc import Collection
+from collections.abc import Collection, Sequence
 
 from guards.core.freed import ServerState
 from guards.kube.access import ANY_LABELS, CLUSTER_WIDE, ENDPOINT_SLICE, INFRA_GROUP, SIDERO_GROUP
@@ -18,10 +18,13 @@ BOOT_SERVICE_SELECTOR = "kubernetes.io/service-name=sidero-http"
 def read_servers(cluster: ManagementCluster, names: Collection[str]) -> dict[str, ServerState]:
     """Return the state of those of the named Servers that exist. Raises KubeError."""
     machine_kind = cluster.discovered(INFRA_GROUP, "MetalMachine")
-    metal_machines = cluster.list(machine_kind, CLUSTER_WIDE, ANY_LABELS, _server_reference)
-    servers = dict(cluster.list(cluster.discovered(SIDERO_GROUP, "Server"), CLUSTER_WIDE, ANY_LABELS, _with_name))
+    server_references = cluster.list(machine_kind, CLUSTER_WIDE, ANY_LABELS, _server_reference)
+    server_kind = cluster.discovered(SIDERO_GROUP, "Server")
+    servers = dict(cluster.list(server_kind, CLUSTER_WIDE, ANY_LABELS, _with_name))
+
     # The bindings come last, because a new one is the first sign that a Server is in use again.
-    bound_servers = cluster.list(cluster.discovered(INFRA_GROUP, "ServerBinding"), CLUSTER_WIDE, ANY_LABELS, _name)
+    binding_kind = cluster.discovered(INFRA_GROUP, "ServerBinding")
+    bound_servers = cluster.list(binding_kind, CLUSTER_WIDE, ANY_LABELS, _name)  # named after their Servers
 
     states = {}
     for name in servers.keys() & set(names):
@@ -33,7 +36,7 @@ def read_servers(cluster: ManagementCluster, names: Collection[str]) -> dict[str
             in_use=get_bool(server, "status", "inUse"),
             clean=get_bool(server, "status", "isClean"),
             wiping=_is_wiping(server),
-            named_by=tuple(machine for machine, server_name in metal_machines if server_name == name),
+            named_by=tuple(machine for machine, server_name in server_references if server_name == name),
         )
     return states
 
@@ -54,7 +57,7 @@ def _has_bmc_credential(server: Object, key: str) -> bool:
 
 def boot_service_nodes(cluster: ManagementCluster) -> list[str] | None:
     """Return the Nodes on which Sidero is ready to serve network boots, or None if it has no such Service."""
-    slices = cluster.list(ENDPOINT_SLICE, CLUSTER_WIDE, BOOT_SERVICE_SELECTOR, lambda item: get_list(item, "endpoints"))
+    slices = cluster.list(ENDPOINT_SLICE, CLUSTER_WIDE, BOOT_SERVICE_SELECTOR, _endpoints)
     if not slices:
         return None
 
@@ -77,12 +80,16 @@ def _is_wiping(server: Object) -> bool:
     return False
 
 
-def _name(item: Object) -> str:
-    return require_str(item, "metadata", "name")
+def _endpoints(endpoint_slice: Object) -> Sequence[Object]:
+    return get_list(endpoint_slice, "endpoints")
 
 
-def _with_name(item: Object) -> tuple[str, Object]:
-    return _name(item), item
+def _name(resource: Object) -> str:
+    return require_str(resource, "metadata", "name")
+
+
+def _with_name(resource: Object) -> tuple[str, Object]:
+    return _name(resource), resource
 
 
 def _server_reference(metal_machine: Object) -> tuple[str, str]:

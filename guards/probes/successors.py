@@ -32,6 +32,7 @@ from guards.shared.values import Reference
 IMAGE_RULES = tuple(rule for rule in RULES if rule.precondition == "missing-image")
 CONFIGURATION_RULES = tuple(rule for rule in RULES if rule not in (*IMAGE_RULES, *GATE_VERSION_RULES))
 _STATUS_BY_LEVEL = {RuleLevel.ERROR: Status.FAILED, RuleLevel.UNKNOWN: Status.UNKNOWN}
+_MAX_MESSAGE_CHARS = 900
 _TEMPLATE_SPEC_PATH = ("spec", "template", "spec")
 
 
@@ -52,19 +53,21 @@ def check_templates(context: ProbeContext, pool: Pool) -> Iterator[Outcome]:
 
 def evaluate_rules(pool: Pool, successor: Successor, rules: Iterable[Rule]) -> Iterator[Outcome]:
     """Apply the rules to the pool's next machine, and return their findings as outcomes, without duplicates."""
-    results = []
+    outcomes = []
     for rule, finding in judge(successor, rules):
-        message = finding.text if str(finding.part) == pool.reference else f"{finding.part}: {finding.text}"
+        message = finding.text
+        if str(finding.part) != pool.reference:  # name the object at fault, unless it is the pool itself
+            message = f"{finding.part}: {message}"
         outcome = Outcome(
             rule=rule.precondition,
             status=_STATUS_BY_LEVEL.get(finding.level, Status.SKIPPED),
             pool=pool.reference,
             name=finding.waiver_name,
-            text=printable(message, 900),
+            text=printable(message, _MAX_MESSAGE_CHARS),
             is_warning=finding.level is RuleLevel.WARNING,
         )
-        results.append(outcome)
-    return iter(dict.fromkeys(results))
+        outcomes.append(outcome)
+    return iter(dict.fromkeys(outcomes))
 
 
 def read_successor(context: ProbeContext, pool: Pool, capabilities: Capabilities) -> Successor:
@@ -73,7 +76,8 @@ def read_successor(context: ProbeContext, pool: Pool, capabilities: Capabilities
     An infrastructure template, KubeadmConfigTemplate or ServerClass that the caller may not read is left out.
     """
     is_control_plane = pool.scope is Scope.CONTROL_PLANE
-    pool_config = ConfigObject(pool.kind, pool.name, to_node(get_dict(context.pool_object(pool), "spec"), NO_LOCATION))
+    pool_spec = get_dict(context.pool_object(pool), "spec")
+    pool_config = ConfigObject(pool.kind, pool.name, to_node(pool_spec, NO_LOCATION))
     bootstrap_kind, bootstrap = _read_bootstrap(context, pool)
     is_talos = bootstrap_kind == "TalosConfig"
 
@@ -87,12 +91,21 @@ def read_successor(context: ProbeContext, pool: Pool, capabilities: Capabilities
         context, pool, infrastructure, with_servers=may_read_servers and is_talos, with_class=may_read_classes
     )
 
-    versions = [machine.version for machine in context.snapshot.machines_in(pool) if machine.version]
-    oldest_version = min(versions, key=parse_version_numbers, default="")
     needs_environments = bool(servers or server_class) and Probe.IMAGES in probes
+    environments = context.read_once(talos_inputs.read_environments) if needs_environments else {}
+
+    network = None
+    provider_talos = None
+    if capabilities.talosctl and is_talos:
+        network = _read_network(context)
+        provider_talos = context.read_once(talos_inputs.read_provider_talos)
+
+    # The kubeadm provider's release matters only for an upgrade that needs a new ClusterRoleBinding.
+    oldest_version = _find_oldest_version(context, pool)
     is_kubeadm_control_plane = is_control_plane and bootstrap_kind == "KubeadmConfig"
-    needs_provider = is_kubeadm_control_plane and needs_kubelet_binding(oldest_version, pool.version)
-    runs_talosctl = bool(capabilities.talosctl) and is_talos
+    kubeadm_release = ""
+    if is_kubeadm_control_plane and needs_kubelet_binding(oldest_version, pool.version):
+        kubeadm_release = context.read_once(read_kubeadm_release)
 
     return Successor(
         pool=pool_config,
@@ -104,37 +117,43 @@ def read_successor(context: ProbeContext, pool: Pool, capabilities: Capabilities
         infrastructure=infrastructure,
         server_class=server_class,
         servers=servers,
-        environments=context.read_once(talos_inputs.read_environments) if needs_environments else {},
-        network=_read_network(context) if runs_talosctl else None,
-        provider_talos=context.read_once(talos_inputs.read_provider_talos) if runs_talosctl else None,
+        environments=environments,
+        network=network,
+        provider_talos=provider_talos,
         provider=context.parameters.control_plane_provider,
-        kubeadm_provider=context.read_once(read_kubeadm_release) if needs_provider else "",
+        kubeadm_provider=kubeadm_release,
         before_change=Successor(pool_config, is_control_plane, YamlNode(oldest_version, NO_LOCATION)),
         capabilities=capabilities,
     )
+
+
+def _find_oldest_version(context: ProbeContext, pool: Pool) -> str:
+    """Return the lowest Kubernetes version among the pool's machines. Empty if none has a version."""
+    versions = [machine.version for machine in context.snapshot.machines_in(pool) if machine.version]
+    return min(versions, key=parse_version_numbers, default="")
 
 
 def _read_bootstrap(context: ProbeContext, pool: Pool) -> tuple[str, ConfigObject | None]:
     """Return the kind of the pool's bootstrap configuration, and that configuration if it was read."""
     if pool.scope is Scope.CONTROL_PLANE:
         kind = context.adapter_of(pool).bootstrap.name
-        owner = (pool.kind, pool.name)
+        source_kind, source_name = pool.kind, pool.name
     else:
         template = parse_machine_template(context.pool_object(pool)).bootstrap
         kind = template.kind.removesuffix("Template")
-        owner = (template.kind, template.name)
+        source_kind, source_name = template.kind, template.name
 
     config = None
     if kind == "TalosConfig" or pool.scope is Scope.CONTROL_PLANE:
         config = context.bootstrap_of(pool)
-    if kind == "KubeadmConfig" and config is None:
+    elif kind == "KubeadmConfig":
         with _ignore_inaccessible():  # under a Talos control plane, a run may not read these templates
             config = context.bootstrap_of(pool)
 
     if config is None:
         return kind, None
     _, spec = config
-    return kind, ConfigObject(*owner, to_node(spec, NO_LOCATION))
+    return kind, ConfigObject(source_kind, source_name, to_node(spec, NO_LOCATION))
 
 
 def _read_infrastructure(context: ProbeContext, reference: Reference) -> ConfigObject | None:
@@ -178,8 +197,12 @@ def _ignore_inaccessible() -> Iterator[None]:
         pass
 
 
-def _to_config_object(kind: str, name: str, item: Object | None, *path: str) -> ConfigObject | None:
-    return None if item is None else ConfigObject(kind, name, to_node(get_dict(item, *path), NO_LOCATION))
+def _to_config_object(kind: str, name: str, resource: Object | None, *path: str) -> ConfigObject | None:
+    """Wrap the part of `resource` at `path` for the rules, or return None if there is no resource."""
+    if resource is None:
+        return None
+    spec = to_node(get_dict(resource, *path), NO_LOCATION)
+    return ConfigObject(kind, name, spec)
 
 
 def _read_network(context: ProbeContext) -> YamlNode:

@@ -19,6 +19,7 @@ from guards.shared.values import Reference
 CLONED_FROM_NAME = "cluster.x-k8s.io/cloned-from-name"
 CLONED_FROM_KIND = "cluster.x-k8s.io/cloned-from-groupkind"
 
+_HASH_CHARS = 32  # 128 bits
 SHORT_HASH_CHARS = 8
 """The number of characters of a fingerprint that a message shows."""
 
@@ -46,18 +47,24 @@ def talos_fingerprints(spec: Mapping[str, Any]) -> Fingerprints:
     hashes = {}
     empty_paths: set[str] = set()
     for key, value in sorted(spec.items()):
-        normalized = _normalize_patches(value) if key == "configPatches" else _without_empty_fields(value)
+        normalized = _normalize_field(key, value)
         if not _is_empty(normalized):
             hashes[key] = _hash(normalized)
         empty_paths.update(_empty_paths(value, key))
     return Fingerprints(hashes, frozenset(empty_paths))
 
 
+def _normalize_field(name: str, value: Any) -> Any:
+    if name == "configPatches":
+        return _normalize_patches(value)
+    return _without_empty_fields(value)
+
+
 def _hash(value: Any) -> str:
-    return hashlib.sha256(_canonical(value).encode()).hexdigest()[:32]
+    return hashlib.sha256(_canonical_json(value).encode()).hexdigest()[:_HASH_CHARS]
 
 
-def _canonical(value: Any) -> str:
+def _canonical_json(value: Any) -> str:
     return json.dumps(value, sort_keys=True)
 
 
@@ -70,7 +77,9 @@ def _without_empty_fields(value: Any) -> Any:
     if isinstance(value, dict):
         fields = {key: _without_empty_fields(entry) for key, entry in value.items()}
         return {key: entry for key, entry in fields.items() if not _is_empty(entry)}
-    return [_without_empty_fields(entry) for entry in value] if isinstance(value, list) else value
+    if isinstance(value, list):
+        return [_without_empty_fields(entry) for entry in value]
+    return value
 
 
 def _normalize_patches(value: Any) -> Any:
@@ -79,14 +88,16 @@ def _normalize_patches(value: Any) -> Any:
     An empty `op` or `path` counts as absent, as in the provider's Go struct. In `value`, which is raw JSON, "", [] and
     {} are kept.
     """
-    return [_normalize_patch(entry) for entry in value] if isinstance(value, list) else value
+    if not isinstance(value, list):
+        return value
+    return [_normalize_patch(patch) for patch in value]
 
 
-def _normalize_patch(entry: Any) -> Any:
-    if not isinstance(entry, dict):
-        return entry
+def _normalize_patch(patch: Any) -> Any:
+    if not isinstance(patch, dict):
+        return patch
     # An absent `value` equals null, because the provider's Go struct stores both as no bytes.
-    return [_without_empty_fields(entry), _canonical(entry.get("value"))]
+    return [_without_empty_fields(patch), _canonical_json(patch.get("value"))]
 
 
 def _empty_paths(value: Any, path: str) -> Iterator[str]:
@@ -95,7 +106,8 @@ def _empty_paths(value: Any, path: str) -> Iterator[str]:
     These are all empty lists, and the empty objects under `imageFactory`, which are pointers in the provider's Go
     struct.
     """
-    if value == [] or (value == {} and path.partition(".")[0] == "imageFactory"):
+    is_pointer = _top_level_field(path) == "imageFactory"
+    if value == [] or (is_pointer and value == {}):
         yield path
     elif isinstance(value, dict):
         for key, entry in value.items():
@@ -125,17 +137,22 @@ def find_empty_field_mismatches(actual: Fingerprints, desired: Fingerprints) -> 
     `desired` would miss that difference.
     """
     empty_in_one = actual.empty_paths ^ desired.empty_paths
+    # If the hashes differ, the field has really changed, and `talos_differences` reports it.
     return {path for path in empty_in_one if _field_hash(actual, path) == _field_hash(desired, path)}
 
 
 def _field_hash(fingerprints: Fingerprints, path: str) -> str | None:
-    return fingerprints.values.get(path.partition(".")[0])
+    return fingerprints.values.get(_top_level_field(path))
 
 
-def read_source_template(item: Object) -> Reference | None:
+def _top_level_field(path: str) -> str:
+    return path.partition(".")[0]
+
+
+def read_source_template(infrastructure_machine: Object) -> Reference | None:
     """Return the template that an infrastructure machine was cloned from, or None if its annotations are missing."""
-    name = get_annotation(item, CLONED_FROM_NAME)
-    kind_and_group = get_annotation(item, CLONED_FROM_KIND)
+    name = get_annotation(infrastructure_machine, CLONED_FROM_NAME)
+    kind_and_group = get_annotation(infrastructure_machine, CLONED_FROM_KIND)
     if name is None or kind_and_group is None:
         return None
     kind, _, group = kind_and_group.partition(".")
@@ -168,14 +185,21 @@ _DATA_SECRET_PATH = (*_SPEC_PATH, "bootstrap", "dataSecretName")
 _INFRASTRUCTURE_PATH = (*_SPEC_PATH, "infrastructureRef")
 
 
-def parse_machine_template(item: Object) -> MachineTemplate:
+def parse_machine_template(owner: Object) -> MachineTemplate:
+    """Return the machine template of `owner`, a MachineDeployment or MachineSet."""
     return MachineTemplate(
-        version=get_str(item, *_VERSION_PATH),
-        bootstrap=parse_reference(item, *_BOOTSTRAP_PATH),
-        data_secret=None if get_field(item, *_DATA_SECRET_PATH) is None else get_str(item, *_DATA_SECRET_PATH),
-        infrastructure=parse_reference(item, *_INFRASTRUCTURE_PATH),
-        failure_domain=get_str(item, *_FAILURE_DOMAIN_PATH),
+        version=get_str(owner, *_VERSION_PATH),
+        bootstrap=parse_reference(owner, *_BOOTSTRAP_PATH),
+        data_secret=_read_data_secret(owner),
+        infrastructure=parse_reference(owner, *_INFRASTRUCTURE_PATH),
+        failure_domain=get_str(owner, *_FAILURE_DOMAIN_PATH),
     )
+
+
+def _read_data_secret(owner: Object) -> str | None:
+    if get_field(owner, *_DATA_SECRET_PATH) is None:
+        return None
+    return get_str(owner, *_DATA_SECRET_PATH)
 
 
 def template_fingerprint(template: MachineTemplate, rollout_after: datetime | None) -> str:
@@ -195,7 +219,9 @@ def _template_differences(actual: MachineTemplate, desired: MachineTemplate) -> 
     if actual.bootstrap != desired.bootstrap:
         yield f"bootstrap {describe_mismatch(actual.bootstrap, desired.bootstrap)}"
     if actual.data_secret != desired.data_secret:
-        yield f"dataSecretName {_secret_name(actual.data_secret)}, wanted {_secret_name(desired.data_secret)}"
+        actual_name = _format_secret_name(actual.data_secret)
+        desired_name = _format_secret_name(desired.data_secret)
+        yield f"dataSecretName {actual_name}, wanted {desired_name}"
     if actual.infrastructure != desired.infrastructure:
         yield f"infrastructure {describe_mismatch(actual.infrastructure, desired.infrastructure)}"
     if actual.failure_domain != desired.failure_domain:
@@ -210,7 +236,7 @@ def describe_revert_values(earlier: MachineTemplate, current: MachineTemplate) -
     if earlier.bootstrap != current.bootstrap and earlier.bootstrap.name:
         values.append(f"{earlier.bootstrap.kind} {earlier.bootstrap.name}")
     if earlier.data_secret != current.data_secret:
-        values.append(f"dataSecretName {_secret_name(earlier.data_secret)}")
+        values.append(f"dataSecretName {_format_secret_name(earlier.data_secret)}")
     if earlier.infrastructure != current.infrastructure:
         values.append(f"{earlier.infrastructure.kind} {earlier.infrastructure.name}")
     if earlier.failure_domain != current.failure_domain:
@@ -218,7 +244,7 @@ def describe_revert_values(earlier: MachineTemplate, current: MachineTemplate) -
     return tuple(values)
 
 
-def _secret_name(name: str | None) -> str:
+def _format_secret_name(name: str | None) -> str:
     """Format a `dataSecretName` for a message, keeping an absent name distinct from an empty one."""
     if name is None:
         return "absent"

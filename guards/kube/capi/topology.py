@@ -17,14 +17,15 @@ from guards.kube.ports import Object
 
 _PREFIX = "topology.cluster.x-k8s.io/"
 _UPGRADE_STEP = "topology.internal.cluster.x-k8s.io/upgrade-step"
-_NOT_APPLIED = {"ReconcileFailed", "TopologyReconcileFailed", "ClusterClassNotReconciled"}
+"""The annotation with the control plane's next version, in an upgrade across several minor versions."""
+_FAILURE_REASONS = {"ReconcileFailed", "TopologyReconcileFailed", "ClusterClassNotReconciled"}
 """The reasons for TopologyReconciled=False which mean that the topology controller could not apply the spec.
 
 Unlike a pending upgrade, these cannot be detected by comparing versions.
 """
 
 
-def read_topology(cluster: Object, version: str) -> Topology | None:
+def read_topology(cluster: Object, api_version: str) -> Topology | None:
     """Return the Cluster's topology; None if it has no ClusterClass."""
     if not get_dict(cluster, "spec", "topology"):
         return None
@@ -32,7 +33,7 @@ def read_topology(cluster: Object, version: str) -> Topology | None:
         version=get_str(cluster, "spec", "topology", "version"),
         step=get_annotation(cluster, _UPGRADE_STEP) or "",
         following=frozenset(_deployments_to_upgrade(cluster)),
-        unapplied=_why_unapplied(cluster, version),
+        unapplied=_why_unapplied(cluster, api_version),
     )
 
 
@@ -46,16 +47,17 @@ def _deployments_to_upgrade(cluster: Object) -> Iterator[str]:
             yield get_str(deployment, "name")
 
 
-def _why_unapplied(cluster: Object, version: str) -> str:
+def _why_unapplied(cluster: Object, api_version: str) -> str:
     """Return why the topology controller has not applied the Cluster's current spec, or "" if it has."""
-    current = get_condition(cluster, CONDITIONS_PATH[version], "TopologyReconciled")
-    legacy = get_condition(cluster, LEGACY_CONDITIONS_PATH[version], "TopologyReconciled")
+    current = get_condition(cluster, CONDITIONS_PATH[api_version], "TopologyReconciled")
+    legacy = get_condition(cluster, LEGACY_CONDITIONS_PATH[api_version], "TopologyReconciled")
     reconciled = current if current.found else legacy
 
     generation = get_int(cluster, "metadata", "generation")
-    if not reconciled.found or reconciled.generation not in (None, generation):
+    is_stale = reconciled.generation is not None and reconciled.generation != generation
+    if not reconciled.found or is_stale:
         return f"the topology controller has not applied generation {generation} yet"
-    if reconciled.status is not Ready.TRUE and reconciled.reason in _NOT_APPLIED:
+    if reconciled.status is not Ready.TRUE and reconciled.reason in _FAILURE_REASONS:
         # Show only the reason, because the message may quote secrets from variables or the bootstrap configuration.
         return f"TopologyReconciled is {reconciled.status} ({flatten_message(reconciled.reason)})"
     return ""
@@ -74,7 +76,8 @@ def pending_control_plane_upgrade(topology: Topology | None, version: str) -> st
     """
     if topology is None or version in (topology.version, topology.step):
         return ""
-    return _pending_message(topology.step or topology.version)
+    next_version = topology.step or topology.version
+    return _pending_message(next_version)
 
 
 def pending_worker_upgrade(topology: Topology | None, name: str, version: str) -> str:
@@ -82,7 +85,9 @@ def pending_worker_upgrade(topology: Topology | None, name: str, version: str) -
 
     Also empty if a `defer-upgrade` or `hold-upgrade-sequence` annotation postpones the upgrade.
     """
-    if topology is None or name not in topology.following or version == topology.version:
+    if topology is None or version == topology.version:
+        return ""
+    if name not in topology.following:  # postponed, or managed by hand
         return ""
     return _pending_message(topology.version)
 

@@ -40,6 +40,9 @@ PACE_KEY = f"{PREFIX}pace"
 LAST_COPIES_KEY = f"{PREFIX}last-copies"
 REQUEST_KEY = f"{PREFIX}request"
 
+_PLAUSIBLE_YEARS = range(2000, 3000)
+"""A stored timestamp outside these years counts as corrupt."""
+
 MAX_STATE_BYTES = 64 * 1024
 """The size limit in bytes of all state annotations together.
 
@@ -67,14 +70,15 @@ def encode_lease_state(lease_state: LeaseState) -> dict[str, str | None]:
 
     A value of None means that the annotation must be removed.
     """
-    values = _essential_annotations(lease_state)
-    if _size(values) > MAX_STATE_BYTES and lease_state.progress is not None:
-        values = _essential_annotations(replace(lease_state, progress=drop_machine_details(lease_state.progress)))
+    annotations = _essential_annotations(lease_state)
+    if _size(annotations) > MAX_STATE_BYTES and lease_state.progress is not None:
+        reduced_progress = drop_machine_details(lease_state.progress)
+        annotations = _essential_annotations(replace(lease_state, progress=reduced_progress))
 
-    values[PACE_KEY] = _dump(dict[str, Pace], lease_state.paces) if lease_state.paces else None
-    if _size(values) > MAX_STATE_BYTES:
-        values[PACE_KEY] = None  # the estimates never displace other state
-    return values
+    annotations[PACE_KEY] = _dump_unless_empty(dict[str, Pace], lease_state.paces)
+    if _size(annotations) > MAX_STATE_BYTES:
+        annotations[PACE_KEY] = None  # the estimates never displace other state
+    return annotations
 
 
 def fits_in_lease(lease_state: LeaseState) -> bool:
@@ -91,23 +95,28 @@ def drop_machine_details(run_state: RunState) -> RunState:
     A pod that resumes from this reduced state cannot reboot or delete stuck machines. It also does not know which
     machines were healthy before an outage, so unreachable machines count against the unavailability budget.
     """
+    freed_hosts = {server: replace(host, serving=None) for server, host in run_state.freed_hosts.items()}
+    latest_notifications = list(run_state.told.items())[-MAX_NOTIFICATION_IDS:]
     return replace(
         run_state,
-        forgetful=True,
+        forgetful=True,  # tells the next pod that details are missing
+        # Drop the history of each machine, and the time at which it was last confirmed.
         unavailable=frozenset(),
         good_at=None,
         milestones={},
         down_since={},
         downtimes={},
         down_before=frozenset(),
-        freed_hosts={server: replace(host, serving=None) for server, host in run_state.freed_hosts.items()},
         silent_since={},
+        arriving=frozenset(),
+        # Drop the history of each pool.
         pinned={},
         attempts={},
         sizes={},
-        arriving=frozenset(),
-        waits=run_state.waits[:1],
-        told=dict(list(run_state.told.items())[-MAX_NOTIFICATION_IDS:]),
+        # Shorten the rest.
+        freed_hosts=freed_hosts,
+        waits=run_state.waits[:1],  # one is enough to show that the run is waiting
+        told=dict(latest_notifications),
     )
 
 
@@ -120,25 +129,34 @@ def _essential_annotations(lease_state: LeaseState) -> dict[str, str | None]:
     without_evidence = tuple(replace(record, why="") for record in finished[:-MAX_ACTIONS_WITH_EVIDENCE])
     finished = without_evidence + finished[-MAX_ACTIONS_WITH_EVIDENCE:]
 
-    progress = None
-    if lease_state.progress is not None:
-        run_state = json.loads(_adapter(RunState).dump_json(lease_state.progress, exclude_defaults=True))
-        progress = json.dumps({"run": lease_state.progress_run, "step": lease_state.progress_step, "memory": run_state})
-
     return {
-        BUDGET_KEY: _dump(tuple[RemediationRecord, ...], finished) if finished else None,
-        INTENT_KEY: _dump(tuple[RemediationRecord, ...], unfinished) if unfinished else None,
-        OUTCOME_KEY: _dump(LastRun, lease_state.outcome) if lease_state.outcome else None,
-        PROGRESS_KEY: progress,
-        LAST_COPIES_KEY: _dump(list[str], sorted(lease_state.last_copies)) if lease_state.last_copies else None,
+        BUDGET_KEY: _dump_unless_empty(tuple[RemediationRecord, ...], finished),
+        INTENT_KEY: _dump_unless_empty(tuple[RemediationRecord, ...], unfinished),
+        OUTCOME_KEY: _dump_unless_empty(LastRun, lease_state.outcome),
+        PROGRESS_KEY: _dump_progress(lease_state),
+        LAST_COPIES_KEY: _dump_unless_empty(list[str], sorted(lease_state.last_copies)),
     }
 
 
-def _size(values: Mapping[str, str | None]) -> int:
-    return sum(len(key) + len(value.encode()) for key, value in values.items() if value is not None)
+def _size(annotations: Mapping[str, str | None]) -> int:
+    return sum(len(key) + len(value.encode()) for key, value in annotations.items() if value is not None)
 
 
-def _dump(schema: Any, value: Any) -> str:
+def _dump_progress(lease_state: LeaseState) -> str | None:
+    if lease_state.progress is None:
+        return None
+    run_state_json = _adapter(RunState).dump_json(lease_state.progress, exclude_defaults=True)
+    progress = {
+        "run": lease_state.progress_run,
+        "step": lease_state.progress_step,
+        "memory": json.loads(run_state_json),
+    }
+    return json.dumps(progress)
+
+
+def _dump_unless_empty(schema: Any, value: Any) -> str | None:
+    if not value:
+        return None
     return str(_adapter(schema).dump_json(value).decode())
 
 
@@ -156,7 +174,7 @@ def parse_lease_state(lease: Object) -> LeaseState:
         progress_run=_progress_field(lease, progress, "run"),
         progress_step=_progress_field(lease, progress, "step"),
         progress=_parse_run_state(lease, progress.get("memory")) if progress else None,
-        paces=_load_durations(lease),
+        paces=_load_paces(lease),
         last_copies=frozenset(_load(lease, LAST_COPIES_KEY, list[str]) or ()),
     )
 
@@ -178,7 +196,7 @@ def request_annotation(record: RequestRecord) -> dict[str, str]:
     return {REQUEST_KEY: _adapter(RequestRecord).dump_json(record, exclude_defaults=True).decode()}
 
 
-def _load_durations(lease: Object) -> dict[str, Pace]:
+def _load_paces(lease: Object) -> dict[str, Pace]:
     """Return the stored replacement durations. Empty if they are unreadable: a lost estimate must not fail a run."""
     try:
         return _load(lease, PACE_KEY, dict[str, Pace]) or {}
@@ -251,7 +269,7 @@ def _timestamp_errors(value: Any, raw: Any) -> Iterator[str]:
     """
     if isinstance(value, datetime):
         is_well_formed = value.tzinfo is not None and "T" in str(raw)
-        is_plausible = 2000 <= value.year < 3000
+        is_plausible = value.year in _PLAUSIBLE_YEARS
         if not (is_well_formed and is_plausible):
             yield f"{raw!r:.60} is not a timestamp like 2026-01-31T12:00:00Z"
     elif isinstance(value, Mapping):

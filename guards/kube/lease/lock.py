@@ -30,6 +30,7 @@ from guards.shared.naming import lease_name
 
 LEASE_DURATION = timedelta(seconds=60)
 RENEW_INTERVAL = timedelta(seconds=15)
+_MICRO_TIME_FORMAT = "%Y-%m-%dT%H:%M:%S.%fZ"
 
 
 class LeaseLost(Exception):
@@ -66,6 +67,7 @@ class LeaseLock:
         self._abandoned_version = ""
         """The resourceVersion at which the Lease was last seen with a holder that has ended."""
         self._unchanged_since = datetime.min
+        """When this pod first saw the Lease at `_abandoned_version`."""
 
     @property
     def is_held(self) -> bool:
@@ -112,7 +114,7 @@ class LeaseLock:
 
     def _acquire_existing(self, lease: Object) -> str | None:
         """Resume this run's Lease, or take a free or abandoned one. Return None on success, otherwise the reason."""
-        holder = get_str(lease, "spec", "holderIdentity")
+        holder = _read_holder(lease)
         if holder == str(self.identity):
             self._renewed_at = get_time(lease, "spec", "renewTime")
             self._adopt(lease)
@@ -122,14 +124,17 @@ class LeaseLock:
         if self._has_held_before(self.previous_state):
             return self._mark_lost(f"is no longer held by this run (holder: {holder or 'none'})")
 
-        reason = self._why_no_takeover(lease, holder) if holder else None
-        if not reason:
-            self._adopt(self._cluster.update(LEASE, self._namespace, self._takeover_body(lease)))
-        return reason
+        if holder:
+            reason = self._why_no_takeover(lease, holder)
+            if reason:
+                return reason
+        self._adopt(self._cluster.update(LEASE, self._namespace, self._takeover_body(lease)))
+        return None
 
     def _has_held_before(self, lease_state: LeaseState) -> bool:
         """Return whether the state stored in the Lease has progress, a remediation action or a result from this run."""
-        runs = {lease_state.progress_run, *(remediation.run for remediation in lease_state.acts)}
+        runs = {remediation.run for remediation in lease_state.acts}
+        runs.add(lease_state.progress_run)
         if lease_state.outcome:
             runs.add(lease_state.outcome.run)
         return self.identity.uid in runs
@@ -153,7 +158,7 @@ class LeaseLock:
         if suspended_until:
             # An old renewTime fires the alert for an unattended rollout. A suspended run has no pod to renew the
             # Lease, so renewTime is set ahead to the end of the suspension.
-            body["spec"]["renewTime"] = f"{suspended_until.astimezone(UTC):%Y-%m-%dT%H:%M:%S.%fZ}"
+            body["spec"]["renewTime"] = suspended_until.astimezone(UTC).strftime(_MICRO_TIME_FORMAT)
 
         for key, value in encode_lease_state(lease_state).items():
             _set_annotation(body, key, value)
@@ -171,13 +176,20 @@ class LeaseLock:
 
     def confirm_unchanged(self) -> bool:
         """Reread the Lease and return whether it is unchanged. Raise `LeaseLost` if this run no longer holds it."""
-        before = get_str(self._lease or {}, "metadata", "resourceVersion")
+        old_version = self._known_version()
         self._reread()
-        return bool(before) and get_str(self._lease or {}, "metadata", "resourceVersion") == before
+        return bool(old_version) and self._known_version() == old_version
+
+    def _known_version(self) -> str:
+        """Return the resourceVersion of the Lease as last read or written. Empty if it was never held."""
+        if self._lease is None:
+            return ""
+        return get_str(self._lease, "metadata", "resourceVersion")
 
     def is_ours(self) -> bool:
         """Read the Lease and return whether this run is its holder."""
-        return get_str(self._read() or {}, "spec", "holderIdentity") == str(self.identity)
+        lease = self._read()
+        return lease is not None and _read_holder(lease) == str(self.identity)
 
     def release(self, outcome: LastRun | None = None) -> None:
         """Release the Lease at the end of the run, so that the next run need not wait.
@@ -186,7 +198,7 @@ class LeaseLock:
         result.
         """
         lease = self._read()
-        if lease is None or get_str(lease, "spec", "holderIdentity") != str(self.identity):
+        if lease is None or _read_holder(lease) != str(self.identity):
             return
 
         body = self._renewal_body(lease)
@@ -210,8 +222,8 @@ class LeaseLock:
         lease = self._read()
         if lease is None:
             return LeaseState(), None
-        holder = get_str(lease, "spec", "holderIdentity")
-        has_other_holder = holder and holder != str(self.identity)
+        holder = _read_holder(lease)
+        has_other_holder = bool(holder) and holder != str(self.identity)
         try:
             lease_state = parse_lease_state(lease)
             if not has_other_holder:
@@ -258,7 +270,7 @@ class LeaseLock:
         lease = self._read()
         if lease is None:
             raise LeaseLost(self._mark_lost("was deleted"))
-        holder = get_str(lease, "spec", "holderIdentity")
+        holder = _read_holder(lease)
         if not holder:
             raise LeaseLost(self._mark_lost("was released externally"))
         if holder != str(self.identity):
@@ -297,7 +309,12 @@ class LeaseLock:
         return {**lease, "metadata": dict(lease["metadata"]), "spec": spec}
 
     def _current_timestamp(self) -> str:
-        return self._clock.now().strftime("%Y-%m-%dT%H:%M:%S.%fZ")
+        return self._clock.now().strftime(_MICRO_TIME_FORMAT)
+
+
+def _read_holder(lease: Object) -> str:
+    """Return the identity of the run that holds the Lease. Empty if it is free."""
+    return get_str(lease, "spec", "holderIdentity")
 
 
 def _has_holder_or_state(lease: Object) -> bool:
@@ -305,7 +322,7 @@ def _has_holder_or_state(lease: Object) -> bool:
 
     Every run leaves one of these, so a Lease with neither must have been recreated.
     """
-    return bool(get_str(lease, "spec", "holderIdentity")) or parse_lease_state(lease) != LeaseState()
+    return bool(_read_holder(lease)) or parse_lease_state(lease) != LeaseState()
 
 
 def _is_new_for(lease: Object, run: Holder) -> bool:
@@ -314,8 +331,8 @@ def _is_new_for(lease: Object, run: Holder) -> bool:
 
 
 def _set_annotation(body: Object, key: str, value: str | None) -> None:
-    values = dict(body["metadata"].get("annotations") or {})  # a copy, because the stored Lease shares them
-    values.pop(key, None)
+    annotations = dict(body["metadata"].get("annotations") or {})  # a copy, because the stored Lease shares them
+    annotations.pop(key, None)
     if value is not None:
-        values[key] = value
-    body["metadata"]["annotations"] = values
+        annotations[key] = value
+    body["metadata"]["annotations"] = annotations

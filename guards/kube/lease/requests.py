@@ -20,6 +20,7 @@ from guards.parameters import Parameters
 from guards.shared.naming import lease_name
 
 MAX_ATTEMPTS = 8
+"""How often a write is tried. It can conflict with any other writer, such as the holder renewing the Lease."""
 
 RecordUpdate = Callable[[RequestRecord], RequestRecord]
 
@@ -34,7 +35,7 @@ def update_request_record(cluster: ManagementCluster, parameters: Parameters, ch
     for _ in range(MAX_ATTEMPTS - 1):
         with suppress(Conflict):
             return _change_once(cluster, parameters, change)
-    return _change_once(cluster, parameters, change)
+    return _change_once(cluster, parameters, change)  # the last attempt lets a Conflict propagate
 
 
 def _change_once(cluster: ManagementCluster, parameters: Parameters, change: RecordUpdate) -> RequestRecord:
@@ -46,7 +47,9 @@ def _change_once(cluster: ManagementCluster, parameters: Parameters, change: Rec
         return new_record
 
     annotations = get_dict(lease, "metadata", "annotations") | request_annotation(new_record)
-    body = lease | {"metadata": lease["metadata"] | {"annotations": annotations}}
+    metadata = lease["metadata"] | {"annotations": annotations}
+    body = lease | {"metadata": metadata}
+
     lease_exists = "resourceVersion" in lease["metadata"]
     if lease_exists:
         cluster.update(LEASE, parameters.cluster_namespace, body)

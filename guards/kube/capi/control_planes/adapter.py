@@ -148,6 +148,7 @@ class Assessment:
     expendable: tuple[str, ...] | None = None
     """The names of the Machines that etcd can safely lose. None if the adapter does not determine them."""
     deletions: tuple[Deletion, ...] = ()
+    """For each Machine, how far its deletion has come and whether deleting it is safe, if the adapter knows."""
     ungated: str = ""
     """The reason why the gate cannot hold this control plane's removals. Empty if it can."""
 
@@ -161,11 +162,12 @@ class Adapter(ABC):
     kind: Kind
     """The control-plane kind, with exactly one API version."""
     bootstrap: Kind
+    """The kind of a Machine's bootstrap configuration, such as TalosConfig."""
     bootstrap_template: Kind
     compares_origins: bool
     """Whether the adapter finds outdated machines by comparing their template and bootstrap config with the spec.
 
-    If true, `assess` needs each Member's `origin` and `config`, and the workflow's Role includes read access to the
+    If true, `assess` needs each Machine's `origin` and `config`, and the workflow's Role includes read access to the
     bootstrap kinds.
     """
     strategy_path: Path
@@ -175,6 +177,7 @@ class Adapter(ABC):
     config_path: Path
     """The path of the machines' bootstrap configuration. A change to it replaces them."""
     rollout_after_path: Path = ()
+    """The path of the time before which machines count as outdated. Empty if the provider has no such field."""
     immutable: tuple[Path, ...] = ()
     """Fields whose change the provider's webhook rejects."""
     immutable_bootstrap: bool = False
@@ -218,7 +221,9 @@ class Adapter(ABC):
     @property
     def kinds(self) -> tuple[Kind, ...]:
         """Return the Kubernetes kinds that a run reads for this control-plane provider."""
-        return (self.kind, self.bootstrap) if self.compares_origins else (self.kind,)
+        if self.compares_origins:
+            return (self.kind, self.bootstrap)
+        return (self.kind,)
 
     @property
     def uses_talos(self) -> bool:
@@ -227,7 +232,9 @@ class Adapter(ABC):
     @property
     def granted(self) -> tuple[Kind, ...]:
         """Return the Kubernetes kinds of this provider that the workflow's pods get RBAC permission to read."""
-        return (*self.kinds, self.bootstrap_template) if self.compares_origins else self.kinds
+        if self.compares_origins:
+            return (*self.kinds, self.bootstrap_template)
+        return self.kinds
 
     def explaining_event(self, member: ControlPlaneMachine) -> str:
         """Return the `reason` of the Kubernetes Event that `assess` needs to explain this Machine's state.
@@ -237,7 +244,7 @@ class Adapter(ABC):
         return ""
 
     @abstractmethod
-    def read(self, item: Object) -> ControlPlaneState:
+    def read(self, control_plane: Object) -> ControlPlaneState:
         """Parse a control-plane object. Raises Malformed."""
 
     @abstractmethod

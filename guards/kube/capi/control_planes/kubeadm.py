@@ -35,6 +35,8 @@ _MACHINE_HEALTH = (
     "EtcdPodHealthy",
     _ETCD_MEMBER_HEALTHY,
 )
+_MIN_REMAINING_MACHINES = 2
+"""The quorum of three members, which is the smallest etcd cluster that survives the loss of one."""
 _CONFIG_PATH = ("spec", "kubeadmConfigSpec")
 _EXTERNAL_ETCD_PATH = (*_CONFIG_PATH, "clusterConfiguration", "etcd", "external")
 _ROLLOUT_BEFORE_PATH = {"v1beta2": ("spec", "rollout", "before"), "v1beta1": ("spec", "rolloutBefore")}
@@ -44,28 +46,29 @@ _ROLLOUT_BEFORE_PATH = {"v1beta2": ("spec", "rollout", "before"), "v1beta1": ("s
 class Kubeadm(Adapter):
     """The adapter for KubeadmControlPlane. It reads KCP's UpToDate condition instead of comparing configurations."""
 
-    def read(self, item: Object) -> ControlPlaneState:
-        conditions = conditions_by_type(item, CONDITIONS_PATH[self.version])
-        external_etcd = bool(get_dict(item, *_EXTERNAL_ETCD_PATH))
+    def read(self, control_plane: Object) -> ControlPlaneState:
+        conditions = conditions_by_type(control_plane, CONDITIONS_PATH[self.version])
+        external_etcd = bool(get_dict(control_plane, *_EXTERNAL_ETCD_PATH))
         health_types = (_COMPONENTS_HEALTHY,) if external_etcd else (_ETCD_HEALTHY, _COMPONENTS_HEALTHY)
         health = {name: conditions.get(name, MISSING_CONDITION) for name in health_types}
 
         # Find out whether KCP has seen the current spec. status.observedGeneration cannot show that, because it lags
         # while the gate holds a removal. Use the condition that KCP sets right after the Machines' UpToDate instead.
-        generation = get_int(item, "metadata", "generation")
+        generation = get_int(control_plane, "metadata", "generation")
         is_current = health[_COMPONENTS_HEALTHY].generation == generation
         stale_reason = ""
         if not is_current:
             stale_reason = f"its controller has not compared the machines with generation {generation} yet"
 
-        expiry_days = get_int(item, *_ROLLOUT_BEFORE_PATH[self.version], "certificatesExpiryDays") or 0
+        is_etcd_healthy = external_etcd or health[_ETCD_HEALTHY].status is Ready.TRUE
+        expiry_days = get_int(control_plane, *_ROLLOUT_BEFORE_PATH[self.version], "certificatesExpiryDays") or 0
         return ControlPlaneState(
-            version=require_str(item, *self.version_path),
-            infrastructure=parse_reference(item, *self.infrastructure_path),
-            etcd_healthy=is_current and (external_etcd or health[_ETCD_HEALTHY].status is Ready.TRUE),
+            version=require_str(control_plane, *self.version_path),
+            infrastructure=parse_reference(control_plane, *self.infrastructure_path),
+            etcd_healthy=is_current and is_etcd_healthy,
             health_problems=tuple(_health_problems(health)),
-            blocked_reason=scaling_cause(item, self.version),
-            rollout_after=get_time(item, *self.rollout_after_path),
+            blocked_reason=scaling_cause(control_plane, self.version),
+            rollout_after=get_time(control_plane, *self.rollout_after_path),
             stale_reason=stale_reason,
             rolling_out=conditions.get("RollingOut", MISSING_CONDITION).status is Ready.TRUE,
             external_etcd=external_etcd,
@@ -130,7 +133,7 @@ def _is_expendable(member: ControlPlaneMachine, control_plane: ControlPlane) -> 
     health is ignored, as in KubeadmControlPlane's preflight checks for a deletion.
     """
     peers = [peer for peer in control_plane.members if peer is not member]
-    if len(peers) < 2 or control_plane.state.stale_reason:
+    if len(peers) < _MIN_REMAINING_MACHINES or control_plane.state.stale_reason:
         return False
     if control_plane.state.external_etcd:
         return True
@@ -155,11 +158,18 @@ def _removal_candidates(
     members: list[ControlPlaneMachine], outdated: Mapping[str, tuple[str, ...]]
 ) -> list[ControlPlaneMachine]:
     """Return the group from which KCP picks: the first one, in its order of preference, that is not empty."""
-    old = [member for member in members if outdated[member.name]]
-    marked = [member for member in members if DELETE_MACHINE in member.annotations]
-    marked_and_old = [member for member in marked if outdated[member.name]]
-    unhealthy_and_old = [member for member in old if _is_unhealthy(member)]
-    return marked_and_old or marked or unhealthy_and_old or old or members
+    outdated_members = [member for member in members if outdated[member.name]]
+    marked_for_deletion = [member for member in members if DELETE_MACHINE in member.annotations]
+    groups_by_preference = (
+        [member for member in marked_for_deletion if outdated[member.name]],
+        marked_for_deletion,
+        [member for member in outdated_members if _is_unhealthy(member)],
+        outdated_members,
+    )
+    for group in groups_by_preference:
+        if group:
+            return group
+    return members
 
 
 def _is_unhealthy(member: ControlPlaneMachine) -> bool:
@@ -174,12 +184,17 @@ def _pick_from_fullest_domain(
     If several domains tie, choose the last one listed, which KCP picks most often. KCP picks at random (by Go's map
     order) at each reconcile, so its choice matches this one after a few attempts.
     """
-    if outside := [member for member in eligible if member.failure_domain not in domains]:
-        return outside[0]
+    for member in eligible:
+        if member.failure_domain not in domains:
+            return member  # KCP first removes machines that are in none of the Cluster's domains
 
-    candidates = Counter(member.failure_domain for member in eligible)
-    sizes = Counter(member.failure_domain for member in members)
-    fullest = max(candidates, key=lambda name: (candidates[name], sizes[name], domains.index(name)))
+    eligible_counts = Counter(member.failure_domain for member in eligible)
+    member_counts = Counter(member.failure_domain for member in members)
+
+    def removal_priority(domain: str) -> tuple[int, int, int]:
+        return eligible_counts[domain], member_counts[domain], domains.index(domain)
+
+    fullest = max(eligible_counts, key=removal_priority)
     return next(member for member in eligible if member.failure_domain == fullest)
 
 

@@ -35,52 +35,52 @@ class Talos(Adapter):
     reference_fields: tuple[str, ...] = ("apiVersion", "kind", "name")
     """The fields that the control plane's reference to its infrastructure template must have."""
 
-    def read(self, item: Object) -> ControlPlaneState:
+    def read(self, control_plane: Object) -> ControlPlaneState:
         for field in self.reference_fields:
-            require_str(item, *self.infrastructure_path, field)
+            require_str(control_plane, *self.infrastructure_path, field)
         return ControlPlaneState(
-            version=require_str(item, *self.version_path),
-            infrastructure=parse_reference(item, *self.infrastructure_path),
-            etcd_healthy=_is_etcd_healthy(item),
-            health_problems=tuple(_health_problems(item)),
-            blocked_reason=control_plane_cause(item),
-            config=talos_fingerprints(get_dict(item, *CONFIG_PATH)),
+            version=require_str(control_plane, *self.version_path),
+            infrastructure=parse_reference(control_plane, *self.infrastructure_path),
+            etcd_healthy=_is_etcd_healthy(control_plane),
+            health_problems=tuple(_health_problems(control_plane)),
+            blocked_reason=control_plane_cause(control_plane),
+            config=talos_fingerprints(get_dict(control_plane, *CONFIG_PATH)),
         )
 
     def assess(self, control_plane: ControlPlane) -> Assessment:
         outdated = {member.name: tuple(_why_outdated(member, control_plane.state)) for member in control_plane.members}
-        fields = _mismatched_empty_fields(control_plane)
-        if not fields:
+        empty_fields = _describe_empty_field_mismatches(control_plane)
+        if not empty_fields:
             return Assessment(outdated)
 
         note = (
-            f"TalosControlPlane {control_plane.name}: {fields} is empty on one side and absent on the other (here "
-            "and in the TalosConfigs of its machines): the provider treats this as a change and would replace "
+            f"TalosControlPlane {control_plane.name}: {empty_fields} is empty on one side and absent on the other "
+            "(here and in the TalosConfigs of its machines): the provider treats this as a change and would replace "
             "every machine again and again; leave the field out of the TalosControlPlane"
         )
-        why_unknown = f"the provider always treats an empty {fields} as a change"
+        why_unknown = f"the provider always treats an empty {empty_fields} as a change"
         return Assessment(outdated, notes=(note,), unknown=(why_unknown,))
 
 
-def _is_etcd_healthy(item: Object) -> bool:
+def _is_etcd_healthy(control_plane: Object) -> bool:
     """Return whether etcd's health is reported, and is True under each name that the condition has."""
     statuses = set()
     for name in ("EtcdClusterHealthy", "EtcdClusterHealthyCondition"):
-        health = get_condition(item, ("status", "conditions"), name)
+        health = get_condition(control_plane, ("status", "conditions"), name)
         if health.found:
             statuses.add(health.status)
     return statuses == {Ready.TRUE}
 
 
-def _health_problems(item: Object) -> Iterator[str]:
+def _health_problems(control_plane: Object) -> Iterator[str]:
     """Yield a message if the control plane's EtcdClusterHealthy or ControlPlaneComponentsHealthy condition is False.
 
     Both must recover before the rollout is complete. Unhealthy etcd also makes the provider stop the rollout. The names
     are also tried with the suffix "Condition".
     """
-    for kind in ("EtcdClusterHealthy", "ControlPlaneComponentsHealthy"):
-        for name in (kind, f"{kind}Condition"):
-            health = get_condition(item, ("status", "conditions"), name)
+    for condition_type in ("EtcdClusterHealthy", "ControlPlaneComponentsHealthy"):
+        for name in (condition_type, f"{condition_type}Condition"):
+            health = get_condition(control_plane, ("status", "conditions"), name)
             if health.status is Ready.FALSE:
                 yield f"{name} is False: {printable(health.message or health.reason, MAX_REASON_CHARS)}"
 
@@ -98,16 +98,19 @@ def _why_outdated(member: ControlPlaneMachine, desired: ControlPlaneState) -> It
         yield from talos_differences(member.config, desired.config)
 
 
-def _mismatched_empty_fields(control_plane: ControlPlane) -> str:
+def _describe_empty_field_mismatches(control_plane: ControlPlane) -> str:
     """Return the config fields that are empty in the control plane and absent in a TalosConfig, or vice versa.
 
     For example, one has `configPatches: []` and the other omits the key. The Talos provider treats that as a config
     change, while this tool treats the two as equal.
     """
-    paths: set[str] = set()
     desired = control_plane.state.config
+    if desired is None:
+        return ""
+
+    paths: set[str] = set()
     for member in control_plane.members:
-        if not member.deleting and member.config is not None and desired is not None:
+        if not member.deleting and member.config is not None:
             paths |= find_empty_field_mismatches(member.config, desired)
     return ", ".join(f"controlPlaneConfig.{path}" for path in sorted(paths))
 

@@ -7,7 +7,7 @@ controllers/{scale,preterminate}.go of that provider.
 
 from collections.abc import Iterator
 from dataclasses import dataclass, replace
-from datetime import timedelta
+from datetime import datetime, timedelta
 
 from guards.kube.access import EVENT, Kind
 from guards.kube.capi.conditions import MISSING_CONDITION
@@ -18,8 +18,8 @@ from guards.shared.values import Deletion, DeletionStage
 CLEANUP_HOOK = "pre-terminate.delete.hook.machine.cluster.x-k8s.io/tcp-cleanup"
 _INFRASTRUCTURE_PATH = ("spec", "machineTemplate", "spec", "infrastructureRef")
 _CLEANUP_STARTED_ANNOTATION = "controlplane.cluster.x-k8s.io/etcd-cleanup-observed-at"
-_HOOK_STAGE = "WaitingForPreTerminateHook"
-_DRAIN_STAGES = ("DrainingNode", "WaitingForVolumeDetach")
+_HOOK_REASON = "WaitingForPreTerminateHook"
+_DRAIN_REASONS = ("DrainingNode", "WaitingForVolumeDetach")
 
 _MAX_HOOK_DURATION = timedelta(minutes=3)
 """The time within which the provider should remove its etcd pre-terminate hook from a Machine.
@@ -95,12 +95,15 @@ def _deletion_risks(member: ControlPlaneMachine, control_plane: ControlPlane) ->
 
 
 def _deletion_reason(member: ControlPlaneMachine) -> str:
-    return member.conditions.get("Deleting", MISSING_CONDITION).reason if member.deleting else ""
+    """Return the reason of the Deleting condition, which names the current step. Empty if not deleting."""
+    if not member.deleting:
+        return ""
+    return member.conditions.get("Deleting", MISSING_CONDITION).reason
 
 
 def _is_at_hook(member: ControlPlaneMachine) -> bool:
     """Return whether the Machine's deletion is waiting for the provider's pre-terminate hook."""
-    return _deletion_reason(member) == _HOOK_STAGE and CLEANUP_HOOK in member.annotations
+    return _deletion_reason(member) == _HOOK_REASON and CLEANUP_HOOK in member.annotations
 
 
 def _deletion_stage(member: ControlPlaneMachine, control_plane: ControlPlane) -> tuple[DeletionStage | None, str]:
@@ -109,7 +112,7 @@ def _deletion_stage(member: ControlPlaneMachine, control_plane: ControlPlane) ->
     At the pre-terminate hook there are three stages: the provider is removing the etcd member (`etcd-hook`), is waiting
     in order to protect the quorum (`quorum-hold`), or is not working on this Machine at all (`unserved-hook`).
     """
-    if _deletion_reason(member) in _DRAIN_STAGES:
+    if _deletion_reason(member) in _DRAIN_REASONS:
         return "drain", ""
     if not _is_at_hook(member):
         return None, ""
@@ -122,13 +125,19 @@ def _deletion_stage(member: ControlPlaneMachine, control_plane: ControlPlane) ->
         return "quorum-hold", quorum_event.note
 
     # Without a current Event, only the elapsed time distinguishes a working provider from a stopped one.
-    waited = control_plane.now - (member.hooks_since or member.deleting_since or control_plane.now)
-    expected_duration = _MAX_HOOK_DURATION if member.hooks_since else _MAX_DELETION_DURATION
-    if waited < expected_duration:
+    if not _is_hook_overdue(member, control_plane.now):
         return "etcd-hook", ""
     if events is None:
         return "etcd-hook", "it is overdue; without access to events, a quorum hold looks like a stopped provider"
     return "unserved-hook", "the provider has neither released the hook nor reported a quorum hold"
+
+
+def _is_hook_overdue(member: ControlPlaneMachine, now: datetime) -> bool:
+    if member.hooks_since:
+        return now - member.hooks_since >= _MAX_HOOK_DURATION
+    if member.deleting_since:
+        return now - member.deleting_since >= _MAX_DELETION_DURATION
+    return False
 
 
 def _why_hook_is_delayed(member: ControlPlaneMachine, control_plane: ControlPlane) -> str:
@@ -139,9 +148,13 @@ def _why_hook_is_delayed(member: ControlPlaneMachine, control_plane: ControlPlan
     """
     if control_plane.paused_object:
         return f"{control_plane.paused_object} is paused"
-    deleting = sorted((peer for peer in control_plane.members if peer.deleting), key=_deletion_order)
-    first = next((peer for peer in deleting if CLEANUP_HOOK not in peer.annotations), deleting[0])
-    return "" if first is member else f"the provider waits until {first.name} is gone"
+    deleting = [peer for peer in control_plane.members if peer.deleting]
+    deleting.sort(key=_deletion_order)
+    unhooked = [peer for peer in deleting if CLEANUP_HOOK not in peer.annotations]
+    next_to_leave = unhooked[0] if unhooked else deleting[0]
+    if next_to_leave is member:
+        return ""
+    return f"the provider waits until {next_to_leave.name} is gone"
 
 
 def _deletion_order(member: ControlPlaneMachine) -> tuple[object, str]:
