@@ -2,6 +2,7 @@
 
 A Sidero Server can add patches, an Environment selects the Talos that boots first, and the release of the bootstrap
 provider determines what is generated. If the caller may not read these objects, the result is None or empty.
+`Unauthenticated`, a subclass of `Forbidden`, is still raised: it means invalid credentials, not a missing permission.
 """
 
 from collections.abc import Iterator, Mapping
@@ -42,53 +43,68 @@ def read_candidate_servers(
 
 def _candidate_servers(context: ProbeContext, pool: Pool, template: ConfigObject) -> Iterator[ConfigObject]:
     """Yield the Server that the template names, or else the usable Servers of its ServerClass."""
-
-    def list_all(group: str, kind: str) -> Mapping[str, Object]:
-        return context.list_by_name(context.cluster.discovered(group, kind), CLUSTER_WIDE)
-
-    servers = list_all(SIDERO_GROUP, "Server")
-    if pinned_server := template.spec.text("serverRef", "name"):
-        names = [pinned_server]
+    servers = _list_sidero_objects(context, "Server")
+    pinned_name = template.spec.text("serverRef", "name")
+    if pinned_name:
+        names = [pinned_name]
     else:
-        server_class = list_all(SIDERO_GROUP, "ServerClass").get(template.spec.text("serverClassRef", "name"), {})
-        server_by_machine = context.read_once(_servers_by_machine)
-        used_by_the_pool = {server_by_machine.get(machine.name) for machine in context.snapshot.machines_in(pool)}
-        names = [name for name in get_str_list(server_class, "status", "serversInUse") if name in used_by_the_pool]
-        names += get_str_list(server_class, "status", "serversAvailable")
+        class_name = template.spec.text("serverClassRef", "name")
+        names = _server_names_in_class(context, pool, class_name)
 
     for name in names:
         if name not in servers:
             continue
-        item = servers[name]
-        if pinned_server or _can_be_allocated(item):
-            spec = {key: value for key, value in get_dict(item, "spec").items() if key in SERVER_KEYS}
-            yield ConfigObject("Server", name, to_node(spec, NO_LOCATION))
+        server = servers[name]
+        if pinned_name or _can_be_allocated(server):
+            spec = get_dict(server, "spec")
+            relevant_spec = {key: value for key, value in spec.items() if key in SERVER_KEYS}
+            yield ConfigObject("Server", name, to_node(relevant_spec, NO_LOCATION))
+
+
+def _server_names_in_class(context: ProbeContext, pool: Pool, class_name: str) -> list[str]:
+    """Return the Servers of a ServerClass that the pool uses now, followed by the free ones."""
+    server_class = _list_sidero_objects(context, "ServerClass").get(class_name, {})
+    server_by_machine = context.read_once(_servers_by_machine)
+    machines = context.snapshot.machines_in(pool)
+    pool_servers = {server_by_machine.get(machine.name) for machine in machines}
+
+    used_names = get_str_list(server_class, "status", "serversInUse")
+    free_names = get_str_list(server_class, "status", "serversAvailable")
+    own_names = [name for name in used_names if name in pool_servers]
+    return [*own_names, *free_names]
+
+
+def _list_sidero_objects(context: ProbeContext, kind: str) -> Mapping[str, Object]:
+    return context.list_by_name(context.cluster.discovered(SIDERO_GROUP, kind), CLUSTER_WIDE)
 
 
 def _can_be_allocated(server: Object) -> bool:
-    return get_bool(server, "spec", "accepted") and not get_bool(server, "spec", "cordoned") and not is_deleting(server)
+    if not get_bool(server, "spec", "accepted"):
+        return False
+    return not get_bool(server, "spec", "cordoned") and not is_deleting(server)
 
 
 def _servers_by_machine(context: ProbeContext) -> dict[str, str]:
-    metal_machines = context.list_by_name(context.cluster.discovered(INFRA_GROUP, "MetalMachine"), context.namespace)
-    return {
-        owner_machine_name(item, context.namespace): get_str(item, "spec", "serverRef", "name")
-        for item in metal_machines.values()
-    }
+    kind = context.cluster.discovered(INFRA_GROUP, "MetalMachine")
+    server_names = {}
+    for metal_machine in context.list_by_name(kind, context.namespace).values():
+        machine_name = owner_machine_name(metal_machine, context.namespace)
+        server_names[machine_name] = get_str(metal_machine, "spec", "serverRef", "name")
+    return server_names
 
 
 def read_environments(context: ProbeContext) -> dict[str, ConfigObject]:
     """Return the Environments without their kernel arguments, which can hold a token."""
     try:
-        by_name = context.list_by_name(context.cluster.discovered(SIDERO_GROUP, "Environment"), CLUSTER_WIDE)
+        by_name = _list_sidero_objects(context, "Environment")
     except Unauthenticated:
         raise
     except (Forbidden, NotServed):
         return {}
 
     environments = {}
-    for name, item in by_name.items():
-        spec = {"initrd": {"url": get_str(item, "spec", "initrd", "url")}}
+    for name, environment in by_name.items():
+        spec = {"initrd": {"url": get_str(environment, "spec", "initrd", "url")}}
         environments[name] = ConfigObject("Environment", name, to_node(spec, NO_LOCATION))
     return environments
 
@@ -105,8 +121,11 @@ def read_provider_talos(context: ProbeContext) -> MinorVersion | None:
     containers = []
     for deployment in deployments:
         containers += get_list(deployment, "spec", "template", "spec", "containers")
-    versions = {talos_of_provider_image(get_str(container, "image")) for container in containers} - {None}
-    return versions.pop() if len(versions) == 1 else None
+    versions = {talos_of_provider_image(get_str(container, "image")) for container in containers}
+    versions.discard(None)
+    if len(versions) != 1:
+        return None  # no image is recognized, or the images disagree
+    return versions.pop()
 
 
 def _read_provider_deployments(context: ProbeContext) -> list[Object]:

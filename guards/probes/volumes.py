@@ -22,7 +22,7 @@ from guards.kube.ports import Object
 from guards.probes.circumstances import deletes_nodes_at_once, read_circumstances
 from guards.probes.context import ProbeContext
 from guards.probes.workload_reads import connect_hint, failed_read_remedies, read_workload_cluster
-from guards.shared.naming import CLUSTER_LABEL
+from guards.shared.naming import CLUSTER_LABEL, SKIP_DRAIN
 from guards.shared.preconditions import is_waived
 from guards.shared.remedies import in_workload_cluster, safe_remedy
 from guards.shared.rules import RuleId
@@ -35,25 +35,33 @@ from guards.storage.unguarded import advice
 from guards.storage.unguarded.decision import UNGUARDED_RULE, Question, UnguardedVolumes, VolumePolicy, holds_rollout
 from guards.storage.unguarded.reading import read_unguarded
 
-_SKIP_DRAIN_ANNOTATION = "machine.cluster.x-k8s.io/exclude-node-draining"
+_MAX_CAUSE_LENGTH = 400
 
 
 def local_volumes(context: ProbeContext, pool: Pool) -> Iterator[Outcome]:
     """Yield an outcome for each question about the cluster's volumes, and each node-local volume left in the pool."""
     policy = VolumePolicy.from_parameters(context.parameters)
-    result = context.read_once(_read_unguarded)
-    if isinstance(result, str):
-        # A waiver of `local-volume` would hide the failed read. If other volumes must be checked too, report the
-        # failure under their rule instead.
-        was_held = context.process_cache.get(_was_held_key(pool))
-        checks_other_volumes = policy.all_volumes or was_held
-        needs_other_rule = checks_other_volumes and is_waived(policy.waivers, "local-volume", pool.name)
-        yield _failed_read_outcome(context, pool, UNGUARDED_RULE if needs_other_rule else "local-volume", result)
+    volumes = context.read_once(_read_unguarded)
+    if isinstance(volumes, str):
+        rule = _rule_for_failed_read(context, pool, policy)
+        yield _failed_read_outcome(context, pool, rule, cause=volumes)
         return
 
     yield from _question_outcomes(context, pool, policy)
     yield from _hold_outcomes(context, pool, context.read_once(_local_volume_holds))
-    yield from _warn_of_stranded_claims(context, pool, result)
+    yield from _warn_of_stranded_claims(context, pool, volumes)
+
+
+def _rule_for_failed_read(context: ProbeContext, pool: Pool, policy: VolumePolicy) -> RuleId:
+    """Return the rule under which to report that the volumes cannot be read.
+
+    A waiver of `local-volume` would hide the failure. If other volumes must be checked too, their rule is used instead.
+    """
+    was_held = context.process_cache.get(_was_held_key(pool))
+    checks_other_volumes = policy.all_volumes or was_held
+    if checks_other_volumes and is_waived(policy.waivers, "local-volume", pool.name):
+        return UNGUARDED_RULE
+    return "local-volume"
 
 
 def _was_held_key(pool: Pool) -> tuple[str, str]:
@@ -64,11 +72,12 @@ def _was_held_key(pool: Pool) -> tuple[str, str]:
 def _question_outcomes(context: ProbeContext, pool: Pool, policy: VolumePolicy) -> Iterator[Outcome]:
     """Yield a failure for each question that holds the rollout, and a warning for each of the others."""
     # A question that would hold a later pool holds this pool too, so that the run waits before its first machine.
-    pools = [pool_key_of(other) for other in (pool, *context.read_once(_rolling_pools))]
+    pool_keys = [pool_key_of(pool)]
+    pool_keys += [pool_key_of(other) for other in context.read_once(_rolling_pools)]
 
     context.process_cache[_was_held_key(pool)] = False
     for question in context.read_once(_relevant_questions):
-        is_held = holds_rollout(question, policy, pools)
+        is_held = holds_rollout(question, policy, pool_keys)
         if is_held and not is_waived(policy.waivers, UNGUARDED_RULE, question.name):
             context.process_cache[_was_held_key(pool)] = True
 
@@ -89,10 +98,11 @@ def _warn_of_stranded_claims(context: ProbeContext, pool: Pool, volumes: Unguard
 
     `preconditions.workloads` would notice such a claim only if a pod uses it during the rollout.
     """
-    machine_by_node = {machine.node: machine.name for machine in exclude_deleting(context.snapshot.machines_in(pool))}
-    for bound in volumes.disposable:
-        claim = bound.volume.claim
-        for node in sorted(bound.nodes & machine_by_node.keys()):
+    machines = exclude_deleting(context.snapshot.machines_in(pool))
+    machine_by_node = {machine.node: machine.name for machine in machines}
+    for bound_volume in volumes.disposable:
+        claim = bound_volume.volume.claim
+        for node in sorted(bound_volume.nodes & machine_by_node.keys()):
             text = f"claim {claim} stays bound to its disposable volume on Node {node}"
             text += ", so delete the claim if its pod does not start after the replacement"
             machine = machine_by_node[node]
@@ -109,26 +119,26 @@ def _warn_of_stranded_claims(context: ProbeContext, pool: Pool, volumes: Unguard
 
 def last_copies(context: ProbeContext, pool: Pool) -> Iterator[Outcome]:
     """Yield an outcome for each last copy, or obstacle, that a `storage` entry finds on the pool's machines."""
-    copies = context.read_once(read_storage_reports)
-    if isinstance(copies, str):
-        yield _failed_read_outcome(context, pool, "last-copy", copies)
+    reports = context.read_once(read_storage_reports)
+    if isinstance(reports, str):
+        yield _failed_read_outcome(context, pool, "last-copy", reports)
         return
 
     yield from _hold_outcomes(context, pool, context.read_once(_last_copies_by_node))
-    for system in copies:
-        for name, text in system.unchecked:
+    for report in reports:
+        for name, text in report.unchecked:
             fix = safe_remedy("to have it checked, connect the cluster again", connect_hint(context))
             yield Outcome(
                 rule="storage-setup", status=Status.SKIPPED, pool=pool.reference, name=name, text=text, remedies=(fix,)
             )
     if _is_first_rolling_pool(context, pool):
-        yield from _setup_warnings(context, pool, copies)
+        yield from _setup_warnings(context, pool, reports)
 
 
-def _setup_warnings(context: ProbeContext, pool: Pool, copies: list[StorageReport]) -> Iterator[Outcome]:
+def _setup_warnings(context: ProbeContext, pool: Pool, reports: list[StorageReport]) -> Iterator[Outcome]:
     warning = partial(Outcome, "storage-setup", Status.SKIPPED, pool.reference, is_warning=True)
-    for system in copies:
-        for name, text in system.warnings:
+    for report in reports:
+        for name, text in report.warnings:
             yield warning(name, text)
     for contradiction in context.read_once(_nodes_by_contradiction):
         if not contradiction.holds_machine:
@@ -137,19 +147,20 @@ def _setup_warnings(context: ProbeContext, pool: Pool, copies: list[StorageRepor
 
 def _nodes_by_contradiction(context: ProbeContext) -> Mapping[Contradiction, set[str]]:
     """Return each mismatch between a `storage` entry and how machines are removed, with the Nodes that it affects."""
-    copies = context.read_once(read_storage_reports)
-    assert not isinstance(copies, str)
+    reports = _cached_reports(context)
+    entries = parse_storage(context.parameters.storage)
 
-    nodes_of: dict[Contradiction, set[str]] = {}
-    for entry, system in zip(parse_storage(context.parameters.storage), copies, strict=True):
+    affected_nodes: dict[Contradiction, set[str]] = {}
+    for entry, report in zip(entries, reports, strict=True):
         for pool in context.snapshot.pools:
             for machine in exclude_deleting(context.snapshot.machines_in(pool)):
-                if machine.node not in system.data_nodes:
+                if machine.node not in report.data_nodes:
                     continue
-                removal = read_circumstances(context, pool, machine, _machine_object(context, machine) or {})
-                for contradiction in find_contradictions(entry, removal):
-                    nodes_of.setdefault(contradiction, set()).add(machine.node)
-    return nodes_of
+                machine_object = _machine_object(context, machine) or {}
+                circumstances = read_circumstances(context, pool, machine, machine_object)
+                for contradiction in find_contradictions(entry, circumstances):
+                    affected_nodes.setdefault(contradiction, set()).add(machine.node)
+    return affected_nodes
 
 
 def read_storage_reports(context: ProbeContext) -> list[StorageReport] | str:
@@ -162,18 +173,26 @@ def read_storage_reports(context: ProbeContext) -> list[StorageReport] | str:
     )
 
 
+def _cached_reports(context: ProbeContext) -> list[StorageReport]:
+    reports = context.read_once(read_storage_reports)
+    assert not isinstance(reports, str)  # `last_copies` returns early after a failed read
+    return reports
+
+
 def drains_without_limit(context: ProbeContext, machine: Machine) -> bool:
     """Return whether Cluster API drains this machine with no timeout, so that a blocked drain would never end."""
-    item = _machine_object(context, machine)
-    if item is None:
+    machine_object = _machine_object(context, machine)
+    if machine_object is None:
         return False
     version = context.cluster.served_version(MACHINE)
-    return get_annotation(item, _SKIP_DRAIN_ANNOTATION) is None and read_drain_timeout(item, version, ("spec",)) is None
+    if get_annotation(machine_object, SKIP_DRAIN) is not None:
+        return False
+    return read_drain_timeout(machine_object, version, ("spec",)) is None
 
 
 def _machine_object(context: ProbeContext, machine: Machine) -> Object | None:
-    listed = context.list_by_name(MACHINE, context.namespace, f"{CLUSTER_LABEL}={context.snapshot.cluster.name}")
-    return listed.get(machine.name)
+    selector = f"{CLUSTER_LABEL}={context.snapshot.cluster.name}"
+    return context.list_by_name(MACHINE, context.namespace, selector).get(machine.name)
 
 
 def _hold_applies(context: ProbeContext, pool: Pool, machine: Machine, hold: NodeHold) -> bool:
@@ -183,7 +202,8 @@ def _hold_applies(context: ProbeContext, pool: Pool, machine: Machine, hold: Nod
     if hold.only_if_node_goes_at_once:
         return deletes_nodes_at_once(pool)
     if hold.unless_annotated:
-        return get_annotation(_machine_object(context, machine) or {}, hold.unless_annotated) is None
+        machine_object = _machine_object(context, machine) or {}
+        return get_annotation(machine_object, hold.unless_annotated) is None
     return True
 
 
@@ -200,12 +220,18 @@ def _rolling_pools(context: ProbeContext) -> list[Pool]:
 
 def _read_unguarded(context: ProbeContext) -> UnguardedVolumes | str:
     """Return the volumes that nothing accounts for, or why they cannot be read."""
-    copies = context.read_once(read_storage_reports)
-    if isinstance(copies, str):
-        return copies
-    covered = frozenset[str]().union(*(system.covered for system in copies))
+    reports = context.read_once(read_storage_reports)
+    if isinstance(reports, str):
+        return reports
+    covered = frozenset(volume for report in reports for volume in report.covered)
     policy = VolumePolicy.from_parameters(context.parameters)
     return read_workload_cluster(context, KUBECONFIGS_SECRET, lambda client: read_unguarded(client, policy, covered))
+
+
+def _cached_volumes(context: ProbeContext) -> UnguardedVolumes:
+    volumes = context.read_once(_read_unguarded)
+    assert not isinstance(volumes, str)  # `local_volumes` returns early after a failed read
+    return volumes
 
 
 def _relevant_questions(context: ProbeContext) -> list[Question]:
@@ -213,45 +239,44 @@ def _relevant_questions(context: ProbeContext) -> list[Question]:
 
     Node-local volumes on machines that stay are left out, or the user would have to give them up to continue.
     """
-    result = context.read_once(_read_unguarded)
-    assert not isinstance(result, str)
+    all_questions = _cached_volumes(context).questions
     if context.every_pool:
-        return list(result.questions)
+        return list(all_questions)
 
     outdated_nodes: set[str | None] = set()
     for pool in context.read_once(_rolling_pools):
         machines = exclude_deleting(context.snapshot.machines_in(pool))
         outdated_nodes.update(machine.node for machine in machines if machine.outdated)
 
-    questions = []
-    for question in result.questions:
-        if not question.is_node_local or any(bound.nodes & outdated_nodes for bound in question.volumes):
-            questions.append(question)
-    return questions
+    def is_relevant(question: Question) -> bool:
+        if not question.is_node_local:
+            return True
+        return any(bound_volume.nodes & outdated_nodes for bound_volume in question.volumes)
+
+    return [question for question in all_questions if is_relevant(question)]
 
 
 def _local_volume_holds(context: ProbeContext) -> Mapping[str | None, list[NodeHold]]:
     """Return the node-local volumes for which no question holds the run. For all that is known, each is a last copy."""
     policy = VolumePolicy.from_parameters(context.parameters)
-    result = context.read_once(_read_unguarded)
-    assert not isinstance(result, str)
+    volumes = _cached_volumes(context)
+    questions = context.read_once(_relevant_questions)
 
     node_holds = []
-    for bound in result.local_volumes_outside(context.read_once(_relevant_questions), policy):
-        for node in sorted(bound.nodes):
-            text = advice.describe_local_volume(bound, node)
-            fixes = advice.local_volume_remedies(bound, policy)
-            node_holds.append(NodeHold(node, bound.volume.claim, text, remedies=fixes, rule="local-volume"))
+    for bound_volume in volumes.local_volumes_outside(questions, policy):
+        for node in sorted(bound_volume.nodes):
+            text = advice.describe_local_volume(bound_volume, node)
+            fixes = advice.local_volume_remedies(bound_volume, policy)
+            node_holds.append(NodeHold(node, bound_volume.volume.claim, text, remedies=fixes, rule="local-volume"))
     return _group_by_node(node_holds)
 
 
 def _last_copies_by_node(context: ProbeContext) -> Mapping[str | None, list[NodeHold]]:
     """Return all holds of the storage systems, by the name of the Node that they hold."""
-    copies = context.read_once(read_storage_reports)
-    assert not isinstance(copies, str)
+    reports = _cached_reports(context)
 
     node_holds = []
-    # These come first, because a wrong `disks` leads to wrong advice in the others.
+    # Contradictions come first: if an entry's `disks` setting is wrong, so is the advice of the other holds.
     for contradiction, nodes in context.read_once(_nodes_by_contradiction).items():
         if not contradiction.holds_machine:
             continue
@@ -259,8 +284,8 @@ def _last_copies_by_node(context: ProbeContext) -> Mapping[str | None, list[Node
             text = f"Node {node} has data, and {contradiction.text}"
             hold = NodeHold(node, contradiction.name, text, remedies=contradiction.remedies, rule="storage-setup")
             node_holds.append(hold)
-    for system in copies:
-        node_holds += system.last
+    for report in reports:
+        node_holds += report.last
     return _group_by_node(node_holds)
 
 
@@ -272,7 +297,7 @@ def _group_by_node(node_holds: Iterable[NodeHold]) -> Mapping[str | None, list[N
 
 
 def _failed_read_outcome(context: ProbeContext, pool: Pool, rule: RuleId, cause: str) -> Outcome:
-    text = f"the volumes cannot be read: {printable(cause, 400)}"
+    text = f"the volumes cannot be read: {printable(cause, _MAX_CAUSE_LENGTH)}"
     fixes = failed_read_remedies(context, cause)
     return Outcome(rule=rule, status=Status.UNKNOWN, pool=pool.reference, name=pool.name, text=text, remedies=fixes)
 
@@ -285,7 +310,9 @@ def _hold_outcomes(
         for hold in by_node.get(machine.node, ()):
             if not _hold_applies(context, pool, machine, hold):
                 continue
-            remedies = tuple(in_workload_cluster(remedy) if remedy.commands else remedy for remedy in hold.remedies)
+            remedies = []
+            for remedy in hold.remedies:
+                remedies.append(in_workload_cluster(remedy) if remedy.commands else remedy)
             yield Outcome(
                 rule=hold.rule,
                 status=Status.FAILED,
@@ -293,5 +320,5 @@ def _hold_outcomes(
                 name=hold.name,
                 text=hold.text,
                 machine=machine.name,
-                remedies=remedies,
+                remedies=tuple(remedies),
             )

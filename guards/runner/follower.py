@@ -29,6 +29,7 @@ from guards.shared.text import printable
 REPORT_TEMPLATE = "report"
 POLL_SECONDS = 5.0
 """Seconds between polls; a watch event ends the pause early."""
+_MAX_REASON_LENGTH = 2_000
 _FINAL_PHASES = ("Succeeded", "Failed", "Error")
 
 
@@ -113,7 +114,7 @@ class Follower:
         suspension = suspensions.find_active_suspension(workflow)
         if suspension and suspension != self._last_suspension:
             self._last_suspension = suspension
-            notify(f"{self.name} is suspended: {printable(suspension.reason, 2_000)}")
+            notify(f"{self.name} is suspended: {printable(suspension.reason, _MAX_REASON_LENGTH)}")
 
         if is_suspended(workflow) and not self._was_suspended:
             notify(f"{self.name} is suspended in Argo. Next: capi-rollout explain")
@@ -127,7 +128,8 @@ class Follower:
     def _note_outage(self, error: Unreachable) -> Result | None:
         """Return None to keep retrying, or a result once the API has been unreachable for too long."""
         now = self.clock.now()
-        self._unreachable_since = self._unreachable_since or now
+        if self._unreachable_since is None:
+            self._unreachable_since = now
         if now - self._unreachable_since < MANAGEMENT_OUTAGE_LIMIT:
             return None
         message = f"unreachable for {format_duration(MANAGEMENT_OUTAGE_LIMIT)}: {error}; the run continues"
@@ -151,8 +153,8 @@ def _reported_result(workflow: Object) -> Result | None:
         return None
     # A run that ended while it waited for a slot may have no report: `stop` sets a deadline, and Argo does not wait for
     # the report after it.
-    if ended := find_queue_failure(workflow):
-        return ended
+    if queue_failure := find_queue_failure(workflow):
+        return queue_failure
 
     attempts = report_nodes(workflow)
     if not attempts:
@@ -164,8 +166,10 @@ def _reported_result(workflow: Object) -> Result | None:
         warning = f"Argo could not store the report: {get_str(report, 'message')}"
         return Result(Exit.DONE, f"{_success_message(workflow)}; {warning}")
     if get_str(report, "phase") != "Succeeded":
-        message = get_str(report, "message")
-        return parse_failure_message(message, report) or unknown_outcome(f"its report step ended with {message!r}")
+        report_message = get_str(report, "message")
+        if failure := parse_failure_message(report_message, report):
+            return failure
+        return unknown_outcome(f"its report step ended with {report_message!r}")
 
     if phase != "Succeeded" and not _was_stopped_late(workflow):
         return unknown_outcome(f"its report step succeeded, but the Workflow ended as {phase} ({message})")
@@ -188,7 +192,9 @@ def unknown_outcome(reason: str) -> Result:
 def _success_message(workflow: Object) -> str:
     """Return the status message of a run that has succeeded. Like the exit handler's, it covers every scope."""
     result = result_from_finished_steps(read_steps(workflow))
-    return result.sentence if result and result.sentence else "the rollout is done"
+    if result and result.sentence:
+        return result.sentence
+    return "the rollout is done"
 
 
 def report_nodes(workflow: Object) -> list[dict[str, Any]]:

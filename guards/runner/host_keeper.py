@@ -51,6 +51,7 @@ SERVER_POLL_INTERVAL = timedelta(seconds=10)
 """How often the Servers are read while a host is on its way back. A run may list them, but not watch them."""
 RISK_CHANGE_POLL_DELAY = timedelta(seconds=1)
 """The delay until the next poll after a host's storage risks have changed, so that the operator is told promptly."""
+_MAX_OBSTACLE_LENGTH = 400
 
 
 @dataclass
@@ -91,7 +92,9 @@ class HostKeeper:
 
         hosts_with_storage = [host for host in vacated_hosts(poll) if needs_storage_read(poll, host)]
         has_work = bool(hosts_with_storage or reboots.hosts_to_contact(poll))
-        next_poll_in = SERVER_POLL_INTERVAL if has_work or is_any_host_awaited(poll) else verdict.poll_within
+        next_poll_in = verdict.poll_within
+        if has_work or is_any_host_awaited(poll):
+            next_poll_in = SERVER_POLL_INTERVAL
 
         if has_work and _is_due(self._reboots_tried_at, poll):
             for host in hosts_with_storage:
@@ -114,20 +117,22 @@ class HostKeeper:
             answer = reboots.find_old_installation(host, identities[host.server])
             if isinstance(answer, str):  # the reason why the old installation was not found
                 # After a reboot request, getting no answer is expected: the host is booting Sidero's agent.
-                return with_host(poll, replace(host, obstacle="" if host.reboots else answer))
+                obstacle = "" if host.reboots else answer
+                return with_host(poll, replace(host, obstacle=obstacle))
             if reboots.has_booted_again(host, answer):
                 returned = replace(host, stage=HostStage.RETURNED, since=poll.snapshot.server_time, obstacle="")
                 return with_host(poll, returned)
 
-            _withhold_if(reboots.why_reboots_exhausted(host) or reboots.why_manual_reboot(poll, host))
-            _withhold_if(_why_data_needs_it(poll, host))
+            _withhold_if(reboots.why_reboots_exhausted(host))
+            _withhold_if(reboots.why_manual_reboot(poll, host))
+            _withhold_if(_why_wipe_risks_data(poll, host))
             return self._reboot(poll, host, talos, answer)
         except (Withheld, TalosError, KubeError, LeaseLost) as error:
             return self._note_obstacle(poll, host, str(error))
 
     def _note_obstacle(self, poll: Poll, host: FreedHost, reason: str) -> Poll:
         """Log why the host is not rebooted, and return the poll with that reason recorded."""
-        obstacle = printable(reason, 400)
+        obstacle = printable(reason, _MAX_OBSTACLE_LENGTH)
         self._log_once(poll, f"{host} is not rebooted: {obstacle}")
         if host.stage is HostStage.RELEASED and data_risks(poll, host):
             # The operator is already notified of the risks. A stored obstacle would notify again when they end.
@@ -140,7 +145,8 @@ class HostKeeper:
         from guards.probes.freed_data import find_storage_risks
 
         assert self.prober is not None, "a run follows hosts only with preconditions.hosts"
-        return replace(host, storage_risks=find_storage_risks(self.prober.new_context(poll.snapshot), poll, host))
+        context = self.prober.new_context(poll.snapshot)
+        return replace(host, storage_risks=find_storage_risks(context, poll, host))
 
     def _log_once(self, poll: Poll, text: str) -> None:
         if text not in self._logged_lines:
@@ -154,25 +160,28 @@ class HostKeeper:
         _withhold_if(why_credential_unusable(talos.credential(), self.clock.now(), poll.parameters))
         return talos
 
-    def _reboot(self, poll: Poll, host: FreedHost, talos: TalosHosts, answer: Installation) -> Poll:
+    def _reboot(self, poll: Poll, host: FreedHost, talos: TalosHosts, installation: Installation) -> Poll:
         """Check, record and send one reboot, in the order that the module's docstring explains."""
         if host.scope is Scope.CONTROL_PLANE:
-            _withhold_if(reboots.why_etcd_needs_host(talos.ask(reboots.etcd_peers(poll, host))))
+            peer_answers = talos.ask(reboots.etcd_peers(poll, host))
+            _withhold_if(reboots.why_etcd_needs_host(peer_answers))
 
-        with closing(talos.connect_to(answer)) as channel:
+        with closing(talos.connect_to(installation)) as channel:
             began_at = self.clock.now()
             _withhold_if(reboots.why_host_must_stay_up(poll, host, boot_service_nodes(self.cluster)))
             self._require_authority(poll)
             self._require_released(host)
-            recorded_host = self._record_request(poll, host, answer)
+            recorded_host = self._record_request(poll, host, installation)
 
             # Everything is read again, because connecting and the Lease's write may have taken long.
             storage_read_at = self.clock.now()
             host = self._with_storage_risks(poll, host)
             # Exclude the storage read from `MAX_SNAPSHOT_AGE`. It can be slow, and has a time limit of its own.
             began_at += self.clock.now() - storage_read_at
-            if obstacle := _why_data_needs_it(replace(poll, snapshot=self.read_snapshot()), host):
-                return self._note_obstacle(poll, host, obstacle)  # this also takes back the record
+            fresh_poll = replace(poll, snapshot=self.read_snapshot())
+            if obstacle := _why_wipe_risks_data(fresh_poll, host):
+                # Unlike `recorded_host`, `host` has no record of the request, so this takes the record back.
+                return self._note_obstacle(poll, host, obstacle)
             self._require_authority(poll)
 
             host = recorded_host
@@ -184,7 +193,7 @@ class HostKeeper:
             except OutcomeUnknown:
                 result = f"{host} may be rebooting: it did not answer the request"
             except (Withheld, TalosError, KubeError) as error:
-                host = replace(host, obstacle=printable(str(error), 400))
+                host = replace(host, obstacle=printable(str(error), _MAX_OBSTACLE_LENGTH))
                 result = f"{host} is not rebooted: {host.obstacle}"
             else:
                 result = f"rebooted {host}, which {host.machine} has left, so that Sidero wipes it"
@@ -196,30 +205,40 @@ class HostKeeper:
         parameters = poll.parameters
         _withhold_if(self.session.why_not_held)
         OwnWorkflow(self.cluster, self.session).require_running()
-        cluster = self.cluster.get(CLUSTER, parameters.cluster_namespace, parameters.cluster_name)
-        _withhold_if(reboots.why_cluster_stopped(parse_cluster(cluster, self.cluster.served_version(CLUSTER))))
+        cluster_object = self.cluster.get(CLUSTER, parameters.cluster_namespace, parameters.cluster_name)
+        cluster = parse_cluster(cluster_object, self.cluster.served_version(CLUSTER))
+        _withhold_if(reboots.why_cluster_stopped(cluster))
 
     def _require_released(self, host: FreedHost) -> None:
-        _withhold_if(reboots.why_not_released(read_servers(self.cluster, [host.server]).get(host.server)))
+        servers = read_servers(self.cluster, [host.server])
+        _withhold_if(reboots.why_not_released(servers.get(host.server)))
 
-    def _record_request(self, poll: Poll, host: FreedHost, answer: Installation) -> FreedHost:
-        """Record the request before it is sent. The write is a compare-and-swap, so it also proves the Lease."""
+    def _record_request(self, poll: Poll, host: FreedHost, installation: Installation) -> FreedHost:
+        """Record the request before it is sent. The write is a compare-and-swap, so it fails without the Lease."""
         now = poll.snapshot.server_time
+        if host.reboots:
+            first_request_at = host.since
+            obstacle = "it has not acted on an earlier reboot request"
+        else:
+            first_request_at = now
+            obstacle = ""
+
         recorded_host = replace(
             host,
             stage=HostStage.REBOOTED,
-            since=host.since if host.reboots else now,
+            since=first_request_at,
             reboots=host.reboots + 1,
             rebooted_at=now,
-            boot_time=answer.boot_time,
-            obstacle="it has not acted on an earlier reboot request" if host.reboots else "",
+            boot_time=installation.boot_time,
+            obstacle=obstacle,
         )
-        if not self.session.store(self.session.build_lease_state(with_host(poll, recorded_host))):
+        lease_state = self.session.build_lease_state(with_host(poll, recorded_host))
+        if not self.session.store(lease_state):
             raise Withheld("the request could not be recorded in the Lease")
         return recorded_host
 
 
-def _why_data_needs_it(poll: Poll, host: FreedHost) -> str:
+def _why_wipe_risks_data(poll: Poll, host: FreedHost) -> str:
     """Return why wiping the host now could lose data, or "" if it is safe."""
     risks = data_risks(poll, host)
     return risks[0].text if risks else why_peers_may_be_dead(poll, host)
@@ -234,11 +253,13 @@ def _has_hosts_to_follow(poll: Poll) -> bool:
 
 
 def _has_identified_host(poll: Poll) -> bool:
-    return any(host.installation and host.stage is HostStage.IN_USE for host in poll.run_state.freed_hosts.values())
+    """Return whether the run knows the Talos installation of a host that is still in use."""
+    hosts = poll.run_state.freed_hosts.values()
+    return any(host.installation and host.stage is HostStage.IN_USE for host in hosts)
 
 
-def _is_due(last: datetime | None, poll: Poll) -> bool:
-    return last is None or poll.now - last >= SERVER_POLL_INTERVAL
+def _is_due(last_attempt_at: datetime | None, poll: Poll) -> bool:
+    return last_attempt_at is None or poll.now - last_attempt_at >= SERVER_POLL_INTERVAL
 
 
 def _withhold_if(reason: str | None) -> None:

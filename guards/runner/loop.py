@@ -31,17 +31,14 @@ if TYPE_CHECKING:
 
 def supervise(
     poller: Poller,
-    first: Snapshot,
+    first_snapshot: Snapshot,
     session: Session,
     remediator: "Remediator | None" = None,
     notifier: Notifier | None = None,
 ) -> Result:
-    """Monitor the step's control plane or workers until the rollout completes or a safety rule ends the step.
-
-    `first` is the step's initial snapshot.
-    """
-    run_state = session.begin(first)
-    snapshot = first
+    """Monitor the step's control plane or workers until the rollout completes or a safety rule ends the step."""
+    run_state = session.begin(first_snapshot)
+    snapshot = first_snapshot
     phases = _Phases(poller, session, remediator, notifier)
     while True:
         poll = phases.update_state(run_state, snapshot)
@@ -150,7 +147,8 @@ class _Phases:
         self._announcer.create_events(poll, attention_messages(poll, verdict, self._session.step))
         if self._notifier is None:
             return poll
-        return self._forecaster.resend(self._notifier.send_for_poll(poll, verdict))
+        poll = self._notifier.send_for_poll(poll, verdict)
+        return self._forecaster.resend(poll)
 
     def wait_and_read(self, poll: Poll, verdict: Verdict) -> Snapshot:
         """Sleep until the next poll is due or an object changes, and return the next snapshot."""
@@ -166,33 +164,38 @@ def end_step(verdict: Verdict, session: Session, poll: Poll, notifier: Notifier 
     result = result.noting(session.summary_of_acts())
 
     if wait := verdict.suspension:
-        poll = notifier.flush_before_suspension(poll, verdict) if notifier else poll
+        if notifier:
+            poll = notifier.flush_before_suspension(poll, verdict)
         session.suspend(poll, wait)
         resume_in = wait.until - poll.snapshot.server_time if wait.until else None
         return replace(result, suspension=wait, resume_in=resume_in)
 
     result = result.noting(describe_due_expiry(poll))
-    result = result.noting(session.finish(poll, result))
+    lease_warning = session.finish(poll, result)
+    result = result.noting(lease_warning)
     if notifier is not None:
         notifier.send_result(poll, result)
     return result
 
 
 def sleep_until_next_poll(
-    poller: Poller, session: Session, poll: Poll, period: timedelta, changed: Callable[[], bool] = lambda: False
+    poller: Poller, session: Session, poll: Poll, period: timedelta, should_wake: Callable[[], bool] = lambda: False
 ) -> None:
     """Sleep for `period`, or until a watched Kubernetes object changes, and keep renewing the Lease meanwhile.
 
-    Also return early if `changed()` is true after a renewal. The workloads that the next poll needs are read meanwhile.
+    Also return early if `should_wake()` is true after a renewal. The workloads that the next poll needs are read during
+    the sleep.
     """
     if poller.workloads:
         poller.workloads.ask(workload_queries(poll))
 
-    while period > timedelta(0):
-        interval = min(period, session.renew_every)
-        if poller.wait(interval):
+    time_left = period
+    while time_left > timedelta(0):
+        interval = min(time_left, session.renew_every)
+        has_object_changed = poller.wait(interval)
+        if has_object_changed:
             return
-        period -= interval
+        time_left -= interval
         session.renew_and_store(poll)
-        if period and changed():
+        if time_left > timedelta(0) and should_wake():
             return

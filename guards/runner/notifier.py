@@ -84,7 +84,8 @@ class Notifier:
 
         Return the poll with a run state that records which were delivered.
         """
-        messages = current_notifications(poll, verdict, self._session.step, self._session.lock.lease_state.acts)
+        remediations = self._session.lock.lease_state.acts
+        messages = current_notifications(poll, verdict, self._session.step, remediations)
         return self.send_pending(poll, (*priority_messages, *messages))
 
     def send_pending(self, poll: Poll, messages: Iterable[Message]) -> Poll:
@@ -156,9 +157,13 @@ class Notifier:
         self._last_error = error
 
     def _record_delivery(self, poll: Poll, message: Message, *, is_confirmed: bool) -> Poll:
-        run_state = replace(poll.run_state, told={**poll.run_state.told, message.id: is_confirmed})
-        if self._session.lock.is_held:
-            self._session.store(replace(self._session.lock.lease_state, progress=extract_persisted_state(run_state)))
+        """Note the message in the run state, and store that at once if this run holds the Lease."""
+        confirmed_by_id = {**poll.run_state.told, message.id: is_confirmed}
+        run_state = replace(poll.run_state, told=confirmed_by_id)
+        lock = self._session.lock
+        if lock.is_held:
+            lease_state = replace(lock.lease_state, progress=extract_persisted_state(run_state))
+            self._session.store(lease_state)
         return replace(poll, run_state=run_state)
 
 
@@ -189,9 +194,12 @@ def send_final_notification(
 
     deadline = clock.now() + DELIVERY_TIMEOUT
     while True:
-        error = receiver.send(replace(message, repeat=was_attempted and not is_confirmed))
+        may_be_duplicate = was_attempted and not is_confirmed
+        error = receiver.send(replace(message, repeat=may_be_duplicate))
         was_attempted = True
-        is_confirmed = is_confirmed or error is None
+        if error is None:
+            is_confirmed = True
+
         if is_confirmed and not keep_sending:
             return ""
         if clock.now() >= deadline:

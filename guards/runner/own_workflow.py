@@ -33,7 +33,7 @@ class OwnWorkflow:
         """Return the poll with the Workflow's current state, or unchanged if that cannot be read."""
         try:
             workflow = self._fetch_workflow()
-            display = self._read_display(workflow, poll)
+            rounds_status = self._read_rounds_status(workflow, poll)
         except KubeError:
             self.is_unreadable = True
             return poll
@@ -44,7 +44,7 @@ class OwnWorkflow:
             poll.run_state.workflow,
             suspended=is_suspended(workflow),
             is_stopping=stops_after_machine(workflow),
-            display=display,
+            display=rounds_status,
         )
         if state == poll.run_state.workflow:
             return poll  # a new Poll would lose the results that are cached for this one
@@ -66,11 +66,13 @@ class OwnWorkflow:
         parameters = self.session.parameters
         return self.cluster.get(WORKFLOW, parameters.workflow_namespace, parameters.workflow_name)
 
-    def _read_display(self, workflow: Object, poll: Poll) -> RoundsStatus:
+    def _read_rounds_status(self, workflow: Object, poll: Poll) -> RoundsStatus:
         """Return the state of the hooks as the Workflow's nodes show it, with the cause of any failure."""
         nodes = nodes_by_id(workflow)
-        display = read_rounds_state(workflow, nodes)
-        if any(hook.failure for hook in display.hooks):
+        status = read_rounds_state(workflow, nodes)
+        if any(hook.failure for hook in status.hooks):
             workflow_with_causes = explain_unstarted_pods(self.cluster, workflow, is_failed_hook)
-            display = read_rounds_state(workflow, nodes_by_id(workflow_with_causes))
-        return replace(display, unscheduled=describe_unscheduled_hook(workflow, nodes, poll.snapshot.server_time))
+            status = read_rounds_state(workflow, nodes_by_id(workflow_with_causes))
+
+        unscheduled_hook = describe_unscheduled_hook(workflow, nodes, poll.snapshot.server_time)
+        return replace(status, unscheduled=unscheduled_hook)

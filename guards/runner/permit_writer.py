@@ -16,6 +16,7 @@ already admitted can still take effect.
 from collections.abc import Iterable, Mapping
 from dataclasses import dataclass, replace
 from datetime import datetime
+from typing import NamedTuple
 
 from guards.core.explain.findings import summarize_gate
 from guards.core.gate.conditions.records import current_records
@@ -33,11 +34,15 @@ from guards.runner.renewal import MAX_SNAPSHOT_AGE, Renewal
 from guards.runner.revocation import Withheld, qualified_run_name
 from guards.runner.session import LeaseSession
 
-TimedPermit = tuple[Permit, datetime | None]
-"""A permit with the time of its grant.
 
-A Machine that is updated in place stays, and can later get an equal permit. Only the time tells the two apart.
-"""
+class TimedPermit(NamedTuple):
+    """One grant of a permit.
+
+    A Machine that is updated in place stays, and can later get an equal permit. Only the time tells the two apart.
+    """
+
+    permit: Permit
+    granted_at: datetime | None
 
 
 class UnsafePermit(Exception):
@@ -65,26 +70,31 @@ class PermitWriter:
         Raises Withheld, UnsafePermit, LeaseLost if another run has the Lease, and KubeError.
         """
         old_gate = gate_of(poll.snapshot)
-        new_gate = self._next_status(poll, permits, sets, awaiting_grant=awaiting_grant)
+        new_gate = self._build_gate(poll, permits, sets, awaiting_grant=awaiting_grant)
         if is_stored(new_gate):
             return
         old_grants = _active_grants(old_gate.permits)
         new_grants = _active_grants(new_gate.permits)
+        added_grants = new_grants - old_grants
+        revoked_grants = old_grants - new_grants
+
         self._require_the_lease(old_gate, new_gate)
-        for permit, _ in new_grants - old_grants:
-            self._require_safe(poll, new_gate, permit)
-        new_gate = self._with_revocation_times(new_gate, old_grants - new_grants)
+        for grant in added_grants:
+            self._require_safe(poll, new_gate, grant.permit)
+        new_gate = self._with_revocation_times(new_gate, revoked_grants)
 
         write_gate(self.cluster, new_gate)  # a Conflict if anybody has written it since this poll read it
 
         self.renewal.track(poll, permits)
         self.log_replacements(poll, new_gate.records)
         for permit in permits:
-            grant = (permit, permit.granted_at)
-            if (grant in old_grants) != (grant in new_grants):
-                self.log_permit(poll, permit, granted=grant in new_grants)
+            grant = TimedPermit(permit, permit.granted_at)
+            if grant in added_grants:
+                self.log_permit(poll, permit, granted=True)
+            elif grant in revoked_grants:
+                self.log_permit(poll, permit, granted=False)
 
-    def _next_status(
+    def _build_gate(
         self, poll: Poll, permits: tuple[Permit, ...], sets: Mapping[str, str], *, awaiting_grant: bool
     ) -> Gate:
         """Return the RolloutPermit as it should be after this write."""
@@ -109,14 +119,18 @@ class PermitWriter:
         """Raise Withheld if the write grants or renews a permit while another pod of this run is writing the Lease."""
         old_grants = _active_grants(old_gate.permits)
         new_grants = _active_grants(new_gate.permits)
-        # Revoking this run's own permits is always safe, and must not be delayed by a slow read of the Lease.
-        only_revokes_its_own = new_grants < old_grants and old_gate.run == new_gate.run
-        is_only_writer = only_revokes_its_own or self.session.lock.confirm_unchanged()
-
         adds_permit = bool(new_grants - old_grants)
+        revokes_permit = bool(old_grants - new_grants)
+        only_revokes = revokes_permit and not adds_permit
+        # Revoking this run's own permits is always safe, and must not be delayed by a slow read of the Lease.
+        if only_revokes and old_gate.run == new_gate.run:
+            return
+        if self.session.lock.confirm_unchanged():
+            return
+
         old_expiries = {permit.expires_at for permit in old_gate.permits}
         extends_permit = any(permit.expires_at not in old_expiries for permit in new_gate.permits)
-        if (adds_permit or extends_permit) and not is_only_writer:
+        if adds_permit or extends_permit:
             raise Withheld("another process of this run has just written the Lease")
 
     def _require_safe(self, poll: Poll, new_gate: Gate, permit: Permit) -> None:
@@ -133,16 +147,16 @@ class PermitWriter:
         if self.clock.now() - poll.now > MAX_SNAPSHOT_AGE:
             raise Withheld("the API server answers too slowly for current lists")
 
-    def _with_revocation_times(self, gate: Gate, ended: set[TimedPermit]) -> Gate:
-        """Return the gate with the `ended` grants marked as revoked now.
+    def _with_revocation_times(self, gate: Gate, revoked_grants: set[TimedPermit]) -> Gate:
+        """Return the gate with `revoked_grants` marked as revoked now.
 
         The time of the poll may be long past, and using it would shorten their grace period.
         """
         now = self.clock.now() + self.clock.server_ahead()
         permits = []
         for permit in gate.permits:
-            has_ended = (permit, permit.granted_at) in ended
-            permits.append(replace(permit, revoked_at=now) if has_ended else permit)
+            is_revoked = TimedPermit(permit, permit.granted_at) in revoked_grants
+            permits.append(replace(permit, revoked_at=now) if is_revoked else permit)
         return replace(gate, permits=tuple(permits))
 
     def lease_has_last_copies(self, poll: Poll) -> bool:
@@ -151,18 +165,22 @@ class PermitWriter:
 
     def _lease_has_installations(self, poll: Poll) -> bool:
         """Return whether the Lease lists every Talos installation that this run has identified for a later reboot."""
-        progress = self.session.lock.lease_state.progress
-        stored = {host.installation for host in progress.freed_hosts.values()} if progress else set()
-        return all(host.installation in stored for host in poll.run_state.freed_hosts.values() if host.installation)
+        hosts = poll.run_state.freed_hosts.values()
+        unsaved_installations = {host.installation for host in hosts if host.installation}
+        stored_state = self.session.lock.lease_state.progress
+        if stored_state:
+            unsaved_installations -= {host.installation for host in stored_state.freed_hosts.values()}
+        return not unsaved_installations
 
     def log_permit(self, poll: Poll, permit: Permit, *, granted: bool) -> None:
         event = PermitChanged(at=poll.now, granted=granted, kind=permit.kind, name=permit.name, floor=permit.floor)
         self.journal.log_line(poll.now, event.finding, event)
 
-    def log_replacements(self, poll: Poll, after: Records) -> None:
-        for event in replacement_events(poll, gate_of(poll.snapshot).records, after):
+    def log_replacements(self, poll: Poll, new_records: Records) -> None:
+        old_records = gate_of(poll.snapshot).records
+        for event in replacement_events(poll, old_records, new_records):
             self.journal.log_line(poll.now, event.finding, event)
 
 
 def _active_grants(permits: Iterable[Permit]) -> set[TimedPermit]:
-    return {(permit, permit.granted_at) for permit in permits if permit.revoked_at is None}
+    return {TimedPermit(permit, permit.granted_at) for permit in permits if permit.revoked_at is None}

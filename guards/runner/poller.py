@@ -24,7 +24,7 @@ MANAGEMENT_OUTAGE_LIMIT = timedelta(minutes=15)
 Outages are expected in a self-managed cluster, where the rollout also upgrades the API servers.
 """
 RETRY_AFTER = timedelta(seconds=5)  # between two attempts during an outage
-MIN_SLEEP = timedelta(milliseconds=1)
+MIN_SLEEP = timedelta(milliseconds=1)  # a sleep ends once less than this is left
 
 T = TypeVar("T")
 
@@ -58,18 +58,22 @@ class Poller:
         With `whole`, list all Kubernetes kinds again, not only `also` and those that a watch reported as changed.
         """
         self._changed_kinds |= also
-        snapshot = self.call_with_retries(self.relist if whole else lambda: self._read(self._changed_kinds))
+        if whole:
+            snapshot = self.call_with_retries(self.relist)
+        else:
+            snapshot = self.call_with_retries(lambda: self._read(self._changed_kinds))
         self._changed_kinds = frozenset()
         return snapshot
 
-    def call_with_retries(self, ask: Callable[[], T]) -> T:
-        """Return the result of the read-only call `ask`, retrying through outages."""
+    def call_with_retries(self, request: Callable[[], T]) -> T:
+        """Return the result of the read-only call `request`, retrying through outages."""
         is_outage_handled = False
         while True:
             try:
-                answer = ask()
+                answer = request()
             except (Unreachable, Malformed) as error:
-                is_outage_handled = is_outage_handled or self.on_outage()
+                if not is_outage_handled:
+                    is_outage_handled = self.on_outage()
                 self._note_failure(error)
                 self._sleep(self.observer.rate_limiter.seconds_until_allowed())
                 self._changed_kinds |= self.clock.wait(RETRY_AFTER.total_seconds())
@@ -85,8 +89,9 @@ class Poller:
         throttle = min(self.observer.rate_limiter.seconds_until_allowed(), seconds)
         self._sleep(throttle)
         if throttle == seconds:
-            return False
-        self._changed_kinds = self._changed_kinds or self.clock.wait(seconds - throttle)
+            return False  # the rate limit has used up the whole period
+        if not self._changed_kinds:
+            self._changed_kinds = self.clock.wait(seconds - throttle)
         return bool(self._changed_kinds)
 
     def _sleep(self, seconds: float) -> None:
@@ -136,25 +141,32 @@ class Poller:
         if probe_time > MAX_EVALUATION_TIME:
             return snapshot  # the results are too old, and the snapshot's age keeps a permit from being granted
 
-        fresh_snapshot = self.observer.poll(self.observer.kinds if snapshot.whole else kinds)
+        kinds_to_relist = self.observer.kinds if snapshot.whole else kinds
+        fresh_snapshot = self.observer.poll(kinds_to_relist)
         # The first snapshot is discarded. If a successor was Ready in it or shortly afterwards, it may have received
         # data without any rule noticing. So a change of readiness is reported as a gap in the run's observations.
-        has_gap = snapshot.after_failure or _node_transitions(fresh_snapshot) != _node_transitions(snapshot)
+        has_gap = snapshot.after_failure or _has_readiness_changed(snapshot, fresh_snapshot)
         return prober.carry_results_over(snapshot, replace(fresh_snapshot, after_failure=has_gap))
 
     def _note_failure(self, error: KubeError) -> None:
         """Log the failed read, and raise OutageTooLong once the outage has reached its limit."""
         now = self.clock.now()
-        self._unreachable_since = self._unreachable_since or now
+        if self._unreachable_since is None:
+            self._unreachable_since = now
         self._outage_exit_codes.add(error.exit)
         limit = format_duration(MANAGEMENT_OUTAGE_LIMIT)
         self.journal.log_new_lines(now, f"poll failed: {error}; retrying for up to {limit}")
         if now - self._unreachable_since >= MANAGEMENT_OUTAGE_LIMIT:
-            exit_code = error.exit if self._outage_exit_codes == {error.exit} else Exit.UNREACHABLE
+            all_failed_alike = self._outage_exit_codes == {error.exit}
+            exit_code = error.exit if all_failed_alike else Exit.UNREACHABLE
             raise OutageTooLong(f"no successful poll for {limit}: {error}", exit_code) from error
 
 
-def _node_transitions(snapshot: Snapshot) -> dict[str, datetime | None]:
+def _has_readiness_changed(earlier: Snapshot, later: Snapshot) -> bool:
+    return _ready_times_by_machine(later) != _ready_times_by_machine(earlier)
+
+
+def _ready_times_by_machine(snapshot: Snapshot) -> dict[str, datetime | None]:
     return {machine.uid: machine.node_ready_since for machine in snapshot.machines if machine.node}
 
 

@@ -9,14 +9,13 @@ from collections.abc import Callable
 from contextlib import suppress
 from dataclasses import asdict, dataclass, field
 from datetime import timedelta
-from functools import partial
 from typing import Any
 from urllib.parse import urlsplit, urlunsplit
 
 from guards.core.rollout.messages.notifications import Message, NotificationEvent
 from guards.parameters import Notify
 from guards.shared import sentences
-from guards.shared.remedies import remedy_to_json
+from guards.shared.remedies import Remedy, remedy_to_json
 from guards.shared.text import truncate_bytes
 from guards.shared.urls import split_login
 
@@ -36,6 +35,10 @@ _NTFY_PRIORITY_MAX = 5
 _DISCORD_TITLE_LIMIT = 256
 _RED = 0xD73A49
 _GREEN = 0x2DA44E
+_SHORTENING_STEP_BYTES = 64
+_DEFAULT_TEXT_LIMIT_BYTES = 1024 * 1024
+_ELLIPSIS_BYTES = 3  # `truncate_bytes` needs room for the "…" that it appends
+_BASE64_PADDING = "=="  # Python rejects missing padding, and ignores excess padding
 
 
 @dataclass(frozen=True, slots=True)
@@ -81,7 +84,7 @@ def _ntfy_request(url: str, message: Message) -> HttpRequest:
         "priority": _ntfy_priority(message),
     }
     # Shorten the text until the request also fits after JSON escaping.
-    for limit in range(NTFY_LIMIT, 0, -64):
+    for limit in range(NTFY_LIMIT, 0, -_SHORTENING_STEP_BYTES):
         body["message"] = _format_text(message, limit)
         if len(json.dumps(body)) <= NTFY_JSON_LIMIT:
             break
@@ -91,7 +94,9 @@ def _ntfy_request(url: str, message: Message) -> HttpRequest:
 def _ntfy_priority(message: Message) -> int:
     if message.urgent:
         return _NTFY_PRIORITY_MAX
-    return _NTFY_PRIORITY_LOW if message.event is NotificationEvent.HELD else _NTFY_PRIORITY_DEFAULT
+    if message.event is NotificationEvent.HELD:
+        return _NTFY_PRIORITY_LOW
+    return _NTFY_PRIORITY_DEFAULT
 
 
 def _slack_request(url: str, message: Message) -> HttpRequest:
@@ -100,34 +105,52 @@ def _slack_request(url: str, message: Message) -> HttpRequest:
     See https://docs.slack.dev/messaging/formatting-message-text.
     """
 
-    def escaped(text: str) -> str:
+    def escape(text: str) -> str:
         return text.replace("&", "&amp;").replace("<", "&lt;").replace(">", "&gt;").replace("`", "'")
 
-    text = _format_text(message, escape=escaped, format_command=lambda command: f"```{escaped(command)}```")
-    return HttpRequest(url, {"text": f"*{escaped(_title(message))}*\n{text}"})
+    def code_block(command: str) -> str:
+        return f"```{escape(command)}```"
+
+    text = _format_text(message, escape=escape, format_command=code_block)
+    return HttpRequest(url, {"text": f"*{escape(_title(message))}*\n{text}"})
 
 
 def _discord_request(url: str, message: Message) -> HttpRequest:
     """Build a Discord request, with Markdown escaped and mentions disabled."""
-    escape = partial(re.sub, r"([\\*_~`|<>\[\]#])", r"\\\1")
+
+    def escape(text: str) -> str:
+        return re.sub(r"([\\*_~`|<>\[\]#])", r"\\\1", text)
+
+    def code_block(command: str) -> str:
+        return f"```sh\n{command}\n```"
+
     embed = {
         "title": _title(message)[:_DISCORD_TITLE_LIMIT],
-        "description": _format_text(message, DISCORD_LIMIT, escape, lambda command: f"```sh\n{command}\n```"),
+        "description": _format_text(message, DISCORD_LIMIT, escape, code_block),
         "color": _RED if message.urgent else _GREEN,
     }
+    body = {"embeds": [embed], "allowed_mentions": {"parse": []}}
+    return HttpRequest(_with_wait_argument(url), body)
+
+
+def _with_wait_argument(url: str) -> str:
+    """Set `wait=true` in the query. Without it, Discord answers with 2xx even if it drops the message."""
     parts = urlsplit(url)
-    # Without `wait=true`, Discord answers with 2xx even if it drops the message.
-    query = [argument for argument in parts.query.split("&") if argument and argument.partition("=")[0] != "wait"]
-    url = urlunsplit(parts._replace(query="&".join([*query, "wait=true"])))
-    return HttpRequest(url, {"embeds": [embed], "allowed_mentions": {"parse": []}})
+    arguments = []
+    for argument in parts.query.split("&"):
+        name = argument.partition("=")[0]
+        if argument and name != "wait":
+            arguments.append(argument)
+    arguments.append("wait=true")
+    return urlunsplit(parts._replace(query="&".join(arguments)))
 
 
 def _webhook_request(url: str, message: Message) -> HttpRequest:
     """Build a generic webhook request with all fields of the message, as described in docs/alerts.md."""
     body = {name: value for name, value in asdict(message).items() if name not in ("cause", "advice")}
-    return HttpRequest(
-        url, {**body, "at": message.at.isoformat(), "remedies": list(map(remedy_to_json, message.remedies))}
-    )
+    body["at"] = message.at.isoformat()
+    body["remedies"] = [remedy_to_json(remedy) for remedy in message.remedies]
+    return HttpRequest(url, body)
 
 
 def _alertmanager_request(url: str, message: Message) -> HttpRequest:
@@ -170,13 +193,14 @@ def _title(message: Message) -> str:
 
 def _format_text(
     message: Message,
-    limit: int = 1 << 20,
+    limit: int = _DEFAULT_TEXT_LIMIT_BYTES,
     escape: Callable[[str], str] = str,
     format_command: Callable[[str], str] = str,
 ) -> str:
     """Return the cause, then a line for each instruction and each command, in at most `limit` bytes.
 
-    The cause is shortened first. If that is not enough, the most destructive remedies are left out whole.
+    The cause is shortened first, down to an eighth of the limit. If that is not enough, the most destructive remedies
+    are left out whole.
 
     `escape` escapes ordinary text for the receiver, and `format_command` formats a command.
     """
@@ -185,17 +209,27 @@ def _format_text(
 
     advice = ""
     for introduction, remedy in sentences.with_connecting_words(message.advice):
-        lines = ""
-        for index, (text, commands) in enumerate(sentences.group_instructions(remedy)):
-            instruction = introduction + text if index == 0 else text
-            capitalized = instruction[0].upper() + instruction[1:]
-            punctuation = ":" if commands else "."
-            lines += f"\n{escape(capitalized)}{punctuation}"
-            lines += "".join(f"\n{format_command(command)}" for command in commands)
+        lines = _format_remedy(introduction, remedy, escape, format_command)
         if len((advice + lines).encode()) > limit - reserved_for_cause:
             break
         advice += lines
-    return truncate_bytes(cause, max(3, limit - len(advice.encode()))) + advice
+
+    bytes_for_cause = max(_ELLIPSIS_BYTES, limit - len(advice.encode()))
+    return truncate_bytes(cause, bytes_for_cause) + advice
+
+
+def _format_remedy(
+    introduction: str, remedy: Remedy, escape: Callable[[str], str], format_command: Callable[[str], str]
+) -> str:
+    """Return the remedy's instructions and commands, each after a line break."""
+    lines = ""
+    for index, (text, commands) in enumerate(sentences.group_instructions(remedy)):
+        instruction = introduction + text if index == 0 else text
+        capitalized = instruction[0].upper() + instruction[1:]
+        punctuation = ":" if commands else "."
+        lines += f"\n{escape(capitalized)}{punctuation}"
+        lines += "".join(f"\n{format_command(command)}" for command in commands)
+    return lines
 
 
 def _signature_headers(key: str, body: Any, message: Message) -> dict[str, str]:
@@ -219,8 +253,8 @@ def _signing_secrets(key: str) -> list[bytes]:
     libraries decode it as base64, while other receivers use its bytes as they are.
     """
     if key.startswith("whsec_"):
-        return [base64.b64decode(key.removeprefix("whsec_") + "==")]
+        return [base64.b64decode(key.removeprefix("whsec_") + _BASE64_PADDING)]
     with suppress(ValueError):
         if re.fullmatch(r"[A-Za-z0-9+/]+=*", key):
-            return [key.encode(), base64.b64decode(key + "==")]
+            return [key.encode(), base64.b64decode(key + _BASE64_PADDING)]
     return [key.encode()]

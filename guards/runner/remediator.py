@@ -7,7 +7,7 @@ A `RemediationOrder` is the decision for one machine, and its `step` says whethe
 the `RemediationRecord` of that action in the Lease.
 """
 
-from collections.abc import Callable, Iterable, Iterator
+from collections.abc import Callable, Collection, Iterable, Iterator
 from contextlib import contextmanager
 from dataclasses import dataclass, replace
 from datetime import datetime, timedelta
@@ -22,7 +22,7 @@ from guards.core.lease_state import (
     with_action_state,
     without_action,
 )
-from guards.core.model import Pool, Snapshot
+from guards.core.model import Machine, Pool, Snapshot
 from guards.core.poll import Poll
 from guards.core.remediation.advice import RemediationOrder, decide_remediation, find_down_machines, list_talos_targets
 from guards.core.remediation.credential import why_credential_unusable
@@ -74,6 +74,7 @@ class Remediator:
     relist: Callable[[], Snapshot]
     """A function that relists all kinds in a single attempt. Raises KubeError."""
     _answers: TalosAnswers | None = None
+    """The machines' latest answers through the Talos API, which are reused for `TALOS_QUERY_INTERVAL`."""
     _objections: tuple[Finding, ...] = ()
     """The findings that forbade an action at the last poll, for the status message of a run that times out."""
 
@@ -83,6 +84,7 @@ class Remediator:
 
     @property
     def step(self) -> Scope:
+        """The scope that this pod supervises. It is unrelated to `RemediationOrder.step`."""
         return self.session.step
 
     def after_poll(self, poll: Poll, verdict: Verdict) -> tuple[Poll, Verdict]:
@@ -94,13 +96,14 @@ class Remediator:
             return self._report_disabled(poll, verdict, reason)
         if verdict.exit is Exit.TIMED_OUT and self._objections:
             return poll, verdict.with_findings(*self._objections)
-        suspect_machines = find_down_machines(poll.snapshot, self.step)
-        if verdict.exit is not None or not (suspect_machines or find_unconfirmed_action(self.session.lock.lease_state)):
+        down_machines = find_down_machines(poll.snapshot, self.step)
+        if verdict.exit is not None or not self._has_work(down_machines):
             self._objections = ()
             return poll, verdict
 
         answers = self._query_machines(poll)
-        poll = replace(poll, run_state=record_silent_machines(poll.run_state, answers, suspect_machines, poll.now))
+        run_state = record_silent_machines(poll.run_state, answers, down_machines, poll.now)
+        poll = replace(poll, run_state=run_state)
         self._update_pending_action(poll, answers)
         advice = decide_remediation(poll, self.session.lock.lease_state, self.step, answers)
         findings = advice.findings
@@ -110,8 +113,15 @@ class Remediator:
 
         self._objections = findings
         if advice.exhausted:
-            return poll, verdict.with_failure(Exit.REFUSED, replace(findings[0], subject=str(self.step)), *findings[1:])
+            main_cause = replace(findings[0], subject=str(self.step))
+            return poll, verdict.with_failure(Exit.REFUSED, main_cause, *findings[1:])
         return poll, replace(verdict, findings=(*verdict.findings, *findings))
+
+    def _has_work(self, down_machines: Collection[Machine]) -> bool:
+        """Return whether a machine is down, or the effect of an earlier action is not confirmed yet."""
+        if down_machines:
+            return True
+        return find_unconfirmed_action(self.session.lock.lease_state) is not None
 
     def _report_disabled(self, poll: Poll, verdict: Verdict, why: str) -> tuple[Poll, Verdict]:
         """Add a note to the verdict that remediation is disabled because the Talos credential is unusable.
@@ -143,7 +153,10 @@ class Remediator:
         if act is None or not self.session.lock.is_held:
             return
         state = determine_action_state(act, poll, answers)
-        if state is not act.state and self.session.store(with_action_state(lease_state, act, state)):
+        if state is act.state:
+            return
+        is_stored = self.session.store(with_action_state(lease_state, act, state))
+        if is_stored:
             self.journal.log_line(poll.now, Finding("act", str(replace(act, state=state))))
 
     def _attempt(self, order: RemediationOrder, poll: Poll) -> tuple[Poll, Finding]:
@@ -156,11 +169,12 @@ class Remediator:
                 snapshot, answers = self._fresh_evidence(poll)
                 order, snapshot = self._confirm_order(order, poll.run_state, snapshot, answers)
                 fresh_poll = replace(poll, snapshot=snapshot)
-                pool = next(pool for pool in snapshot.pools_of(order.machine.scope) if pool.name == order.machine.pool)
+                pools = snapshot.pools_of(order.machine.scope)
+                pool = next(pool for pool in pools if pool.name == order.machine.pool)
 
                 self._require_authority(order, pool)
                 act = self._record_intent(order, fresh_poll, pool)
-                self._last_check(order, act, fresh_poll, answers)
+                self._require_still_safe(order, act, fresh_poll, answers)
                 state = self._send(order, act, channel)
         except Forbidden:
             raise  # a revoked permission ends the run
@@ -219,12 +233,12 @@ class Remediator:
         poll = replace(poll, run_state=record_silent_machines(poll.run_state, answers, (order.machine,), poll.now))
         advice = decide_remediation(poll, self.session.lock.lease_state, self.step, answers)
 
-        current = advice.order
-        if current is None or (current.machine.uid, current.step.action) != (order.machine.uid, order.step.action):
+        new_order = advice.order
+        if new_order is None or not _is_same_action(new_order, order):
             raise ActionWithheld(_join_findings(advice.findings) or "it has just made progress")
-        if current.step.boot_time != order.step.boot_time:
+        if new_order.step.boot_time != order.step.boot_time:
             raise ActionWithheld("it has just booted by itself")
-        return current, poll.snapshot
+        return new_order, poll.snapshot
 
     def _require_authority(self, order: RemediationOrder, pool: Pool) -> None:
         """Raise ActionWithheld if the planned reboot or delete is no longer allowed.
@@ -239,8 +253,8 @@ class Remediator:
         workflow = self.cluster.get(WORKFLOW, self.parameters.workflow_namespace, self.parameters.workflow_name)
         if reason := why_not_rolling(workflow, self.parameters, str(self.step)):
             raise ActionWithheld(reason)
-        if changed := recheck_before_remediation(self.cluster, self.parameters, order.machine, pool):
-            raise ActionWithheld(changed)
+        if recent_change := recheck_before_remediation(self.cluster, self.parameters, order.machine, pool):
+            raise ActionWithheld(recent_change)
 
     def _record_intent(self, order: RemediationOrder, poll: Poll, pool: Pool) -> RemediationRecord:
         """Record a planned reboot or delete in the Lease, and return the record.
@@ -264,7 +278,9 @@ class Remediator:
             raise ActionWithheld("the action could not be recorded in the Lease")
         return act
 
-    def _last_check(self, order: RemediationOrder, act: RemediationRecord, poll: Poll, answers: TalosAnswers) -> None:
+    def _require_still_safe(
+        self, order: RemediationOrder, act: RemediationRecord, poll: Poll, answers: TalosAnswers
+    ) -> None:
         """Just before a reboot or delete, check that the observed state is recent and the safety invariants hold.
 
         If the check fails, remove the action's advance record from the Lease, and raise. This cannot be left to a later
@@ -289,7 +305,7 @@ class Remediator:
     def _send(self, order: RemediationOrder, act: RemediationRecord, channel: Channel | None) -> ActionState:
         """Send the reboot or delete request, and return whether it was sent, was refused or has an unknown outcome.
 
-        The action's record stays in the Lease, even if the outcome is unknown.
+        `channel` is None for a delete. The action's record stays in the Lease, even if the outcome is unknown.
         """
         try:
             if channel is not None:
@@ -317,6 +333,10 @@ def credential_problem(talos: TalosMachines, now: datetime, parameters: Paramete
         return why_credential_unusable(talos.credential(), now, parameters)
     except (NoCredential, BadCredential) as error:
         return str(error)
+
+
+def _is_same_action(order: RemediationOrder, other: RemediationOrder) -> bool:
+    return order.machine.uid == other.machine.uid and order.step.action == other.step.action
 
 
 def _join_findings(findings: Iterable[Finding]) -> str:

@@ -37,7 +37,8 @@ class Renewal:
     is_expiry_enforced: bool = False
     """Whether the admission policy was last seen to enforce expiries. If not, permits are written without one."""
     _earliest_expiry: datetime | None = None
-    _relisted: bool = False
+    _has_requested_relist: bool = False
+    """Whether `kinds_to_relist` has asked the current poll for the fresh lists that a renewal needs."""
 
     @property
     def _server_now(self) -> datetime:
@@ -47,8 +48,9 @@ class Renewal:
         """Note the permits that the RolloutPermit now has."""
         expiries = []
         for permit in permits:
-            is_usable = permit.revoked_at is None and find_pool_able_to_use(permit, poll.snapshot)
-            if is_usable and permit.expires_at and not permit.has_expired(poll.snapshot.server_time):
+            if permit.revoked_at is not None or not find_pool_able_to_use(permit, poll.snapshot):
+                continue
+            if permit.expires_at and not permit.has_expired(poll.snapshot.server_time):
                 expiries.append(permit.expires_at)
         self._earliest_expiry = min(expiries, default=None)
 
@@ -56,28 +58,36 @@ class Renewal:
         """Return how soon the next poll is needed, to renew a permit or to revoke an expired one."""
         if self._earliest_expiry is None:
             return timedelta.max
-        return max(self._earliest_expiry - self._server_now - RENEW_BEFORE_EXPIRY, timedelta(0)) + RENEWAL_POLL_INTERVAL
+        time_until_due = self._earliest_expiry - self._server_now - RENEW_BEFORE_EXPIRY
+        return max(time_until_due, timedelta(0)) + RENEWAL_POLL_INTERVAL
 
     def kinds_to_relist(self) -> frozenset[Kind]:
         """Return the kinds that the next poll must list again for a renewal. Other polls trust their watches."""
-        self._relisted = self._is_due
-        return frozenset((MACHINE_SET, MACHINE_DEPLOYMENT) if self._relisted else ())
+        self._has_requested_relist = self._is_due
+        if self._has_requested_relist:
+            return frozenset({MACHINE_SET, MACHINE_DEPLOYMENT})
+        return frozenset()
 
     @property
     def _is_due(self) -> bool:
-        return self._earliest_expiry is not None and self._earliest_expiry - self._server_now <= RENEW_BEFORE_EXPIRY
+        if self._earliest_expiry is None:
+            return False
+        return self._earliest_expiry - self._server_now <= RENEW_BEFORE_EXPIRY
 
-    def renewed_permits(self, poll: Poll, *, confirmed: bool) -> tuple[Permit, ...]:
+    def renewed_permits(self, poll: Poll, *, may_extend: bool) -> tuple[Permit, ...]:
         """Return the RolloutPermit's permits with their expiries up to date: the same tuple if none changes.
 
-        `confirmed` tells whether the run may still grant them.
+        `may_extend` tells whether the run may still grant them.
         """
         stored_permits = gate_of(poll.snapshot).permits
         if not (self.is_expiry_enforced and outstanding_permits(poll.snapshot)):
             return stored_permits
 
-        has_fresh_lists = poll.snapshot.whole or self._relisted
-        updated_permits = renew_permits(poll, self._server_now, extend=confirmed and has_fresh_lists and self._is_due)
+        has_fresh_lists = poll.snapshot.whole or self._has_requested_relist
+        now = self._server_now
+        should_extend = may_extend and has_fresh_lists and self._is_due
+        updated_permits = renew_permits(poll, now, extend=should_extend)
+
         old_expiries = [permit.expires_at for permit in stored_permits]
         new_expiries = [permit.expires_at for permit in updated_permits]
         return stored_permits if new_expiries == old_expiries else updated_permits
@@ -85,10 +95,12 @@ class Renewal:
     def is_tied(self, poll: Poll, sets: Mapping[str, str]) -> bool:
         """Return whether the pools were tied to `sets` before this poll, and stay so until a grant is stored."""
         gate = gate_of(poll.snapshot)
-        expires_at = gate.current_sets_expire_at
+        if sets != gate.current_sets:
+            return False
+        if not sets or gate.current_sets_expire_at is None:
+            return True  # there is no tie that could expire
         needed_until = poll.snapshot.server_time + MAX_SNAPSHOT_AGE + WRITE_GRACE
-        lasts_long_enough = not sets or expires_at is None or expires_at > needed_until
-        return sets == gate.current_sets and lasts_long_enough
+        return gate.current_sets_expire_at > needed_until
 
     def tied_until(self, poll: Poll, permits: Iterable[Permit], *, awaiting_grant: bool) -> datetime | None:
         """Return the expiry of `currentSets`.
@@ -103,8 +115,11 @@ class Renewal:
         if awaiting_grant:
             return self._server_now + PENDING_TIE_LIFETIME
 
-        latest_expiry = poll.snapshot.server_time + PERMIT_LIFETIME
-        expires_at = min(gate_of(poll.snapshot).current_sets_expire_at or latest_expiry, latest_expiry)
+        expires_at = poll.snapshot.server_time + PERMIT_LIFETIME
+        stored_expiry = gate_of(poll.snapshot).current_sets_expire_at
+        if stored_expiry is not None:
+            expires_at = min(stored_expiry, expires_at)
+
         for permit in permits:
             if permit.revoked_at is None and permit.expires_at is not None:
                 expires_at = max(expires_at, permit.expires_at + WRITE_GRACE)

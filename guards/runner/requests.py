@@ -31,7 +31,7 @@ def admit_run(cluster: ManagementCluster, poll: Poll, last_run: LastRun | None) 
     """Record the run's request and return None, or return the result of a run that nobody has asked for."""
     parameters = poll.parameters
     workflow = cluster.get(WORKFLOW, parameters.workflow_namespace, parameters.workflow_name)
-    if stops_after_machine(workflow) or get_str(workflow, "spec", "shutdown"):
+    if stops_after_machine(workflow) or _is_shut_down(workflow):
         return None  # a stopping run grants no permit, and recording its request would cancel the recorded stop
     if count_attempts(workflow, SCOPES):
         # The run was admitted earlier, and is back from a wait. If the Lease was deleted meanwhile, writing a new
@@ -56,12 +56,18 @@ def admit_run(cluster: ManagementCluster, poll: Poll, last_run: LastRun | None) 
 def with_missed_ending(
     cluster: ManagementCluster, parameters: Parameters, record: RequestRecord, last_run: LastRun | None
 ) -> RequestRecord:
-    """Add the ending of a run that had no `report` step. Terminate, Delete and the size limit skip that step."""
+    """Add the ending of a run that had no `report` step.
+
+    Argo skips that step if the Workflow is terminated or deleted, or exceeds the size limit.
+    """
     if record.request is None or record.ending is not None:
         return record
 
     submission = record.request.submission
-    last_seen_at = last_run.at if last_run and last_run.run == submission.uid else record.request.began_at
+    last_seen_at = record.request.began_at
+    if last_run and last_run.run == submission.uid:
+        last_seen_at = last_run.at
+
     try:
         workflow = cluster.get(WORKFLOW, parameters.workflow_namespace, submission.name)
     except NotFound:
@@ -76,11 +82,17 @@ def with_missed_ending(
     ended_at = get_time(workflow, "status", "finishedAt") or last_seen_at
     run_parameters = parameters.model_copy(update={"workflow_name": submission.name, "workflow_uid": submission.uid})
     result = derive_run_result(workflow, run_parameters)
-    return with_ending(record, submission.uid, classify_ending(workflow, result, last_run, ended_at), ended_at)
+    ending = classify_ending(workflow, result, last_run, ended_at)
+    return with_ending(record, submission.uid, ending, ended_at)
 
 
 def _has_ended(workflow: Object) -> bool:
-    return get_str(workflow, "status", "phase") in FINISHED_PHASES or bool(get_str(workflow, "spec", "shutdown"))
+    return get_str(workflow, "status", "phase") in FINISHED_PHASES or _is_shut_down(workflow)
+
+
+def _is_shut_down(workflow: Object) -> bool:
+    """Return whether somebody has stopped or terminated the Workflow."""
+    return bool(get_str(workflow, "spec", "shutdown"))
 
 
 def record_ending(
@@ -92,19 +104,24 @@ def record_ending(
     def add_ending(record: RequestRecord) -> RequestRecord:
         workflow = cluster.get(WORKFLOW, parameters.workflow_namespace, parameters.workflow_name)
         # This run was created after the recorded stop, and has been stopped too. Record a new stop that covers it.
-        if get_str(workflow, "spec", "shutdown") and record.stopped_at and creation_time(workflow) > record.stopped_at:
+        if _is_shut_down(workflow) and _was_created_after_stop(workflow, record):
             return with_stop(record, now)
-        return with_ending(record, parameters.workflow_uid, classify_ending(workflow, result, last_run, now), now)
+        ending = classify_ending(workflow, result, last_run, now)
+        return with_ending(record, parameters.workflow_uid, ending, now)
 
-    return _try_change(cluster, parameters, add_ending)
+    return _try_update_record(cluster, parameters, add_ending)
+
+
+def _was_created_after_stop(workflow: Object, record: RequestRecord) -> bool:
+    return record.stopped_at is not None and creation_time(workflow) > record.stopped_at
 
 
 def record_announcement(cluster: ManagementCluster, clock: Clock, parameters: Parameters) -> None:
     """Record that the run's failure was notified. If this write fails, the backstop merely reminds too early."""
-    _try_change(cluster, parameters, lambda record: with_notification(record, ENDED_TOPIC, _server_time(clock)))
+    _try_update_record(cluster, parameters, lambda record: with_notification(record, ENDED_TOPIC, _server_time(clock)))
 
 
-def _try_change(cluster: ManagementCluster, parameters: Parameters, change: RecordUpdate) -> str:
+def _try_update_record(cluster: ManagementCluster, parameters: Parameters, change: RecordUpdate) -> str:
     """Change the record. Return a note for the status message if a failure is worth reporting, otherwise "".
 
     One attempt is enough, because the next run or the backstop reads a missing ending from the Workflow.

@@ -69,6 +69,13 @@ class Observation:
     step_phase: str
     """The final Argo phase, such as Succeeded, of the step that supervises the rollout. Empty while that step runs."""
 
+    @property
+    def has_step_ended(self) -> bool:
+        return bool(self.step_phase)
+
+    def find_round(self, number: int) -> Round | None:
+        return next((round_ for round_ in self.rounds if round_.number == number), None)
+
 
 def run_round(cluster: ManagementCluster, clock: Clock, journal: Journal, parameters: RoundParameters) -> Result:
     """Follow the round `parameters.round` from `parameters.stage` on or, without a stage, wait for the next round."""
@@ -93,8 +100,9 @@ def _wait_for_next_round(
             if round_.number > last_number and not _is_dropped(round_, observation):
                 _write_outputs(round_, journal, parameters)
                 return Result(Exit.DONE, f"{round_.machine} is next")
-        if observation.step_phase:
+        if observation.has_step_ended:
             break
+
     if parameters.chained:
         journal.write_outputs({ROUND: NO_ROUND})
     if observation.step_phase == "Succeeded":
@@ -112,16 +120,18 @@ def _write_outputs(round_: Round, journal: Journal, parameters: RoundParameters)
         **_call_outputs(round_),
     }
     if parameters.chained:
-        journal.write_outputs({ROUND: ROUND_SEPARATOR.join(values.get(name, "") for name in ROUND_FIELDS)})
+        fields = [values.get(name, "") for name in ROUND_FIELDS]
+        journal.write_outputs({ROUND: ROUND_SEPARATOR.join(fields)})
     else:  # the template of an earlier release has a loop, and this output adds an iteration to it
         journal.write_outputs({ROUND: f"{parameters.sequence} {parameters.round + 1}"})
     if not parameters.stage:
         journal.write_outputs(values)
 
 
-def _is_dropped(announced: Round, observation: Observation) -> bool:
+def _is_dropped(round_: Round, observation: Observation) -> bool:
     """Return whether the round ended in its PREPARE stage. Starting it would run hooks for a machine that stays."""
-    return bool(announced.abandoned or observation.step_phase) and announced.stage.rank <= Stage.PREPARE.rank
+    has_ended = bool(round_.abandoned) or observation.has_step_ended
+    return has_ended and round_.stage.rank <= Stage.PREPARE.rank
 
 
 def _follow_round(
@@ -130,40 +140,48 @@ def _follow_round(
     """Wait until the round has left this pod's stage. Fail if it is abandoned, or if the supervising step ends."""
     reason = f"the step {parameters.scope} has ended"
     for observation in observations:
-        current = next((round_ for round_ in observation.rounds if round_.number == parameters.round), None)
-        if current and current.abandoned:
-            reason = current.abandoned
-            break
-        if current and current.finished and parameters.chained:
-            journal.log_new_lines(clock.now(), f"{current.machine}: complete; waiting for the next machine")
-            next_result = _wait_for_next_round(chain([observation], observations), current.number, journal, parameters)
-            return Result(Exit.DONE, f"{current.machine}: complete; {next_result.sentence}")
-        if current and _has_left_stage(current, parameters):
-            journal.write_outputs(_call_outputs(current))
-            return Result(Exit.DONE, f"{current.machine}: {parameters.stage} has ended")
+        round_ = observation.find_round(parameters.round)
+        if round_ is None:
+            if observation.rounds:
+                reason = "the step has started again"
+                break
+            if observation.has_step_ended:
+                break
+            continue
 
-        if observation.rounds and not current:
-            reason = "the step has started again"
+        if round_.abandoned:
+            reason = round_.abandoned
             break
-        if observation.step_phase:
+        if round_.finished and parameters.chained:
+            journal.log_new_lines(clock.now(), f"{round_.machine}: complete; waiting for the next machine")
+            # This observation may already show the next round.
+            remaining_observations = chain([observation], observations)
+            next_result = _wait_for_next_round(remaining_observations, round_.number, journal, parameters)
+            return Result(Exit.DONE, f"{round_.machine}: complete; {next_result.sentence}")
+        if _has_left_stage(round_, parameters):
+            journal.write_outputs(_call_outputs(round_))
+            return Result(Exit.DONE, f"{round_.machine}: {parameters.stage} has ended")
+
+        if observation.has_step_ended:
             break
-        if current:
-            journal.log_new_lines(clock.now(), f"{current.machine}: {current.stage}")
+        journal.log_new_lines(clock.now(), f"{round_.machine}: {round_.stage}")
     return Result(Exit.REFUSED, f"not complete: {reason}")
 
 
-def _has_left_stage(current: Round, parameters: RoundParameters) -> bool:
+def _has_left_stage(round_: Round, parameters: RoundParameters) -> bool:
     """Return whether the round has moved to a stage for which this pod must end.
 
     A chained pod ends early only so that Argo can start hooks. Any other pod ends whenever its stage has passed.
     """
-    is_past_stage = current.stage.rank > (parameters.stage or Stage.DONE).rank
-    return is_past_stage and (current.stage.runs_hooks or not parameters.chained)
+    if parameters.chained and not round_.stage.runs_hooks:
+        return False
+    pod_stage = parameters.stage or Stage.DONE
+    return round_.stage.rank > pod_stage.rank
 
 
-def _call_outputs(current: Round) -> dict[str, str]:
+def _call_outputs(round_: Round) -> dict[str, str]:
     """Return the encoded hook arguments of each phase of the round, by the name of their output parameter."""
-    return {phase.template: call for phase, call in current.calls.items()}
+    return {phase.template: call for phase, call in round_.calls.items()}
 
 
 def _poll_lease(
@@ -176,7 +194,7 @@ def _poll_lease(
     """
     began_at = renewed_at = clock.now()
     last_renew_time = ""
-    is_first = True
+    is_first_poll = True
     while True:
         try:
             lease = _read_lease(cluster, parameters)
@@ -187,19 +205,27 @@ def _poll_lease(
                 last_renew_time = renew_time
                 renewed_at = now
 
-            may_have_ended = is_first or run_state is None or run_state.rounds_ended
+            may_have_ended = is_first_poll or run_state is None or run_state.rounds_ended
             is_lease_silent = now - renewed_at >= MAX_LEASE_SILENCE
-            phase = _step_phase(cluster, parameters) if may_have_ended or is_lease_silent else ""
+            phase = ""
+            if may_have_ended or is_lease_silent:
+                phase = _step_phase(cluster, parameters)
             if phase:  # the step may have written its last rounds since the Lease was read
                 run_state = _read_run_state(_read_lease(cluster, parameters), parameters)
         except (Unreachable, Malformed) as error:
             journal.log_new_lines(clock.now(), f"poll failed: {error}; retrying")
         else:
-            is_first = False
-            yield Observation(run_state.rounds if run_state else (), phase)
+            is_first_poll = False
+            rounds = run_state.rounds if run_state else ()
+            yield Observation(rounds, step_phase=phase)
 
-        interval = max((clock.now() - began_at) / 10, MIN_POLL_INTERVAL)
-        clock.wait(min(interval, MAX_POLL_INTERVAL).total_seconds())
+        clock.wait(_poll_interval(clock.now() - began_at).total_seconds())
+
+
+def _poll_interval(time_waited: timedelta) -> timedelta:
+    """Return a tenth of the time waited so far, so that a long wait causes fewer requests."""
+    interval = max(time_waited / 10, MIN_POLL_INTERVAL)
+    return min(interval, MAX_POLL_INTERVAL)
 
 
 def _read_lease(cluster: ManagementCluster, parameters: RoundParameters) -> Object:
@@ -212,7 +238,8 @@ def _read_run_state(lease: Object, parameters: RoundParameters) -> RunState | No
     """Return this run's state from the Lease, or None if the Lease is malformed or has another run's state."""
     with suppress(Malformed):  # the supervising step reports a malformed Lease
         lease_state = parse_lease_state(lease)
-        return lease_state.progress if lease_state.progress_run == parameters.workflow_uid else None
+        if lease_state.progress_run == parameters.workflow_uid:
+            return lease_state.progress
     return None
 
 
@@ -225,6 +252,7 @@ def _step_phase(cluster: ManagementCluster, parameters: RoundParameters) -> str:
     step = read_retried_step(supervisor, nodes)
     if step.phase in FINISHED_PHASES:
         return step.phase
+    # If the step's pod was lost, make Argo notice that now, so that it retries the step soon.
     wake_argo(cluster, parameters.workflow_namespace, step)
     return "Failed" if has_failed_permanently(step) else ""
 

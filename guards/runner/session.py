@@ -3,6 +3,9 @@
 The Lease is also the lock that lets only one run act on a Cluster, and `LeaseSession.lock` is that lock. A step calls
 `inherit`, then `reacquire` if the run is already under way, and `begin`. It calls `renew_and_store` at every poll, and
 ends with `finish` or `suspend`.
+
+In a `LeaseState`, `progress` is the stored run state, and `acts` are the reboots and deletes of stuck machines. G4,
+which two log lines mention, is an exception to the budget (see docs/rules.md).
 """
 
 from collections.abc import Mapping
@@ -32,7 +35,7 @@ from guards.kube.argo.run_status import read_active_deadline
 from guards.kube.errors import Conflict, Forbidden, KubeError, Unreachable
 from guards.kube.lease.annotations import fits_in_lease
 from guards.kube.lease.lock import RENEW_INTERVAL, LeaseLock, LeaseLost
-from guards.kube.ports import Clock, ManagementCluster
+from guards.kube.ports import Clock, ManagementCluster, Object
 from guards.output.journal import Journal
 from guards.parameters import SCOPES, Parameters, Scope
 from guards.shared.durations import format_duration
@@ -70,10 +73,11 @@ class LeaseSession:
         self.parameters = parameters
         self.step = step
         self.workflow = WorkflowState()
-        self._written_at: datetime | None = None
+        self._renewal_tried_at: datetime | None = None
         self._stored_state: RunState | None = None
         self._absences: Mapping[str, Streak] = {}
-        self._counted_at: datetime | None = None
+        """For how long each rebooted or deleted Machine has been missing, by UID."""
+        self._absences_counted_at: datetime | None = None
         self._last_logged_reason = ""
         self._inherited_last_copies: frozenset[str] = frozenset()
         """The machines that the Lease listed as holding a last copy, until they are added to the run state."""
@@ -105,31 +109,37 @@ class LeaseSession:
         """
         self._after_acquire(self.lock.acquire(first_pod=False))
 
-    def begin(self, first: Snapshot) -> RunState:
+    def begin(self, first_snapshot: Snapshot) -> RunState:
         """Return the RunState to start from: the one that an earlier pod of this run stored, or a new one."""
-        return replace(self._initial_state(first), workflow=self.workflow)
+        return replace(self._initial_state(first_snapshot), workflow=self.workflow)
 
     def with_inherited_copies(self, run_state: RunState) -> RunState:
         """Return the run state for the next poll. Another run may have recorded last copies after this one began."""
         inherited = self._inherited_last_copies
         self._inherited_last_copies = frozenset()
-        return replace(run_state, last_copies=run_state.last_copies | inherited) if inherited else run_state
+        if not inherited:
+            return run_state
+        return replace(run_state, last_copies=run_state.last_copies | inherited)
 
-    def _initial_state(self, first: Snapshot) -> RunState:
+    def _initial_state(self, first_snapshot: Snapshot) -> RunState:
         """Acquire the Lease, and resume the run state in it if it is this run's. Otherwise start a new one.
 
         The state is "forgetful" if an earlier pod's observations were lost.
         """
         self._acquire()
         lease_state = self.lock.lease_state
-        under_way = is_run_under_way(lease_state, self.parameters.workflow_uid)  # `argo retry` starts the timeout anew
-        if not self.lock.is_held or lease_state.progress is None or not under_way:
-            history = lease_state if self.lock.is_held else self.lock.previous_state
-            return with_history(RunState(started_at=first.taken_at), history)
-        if self.lock.renewed_at is None:
-            return RunState(started_at=first.taken_at, forgetful=True)
+        new_state = RunState(started_at=first_snapshot.taken_at)
+        if not self.lock.is_held:
+            return with_history(new_state, self.lock.previous_state)
 
-        run_state = restore_run_state(lease_state.progress, self.lock.renewed_at, first.taken_at)
+        # After `argo retry` the run is no longer under way, so its timeout starts anew.
+        is_under_way = is_run_under_way(lease_state, self.parameters.workflow_uid)
+        if lease_state.progress is None or not is_under_way:
+            return with_history(new_state, lease_state)
+        if self.lock.renewed_at is None:
+            return RunState(started_at=first_snapshot.taken_at, forgetful=True)
+
+        run_state = restore_run_state(lease_state.progress, self.lock.renewed_at, first_snapshot.taken_at)
         if run_state.forgetful:
             self._log_once(
                 "an earlier pod's state was too large for the Lease: G4 cannot use it, and remediation is disabled"
@@ -137,7 +147,10 @@ class LeaseSession:
 
         if lease_state.progress_step == str(self.step) or not run_state.progress:
             return run_state
-        return record_action_as_progress(run_state, self.step, first.taken_at, f"waiting for {self.step} began")
+        # The state comes from the run's previous step. The start of this step counts as progress.
+        return record_action_as_progress(
+            run_state, self.step, first_snapshot.taken_at, f"waiting for {self.step} began"
+        )
 
     def renew_and_store(self, poll: Poll) -> None:
         """Renew the Lease if RENEW_INTERVAL has passed, and store the run state in it if that has changed.
@@ -146,9 +159,9 @@ class LeaseSession:
         """
         self._count_absent(poll.snapshot)
         now = self._clock.now()
-        is_renewal_due = self._written_at is None or now - self._written_at >= RENEW_INTERVAL
+        is_renewal_due = self._renewal_tried_at is None or now - self._renewal_tried_at >= RENEW_INTERVAL
         if is_renewal_due:
-            self._written_at = now
+            self._renewal_tried_at = now
             self._acquire()
         if self.lock.is_held and (is_renewal_due or self._has_unsaved_changes(poll)):
             self.store(self.build_lease_state(poll))
@@ -164,7 +177,8 @@ class LeaseSession:
         Return a note for the status message if that failed, otherwise an empty string.
         """
         self._acquire()
-        return self._store_with_retries(replace(self.build_lease_state(poll), outcome=self._outcome(poll, result)))
+        final_state = replace(self.build_lease_state(poll), outcome=self._outcome(poll, result))
+        return self._store_with_retries(final_state)
 
     def suspend(self, poll: Poll, wait: Wait) -> None:
         """Store the state that the next pod needs after the run is suspended.
@@ -181,8 +195,8 @@ class LeaseSession:
             if self.store(replace(final_state, acts=self.lock.lease_state.acts)):
                 return ""
             if self._clock.now() >= deadline:
-                tried = f"for {format_duration(OUTCOME_TIMEOUT)}"
-                return f"this outcome could not be stored in the Lease {tried}: the next run will not see it"
+                duration = format_duration(OUTCOME_TIMEOUT)
+                return f"this outcome could not be stored in the Lease for {duration}: the next run will not see it"
             self._clock.wait(OUTCOME_RETRY_SECONDS)
         return ""
 
@@ -202,9 +216,13 @@ class LeaseSession:
 
     def build_lease_state(self, poll: Poll) -> LeaseState:
         """Return the state to store in the Lease, updated with the run state from this poll."""
-        gone = [uid for uid, absence in self._absences.items() if absence.has_lasted(poll.now, GONE_POLLS, GONE_PERIOD)]
+        gone_uids = []
+        for uid, absence in self._absences.items():
+            if absence.has_lasted(poll.now, GONE_POLLS, GONE_PERIOD):
+                gone_uids.append(uid)
+
         return replace(
-            prune_actions(self.lock.lease_state, poll.snapshot, gone),
+            prune_actions(self.lock.lease_state, poll.snapshot, gone_uids),
             progress_run=self.parameters.workflow_uid,
             progress_step=str(self.step),
             progress=extract_persisted_state(poll.run_state),
@@ -215,9 +233,9 @@ class LeaseSession:
 
     def _count_absent(self, snapshot: Snapshot) -> None:
         """Track for how long each Machine that was rebooted or deleted has been missing, so that its record can go."""
-        if snapshot.taken_at == self._counted_at:
+        if snapshot.taken_at == self._absences_counted_at:
             return
-        self._counted_at = snapshot.taken_at
+        self._absences_counted_at = snapshot.taken_at
         present = {machine.uid for machine in snapshot.machines}
         absent = {act.uid for act in self.lock.lease_state.acts} - present
         self._absences = {uid: extend_streak(self._absences.get(uid), snapshot.taken_at) for uid in absent}
@@ -227,20 +245,19 @@ class LeaseSession:
 
         Its exit code is None until a step fails or the last step finishes.
         """
-        causes = result.findings if result and result.exit is Exit.REFUSED else ()
-        ended_by_hook = bool(causes) and causes[0].rule == "hook"
         pool_uids = [pool.uid for pool in poll.pools]
         outcome = LastRun(
             run=self.parameters.workflow_uid,
             workflow=self.parameters.workflow_name,
-            generations=supervised_generations(poll, ended_by_hook=ended_by_hook),
+            generations=supervised_generations(poll, ended_by_hook=_is_hook_failure(result)),
             exit=None,
             sentence="it did not say how it ended",
             at=self._clock.now(),
             earlier=find_uncovered_failure(self.lock.lease_state.outcome, self.parameters.workflow_uid, pool_uids),
         )
 
-        is_last_step = poll.scopes_with_pools[-1:] == (self.step,)
+        scopes = poll.scopes_with_pools
+        is_last_step = bool(scopes) and scopes[-1] == self.step
         if result and (result.exit is not Exit.DONE or is_last_step):
             return with_run_result(outcome, result)
         return outcome
@@ -250,7 +267,10 @@ class LeaseSession:
         if self.lock.is_held or self.lock.lost_reason:
             return
         try:
-            reason = self.lock.acquire(first_pod=self._is_first_pod())
+            workflow = self._fetch_workflow()
+            self.argo_deadline = read_active_deadline(workflow)
+            pod_count = count_attempts(workflow, [str(scope) for scope in SCOPES])
+            reason = self.lock.acquire(first_pod=pod_count <= 1)
         except KubeError as error:
             reason = str(error)
         self._after_acquire(reason)
@@ -261,17 +281,22 @@ class LeaseSession:
         else:
             self._inherited_last_copies = self.lock.lease_state.last_copies
 
-    def _is_first_pod(self) -> bool:
-        name = self.parameters.workflow_name
-        namespace = self.parameters.workflow_namespace
-        workflow = self._cluster.get(WORKFLOW, namespace, name)
-        self.argo_deadline = read_active_deadline(workflow)
-        return count_attempts(workflow, [str(scope) for scope in SCOPES]) <= 1
+    def _fetch_workflow(self) -> Object:
+        parameters = self.parameters
+        return self._cluster.get(WORKFLOW, parameters.workflow_namespace, parameters.workflow_name)
 
     def _log_once(self, reason: str) -> None:
         if reason != self._last_logged_reason:
             self._last_logged_reason = reason
             self._journal.log_line(self._clock.now(), f"the Lease: {reason}")
+
+
+def _is_hook_failure(result: Result | None) -> bool:
+    """Return whether the step has ended with a failed hook as its main cause."""
+    if result is None or result.exit is not Exit.REFUSED:
+        return False
+    causes = result.findings
+    return bool(causes) and causes[0].rule == "hook"
 
 
 class NoLease:
@@ -283,8 +308,8 @@ class NoLease:
     def __init__(self, step: Scope) -> None:
         self.step = step
 
-    def begin(self, first: Snapshot) -> RunState:
-        return RunState(started_at=first.taken_at)
+    def begin(self, first_snapshot: Snapshot) -> RunState:
+        return RunState(started_at=first_snapshot.taken_at)
 
     def with_inherited_copies(self, run_state: RunState) -> RunState:
         return run_state
@@ -330,7 +355,8 @@ def release_lease(cluster: ManagementCluster, clock: Clock, parameters: Paramete
         except Forbidden:  # no step held it, or one already failed with this error; the next run takes it over
             return ""
         except KubeError as error:
-            if clock.now() >= deadline or not isinstance(error, Unreachable | Conflict):
+            is_transient = isinstance(error, Unreachable | Conflict)
+            if clock.now() >= deadline or not is_transient:
                 return f"the Lease could not be released: {error}"
         else:
             return ""

@@ -31,6 +31,9 @@ from guards.shared.submit_step import EXIT_CODE_OUTPUT, FINDINGS_OUTPUT, RUN_OUT
 
 MAX_FINDINGS_BYTES = 16_000
 """The most bytes of findings in the step's output. Argo stores outputs in the Workflow."""
+_NAME_HASH_LENGTH = 10  # `run_name_prefix` leaves room for 17 characters
+_UNSAFE_CHARACTER = re.compile(r"['$`]|\{(?=\{)")
+"""A single quote, a dollar sign, a backtick, or the first brace of `{{`."""
 _RETRY_NUMBER = re.compile(r"\(\d+\)$")
 """What Argo appends to a node's name for each pod. The item of a loop is `(INDEX:VALUE)`, and does not match."""
 
@@ -70,7 +73,8 @@ def submitted_run_name(parameters: SubmitParameters) -> str:
     """
     step = _RETRY_NUMBER.sub("", parameters.node)
     identity = json.dumps([parameters.workflow_uid, step, dict(parameters.arguments)], sort_keys=True)
-    return run_name_prefix(parameters.cluster_name) + hashlib.sha256(identity.encode()).hexdigest()[:10]
+    digest = hashlib.sha256(identity.encode()).hexdigest()
+    return run_name_prefix(parameters.cluster_name) + digest[:_NAME_HASH_LENGTH]
 
 
 def _start_and_follow(
@@ -108,7 +112,8 @@ def _create_run(cluster: ManagementCluster, parameters: SubmitParameters, name: 
     namespace = parameters.workflow_namespace
     _require_mutex_free(cluster, parameters)
     template = _read_template(cluster, parameters)
-    body = build_run_workflow({"name": name}, namespace, parameters.arguments, get_label(template, INSTANCE_LABEL))
+    instance_id = get_label(template, INSTANCE_LABEL)
+    body = build_run_workflow({"name": name}, namespace, parameters.arguments, instance_id)
     body["metadata"]["annotations"][SUBMITTED_BY] = WORKFLOW_SUBMITTER_PREFIX + parameters.workflow_name
     try:
         return cluster.create(WORKFLOW, namespace, body)
@@ -135,9 +140,12 @@ def _read_template(cluster: ManagementCluster, parameters: SubmitParameters) -> 
     try:
         template = cluster.get(WORKFLOW_TEMPLATE_KIND, parameters.workflow_namespace, WORKFLOW_TEMPLATE)
     except NotFound as error:
-        raise _Refused(Exit.CONTRACT, Finding("", f"there is no {description}", remedies=apply_overlay)) from error
-    if unknown := find_undeclared_arguments(template, parameters.arguments):
-        cause = f"the {description} has no parameter {', '.join(unknown)}: it was exported by a different release"
+        finding = Finding(rule="", text=f"there is no {description}", remedies=apply_overlay)
+        raise _Refused(Exit.CONTRACT, finding) from error
+    if undeclared_names := find_undeclared_arguments(template, parameters.arguments):
+        cause = (
+            f"the {description} has no parameter {', '.join(undeclared_names)}: it was exported by a different release"
+        )
         raise _Refused(Exit.CONTRACT, Finding(rule="", text=cause, remedies=apply_overlay))
     return template
 
@@ -156,4 +164,8 @@ def findings_json(result: Result) -> str:
     for finding in shrink_findings(result.findings, MAX_FINDINGS_BYTES):
         remedies = [remedy_to_json(remedy) for remedy in sort_by_risk(finding.remedies)]
         rows.append({"rule": finding.rule, "subject": finding.subject, "text": finding.text, "remedies": remedies})
-    return re.sub(r"['$`]|\{(?=\{)", lambda match: f"\\u{ord(match[0]):04x}", json.dumps(rows))
+    return _UNSAFE_CHARACTER.sub(_to_json_escape, json.dumps(rows))
+
+
+def _to_json_escape(match: re.Match[str]) -> str:
+    return f"\\u{ord(match[0]):04x}"

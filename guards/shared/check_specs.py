@@ -124,10 +124,15 @@ def encode_checks(checks: Iterable[Check]) -> str:
 
 def escape_substitutions(json_text: str) -> str:
     """Escape `{{` and `$` in the strings of a JSON document, because Argo, kubelet and Flux would substitute them."""
-    return re.sub(r"\{(?=\{)|\$", lambda match: f"\\u{ord(match[0]):04x}", json_text)
+
+    def to_json_escape(match: re.Match[str]) -> str:
+        return f"\\u{ord(match[0]):04x}"
+
+    return re.sub(r"\{(?=\{)|\$", to_json_escape, json_text)
 
 
 def _without_defaults(pairs: list[tuple[str, Any]]) -> dict[str, Any]:
+    """Drop the fields that are "" or False. A zero, as in `stable_seconds`, is a real value and stays."""
     return {name: value for name, value in pairs if value != "" and value is not False}
 
 
@@ -135,7 +140,8 @@ def _without_defaults(pairs: list[tuple[str, Any]]) -> dict[str, Any]:
 def decode_checks(text: str) -> tuple[Check, ...]:
     """Parse the JSON that `encode_checks` produces. Raise ValueError if it is invalid."""
     try:
-        return tuple(_decode_check(**row) for row in json.loads(text or "[]"))
+        rows = json.loads(text or "[]")
+        return tuple(_decode_check(**row) for row in rows)
     except (TypeError, ValueError) as error:
         raise ValueError(f"not the checks that this release exports ({error})") from error
 

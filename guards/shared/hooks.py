@@ -78,7 +78,7 @@ MAX_HOOK_RESULT_BYTES = 4_096
 """The maximum size in bytes of a stored `beforeMachine` hook result. A longer one is not stored."""
 
 _ALL_POOLS_KEY = ""
-_CALLS = TypeAdapter(dict[str, dict[str, str]], config={"defer_build": True})
+_CALL_ADAPTER = TypeAdapter(dict[str, dict[str, str]], config={"defer_build": True})
 
 
 @cache
@@ -87,7 +87,9 @@ def parse_hooks(text: str) -> dict[str, dict[Phase, tuple[str, ...]]]:
 
     The hooks under the empty pool key apply to all pools.
     """
-    return TypeAdapter(dict[str, dict[Phase, tuple[str, ...]]]).validate_json(text) if text else {}
+    if not text:
+        return {}
+    return TypeAdapter(dict[str, dict[Phase, tuple[str, ...]]]).validate_json(text)
 
 
 def select_hook_names(text: str, phase: Phase, pools: Iterable[str]) -> tuple[str, ...]:
@@ -102,9 +104,10 @@ def select_hook_names(text: str, phase: Phase, pools: Iterable[str]) -> tuple[st
     by_pool = parse_hooks(text)
     ordered: list[str] = []
     for key in (_ALL_POOLS_KEY, *pools):
+        pool_hooks = by_pool.get(key, {}).get(phase, ())
         # Walk backwards, so that each new hook is inserted before the one that follows it in this pool's list.
         insert_at = len(ordered)
-        for name in reversed(by_pool.get(key, {}).get(phase, ())):
+        for name in reversed(pool_hooks):
             if name in ordered:
                 insert_at = ordered.index(name)
             else:
@@ -135,7 +138,7 @@ def encode_call(
 def decode_call(call: str) -> dict[str, dict[str, str]]:
     """Return each hook's input values from a result of `encode_call`. Empty for any other text."""
     try:
-        return _CALLS.validate_json(base64.b64decode(call))
+        return _CALL_ADAPTER.validate_json(base64.b64decode(call))
     except ValueError:
         return {}
 

@@ -2,7 +2,6 @@
 
 from collections.abc import Callable
 from dataclasses import dataclass, field
-from operator import is_
 from typing import Any
 
 
@@ -20,7 +19,7 @@ class YamlNode:
     """A YAML value with its source location: that of its key, its list item or the start of its document."""
 
     value: Any
-    """A scalar, or dict[str, Node], or list[Node]."""
+    """A scalar, or dict[str, YamlNode], or list[YamlNode]."""
     place: SourceLocation
     style: str = ""
     """The YAML style of a scalar: a quote character, a block indicator, or "" for plain."""
@@ -41,7 +40,9 @@ class YamlNode:
     def at(self, *path: str | int) -> "YamlNode | None":
         """Return the node at the path, or None if it is absent or null."""
         node, missing_path = self.find_nearest(*path)
-        return None if missing_path or node.value is None else node
+        if missing_path or node.value is None:
+            return None
+        return node
 
     def find_nearest(self, *path: str | int) -> tuple["YamlNode", tuple[str | int, ...]]:
         """Return the deepest existing node on the path and the rest of the path, to locate an absent field."""
@@ -56,7 +57,9 @@ class YamlNode:
     def text(self, *path: str | int) -> str:
         """Return the scalar at the path as a string. Empty if it is absent or not a scalar."""
         node = self.at(*path)
-        return "" if node is None or isinstance(node.value, dict | list) else str(node.value)
+        if node is None or isinstance(node.value, dict | list):
+            return ""
+        return str(node.value)
 
     def entries(self, *path: str | int) -> dict[str, "YamlNode"]:
         """Return the mapping at the path. Empty if it is absent or not a mapping."""
@@ -80,10 +83,10 @@ class YamlNode:
         """Return a copy with `transform` applied to every scalar, or this node if nothing changed."""
         if isinstance(self.value, dict):
             content: Any = {key: node.map_scalars(transform) for key, node in self.value.items()}
-            unchanged = all(map(is_, content.values(), self.value.values()))
+            unchanged = all(content[key] is node for key, node in self.value.items())
         elif isinstance(self.value, list):
             content = [node.map_scalars(transform) for node in self.value]
-            unchanged = all(map(is_, content, self.value))
+            unchanged = all(new is old for new, old in zip(content, self.value, strict=True))
         else:
             return transform(self)
         return self if unchanged else YamlNode(content, self.place)

@@ -72,6 +72,7 @@ SKIP_CHECKS = "machineset.cluster.x-k8s.io/skip-preflight-checks"
 STABLE_CONTROL_PLANE = "ControlPlaneIsStable"
 """The name of Cluster API's preflight check that delays new workers while the control plane is being upgraded."""
 
+# This project's own annotations.
 KEY_PREFIX = "capi-rollout/"
 """The prefix of the annotations with which operators control a run."""
 SUBMITTED_BY = f"{KEY_PREFIX}submitted-by"
@@ -105,6 +106,7 @@ NUDGE_ANNOTATION = f"{KEY_PREFIX}nudge"
 The value does not matter: a change to any annotation of the pool ends the controller's back-off.
 """
 
+# The admission policy: its opt-out label, and the parts of its reply to a run's test request.
 GATE_LABEL = f"{KEY_PREFIX}gate"
 GATE_DISABLED = "disabled"
 """The value of GATE_LABEL that excludes a Namespace from the admission policy."""

@@ -87,7 +87,8 @@ class ClusterPass:
 
         for name in self.parameters.clusters:
             try:
-                for report in self._visit(name, self._default_settings(template, name), runs.get(name, [])):
+                settings = self._default_settings(template, name)
+                for report in self._visit(name, settings, runs.get(name, [])):
                     yield replace(report, text=f"Cluster {name}: {report.text}")
             except (KubeError, UnreadableLease, BadInput) as error:
                 yield error_report(f"Cluster {name}", error)
@@ -97,14 +98,15 @@ class ClusterPass:
         namespace, _, cluster_name = name.partition("/")
         config_maps = config_map_reader(self.cluster, self.parameters.workflow_namespace)
         values = read_installed_parameters(template, namespace, cluster_name, config_maps)
-        settings = {knob.name: values[knob.name] for knob in KNOBS if knob.name in values}  # `customize` can add others
+        # Keep only the built-in parameters (`KNOBS`). A user's `customize` can add others to the template.
+        settings = {knob.name: values[knob.name] for knob in KNOBS if knob.name in values}
         return settings | {"workflowNamespace": self.parameters.workflow_namespace}
 
     def _visit(self, name: str, settings: Mapping[str, str], runs: list[UnfinishedRun]) -> Iterator[PassReport]:
         """Examine one Cluster, start a run or notify if that is needed, and yield what was found or done."""
         parameters = read_parameters(settings)
         # The record is read first. If it is the same afterwards, no run has begun or ended during the poll.
-        stored = read_request_record(self.cluster, parameters)
+        stored_record = read_request_record(self.cluster, parameters)
         lease_state, holder = LeaseLock(self.cluster, self.clock, parameters).peek()
         try:
             snapshot = Observer(self.cluster, self.clock, parameters, shared_health_checks=self._health_checks).poll()
@@ -116,21 +118,31 @@ class ClusterPass:
             return
 
         poll = _first_poll(snapshot, lease_state, parameters)
-        record = with_missed_ending(self.cluster, parameters, stored, lease_state.outcome)
-        has_unfinished_request = record.request and record.ending is None
+        record = with_missed_ending(self.cluster, parameters, stored_record, lease_state.outcome)
+        has_unfinished_request = record.request is not None and record.ending is None
         if runs or has_unfinished_request:
-            notice = notices.stalled_run_notice(poll, runs, lease_state) if runs else None
-            yield self._announce(poll, record, notice) if notice else PassReport("has a run")
+            yield self._notify_if_stalled(poll, record, runs, lease_state)
         else:
             record = record_backstop_pass(poll, record)
-            if self._replace_record(parameters, stored, record):
+            if self._replace_record(parameters, stored_record, record):
                 may_start = name not in self.parameters.skip_clusters and not holder
                 yield self._start_or_notify(poll, settings, record, lease_state, may_start=may_start)
             else:
                 yield PassReport("a run or a stop came during this pass")
 
         for finding in self.services.find_expiries(poll):
-            yield self._announce(poll, record, Notice(f"{finding.rule} {finding.key}", (finding,)))
+            notice = Notice(topic=f"{finding.rule} {finding.key}", findings=(finding,))
+            yield self._announce(poll, record, notice)
+
+    def _notify_if_stalled(
+        self, poll: Poll, record: RequestRecord, runs: list[UnfinishedRun], lease_state: LeaseState
+    ) -> PassReport:
+        """Handle a Cluster that has a run. Notify an operator only if that run has stalled."""
+        if runs:
+            notice = notices.stalled_run_notice(poll, runs, lease_state)
+            if notice:
+                return self._announce(poll, record, notice)
+        return PassReport("has a run")
 
     def _start_or_notify(
         self,
@@ -148,7 +160,9 @@ class ClusterPass:
             return PassReport(f"started {next_run_name(poll.snapshot, record)}", is_noteworthy=True)
 
         notice = notices.waiting_work_notice(poll, record, lease_state)
-        return self._announce(poll, record, notice) if notice else PassReport("has just changed")
+        if notice:
+            return self._announce(poll, record, notice)
+        return PassReport("has just changed")
 
     def _replace_record(self, parameters: Parameters, before: RequestRecord, after: RequestRecord) -> bool:
         """Store `after`, unless somebody else has changed the record. Return whether it is stored."""
@@ -169,7 +183,8 @@ class ClusterPass:
         snapshot = poll.snapshot
         namespace = self.parameters.workflow_namespace
         run_poll = _first_poll(snapshot, lease_state, read_parameters({**settings, **arguments}))
-        if preflight(run_poll, lease_state, newer_run=None, holder=None).decision is not Decision.ROLL:
+        preflight_result = preflight(run_poll, lease_state, newer_run=None, holder=None)
+        if preflight_result.decision is not Decision.ROLL:
             return False
 
         name = next_run_name(snapshot, record)
@@ -196,7 +211,11 @@ class ClusterPass:
         run = record.request.submission.name if record.request else ""
         key = f"{notice.topic} {record.waiting_since} {now:%F}"  # each day's reminder has an ID of its own
         message = backstop_message(poll, run, key, notice.findings, is_urgent=not notice.is_deliberate)
-        if problem := self._receiver_errors.get(parameters.notify_secret) or receiver.send(message):
+
+        problem = self._receiver_errors.get(parameters.notify_secret)
+        if not problem:
+            problem = receiver.send(message)
+        if problem:
             self._receiver_errors[parameters.notify_secret] = problem
             return PassReport(f"notification not sent: {problem}; {report.text}", Exit.UNREACHABLE)
         update_request_record(self.cluster, parameters, lambda stored: _with_delivery(stored, notice, now))
@@ -208,4 +227,6 @@ def _with_delivery(record: RequestRecord, notice: Notice, now: datetime) -> Requ
 
 
 def _first_poll(snapshot: Snapshot, lease_state: LeaseState, parameters: Parameters) -> Poll:
-    return build_poll(with_history(RunState(started_at=snapshot.taken_at), lease_state), snapshot, parameters)
+    """Return the poll that a run would begin with if it started now."""
+    run_state = with_history(RunState(started_at=snapshot.taken_at), lease_state)
+    return build_poll(run_state, snapshot, parameters)

@@ -26,34 +26,35 @@ def read_expiry_dates(
 
     `machines` has the expiry dates of the Machines' certificates, which are passed through.
     """
-    talos_clients = {}
-    kubeconfig_clients = {}
-    authorities = {}
+    talos_client_expiries = {}
+    kube_client_expiries = {}
+    ca_expiries = {}
     for secret, content in talosconfigs.items():
         with suppress(BadCredential, ValueError):
-            talos_clients[secret] = parse_pem(client_certificate(content)).not_after
+            talos_client_expiries[secret] = parse_pem(client_certificate(content)).not_after
 
     for secret, content in kubeconfigs.items():
         with suppress(UnusableCredential, ValueError):
-            authority, client = embedded_certificates(content)
-            if client:
-                kubeconfig_clients[secret] = parse_pem(client).not_after
-            authorities[secret] = latest_expiry(authority)  # during a rotation, the bundle still has the old CA
-    return ExpiryDates(talos_clients, kubeconfig_clients, authorities, machines)
+            ca_bundle, client_pem = embedded_certificates(content)
+            if client_pem:
+                kube_client_expiries[secret] = parse_pem(client_pem).not_after
+            ca_expiries[secret] = latest_expiry(ca_bundle)  # during a rotation, the bundle still has the old CA
+    return ExpiryDates(talos_client_expiries, kube_client_expiries, ca_expiries, machines)
 
 
 def find_expiring_credentials(talos_folder: Path, kubeconfig_folder: Path, poll: Poll) -> Iterator[Finding]:
     """Yield the credentials that expire soon. Each of the two folders has a subfolder for each mounted Secret."""
     snapshot = poll.snapshot
+    # A Cluster's kubeconfig has the same Secret key as its talosconfig.
     key = talosconfig_key(snapshot.cluster.namespace, snapshot.cluster.name)
-    machines = {}
+    machine_expiries = {}
     for machine in snapshot.machines:
         if machine.certificates_expire_at and not machine.deleting_since:
-            machines[machine.name] = machine.certificates_expire_at
+            machine_expiries[machine.name] = machine.certificates_expire_at
 
     talosconfigs = _read_secret_files(talos_folder, key)
     kubeconfigs = _read_secret_files(kubeconfig_folder, key)
-    dates = read_expiry_dates(talosconfigs, kubeconfigs, machines)
+    dates = read_expiry_dates(talosconfigs, kubeconfigs, machine_expiries)
     return expiry_findings(dates, poll.parameters, snapshot.server_time)
 
 

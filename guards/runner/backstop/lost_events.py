@@ -23,14 +23,18 @@ from guards.runner.backstop.reports import PassReport, error_report
 from guards.shared.cli_hints import cli_hint
 from guards.shared.naming import CLUSTER_LABEL
 
+_NO_SELECTOR = ""
+
 
 def start_lost_runs(cluster: ManagementCluster, clock: Clock, parameters: BackstopParameters) -> Iterator[PassReport]:
     """Start a run for each control plane whose latest change has none, and yield what was found or done."""
     if parameters.control_planes == (NO_CONTROL_PLANES,):
         return
 
-    talos_defaults = [f"{namespace}/{TALOS_CONTROL_PLANE}" for namespace in parameters.namespaces]
-    for entry in parameters.control_planes or talos_defaults:
+    entries = list(parameters.control_planes)
+    if not entries:
+        entries = [f"{namespace}/{TALOS_CONTROL_PLANE}" for namespace in parameters.namespaces]
+    for entry in entries:
         namespace, _, kind = entry.partition("/")
         yield from _check_namespace(cluster, clock, parameters, namespace, kind)
 
@@ -46,7 +50,7 @@ def _check_namespace(
         return
     try:
         generations = request_first_served(
-            adapters, lambda adapter: cluster.list(adapter.kind, namespace, "", read_generation)
+            adapters, lambda adapter: cluster.list(adapter.kind, namespace, _NO_SELECTOR, read_generation)
         )
     except KubeError as error:
         yield error_report(f"{kind}s in {namespace}", error)
@@ -140,25 +144,25 @@ def _is_recorded(cluster: ManagementCluster, generation: ControlPlaneGeneration)
     return generation.is_recorded_in(record)
 
 
-def read_generation(item: Object) -> ControlPlaneGeneration | Malformed:
+def read_generation(control_plane: Object) -> ControlPlaneGeneration | Malformed:
     """Parse a control plane's generation.
 
     A parse error is returned instead of raised, so that the caller can go on to the other control planes.
     """
     try:
-        kind = require_str(item, "kind")
+        kind = require_str(control_plane, "kind")
         labelled = all(adapter.labelled for adapter in registry.adapters_for_kind(kind))
-        generation = get_int(item, "metadata", "generation")
+        generation = get_int(control_plane, "metadata", "generation")
         if not generation:
-            raise Malformed(f"{kind} {get_str(item, 'metadata', 'name')}: metadata.generation is {generation}")
+            raise Malformed(f"{kind} {get_str(control_plane, 'metadata', 'name')}: metadata.generation is {generation}")
         return ControlPlaneGeneration(
-            namespace=require_str(item, "metadata", "namespace"),
-            name=require_str(item, "metadata", "name"),
-            uid=require_str(item, "metadata", "uid"),
+            namespace=require_str(control_plane, "metadata", "namespace"),
+            name=require_str(control_plane, "metadata", "name"),
+            uid=require_str(control_plane, "metadata", "uid"),
             generation=generation,
-            cluster=(get_label(item, CLUSTER_LABEL) or "") if labelled else _owning_cluster(item),
-            deleting=is_deleting(item),
-            changed_at=spec_changed_at(item),
+            cluster=_cluster_name(control_plane, from_label=labelled),
+            deleting=is_deleting(control_plane),
+            changed_at=spec_changed_at(control_plane),
             kind=kind,
             labelled=labelled,
         )
@@ -166,6 +170,11 @@ def read_generation(item: Object) -> ControlPlaneGeneration | Malformed:
         return error
 
 
-def _owning_cluster(item: Object) -> str:
-    owners = get_list(item, "metadata", "ownerReferences")
-    return next((get_str(owner, "name") for owner in owners if get_str(owner, "kind") == CLUSTER.name), "")
+def _cluster_name(control_plane: Object, *, from_label: bool) -> str:
+    """Return the name of the control plane's Cluster, or "". Some kinds have it in a label, others as their owner."""
+    if from_label:
+        return get_label(control_plane, CLUSTER_LABEL) or ""
+    for owner in get_list(control_plane, "metadata", "ownerReferences"):
+        if get_str(owner, "kind") == CLUSTER.name:
+            return get_str(owner, "name")
+    return ""

@@ -49,8 +49,8 @@ class Session:
     renew_every: timedelta = timedelta(seconds=60)
     argo_deadline = timedelta(0)
 
-    def begin(self, first: Snapshot) -> RunState:
-        return RunState(started_at=first.taken_at)
+    def begin(self, first_snapshot: Snapshot) -> RunState:
+        return RunState(started_at=first_snapshot.taken_at)
 
     def with_inherited_copies(self, run_state: RunState) -> RunState:
         return run_state
