@@ -83,12 +83,18 @@ def connect(  # noqa: PLR0913 - a parameter is a flag
     if print_only and (undo or store_only):
         raise CommandError(Exit.USAGE, "--print changes nothing. Next: pass it without --undo and --store-only")
 
-    path = site or DEFAULT_SITE_FILE
-    config = load_site(path)
-    selection = {"clusterName": cluster, "clusterNamespace": cluster_namespace}
-    target = build_target(config, namespace, {name: value for name, value in selection.items() if value})
+    config_path = site or DEFAULT_SITE_FILE
+    config = load_site(config_path)
+    parameters = {}
+    if cluster:
+        parameters["clusterName"] = cluster
+    if cluster_namespace:
+        parameters["clusterNamespace"] = cluster_namespace
+    target = build_target(config, namespace, parameters)
+
     request = ConnectRequest.for_target(config, target, undo=undo)
-    request = replace(request, may_lack_hooks=was_exported_by_a_program(path.parent))
+    # A Python program can export hooks that the config file lacks, and they may need accounts too.
+    request = replace(request, may_lack_hooks=was_exported_by_a_program(config_path.parent))
 
     if print_only:
         warnings = unused_flag_warnings(
@@ -101,7 +107,9 @@ def connect(  # noqa: PLR0913 - a parameter is a flag
     access = resolve_workload_access(kubeconfig, workload_kubeconfig, workload_context)
     with connect_management_cluster(kubeconfig, context) as client:
         confirm_warnings = partial(_confirm_warnings, yes=yes)
-        result = request.run(client, access, server, store_only=store_only, agree=confirm_warnings, tell=print_message)
+        result = request.run(
+            client, access, server, store_only=store_only, confirm=confirm_warnings, report=print_message
+        )
 
     names = "\n".join(account.name for account in request.accounts)
     print_output(result, output, table="\n".join(_table_lines(result)), name=names)
@@ -121,13 +129,15 @@ def _print_manifests(accounts: tuple["Account", ...], output: OutputFormat) -> N
     manifests = objects.build_account_objects(accounts)
     names = "\n".join(str(objects.object_ref(manifest)) for manifest in manifests)
     document = {"apiVersion": "v1", "kind": "List", "items": manifests}
-    print_output(document, output, table=yamls.dump_all(manifests).rstrip("\n"), name=names, verbatim=True)
+    yaml_text = yamls.dump_all(manifests).rstrip("\n")
+    print_output(document, output, table=yaml_text, name=names, verbatim=True)
     print_message(
         "Next: apply this to the workload cluster, then run the same command with --store-only instead of --print"
     )
 
 
 def _table_lines(result: dict[str, Any]) -> list[str]:
+    """List each account with its rights, and then the state of the cluster."""
     lines = []
     for account in result["accounts"]:
         lines.append(account["name"])

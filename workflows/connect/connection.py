@@ -12,7 +12,7 @@ from dataclasses import dataclass, field
 
 from guards.checks.objects import NAMESPACE
 from guards.exits import Exit
-from guards.kube.access import SECRET, Kind
+from guards.kube.access import CLUSTER_WIDE, SECRET, Kind
 from guards.kube.api.client import Client
 from guards.kube.errors import Forbidden, KubeError, NotFound
 from guards.kube.ports import Object
@@ -82,21 +82,14 @@ class Connector:
     def connect(self, client: Client, accounts: tuple[Account, ...], server: str | None, *, store_only: bool) -> str:
         """Create the accounts, test them, and store their kubeconfigs. Return the API server URL in the kubeconfigs."""
         preview = self.preview_changes(client, accounts, store_only=store_only)
+        # An address that the operator chose, now or earlier, is remembered. The default is not.
         chosen_server = server or preview.store.stored_server()
         server = chosen_server or self.workload.endpoint()
         if preview.warnings:
             self.confirm(preview.warnings)
         self._apply(client, objects.plan_upserts(preview.desired, preview.live))
 
-        kubeconfigs = {}
-        why_unreachable = ""
-        for account in accounts:
-            credential = proof.read_credential(client, account.name)
-            kubeconfigs[account.secret] = credential.to_kubeconfig(self.workload.name, server)
-            if not why_unreachable:  # each further attempt would wait for the same timeout
-                why_unreachable = proof.try_kubeconfig(account, kubeconfigs[account.secret])
-            if why_unreachable:
-                proof.try_at_operator_address(client, account, credential)
+        kubeconfigs, why_unreachable = self._build_tested_kubeconfigs(client, accounts, server)
 
         # The old accounts go last, so that a failure leaves no stored kubeconfig without its account.
         store_writes = preview.store.plan_writes(kubeconfigs, chosen_server)
@@ -111,15 +104,34 @@ class Connector:
 
     def undo(self, client: Client | None) -> None:
         """Remove the Cluster's kubeconfigs and, given a client of the workload cluster, its accounts."""
-        live = _read_account_objects(client, ()) if client else {}
-        store_writes = self._read_store([KUBECONFIGS_SECRET]).plan_writes({})
+        live = _read_account_objects(client, desired=()) if client else {}
+        store_writes = self._read_store([KUBECONFIGS_SECRET]).plan_writes(kubeconfigs={})
         self._apply(self.workload.management, store_writes, cluster="management")
         if client:
-            self._apply(client, objects.plan_deletions((), live))
+            self._apply(client, objects.plan_deletions(desired=(), live=live))
 
-        foreign = [str(ref) for ref, item in live.items() if not objects.is_managed_by_connect(item)]
-        if foreign:
-            self.report(f"connect did not create these, so remove them where they come from: {', '.join(foreign)}")
+        unmanaged = [str(ref) for ref, resource in live.items() if not objects.is_managed_by_connect(resource)]
+        if unmanaged:
+            self.report(f"connect did not create these, so remove them where they come from: {', '.join(unmanaged)}")
+
+    def _build_tested_kubeconfigs(
+        self, client: Client, accounts: tuple[Account, ...], server: str
+    ) -> tuple[dict[str, bytes], str]:
+        """Return the kubeconfigs by Secret name, and the connection error of `server`, if any.
+
+        Perhaps only the pods can reach `server`. The tokens are then tested at the address of `client`.
+        """
+        kubeconfigs = {}
+        why_unreachable = ""
+        for account in accounts:
+            credential = proof.read_credential(client, account.name)
+            kubeconfig = credential.to_kubeconfig(self.workload.name, server)
+            if not why_unreachable:  # each further attempt would wait for the same timeout
+                why_unreachable = proof.try_kubeconfig(account, kubeconfig)
+            if why_unreachable:
+                proof.try_at_operator_address(client, account, credential)
+            kubeconfigs[account.secret] = kubeconfig
+        return kubeconfigs, why_unreachable
 
     def _read_store(self, names: Iterable[str]) -> KubeconfigStore:
         refs = [ObjectRef("Secret", self.runs_namespace, name) for name in names]
@@ -189,11 +201,13 @@ def _read_objects(
     """
     live: dict[ObjectRef, Object] = {}
     for kind in kinds:
-        # The API server omits these two fields from the items of a list.
-        type_meta = {"apiVersion": f"{kind.group}/v1".lstrip("/"), "kind": kind.name}
-        for item in client.list(kind, "" if kind.group else namespace, label, dict):
-            complete = type_meta | item
-            live[objects.object_ref(complete)] = complete
+        is_rbac = kind.group == objects.RBAC
+        api_version = f"{objects.RBAC}/v1" if is_rbac else "v1"
+        list_namespace = CLUSTER_WIDE if is_rbac else namespace
+        for listed in client.list(kind, list_namespace, label, dict):
+            # The API server omits these two fields from the items of a list.
+            resource = {"apiVersion": api_version, "kind": kind.name} | listed
+            live[objects.object_ref(resource)] = resource
 
     for ref in refs:
         if ref not in live:
@@ -205,7 +219,7 @@ def _read_objects(
 def _require_namespaces(client: Client, names: Iterable[str], where: str) -> None:
     for name in sorted(names):
         try:
-            client.get(NAMESPACE, "", name)
+            client.get(NAMESPACE, CLUSTER_WIDE, name)
         except NotFound:
             raise CommandError(
                 Exit.REFUSED,

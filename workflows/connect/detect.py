@@ -9,7 +9,7 @@ from collections.abc import Collection, Iterator, Sequence
 from dataclasses import dataclass
 
 from guards.core.wording import join_truncated
-from guards.kube.access import Kind
+from guards.kube.access import ANY_LABELS, CLUSTER_WIDE, Kind
 from guards.kube.api.client import Client
 from guards.kube.errors import KubeError, NotServed
 from guards.shared.storage import DEFAULT_NAMESPACES, Disks, StorageEntry, StorageKind
@@ -22,7 +22,8 @@ SERVICE = Kind("Service", "", "services", ("v1",))
 DISKS_CHOICE_HINT = (
     "`wiped` if a replacement erases the data disks or leaves them behind, or `kept` if they return with their data"
 )
-MAX_CLAIMS = 5
+MAX_CLAIMS_SHOWN = 5
+_LINSTOR_CONTROLLER_LABEL = "app.kubernetes.io/component=linstor-controller"
 
 
 @dataclass(frozen=True, slots=True)
@@ -41,14 +42,16 @@ class DetectedStorage:
     def notes(self, *, held: bool) -> Iterator[str]:
         """Yield what to tell the user. `held` is whether `preconditions.localVolumes` applies."""
         for entry in self.systems:
-            tested = profile_of(entry).tested
-            caveat = f" ({tested.rstrip('.')})" if tested else ""
+            test_limits = profile_of(entry).tested  # empty for a fully tested system
+            caveat = f" ({test_limits.rstrip('.')})" if test_limits else ""
             yield (
                 f"{entry.kind} is in use, but has no `storage` entry{caveat}. Next: add this one to the cluster, "
                 f"choose {DISKS_CHOICE_HINT}, and run `connect`\n  {format_storage_entry(entry)}"
             )
         for question in self.questions:
-            yield "\n  ".join((f"{question.text}. Next, one of:", *(answer.text for answer in question.answers)))
+            lines = [f"{question.text}. Next, one of:"]
+            lines += [f"  {answer.text}" for answer in question.answers]
+            yield "\n".join(lines)
         if self.claims:
             yield local_claims_note(self.claims, held=held)
         for error in self.read_errors:
@@ -61,17 +64,20 @@ def local_claims_note(claims: Sequence[str], *, held: bool) -> str:
         effect = "Runs hold their machines until you move the data or waive each claim"
     else:
         effect = "A replacement may erase them. Next: set preconditions.localVolumes: true"
-    return f"these claims have node-local volumes: {join_truncated(claims, MAX_CLAIMS)}. {effect}"
+    return f"these claims have node-local volumes: {join_truncated(claims, MAX_CLAIMS_SHOWN)}. {effect}"
 
 
 def format_storage_entry(entry: StorageEntry) -> str:
     """Return the line for `storage`. It is invalid until the user chooses `disks`."""
-    namespace = "" if entry.namespace == DEFAULT_NAMESPACES[entry.kind] else f', namespace: "{entry.namespace}"'
-    return f"- {{kind: {entry.kind}{namespace}, disks: {'|'.join(Disks)}}}"
+    fields = [f"kind: {entry.kind}"]
+    if entry.namespace != DEFAULT_NAMESPACES[entry.kind]:
+        fields.append(f'namespace: "{entry.namespace}"')
+    fields.append(f"disks: {'|'.join(Disks)}")
+    return "- {" + ", ".join(fields) + "}"
 
 
 def detect(client: Client, policy: VolumePolicy = NEW_CONFIG_POLICY, pools: Collection[str] = ()) -> DetectedStorage:
-    """Read a workload cluster. A failed request only makes the result incomplete."""
+    """Find the storage that `policy` does not cover. A failed request only makes the result incomplete."""
     proposed: list[StorageEntry] = []
     volumes = VolumeSurvey()
     read_errors = []
@@ -94,13 +100,16 @@ def detect(client: Client, policy: VolumePolicy = NEW_CONFIG_POLICY, pools: Coll
 def _missing_entries(kind: StorageKind, in_use: set[str], configured: Collection[StorageEntry]) -> list[StorageEntry]:
     """Propose an entry for each namespace in `in_use` that has none. An entry without a namespace covers them all."""
     covered = {entry.namespace for entry in configured if entry.kind is kind}
-    if "" in covered:
+    if CLUSTER_WIDE in covered:
         return []
 
     uncovered = in_use - covered
+    if not uncovered:
+        return []
+
     # A system without a default namespace, such as CloudNativePG, gets one entry for all namespaces.
-    if uncovered and not covered and not DEFAULT_NAMESPACES[kind]:
-        uncovered = {""}
+    if not covered and not DEFAULT_NAMESPACES[kind]:
+        uncovered = {CLUSTER_WIDE}
     return [StorageEntry(kind, Disks.WIPED, namespace) for namespace in sorted(uncovered)]
 
 
@@ -108,15 +117,18 @@ def _namespaces_in_use(client: Client, kind: StorageKind) -> set[str]:
     try:
         if kind is StorageKind.LINSTOR:
             return _linstor_namespaces(client)
-        return set(client.list(MARKER_KINDS[kind], "", "", namespace_with_data)) - {""}
+        namespaces = client.list(MARKER_KINDS[kind], CLUSTER_WIDE, ANY_LABELS, namespace_with_data)
     except NotServed:
         return set()
+    # An object that only stands for an external Ceph holds no data here, and yields no namespace.
+    return {namespace for namespace in namespaces if namespace}
 
 
 def _linstor_namespaces(client: Client) -> set[str]:
     """Return the namespaces of LINSTOR's controller Service. Its satellite objects are cluster-scoped."""
-    if not client.list(MARKER_KINDS[StorageKind.LINSTOR], "", "", lambda _: None):
+    satellites = client.list(MARKER_KINDS[StorageKind.LINSTOR], CLUSTER_WIDE, ANY_LABELS, lambda _: None)
+    if not satellites:
         return set()
-    namespaces = client.list(SERVICE, "", "app.kubernetes.io/component=linstor-controller", namespace_with_data)
+    namespaces = client.list(SERVICE, CLUSTER_WIDE, _LINSTOR_CONTROLLER_LABEL, namespace_with_data)
     # An external controller has no Service. The entry then holds every machine, which is safer than no entry.
     return set(namespaces) or {DEFAULT_NAMESPACES[StorageKind.LINSTOR]}

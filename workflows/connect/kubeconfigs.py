@@ -19,6 +19,7 @@ from workflows.yamls import plain as yamls
 
 STORE_LABEL = f"{KEY_PREFIX}kubeconfigs"
 """The label of each Secret that `connect` has stored a kubeconfig in."""
+_MARK_WITHOUT_SERVER = "true"
 _FIRST_LINE = b"# Written by capi-rollout connect.\n"
 
 
@@ -61,14 +62,20 @@ class KubeconfigStore:
         """The Cluster's key in each Secret, NAMESPACE.CLUSTER. The Secret of the talosconfigs uses the same keys."""
         return talosconfig_key(self.cluster_namespace, self.cluster)
 
-    def kubeconfig(self, secret: str) -> bytes:
-        return base64.b64decode(self._data(secret).get(self.key) or "")
+    @property
+    def _mark_key(self) -> str:
+        return connected_key(self.cluster_namespace, self.cluster)
+
+    def kubeconfig(self, secret_name: str) -> bytes:
+        """Return the Cluster's kubeconfig in this Secret. It is empty if there is none."""
+        return self._decode_value(secret_name, self.key)
 
     def stored_server(self) -> str:
         """Return the API server URL that the operator last passed with --server, or "" if they never did."""
-        mark_key = connected_key(self.cluster_namespace, self.cluster)
-        mark = base64.b64decode(self._data(KUBECONFIGS_SECRET).get(mark_key) or "")
-        return mark.decode(errors="replace") if mark.startswith(b"https://") else ""
+        mark = self._decode_value(KUBECONFIGS_SECRET, self._mark_key)
+        if not mark.startswith(b"https://"):
+            return ""
+        return mark.decode(errors="replace")
 
     def warnings(self, secret_names: Iterable[str]) -> Iterator[str]:
         """Yield what the operator must agree to before kubeconfigs are stored in these Secrets."""
@@ -87,14 +94,14 @@ class KubeconfigStore:
         The mark that the Cluster is connected is written together with the read-only kubeconfig. It remembers `server`,
         the address that the operator chose.
         """
-        mark_key = connected_key(self.cluster_namespace, self.cluster)
-        for name in dict.fromkeys((*kubeconfigs, *self.secrets)):
-            dropped = (mark_key, self.key) if self._has_our_kubeconfig(name) else (mark_key,)
-            data = {key: value for key, value in self._data(name).items() if key not in dropped}
+        secret_names = dict.fromkeys([*kubeconfigs, *self.secrets])
+        for name in secret_names:
+            data = self._data_without_our_keys(name)
             if name in kubeconfigs:
                 data[self.key] = _encode(kubeconfigs[name])
                 if name == KUBECONFIGS_SECRET:
-                    data[mark_key] = _encode((server or "true").encode())
+                    mark = server or _MARK_WITHOUT_SERVER
+                    data[self._mark_key] = _encode(mark.encode())
             if data != self._data(name):
                 yield self._plan_secret_write(name, data)
 
@@ -102,17 +109,28 @@ class KubeconfigStore:
         """Return the write that gives a Secret this data. A Secret that `connect` created is deleted once empty."""
         secret = self.secrets.get(name)
         if secret is None:
-            new = build_manifest("v1", "Secret", build_metadata(name, self.runs_namespace), data=data)
-            return Write("create", with_labels(new, {STORE_LABEL: "true", MANAGED_BY: CONNECT_MANAGER}))
+            manifest = build_manifest("v1", "Secret", build_metadata(name, self.runs_namespace), data=data)
+            return Write("create", with_labels(manifest, {STORE_LABEL: "true", MANAGED_BY: CONNECT_MANAGER}))
         if not data and is_managed_by_connect(secret):
             return Write("delete", secret)
         return Write("update", with_labels(secret | {"data": data}, {STORE_LABEL: "true"}))
 
-    def _data(self, secret: str) -> Object:
-        return get_dict(self.secrets.get(secret, {}), "data")
+    def _data(self, secret_name: str) -> Object:
+        return get_dict(self.secrets.get(secret_name, {}), "data")
 
-    def _has_our_kubeconfig(self, secret: str) -> bool:
-        return self.kubeconfig(secret).startswith(_FIRST_LINE)
+    def _decode_value(self, secret_name: str, key: str) -> bytes:
+        return base64.b64decode(self._data(secret_name).get(key) or "")
+
+    def _data_without_our_keys(self, secret_name: str) -> Object:
+        """Return a copy of the Secret's data without what `connect` wrote for this Cluster."""
+        data = dict(self._data(secret_name))
+        data.pop(self._mark_key, None)
+        if self._has_our_kubeconfig(secret_name):
+            del data[self.key]
+        return data
+
+    def _has_our_kubeconfig(self, secret_name: str) -> bool:
+        return self.kubeconfig(secret_name).startswith(_FIRST_LINE)
 
 
 def _encode(value: bytes) -> str:

@@ -55,25 +55,28 @@ class Write:
         return f"{self.verb} {object_ref(self.body)}"
 
 
-def object_ref(item: Object) -> ObjectRef:
-    return ObjectRef(item["kind"], item["metadata"].get("namespace", ""), item["metadata"]["name"])
+def object_ref(manifest: Object) -> ObjectRef:
+    metadata = manifest["metadata"]
+    return ObjectRef(manifest["kind"], metadata.get("namespace", ""), metadata["name"])
 
 
-def is_managed_by_connect(item: Object) -> bool:
-    return get_label(item, MANAGED_BY) == CONNECT_MANAGER
+def is_managed_by_connect(manifest: Object) -> bool:
+    return get_label(manifest, MANAGED_BY) == CONNECT_MANAGER
 
 
-def with_labels(item: Object, labels: Mapping[str, str]) -> Object:
+def with_labels(manifest: Object, labels: Mapping[str, str]) -> Object:
     """Return a copy of the object that also has these labels."""
-    existing = item["metadata"].get("labels") or {}
-    return item | {"metadata": item["metadata"] | {"labels": {**existing, **labels}}}
+    metadata = dict(manifest["metadata"])
+    existing_labels = metadata.get("labels") or {}
+    metadata["labels"] = {**existing_labels, **labels}
+    return manifest | {"metadata": metadata}
 
 
 def build_account_objects(accounts: Iterable[Account]) -> list[Object]:
     """Return the objects of the accounts. Their Secrets are empty: Kubernetes fills in the tokens."""
     manifests = []
     for account in accounts:
-        manifests += [with_labels(item, {ACCESS_LABEL: "true"}) for item in _account_objects(account)]
+        manifests += [with_labels(manifest, {ACCESS_LABEL: "true"}) for manifest in _account_objects(account)]
     return manifests
 
 
@@ -81,12 +84,14 @@ def _account_objects(account: Account) -> Iterator[Object]:
     name = account.name
     metadata = build_metadata(name, ACCOUNT_NAMESPACE)
     yield build_manifest("v1", "ServiceAccount", metadata, automountServiceAccountToken=False)
-    token = build_metadata(name, ACCOUNT_NAMESPACE, annotations={"kubernetes.io/service-account.name": name})
-    yield build_manifest("v1", "Secret", token, type="kubernetes.io/service-account-token")
+
+    annotations = {"kubernetes.io/service-account.name": name}
+    token_metadata = build_metadata(name, ACCOUNT_NAMESPACE, annotations=annotations)
+    yield build_manifest("v1", "Secret", token_metadata, type="kubernetes.io/service-account-token")
 
     for namespace in sorted({grant.namespace for grant in account.grants}):
         kind = _role_kind(namespace)
-        rules = [_rule(grant) for grant in account.grants if grant.namespace == namespace]
+        rules = [_build_rbac_rule(grant) for grant in account.grants if grant.namespace == namespace]
         yield build_manifest(f"{RBAC}/v1", kind, build_metadata(name, namespace), rules=rules)
         yield build_manifest(
             f"{RBAC}/v1",
@@ -101,7 +106,7 @@ def _role_kind(namespace: str) -> str:
     return "Role" if namespace else "ClusterRole"
 
 
-def _rule(grant: AccessRule) -> Object:
+def _build_rbac_rule(grant: AccessRule) -> Object:
     rule = {"apiGroups": [grant.group], "resources": list(grant.resources), "verbs": list(grant.verbs)}
     if grant.names:
         rule["resourceNames"] = list(grant.names)
@@ -110,13 +115,14 @@ def _rule(grant: AccessRule) -> Object:
 
 def find_unmanaged(desired: Iterable[Object], live: Mapping[ObjectRef, Object]) -> list[ObjectRef]:
     """Return the desired objects that already exist, but that `connect` did not create."""
-    return [key for key in map(object_ref, desired) if key in live and not is_managed_by_connect(live[key])]
+    existing_refs = [ref for ref in map(object_ref, desired) if ref in live]
+    return [ref for ref in existing_refs if not is_managed_by_connect(live[ref])]
 
 
 def plan_upserts(desired: Iterable[Object], live: Mapping[ObjectRef, Object]) -> Iterator[Write]:
     """Yield the writes that create or update the desired objects. The caller has checked that `connect` owns them."""
-    for item in desired:
-        body = with_labels(item, {MANAGED_BY: CONNECT_MANAGER})
+    for manifest in desired:
+        body = with_labels(manifest, {MANAGED_BY: CONNECT_MANAGER})
         current = live.get(object_ref(body))
         if current is None:
             yield Write("create", body)
@@ -125,6 +131,7 @@ def plan_upserts(desired: Iterable[Object], live: Mapping[ObjectRef, Object]) ->
             yield Write("delete", current)
             yield Write("create", body)
         else:
+            # Keep the live metadata, which has the resourceVersion and other tools' labels.
             content = {key: value for key, value in body.items() if key != "metadata"}
             updated = with_labels(current | content, body["metadata"]["labels"])
             if updated != current:
@@ -133,11 +140,13 @@ def plan_upserts(desired: Iterable[Object], live: Mapping[ObjectRef, Object]) ->
 
 def plan_deletions(desired: Iterable[Object], live: Mapping[ObjectRef, Object]) -> list[Write]:
     """Return the deletions of what `connect` created and is no longer wanted, bindings first."""
-    kept = set(map(object_ref, desired))
-    obsolete = [key for key, item in live.items() if key not in kept and is_managed_by_connect(item)]
+    desired_refs = {object_ref(manifest) for manifest in desired}
+    unwanted = [ref for ref in live if ref not in desired_refs]
+    to_delete = [ref for ref in unwanted if is_managed_by_connect(live[ref])]
+
     creation_order = list(ACCOUNT_KINDS)
-    obsolete.sort(key=lambda key: creation_order.index(key.kind), reverse=True)
-    return [Write("delete", live[key]) for key in obsolete]
+    to_delete.sort(key=lambda ref: creation_order.index(ref.kind), reverse=True)
+    return [Write("delete", live[ref]) for ref in to_delete]
 
 
 def admin_warnings(accounts: Iterable[Account], live: Mapping[ObjectRef, Object]) -> Iterator[str]:
@@ -153,4 +162,4 @@ def _is_granted(account: Account, grant: AccessRule, live: Mapping[ObjectRef, Ob
     kind = _role_kind(grant.namespace)
     role = live.get(ObjectRef(kind, grant.namespace, account.name), {})
     is_bound = ObjectRef(f"{kind}Binding", grant.namespace, account.name) in live
-    return is_bound and _rule(grant) in get_list(role, "rules")
+    return is_bound and _build_rbac_rule(grant) in get_list(role, "rules")

@@ -15,7 +15,7 @@ from guards.checks.credentials import bearer_authorization
 from guards.checks.outcome import UnusableCredential
 from guards.checks.session import require_read_only
 from guards.exits import Exit
-from guards.kube.access import LEASE, SECRET
+from guards.kube.access import ANY_LABELS, LEASE, SECRET
 from guards.kube.api.client import Client
 from guards.kube.api.endpoint import Connection
 from guards.kube.api.transport import CERTIFICATE_FAILURE, describe_failure_kind
@@ -59,14 +59,14 @@ def read_credential(client: Client, account: str) -> Credential:
         raise CommandError(Exit.REFUSED, f"{cause}. Next: {advice}") from None
 
     token = get_str(secret, "data", "token")
-    authority = get_str(secret, "data", "ca.crt")
-    if not token or not authority:
+    ca_certificate = get_str(secret, "data", "ca.crt")
+    if not token or not ca_certificate:
         raise CommandError(
             Exit.TIMED_OUT,
             f"Secret {ACCOUNT_NAMESPACE}/{account} got no token and CA certificate. Next: check that the cluster's "
             "kube-controller-manager runs, and repeat the command",
         )
-    return Credential(account, authority, base64.b64decode(token).decode("ascii", "replace"))
+    return Credential(account, ca_certificate, base64.b64decode(token).decode("ascii", "replace"))
 
 
 def try_kubeconfig(account: Account, kubeconfig: bytes) -> str:
@@ -81,6 +81,7 @@ def try_kubeconfig(account: Account, kubeconfig: bytes) -> str:
             if describe_failure_kind(error) == CERTIFICATE_FAILURE:  # it would fail in the pods too
                 message = f"{error}. No kubeconfig was stored. Next: pass --server URL"
                 raise CommandError(Exit.REFUSED, message) from error
+            # Drop the address from the error, because the caller's warning already names it.
             _, _, reason = str(error).rpartition(f"{client.connection.server}: ")
             return reason
     return ""
@@ -90,38 +91,46 @@ def try_at_operator_address(operator: Client, account: Account, credential: Cred
     """Test an account's token at the address that the operator uses, with none of the operator's credentials."""
     token = bearer_authorization(credential.token, f"Secret {ACCOUNT_NAMESPACE}/{account.name}")
     endpoint = replace(operator.connection.endpoint, authorization=token, certificate=None, key=None, headers=())
-    with closing(Client(Connection(account.name, "", lambda: endpoint), WORKLOAD_LIMITS)) as client:
+    connection = Connection(context=account.name, namespace="", load=lambda: endpoint)
+    with closing(Client(connection, WORKLOAD_LIMITS)) as client:
         _verify_account(client, account)
 
 
 def _verify_account(client: Client, account: Account) -> None:
-    """Raise `CommandError` unless the account has all its rights.
+    """Raise `CommandError` unless runs can use the account."""
+    _wait_for_rights(client, account)
+    if account.name == READER_ACCOUNT:
+        _verify_reader(client)
 
-    The read-only account must also be able to list the Nodes' Leases, and must really be read-only.
-    """
-    rejected = f"is not accepted by {client.connection.server}"
+
+def _wait_for_rights(client: Client, account: Account) -> None:
+    """Wait until the account has all its rights. Raise `CommandError` if it does not get them."""
+    token_rejected = f"is not accepted by {client.connection.server}"
 
     def find_fault() -> str:
         """Return a phrase such as "may not list nodes", or an empty string if the account has all its rights."""
         try:
             missing = missing_rights(client, account.grants)
         except Unauthenticated:  # another API server may not know the token yet
-            return rejected
+            return token_rejected
         return f"may not {'; '.join(missing)}" if missing else ""
 
     fault = _poll(client, find_fault, until=lambda fault: not fault)
     if fault:
         advice = "apply what the same command prints with --print"
-        if fault == rejected:  # such as after a change of the cluster's signing key
+        if fault == token_rejected:  # such as after a change of the cluster's signing key
             secret = f"{ACCOUNT_NAMESPACE}/{account.name}"
             advice = f"check --server; or, for a new token, delete Secret {secret} and repeat the command"
         raise CommandError(Exit.FORBIDDEN, f"{account.name} {fault}. No kubeconfig was stored. Next: {advice}")
 
-    if account.name == READER_ACCOUNT:
-        client.list(LEASE, HEARTBEAT_ACCESS[0].namespace, "", lambda _: None)  # raises if that is forbidden
-        try:
-            require_read_only(client, READER_ACCOUNT)
-        except UnusableCredential:
-            advice = "kubectl get clusterrolebindings -o wide, and remove the binding that adds rights"
-            message = f"{READER_ACCOUNT} is not read-only. No kubeconfig was stored. Next: {advice}"
-            raise CommandError(Exit.REFUSED, message) from None
+
+def _verify_reader(client: Client) -> None:
+    """Raise unless the read-only account can list the Nodes' Leases, and really is read-only."""
+    lease_namespace = HEARTBEAT_ACCESS[0].namespace
+    client.list(LEASE, lease_namespace, ANY_LABELS, lambda _: None)  # raises if that is forbidden
+    try:
+        require_read_only(client, READER_ACCOUNT)
+    except UnusableCredential:
+        advice = "kubectl get clusterrolebindings -o wide, and remove the binding that adds rights"
+        message = f"{READER_ACCOUNT} is not read-only. No kubeconfig was stored. Next: {advice}"
+        raise CommandError(Exit.REFUSED, message) from None

@@ -17,15 +17,19 @@ from workflows.site import Cluster, Site
 from workflows.terminal.problem import CommandError
 from workflows.terminal.target import Target
 
+KubeconfigAndContext = tuple[str | None, str | None]
+"""The path of a kubeconfig and the name of a context. Each is None unless the operator gave it."""
+_HTTPS_URL = re.compile(r"https://[-\w.:\[\]]+(/[-\w./]*)?", re.ASCII)
+
 
 def require_url(server: str | None) -> None:
-    if server is not None and not re.fullmatch(r"https://[-\w.:\[\]]+(/[-\w./]*)?", server, re.ASCII):
+    if server is not None and not _HTTPS_URL.fullmatch(server):
         raise CommandError(Exit.USAGE, "--server is not a URL like https://api.example.org:6443. Next: correct it")
 
 
 def resolve_workload_access(
     management: str | None, kubeconfig: str | None, context: str | None
-) -> tuple[str | None, str | None]:
+) -> KubeconfigAndContext:
     """Return the workload cluster's kubeconfig and context.
 
     A context that is given without a kubeconfig is looked up in `management`, the management cluster's kubeconfig.
@@ -43,6 +47,7 @@ class ConnectRequest:
     runs_namespace: str
     """The namespace of the runs."""
     namespace: str
+    """The namespace of the Cluster."""
     name: str
     cluster: Cluster | None
     """The Cluster's part of the config file. None to undo, which also works once that part is gone."""
@@ -54,13 +59,16 @@ class ConnectRequest:
         """Return the request for the target cluster. Only with `undo` may the config file lack that cluster."""
         namespace = target.parameters.cluster_namespace
         name = target.parameters.cluster_name
-        matches = (cluster for cluster in site.clusters if (cluster.namespace, cluster.name) == (namespace, name))
-        entry = next(matches, None)
-        if entry is None and not undo:
-            cause = target.warning or f"{namespace}/{name} is not in the config file"
-            raise CommandError(Exit.USAGE, f"{cause.rstrip('?')}. Next: add it to `clusters`, or name another cluster")
-        to_connect = None if undo else entry
-        return cls(site, runs_namespace=target.namespace, namespace=namespace, name=name, cluster=to_connect)
+        if undo:
+            return cls(site, target.namespace, namespace, name, cluster=None)
+
+        for cluster in site.clusters:
+            if cluster.namespace == namespace and cluster.name == name:
+                return cls(site, target.namespace, namespace, name, cluster=cluster)
+
+        cause = target.warning or f"{namespace}/{name} is not in the config file"
+        cause = cause.rstrip("?")  # the warning may end with "did you mean ...?"
+        raise CommandError(Exit.USAGE, f"{cause}. Next: add it to `clusters`, or name another cluster")
 
     @property
     def accounts(self) -> tuple[Account, ...]:
@@ -76,23 +84,23 @@ class ConnectRequest:
     def run(  # noqa: PLR0913 - the flags of the command
         self,
         management: Client,
-        access: tuple[str | None, str | None],
+        access: KubeconfigAndContext,
         server: str | None,
         *,
         store_only: bool,
-        agree: Callable[[list[str]], None],
-        tell: Callable[[str], None],
+        confirm: Callable[[list[str]], None],
+        report: Callable[[str], None],
     ) -> dict[str, Any]:
         """Connect or disconnect the cluster, and return the document of `-o json`.
 
         `access` is the operator's kubeconfig and context for the workload cluster, and `server` is the address to store
-        for runs. With `store_only`, the workload cluster is not changed. `agree` receives the warnings, and raises
-        unless the operator accepts them. `tell` receives each line of progress.
+        for runs. With `store_only`, the workload cluster is not changed. `confirm` receives the warnings, and raises
+        unless the operator accepts them. `report` receives each line of progress.
         """
         require_url(server)
         workload = WorkloadCluster(management, self.namespace, self.name)
         connector = Connector(
-            workload, self.runs_namespace, confirm=agree, report=tell, may_lack_hooks=self.may_lack_hooks
+            workload, self.runs_namespace, confirm=confirm, report=report, may_lack_hooks=self.may_lack_hooks
         )
 
         notes: list[str] = []
@@ -103,12 +111,9 @@ class ConnectRequest:
                 server = connector.connect(client, self.accounts, server, store_only=store_only)
                 notes += self.storage_notes(client)
         for note in notes:
-            tell(f"{workload}: {note}")
+            report(f"{workload}: {note}")
 
-        accounts = [
-            {"name": account.name, "secret": account.secret, "rights": list(map(describe_grant, account.grants))}
-            for account in self.accounts
-        ]
+        accounts = [_describe_account(account) for account in self.accounts]
         return {
             "cluster": str(workload),
             "connected": bool(accounts),
@@ -119,9 +124,9 @@ class ConnectRequest:
         }
 
     @staticmethod
-    def _undo(connector: Connector, access: tuple[str | None, str | None], *, store_only: bool) -> None:
+    def _undo(connector: Connector, access: KubeconfigAndContext, *, store_only: bool) -> None:
         if store_only:
-            connector.undo(None)
+            connector.undo(client=None)
             return
         # The hint about --store-only fits a cluster that cannot be reached, but not a deletion that fails.
         with ExitStack() as stack:
@@ -130,3 +135,8 @@ class ConnectRequest:
             except CommandError as error:
                 raise CommandError(error.exit, f"{error}. If the cluster is gone, add --store-only") from error
             connector.undo(client)
+
+
+def _describe_account(account: Account) -> dict[str, Any]:
+    rights = [describe_grant(grant) for grant in account.grants]
+    return {"name": account.name, "secret": account.secret, "rights": rights}

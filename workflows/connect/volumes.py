@@ -22,7 +22,8 @@ from guards.storage.unguarded.reading import read_inventory
 from workflows.site import Cluster, Site
 
 NEW_CONFIG_POLICY = VolumePolicy(local_volumes=True, all_volumes=True)
-_PARAMETERS = ("preconditions", "allVolumes", "storage", "volumes", "checks", "waive")
+"""The policy for a cluster that has no config file yet: every volume must be accounted for."""
+_VOLUME_PARAMETERS = ("preconditions", "allVolumes", "storage", "volumes", "checks", "waive")
 
 
 @dataclass(frozen=True, slots=True)
@@ -46,14 +47,19 @@ class VolumeSurvey:
 
 def volume_policy(site: Site, cluster: Cluster) -> VolumePolicy:
     """Return the cluster's volume policy. It comes from the exported parameters, so that it equals that of a run."""
-    values = {name: value for name, value in site.own_parameters(cluster).items() if name in _PARAMETERS}
-    return VolumePolicy.from_parameters(read_parameters({"clusterName": cluster.name} | values))
+    values = {"clusterName": cluster.name}
+    for name, value in site.own_parameters(cluster).items():
+        if name in _VOLUME_PARAMETERS:
+            values[name] = value
+    return VolumePolicy.from_parameters(read_parameters(values))
 
 
 def list_pool_keys(cluster: Cluster) -> list[str]:
     """Return the keys of the pools. If the config file lists no workers, one key stands for all of them."""
     workers = [pool_key(Scope.WORKERS, pool.name) for pool in cluster.workers]
-    return [Scope.CONTROL_PLANE, *(workers or [Scope.WORKERS])]
+    if not workers:
+        return [Scope.CONTROL_PLANE, Scope.WORKERS]
+    return [Scope.CONTROL_PLANE, *workers]
 
 
 def survey_volumes(workload: Client, policy: VolumePolicy, pools: Collection[str]) -> VolumeSurvey:
@@ -71,13 +77,16 @@ def survey_volumes(workload: Client, policy: VolumePolicy, pools: Collection[str
     for question in unguarded.questions:
         if is_waived(policy.waivers, UNGUARDED_RULE, question.name):
             continue
-        is_held = holds_rollout(question, policy, pools)
-        effect = "Runs wait before the first machine" if is_held else "Runs do not wait for that"
+        blocks_runs = holds_rollout(question, policy, pools)
+        effect = "Runs wait before the first machine" if blocks_runs else "Runs do not wait for that"
         if not policy.local_volumes:
             effect += " until you set preconditions.allVolumes: true"
         text = f"{advice.describe_question(question)}. {effect} [{UNGUARDED_RULE}]"
-        questions.append(VolumeQuestion(text, advice.question_remedies(question, policy), is_held))
+        answers = advice.question_remedies(question, policy)
+        questions.append(VolumeQuestion(text, answers, blocks_runs))
 
-    claims = [bound.volume.claim for bound in unguarded.local_volumes_outside(unguarded.questions, policy)]
+    # A node-local volume that a question already covers is not reported a second time.
+    other_local_volumes = unguarded.local_volumes_outside(unguarded.questions, policy)
+    claims = [local.volume.claim for local in other_local_volumes]
     unwaived = [claim for claim in claims if not is_waived(policy.waivers, "local-volume", claim)]
     return VolumeSurvey(tuple(questions), tuple(unwaived))

@@ -6,7 +6,7 @@ client is accepted only if one of the Nodes that it lists belongs to one of the 
 
 import base64
 from collections.abc import Iterator
-from contextlib import ExitStack, closing, contextmanager, suppress
+from contextlib import ExitStack, closing, contextmanager
 from dataclasses import dataclass
 from pathlib import Path
 from tempfile import TemporaryDirectory
@@ -15,7 +15,7 @@ from typing import NamedTuple
 from guards.checks.credentials import endpoint_from_kubeconfig
 from guards.checks.outcome import UnusableCredential
 from guards.exits import Exit
-from guards.kube.access import CLUSTER, MACHINE, SECRET
+from guards.kube.access import ANY_LABELS, CLUSTER, CLUSTER_WIDE, MACHINE, SECRET
 from guards.kube.api.client import Client
 from guards.kube.api.connect import connect
 from guards.kube.api.endpoint import Connection
@@ -31,6 +31,7 @@ from workflows.terminal.problem import CommandError
 
 WORKLOAD_LIMITS = Limits(connect=3, total=15, tries=1)
 """A workload cluster is often out of reach of the operator's machine, so a request gives up soon."""
+_DEFAULT_API_PORT = 6443
 ACCESS_HINT = "pass --workload-context NAME or --workload-kubeconfig FILE"
 
 
@@ -62,7 +63,7 @@ class WorkloadCluster:
 
         if ":" in host and "[" not in host:  # a bare IPv6 address
             host = f"[{host}]"
-        port = get_int(cluster, "spec", "controlPlaneEndpoint", "port") or 6443
+        port = get_int(cluster, "spec", "controlPlaneEndpoint", "port") or _DEFAULT_API_PORT
         return f"https://{host}:{port}"
 
     @contextmanager
@@ -73,7 +74,8 @@ class WorkloadCluster:
         and otherwise Cluster API's kubeconfig.
         """
         selector = f"{CLUSTER_LABEL}={self.name}"
-        machines = set(filter(None, self.management.list(MACHINE, self.namespace, selector, _machine_identity)))
+        identities = self.management.list(MACHINE, self.namespace, selector, _machine_identity)
+        machines = {identity for identity in identities if identity is not None}
         if not machines:
             command = f"kubectl -n {self.namespace} get {MACHINES} -l {selector}"
             raise CommandError(Exit.REFUSED, f"Cluster {self} has no Machine with a Node. Next: {command}")
@@ -87,13 +89,16 @@ class WorkloadCluster:
             else:
                 secret_name = admin_secret_name(self.name)
                 client = stack.enter_context(open_kubeconfig_client(self._admin_kubeconfig(), secret_name))
-            self._require_identity(client, machines)
+            self._require_matching_node(client, machines)
             yield client
 
     def _manages_itself(self, machines: set[_Identity]) -> bool:
-        with suppress(Forbidden):
-            return not machines.isdisjoint(self.management.list(NODE, "", "", _node_identity))
-        return False
+        """Return whether a Node of the management cluster is known to belong to one of `machines`."""
+        try:
+            nodes = self.management.list(NODE, CLUSTER_WIDE, ANY_LABELS, _node_identity)
+        except Forbidden:
+            return False
+        return any(node in machines for node in nodes)
 
     def _admin_kubeconfig(self) -> bytes:
         try:
@@ -102,9 +107,9 @@ class WorkloadCluster:
             raise CommandError(error.exit, f"no access to cluster {self}: {error}. Next: {ACCESS_HINT}") from error
         return base64.b64decode(get_str(secret, "data", "value"))
 
-    def _require_identity(self, client: Client, machines: set[_Identity]) -> None:
+    def _require_matching_node(self, client: Client, machines: set[_Identity]) -> None:
         try:
-            nodes = client.list(NODE, "", "", _node_identity)
+            nodes = client.list(NODE, CLUSTER_WIDE, ANY_LABELS, _node_identity)
         except KubeError as error:
             raise CommandError(error.exit, f"no access to cluster {self}: {error}. Next: {ACCESS_HINT}") from error
         if machines.isdisjoint(nodes):
@@ -123,7 +128,8 @@ def open_kubeconfig_client(kubeconfig: bytes, secret: str) -> Iterator[Client]:
             endpoint = endpoint_from_kubeconfig(kubeconfig, f"the kubeconfig of Secret {secret}", Path(folder))
         except UnusableCredential as error:
             raise CommandError(Exit.REFUSED, str(error)) from error
-        with closing(Client(Connection(secret, "", lambda: endpoint), WORKLOAD_LIMITS)) as client:
+        connection = Connection(context=secret, namespace="", load=lambda: endpoint)
+        with closing(Client(connection, WORKLOAD_LIMITS)) as client:
             yield client
 
 

@@ -49,31 +49,38 @@ class ClusterAccess:
 
 def review_access(client: Client, site: Site) -> tuple[ClusterAccess, ...]:
     """Return the state of each configured cluster's accounts."""
-    secrets = make_secret_reader(client, site.argo.namespace)
+    read_secret = make_secret_reader(client, site.argo.namespace)
     with ThreadPoolExecutor(MAX_PARALLEL_CHECKS) as threads:
-        return tuple(threads.map(partial(_review_cluster, secrets, site), site.clusters))
+        return tuple(threads.map(partial(_review_cluster, read_secret, site), site.clusters))
 
 
 def find_unconnected_clusters(client: Client, site: Site) -> list[Cluster]:
     """Return the enforced clusters that are known to lack a kubeconfig which their runs need."""
-    secrets = make_secret_reader(client, site.argo.namespace)
+    read_secret = make_secret_reader(client, site.argo.namespace)
     clusters = []
     for cluster in site.enforced:
-        key = talosconfig_key(cluster.namespace, cluster.name)
+        key = _kubeconfig_key(cluster)
         with suppress(KubeError):  # the check `connection` reports unreadable Secrets
             accounts = _accounts_in_use(site, cluster, connected=False)
-            if not all(secrets(account.secret, key) for account in accounts):
+            if not all(read_secret(account.secret, key) for account in accounts):
                 clusters.append(cluster)
     return clusters
 
 
-def _review_cluster(secrets: SecretReader, site: Site, cluster: Cluster) -> ClusterAccess:
+def _kubeconfig_key(cluster: Cluster) -> str:
+    """Return the cluster's key in a Secret of kubeconfigs. It is the same as for its talosconfig."""
+    return talosconfig_key(cluster.namespace, cluster.name)
+
+
+def _review_cluster(read_secret: SecretReader, site: Site, cluster: Cluster) -> ClusterAccess:
     """Read the cluster's kubeconfigs from their Secrets, and review the account of each."""
-    key = talosconfig_key(cluster.namespace, cluster.name)
+    key = _kubeconfig_key(cluster)
     try:
-        connected = bool(secrets(KUBECONFIGS_SECRET, connected_key(cluster.namespace, cluster.name)))
+        # `connect` writes this key to mark the cluster as connected.
+        mark_key = connected_key(cluster.namespace, cluster.name)
+        connected = bool(read_secret(KUBECONFIGS_SECRET, mark_key))
         accounts = _accounts_in_use(site, cluster, connected=connected)
-        kubeconfigs = {account: secrets(account.secret, key) for account in accounts}
+        kubeconfigs = {account: read_secret(account.secret, key) for account in accounts}
     except KubeError as error:
         return ClusterAccess(cluster, read_error=str(error))
 
@@ -88,7 +95,9 @@ def _accounts_in_use(site: Site, cluster: Cluster, *, connected: bool) -> Iterat
     and is skipped if it needs no other.
     """
     reader, *other_accounts = required_accounts(site, cluster)
-    grants = tuple(grant for grant in reader.grants if connected or grant not in HEARTBEAT_ACCESS)
+    grants = reader.grants
+    if not connected:
+        grants = tuple(grant for grant in grants if grant not in HEARTBEAT_ACCESS)
     if grants:
         yield replace(reader, grants=grants)
     yield from other_accounts
@@ -102,10 +111,12 @@ def _review_account(account: Account, kubeconfig: bytes | None) -> AccountReview
         with open_kubeconfig_client(kubeconfig, account.secret) as client:
             missing = missing_rights(client, account.grants)
             if account.name == READER_ACCOUNT:
-                require_read_only(client, "it")
+                require_read_only(client, "it")  # "it" is the subject of the error message
     except (CommandError, Unauthenticated, UnusableCredential) as error:
         return AccountReview(account, fault=f"is unusable: {error}")
     except KubeError as error:
         return AccountReview(account, read_error=str(error))
 
-    return AccountReview(account, fault=f"may not {'; '.join(missing)}" if missing else "")
+    if missing:
+        return AccountReview(account, fault=f"may not {'; '.join(missing)}")
+    return AccountReview(account)

@@ -87,7 +87,8 @@ def _check_template(facts: DoctorFacts) -> Iterator[ResultRow]:
     try:
         # A `customize` function can change any part of the template, and may refer to the hooks' templates. So the
         # user's code is imported only if there is such a function.
-        exported = template.build(facts.site if facts.site.customize else facts.site.without_imports())
+        site = facts.site if facts.site.customize else facts.site.without_imports()
+        exported = template.build(site)
     except SiteError as error:
         yield failure_row(f"the WorkflowTemplate cannot be built: {error}", "capi-rollout export")
     else:
@@ -101,8 +102,10 @@ def _check_template(facts: DoctorFacts) -> Iterator[ResultRow]:
 def _check_gate_provider(facts: DoctorFacts) -> Iterator[ResultRow]:
     """Check that the gate holds each enforced cluster's provider, and warn of old providers in watch mode."""
     watch_mode_rows = list(providers.check_watch_mode_providers(facts))
+    # Without an enforced cluster this check says "not needed", which would contradict a warning.
     if facts.site.enforced or not watch_mode_rows:
-        yield from gate.for_enforced_clusters(providers.check_provider_is_gated)(facts)
+        check_enforced = gate.for_enforced_clusters(providers.check_provider_is_gated)
+        yield from check_enforced(facts)
     yield from watch_mode_rows
 
 
@@ -367,7 +370,7 @@ CHECKS = (
         name="notify",
         expected="somebody is notified about each cluster; the Secrets of notify and backstopPing have a URL",
         inspect_command="kubectl get secrets -A",
-        evaluate=around.receivers,
+        evaluate=around.check_receivers,
         is_prerequisite=True,
     ),
     DoctorCheck(
@@ -401,5 +404,8 @@ def run_checks(facts: DoctorFacts, checks: Iterable[DoctorCheck] = CHECKS) -> It
             rows = [failure_row(str(error))]
         except KubeError as error:
             rows = [warning_row(f"could not be checked: {error}")]
-        for row in rows or [NOTHING_TO_CHECK]:
+
+        if not rows:
+            rows = [NOTHING_TO_CHECK]
+        for row in rows:
             yield check, row

@@ -7,6 +7,7 @@ from functools import partial
 from typing import TypeVar
 
 from guards.kube.access import (
+    ANY_LABELS,
     CLAIM,
     CLUSTER,
     LEASE,
@@ -37,6 +38,8 @@ from workflows.site import Cluster, Site
 from workflows.site.check_levels import collect_cluster_checks
 
 T = TypeVar("T")
+_ANY_NAME = ""
+"""In an access review, the name that asks about every object of a kind."""
 
 
 def collect_facts(client: Client, site: Site) -> DoctorFacts:
@@ -45,6 +48,7 @@ def collect_facts(client: Client, site: Site) -> DoctorFacts:
     Raise KubeError if an initial discovery request, which any API server answers, fails.
     """
     facts = collect_stored_objects(client, site)
+    protected_clusters = [cluster for cluster in site.clusters if site.protects(cluster)]
     return replace(
         facts,
         missing_permissions={
@@ -55,8 +59,8 @@ def collect_facts(client: Client, site: Site) -> DoctorFacts:
         volumes=volumes.survey_clusters(client, site),
         undrained=undrained.survey_control_planes(client, facts),
         health_checks=_try_health_checks(client, site),
-        gate_proofs=_prove_all(client, site.enforced, proofs.prove_gate),
-        protection_proofs=_prove_all(client, filter(site.protects, site.clusters), proofs.prove_protection),
+        gate_proofs=_probe_clusters(client, site.enforced, proofs.prove_gate),
+        protection_proofs=_probe_clusters(client, protected_clusters, proofs.prove_protection),
     )
 
 
@@ -70,9 +74,13 @@ def collect_stored_objects(client: Client, site: Site, template: Object | None =
 
     # The order matters: the Clusters name their control planes, the Deployments their ConfigMaps, and the
     # WorkflowTemplates the claims and Secrets of hooks.
-    clusters = _get_all(client, [ObjectKey(CLUSTER, cluster.namespace, cluster.name) for cluster in site.clusters])
+    cluster_keys = [ObjectKey(CLUSTER, cluster.namespace, cluster.name) for cluster in site.clusters]
+    clusters = _get_all(client, cluster_keys)
+
+    listings = list(queries.list_requests(site))
+    listings += queries.control_plane_requests(site, clusters.values())
     lists = {}
-    for listing in (*queries.list_requests(site), *queries.control_plane_requests(site, clusters.values())):
+    for listing in listings:
         lists[listing.kind, listing.namespace] = _result_or_error(partial(_list_objects, client, listing))
 
     config_maps = queries.controller_config_maps(lists[DEPLOYMENT, ALL_NAMESPACES])
@@ -80,21 +88,19 @@ def collect_stored_objects(client: Client, site: Site, template: Object | None =
     if template:
         objects[ObjectKey(WORKFLOW_TEMPLATE_KIND, runs_namespace, WORKFLOW_TEMPLATE)] = template
 
-    needs = [need for _, need in expected.find_hook_needs(site, objects)]
-    objects |= _get_all(client, [ObjectKey(need.kind, runs_namespace, need.name) for need in needs])
-    if any(need.kind is CLAIM for need in needs):
-        lists[STORAGE_CLASS, ALL_NAMESPACES] = _result_or_error(
-            partial(client.list, STORAGE_CLASS, ALL_NAMESPACES, "", dict)
-        )
+    hook_needs = [need for _hook, need in expected.find_hook_needs(site, objects)]
+    need_keys = [ObjectKey(need.kind, runs_namespace, need.name) for need in hook_needs]
+    objects |= _get_all(client, need_keys)
+    if any(need.kind is CLAIM for need in hook_needs):
+        list_classes = partial(client.list, STORAGE_CLASS, ALL_NAMESPACES, ANY_LABELS, dict)
+        lists[STORAGE_CLASS, ALL_NAMESPACES] = _result_or_error(list_classes)
 
     facts = DoctorFacts(
         site=site,
         now=client.now(),
         context=client.connection.context,
         overridden_contexts=client.connection.overruled,
-        served_versions={
-            kind: _result_or_error(partial(client.served_version, kind)) for kind in queries.kinds_to_discover(site)
-        },
+        served_versions=_discover_versions(client, site),
         objects_by_key=objects,
         listed_objects=lists,
         missing_permissions={},
@@ -104,6 +110,11 @@ def collect_stored_objects(client: Client, site: Site, template: Object | None =
         if facts.self_managed_cluster():
             return _with_dependencies(client, facts)
     return facts
+
+
+def _discover_versions(client: Client, site: Site) -> dict[Kind, str | KubeError]:
+    kinds = queries.kinds_to_discover(site)
+    return {kind: _result_or_error(partial(client.served_version, kind)) for kind in kinds}
 
 
 def _with_dependencies(client: Client, facts: DoctorFacts) -> DoctorFacts:
@@ -138,16 +149,17 @@ def _try_health_checks(client: Client, site: Site) -> tuple[CheckEvaluation, ...
     """Evaluate each health check of every enforced cluster once."""
     checks = []
     for cluster in site.enforced:
-        checks += [(cluster.namespace, cluster.name, check) for check in collect_cluster_checks(site, cluster)]
+        for check in collect_cluster_checks(site, cluster):
+            checks.append((cluster.namespace, cluster.name, check))
     return evaluate_checks_once(client, site.argo.namespace, checks)
 
 
-def _prove_all(
-    client: Client, clusters: Iterable[Cluster], prove_policy: Callable[[Client, str, str], PolicyTestResult]
+def _probe_clusters(
+    client: Client, clusters: Iterable[Cluster], probe_policy: Callable[[Client, str, str], PolicyTestResult]
 ) -> dict[tuple[str, str], PolicyTestResult | KubeError]:
     """Probe an admission policy for each cluster, and return the results by namespace and name."""
     keys = [(cluster.namespace, cluster.name) for cluster in clusters]
-    return {key: _result_or_error(partial(prove_policy, client, *key)) for key in keys}
+    return {key: _result_or_error(partial(probe_policy, client, *key)) for key in keys}
 
 
 def _result_or_error(request: Callable[[], T]) -> T | KubeError:
@@ -162,11 +174,13 @@ def _find_missing_permissions(client: Client, site: Site, account: str) -> list[
     """Return the permissions that the exported Roles grant this ServiceAccount, but that it lacks in the cluster."""
     reviewer = client.reviewer_for(f"{rbac.account_namespace(site, account)}:{account}")
     missing: list[str] = []
-    for _, namespace, rules, holders in rbac.list_bound_roles(site):
-        if account not in holders:
+    for role in rbac.list_bound_roles(site):
+        if account not in role.accounts:
             continue
-        for rule in rules:
+        for rule in role.rules:
+            # An access review needs only the group and the resource, not a kind's name or versions.
             kinds = [Kind("", rule.group, resource, ()) for resource in rule.resources]
-            for name in rule.names or ("",):  # an empty name asks about every object
-                missing += missing_permissions(reviewer, kinds, namespace, rule.verbs, name)
+            names = rule.names or (_ANY_NAME,)
+            for name in names:
+                missing += missing_permissions(reviewer, kinds, role.namespace, rule.verbs, name)
     return missing

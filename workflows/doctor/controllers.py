@@ -11,6 +11,8 @@ from workflows.holding.deployments import find_container, read_env_var, read_fla
 
 CONTROLLER_IMAGE = "workflow-controller"
 DEFAULT_CONFIG_MAP_NAME = "workflow-controller-configmap"
+_TRUE_FLAG_VALUES = ("1", "t", "true")
+"""The spellings of true that Go accepts for a boolean flag, in lower case."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -28,11 +30,14 @@ class ArgoController:
     @property
     def namespace(self) -> str:
         """The only namespace that the controller watches. Empty if it watches all."""
-        return managed_namespace(self.deployment) or str(self.setting("namespace") or "")
+        if from_flags := managed_namespace(self.deployment):
+            return from_flags
+        return str(self.setting("namespace") or "")
 
     def variable(self, name: str) -> str:
         """Return the value of one of the controller's environment variables, or "" if it is unset."""
-        return read_env_var(self.deployment, find_container(self.deployment, CONTROLLER_IMAGE) or {}, name)
+        container = find_container(self.deployment, CONTROLLER_IMAGE) or {}
+        return read_env_var(self.deployment, container, name)
 
     def setting(self, name: str) -> object:
         """Return one top-level setting from the Argo controller's ConfigMap, or None.
@@ -42,10 +47,10 @@ class ArgoController:
         """
         data = get_str_dict(self.config_map, "data")
         if "config" in data:
-            nested = self._require_mapping("config", self._parse(data["config"]))
+            nested = self._require_mapping("config", self._parse_yaml(data["config"]))
             return _get_ignoring_case(nested, name)
         value = _get_ignoring_case(data, name)
-        return None if value is None else self._parse(str(value))
+        return None if value is None else self._parse_yaml(str(value))
 
     def section(self, name: str) -> Object:
         """Return a setting that is a mapping; {} if it is absent."""
@@ -56,7 +61,7 @@ class ArgoController:
             raise Malformed(describe_object(self.config_map), f"{name} is {type(value).__name__}, expected a mapping")
         return value or {}
 
-    def _parse(self, value: str) -> object:
+    def _parse_yaml(self, value: str) -> object:
         try:
             return yaml.safe_load(value)
         except (yaml.YAMLError, ValueError, RecursionError) as error:
@@ -82,10 +87,13 @@ def managed_namespace(deployment: Object) -> str:
 
     Argo ignores --managed-namespace without --namespaced.
     """
-    if read_flag(deployment, "namespaced", switch=True, image=CONTROLLER_IMAGE).lower() not in ("1", "t", "true"):
+    namespaced = read_flag(deployment, "namespaced", switch=True, image=CONTROLLER_IMAGE)
+    if namespaced.lower() not in _TRUE_FLAG_VALUES:
         return ""
-    return read_flag(deployment, "managed-namespace", image=CONTROLLER_IMAGE) or _controller_namespace(deployment)
+    from_flag = read_flag(deployment, "managed-namespace", image=CONTROLLER_IMAGE)
+    return from_flag or _controller_namespace(deployment)
 
 
 def _controller_namespace(deployment: Object) -> str:
-    return read_flag(deployment, "namespace", image=CONTROLLER_IMAGE) or get_str(deployment, "metadata", "namespace")
+    from_flag = read_flag(deployment, "namespace", image=CONTROLLER_IMAGE)
+    return from_flag or get_str(deployment, "metadata", "namespace")

@@ -15,6 +15,7 @@ from workflows.holding.deployments import find_container
 SIDERO_IMAGE = "sidero-controller-manager"
 PROVIDER_LABEL = "cluster.x-k8s.io/provider"
 """The label that clusterctl and the Cluster API Operator put on each provider's objects."""
+_EVERY_KEY = ""
 _IMAGE_PATTERNS = (
     "workflow-controller",
     r"cluster-api-[\w-]+",
@@ -36,7 +37,10 @@ class ConfigMapUse(NamedTuple):
 
     name: str
     key: str
-    """Empty if the container takes every key."""
+    """The key that the container takes, or `_EVERY_KEY`."""
+
+    def includes(self, key: str) -> bool:
+        return self.key in (_EVERY_KEY, key)
 
 
 def select_dependencies(deployments: Iterable[Object]) -> list[Object]:
@@ -70,7 +74,7 @@ def config_maps_of(deployment: Object) -> Iterator[ConfigMapUse]:
     for container in get_list(pod_spec(deployment), "containers"):
         for source in get_list(container, "envFrom"):
             if name := get_str(source, "configMapRef", "name"):
-                yield ConfigMapUse(name, "")
+                yield ConfigMapUse(name, _EVERY_KEY)
         for variable in get_list(container, "env"):
             if reference := get_dict(variable, "valueFrom", "configMapKeyRef"):
                 yield ConfigMapUse(get_str(reference, "name"), get_str(reference, "key"))

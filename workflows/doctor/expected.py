@@ -46,10 +46,10 @@ def expected_namespaces(site: Site) -> list[str]:
 
 def required_accounts(site: Site) -> tuple[str, ...]:
     """Return the ServiceAccounts that the exported Roles are bound to."""
-    bound: list[str] = []
-    for _, _, _, holders in rbac.list_bound_roles(site):
-        bound += holders
-    return tuple(dict.fromkeys(bound))
+    accounts: list[str] = []
+    for role in rbac.list_bound_roles(site):
+        accounts += role.accounts
+    return tuple(dict.fromkeys(accounts))
 
 
 def trigger_objects(site: Site) -> list[tuple[Kind, str]]:
@@ -57,8 +57,12 @@ def trigger_objects(site: Site) -> list[tuple[Kind, str]]:
 
     The default Sensor and EventSource are always included, even if `export` does not generate them.
     """
-    parts = dict.fromkeys([(SENSOR.name, TRIGGER_NAME), *trigger_object_names(site), (EVENT_SOURCE.name, TRIGGER_NAME)])
-    return [(SENSOR if kind == SENSOR.name else EVENT_SOURCE, name) for kind, name in parts]
+    objects = [(SENSOR, TRIGGER_NAME)]
+    for kind_name, name in trigger_object_names(site):
+        kind = SENSOR if kind_name == SENSOR.name else EVENT_SOURCE
+        objects.append((kind, name))
+    objects.append((EVENT_SOURCE, TRIGGER_NAME))
+    return list(dict.fromkeys(objects))
 
 
 def referenced_templates(site: Site) -> dict[HookTemplate, str]:
@@ -83,13 +87,14 @@ def find_hook_needs(site: Site, objects: Mapping[ObjectKey, Object | KubeError])
     `objects` holds what `doctor` has read by name, or the error for each. The needs are taken from the applied
     templates among them, because `doctor` runs no hook code. A missing template is skipped: another check reports it.
     """
-    for template, hook in (_exported_hooks(site) | referenced_templates(site)).items():
+    hook_names = _exported_hooks(site) | referenced_templates(site)
+    for template, hook_name in hook_names.items():
         owner = objects[template.owner]
         if isinstance(owner, KubeError):
             continue
         with suppress(Malformed):
             for need in _template_needs(owner, template.name):
-                yield hook, need
+                yield hook_name, need
 
 
 def _exported_hooks(site: Site) -> dict[HookTemplate, str]:

@@ -56,7 +56,7 @@ class DoctorFacts:
     awaited_secrets: frozenset[str] = frozenset()
     """During an installation, the Secrets that `connect` has yet to write."""
     volumes: Mapping[str, VolumeSurvey | str] = field(default_factory=dict)
-    """By NAMESPACE/NAME, the volumes that nothing accounts for, or why they could not be read."""
+    """By NAMESPACE/NAME, each Cluster's volumes that the config file does not cover, or the read error."""
     health_checks: tuple[CheckEvaluation, ...] = ()
     """The current result of each configured health check."""
     protection_proofs: Mapping[tuple[str, str], PolicyTestResult | KubeError] = field(default_factory=dict)
@@ -75,7 +75,10 @@ class DoctorFacts:
     def self_managed_cluster(self) -> Cluster | None:
         """Return the configured cluster to which the management cluster's own Nodes belong."""
         owners = {cluster_of_node(node) for node in self.list_objects(NODE, ALL_NAMESPACES)}
-        return next((cluster for cluster in self.site.clusters if (cluster.name, cluster.namespace) in owners), None)
+        for cluster in self.site.clusters:
+            if (cluster.name, cluster.namespace) in owners:
+                return cluster
+        return None
 
     def nodes_with_claim(self, claim: str) -> list[str]:
         """Return the Nodes whose disks have the claim NAMESPACE/NAME. Empty if it is not node-local."""
@@ -92,8 +95,10 @@ class DoctorFacts:
 
     def get(self, kind: Kind, namespace: str, name: str) -> Object | None:
         """Return the object, or None if it does not exist."""
-        answer = self.objects_by_key[ObjectKey(kind, namespace, name)]
-        return None if isinstance(answer, NotFound) else _unwrap(answer)
+        result = self.objects_by_key[ObjectKey(kind, namespace, name)]
+        if isinstance(result, NotFound):
+            return None
+        return _unwrap(result)
 
     def list_objects(self, kind: Kind, namespace: str) -> list[Object]:
         return _unwrap(self.listed_objects[kind, namespace])
@@ -108,7 +113,7 @@ class DoctorFacts:
         return _unwrap(self.missing_permissions[account])
 
 
-def _unwrap(answer: T | KubeError) -> T:
-    if isinstance(answer, KubeError):
-        raise answer
-    return answer
+def _unwrap(result: T | KubeError) -> T:
+    if isinstance(result, KubeError):
+        raise result
+    return result

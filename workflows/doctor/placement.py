@@ -22,7 +22,8 @@ def find_placement(pod_spec: Object, nodes: list[Object]) -> Placement:
     """Return the Nodes that can take the pod, and a description of each constraint that has excluded a Node."""
     # A pod with a nodeName bypasses the scheduler.
     if name := get_str(pod_spec, "nodeName"):
-        return Placement([node for node in nodes if get_str(node, "metadata", "name") == name], ["its nodeName"])
+        named_nodes = [node for node in nodes if get_str(node, "metadata", "name") == name]
+        return Placement(named_nodes, constraints=["its nodeName"])
 
     constraints = []
     for description, admits in _FILTERS.items():
@@ -34,14 +35,16 @@ def find_placement(pod_spec: Object, nodes: list[Object]) -> Placement:
 
 
 def _matches_selector(pod_spec: Object, node: Object) -> bool:
-    return all(get_label(node, key) == value for key, value in get_str_dict(pod_spec, "nodeSelector").items())
+    selector = get_str_dict(pod_spec, "nodeSelector")
+    return all(get_label(node, key) == value for key, value in selector.items())
 
 
 def _matches_affinity(pod_spec: Object, node: Object) -> bool:
     affinity = get_dict(pod_spec, "affinity", "nodeAffinity", REQUIRED_AFFINITY)
     if not affinity:
         return True
-    return any(parse_affinity_term(term).selects(read_node(node)) for term in get_list(affinity, "nodeSelectorTerms"))
+    terms = get_list(affinity, "nodeSelectorTerms")
+    return any(parse_affinity_term(term).selects(read_node(node)) for term in terms)
 
 
 def _is_schedulable(_pod_spec: Object, node: Object) -> bool:
@@ -59,9 +62,15 @@ def _tolerates_taints(pod_spec: Object, node: Object) -> bool:
 
 def _tolerates(toleration: Object, taint: Object) -> bool:
     # An empty key or effect matches every taint.
-    if any(get_str(toleration, field) not in ("", get_str(taint, field)) for field in ("key", "effect")):
-        return False
-    return get_str(toleration, "operator") == "Exists" or get_str(toleration, "value") == get_str(taint, "value")
+    for field in ("key", "effect"):
+        tolerated = get_str(toleration, field)
+        actual = get_str(taint, field)
+        if tolerated and tolerated != actual:
+            return False
+
+    if get_str(toleration, "operator") == "Exists":
+        return True
+    return get_str(toleration, "value") == get_str(taint, "value")
 
 
 _FILTERS: dict[str, Callable[[Object, Object], bool]] = {

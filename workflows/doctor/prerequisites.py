@@ -28,18 +28,18 @@ class UnmetPrerequisites:
 
 def find_unmet_prerequisites(facts: DoctorFacts) -> UnmetPrerequisites:
     """Run the checks that need nothing to be installed, and sort their problems by what the user must do."""
-    prerequisites = [check for check in CHECKS if check.is_prerequisite]
-    prerequisites += [replace(check, evaluate=check.prerequisite_part) for check in CHECKS if check.prerequisite_part]
+    results = run_checks(facts, _select_prerequisite_checks())
 
     upgrades = []
     warnings = []
     is_unsupported = False
-    for check, row in merge_across_clusters(run_checks(facts, prerequisites)):
+    for check, row in merge_across_clusters(results):
         if row.mark is Severity.GOOD or row == NOTHING_TO_CHECK:
             continue
         if row.upgrade:
             upgrades.append(row.upgrade)
-            is_unsupported |= row.mark is Severity.BAD
+            if row.mark is Severity.BAD:
+                is_unsupported = True
         elif row.mark is Severity.BAD or check.name not in _CHECKS_SHOWN_AS_NOTES:
             warnings.append(format_warning(check, row))
 
@@ -51,17 +51,30 @@ def find_unmet_prerequisites(facts: DoctorFacts) -> UnmetPrerequisites:
     )
 
 
+def _select_prerequisite_checks() -> list[DoctorCheck]:
+    """Return the checks that need no installation, and then the parts of other checks that need none."""
+    checks = [check for check in CHECKS if check.is_prerequisite]
+    for check in CHECKS:
+        if part := check.prerequisite_part:
+            partial_check = replace(check, evaluate=part)
+            checks.append(partial_check)
+    return checks
+
+
 def format_warning(check: DoctorCheck, row: ResultRow) -> str:
     return f"warning: {row.message} [{check.name}]. Next: {next_command(check, row)}"
 
 
-def format_upgrade_steps(site: Site, upgrades: tuple[str, ...], last: str) -> str:
-    """Return the numbered steps of the upgrades. `last` is the step that follows them."""
+def format_upgrade_steps(site: Site, upgrades: tuple[str, ...], last_step: str) -> str:
+    """Return the numbered steps of the upgrades. `last_step` is the step that follows them."""
     first_cluster = site.clusters[0]
     first_step = (
         "Finish or revert each cluster's pending changes, and wait for all Workflows to end: a restarted controller "
         "can continue a stalled rollout. Change no machines until the end. "
         f"See: {cli_hint('plan', first_cluster.name, first_cluster.namespace)}"
     )
-    steps = [f"  {number}. {step}" for number, step in enumerate((first_step, *upgrades, last), 1)]
-    return "\n".join(["in this order (docs/migrating.md#upgrade-the-controllers):", *steps])
+    steps = [first_step, *upgrades, last_step]
+
+    lines = ["in this order (docs/migrating.md#upgrade-the-controllers):"]
+    lines += [f"  {number}. {step}" for number, step in enumerate(steps, start=1)]
+    return "\n".join(lines)

@@ -44,7 +44,7 @@ from workflows.holding.deployments import find_container
 from workflows.manifests import backstop, rbac, settings
 from workflows.manifests.admission import crd, objects, protection
 from workflows.manifests.metadata import BACKSTOP_NAME
-from workflows.site import Site, strict
+from workflows.site import Cluster, Site, strict
 
 
 class ListRequest(NamedTuple):
@@ -76,21 +76,33 @@ def list_requests(site: Site) -> Iterator[ListRequest]:
     if site.events.enabled and site.trigger_namespace != site.argo.namespace:
         yield ListRequest(POD, site.trigger_namespace)
     yield ListRequest(WORKFLOW, site.argo.namespace, labels="capi-rollout/cluster")
-    yield from _cluster_api_listings(site)
+    yield from _cluster_api_requests(site)
     yield ListRequest(NODE, ALL_NAMESPACES)
 
 
-def _cluster_api_listings(site: Site) -> Iterator[ListRequest]:
+def _cluster_api_requests(site: Site) -> Iterator[ListRequest]:
     """Yield the requests for Machines, and for the other Cluster API kinds where a check needs them."""
     for namespace in site.namespaces:
         yield ListRequest(MACHINE, namespace)
-    for namespace in {cluster.namespace for cluster in site.enforced}:
+
+    # An override of the gate can name a MachineSet.
+    for namespace in _namespaces_of(site.enforced):
         yield ListRequest(MACHINE_SET, namespace)
-    for namespace in {cluster.namespace for cluster in site.clusters if cluster.exempt.machine_deployments}:
+
+    # Each exempt pool must exist.
+    with_exempt_pools = [cluster for cluster in site.clusters if cluster.exempt.machine_deployments]
+    for namespace in _namespaces_of(with_exempt_pools):
         yield ListRequest(MACHINE_DEPLOYMENT, namespace)
-    for namespace in {cluster.namespace for cluster in site.enforced if strict.held_pools(site, cluster)}:
+
+    # No autoscaler or MachineHealthCheck should act on a pool that `protect: strict` holds.
+    with_held_pools = [cluster for cluster in site.enforced if strict.held_pools(site, cluster)]
+    for namespace in _namespaces_of(with_held_pools):
         yield ListRequest(MACHINE_DEPLOYMENT, namespace)
         yield ListRequest(MACHINE_HEALTH_CHECK, namespace)
+
+
+def _namespaces_of(clusters: Iterable[Cluster]) -> set[str]:
+    return {cluster.namespace for cluster in clusters}
 
 
 def control_plane_requests(site: Site, live_clusters: Iterable[Object | KubeError]) -> set[ListRequest]:
@@ -99,13 +111,14 @@ def control_plane_requests(site: Site, live_clusters: Iterable[Object | KubeErro
     They cover the configured kind and the kind that the Cluster actually references, in every supported API version.
     """
     requests = set()
-    for cluster, live in zip(site.clusters, live_clusters, strict=True):
+    for cluster, live_cluster in zip(site.clusters, live_clusters, strict=True):
         if configured := site.adapter_of(cluster):
             requests.add(ListRequest(configured.kind, cluster.namespace))
-        if isinstance(live, KubeError):
+        if isinstance(live_cluster, KubeError):
             continue
         with suppress(Malformed):
-            for adapter in registry.adapters_for_kind(get_str(live, "spec", "controlPlaneRef", "kind")):
+            live_kind = get_str(live_cluster, "spec", "controlPlaneRef", "kind")
+            for adapter in registry.adapters_for_kind(live_kind):
                 requests.add(ListRequest(adapter.kind, cluster.namespace))
     return requests
 
@@ -124,10 +137,15 @@ def object_keys(site: Site) -> Iterator[ObjectKey]:
     for cluster in site.clusters:
         yield ObjectKey(LEASE, cluster.namespace, lease_name(cluster.name))
     if site.enforced and site.preconditions.workloads:
-        yield ObjectKey(CRD, ALL_NAMESPACES, crd.NAME)
+        yield ObjectKey(CRD, ALL_NAMESPACES, crd.NAME)  # the CRD must be new enough for that precondition
 
     yield from _gate_objects(site)
     yield from _run_objects(site)
+    for secret_name in _secret_names(site):
+        if secret_name:  # an optional Secret may not be configured
+            yield ObjectKey(SECRET, site.argo.namespace, secret_name)
+    for pull_secret in site.pod_template.image_pull_secrets:
+        yield ObjectKey(SECRET, site.argo.namespace, pull_secret.name)
 
 
 def _gate_objects(site: Site) -> Iterator[ObjectKey]:
@@ -152,7 +170,7 @@ def _gate_objects(site: Site) -> Iterator[ObjectKey]:
 
 
 def _run_objects(site: Site) -> Iterator[ObjectKey]:
-    """Yield the templates, triggers and Secrets of runs."""
+    """Yield the templates and triggers of runs."""
     runs_namespace = site.argo.namespace
     yield ObjectKey(WORKFLOW_TEMPLATE_KIND, runs_namespace, WORKFLOW_TEMPLATE)
     for template in referenced_templates(site):
@@ -164,14 +182,17 @@ def _run_objects(site: Site) -> Iterator[ObjectKey]:
             yield ObjectKey(kind, site.trigger_namespace, name)
     yield ObjectKey(CRON_WORKFLOW, runs_namespace, BACKSTOP_NAME)
 
+
+def _secret_names(site: Site) -> Iterator[str | None]:
+    """Yield the names of the Secrets with the runs' credentials and notification URLs."""
     kubeconfigs: set[str] = set()
     for cluster in site.clusters:
         kubeconfigs.update(backstop.kubeconfig_secrets(site, cluster))
-    secret_names = (*backstop.talos_secrets(site), *kubeconfigs, *site.notify_secrets, site.backstop_ping)
-    for name in filter(None, secret_names):
-        yield ObjectKey(SECRET, runs_namespace, name)
-    for secret in site.pod_template.image_pull_secrets:
-        yield ObjectKey(SECRET, runs_namespace, secret.name)
+
+    yield from backstop.talos_secrets(site)
+    yield from kubeconfigs
+    yield from site.notify_secrets
+    yield site.backstop_ping
 
 
 def controller_config_maps(deployments: list[Object] | KubeError) -> Iterator[ObjectKey]:

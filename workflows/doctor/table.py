@@ -13,7 +13,11 @@ from workflows.terminal import program
 SYMBOLS = {Severity.GOOD: "✔", Severity.BAD: "✖", Severity.UNKNOWN: "⚠"}
 COLOURS = {Severity.GOOD: "green", Severity.BAD: "red", Severity.UNKNOWN: "yellow"}
 NAME_WIDTH = max(len(check.name) for check in CHECKS)
-MARGIN = " " * (NAME_WIDTH + 4)
+MARGIN = " " * (len("✔ ") + NAME_WIDTH + len("  "))
+"""The indent of the message column, which follows the symbol and the check's name."""
+MIN_COMMAND_INDENT = 4
+MIN_MESSAGE_COLUMNS = 20
+NO_COLOUR = ""
 MAX_CLUSTERS_SHOWN = 6
 MAX_MESSAGE_CHARS = 500
 """Maximum characters shown of a row's message, much of which is external text."""
@@ -27,13 +31,14 @@ def render_table(results: CheckResults, width: int) -> Iterator[ColouredLine]:
     """Yield the table's lines, wrapped to `width`. Commands are never wrapped, so that they can be copied."""
     previous_name = ""
     for check, row in merge_across_clusters(results):
+        # A check with several rows is named only once.
         name = "" if check.name == previous_name else check.name
         previous_name = check.name
 
         colour = COLOURS[row.mark]
-        first, *rest = _wrap(row.message, width)
-        yield f"{SYMBOLS[row.mark]} {name:<{NAME_WIDTH}}  {first}", colour
-        for line in rest:
+        first_line, *more_lines = _wrap(row.message, width)
+        yield f"{SYMBOLS[row.mark]} {name:<{NAME_WIDTH}}  {first_line}", colour
+        for line in more_lines:
             yield MARGIN + line, colour
         if row.mark is not Severity.GOOD:
             yield from _advice_lines(check, row, width)
@@ -42,12 +47,12 @@ def render_table(results: CheckResults, width: int) -> Iterator[ColouredLine]:
 def _advice_lines(check: DoctorCheck, row: ResultRow, width: int) -> Iterator[ColouredLine]:
     """Yield the lines below a failure or warning: the requirement, and the command to run next."""
     for line in _wrap(f"expected: {check.expected}", width):
-        yield MARGIN + line, ""
+        yield MARGIN + line, NO_COLOUR
 
     commands = program.with_invoked_name(next_command(check, row)).split("\n")
     # A long command moves to the left, so that the terminal need not wrap it.
     spare_columns = width - max(map(len, commands))
-    margin = MARGIN[: max(4, spare_columns)]
+    margin = MARGIN[: max(MIN_COMMAND_INDENT, spare_columns)]
     for command in commands:
         yield margin + command, "cyan"
 
@@ -61,12 +66,16 @@ def merge_across_clusters(results: CheckResults) -> Iterator[tuple[DoctorCheck, 
             clusters.append(row.cluster)
 
     for (check, row), clusters in clusters_by_row.items():
-        yield check, row.for_cluster(join_truncated(clusters, MAX_CLUSTERS_SHOWN)) if clusters else row
+        if clusters:
+            yield check, row.for_cluster(join_truncated(clusters, MAX_CLUSTERS_SHOWN))
+        else:
+            yield check, row
 
 
 def _wrap(text: str, width: int) -> list[str]:
-    columns = max(width - len(MARGIN), 20)
-    return wrap(printable(text, MAX_MESSAGE_CHARS), columns, break_long_words=False, break_on_hyphens=False)
+    columns = max(width - len(MARGIN), MIN_MESSAGE_COLUMNS)
+    safe_text = printable(text, MAX_MESSAGE_CHARS)
+    return wrap(safe_text, columns, break_long_words=False, break_on_hyphens=False)
 
 
 def checks_with_severity(results: CheckResults, mark: Severity) -> list[str]:

@@ -123,7 +123,7 @@ def _run_request(  # noqa: PLR0913 - the request, and what was shown of it
 
     access = route.kubeconfig, route.context
     check_warnings = partial(_reject_new_warnings, warnings)
-    request.run(client, access, route.server, store_only=store_only, agree=check_warnings, tell=print_if_new)
+    request.run(client, access, route.server, store_only=store_only, confirm=check_warnings, report=print_if_new)
 
 
 def _reject_new_warnings(shown_warnings: list[str], warnings: list[str]) -> None:

@@ -223,7 +223,7 @@ def connect_cluster(  # noqa: PLR0913 - the flags of the command
         request = ConnectRequest.for_target(site, target, undo=False)
         access = resolve_workload_access(kubeconfig, workload_kubeconfig, workload_context)
         with closing(Client(connect(kubeconfig, context))) as client:
-            request.run(client, access, server, store_only=False, agree=agree, tell=messages.append)
+            request.run(client, access, server, store_only=False, confirm=agree, report=messages.append)
     return messages
 
 

@@ -13,7 +13,7 @@ from guards.kube.fields import describe_object, get_dict, get_int, get_label, ge
 from guards.kube.ports import Object
 from guards.shared.naming import INSTANCE_LABEL, WORKFLOW_TEMPLATE
 from workflows.doctor.checks.installed import APPLY_MANAGEMENT_OVERLAY
-from workflows.doctor.checks.programs import ARGO_RELEASES, check_release, find_deployments
+from workflows.doctor.checks.programs import ARGO_RELEASES, check_release, find_deployments, minor_release
 from workflows.doctor.controllers import CONTROLLER_IMAGE, ArgoController, config_map_of, managed_namespace
 from workflows.doctor.expected import trigger_objects
 from workflows.doctor.facts import DoctorFacts
@@ -50,11 +50,15 @@ def check_controller(facts: DoctorFacts) -> Iterator[ResultRow]:
             f"{' and '.join(ready_names)} all pick up the runs; separate controllers do not share mutexes"
         )
 
-    # The warning about an untested release replaces a pass, but hides no other problem.
-    warnings = list(_warn_if_untested(deployments[0])) if deployments else []
-    if row.mark is not Severity.GOOD or not warnings:
+    if not deployments:
         yield row
-    yield from warnings
+        return
+
+    # The warning about an untested release replaces a pass, but hides no other problem.
+    untested_warnings = list(_warn_if_untested(deployments[0]))
+    if row.mark is not Severity.GOOD or not untested_warnings:
+        yield row
+    yield from untested_warnings
 
 
 def _report_no_controller(facts: DoctorFacts) -> ResultRow:
@@ -72,11 +76,11 @@ def _report_no_controller(facts: DoctorFacts) -> ResultRow:
 def _warn_if_untested(deployment: Object) -> Iterator[ResultRow]:
     """Warn about a later minor release, which may change how Argo runs steps."""
     version = read_image_version(deployment, CONTROLLER_IMAGE)
-    tested = ARGO_RELEASES[-1][:2]
-    if version and version[:2] > tested:
+    newest_tested = minor_release(ARGO_RELEASES[-1])
+    if version and minor_release(version) > newest_tested:
         message = (
             f"{describe_object(deployment)} runs {format_version(version)}, "
-            f"but the newest tested release is {format_version(tested)}; "
+            f"but the newest tested release is {format_version(newest_tested)}; "
             "upgrade capi-rollout, or first roll a cluster that you can spare"
         )
         yield warning_row(message, "capi-rollout drill")
@@ -105,7 +109,9 @@ def _is_ready(deployment: Object) -> bool:
 
 
 def _read_controller(facts: DoctorFacts, deployment: Object) -> ArgoController:
-    return ArgoController(deployment, facts.get(CONFIG_MAP, *config_map_of(deployment)) or {})
+    namespace, name = config_map_of(deployment)
+    config_map = facts.get(CONFIG_MAP, namespace, name) or {}
+    return ArgoController(deployment, config_map)
 
 
 def _why_it_ignores_runs(facts: DoctorFacts, deployment: Object) -> str:
@@ -115,11 +121,12 @@ def _why_it_ignores_runs(facts: DoctorFacts, deployment: Object) -> str:
     """
     argo = facts.site.argo
     namespace = managed_namespace(deployment) or _read_controller(facts, deployment).namespace
-    if namespace not in ("", argo.namespace):
+    if namespace and namespace != argo.namespace:
         return f"watches only namespace {namespace}"
 
     instance_id = _read_controller(facts, deployment).instance_id
-    if instance_id != (argo.instance_id or ""):
+    configured_id = argo.instance_id or ""
+    if instance_id != configured_id:
         return f"has {_describe_instance(instance_id, 'instanceID')}"
     return ""
 

@@ -35,6 +35,7 @@ A WorkflowTemplate exported by an earlier release still inherits them from `work
 """
 
 HARMLESS_TEMPLATE_DEFAULTS = {
+    # The WorkflowTemplate overrides these.
     "activeDeadlineSeconds",
     "automountServiceAccountToken",
     "daemon",
@@ -42,6 +43,7 @@ HARMLESS_TEMPLATE_DEFAULTS = {
     "retryStrategy",
     "serviceAccountName",
     "timeout",
+    # These apply to other template types.
     "container",
     "containerSet",
     "dag",
@@ -49,6 +51,7 @@ HARMLESS_TEMPLATE_DEFAULTS = {
     "http",
     "plugin",
     "resource",
+    # These cannot change a run's result.
     "annotations",
     "metadata",
     "name",
@@ -56,9 +59,7 @@ HARMLESS_TEMPLATE_DEFAULTS = {
     "priorityClassName",
     "schedulerName",
 }
-"""Fields of Argo's `templateDefaults` that are harmless: the WorkflowTemplate overrides them, they apply to other
-template types, or they cannot change a run's result.
-"""
+"""The fields of Argo's `templateDefaults` that need no warning."""
 
 OFFLOAD_VARIABLE = "ALWAYS_OFFLOAD_NODE_STATUS"
 COMPRESSION_VARIABLE = "WORKFLOW_COMPRESSION_ALGORITHM"
@@ -106,16 +107,26 @@ def check_defaults(facts: DoctorFacts) -> Iterator[ResultRow]:
     rows = [ResultRow(effect.mark, f"{effect.path} {effect.description}", edit) for effect in effects]
     rows += _check_environment(controller)
 
-    # Every release that pins these fields also sets `onExit`, so a template without it is older.
-    is_old_template = bool(template) and not get_str(template, "spec", "onExit")
-    fields = sorted(PINNED_SPEC_FIELDS & spec.keys())
-    if is_old_template and fields:
-        message = f"{describe_object(template)} is from an earlier release and inherits the default {', '.join(fields)}"
-        rows.insert(0, failure_row(message, f"{EXPORT_COMMAND} && {APPLY_COMMAND}"))
+    rows = [*_check_inherited_fields(spec, template), *rows]
 
-    has_exit_handler = get_str(spec, "onExit") or get_dict(spec, "hooks", "exit")
-    note = "; the default exit handler does not run for rollouts" if has_exit_handler else ""
-    yield from rows or [good(f"no setting in ConfigMap {namespace}/{name} changes an outcome or retention{note}")]
+    message = f"no setting in ConfigMap {namespace}/{name} changes an outcome or retention"
+    if get_str(spec, "onExit") or get_dict(spec, "hooks", "exit"):
+        message += "; the default exit handler does not run for rollouts"
+    yield from rows
+    if not rows:
+        yield good(message)
+
+
+def _check_inherited_fields(spec: Object, template: Object) -> Iterator[ResultRow]:
+    """Fail if the applied WorkflowTemplate is too old to override the defaults in `spec`."""
+    # Every release that pins these fields also sets `onExit`, so a template without it is older.
+    if not template or get_str(template, "spec", "onExit"):
+        return
+
+    inherited = ", ".join(sorted(PINNED_SPEC_FIELDS.intersection(spec)))
+    if inherited:
+        message = f"{describe_object(template)} is from an earlier release and inherits the default {inherited}"
+        yield failure_row(message, f"{EXPORT_COMMAND} && {APPLY_COMMAND}")
 
 
 def _check_environment(controller: ArgoController) -> Iterator[ResultRow]:
@@ -125,6 +136,7 @@ def _check_environment(controller: ArgoController) -> Iterator[ResultRow]:
     other than gzip, which Argo uses once the Workflow exceeds 1 MiB.
     """
     metadata = controller.deployment["metadata"]
+    # `kubectl set env ... NAME-` removes a variable.
     unset = f"kubectl -n {metadata['namespace']} set env deployment/{metadata['name']}"
     if controller.variable(OFFLOAD_VARIABLE) == "true":
         yield failure_row(
@@ -157,6 +169,7 @@ def _check_controller(controller: ArgoController) -> Iterator[SettingEffect]:
     if controller.section("artifactRepository").get("archiveLogs"):
         yield SettingEffect(Severity.UNKNOWN, "artifactRepository.archiveLogs", _NEEDS_ARTIFACT_REPOSITORY)
 
+    # Argo ignores the case of these keys.
     restrictions = {str(key).lower(): value for key, value in controller.section("workflowRestrictions").items()}
     if restrictions.get("templatereferencing") == "Secure":
         yield SettingEffect(Severity.UNKNOWN, "workflowRestrictions.templateReferencing", _ENDS_RUNS_ON_CHANGE)
@@ -168,7 +181,7 @@ def _check_workflow_defaults(spec: Object, template: Object) -> Iterator[Setting
         *_check_spec(spec),
         *_check_name_clashes(spec, template),
         *_check_template_defaults(spec),
-        *_check_rounds(spec, template),
+        *_check_single_pod_limit(spec, template),
     )
     for effect in effects:
         yield effect._replace(path=f"workflowDefaults.spec.{effect.path}")
@@ -181,11 +194,14 @@ def _check_spec(spec: Object) -> Iterator[SettingEffect]:
     if get_int(spec, "parallelism") == 0:
         yield SettingEffect(Severity.BAD, "parallelism", _PREVENTS_STEPS)
 
-    for name in sorted(get_dict(spec, "hooks").keys() - {"exit"}):
+    # The default exit hook does not run for rollouts.
+    lifecycle_hooks = get_dict(spec, "hooks").keys() - {"exit"}
+    for name in sorted(lifecycle_hooks):
         yield SettingEffect(
             Severity.UNKNOWN, f"hooks.{name}", f"delays the report until it ends, and {_SEES_WRONG_STATUS}"
         )
-    if "status" in str(spec.get("metrics")):
+    metrics_mention_status = "status" in str(spec.get("metrics"))
+    if metrics_mention_status:
         yield SettingEffect(Severity.UNKNOWN, "metrics", _SEES_WRONG_STATUS)
     if spec.get("podDisruptionBudget") is not None:
         yield SettingEffect(
@@ -204,7 +220,7 @@ def _check_spec(spec: Object) -> Iterator[SettingEffect]:
             yield SettingEffect(Severity.UNKNOWN, name, description)
 
 
-def _check_rounds(spec: Object, template: Object) -> Iterator[SettingEffect]:
+def _check_single_pod_limit(spec: Object, template: Object) -> Iterator[SettingEffect]:
     """Report a problem if Argo's workflow defaults set `parallelism` to 1.
 
     In enforce mode, the pods that run hooks and show each machine's progress must run at the same time as the pod that
@@ -223,11 +239,14 @@ def _check_name_clashes(spec: Object, template: Object) -> Iterator[SettingEffec
     Argo would merge such a template into this tool's step of the same name. Such an argument would override the exit
     handler's input of the same name.
     """
-    for name in sorted(_names_at(spec, "templates") & _names_at(template, "spec", "templates")):
+    default_templates = _names_at(spec, "templates")
+    our_templates = _names_at(template, "spec", "templates")
+    for name in sorted(default_templates & our_templates):
         yield SettingEffect(Severity.BAD, f"templates[{name}]", "is merged into the step of the same name")
 
-    reserved_names = {knob.name for knob in KNOBS if knob.is_set_by_template}
-    for name in sorted(_names_at(spec, "arguments", "parameters") & reserved_names):
+    reserved_names = {parameter.name for parameter in KNOBS if parameter.is_set_by_template}
+    default_arguments = _names_at(spec, "arguments", "parameters")
+    for name in sorted(default_arguments & reserved_names):
         path = f"arguments.parameters[{name}]"
         yield SettingEffect(Severity.BAD, path, "overrides the report's input of the same name")
 
@@ -239,7 +258,8 @@ def _names_at(owner: Object, *path: str) -> set[str]:
 def _check_template_defaults(spec: Object) -> Iterator[SettingEffect]:
     """Yield the effects of `templateDefaults`, which Argo merges into every step."""
     step_defaults = get_dict(spec, "templateDefaults")
-    for name in sorted(map(str, step_defaults.keys() - HARMLESS_TEMPLATE_DEFAULTS)):
+    risky_fields = [str(key) for key in step_defaults if key not in HARMLESS_TEMPLATE_DEFAULTS]
+    for name in sorted(risky_fields):
         if name in _FATAL_TEMPLATE_DEFAULTS:
             yield SettingEffect(Severity.BAD, f"templateDefaults.{name}", _FATAL_TEMPLATE_DEFAULTS[name])
         else:

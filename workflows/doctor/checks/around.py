@@ -30,13 +30,16 @@ def check_health_override(facts: DoctorFacts) -> Iterator[ResultRow]:
     for config_map in facts.list_objects(CONFIG_MAP, ALL_NAMESPACES):
         if get_str(config_map, "metadata", "name") == ARGO_CD_CONFIG_MAP:
             rows.append(_check_health_script(config_map))
-    yield from rows or [_report_missing_argo_cd(facts)]
+    yield from rows
+    if not rows:
+        yield _report_missing_argo_cd(facts)
 
 
 def _check_health_script(config_map: Object) -> ResultRow:
     """Check that Argo CD's settings have a health script for MachineDeployments that never makes a sync wait."""
     script = get_str(config_map, "data", HEALTH_KEY)
-    patch = PATCH_COMMAND.replace("-n argocd", f"-n {get_str(config_map, 'metadata', 'namespace')}")
+    namespace = get_str(config_map, "metadata", "namespace")
+    patch = PATCH_COMMAND.replace("-n argocd", f"-n {namespace}")
     if not script:
         return failure_row(f"{describe_object(config_map)} has no {HEALTH_KEY}", patch)
 
@@ -57,7 +60,7 @@ def _report_missing_argo_cd(facts: DoctorFacts) -> ResultRow:
     return warning_row(f"{ARGO_CD_CONFIG_MAP} not found. {advice}")
 
 
-def receivers(facts: DoctorFacts) -> Iterator[ResultRow]:
+def check_receivers(facts: DoctorFacts) -> Iterator[ResultRow]:
     """Check that each cluster has a receiver of notifications, and that the receivers' Secrets hold a URL."""
     site = facts.site
     for name in site.notify_secrets:
@@ -68,9 +71,11 @@ def receivers(facts: DoctorFacts) -> Iterator[ResultRow]:
     without_receiver = [
         f"{cluster.namespace}/{cluster.name}" for cluster in site.clusters if not site.notify_secret_of(cluster)
     ]
-    if without_receiver and site.monitoring:
+    if not without_receiver:
+        return
+    if site.monitoring:
         yield good(f"only Prometheus alerts about {join_truncated(without_receiver)}")
-    elif without_receiver:
+    else:
         message = f"nobody would be notified when a rollout of {join_truncated(without_receiver)} fails or waits"
         yield warning_row(message, "set `notify` in rollout.yaml (docs/alerts.md)")
 
@@ -78,7 +83,8 @@ def receivers(facts: DoctorFacts) -> Iterator[ResultRow]:
 def _check_url_secret(facts: DoctorFacts, secret: str, purpose: str, example_url: str) -> ResultRow:
     """Check that the Secret has the key `url`. `purpose` names what is sent to that URL."""
     namespace = facts.site.argo.namespace
-    if get_str(facts.get(SECRET, namespace, secret) or {}, "data", "url"):
+    live_secret = facts.get(SECRET, namespace, secret) or {}
+    if get_str(live_secret, "data", "url"):
         return good(f"Secret {namespace}/{secret} has a URL")
     create = f"kubectl -n {namespace} create secret generic {secret} --from-literal=url={example_url}"
     return failure_row(f"Secret {namespace}/{secret} has no key url, so no {purpose} are sent", create)

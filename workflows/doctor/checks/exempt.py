@@ -33,17 +33,17 @@ def check_exempt_pools(facts: DoctorFacts) -> Iterator[ResultRow]:
 def _warn_of_missing_pools(facts: DoctorFacts, cluster: Cluster) -> Iterator[ResultRow]:
     """Yield a warning for each exempt name that matches none of the cluster's MachineDeployments."""
     if not cluster.exempt.machine_deployments:
-        return  # the MachineDeployments were not read
+        return  # `doctor` lists MachineDeployments only where a check needs them
 
-    existing = []
+    pool_names = []
     for pool in facts.list_objects(MACHINE_DEPLOYMENT, cluster.namespace):
         if get_str(pool, "spec", "clusterName") == cluster.name:
-            existing.append(get_str(pool, "metadata", "name"))
+            pool_names.append(get_str(pool, "metadata", "name"))
 
     for name in cluster.exempt.machine_deployments:
-        if name not in existing:
+        if name not in pool_names:
             message = (
-                f"{cluster.namespace}/{cluster.name} has no MachineDeployment {name}{did_you_mean(name, existing)}"
+                f"{cluster.namespace}/{cluster.name} has no MachineDeployment {name}{did_you_mean(name, pool_names)}"
             )
             yield warning_row(message, f"kubectl -n {cluster.namespace} get {MACHINE_DEPLOYMENTS}")
 
@@ -59,9 +59,10 @@ def check_policy_exemptions(facts: DoctorFacts, cluster: Cluster) -> Iterator[Re
 
     exempt_in_policy = set(read_policy(policy, cluster.name).exempt)
     fix = f"capi-rollout export && {APPLY_MANAGEMENT_OVERLAY}"
-    for key in sorted(exempt_in_policy.symmetric_difference(cluster.exempt.keys)):
-        pool = f"{key} of {cluster.namespace}/{cluster.name}"
-        if key in exempt_in_policy:
+    mismatched_pools = exempt_in_policy.symmetric_difference(cluster.exempt.keys)
+    for pool_key in sorted(mismatched_pools):
+        pool = f"{pool_key} of {cluster.namespace}/{cluster.name}"
+        if pool_key in exempt_in_policy:
             yield failure_row(f"the applied policy exempts {pool}, but the config file does not", fix)
         else:
             yield failure_row(f"the applied policy holds the exempt pool {pool}", fix)

@@ -43,6 +43,7 @@ from workflows.site import Cluster
 from workflows.submission.workflow import APPLY_COMMAND
 
 _APPLY_CRD = f"kubectl apply -f overlay/management/capi-rollout/{CRD_FILE}"
+_SINGLE_USE_OVERRIDE_KINDS = {MACHINE.name: MACHINE, MACHINE_SET.name: MACHINE_SET}
 
 ClusterCheck = Callable[[DoctorFacts, Cluster], Iterator[ResultRow]]
 
@@ -82,7 +83,8 @@ def check_policy(facts: DoctorFacts, cluster: Cluster) -> Iterator[ResultRow]:
 
 def check_namespace_label(facts: DoctorFacts, cluster: Cluster) -> Iterator[ResultRow]:
     """Fail if a label on the Cluster's Namespace has switched the gate off."""
-    if get_label(facts.get(NAMESPACE, ALL_NAMESPACES, cluster.namespace) or {}, GATE_LABEL) == GATE_DISABLED:
+    namespace = facts.get(NAMESPACE, ALL_NAMESPACES, cluster.namespace) or {}
+    if get_label(namespace, GATE_LABEL) == GATE_DISABLED:
         message = f"{_qualified_name(cluster)} is not gated: its Namespace has the label {GATE_LABEL}={GATE_DISABLED}"
         yield failure_row(message, f"kubectl label namespace {cluster.namespace} {GATE_LABEL}-")
 
@@ -108,22 +110,22 @@ def check_template_mode(facts: DoctorFacts, cluster: Cluster) -> Iterator[Result
 
 def check_probe(facts: DoctorFacts, cluster: Cluster) -> Iterator[ResultRow]:
     """Report whether the policy rejected the dry-run probe."""
-    proof = facts.gate_proof(cluster)
+    probe = facts.gate_proof(cluster)
     name = _qualified_name(cluster)
     reinstall = f"capi-rollout export && {_APPLY_CRD} && {APPLY_MANAGEMENT_OVERLAY}"
-    state = "live for workers only" if _find_known_gap(facts, cluster) else "live"
+    coverage = "live for workers only" if _find_known_gap(facts, cluster) else "live"
 
-    if proof.state is Liveness.LIVE and proof.reason:
-        yield warning_row(f"{name}: {state}, but permits do not expire: {proof.reason}", reinstall)
-    elif proof.state is Liveness.LIVE:
-        yield good(f"{name}: {state}, the policy rejected a dry-run probe")
-    elif proof.state is Liveness.UNVERIFIED:
-        check = f"kubectl -n {cluster.namespace} auth can-i update {ROLLOUT_PERMIT.resource} --subresource status"
-        yield warning_row(f"{name} could not be probed: {proof.reason}", check)
-    elif proof.needs_export:
-        yield failure_row(f"{name} is not live: {proof.reason}", reinstall)
+    if probe.state is Liveness.LIVE and probe.reason:
+        yield warning_row(f"{name}: {coverage}, but permits do not expire: {probe.reason}", reinstall)
+    elif probe.state is Liveness.LIVE:
+        yield good(f"{name}: {coverage}, the policy rejected a dry-run probe")
+    elif probe.state is Liveness.UNVERIFIED:
+        inspect = f"kubectl -n {cluster.namespace} auth can-i update {ROLLOUT_PERMIT.resource} --subresource status"
+        yield warning_row(f"{name} could not be probed: {probe.reason}", inspect)
+    elif probe.needs_export:
+        yield failure_row(f"{name} is not live: {probe.reason}", reinstall)
     else:
-        yield failure_row(f"{name} is not live: {proof.reason}", _permit_install_command(facts, cluster))
+        yield failure_row(f"{name} is not live: {probe.reason}", _permit_install_command(facts, cluster))
 
 
 def _find_known_gap(facts: DoctorFacts, cluster: Cluster) -> Gap | None:
@@ -174,11 +176,14 @@ def check_overrides(facts: DoctorFacts, cluster: Cluster) -> Iterator[ResultRow]
     """Fail for each override from `gate open` that can still admit a removal."""
     close = cli_hint("gate close", cluster.name, cluster.namespace)
     rows = []
-    for override in parse_gate(_get_permit(facts, cluster) or {}).overrides:
+    permit = _get_permit(facts, cluster) or {}
+    for override in parse_gate(permit).overrides:
         if _is_in_effect(facts, cluster, override):
             message = f"{override.kind} {override.name} was opened{override.until} by {override.by}: {override.reason}"
             rows.append(failure_row(message, close))
-    yield from rows or [good(f"{_qualified_name(cluster)}: none is open")]
+    yield from rows
+    if not rows:
+        yield good(f"{_qualified_name(cluster)}: none is open")
 
 
 def _is_in_effect(facts: DoctorFacts, cluster: Cluster, override: Override) -> bool:
@@ -190,11 +195,14 @@ def _is_in_effect(facts: DoctorFacts, cluster: Cluster, override: Override) -> b
     if override.expires_at and override.expires_at <= facts.now:
         return False
 
-    kind = {MACHINE.name: MACHINE, MACHINE_SET.name: MACHINE_SET}.get(override.kind)
+    kind = _SINGLE_USE_OVERRIDE_KINDS.get(override.kind)
     if kind is None:
         return True  # an override of a whole pool or Cluster is not used up by a removal
     for target in facts.list_objects(kind, cluster.namespace):
-        is_named = get_str(target, "metadata", "name") == override.name
-        if is_named and not get_str(target, "metadata", "deletionTimestamp"):
-            return override.generation in (None, get_int(target, "metadata", "generation"))
+        if get_str(target, "metadata", "name") != override.name:
+            continue
+        if get_str(target, "metadata", "deletionTimestamp"):
+            continue
+        generation = get_int(target, "metadata", "generation")
+        return override.generation is None or override.generation == generation
     return False

@@ -14,6 +14,9 @@ from workflows.doctor.kinds import POD, SECRET
 from workflows.doctor.rows import ResultRow, failure_row, good, warning_row
 from workflows.site.installation import is_placeholder_image
 
+_PULL_SECRET_TYPES = ("kubernetes.io/dockerconfigjson", "kubernetes.io/dockercfg")
+_MAX_CONDITIONS_SHOWN = 1
+
 
 def check_pull_secrets(facts: DoctorFacts) -> Iterator[ResultRow]:
     """Check that each configured pull Secret exists, and has a type that the kubelet accepts."""
@@ -27,7 +30,7 @@ def check_pull_secrets(facts: DoctorFacts) -> Iterator[ResultRow]:
         if secret is None:
             create = f"kubectl -n {namespace} create secret docker-registry {reference.name} {login}"
             yield failure_row(f"{subject} does not exist", create)
-        elif get_str(secret, "type") not in ("kubernetes.io/dockerconfigjson", "kubernetes.io/dockercfg"):
+        elif get_str(secret, "type") not in _PULL_SECRET_TYPES:
             inspect = f"kubectl -n {namespace} describe secret {reference.name}"
             yield failure_row(f"{subject} is ignored, because its type is not kubernetes.io/dockerconfigjson", inspect)
         else:
@@ -52,7 +55,8 @@ def check_step_image(facts: DoctorFacts) -> Iterator[ResultRow]:
 
     placeholders = [image for image in images if is_placeholder_image(image)]
     if started_pods:
-        yield good(f"{' '.join(images)}, ran on {get_str(started_pods[-1], 'spec', 'nodeName')}")
+        node = get_str(started_pods[-1], "spec", "nodeName")
+        yield good(f"{' '.join(images)}, ran on {node}")
     elif waiting_pods:
         last_pod, last_state = waiting_pods[-1]
         yield _report_start_failure(last_pod, last_state)
@@ -61,7 +65,8 @@ def check_step_image(facts: DoctorFacts) -> Iterator[ResultRow]:
         yield warning_row(f"{placeholders[0]} is a placeholder (docs/install.md)", fix)
     else:
         drill = cli_hint("drill", facts.site.clusters[0].name)
-        yield warning_row(f"no pod has run {' '.join(images) or 'the image'} yet", drill)
+        subject = " ".join(images) or "the image"
+        yield warning_row(f"no pod has run {subject} yet", drill)
 
 
 def _step_images(facts: DoctorFacts) -> list[str]:
@@ -69,14 +74,17 @@ def _step_images(facts: DoctorFacts) -> list[str]:
     applied = facts.get(WORKFLOW_TEMPLATE_KIND, facts.site.argo.namespace, WORKFLOW_TEMPLATE) or {}
     images = set()
     for template in get_list(applied, "spec", "templates"):
-        if not get_str(template, "name").startswith(HOOK_TEMPLATE_PREFIX):
-            images.add(get_str(template, "script", "image"))
-    return sorted(images - {""})
+        if get_str(template, "name").startswith(HOOK_TEMPLATE_PREFIX):
+            continue
+        if image := get_str(template, "script", "image"):
+            images.add(image)
+    return sorted(images)
 
 
 def _container_state(pod: Object, images: list[str]) -> Object | None:
     """Return the state of the container that runs one of `images`, or None. It is empty until the kubelet reports."""
-    states = {get_str(status, "name"): status.get("state") for status in get_list(pod, "status", "containerStatuses")}
+    statuses = get_list(pod, "status", "containerStatuses")
+    states = {get_str(status, "name"): status.get("state") for status in statuses}
     for container in get_list(pod, "spec", "containers"):
         if get_str(container, "image") in images:
             return states.get(get_str(container, "name")) or {}
@@ -95,5 +103,6 @@ def _report_start_failure(pod: Object, state: Object) -> ResultRow:
     else:
         # A pod that is not scheduled has only conditions.
         messages = [get_str(condition, "message") for condition in get_list(pod, "status", "conditions")]
-        cause = join_truncated(filter(None, messages), 1) or "no reason reported"
+        summary = join_truncated(filter(None, messages), _MAX_CONDITIONS_SHOWN)
+        cause = summary or "no reason reported"
     return failure_row(f"{describe_object(pod)} does not start: {cause}", command)

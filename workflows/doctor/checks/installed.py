@@ -53,6 +53,7 @@ def check_template(facts: DoctorFacts, exported: Object) -> Iterator[ResultRow]:
         yield failure_row(f"WorkflowTemplate {namespace}/{WORKFLOW_TEMPLATE} does not exist", APPLY_COMMAND)
         return
 
+    # `doctor` avoids importing the user's code, so it cannot compare the templates of Python hooks.
     applied = hooks.strip_python_hooks(facts.site, applied)
     exported = hooks.strip_python_hooks(facts.site, exported)
     if _parameter_signatures(applied) != _parameter_signatures(exported):
@@ -62,7 +63,9 @@ def check_template(facts: DoctorFacts, exported: Object) -> Iterator[ResultRow]:
         )
         return
 
-    paths = list(find_differing_paths(_without_images(applied["spec"]), _without_images(exported["spec"]), "spec"))
+    applied_spec = _without_images(applied["spec"])
+    exported_spec = _without_images(exported["spec"])
+    paths = list(find_differing_paths(applied_spec, exported_spec, "spec"))
     if paths:
         yield warning_row(
             f"{describe_object(applied)} differs from what export writes: {join_truncated(paths)}",
@@ -78,7 +81,9 @@ def check_config_maps(facts: DoctorFacts, exported: list[Object]) -> Iterator[Re
     for config_map in exported:
         applied = facts.config_maps.get(config_map["metadata"]["name"], {})
         # Argo reads parameters only from a ConfigMap with its label.
-        has_labels = config_map["metadata"]["labels"].items() <= get_dict(applied, "metadata", "labels").items()
+        required_labels = config_map["metadata"]["labels"]
+        applied_labels = get_dict(applied, "metadata", "labels")
+        has_labels = all(label in applied_labels.items() for label in required_labels.items())
         if not has_labels or applied.get("data") != config_map["data"]:
             stale_names.append(config_map["metadata"]["name"])
 
@@ -94,9 +99,12 @@ def _parameter_signatures(template: Object) -> list[tuple[str, list[str]]]:
     Comparing them detects a WorkflowTemplate from another release. The value of `contract` is returned too: it is the
     version of the interface between the template and the image.
     """
-    signatures = [("arguments", _signature(get_list(template, "spec", "arguments", "parameters")))]
+    arguments = get_list(template, "spec", "arguments", "parameters")
+    signatures = [("arguments", _signature(arguments))]
     for step in get_list(template, "spec", "templates"):
-        signatures.append((get_str(step, "name"), _signature(get_list(step, "inputs", "parameters"))))
+        name = get_str(step, "name")
+        inputs = get_list(step, "inputs", "parameters")
+        signatures.append((name, _signature(inputs)))
     return signatures
 
 

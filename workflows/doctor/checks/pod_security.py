@@ -51,7 +51,9 @@ def _check_event_bus(facts: DoctorFacts) -> Iterator[ResultRow]:
     """
     site = facts.site
     bus = site.events.event_bus
-    if not site.has_trigger or bus.jetstream is None or bus.jetstream.restricted:
+    if not site.has_trigger or bus.jetstream is None:
+        return  # `export` generates no EventBus
+    if bus.jetstream.restricted:
         return
 
     namespace = site.trigger_namespace
@@ -111,8 +113,10 @@ def _find_violations(context: Object) -> Iterator[str]:
         yield "lacks allowPrivilegeEscalation: false"
     if "ALL" not in get_str_list(context, "capabilities", "drop"):
         yield "does not drop ALL capabilities"
-    if added := sorted(set(get_str_list(context, "capabilities", "add")) - {"NET_BIND_SERVICE"}):
-        yield f"adds {' and '.join(added)}"
+    added = set(get_str_list(context, "capabilities", "add"))
+    added.discard("NET_BIND_SERVICE")  # the only capability that `restricted` allows
+    if added:
+        yield f"adds {' and '.join(sorted(added))}"
 
     for key, forbidden in _FORBIDDEN_VALUES.items():
         if get_field(context, key) == forbidden:

@@ -58,12 +58,18 @@ def check_feature_gates(facts: DoctorFacts) -> Iterator[ResultRow]:
             missing_image = image if core_deployments else CAPI_IMAGE
             yield warning_row(f"no Deployment runs {missing_image}, so its feature gates are unknown")
 
+    if core_deployments:
+        yield from _warn_of_undrained_storage(facts, core_deployments[0])
+
+
+def _warn_of_undrained_storage(facts: DoctorFacts, core: Object) -> Iterator[ResultRow]:
+    """Warn if the core's Deployment enables in-place updates while a cluster has `storage` entries."""
     site = facts.site
     with_storage = [
         f"{cluster.namespace}/{cluster.name}" for cluster in site.clusters if cluster_storage_entries(site, cluster)
     ]
-    if with_storage and core_deployments and has_feature_gate(core_deployments[0], IN_PLACE_FEATURE):
-        core_name = describe_object(core_deployments[0])
+    if with_storage and has_feature_gate(core, IN_PLACE_FEATURE):
+        core_name = describe_object(core)
         message = f"{IN_PLACE_FEATURE} is on in {core_name}, and storage is set for {join_truncated(with_storage)}"
         yield warning_row(f"{message}. {IN_PLACE_DRAIN_WARNING}")
 
@@ -107,18 +113,25 @@ def _upgrade_advice(image: str, version: Version) -> str:
         name = "Argo Events" if image == "argo-events" else "Argo Workflows"
         return f"Upgrade {name} from {format_version(version)} to {format_version(oldest)} or a later patch."
 
-    furthest = version[0], version[1] + MAX_MINORS_PER_UPGRADE
-    if furthest < oldest[:2]:
-        target = f"{format_version(oldest[:2])} in steps, first to at most {format_version(furthest)}"
-    elif furthest == oldest[:2]:
+    required = minor_release(oldest)
+    major, minor = minor_release(version)
+    furthest = (major, minor + MAX_MINORS_PER_UPGRADE)
+    if furthest < required:
+        target = f"{format_version(required)} in steps, first to at most {format_version(furthest)}"
+    elif furthest == required:
         target = f"{format_version(furthest)}, and no further in one step"
     else:
-        target = f"at least {format_version(oldest[:2])}, and in one step to at most {format_version(furthest)}"
+        target = f"at least {format_version(required)}, and in one step to at most {format_version(furthest)}"
 
     return (
         f"Upgrade Cluster API from {format_version(version)} to {target}, with the clusterctl of that release: "
         "clusterctl upgrade apply --core cluster-api:VERSION"
     )
+
+
+def minor_release(version: Version) -> tuple[int, int]:
+    """Return the version without its patch number, such as (1, 11) for 1.11.2."""
+    return version[:2]
 
 
 def _is_supported(version: Version, oldest_patches: tuple[Version, ...]) -> bool:
@@ -127,7 +140,7 @@ def _is_supported(version: Version, oldest_patches: tuple[Version, ...]) -> bool
     `oldest_patches` lists the oldest supported patch of each minor release; later minor releases also pass.
     """
     for oldest_patch in oldest_patches:
-        if oldest_patch[:2] == version[:2]:
+        if minor_release(oldest_patch) == minor_release(version):
             return version >= oldest_patch
     return version >= oldest_patches[-1]
 

@@ -36,7 +36,7 @@ def check_protection(facts: DoctorFacts) -> Iterator[ResultRow]:
         differences = list(_compare_with_export(facts, namespace))
         yield from differences
         for cluster in site.clusters_in(namespace):
-            yield from _check_cluster(facts, cluster, as_exported=not differences)
+            yield from _check_cluster(facts, cluster, policies_match=not differences)
     yield from check_prerequisites(facts)
 
 
@@ -44,7 +44,7 @@ def check_prerequisites(facts: DoctorFacts) -> Iterator[ResultRow]:
     """Check the parts that do not need the policies to be installed yet."""
     site = facts.site
     for cluster in site.clusters:
-        yield from _check_deletion_mark(facts, cluster)
+        yield from _check_deletion_annotation(facts, cluster)
         yield from _check_held_pools(facts, cluster)
     if any(map(site.protects, site.clusters)):
         yield from _check_core_controller(facts)
@@ -62,31 +62,33 @@ def _compare_with_export(facts: DoctorFacts, namespace: str) -> Iterator[ResultR
             yield failure_row(f"{kind} {name} differs from the export", EXPORT_AND_APPLY)
 
 
-def _check_cluster(facts: DoctorFacts, cluster: Cluster, *, as_exported: bool) -> Iterator[ResultRow]:
-    """Check one cluster's settings and probe. `as_exported` is whether its namespace's policies match the export."""
+def _check_cluster(facts: DoctorFacts, cluster: Cluster, *, policies_match: bool) -> Iterator[ResultRow]:
+    """Check one cluster's settings and probe. `policies_match` is whether its namespace's policies match the export."""
     site = facts.site
     cluster_name = f"{cluster.namespace}/{cluster.name}"
     permit = None
     if site.enforces(cluster):
         permit = facts.get(ROLLOUT_PERMIT, cluster.namespace, permit_name(cluster.name))
 
-    if _protect_settings(permit or {}) != _protect_settings(objects.build_rollout_permit(site, cluster)):
+    applied_settings = _protect_settings(permit or {})
+    exported_settings = _protect_settings(objects.build_rollout_permit(site, cluster))
+    if applied_settings != exported_settings:
         message = f"{cluster_name}: its RolloutPermit lacks the config file's protect, budget, exempt or held pools"
         yield failure_row(message, EXPORT_AND_APPLY)
     elif not site.protects(cluster):
         keys = "protect: true" if site.enforces(cluster) else "enforce: true and protect: true"
         yield good(f"{cluster_name}: off, so deleting a pool deletes all its machines; {keys} would reject that")
     else:
-        yield from _report_probe(facts.protection_proof(cluster), cluster_name, as_exported=as_exported)
+        yield from _report_probe(facts.protection_proof(cluster), cluster_name, policies_match=policies_match)
 
 
-def _report_probe(proof: PolicyTestResult, cluster_name: str, *, as_exported: bool) -> Iterator[ResultRow]:
+def _report_probe(probe: PolicyTestResult, cluster_name: str, *, policies_match: bool) -> Iterator[ResultRow]:
     """Report whether the policy rejected the dry-run write that it must always reject."""
-    if proof.state is Liveness.DOWN:
-        yield failure_row(f"{cluster_name} is not protected: {proof.reason}")
-    elif proof.state is Liveness.UNVERIFIED:
-        yield warning_row(f"{cluster_name} could not be probed: {proof.reason}")
-    elif as_exported:  # an altered policy may reject the probe, and still admit a deletion
+    if probe.state is Liveness.DOWN:
+        yield failure_row(f"{cluster_name} is not protected: {probe.reason}")
+    elif probe.state is Liveness.UNVERIFIED:
+        yield warning_row(f"{cluster_name} could not be probed: {probe.reason}")
+    elif policies_match:  # an altered policy may reject the probe, and still admit a deletion
         yield good(f"{cluster_name}: active, the policy rejected a dry-run probe")
 
 
@@ -100,7 +102,7 @@ def _protect_settings(permit: Object) -> list[str | None]:
     ]
 
 
-def _check_deletion_mark(facts: DoctorFacts, cluster: Cluster) -> Iterator[ResultRow]:
+def _check_deletion_annotation(facts: DoctorFacts, cluster: Cluster) -> Iterator[ResultRow]:
     """Fail if the Cluster has the annotation that allows its deletion despite `protect: strict`."""
     if not facts.site.is_strict(cluster):
         return
@@ -122,11 +124,11 @@ def _check_held_pools(facts: DoctorFacts, cluster: Cluster) -> Iterator[ResultRo
     if not held:
         return
 
-    deployments = _cluster_objects(facts, cluster, MACHINE_DEPLOYMENT)
+    pools = _cluster_objects(facts, cluster, MACHINE_DEPLOYMENT)
     health_checks = _cluster_objects(facts, cluster, MACHINE_HEALTH_CHECK)
     machines = _cluster_objects(facts, cluster, MACHINE)
 
-    for pool in deployments:
+    for pool in pools:
         name = get_str(pool, "metadata", "name")
         if name not in held:
             continue
@@ -135,8 +137,8 @@ def _check_held_pools(facts: DoctorFacts, cluster: Cluster) -> Iterator[ResultRo
             message = f"{subject} is autoscaled, but protect: strict holds each scale-down until a run permits it"
             yield warning_row(message, f"list {name} under exempt.machineDeployments {EXPORT_HINT}")
 
-        for check in _checks_selecting(pool, machines, health_checks):
-            subject = describe_object(check)
+        for health_check in _health_checks_selecting(pool, machines, health_checks):
+            subject = describe_object(health_check)
             message = f"{subject} deletes machines of {name} without a permit, whatever its soak, checks and hooks"
             yield warning_row(message, f"kubectl -n {cluster.namespace} get {MACHINE_HEALTH_CHECKS}")
 
@@ -146,16 +148,24 @@ def _cluster_objects(facts: DoctorFacts, cluster: Cluster, kind: Kind) -> list[O
     return [resource for resource in resources if get_str(resource, "spec", "clusterName") == cluster.name]
 
 
-def _checks_selecting(pool: Object, machines: list[Object], health_checks: list[Object]) -> Iterator[Object]:
+def _health_checks_selecting(pool: Object, machines: list[Object], health_checks: list[Object]) -> Iterator[Object]:
     """Yield the MachineHealthChecks that select a current or future Machine of the pool."""
     name = get_str(pool, "metadata", "name")
     pool_machines = [machine for machine in machines if get_label(machine, _POOL_LABEL) == name]
     label_sets = [get_dict(machine, "metadata", "labels") for machine in pool_machines]
     label_sets.append(get_dict(pool, "spec", "template", "metadata", "labels"))
 
-    for check in health_checks:
-        if any(get_selector(check, "spec", "selector").matches(labels) for labels in label_sets):
-            yield check
+    for health_check in health_checks:
+        selector = get_selector(health_check, "spec", "selector")
+        if any(selector.matches(labels) for labels in label_sets):
+            yield health_check
+
+
+def _may_delete_pools(user: str, configured_user: str | None) -> bool:
+    """Return whether `protect` admits the user. By default it admits the core's account in any namespace."""
+    if configured_user:
+        return user == configured_user
+    return user.endswith(f":{CORE_ACCOUNT}")
 
 
 def _check_core_controller(facts: DoctorFacts) -> Iterator[ResultRow]:
@@ -169,9 +179,8 @@ def _check_core_controller(facts: DoctorFacts) -> Iterator[ResultRow]:
     for deployment in deployments:
         subject = describe_object(deployment)
         user = f"system:serviceaccount:{read_service_account(deployment).replace('/', ':')}"
-        is_allowed = user == configured if configured else user.endswith(f":{CORE_ACCOUNT}")
         if read_flag(deployment, "kubeconfig", image=CAPI_IMAGE):
             yield warning_row(f"{subject} authenticates with --kubeconfig, perhaps not as {expected}")
-        elif not is_allowed:
+        elif not _may_delete_pools(user, configured):
             message = f"{subject} does not run as {expected}, so it cannot delete the pools of a deleted Cluster"
             yield failure_row(message, f"set clusterApiUser: {user} {EXPORT_HINT}")

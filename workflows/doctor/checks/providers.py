@@ -78,11 +78,8 @@ def _check_control_plane(facts: DoctorFacts, cluster: Cluster, live_cluster: Obj
         submit = f"capi-rollout submit --cluster {cluster_name} --scope workers"
         return warning_row(f"{cluster_name}: {message}; only its workers are rolled out", submit)
 
-    matches = [
-        pool
-        for pool in facts.list_objects(adapter.kind, cluster.namespace)
-        if get_str(pool, "metadata", "name") == name
-    ]
+    control_planes = facts.list_objects(adapter.kind, cluster.namespace)
+    matches = [pool for pool in control_planes if get_str(pool, "metadata", "name") == name]
     if not matches:
         return failure_row(f"Cluster {cluster_name} has no {message}")
     if adapter.labelled and get_label(matches[0], CLUSTER_LABEL) != cluster.name:
@@ -99,7 +96,9 @@ def find_live_adapter(facts: DoctorFacts, cluster: Cluster) -> Adapter | None:
 
     live_cluster = facts.get(CLUSTER, cluster.namespace, cluster.name) or {}
     adapters = registry.adapters_for_kind(get_str(live_cluster, "spec", "controlPlaneRef", "kind"))
-    return request_first_served(adapters, require_served) if adapters else None
+    if not adapters:
+        return None
+    return request_first_served(adapters, require_served)
 
 
 def check_talos_providers(facts: DoctorFacts) -> Iterator[ResultRow]:
@@ -146,7 +145,7 @@ def find_control_plane_gap(facts: DoctorFacts, cluster: Cluster, *, applied: boo
     """
     adapter = find_live_adapter(facts, cluster)
     live_cluster = facts.get(CLUSTER, cluster.namespace, cluster.name)
-    pool = _control_plane_subject(live_cluster or {}, adapter)
+    pool = _control_plane_pool(live_cluster or {}, adapter)
     evidence = GateEvidence(configured_providers=(facts.site.provider_of(cluster),), exempt=cluster.exempt.keys)
     if live_cluster is None:
         return find_gap(pool, replace(evidence, inactive_reason="the Cluster does not exist"))
@@ -156,18 +155,26 @@ def find_control_plane_gap(facts: DoctorFacts, cluster: Cluster, *, applied: boo
     if gap or adapter is None:
         return gap
 
+    # Then compare the running provider with the policy that `export` would write.
     evidence = _add_provider_evidence(evidence, facts, cluster, adapter)
-    policy = facts.get(POLICY, ALL_NAMESPACES, policy_name(cluster.namespace)) if applied else None
+    if not applied:
+        return find_gap(pool, evidence)
+
+    policy = facts.get(POLICY, ALL_NAMESPACES, policy_name(cluster.namespace))
     gap = find_gap(pool, evidence)
     if gap or not policy:
         return gap
-    return find_gap(pool, replace(evidence, policy=read_policy(policy, cluster.name)))
+
+    # The exported policy would hold the pool, but the applied one may differ from it.
+    applied_policy = read_policy(policy, cluster.name)
+    return find_gap(pool, replace(evidence, policy=applied_policy))
 
 
-def _control_plane_subject(live_cluster: Object, adapter: Adapter | None) -> GatedPool:
+def _control_plane_pool(live_cluster: Object, adapter: Adapter | None) -> GatedPool:
     kind = get_str(live_cluster, "spec", "controlPlaneRef", "kind") or "its control plane"
     name = get_str(live_cluster, "spec", "controlPlaneRef", "name")
-    return GatedPool(kind, name, Scope.CONTROL_PLANE, (adapter.provider,) if adapter else ())
+    providers = (adapter.provider,) if adapter else ()
+    return GatedPool(kind, name, Scope.CONTROL_PLANE, providers)
 
 
 def _add_provider_evidence(
@@ -182,8 +189,15 @@ def _add_provider_evidence(
     account = facts.site.service_account_of(cluster)
     if not account or not isinstance(adapter.gate, DeleteGate):
         return evidence
-    is_missing = not evidence.controllers and facts.get(SERVICE_ACCOUNT, *account.split("/")) is None
-    return replace(evidence, policy=GatePolicy(account=account, hook=adapter.gate.hook), is_account_missing=is_missing)
+
+    # A gate on DELETE requests recognizes the provider by its ServiceAccount. Without a controller
+    # to compare that account with, at least check that it exists.
+    is_missing = False
+    if not evidence.controllers:
+        namespace, name = account.split("/")
+        is_missing = facts.get(SERVICE_ACCOUNT, namespace, name) is None
+    exported_policy = GatePolicy(account=account, hook=adapter.gate.hook)
+    return replace(evidence, policy=exported_policy, is_account_missing=is_missing)
 
 
 def check_provider_is_gated(facts: DoctorFacts, cluster: Cluster) -> Iterator[ResultRow]:
@@ -205,7 +219,9 @@ def _check_policy_account(facts: DoctorFacts, cluster: Cluster) -> Iterator[Resu
     """Fail if the installed policy gates another ServiceAccount than the one configured for the provider."""
     account = facts.site.service_account_of(cluster)
     policy = facts.get(POLICY, ALL_NAMESPACES, policy_name(cluster.namespace))
-    if account and policy and read_policy(policy, cluster.name).account != account:
+    if not account or not policy:
+        return
+    if read_policy(policy, cluster.name).account != account:
         yield failure_row(
             f"the applied policy does not hold ServiceAccount {account}",
             f"capi-rollout export && {APPLY_MANAGEMENT_OVERLAY}",
@@ -216,12 +232,17 @@ def check_watch_mode_providers(facts: DoctorFacts) -> Iterator[ResultRow]:
     """Warn about each cluster in watch mode whose provider is too old to be gated."""
     for cluster in facts.site.clusters:
         adapter = facts.site.adapter_of(cluster)
-        if adapter and isinstance(adapter.gate, AnnotationGate) and not facts.site.enforces(cluster):
-            pool = GatedPool(adapter.kind.name, "", Scope.CONTROL_PLANE, (adapter.provider,))
-            gap = find_gap(pool, GateEvidence(controllers=_find_controllers(facts, cluster, adapter)))
-            if gap and gap.upgrade:
-                row = ResultRow(Severity.UNKNOWN, f"{pool} {gap.cause}", next_command=gap.fix, upgrade=gap.upgrade)
-                yield row.for_cluster(f"{cluster.namespace}/{cluster.name}")
+        if adapter is None or facts.site.enforces(cluster):
+            continue
+        if not isinstance(adapter.gate, AnnotationGate):
+            continue  # only a gate on annotations depends on the provider's version
+
+        pool = GatedPool(adapter.kind.name, name="", scope=Scope.CONTROL_PLANE, providers=(adapter.provider,))
+        controllers = _find_controllers(facts, cluster, adapter)
+        gap = find_gap(pool, GateEvidence(controllers=controllers))
+        if gap and gap.upgrade:
+            row = ResultRow(Severity.UNKNOWN, f"{pool} {gap.cause}", next_command=gap.fix, upgrade=gap.upgrade)
+            yield row.for_cluster(f"{cluster.namespace}/{cluster.name}")
 
 
 def _find_controllers(facts: DoctorFacts, cluster: Cluster, adapter: Adapter) -> tuple[ProviderController, ...]:

@@ -26,29 +26,33 @@ NOT_STARTED_MESSAGE = "has not started; the workflow controller may be down or a
 def check_blocking_runs(facts: DoctorFacts) -> Iterator[ResultRow]:
     """Report the runs that have stalled, have never started, or are suspended."""
     namespace = facts.site.argo.namespace
-    open_runs = {}
+    active_runs = {}
     for run in facts.list_objects(WORKFLOW, namespace):
         if get_str(run, "status", "phase") not in FINISHED_PHASES:
-            open_runs[get_str(run, "metadata", "name")] = run
+            active_runs[get_str(run, "metadata", "name")] = run
 
     rows = []
     for cluster in facts.site.clusters:
         lease = facts.get(LEASE, cluster.namespace, lease_name(cluster.name))
-        if lease and (stall := _describe_stall(facts, lease, namespace, open_runs)):
+        if not lease:
+            continue
+        if stall := _describe_stall(facts, lease, namespace, active_runs):
             rows.append(failure_row(stall))
-    for name, run in open_runs.items():
+    for name, run in active_runs.items():
         if _is_late_to_start(facts, run):
             rows.append(warning_row(f"{name}: {NOT_STARTED_MESSAGE}"))
-    rows += [_suspension_row(run) for run in open_runs.values() if is_suspended(run)]
+    rows += [_suspension_row(run) for run in active_runs.values() if is_suspended(run)]
 
     yield from rows
     if not rows:
-        yield good(f"{len(open_runs)} active" if open_runs else "none active")
+        yield good(f"{len(active_runs)} active" if active_runs else "none active")
 
 
 def _suspension_row(run: Object) -> ResultRow:
     """Return a warning for a suspended run, or a failure if it was also stopped and so can never end."""
-    cluster_flag = f"--cluster {get_label(run, 'capi-rollout/namespace')}/{get_label(run, 'capi-rollout/cluster')}"
+    namespace = get_label(run, "capi-rollout/namespace")
+    cluster = get_label(run, "capi-rollout/cluster")
+    cluster_flag = f"--cluster {namespace}/{cluster}"
     if get_str(run, "spec", "shutdown"):
         message = f"{describe_object(run)} was stopped, but cannot end while it is suspended in Argo"
         return failure_row(message, f"capi-rollout stop {cluster_flag}")
@@ -58,10 +62,19 @@ def _suspension_row(run: Object) -> ResultRow:
 
 
 def _is_late_to_start(facts: DoctorFacts, run: Object) -> bool:
-    return not get_str(run, "status", "phase") and facts.now - creation_time(run) > STALL_THRESHOLD
+    if get_str(run, "status", "phase"):
+        return False  # the controller has picked it up
+    return facts.now - creation_time(run) > STALL_THRESHOLD
 
 
-def _describe_stall(facts: DoctorFacts, lease: Object, namespace: str, open_runs: dict[str, Object]) -> str | None:
+def _should_renew_lease(active_run: Object | None) -> bool:
+    """Return whether the run has a step that renews the Lease. A finished run is passed as None."""
+    if active_run is None:
+        return False
+    return not in_queue_since(active_run) and not is_suspended(active_run)
+
+
+def _describe_stall(facts: DoctorFacts, lease: Object, namespace: str, active_runs: dict[str, Object]) -> str | None:
     """Return a message if the run that holds the Cluster's Lease has stopped renewing it, else None.
 
     A finished run in this installation's own `namespace` is ignored, because the next run takes over its Lease.
@@ -69,12 +82,14 @@ def _describe_stall(facts: DoctorFacts, lease: Object, namespace: str, open_runs
     """
     holder = Holder.parse(get_str(lease, "spec", "holderIdentity"))
     renewed_at = get_time(lease, "spec", "renewTime")
-    if holder is None or renewed_at is None or facts.now - renewed_at <= STALL_THRESHOLD:
+    if holder is None or renewed_at is None:
+        return None
+    if facts.now - renewed_at <= STALL_THRESHOLD:
         return None
 
-    run = open_runs.get(holder.workflow)
-    if holder.namespace == namespace and (run is None or in_queue_since(run) or is_suspended(run)):
-        return None  # a finished, queued or suspended run has no step that would renew the Lease
+    run = active_runs.get(holder.workflow)
+    if holder.namespace == namespace and not _should_renew_lease(run):
+        return None
 
     time_since_renewal = format_duration(facts.now - renewed_at)
     run_name = f"{holder.namespace}/{holder.workflow}"

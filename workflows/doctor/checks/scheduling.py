@@ -26,6 +26,8 @@ _MANUAL = "docs/install.md#self-managed-clusters"
 _ALLOW_TWO_NODES = f"let it run on at least two Nodes:\n{_MANUAL}"
 _MOVE_THE_ADDRESS = f"give it an address that moves between Nodes:\n{_MANUAL}"
 _MOVE_THE_DATA = f"give it a volume that other Nodes can mount:\n{_MANUAL}"
+_SIDERO_UNSET_VALUES = ("", "-")
+"""The values with which Sidero treats a flag as not set."""
 _SYSTEM_PATHS = ("/dev", "/etc", "/lib", "/proc", "/run", "/sys", "/usr", "/var/log", "/var/run")
 """The host paths that every Node provides. Sidero, for example, mounts /dev/net/tun."""
 
@@ -63,10 +65,12 @@ def _check_deployment(facts: DoctorFacts, deployment: Object, nodes: list[Object
 
 def _check_placement(subject: str, spec: Object, nodes: list[Object]) -> Iterator[ResultRow]:
     """Warn if the pod spec fits fewer than two Nodes, or requires other pods on the same Node."""
-    eligible, limits = find_placement(spec, nodes)
+    eligible, constraints = find_placement(spec, nodes)
     if len(eligible) < 2:
-        where = f"only on Node {get_str(eligible[0], 'metadata', 'name')}" if eligible else "on no Node"
-        reason = f", because of {' and '.join(limits)}" if limits else ""
+        where = "on no Node"
+        if eligible:
+            where = f"only on Node {get_str(eligible[0], 'metadata', 'name')}"
+        reason = f", because of {' and '.join(constraints)}" if constraints else ""
         yield warning_row(f"{subject} can run {where}{reason}", _ALLOW_TWO_NODES)
     elif get_list(spec, "affinity", "podAffinity", REQUIRED_AFFINITY):
         yield warning_row(f"{subject} must run beside other pods, and doctor does not evaluate whether those can move")
@@ -80,10 +84,11 @@ def _check_addresses(facts: DoctorFacts, deployment: Object, nodes: list[Object]
 
     for setting in _container_settings(facts, deployment):
         if setting.upper().startswith("NO_PROXY="):
-            continue
+            continue  # it lists hosts that need no proxy, not hosts that the Deployment needs
         addresses = [host for host in _hosts_in(setting) if host in node_by_address]
         # A list of several Nodes survives the loss of one. The setting is not printed: it may contain a password.
-        if len({node_by_address[address] for address in addresses}) == 1:
+        named_nodes = {node_by_address[address] for address in addresses}
+        if len(named_nodes) == 1:
             address = addresses[0]
             message = (
                 f"{describe_object(deployment)} depends on {address}, the address of Node {node_by_address[address]}"
@@ -108,7 +113,7 @@ def _container_settings(facts: DoctorFacts, deployment: Object) -> Iterator[str]
     for use in config_maps_of(deployment):
         config_map = facts.get(CONFIG_MAP, get_str(deployment, "metadata", "namespace"), use.name)
         for key, value in get_str_dict(config_map or {}, "data").items():
-            if use.key in ("", key):
+            if use.includes(key):
                 yield f"{key}={value}"
 
 
@@ -127,15 +132,19 @@ def _announces_host_address(deployment: Object) -> bool:
     for variable in get_list(find_container(deployment, SIDERO_IMAGE) or {}, "env"):
         source = get_str(variable, "valueFrom", "fieldRef", "fieldPath")
         if get_str(variable, "name") == "API_ENDPOINT" and source == "status.hostIP":
-            return read_flag(deployment, "api-endpoint", image=SIDERO_IMAGE) in ("", "-")
+            return read_flag(deployment, "api-endpoint", image=SIDERO_IMAGE) in _SIDERO_UNSET_VALUES
     return False
+
+
+def _is_system_path(path: str) -> bool:
+    return any(PurePosixPath(path).is_relative_to(root) for root in _SYSTEM_PATHS)
 
 
 def _check_volumes(facts: DoctorFacts, deployment: Object) -> Iterator[ResultRow]:
     """Warn about each host path and node-local claim in which the Deployment keeps data."""
     for volume in get_list(pod_spec(deployment), "volumes"):
         path = get_str(volume, "hostPath", "path")
-        if path and not any(map(PurePosixPath(path).is_relative_to, _SYSTEM_PATHS)):
+        if path and not _is_system_path(path):
             yield warning_row(f"{describe_object(deployment)} keeps files in {path} on its Node", _MOVE_THE_DATA)
 
     for claim in claims_of(deployment):

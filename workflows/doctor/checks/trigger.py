@@ -52,14 +52,19 @@ def _check_object(facts: DoctorFacts, kind: Kind, name: str) -> ResultRow:
     subject = f"{kind} {namespace}/{name}"
     applied = facts.get(kind, namespace, name)
     if applied is None:
-        is_exported = kind is not EVENT_BUS or site.events.event_bus.jetstream
-        return failure_row(f"{subject} does not exist", APPLY_MANAGEMENT_OVERLAY if is_exported else MISSING_BUS_ADVICE)
-    if kind is SENSOR and runs_namespace(applied) not in ("", site.argo.namespace):
-        return failure_row(
-            f"{subject} starts runs in {runs_namespace(applied)}, not in {site.argo.namespace}", FOREIGN_SENSOR_ADVICE
-        )
+        advice = APPLY_MANAGEMENT_OVERLAY
+        if kind is EVENT_BUS and not site.events.event_bus.jetstream:
+            advice = MISSING_BUS_ADVICE  # `export` generates an EventBus only with `jetstream`
+        return failure_row(f"{subject} does not exist", advice)
 
-    pods = [pod for pod in facts.list_objects(POD, namespace) if get_label(pod, f"{kind.name.lower()}-name") == name]
+    if kind is SENSOR:
+        target_namespace = runs_namespace(applied)
+        if target_namespace and target_namespace != site.argo.namespace:
+            message = f"{subject} starts runs in {target_namespace}, not in {site.argo.namespace}"
+            return failure_row(message, FOREIGN_SENSOR_ADVICE)
+
+    owner_label = f"{kind.name.lower()}-name"  # Argo Events sets `sensor-name`, for example
+    pods = [pod for pod in facts.list_objects(POD, namespace) if get_label(pod, owner_label) == name]
     if reason := _why_not_ready(applied, pods, needs_pods=kind is not EVENT_BUS):
         return failure_row(f"{subject}: {reason}", f"kubectl -n {namespace} describe {kind.resource} {name}")
     return good(f"{subject} is ready")
@@ -136,7 +141,7 @@ def _control_planes(facts: DoctorFacts, namespace: str) -> Iterator[Object]:
 
 def _check_generation(facts: DoctorFacts, generation: ControlPlaneGeneration, run: Object | None) -> ResultRow:
     """Check that this generation has had a run, or explain why it has none."""
-    decision = decide_start(generation, run is not None, facts.now)
+    decision = decide_start(generation, has_run=run is not None, now=facts.now)
     if run is not None:
         return good(f"{generation} started {generation.workflow_name}, {get_str(run, 'metadata', 'creationTimestamp')}")
 
@@ -154,7 +159,8 @@ def _check_generation(facts: DoctorFacts, generation: ControlPlaneGeneration, ru
     if _was_created_after(sensor, generation):
         return warning_row(f"{generation} is older than the Sensor; the next change will test the trigger")
     runs = facts.list_objects(WORKFLOW, facts.site.argo.namespace)
-    if any(_was_created_after(run, generation) for run in runs if _covers_control_plane(run, generation)):
+    covering_runs = (other for other in runs if _covers_control_plane(other, generation))
+    if any(_was_created_after(other, generation) for other in covering_runs):
         return warning_row(f"{generation}: its event was lost, but a run was started manually")
     return failure_row(f"{message}: its event was lost", submit)
 
@@ -162,7 +168,9 @@ def _check_generation(facts: DoctorFacts, generation: ControlPlaneGeneration, ru
 def _was_created_after(resource: Object | None, generation: ControlPlaneGeneration) -> bool:
     """Return whether the resource was created after the control plane's change. False if either time is unknown."""
     created_at = get_time(resource or {}, "metadata", "creationTimestamp")
-    return created_at is not None and generation.changed_at is not None and created_at > generation.changed_at
+    if created_at is None or generation.changed_at is None:
+        return False
+    return created_at > generation.changed_at
 
 
 def _covers_control_plane(run: Object, generation: ControlPlaneGeneration) -> bool:
