@@ -31,7 +31,7 @@ from tests.support.simulator import extra_faults, permit_edits
 from tests.support.status.ended import ended, finish
 from tests.support.status.world import RUN, Person
 from tests.support.storage.cloudnativepg import World as Databases
-from workflows.gate.record import Author, opened
+from workflows.gate.record import Author, with_gate_opened
 from workflows.site import Site
 
 SOAK = json.dumps({"": {"soak": "15m"}})
@@ -62,7 +62,9 @@ def _open_gate(cluster: Cluster) -> None:
     """Write a gate override for one worker into the RolloutPermit, as `gate open --machine` does."""
     old = next(each for each in cluster.all("MachineSet") if each.replicas)
     target = Permit(MACHINE_SET, old.name, old.uid, old.generation, old.replicas - 1)
-    body = opened(read_gate(cluster, "default", "homelab"), (target,), Author("alice", "failing disk", cluster.now()))
+    body = with_gate_opened(
+        read_gate(cluster, "default", "homelab"), (target,), Author("alice", "failing disk", cluster.now())
+    )
     permit_edits.patch(cluster, **body["status"])
 
 

@@ -26,7 +26,9 @@ examples:
   capi-rollout drill -o json | jq '.rows[] | select(.result != "good")'
 
 Exits with code 3 if an item fails (✖). One that was not tried (⚠) is not a pass, but does not change the exit code."""
-COLOUR_BY_RESULT = {"good": "green", "bad": "red", "unknown": "yellow", "": "cyan"}
+_COMMAND_LINE = ""
+"""What `format_table_lines` gives as the result of a line that holds a command to run."""
+COLOUR_BY_RESULT = {"good": "green", "bad": "red", "unknown": "yellow", _COMMAND_LINE: "cyan"}
 _ROLLOUT_PARAMETERS = tuple(spec.name for spec in USER_PARAMETER_SPECS if not spec.name.startswith("cluster"))
 """The run parameters that get no flag, because a drill only needs to know its cluster."""
 
@@ -60,6 +62,7 @@ def drill(
         if isinstance(backend, Client):  # the gate cannot be checked through Argo Server
             rows = [*rows, *gate_rows(backend, target)]
 
+    # The suggested commands call this program by the name with which the user has started it.
     shown_rows = [replace(row, next=program.with_invoked_name(row.next)) for row in rows]
     failed_items = [row.item for row in rows if row.result == "bad"]
     lines = format_table_lines(shown_rows, readable_width())

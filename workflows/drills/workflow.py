@@ -27,6 +27,9 @@ from workflows.terminal.target import Target
 
 POLL_INTERVAL_SECONDS = 2.0
 """The seconds between two polls of the Workflow."""
+_CONTROLLER_START_TIMEOUT = 2 * STUCK_POD_GRACE
+"""How long a Workflow may have no phase before the drill concludes that no controller watches it."""
+_DOCTOR_COMMAND = "capi-rollout doctor"
 
 
 def submit_and_await_drill(
@@ -37,13 +40,14 @@ def submit_and_await_drill(
     name = get_str(created, "metadata", "name")
     on_progress(f"workflow.argoproj.io/{name} created")
     submitted_at = backend.now()
+    kube_client = backend if isinstance(backend, Client) else None  # None with Argo Server
 
     def is_stuck_pending(node: Object) -> bool:
         return _is_step_pod(node) and pending_duration(node, backend.now()) > STUCK_POD_GRACE
 
     while timeout is None or backend.now() - submitted_at < timeout:
         workflow = backend.get(WORKFLOW, target.namespace, name)
-        workflow = explain_unstarted_pods(backend if isinstance(backend, Client) else None, workflow, is_stuck_pending)
+        workflow = explain_unstarted_pods(kube_client, workflow, is_stuck_pending)
         if rows := read_drill_rows(workflow, backend.now(), submitted_at):
             return name, rows
         backend.wait(POLL_INTERVAL_SECONDS)
@@ -73,13 +77,13 @@ def read_drill_rows(workflow: Object, now: datetime, submitted_at: datetime) -> 
     name = get_str(workflow, "metadata", "name")
     phase = get_str(workflow, "status", "phase")
 
-    pods = [node for node in list_argo_nodes(workflow) if _is_step_pod(node)]
-    pods.sort(key=lambda node: (node_position(node), get_str(node, "startedAt")))
-    last_pod = pods[-1] if pods else {}
-    has_verdict = get_str(last_pod, "templateName") == VERDICT_TEMPLATE
-    rows = parse_rows(get_output(last_pod, ROWS_OUTPUT)) if has_verdict else []
-    if any(row.result == "bad" for row in rows) or (rows and phase == "Succeeded"):
-        return rows
+    last_pod = _find_last_step_pod(workflow)
+    if get_str(last_pod, "templateName") == VERDICT_TEMPLATE:
+        rows = parse_rows(get_output(last_pod, ROWS_OUTPUT))
+        has_failure = any(row.result == "bad" for row in rows)
+        is_final = has_failure or phase == "Succeeded"
+        if rows and is_final:
+            return rows
 
     pod_message = get_str(last_pod, "message")
     if pod_message.startswith(CANNOT_START_PREFIX):
@@ -87,14 +91,21 @@ def read_drill_rows(workflow: Object, now: datetime, submitted_at: datetime) -> 
         return [DrillRow("step pod", "bad", pod_message, describe_command)]
     # The API server has rejected the pod. Argo would keep retrying for a long time, so the drill fails at once.
     if "is forbidden" in pod_message and get_str(last_pod, "phase") == "Error":
-        return [DrillRow("step pod", "bad", pod_message, "capi-rollout doctor")]
+        return [DrillRow("step pod", "bad", pod_message, _DOCTOR_COMMAND)]
 
-    if not phase and now - submitted_at > 2 * STUCK_POD_GRACE:
-        return [DrillRow("drill", "bad", f"no workflow controller has started {name}", "capi-rollout doctor")]
+    if not phase and now - submitted_at > _CONTROLLER_START_TIMEOUT:
+        return [DrillRow("drill", "bad", f"no workflow controller has started {name}", _DOCTOR_COMMAND)]
     if phase not in ("Succeeded", *FAILED_PHASES):
         return []
     reason = pod_message or get_str(workflow, "status", "message") or "no message"
-    return [DrillRow("drill", "bad", f"{name} ended without a verdict: {reason}", "capi-rollout doctor")]
+    return [DrillRow("drill", "bad", f"{name} ended without a verdict: {reason}", _DOCTOR_COMMAND)]
+
+
+def _find_last_step_pod(workflow: Object) -> Object:
+    """Return the node of the drill's latest pod, or an empty object if it has none yet."""
+    pods = [node for node in list_argo_nodes(workflow) if _is_step_pod(node)]
+    pods.sort(key=lambda node: (node_position(node), get_str(node, "startedAt")))
+    return pods[-1] if pods else {}
 
 
 def _is_step_pod(node: Object) -> bool:

@@ -56,12 +56,13 @@ def export(  # noqa: PLR0913 - a parameter is a flag
         print_warnings(unused_flag_warnings(f"beyond --check with -o {output}", diff=diff))
 
     config = load_site(site, for_export=True)
-    exported = export_files(config, site.parent, check=check or diff, image=image, only=only)
+    is_check_only = check or diff
+    exported = export_files(config, site.parent, check=is_check_only, image=image, only=only)
     _print_changes(exported, output, diff=diff)
     _print_notes(exported)
 
     is_out_of_date = exported.changes or exported.todos
-    if (check or diff) and is_out_of_date:
+    if is_check_only and is_out_of_date:
         command = _format_export_command(site, only, image)
         raise CommandError(Exit.REFUSED, _out_of_date_message(exported, command))
     if exported.changes:
@@ -71,6 +72,7 @@ def export(  # noqa: PLR0913 - a parameter is a flag
 
 
 def _print_changes(exported: "Exported", output: OutputFormat, *, diff: bool) -> None:
+    """Print the changed files to standard output, in the requested format."""
     document = {
         "files": [str(path) for path in exported.files],
         "changes": [{"path": str(change.path), "change": change.verb} for change in exported.changes],
@@ -89,6 +91,7 @@ def _print_changes(exported: "Exported", output: OutputFormat, *, diff: bool) ->
 
 
 def _print_notes(exported: "Exported") -> None:
+    """Print the edits that the user must make to their kustomizations, and then all warnings."""
     for todo in exported.todos:
         print_message(todo.text().rstrip())
     for note in (*exported.notes, exported.validation, *exported.not_checked, exported.placeholder):

@@ -58,7 +58,8 @@ def _advice_for_keeping(path: PurePosixPath) -> str:
     """
     if path.parent == BUNDLE_FOLDER:
         return ", or keep it and remove `bundle` from the config file"
-    if path.parent.name not in RESERVED_OVERLAYS:
+    is_cluster_overlay = path.parent.name not in RESERVED_OVERLAYS
+    if is_cluster_overlay:
         return ", or keep it and remove `overlay` from the config file"
     if path == TEMPLATE_PATH:
         return ", and make your changes in a `customize` function (docs/python.md#change-the-exported-template)"

@@ -29,9 +29,10 @@ from workflows.exporter.hand_written import (
 from workflows.exporter.hook_notes import collect_hook_warnings
 from workflows.exporter.overlay import (
     BUNDLE_FOLDER,
-    CLUSTER_FILES,
+    CONTROL_PLANE_FILE,
     OVERLAY_ROOT,
     TEMPLATE_FILE,
+    WORKER_CONFIG_FILE,
     exported_folders,
     render_initial_kustomizations,
     render_overlay,
@@ -122,10 +123,10 @@ def export_to(  # noqa: PLR0913 - the flags of the command
     # This must come before `with_earlier_default_image`, whose change to the site would look like a program's change.
     is_from_program = is_changed_by_program(site)
     site = with_earlier_default_image(site, user_kustomizations)
-    texts = _render_files(site, user_kustomizations, is_from_program=is_from_program)
+    text_by_path = _render_files(site, user_kustomizations, is_from_program=is_from_program)
 
-    changes = _plan_updates(root, texts)
-    changes += _plan_deletions(site, root, texts)
+    changes = _plan_updates(root, text_by_path)
+    changes += _plan_deletions(site, root, text_by_path)
     changes += image_pin_changes(site, root, user_kustomizations, may_update=image)
     if only:
         changes = list(restrict_to_pool(changes, only))
@@ -133,25 +134,27 @@ def export_to(  # noqa: PLR0913 - the flags of the command
         protect_program_export(changes)
 
     deleted_paths = {change.path for change in changes if change.new is None}
-    files_afterwards = {*_existing_files(site, root), *texts} - deleted_paths
+    files_afterwards = {*_existing_files(site, root), *text_by_path} - deleted_paths
+
+    # The changes were planned on normalized text, but a diff must apply to each file exactly as it is on disk.
     changes_on_disk = tuple(change.against(read_verbatim(root / change.path)) for change in changes)
     if not check:
         write_changes(root, changes_on_disk)
 
-    todos = tuple(required_edits(site, user_kustomizations, files_afterwards, texts))
-    templates = _hook_templates(site, texts)
+    todos = tuple(required_edits(site, user_kustomizations, files_afterwards, text_by_path))
+    templates = _hook_templates(site, text_by_path)
     notes = (*patch_report.warnings, *_collect_notes(site, root, user_kustomizations, changes, templates))
 
     step_warning = step_image_warning(site, user_kustomizations)
-    placeholders = [step_warning] if step_warning else []
-    placeholders += hook_image_warnings(site, templates, user_kustomizations)
+    image_warnings = [step_warning] if step_warning else []
+    image_warnings += hook_image_warnings(site, templates, user_kustomizations)
     return Exported(
-        files=tuple(texts),
+        files=tuple(text_by_path),
         changes=changes_on_disk,
         todos=todos,
         notes=notes,
         validation=patch_report.validation,
-        placeholder="\n".join(placeholders),
+        placeholder="\n".join(image_warnings),
         not_checked=tuple(patch_report.not_checked),
         has_image=not step_warning,
     )
@@ -169,29 +172,30 @@ def _render_files(
     site: Site, user_kustomizations: Kustomizations, *, is_from_program: bool
 ) -> dict[PurePosixPath, str]:
     """Return the text of each exported file, except the kustomizations that the user already maintains."""
-    texts = render_overlay(site) | render_initial_kustomizations(site)
+    text_by_path = render_overlay(site) | render_initial_kustomizations(site)
     if is_from_program:
-        body = texts[TEMPLATE_PATH].removeprefix(GENERATED_HEADER)
-        texts[TEMPLATE_PATH] = GENERATED_HEADER + PROGRAM_EXPORT_NOTICE + body
-    return {path: text for path, text in texts.items() if path not in user_kustomizations}
+        body = text_by_path[TEMPLATE_PATH].removeprefix(GENERATED_HEADER)
+        text_by_path[TEMPLATE_PATH] = GENERATED_HEADER + PROGRAM_EXPORT_NOTICE + body
+    return {path: text for path, text in text_by_path.items() if path not in user_kustomizations}
 
 
 def _read_exported_patches(root: Path, cluster: Cluster, pool: Pool) -> list[str] | None:
     """Return a pool's Talos patches from the overlay on disk, or None if the pool has not been exported."""
-    worker_file, _, control_plane_file = CLUSTER_FILES
-    file_name = control_plane_file if pool is cluster.control_plane else worker_file
+    file_name = CONTROL_PLANE_FILE if pool is cluster.control_plane else WORKER_CONFIG_FILE
     path = OVERLAY_ROOT / str(cluster.overlay) / file_name
     text = read_normalized(root / path)
+    if not text or not text.startswith(GENERATED_HEADER):
+        return None
     try:
-        return parse_pool_patches(text, pool.name) if text and text.startswith(GENERATED_HEADER) else None
+        return parse_pool_patches(text, pool.name)
     except (yaml.YAMLError, KeyError, TypeError, AttributeError) as error:
         raise Unreadable(path, "it is not as export wrote it, so the exported patches are unknown") from error
 
 
-def _plan_updates(root: Path, texts: dict[PurePosixPath, str]) -> list[Change]:
+def _plan_updates(root: Path, text_by_path: dict[PurePosixPath, str]) -> list[Change]:
     """Return a change for each file whose text differs on disk. Raise HandWritten if one is not a generated file."""
     changes = []
-    for path, new in texts.items():
+    for path, new in text_by_path.items():
         old = read_normalized(root / path)
         if old is not None and not old.startswith(GENERATED_HEADER):
             raise HandWritten(path)
@@ -200,13 +204,13 @@ def _plan_updates(root: Path, texts: dict[PurePosixPath, str]) -> list[Change]:
     return changes
 
 
-def _plan_deletions(site: Site, root: Path, texts: dict[PurePosixPath, str]) -> Iterator[Change]:
+def _plan_deletions(site: Site, root: Path, text_by_path: dict[PurePosixPath, str]) -> Iterator[Change]:
     """Yield the deletions of generated files that the config file no longer produces."""
     for path in _existing_files(site, root):
         if path.suffix != ".yaml":
             continue
         old = read_normalized(root / path) or ""
-        if path not in texts and old.startswith(GENERATED_HEADER):
+        if path not in text_by_path and old.startswith(GENERATED_HEADER):
             yield Change(path, old, None)
 
 
@@ -215,12 +219,12 @@ def _existing_files(site: Site, root: Path) -> Iterator[PurePosixPath]:
         yield from list_files(root, folder)
 
 
-def _hook_templates(site: Site, texts: dict[PurePosixPath, str]) -> dict[str, Manifest]:
+def _hook_templates(site: Site, text_by_path: dict[PurePosixPath, str]) -> dict[str, Manifest]:
     """Return the exported templates by name, if there are hooks. Building them again would import the hooks twice."""
     if not site.has_hooks:
         return {}
-    exported = yamls.load(texts[OVERLAY_ROOT / "argo-workflows" / TEMPLATE_FILE])
-    return {template["name"]: template for template in exported["spec"]["templates"]}
+    workflow_template = yamls.load(text_by_path[OVERLAY_ROOT / "argo-workflows" / TEMPLATE_FILE])
+    return {template["name"]: template for template in workflow_template["spec"]["templates"]}
 
 
 def _collect_notes(
@@ -238,7 +242,8 @@ def _collect_notes(
 def _abandoned_overlay_notes(site: Site, root: Path) -> Iterator[str]:
     """Yield a note for each generated overlay folder that no cluster in rollout.yaml uses any more."""
     existing = {OVERLAY_ROOT / folder.name for folder in (root / OVERLAY_ROOT).glob("*/")}
-    for path in sorted(existing - set(exported_folders(site))):
+    abandoned_folders = existing - set(exported_folders(site))
+    for path in sorted(abandoned_folders):
         generated = [file for file in list_files(root, path) if has_generated_header(root / file)]
         if generated:
             files = " ".join(map(str, generated))

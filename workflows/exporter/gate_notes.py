@@ -22,7 +22,10 @@ _REMOVAL_WARNINGS = {
     deletion.policy_name(""): "The Clusters in Namespace {} are no longer protected from deletion.",
     namespaces.policy_name(""): "Namespace {} is no longer protected from deletion.",
 }
-"""The warning for an export that removes an admission policy binding, by the prefix of the binding's name."""
+"""The warning for an export that removes an admission policy binding, by the prefix of the binding's name.
+
+Given an empty name, each `policy_name` function returns only its prefix.
+"""
 
 
 def collect_gate_notes(site: Site, root: Path, changes: Iterable[Change]) -> Iterator[str]:
@@ -56,21 +59,24 @@ def crd_install_note(root: Path) -> str:
 def _removed_binding_notes(change: Change) -> Iterator[str]:
     """Yield a warning for each kind of protection that ends because the export removes its policy binding."""
     for prefix, effect in _REMOVAL_WARNINGS.items():
-        bindings = sorted(_find_binding_names(prefix, change.old) - _find_binding_names(prefix, change.new))
-        if not bindings:
+        old_bindings = _find_binding_names(prefix, change.old)
+        new_bindings = _find_binding_names(prefix, change.new)
+        removed_bindings = sorted(old_bindings - new_bindings)
+        if not removed_bindings:
             continue
         # After its prefix, a binding's name is NAMESPACE.CLUSTER or only NAMESPACE.
-        subjects = ", ".join(binding.removeprefix(prefix).replace(".", "/", 1) for binding in bindings)
+        subjects = ", ".join(binding.removeprefix(prefix).replace(".", "/", 1) for binding in removed_bindings)
         yield (
             f"{effect.format(subjects)} If you did not intend that, correct the config file and export again. "
-            f"Unless your GitOps tool prunes: kubectl delete validatingadmissionpolicybinding {' '.join(bindings)}"
+            "Unless your GitOps tool prunes: "
+            f"kubectl delete validatingadmissionpolicybinding {' '.join(removed_bindings)}"
         )
 
 
 def _find_binding_names(prefix: str, text: str | None) -> set[str]:
     """Return the names of the policy bindings in an exported file that start with `prefix`."""
-    binding = rf"^kind: ValidatingAdmissionPolicyBinding\nmetadata:\n  name: ({re.escape(prefix)}[a-z0-9.-]+)$"
-    return set(re.findall(binding, text or "", re.MULTILINE))
+    pattern = rf"^kind: ValidatingAdmissionPolicyBinding\nmetadata:\n  name: ({re.escape(prefix)}[a-z0-9.-]+)$"
+    return set(re.findall(pattern, text or "", re.MULTILINE))
 
 
 def _unknown_worker_notes(site: Site) -> Iterator[str]:
@@ -81,14 +87,14 @@ def _unknown_worker_notes(site: Site) -> Iterator[str]:
     for cluster in site.enforced:
         pool_names = [pool.name for pool in cluster.workers]
         # Without `replicas`, the entries only add settings to some pools, so the list is likely to be incomplete.
-        lists_pools = any(pool.replicas for pool in cluster.workers)
+        is_list_complete = any(pool.replicas for pool in cluster.workers)
         for name in cluster.worker_order:
             if name in pool_names:
                 continue
-            hint = did_you_mean(name, pool_names)
-            if lists_pools or hint:
+            typo_hint = did_you_mean(name, pool_names)
+            if is_list_complete or typo_hint:
                 key = f"workerOrder of {cluster.namespace}/{cluster.name}"
-                yield f"{key}: {name} is not listed in its workers{hint}"
+                yield f"{key}: {name} is not listed in its workers{typo_hint}"
 
 
 def _worker_order_notes(site: Site) -> Iterator[str]:
@@ -120,7 +126,7 @@ def _exemption_typo_notes(site: Site) -> Iterator[str]:
         for name in exempt:
             if name in pool_names:
                 continue
-            hint = did_you_mean(name, candidates)
-            if hint:
+            typo_hint = did_you_mean(name, candidates)
+            if typo_hint:
                 key = f"exempt.machineDeployments of {cluster.namespace}/{cluster.name}"
-                yield f"{key}: {name} is not listed in its workers{hint}"
+                yield f"{key}: {name} is not listed in its workers{typo_hint}"

@@ -95,7 +95,10 @@ def _parse_kustomization(path: PurePosixPath, text: str) -> Manifest:
 def required_edits(
     site: Site, user_kustomizations: Kustomizations, files: set[PurePosixPath], texts: dict[PurePosixPath, str]
 ) -> Iterator[Todo]:
-    """Yield the edits that the user's kustomizations need. `files` are the paths that exist after the export."""
+    """Yield the edits that the user's kustomizations need.
+
+    `files` are the paths that exist after the export, and `texts` has the content of the generated ones.
+    """
     if not user_kustomizations:
         return  # building the required content is slow
     required = required_kustomizations(site)
@@ -107,10 +110,15 @@ def required_edits(
         missing = kustomize.missing_entries(required[default_path], content)
         dangling = kustomize.dangling_entries(content, names_by_folder[path.parent])
         todo = Todo(path, add=missing, remove=dangling)
-        if namespace := str(content.get("namespace") or ""):
+
+        # kustomize puts every namespaced object of the folder into the kustomization's `namespace`.
+        if content.get("namespace"):
+            namespace = str(content["namespace"])
             folder_texts = (text for file, text in texts.items() if file.parent == path.parent)
-            if moved := moves.find_moved_objects(namespace, folder_texts):
-                todo = replace(todo, namespace=namespace, moved=moved)
+            moved_objects = moves.find_moved_objects(namespace, folder_texts)
+            if moved_objects:
+                todo = replace(todo, namespace=namespace, moved=moved_objects)
+
         if todo.add or todo.remove or todo.moved:
             yield todo
 
@@ -126,7 +134,8 @@ def with_earlier_default_image(site: Site, user_kustomizations: Kustomizations) 
     )
     if "name" in site.image.model_fields_set or not uses_former_name:
         return site
-    return site.model_copy(update={"image": site.image.model_copy(update={"name": LEGACY_DEFAULT_IMAGE})})
+    image = site.image.model_copy(update={"name": LEGACY_DEFAULT_IMAGE})
+    return site.model_copy(update={"image": image})
 
 
 def image_pin_changes(
@@ -137,7 +146,8 @@ def image_pin_changes(
     If a version differs and `may_update` is false, raise OtherImage.
     """
     for path, content in user_kustomizations.values():
-        versions = [kustomize.pinned_version(entry) for entry in kustomize.find_image_entries(content, site.image.name)]
+        entries = kustomize.find_image_entries(content, site.image.name)
+        versions = [kustomize.pinned_version(entry) for entry in entries]
         other_versions = [version for version in versions if version and version != site.image.pin]
         if not other_versions:
             continue
@@ -151,7 +161,8 @@ def kustomization_notes(site: Site, user_kustomizations: Kustomizations) -> Iter
     """Yield optional advice on the user's kustomizations. Unlike a Todo, it does not fail `export --check`."""
     for path, content in user_kustomizations.values():
         missing = kustomize.missing_entries({"resources": [TEMPLATE_FILE, DRILL_FILE]}, content)
-        if missing == {"resources": [DRILL_FILE]}:
+        has_template_without_drill = missing == {"resources": [DRILL_FILE]}
+        if has_template_without_drill:
             yield f"To install `capi-rollout drill`, add {DRILL_FILE} to the resources of {path}"
         for entry in kustomize.find_image_entries(content, site.image.name):
             if "newTag" in entry and "digest" in entry:

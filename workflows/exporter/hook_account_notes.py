@@ -55,6 +55,11 @@ def _cluster_class_aliases(program: ast.Module) -> Iterator[str]:
     yield "guards.Cluster"
     for node in ast.walk(program):
         if isinstance(node, ast.Import):
-            yield from (f"{alias.asname}.Cluster" for alias in node.names if alias.name == "guards" and alias.asname)
-        elif isinstance(node, ast.ImportFrom) and (node.module or "").partition(".")[0] == "guards":
-            yield from (alias.asname or "Cluster" for alias in node.names if alias.name in ("Cluster", "*"))
+            for alias in node.names:
+                if alias.name == "guards" and alias.asname:  # import guards as g
+                    yield f"{alias.asname}.Cluster"
+        elif isinstance(node, ast.ImportFrom) and node.module:
+            package = node.module.partition(".")[0]
+            for alias in node.names:
+                if package == "guards" and alias.name in ("Cluster", "*"):  # from guards import Cluster
+                    yield alias.asname or "Cluster"

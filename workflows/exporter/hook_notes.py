@@ -38,6 +38,7 @@ _UNAVAILABLE_PROGRAMS = re.compile(
 """Commands that start a program which hooks often want, and which the step image lacks."""
 _STARTS_A_PROCESS = re.compile(r"run|call|check_call|check_output|[Pp]open|system")
 _MAY_PRINT = re.compile(r"print|stdout|subprocess|\bos\.|importlib")
+"""Matches code that may write to standard output, itself or through a program or module that it runs."""
 
 
 def collect_hook_warnings(site: Site, templates: dict[str, Manifest]) -> Iterator[str]:
@@ -45,7 +46,8 @@ def collect_hook_warnings(site: Site, templates: dict[str, Manifest]) -> Iterato
     for phase in Phase:
         for hook in merge_phase_hooks(site, phase):
             source = f" ({hook.python})" if isinstance(hook.python, str) else ""
-            for warning in dict.fromkeys(_hook_warnings(site, phase, hook, templates)):
+            unique_warnings = dict.fromkeys(_hook_warnings(site, phase, hook, templates))
+            for warning in unique_warnings:
                 yield f"warning: {phase} hook {hook.name}{source}: {warning}"
 
 
@@ -64,25 +66,27 @@ def _hook_warnings(site: Site, phase: Phase, hook: Hook, templates: dict[str, Ma
     if phase is Phase.AFTER_MACHINE and "prepared" in _used_values(hook, function):
         yield from _missing_result_warnings(site, hook, templates)
     if function:
+        # Only a `beforeMachine` hook has its result passed on, and only to `afterMachine` hooks.
         is_result_read = phase is Phase.BEFORE_MACHINE and bool(merge_phase_hooks(site, Phase.AFTER_MACHINE))
         yield from status_warnings(function, is_result_read=is_result_read)
 
 
 def _find_user_function(template: Manifest) -> ast.FunctionDef | None:
-    """Return the user's function in a generated program, where it precedes `_run_hook`."""
-    program = parse_script(template)
-    if program is None:
+    """Return the user's function in a generated script, where it precedes `_run_hook`."""
+    script = parse_script(template)
+    if script is None:
         return None
-    functions = [node for node in ast.walk(program) if isinstance(node, ast.FunctionDef)]
+    functions = [node for node in ast.walk(script) if isinstance(node, ast.FunctionDef)]
     if not any(function.name == "_run_hook" for function in functions):
         return None  # the user wrote the whole script
     return next((function for function in functions if function.name != "_run_hook"), None)
 
 
 def _missing_module_warnings(site: Site, hook: Hook, template: Manifest) -> Iterator[str]:
+    """Warn about each import that the hook's image may not be able to satisfy."""
     folder = site.hook_files.folder
     if isinstance(hook.python, str):
-        file = hook.python.rpartition(":")[0]
+        file = hook.python.rpartition(":")[0]  # the setting is FILE:FUNCTION
         folder = (folder / file).parent
 
     image = template.get("script", {}).get("image", "")
@@ -125,17 +129,17 @@ def _is_local_package(package: str, folder: Path) -> bool:
 
 def _missing_program_warnings(site: Site, template: Manifest) -> Iterator[str]:
     """Warn about a call such as `subprocess.run(["kubectl", ...])` in a hook that uses the step image."""
-    program = parse_script(template)
-    if not program or template["script"].get("image") != site.image.reference:
+    script = parse_script(template)
+    if not script or template["script"].get("image") != site.image.reference:
         return
 
-    for call in calls_with_arguments(program):
+    for call in calls_with_arguments(script):
         function_name = ast.unparse(call.func).rpartition(".")[2]
         if not _STARTS_A_PROCESS.fullmatch(function_name):
             continue
-        for command in trace_origins(call.args[0], program):
+        for command in trace_origins(call.args[0], script):
             if isinstance(command, ast.List | ast.Tuple) and command.elts:
-                command = command.elts[0]
+                command = command.elts[0]  # the executable, without its arguments
             if match := _UNAVAILABLE_PROGRAMS.match(leading_text(command)):
                 yield f"it runs {match[1]}, which the step image lacks. Next: {CUSTOM_IMAGE_ADVICE}"
 
@@ -190,19 +194,30 @@ def _missing_result_warnings(site: Site, hook: Hook, templates: dict[str, Manife
     if pools:
         yield f"it uses prepared, which is always empty in {pools[0]}. Next: add a beforeMachine hook named {hook.name}"
 
-    # The result comes from the `beforeMachine` hook of the same name, or else from the only `beforeMachine` hook.
-    candidates = [before_hook.name for before_hook in merge_phase_hooks(site, Phase.BEFORE_MACHINE)]
-    if hook.name in candidates:
-        source = hook.name
-    elif len(candidates) == 1:
-        source = candidates[0]
-    else:
+    source = _find_preparing_hook(site, hook)
+    if source is None:
         return
 
     template = templates[Phase.BEFORE_MACHINE.template_of(source)]
-    if "outputs" in template:
-        return
-    function = _find_user_function(template)
-    # What a hook prints is a result too.
-    if function and not find_return_values(function) and not _MAY_PRINT.search(ast.unparse(function)):
+    if _has_no_result(template):
         yield f"it uses prepared, but the beforeMachine hook {source} has no result. Next: return one there"
+
+
+def _find_preparing_hook(site: Site, after_hook: Hook) -> str | None:
+    """Return the `beforeMachine` hook that supplies `prepared`: the one of the same name, or else the only one."""
+    names = [hook.name for hook in merge_phase_hooks(site, Phase.BEFORE_MACHINE)]
+    if after_hook.name in names:
+        return after_hook.name
+    if len(names) == 1:
+        return names[0]
+    return None
+
+
+def _has_no_result(template: Manifest) -> bool:
+    """Return whether a hook evidently declares no output, returns nothing and prints nothing."""
+    if "outputs" in template:
+        return False
+    function = _find_user_function(template)
+    if function is None or find_return_values(function):
+        return False
+    return not _MAY_PRINT.search(ast.unparse(function))

@@ -18,6 +18,8 @@ _STATUS_TYPE = re.compile(r"bool|int")
 _STATUS_CALL = re.compile(r"bool|all|any|isinstance|(os\.)?system|(subprocess\.)?(call|run)|\w*(Error|Exception|Exit)")
 _STATUS_WORD = re.compile(r"\s*(false|error|fail(ed|ure)?|abort(ed)?|unsafe|unhealthy|not (ok|ready|safe))\b", re.I)
 _STATUS_KEYS = ("ok", "success", "error", "failed")
+"""The keys that make a returned dict look like a status, as in `{"ok": False}`."""
+_MAX_QUOTED_CODE_CHARS = 60
 
 
 def status_warnings(function: ast.FunctionDef, *, is_result_read: bool) -> Iterator[str]:
@@ -36,38 +38,40 @@ def status_warnings(function: ast.FunctionDef, *, is_result_read: bool) -> Itera
             yield "it exits with False, which is exit code 0. Next: raise an exception to fail"
 
 
-def _find_returned_status(function: ast.FunctionDef, *, is_result_read: bool) -> str:
-    """Return the declared type or the returned expression that looks like a status, or an empty string."""
-    values: list[ast.expr] = []
+def _find_returned_status(function: ast.FunctionDef, *, is_result_read: bool) -> str | None:
+    """Return the declared type or the returned expression that looks like a status, or None."""
+    returned_values: list[ast.expr] = []
     for expression in find_return_values(function):
-        values += trace_origins(expression, function)
+        returned_values += trace_origins(expression, function)
     declared_type = ast.unparse(function.returns) if function.returns else ""
-    if values and _STATUS_TYPE.fullmatch(declared_type.removesuffix(" | None")):
+    if returned_values and _STATUS_TYPE.fullmatch(declared_type.removesuffix(" | None")):
         return declared_type
 
-    suspects = [value for value in values if _looks_like_status(value)]
+    suspects = [value for value in returned_values if _looks_like_status(value)]
     # If no other hook can read the result, a value that is not clearly text can only be meant as a status.
     may_be_a_result = is_result_read or re.search(r"\bstr\b", declared_type)
     if not suspects and not may_be_a_result:
-        suspects = [value for value in values if not _looks_like_text(value)]
+        suspects = [value for value in returned_values if not _looks_like_text(value)]
     if not suspects:
-        return ""
-    return f"`{shorten(ast.unparse(suspects[0]), 60)}`"
+        return None
+    source_code = shorten(ast.unparse(suspects[0]), _MAX_QUOTED_CODE_CHARS)
+    return f"`{source_code}`"
 
 
 def _looks_like_status(value: ast.expr) -> bool:
     """Return whether an expression looks like a status, such as `False`, `a == b` or `process.returncode`."""
     match value:
-        case ast.Constant(int()) | ast.Compare() | ast.UnaryOp():
+        case ast.Constant(int()) | ast.Compare() | ast.UnaryOp():  # a bool is an int too
             return True
         case ast.Attribute(attr="returncode" | "ok" | "status" | "status_code"):
             return True
         case ast.Call(callee):
             return bool(_STATUS_CALL.fullmatch(ast.unparse(callee)))
-        case ast.Tuple([first, *_]):
+        case ast.Tuple([first, *_]):  # such as `return False, "reason"`
             return _looks_like_status(first)
         case ast.Dict(keys):
-            return any(key and leading_text(key) in _STATUS_KEYS for key in keys)
+            # The key of a `**spread` entry is None.
+            return any(key is not None and leading_text(key) in _STATUS_KEYS for key in keys)
     return bool(_STATUS_WORD.match(leading_text(value)))
 
 
@@ -77,7 +81,7 @@ def _looks_like_text(value: ast.expr) -> bool:
         case ast.Constant(str() | None) | ast.JoinedStr():
             return True
         case ast.Name(name):
-            return name in HOOK_INPUTS
+            return name in HOOK_INPUTS  # a run passes its inputs as strings
         case ast.BinOp(left, _, right):
             return _looks_like_text(left) or _looks_like_text(right)
         case ast.Call(ast.Name(callee) | ast.Attribute(attr=callee)):

@@ -18,7 +18,6 @@ from workflows.site import RESERVED_OVERLAYS, Cluster, Site, SiteError
 from workflows.site.model import as_exportable_site
 from workflows.yamls import plain as yamls
 from workflows.yamls.header import GENERATED_HEADER, TEMPLATE_PATH
-from workflows.yamls.header import LEGACY_GENERATED_HEADER as LEGACY_GENERATED_HEADER
 
 OVERLAY_ROOT = PurePosixPath("overlay/management")
 BUNDLE_FOLDER = PurePosixPath("overlay/install")
@@ -43,7 +42,10 @@ TRIGGER_FILES = {
     "Sensor": "sensor-capi-rollout.yaml",
     "EventSource": "event-source-capi-rollout.yaml",
 }
-CLUSTER_FILES = ("talos-config-template.yaml", "machine-deployment.yaml", "talos-control-plane.yaml")
+WORKER_CONFIG_FILE = "talos-config-template.yaml"
+WORKER_POOL_FILE = "machine-deployment.yaml"
+CONTROL_PLANE_FILE = "talos-control-plane.yaml"
+CLUSTER_FILES = (WORKER_CONFIG_FILE, WORKER_POOL_FILE, CONTROL_PLANE_FILE)
 KUSTOMIZATION_FILE = kustomize.FILE_NAMES[0]
 HEALTH_FILE = "argocd-cm-health.yaml"
 WINDOWS_FILE = "sync-windows.yaml"
@@ -63,11 +65,17 @@ def render_overlay(site: Site) -> dict[PurePosixPath, str]:
     if site.bundle:
         bundle = kustomize.bundle_kustomization("../management/argo-workflows", "../management/capi-rollout")
         files[BUNDLE_FOLDER / KUSTOMIZATION_FILE] = [bundle]
-    return {path: GENERATED_HEADER + "---\n".join(map(_dump, documents)) for path, documents in files.items()}
+    return {path: _render_file(documents) for path, documents in files.items()}
+
+
+def _render_file(documents: list[Manifest]) -> str:
+    return GENERATED_HEADER + "---\n".join(map(_dump, documents))
 
 
 def _dump(document: Manifest) -> str:
-    return format_workflow_template(document) if document.get("kind") == "WorkflowTemplate" else yamls.dump(document)
+    if document.get("kind") == "WorkflowTemplate":
+        return format_workflow_template(document)
+    return yamls.dump(document)
 
 
 def required_kustomizations(site: Site) -> dict[PurePosixPath, Manifest]:
@@ -100,8 +108,9 @@ def render_initial_kustomizations(site: Site) -> dict[PurePosixPath, str]:
 
 def exported_folders(site: Site) -> tuple[PurePosixPath, ...]:
     """Return the overlay folders into which `export` writes files."""
-    clusters = [cluster.overlay for cluster in site.clusters if cluster.overlay]
-    return (*(OVERLAY_ROOT / name for name in (*RESERVED_OVERLAYS, *clusters)), BUNDLE_FOLDER)
+    folders = [OVERLAY_ROOT / name for name in RESERVED_OVERLAYS]
+    folders += [OVERLAY_ROOT / cluster.overlay for cluster in site.clusters if cluster.overlay]
+    return (*folders, BUNDLE_FOLDER)
 
 
 def _build_files(site: Site) -> Iterator[_File]:
@@ -140,6 +149,7 @@ def _check_sizes(files: Iterable[_File]) -> None:
 
 
 def _argo_workflows_files(site: Site) -> Iterator[_File]:
+    """Yield the WorkflowTemplates, and the files that configure kustomize for them."""
     folder = "argo-workflows"
     hook_templates = hooks.build_templates(as_exportable_site(site))
     yield f"{folder}/{TEMPLATE_FILE}", [template.build_run_template(site, hook_templates)]
@@ -152,6 +162,7 @@ def _argo_workflows_files(site: Site) -> Iterator[_File]:
 
 
 def _capi_rollout_files(site: Site) -> Iterator[_File]:
+    """Yield what runs need around them: RBAC, the gate, settings, triggers and monitoring."""
     yield "capi-rollout/rbac.yaml", rbac.build(site)
     for name, documents in objects.build_gate_files(site).items():
         yield f"capi-rollout/{name}", documents
@@ -178,13 +189,13 @@ def _cluster_files(cluster: Cluster, adapter: Adapter | None) -> Iterator[_File]
     if not (cluster.overlay and cluster.control_plane):
         return
     talos = adapter if isinstance(adapter, Talos) else TALOS
-    documents = (
-        [pool_manifests.talos_config_template(cluster, pool, talos) for pool in cluster.workers],
-        [pool_manifests.machine_deployment(cluster, pool) for pool in cluster.workers],
-        [pool_manifests.talos_control_plane(cluster, cluster.control_plane, talos)],
-    )
-    for name, content in zip(CLUSTER_FILES, documents, strict=True):
-        yield f"{cluster.overlay}/{name}", content
+    worker_configs = [pool_manifests.talos_config_template(cluster, pool, talos) for pool in cluster.workers]
+    worker_pools = [pool_manifests.machine_deployment(cluster, pool) for pool in cluster.workers]
+    control_plane = pool_manifests.talos_control_plane(cluster, cluster.control_plane, talos)
+
+    yield f"{cluster.overlay}/{WORKER_CONFIG_FILE}", worker_configs
+    yield f"{cluster.overlay}/{WORKER_POOL_FILE}", worker_pools
+    yield f"{cluster.overlay}/{CONTROL_PLANE_FILE}", [control_plane]
 
 
 def _build_kustomizations(
@@ -193,7 +204,7 @@ def _build_kustomizations(
     """Yield the name and the kustomization of each exported overlay folder.
 
     `rollout_files` lists the files of the capi-rollout folder. It is an argument because generating those files again
-    would be slow for many clusters.
+    would be slow for many clusters. A caller that ignores that folder's kustomization passes none.
     """
     templates = [TEMPLATE_FILE]
     if site.backstop:

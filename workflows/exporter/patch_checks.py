@@ -42,7 +42,8 @@ class BadPatches(SiteError):
     """
 
     def __init__(self, problems: Sequence[str]) -> None:
-        heading = f"Exported pools: {len(problems)} {'error' if len(problems) == 1 else 'errors'}. Nothing was written."
+        noun = "error" if len(problems) == 1 else "errors"
+        heading = f"Exported pools: {len(problems)} {noun}. Nothing was written."
         super().__init__("\n  ".join([heading, *problems]) + "\nNext: edit them, then capi-rollout export --diff")
 
 
@@ -65,6 +66,8 @@ class _Findings:
 
 @dataclass(frozen=True, slots=True)
 class _PoolPatches:
+    """An exported pool, and its Talos patches with the file and line of each."""
+
     cluster: Cluster
     pool: Pool
     sources: list[PatchSource]
@@ -82,19 +85,19 @@ class PatchReport(NamedTuple):
 def check_patches(site: Site, read_exported: ExportedPatchReader, only: str | None = None) -> PatchReport:
     """Validate the Talos patches of the exported pools, and raise BadPatches if any has an error."""
     pools = list(_exported_pools(site, only))
-    patched_pools = [pool for pool in pools if pool.sources]
+    patched_pools = [patches for patches in pools if patches.sources]
     findings = _Findings()
-    for pool in patched_pools:
-        _check_size(pool, findings)
-        _check_spelling(pool, findings)
-        _check_boms(pool, read_exported, findings)
-    validation = _apply_rules(site, pools, findings)
+    for patches in patched_pools:
+        _check_size(patches, findings)
+        _check_unquoted_values(patches, findings)
+        _check_boms(patches, read_exported, findings)
+    talosctl_note = _apply_rules(site, pools, findings)
 
     if findings.errors:
         raise BadPatches(_format_messages(findings.errors))
     return PatchReport(
         warnings=[f"warning: {line}" for line in _format_messages(findings.warnings)],
-        validation=validation if patched_pools else "",
+        validation=talosctl_note if patched_pools else "",
         not_checked=_summarize_unchecked(findings.not_checked),
     )
 
@@ -104,12 +107,17 @@ def _exported_pools(site: Site, only: str | None) -> Iterator[_PoolPatches]:
         if not cluster.overlay:
             continue
         for pool in (cluster.control_plane, *cluster.workers):
-            if pool and only in (None, pool.name):
+            if not pool:
+                continue
+            if only is None or only == pool.name:
                 yield _PoolPatches(cluster, pool, list(_locate_patches(site, cluster, pool)))
 
 
 def _summarize_unchecked(findings: Sequence[RuleFinding]) -> list[str]:
-    """Return one sentence for what `export` normally cannot check, after a full line for each other finding."""
+    """Return the lines that say what was not checked.
+
+    Findings with a `topic` are normal for an offline check, and share the last line. The others are given in full.
+    """
     lines = list(summarize_unchecked(finding for finding in findings if not finding.topic))
     topics = ", ".join(dict.fromkeys(finding.topic for finding in findings if finding.topic))
     if topics:
@@ -140,14 +148,23 @@ def _locate_patches(site: Site, cluster: Cluster, pool: Pool) -> Iterator[PatchS
     # A Python program has built or changed the pool, so some patches may have no place in the config file.
     by_text = {source.text: source for source in file_sources}
     for number, text in enumerate(pool.strategic_patches):
-        name = f"{pool.name}.strategicPatches[{number}]"
-        try:
-            yield by_text.get(text) or PatchSource(text, SourceLocation(name, 1), tuple(parse(text, name)))
-        except (InvalidYaml, OverLimit) as error:
-            raise BadPatches([f"{name}:{error.place.line}: the patch cannot be read: {error}"]) from error
+        if text in by_text:
+            yield by_text[text]
+        else:
+            yield _parse_program_patch(text, name=f"{pool.name}.strategicPatches[{number}]")
+
+
+def _parse_program_patch(text: str, name: str) -> PatchSource:
+    """Parse a patch that has no file. In messages, `name` takes the place of the path."""
+    try:
+        documents = tuple(parse(text, name))
+    except (InvalidYaml, OverLimit) as error:
+        raise BadPatches([f"{name}:{error.place.line}: the patch cannot be read: {error}"]) from error
+    return PatchSource(text, SourceLocation(name, line=1), documents)
 
 
 def _check_size(patches: _PoolPatches, findings: _Findings) -> None:
+    """Report patches that are too large together. The message points at the largest one."""
     pool = patches.pool
     largest = max(patches.sources, key=lambda source: len(source.text))
     size = sum(len(text.encode()) for text in pool.strategic_patches)
@@ -162,7 +179,7 @@ def _check_size(patches: _PoolPatches, findings: _Findings) -> None:
         findings.add(pool, largest.place, text, error=False)
 
 
-def _check_spelling(patches: _PoolPatches, findings: _Findings) -> None:
+def _check_unquoted_values(patches: _PoolPatches, findings: _Findings) -> None:
     """Report unquoted values that would change when the patch is serialized, such as `off` to `false`."""
     for source in patches.sources:
         if not source.serialized:
@@ -209,12 +226,12 @@ def _apply_rules(site: Site, pools: Sequence[_PoolPatches], findings: _Findings)
     """
     with ExitStack() as stack:
         try:
-            program = stack.enter_context(talosctl.talosctl_session())
-            validation = f"Talos patches validated with talosctl {program.version}" if pools else ""
-            capabilities = Capabilities(talosctl=lambda: program, may_have_placeholders=True)
+            session = stack.enter_context(talosctl.talosctl_session())
+            talosctl_note = f"Talos patches validated with talosctl {session.version}" if pools else ""
+            capabilities = Capabilities(talosctl=lambda: session, may_have_placeholders=True)
         except talosctl.TalosctlUnavailable as reason:
             capabilities = Capabilities(may_have_placeholders=True)
-            validation = (
+            talosctl_note = (
                 f"Talos patches are not validated: {reason}. The built-in checks miss unknown nested keys and "
                 "invalid values (docs/configuration.md)"
             )
@@ -226,10 +243,10 @@ def _apply_rules(site: Site, pools: Sequence[_PoolPatches], findings: _Findings)
                 level, text = format_for_offline(rule, finding, waivers)
                 if rule.name == rejected_by_talosctl.__name__:
                     if capabilities.talosctl is None:
-                        continue  # `validation` says so once for all pools
-                    validation = ""
+                        continue  # `talosctl_note` says so once for all pools
+                    talosctl_note = ""
                 if level is RuleLevel.NOT_CHECKED:
                     findings.not_checked.append(finding)
                 else:
                     findings.add(patches.pool, finding.node.place, text, error=level is RuleLevel.ERROR)
-    return validation
+    return talosctl_note

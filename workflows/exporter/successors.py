@@ -28,34 +28,36 @@ def build_successor(
     adapter = site.adapter_of(cluster)
     talos = adapter if isinstance(adapter, Talos) else TALOS
     if isinstance(pool, ControlPlane):
-        manifest = manifests.talos_control_plane(cluster, pool, talos)
-        config = manifest
+        pool_manifest = manifests.talos_control_plane(cluster, pool, talos)
+        bootstrap_manifest = pool_manifest  # a TalosControlPlane contains its own Talos configuration
         config_path = talos.config_path
     else:
-        manifest = manifests.machine_deployment(cluster, pool)
-        config = manifests.talos_config_template(cluster, pool, talos)
+        pool_manifest = manifests.machine_deployment(cluster, pool)
+        bootstrap_manifest = manifests.talos_config_template(cluster, pool, talos)
         config_path = ("spec", "template", "spec")
 
     # The rules get the patches as they were read, so that a finding names the user's file and line.
-    config_spec = dict(to_node(config, CONFIG_FILE_LOCATION).entries(*config_path))
+    config_spec = dict(to_node(bootstrap_manifest, CONFIG_FILE_LOCATION).entries(*config_path))
     patch_nodes = [YamlNode(patch.text, patch.place) for patch in patches]
     if patch_nodes:
         config_spec["strategicPatches"] = YamlNode(patch_nodes, CONFIG_FILE_LOCATION)
-    documents_by_node_id = {id(text): list(patch.documents) for text, patch in zip(patch_nodes, patches, strict=True)}
 
-    def parse_documents(text: YamlNode) -> list[YamlNode]:
-        """Return the YAML documents in a text. The user's patches were already parsed, with their lines."""
-        if id(text) in documents_by_node_id:
-            return documents_by_node_id[id(text)]
-        return parse_patch_text(text)
+    def parse_documents(node: YamlNode) -> list[YamlNode]:
+        """Return the YAML documents in a node's text. The user's patches were already parsed, with their lines."""
+        for patch_node, patch in zip(patch_nodes, patches, strict=True):
+            if patch_node is node:
+                return list(patch.documents)
+        return parse_patch_text(node)
 
+    pool_spec = to_node(pool_manifest["spec"], CONFIG_FILE_LOCATION)
+    bootstrap_spec = YamlNode(config_spec, CONFIG_FILE_LOCATION)
     is_control_plane = isinstance(pool, ControlPlane)
     successor = Successor(
-        pool=ConfigObject(manifest["kind"], pool.name, to_node(manifest["spec"], CONFIG_FILE_LOCATION)),
+        pool=ConfigObject(pool_manifest["kind"], pool.name, pool_spec),
         is_control_plane=is_control_plane,
         version=YamlNode(pool.version, CONFIG_FILE_LOCATION),
         bootstrap_kind=talos.bootstrap.name,
-        bootstrap=ConfigObject(config["kind"], config["metadata"]["name"], YamlNode(config_spec, CONFIG_FILE_LOCATION)),
+        bootstrap=ConfigObject(bootstrap_manifest["kind"], bootstrap_manifest["metadata"]["name"], bootstrap_spec),
         infrastructure_kind=cluster.infrastructure[0].templates,
         provider=talos.provider,
         capabilities=replace(capabilities, parse_documents=parse_documents),

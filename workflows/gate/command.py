@@ -41,13 +41,14 @@ examples:
   capi-rollout approve --cluster lab --spec 3f9c2a71b0de   only if the run still asks for this spec
 """
 MAX_REASON_LENGTH = 500
+_MAX_APPROVAL_TEXT_CHARS = 2_000
 ReasonOption = Annotated[str, typer.Option(metavar="TEXT", help="Recorded in the RolloutPermit with your user name.")]
 
 
 @handle_command_errors
 @parameter_flags(without=RUN_ONLY_PARAMETERS)
 def open_gate(  # noqa: PLR0913 - a parameter is a flag
-    which: ClusterOptions,
+    options: ClusterOptions,
     reason: ReasonOption,
     machine: Annotated[str, typer.Option(metavar="NAME", help="Admit the removal of one Machine.")] = "",
     pool: Annotated[
@@ -72,10 +73,11 @@ def open_gate(  # noqa: PLR0913 - a parameter is a flag
     if not reason.strip():
         raise CommandError(Exit.USAGE, "--reason is empty. Next: state why the gate is opened")
 
-    decide = partial(plan_machine_override if machine else plan_pool_override, name=machine or pool)
+    plan_override = plan_machine_override if machine else plan_pool_override
+    decide = partial(plan_override, name=machine or pool)
     lifetime = None if duration is None else _parse_lifetime(duration)
     confirm = partial(print_and_confirm, yes=yes or dry_run)
-    with _gate_editor(which, reason) as editor:
+    with _gate_editor(options, reason) as editor:
         _print_lines(editor.open(decide, confirm, dry_run=dry_run, lifetime=lifetime))
 
 
@@ -93,16 +95,16 @@ def _parse_lifetime(text: str) -> timedelta:
 
 @handle_command_errors
 @parameter_flags(without=RUN_ONLY_PARAMETERS)
-def close_gate(which: ClusterOptions, reason: ReasonOption = "") -> None:
+def close_gate(options: ClusterOptions, reason: ReasonOption = "") -> None:
     """Remove all overrides, and revoke any permits left by a run that is no longer active."""
-    with _gate_editor(which, reason) as editor:
+    with _gate_editor(options, reason) as editor:
         _print_lines(editor.close())
 
 
 @handle_command_errors
 @parameter_flags(without=RUN_ONLY_PARAMETERS)
 def skip(  # noqa: PLR0913 - a parameter is a flag
-    which: ClusterOptions,
+    options: ClusterOptions,
     replacement: Annotated[
         str, typer.Option(metavar="NAME", help="The open replacement, which is normally named after its old Machine.")
     ],
@@ -136,14 +138,15 @@ def skip(  # noqa: PLR0913 - a parameter is a flag
         )
 
     request = SkipRequest(replacement=replacement, hooks_of=hooks_of or "", since=since or "", only_workloads=workloads)
-    with _gate_editor(which, reason="") as editor:
-        _print_lines(editor.skip(request, partial(print_and_confirm, yes=yes or dry_run), dry_run=dry_run))
+    confirm = partial(print_and_confirm, yes=yes or dry_run)
+    with _gate_editor(options, reason="") as editor:
+        _print_lines(editor.skip(request, confirm, dry_run=dry_run))
 
 
 @handle_command_errors
 @parameter_flags(without=RUN_ONLY_PARAMETERS)
 def approve(
-    which: ClusterOptions,
+    options: ClusterOptions,
     spec: Annotated[str | None, typer.Option(metavar="ID", help="The spec id that the run has shown.")] = None,
 ) -> None:
     """Continue a run that waits for approval, as Resume in the Argo UI does.
@@ -156,22 +159,23 @@ def approve(
     from workflows.live.insight import subject_and_cause
     from workflows.terminal.person import whoami
 
-    target = which.resolve_target()
-    with which.connect() as client:
+    target = options.resolve_target()
+    with options.connect() as client:
         situation = create_reader(client, target).poll()
         request = approval.approve(client, situation, spec, whoami())
 
+    # Repeat the run's request, so that the operator sees what they have approved.
     lines = []
     for wait in situation.poll.run_state.waits:
         if wait.rule == "approval" and wait.key == request.key:
-            lines.append(printable(subject_and_cause(wait.finding), 2_000))
+            lines.append(printable(subject_and_cause(wait.finding), _MAX_APPROVAL_TEXT_CHARS))
             break
     lines.append(f"approved spec {request.spec_hash}; the run continues")
     _print_lines(lines)
 
 
 @contextmanager
-def _gate_editor(which: ClusterOptions, reason: str) -> "Iterator[GateEditor]":
+def _gate_editor(options: ClusterOptions, reason: str) -> "Iterator[GateEditor]":
     """Connect to the management cluster, and yield the object that edits the selected cluster's gate."""
     from workflows.gate.change import GateEditor
 
@@ -179,8 +183,8 @@ def _gate_editor(which: ClusterOptions, reason: str) -> "Iterator[GateEditor]":
         raise CommandError(
             Exit.USAGE, f"--reason has {len(reason)} characters. Next: shorten it to {MAX_REASON_LENGTH}"
         )
-    target = which.resolve_target()
-    with which.connect() as client:
+    target = options.resolve_target()
+    with options.connect() as client:
         yield GateEditor(cluster=client, clock=client, poll=lambda: create_reader(client, target).poll(), reason=reason)
 
 

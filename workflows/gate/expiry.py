@@ -38,7 +38,7 @@ def require_enforced_expiry(
         gate = read_gate(cluster, snapshot.cluster.namespace, snapshot.cluster.name)
         try:
             obstacle = _find_obstacle(cluster, clock, gate, override_plan)
-        except Conflict as error:
+        except Conflict as error:  # the RolloutPermit has changed since it was read
             obstacle = f"{error}. Next: try again"
         if obstacle is None:
             return
@@ -54,6 +54,7 @@ def _find_obstacle(cluster: ManagementCluster, clock: Clock, gate: Gate, overrid
         cause = f"{override_plan.pool} is held at a DELETE, for which the admission policy has no clock"
         return f"{cause}. Next: {_CLOSE_BY_HAND}"
 
+    # A permanent override of a whole pool also lifts its protection from deletion. An expiring one must not.
     could_lift_protection = _is_protected(gate) and _is_whole_pool(override_plan)
     if could_lift_protection and not _protection_ignores_expiring_overrides(cluster, gate):
         return f"the protection policy is from an earlier release. Next: {DOCTOR_COMMAND}, or {_CLOSE_BY_HAND}"
@@ -70,7 +71,7 @@ def _protection_ignores_expiring_overrides(cluster: ManagementCluster, gate: Gat
         cluster.update_status(ROLLOUT_PERMIT, body["metadata"]["namespace"], body, dry_run=True)
     except Invalid as error:
         return EXPIRING_OVERRIDE_NOTE in str(error)
-    return True
+    return True  # no protection policy is active
 
 
 def _is_protected(gate: Gate) -> bool:

@@ -28,7 +28,7 @@ class Author:
         return {"by": self.by, "reason": self.reason, "at": f"{self.at:%Y-%m-%dT%H:%M:%SZ}"}
 
 
-def opened(gate: Gate, targets: tuple[Permit, ...], author: Author, until: datetime | None = None) -> Object:
+def with_gate_opened(gate: Gate, targets: tuple[Permit, ...], author: Author, until: datetime | None = None) -> Object:
     """Return the RolloutPermit as `gate open` writes it, with an override added for each of `targets`.
 
     An override lets machines be removed without a permit from a run, indefinitely or `until` it expires.
@@ -39,8 +39,7 @@ def opened(gate: Gate, targets: tuple[Permit, ...], author: Author, until: datet
         fields["expiresAt"] = format_timestamp(until)
 
     for target in targets:
-        limits = {"uid": target.uid or None, "generation": target.generation, "floor": target.floor}
-        overrides[_override_key(target)] = fields | {key: value for key, value in limits.items() if value is not None}
+        overrides[_override_key(target)] = fields | _override_limits(target)
 
     history = _extend_history(gate, "open", targets, fields)
     return with_status(gate, {"overrides": overrides, "overrideHistory": history})
@@ -56,9 +55,10 @@ def with_gate_closed(gate: Gate, abandoned: tuple[Permit, ...], author: Author, 
     spec.
     """
     overrides = [override.as_permit for override in gate.overrides]
-    single_use = [permit for permit in overrides if permit.uid and permit.kind in (MACHINE, MACHINE_SET)]
-    kept = [permit for permit in gate.permits if permit not in abandoned]
-    permits = (*revoke_permits(gate.permits, author.at, kept), *revoke_permits(single_use, author.at))
+    single_use_overrides = [permit for permit in overrides if permit.uid and permit.kind in (MACHINE, MACHINE_SET)]
+    permits_to_keep = [permit for permit in gate.permits if permit not in abandoned]
+    permits = revoke_permits(gate.permits, author.at, keep=permits_to_keep)
+    permits += revoke_permits(single_use_overrides, author.at)
 
     history = _extend_history(gate, "close", (*overrides, *abandoned), author.fields)
     fields = {"overrides": {}, "permits": list(map(permit_entry, permits)), "overrideHistory": history}
@@ -70,11 +70,25 @@ def with_gate_closed(gate: Gate, abandoned: tuple[Permit, ...], author: Author, 
     return body
 
 
+def _override_limits(target: Permit) -> Object:
+    """Return the fields that tie an override to one object and one scale-down. A whole pool has none."""
+    limits: Object = {}
+    if target.uid:
+        limits["uid"] = target.uid
+    if target.generation is not None:
+        limits["generation"] = target.generation
+    if target.floor is not None:
+        limits["floor"] = target.floor
+    return limits
+
+
 def _override_key(target: Permit) -> str:
     return f"{target.kind}/{target.name}"
 
 
 def _extend_history(gate: Gate, action: str, targets: Iterable[Permit], fields: Object) -> list[Object]:
     """Return `status.overrideHistory` with an entry added for each target, and without the oldest beyond the limit."""
-    new_entries = ({"action": action, "target": _override_key(target), **fields} for target in targets)
-    return [*get_list(dict(gate.stored), "status", "overrideHistory"), *new_entries][-MAX_HISTORY_ENTRIES:]
+    history = list(get_list(dict(gate.stored), "status", "overrideHistory"))
+    for target in targets:
+        history.append({"action": action, "target": _override_key(target), **fields})
+    return history[-MAX_HISTORY_ENTRIES:]

@@ -32,6 +32,10 @@ from workflows.live.next_run import predict_refusals
 from workflows.live.quorum import lost_quorum_notices
 from workflows.live.situation import Situation
 
+_GATE_STATE_RULES = ("gate", "override")
+"""These rules only say that the gate is down or already open, which is no risk of the removal itself."""
+_MAX_REASON_CHARS = 1_000
+
 
 def overridden_rule_warnings(situation: Situation, pool: Pool, removals: Sequence[Removal]) -> Iterator[str]:
     """Yield every reason for which a run would not permit these removals now."""
@@ -45,13 +49,13 @@ def overridden_rule_warnings(situation: Situation, pool: Pool, removals: Sequenc
     if not situation.active_run:
         findings += predict_refusals(situation)
 
-    reasons = [sentences.format_with_rule(finding) for finding in findings if finding.rule not in ("gate", "override")]
+    reasons = [sentences.format_with_rule(finding) for finding in findings if finding.rule not in _GATE_STATE_RULES]
     failure = last_failure(situation)
     if failure and failure.exit != Exit.INTERRUPTED:
         reasons += [f"run {failure.run} failed: {cause}" for cause in failure.causes]
 
     for reason in dict.fromkeys(reasons):
-        yield f"a run would not permit this: {printable(reason, 1_000)}"
+        yield f"a run would not permit this: {printable(reason, _MAX_REASON_CHARS)}"
 
 
 def _blocking_findings(poll: Poll, pool: Pool, removal: Removal) -> Iterator[Finding]:
@@ -61,14 +65,15 @@ def _blocking_findings(poll: Poll, pool: Pool, removal: Removal) -> Iterator[Fin
         for record in find_blocking_replacements(poll, pool, removal):
             yield Finding("replacement", f"{record} is open, and waits for {record.waiting_for}")
 
-    waits = [wait for wait in poll.run_state.waits if (wait.pool, wait.before) == (pool.reference, removal.key)]
+    pool_waits = [wait for wait in poll.run_state.waits if wait.pool == pool.reference]
+    waits = [wait for wait in pool_waits if wait.before == removal.key]
     is_permitted = any(permit.uid == removal.permit.uid for permit in outstanding_permits(poll.snapshot))
     if not is_permitted:
         known_rules = {wait.rule for wait in waits}  # what a run has stored is more exact than a prediction
         waits += [wait for wait in predict_waits(poll, pool, removal) if wait.rule not in known_rules]
 
     for wait in waits:
-        if wait.rule != "deadlock":
+        if wait.rule != "deadlock":  # a deadlock is stored as a wait, but only reports that the rollout is stuck
             yield replace(wait.finding, subject="")
 
 
@@ -76,7 +81,7 @@ def budget_warnings(poll: Poll, pool: Pool, targets: tuple[Permit, ...]) -> Iter
     """Warn if the override can exceed the budget. Without `targets`, the whole pool is opened."""
     scopes = SCOPES if poll.parameters.budget_scope is BudgetScope.CLUSTER else (pool.scope,)
     open_pools = []
-    for turn in plan(poll):
+    for turn in plan(poll):  # the pools that have yet to roll out
         is_being_opened = turn.pool is pool and not targets
         if is_being_opened or is_gate_open(poll.snapshot, turn.pool):
             open_pools.append(turn.pool)
@@ -84,8 +89,10 @@ def budget_warnings(poll: Poll, pool: Pool, targets: tuple[Permit, ...]) -> Iter
     unavailable_count = 0
     for peer in poll.pools:
         if peer.scope in scopes:
-            at_least = 1 if peer in open_pools else 0  # an open pool can take a machine at any time
-            unavailable_count += max(count_worst_case_down(poll, peer, targets), at_least)
+            down_count = count_worst_case_down(poll, peer, targets)
+            if peer in open_pools:
+                down_count = max(down_count, 1)  # an open pool can take a machine at any time
+            unavailable_count += down_count
 
     budget = poll.parameters.max_concurrent_unavailable
     if unavailable_count > budget:
@@ -99,7 +106,8 @@ def quorum_risks(poll: Poll, pool: Pool, targets: tuple[Permit, ...]) -> Iterato
         return
 
     members = max(pool.replicas, len(poll.snapshot.machines_in(pool)))
-    available = count_stable_machines(poll, pool, (*usable_permits(poll), *targets))
+    permits_afterwards = (*usable_permits(poll), *targets)
+    available = count_stable_machines(poll, pool, permits_afterwards)
     needed = quorum_size(members)
     if available < needed:
         yield f"only {available} of {members} control-plane machines would stay available, and etcd needs {needed}"

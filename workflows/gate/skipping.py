@@ -45,11 +45,10 @@ def find_record_to_skip(gate: Gate, request: SkipRequest) -> Replacement:
     records = {record.name: record for record in gate.records.replacements}
     record = records.get(request.replacement)
     if record is None:
-        raise NotApplicable(
-            f"no replacement named {request.replacement} is open (open: {join_truncated(records) or 'none'})"
-        )
+        open_names = join_truncated(records) or "none"
+        raise NotApplicable(f"no replacement named {request.replacement} is open (open: {open_names})")
 
-    if request.since not in ("", record.since):
+    if request.since and request.since != record.since:
         raise NotApplicable(f"{record} has changed: its latest removal began at {record.since}, not at {request.since}")
     if request.hooks_of and not record.has_pending_hooks(request.hooks_of):
         pending = join_truncated(hooks.machine for hooks in record.pending) or "none"
@@ -83,14 +82,18 @@ def apply_skip(gate: Gate, request: SkipRequest) -> Object:
     entries = dict(get_dict(dict(gate.stored), "status", "replacements"))
     if request.hooks_of:
         # Without `availableAt`, the soak time and `stableFor` start afterwards, as they do after a hook.
-        entry = {key: value for key, value in entries[name].items() if key != "availableAt"}
+        entry = _without_key(entries[name], "availableAt")
         entry["pending"] = [hooks for hooks in get_list(entry, "pending") if hooks["machine"] != request.hooks_of]
         entries[name] = entry
     elif request.only_workloads:
-        entries[name] = {key: value for key, value in entries[name].items() if key != "baseline"}
+        entries[name] = _without_key(entries[name], "baseline")
     else:
         del entries[name]
     return with_status(gate, {"replacements": entries})
+
+
+def _without_key(entry: Object, omitted_key: str) -> Object:
+    return {key: value for key, value in entry.items() if key != omitted_key}
 
 
 def skip_success_message(record: Replacement, request: SkipRequest) -> str:

@@ -44,6 +44,7 @@ def read_controller(deployment: Object, adapter: Adapter) -> ProviderController:
 def find_container(deployment: Object, image: str) -> Object | None:
     """Return the container that runs this image, from any registry."""
     for container in get_list(deployment, "spec", "template", "spec", "containers"):
+        # The pattern is [REGISTRY/]IMAGE[:TAG or @DIGEST].
         if re.fullmatch(rf"(.*/)?{image}([:@].*)?", get_str(container, "image")):
             return container
     return None
@@ -72,7 +73,8 @@ def _find_flag_value(arguments: list[str], name: str, *, switch: bool) -> str | 
         spellings.add("-n")
 
     value = None
-    for argument, next_argument in pairwise([*arguments, ""]):
+    padded_arguments = [*arguments, ""]  # so that the last argument has a next one too
+    for argument, next_argument in pairwise(padded_arguments):
         flag, equals_sign, attached_value = argument.partition("=")
         if flag not in spellings:
             continue
@@ -99,9 +101,10 @@ def read_env_var(deployment: Object, container: Object, name: str) -> str:
 
     Raises Malformed if the value is not in the Deployment itself, but comes from a ConfigMap or a Secret, for example.
     """
-    # If a variable is defined twice, the last definition wins.
-    definitions = (entry for entry in reversed(get_list(container, "env")) if get_str(entry, "name") == name)
-    entry = next(definitions, {})
+    entry: Object = {}
+    for definition in get_list(container, "env"):
+        if get_str(definition, "name") == name:
+            entry = definition  # if a variable is defined twice, the last definition wins
 
     if get_str(entry, "valueFrom", "fieldRef", "fieldPath") == "metadata.namespace":
         return get_str(deployment, "metadata", "namespace")
@@ -116,14 +119,14 @@ def format_version(version: tuple[int, ...]) -> str:
 
 def find_provider_deployments(adapter: Adapter, deployments: list[Object], namespace: str) -> list[Object]:
     """Return the Deployments of the provider that reconcile this namespace."""
-    responsible = []
+    provider_deployments = []
     for deployment in deployments:
         if not find_container(deployment, adapter.image):
             continue
         watched_namespace = read_flag(deployment, "namespace", image=adapter.image)
         if not watched_namespace or watched_namespace == namespace:  # without the flag, it watches all namespaces
-            responsible.append(deployment)
-    return responsible
+            provider_deployments.append(deployment)
+    return provider_deployments
 
 
 def read_service_account(deployment: Object) -> str:
@@ -141,4 +144,7 @@ def read_image_version(deployment: Object, image: str) -> Version | None:
 def parse_image_version(reference: str) -> Version | None:
     """Return (1, 2, 3) for an image such as `example.org/manager:v1.2.3`, or None if its tag is no version."""
     tag = re.search(r":v?(\d+)\.(\d+)\.(\d+)", reference)
-    return (int(tag[1]), int(tag[2]), int(tag[3])) if tag else None
+    if tag is None:
+        return None
+    major, minor, patch = map(int, tag.groups())
+    return major, minor, patch

@@ -51,7 +51,7 @@ class GateEvidence:
     inactive_reason: str = ""
     """Why the policy is not in effect."""
     configured_providers: tuple[str, ...] = ()
-    """The `controlPlaneProvider` of the config file and of the WorkflowTemplate."""
+    """The `controlPlaneProvider` of the config file and of the WorkflowTemplate, in that order."""
     exempt: tuple[str, ...] | None = None
     """The keys of the pools that are configured as exempt. None if they are unknown."""
     policy: GatePolicy | None = None
@@ -88,7 +88,7 @@ def find_gap(pool: GatedPool, evidence: GateEvidence) -> Gap | None:
     policy = evidence.policy
     if pool.scope is Scope.WORKERS and pool.kind != MACHINE_DEPLOYMENT.name:
         return Gap(pool, "only the workers of a MachineDeployment need permits")
-    if key in (evidence.exempt or ()):
+    if evidence.exempt and key in evidence.exempt:
         return Gap(pool, "it is exempt")
 
     if evidence.inactive_reason:
@@ -96,9 +96,10 @@ def find_gap(pool: GatedPool, evidence: GateEvidence) -> Gap | None:
     if policy and not policy.selects_cluster:
         return Gap(pool, "the admission policy does not list its cluster", EXPORT_AGAIN_HINT)
     if policy and key in policy.exempt:
-        # If the configured exemptions are known, they lack this pool, so the policy is out of date.
-        fix = "" if evidence.exempt is None else EXPORT_AGAIN_HINT
-        return Gap(pool, "the admission policy exempts it", fix)
+        cause = "the admission policy exempts it"
+        if evidence.exempt is None:  # nothing shows that the exemption is unintended
+            return Gap(pool, cause)
+        return Gap(pool, cause, fix=EXPORT_AGAIN_HINT)  # the configuration does not exempt it
 
     if pool.scope is Scope.CONTROL_PLANE:
         return next(_control_plane_gaps(pool, evidence), None)
@@ -121,16 +122,29 @@ def _control_plane_gaps(pool: GatedPool, evidence: GateEvidence) -> Iterator[Gap
     if not pool.providers:
         yield Gap(pool, "its kind is not supported")
 
-    # Assume the configured provider. If none is known, there is a gap only if every candidate would have one.
-    providers = evidence.configured_providers[:1] or candidates
-    adapters = filter(None, map(registry.adapter_for_provider, providers))
-    gaps = [next(_provider_gaps(pool, adapter, evidence), None) for adapter in adapters]
-    if all(gaps):
-        yield from filter(None, gaps)
+    if evidence.configured_providers:
+        yield from _gaps_under_every_provider(pool, [evidence.configured_providers[0]], evidence)
+    else:
+        yield from _gaps_under_every_provider(pool, candidates, evidence)
+
+
+def _gaps_under_every_provider(pool: GatedPool, providers: Iterable[str], evidence: GateEvidence) -> list[Gap]:
+    """Return the first gap under each provider that may run the pool, or none if one of them would have no gap."""
+    gaps = []
+    for provider in providers:
+        adapter = registry.adapter_for_provider(provider)
+        if adapter is None:
+            continue
+        gap = next(_provider_gaps(pool, adapter, evidence), None)
+        if gap is None:
+            return []
+        gaps.append(gap)
+    return gaps
 
 
 def _provider_gaps(pool: GatedPool, adapter: Adapter, evidence: GateEvidence) -> Iterator[Gap]:
     """Yield the gaps that the control plane has if the adapter's provider runs it."""
+    # A policy that was exported for an annotation gate names no hook annotation.
     hook = adapter.gate.hook if isinstance(adapter.gate, DeleteGate) else ""
     if adapter.gate is None:
         yield Gap(pool, f"the provider {adapter.provider} cannot be gated", f"set enforce: false {_APPLY_HINT}")
@@ -156,7 +170,7 @@ def _delete_gate_gaps(pool: GatedPool, hook: str, evidence: GateEvidence) -> Ite
         return
     account = evidence.policy.account
     for controller in evidence.controllers:
-        if controller.service_account not in ("", account):
+        if controller.service_account and controller.service_account != account:
             cause = f"{controller.name} runs as {controller.service_account}, but the policy matches only {account}"
             yield Gap(pool, cause, f"set controlPlaneServiceAccount: {controller.service_account} {_APPLY_HINT}")
     if evidence.is_account_missing and not evidence.controllers:
@@ -166,10 +180,14 @@ def _delete_gate_gaps(pool: GatedPool, hook: str, evidence: GateEvidence) -> Ite
 
 def _annotation_gate_gaps(pool: GatedPool, gate: AnnotationGate, evidence: GateEvidence) -> Iterator[Gap]:
     """Yield the gaps of an annotation gate. Only some releases and forks write `etcd-leaving` before they act."""
-    keys = frozenset[str]().union(*evidence.annotations.values())
+    annotation_keys: set[str] = set()
+    for machine_keys in evidence.annotations.values():
+        annotation_keys.update(machine_keys)
+
+    # Forks of a provider share its kind. A fork that needs a delete gate shows itself by its hook annotation.
     fix = "run a supported provider, and name it in controlPlaneProvider (docs/providers.md)"
     for fork in registry.adapters_for_kind(pool.kind):
-        if isinstance(fork.gate, DeleteGate) and fork.gate.hook in keys:
+        if isinstance(fork.gate, DeleteGate) and fork.gate.hook in annotation_keys:
             yield Gap(pool, "its provider deletes a Machine before it sets etcd-leaving", fix)
 
     oldest, first_unknown = gate.releases

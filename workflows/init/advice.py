@@ -22,6 +22,8 @@ from workflows.yamls import plain as yamls
 
 TOPOLOGY_OWNED_LABEL = "topology.cluster.x-k8s.io/owned"
 TOPOLOGY_POOL_LABEL = "topology.cluster.x-k8s.io/deployment-name"
+_MIN_CONTROL_PLANE_REPLICAS = 3
+"""With fewer members, etcd has no quorum while one of them is down."""
 
 
 def explain_omission(
@@ -31,7 +33,9 @@ def explain_omission(
     if get_str(cluster, "metadata", "deletionTimestamp"):
         return "it is being deleted"
     if adapter is None:
-        return None if workers else f"{_why_unsupported(cluster)}, and it has no MachineDeployment"
+        if workers:  # runs can still supervise these
+            return None
+        return f"{_why_unsupported(cluster)}, and it has no MachineDeployment"
     if not control_plane:
         return f"its {adapter.kind} does not exist"
     if adapter.labelled and get_label(control_plane, CLUSTER_LABEL) != get_str(cluster, "metadata", "name"):
@@ -62,21 +66,24 @@ def decide_enforce_mode(
     """
     name = get_str(control_plane, "metadata", "name")
     pool = GatedPool(adapter.kind.name, name, Scope.CONTROL_PLANE, providers=(adapter.provider,))
-    running = tuple(read_controller(deployment, adapter) for deployment in controllers)
-    gap = find_gap(pool, GateEvidence(controllers=running, annotations=collect_annotation_keys(machines)))
+    provider_controllers = tuple(read_controller(deployment, adapter) for deployment in controllers)
+    evidence = GateEvidence(controllers=provider_controllers, annotations=collect_annotation_keys(machines))
+    gap = find_gap(pool, evidence)
 
     obstacles = [f"its {adapter.kind}: {gap.cause}"] if gap else []
     if not has_policies:
         obstacles.append("the gate needs Kubernetes 1.30 or newer on the management cluster")
-    size = get_replicas(control_plane, *adapter.replicas_path)
-    if size < 3:
-        obstacles.append(f"runs refuse a control plane with fewer than 3 replicas, and it has {size}")
+    replicas = get_replicas(control_plane, *adapter.replicas_path)
+    if replicas < _MIN_CONTROL_PLANE_REPLICAS:
+        obstacles.append(
+            f"runs refuse a control plane with fewer than {_MIN_CONTROL_PLANE_REPLICAS} replicas, and it has {replicas}"
+        )
     if obstacles:
         return False, [f"watch mode only: {reason}" for reason in obstacles]
 
     notes = [
         f"enforce mode, but {row.message}"
-        for row in report_controllers(adapter, running)
+        for row in report_controllers(adapter, provider_controllers)
         if row.mark is Severity.UNKNOWN
     ]
     if isinstance(adapter.gate, DeleteGate) and not controllers:
@@ -106,44 +113,51 @@ def suggest_strategy_edits(
     if adapter:
         scope = Scope.CONTROL_PLANE
         path = adapter.strategy_path
-        size = get_replicas(pool, *adapter.replicas_path)
+        limits = {"maxSurge": 0}
+        exempt = "controlPlane: true"
+        replicas = get_replicas(pool, *adapter.replicas_path)
     else:
         scope = Scope.WORKERS
         path = deployment_strategy_path(version)
-        size = get_replicas(pool, "spec", "replicas")
+        limits = {"maxSurge": 0, "maxUnavailable": 1}
+        exempt = f"machineDeployments: [{get_str(pool, 'metadata', 'name')}]"
+        replicas = get_replicas(pool, "spec", "replicas")
 
-    current = parse_strategy(pool, *path)
-    findings = check_pool_strategy(replace(BLANK_POOL, scope=scope, replicas=size, strategy=current))
+    strategy = parse_strategy(pool, *path)
+    findings = check_pool_strategy(replace(BLANK_POOL, scope=scope, replicas=replicas, strategy=strategy))
     rules = ", ".join(finding.rule for finding in findings)
     if not rules:
         return
 
-    limits = {"maxSurge": 0} if adapter else {"maxSurge": 0, "maxUnavailable": 1}
     pool_edit = _nest(path, {"type": "RollingUpdate", "rollingUpdate": limits})
     location, edit = _locate_edit(cluster, pool, adapter, pool_edit)
     snippet = indent(yamls.dump(edit), "  ").rstrip()
-    is_skipped = enforce and scope is Scope.WORKERS and current.type == "OnDelete"
+    is_skipped = enforce and scope is Scope.WORKERS and strategy.type == "OnDelete"
     verb = "skip" if is_skipped else "refuse"
     yield f"runs {verb} {describe_object(pool)} [{rules}] until {location} has ({version}):\n{snippet}"
 
-    exempt = "controlPlane: true" if adapter else f"machineDeployments: [{get_str(pool, 'metadata', 'name')}]"
     yield f"or, to leave {describe_object(pool)} ungated, give the cluster in the config file: exempt: {{{exempt}}}"
 
 
 def _locate_edit(cluster: Object, pool: Object, adapter: Adapter | None, edit: Object) -> tuple[str, Object]:
-    """Return where the user must make an edit of the pool, and what it looks like there."""
+    """Return where the user must make an edit of the pool, and what it looks like there.
+
+    The place is a phrase that completes "until ... has", such as "its manifest".
+    """
     if not get_dict(cluster, "spec", "topology") or get_label(pool, TOPOLOGY_OWNED_LABEL) is None:
         return "its manifest", edit
 
     # The topology controller would revert an edit of the pool itself.
     if adapter:
-        template = f"{adapter.template} {get_annotation(pool, CLONED_FROM_NAME) or ''}".strip()
+        template_name = get_annotation(pool, CLONED_FROM_NAME) or ""
+        template = f"{adapter.template} {template_name}".strip()
         return f"its ClusterClass refers to a copy of {template} that", _nest(("spec", "template"), edit)
     entry = {"name": get_label(pool, TOPOLOGY_POOL_LABEL), **edit["spec"]}
     return "its entry in the Cluster", _nest(("spec", "topology", "workers"), {"machineDeployments": [entry]})
 
 
 def _nest(path: tuple[str, ...], value: Object) -> Object:
+    """Return `{"a": {"b": value}}` for the path `("a", "b")`."""
     for key in reversed(path):
         value = {key: value}
     return value

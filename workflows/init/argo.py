@@ -10,7 +10,7 @@ from workflows.doctor.controllers import CONTROLLER_IMAGE, ArgoController, confi
 from workflows.doctor.kinds import CONFIG_MAP
 from workflows.holding.deployments import find_container
 from workflows.init import event_bus
-from workflows.init.found import Runs
+from workflows.init.found import ArgoSettings
 from workflows.init.management import DEFAULT_NAMESPACE, has_argo, is_namespace_missing
 
 
@@ -22,18 +22,22 @@ class _Instance(NamedTuple):
     instance_id: str = ""
     controller_namespace: str = ""
 
+    def watches(self, namespace: str) -> bool:
+        return not self.watched_namespace or self.watched_namespace == namespace
 
-def detect_settings(client: Client, deployments: list[Object], namespace: str | None) -> Runs:
+
+def detect_settings(client: Client, deployments: list[Object], namespace: str | None) -> ArgoSettings:
     """Return the namespace, instance ID and EventBus that runs should use. `namespace` overrides the detected one."""
     candidates = _read_instances(client, deployments)
     if namespace is not None:
-        candidates = {instance for instance in candidates if instance.watched_namespace in ("", namespace)}
+        candidates = {instance for instance in candidates if instance.watches(namespace)}
 
     notes = []
     if not has_argo(client):
         notes.append("Argo Workflows is not installed. Install it before you apply the export.")
     elif len(candidates) != 1:
         notes.append(f"{len(candidates)} workflow controllers found: check argo.namespace and argo.instanceID.")
+    # Unless exactly one controller fits, the file gets the default settings.
     instance = candidates.pop() if len(candidates) == 1 else _Instance()
 
     namespace = namespace or _choose_namespace(client, instance)
@@ -43,7 +47,7 @@ def detect_settings(client: Client, deployments: list[Object], namespace: str | 
     bus, bus_note = event_bus.choose_event_bus(client, deployments, namespace)
     if bus_note:
         notes.append(bus_note)
-    return Runs(namespace, instance_id=instance.instance_id or None, bus=bus, notes=tuple(notes))
+    return ArgoSettings(namespace, instance_id=instance.instance_id or None, bus=bus, notes=tuple(notes))
 
 
 def _choose_namespace(client: Client, instance: _Instance) -> str:

@@ -81,7 +81,7 @@ def init(  # noqa: PLR0913 - a parameter is a flag
     if machines is None:
         if provider is not None:
             raise CommandError(Exit.USAGE, "--provider needs --machines; otherwise the provider is detected")
-        has_namespace = cluster_namespace != "default"
+        has_namespace = cluster_namespace != "default"  # the flag was given
         print_warnings(
             unused_flag_warnings("without --machines; use --cluster NAMESPACE/NAME", cluster_namespace=has_namespace)
         )
@@ -97,30 +97,30 @@ def init(  # noqa: PLR0913 - a parameter is a flag
 
     if machines is None:
         with connect_management_cluster(kubeconfig, context, OFFLINE_EXAMPLE) as client:
-            result = config_file.create_from_cluster(client, draft, cluster, namespace, install_crd=install_crd)
+            config = config_file.create_from_cluster(client, draft, cluster, namespace, install_crd=install_crd)
     else:
         entry = _cluster_from_flags(cluster, cluster_namespace, machines, provider)
-        result = config_file.create_offline(draft, entry, namespace or ARGO_NAMESPACE)
+        config = config_file.create_offline(draft, entry, namespace or ARGO_NAMESPACE)
 
-    cluster_notes = merge_notes(found.collect_notes(result.clusters))
+    cluster_notes = merge_notes(found.collect_notes(config.clusters))
     general_notes = (text.BACKSTOP_NOTE, text.NO_NOTIFY_WARNING, draft.image.placeholder_warning)
-    for note in (*cluster_notes, *result.argo.notes, *general_notes):
+    for note in (*cluster_notes, *config.argo.notes, *general_notes):
         if note:
             print_message(note)
-    names = ", ".join(entry.name for entry in result.clusters)
-    print_message(f"{site}: {names}. {_next_steps(site, result)}")
+    names = ", ".join(entry.name for entry in config.clusters)
+    print_message(f"{site}: {names}. {_next_steps(site, config)}")
 
 
-def _next_steps(path: Path, result: "CreatedConfig") -> str:
+def _next_steps(path: Path, config: "CreatedConfig") -> str:
     """Return the closing advice: the controller upgrades if any are needed, or else the commands that install."""
-    if result.upgrade_steps:
-        return f"Next, before you apply anything, {result.upgrade_steps}"
+    if config.upgrade_steps:
+        return f"Next, before you apply anything, {config.upgrade_steps}"
 
     site_flag = f"--site {shlex.quote(str(path))}"
-    enforced = [cluster for cluster in result.clusters if cluster.enforce]
+    enforced = [cluster for cluster in config.clusters if cluster.enforce]
     commands = [f"capi-rollout connect {site_flag} --cluster {cluster}" for cluster in enforced]
     commands.append(f"capi-rollout export {site_flag}")
-    if result.has_bundle:
+    if config.has_bundle:
         bundle = path.parent / "overlay/install"
         commands.append(f"kubectl apply -k {shlex.quote(str(bundle))}")
     return f"Next: {' && '.join(commands)}"
@@ -149,14 +149,19 @@ def _cluster_from_flags(cluster: str | None, namespace: str, machines: str, prov
     version, _, kind = machines.partition("/")
     if cluster is None or not kind:
         raise CommandError(Exit.USAGE, "--machines takes a value like v1alpha3/MetalMachine, and needs --cluster NAME")
-    prefix, _, name = cluster.rpartition("/")
+    explicit_namespace, _, name = cluster.rpartition("/")
+    if explicit_namespace:  # --cluster NAMESPACE/NAME overrides --cluster-namespace
+        namespace = explicit_namespace
 
-    notes = () if provider else (ASSUMED_PROVIDER_WARNING,)
-    provider = provider or registry.DEFAULT_PROVIDER
+    notes: tuple[str, ...] = ()
+    if not provider:
+        provider = registry.DEFAULT_PROVIDER
+        notes = (ASSUMED_PROVIDER_WARNING,)
     if provider not in registry.PROVIDERS:
         raise CommandError(Exit.USAGE, f"--provider is {provider!r}, expected one of {', '.join(registry.PROVIDERS)}")
 
     adapter = registry.adapter_for_provider(provider)
+    # An unsupported control plane has no adapter, but its workers can still be gated.
     can_gate = adapter is None or adapter.gate is not None
     kinds = (infrastructure_kind(kind, INFRA_GROUP, version),)
-    return Cluster(prefix or namespace, name, kinds, enforce=can_gate, notes=notes, provider=provider)
+    return Cluster(namespace, name, kinds, enforce=can_gate, notes=notes, provider=provider)

@@ -12,7 +12,7 @@ from guards.kube.ports import Object
 from workflows.doctor import collect, prerequisites
 from workflows.doctor.checks import sync_period
 from workflows.init import argo, found, management, register, storage, text
-from workflows.init.found import Cluster, Runs
+from workflows.init.found import ArgoSettings, Cluster
 from workflows.init.text import SCHEMA_FILE
 from workflows.site import Image, schema
 from workflows.terminal.console import print_message
@@ -34,7 +34,7 @@ class Draft:
 class CreatedConfig:
     """What was written into the file."""
 
-    argo: Runs
+    argo: ArgoSettings
     clusters: list[Cluster]
     has_bundle: bool = False
     """Whether the export will include overlay/install, which one `kubectl apply -k` installs."""
@@ -44,9 +44,10 @@ class CreatedConfig:
 
 def create_offline(draft: Draft, cluster: Cluster, runs_namespace: str) -> CreatedConfig:
     """Write the file for one cluster with default Argo settings, without contacting the management cluster."""
-    runs = Runs(runs_namespace)
-    write_config(draft.path, text.site(runs, [cluster], draft.image, bundle=False, pull_secrets=draft.pull_secrets))
-    return CreatedConfig(runs, [cluster])
+    argo_settings = ArgoSettings(runs_namespace)
+    content = text.render_config(argo_settings, [cluster], draft.image, bundle=False, pull_secrets=draft.pull_secrets)
+    write_config(draft.path, content)
+    return CreatedConfig(argo_settings, [cluster])
 
 
 def create_from_cluster(
@@ -54,20 +55,26 @@ def create_from_cluster(
 ) -> CreatedConfig:
     """Write the file from what the management cluster has. Without a `cluster_name`, it lists every Cluster."""
     controllers = management.list_deployments(client)
-    chosen = choose_clusters(client, controllers, cluster_name)
-    runs = argo.detect_settings(client, controllers, runs_namespace)
+    clusters = choose_clusters(client, controllers, cluster_name)
+    argo_settings = argo.detect_settings(client, controllers, runs_namespace)
+    # kubectl can apply the bundle in one go only if the RolloutPermit CRD exists by then.
     bundle = install_crd or register.is_crd_established(client)
-    period = sync_period.detect_sync_period(controllers, [cluster.provider for cluster in chosen if cluster.enforce])
+    gated_providers = [cluster.provider for cluster in clusters if cluster.enforce]
+    period = sync_period.detect_sync_period(controllers, gated_providers)
 
-    content = text.site(runs, chosen, draft.image, bundle=bundle, sync_period=period, pull_secrets=draft.pull_secrets)
-    write_config(draft.path, content, then=partial(register.install_permit_crd, client) if install_crd else None)
-    return CreatedConfig(runs, chosen, has_bundle=bundle, upgrade_steps=_upgrade_steps(client, draft.path))
+    content = text.render_config(
+        argo_settings, clusters, draft.image, bundle=bundle, sync_period=period, pull_secrets=draft.pull_secrets
+    )
+    crd_installer = partial(register.install_permit_crd, client) if install_crd else None
+    write_config(draft.path, content, then=crd_installer)
+    return CreatedConfig(argo_settings, clusters, has_bundle=bundle, upgrade_steps=_upgrade_steps(client, draft.path))
 
 
 def _upgrade_steps(client: Client, path: Path) -> str:
     """Return instructions for upgrading the controllers that are too old for the new config file, or ""."""
     site = load_site(path)
-    upgrades = prerequisites.find_unmet_prerequisites(collect.collect_stored_objects(client, site)).upgrades
+    facts = collect.collect_stored_objects(client, site)
+    upgrades = prerequisites.find_unmet_prerequisites(facts).upgrades
     if not upgrades:
         return ""
     last_step = f"Delete {path}, and repeat this command: it gates a cluster only if the provider allows that."
@@ -77,45 +84,48 @@ def _upgrade_steps(client: Client, path: Path) -> str:
 def choose_clusters(
     client: Client, controllers: list[Object], cluster_name: str | None, access: storage.WorkloadAccess = (None, None)
 ) -> list[Cluster]:
-    """Return the Clusters to write into the new config file, and print why each other Cluster is left out."""
-    chosen = []
+    """Return the Clusters to write into the new config file, and print why each other Cluster is left out.
+
+    `access` is the kubeconfig and the context with which to look for storage. The default is Cluster API's kubeconfig.
+    """
+    clusters = []
     left_out = []
     for cluster in found.discover_clusters(client, controllers):
         if not cluster.machine_kinds:  # an unsupported Cluster, whose only note gives the reason
             left_out.append(ClusterNote(str(cluster), f"left out: {cluster.notes[0]}"))
-        elif cluster_name in (None, cluster.name, str(cluster)):
-            chosen.append(cluster)
+        elif cluster_name is None or cluster_name in (cluster.name, str(cluster)):
+            clusters.append(cluster)
         else:
             left_out.append(ClusterNote(str(cluster), "left out: not selected by --cluster"))
 
     for note in merge_notes(left_out):
         print_message(note)
-    if not chosen:
+    if not clusters:
         subject = f"Cluster {cluster_name}" if cluster_name else "Cluster"
         raise CommandError(Exit.REFUSED, f"found no supported {subject}. Next: check --context and --cluster")
-    return storage.add_detected_storage(client, chosen, access)
+    return storage.add_detected_storage(client, clusters, access)
 
 
-def write_config(site: Path, content: str, then: Callable[[], None] | None = None) -> None:
+def write_config(path: Path, content: str, then: Callable[[], None] | None = None) -> None:
     """Create the config file, and call `then`.
 
     If the file is invalid or `then` fails, the file is removed, so that the command can be repeated.
     """
     try:
-        with site.open("x", encoding="utf-8") as file:
+        with path.open("x", encoding="utf-8") as file:
             file.write(content)
     except FileExistsError as error:
-        raise CommandError(Exit.REFUSED, f"{site} already exists. Next: edit it, or add --site FILE") from error
+        raise CommandError(Exit.REFUSED, f"{path} already exists. Next: edit it, or add --site FILE") from error
     except OSError as error:
-        raise CommandError(Exit.REFUSED, f"{site}: cannot be written ({error.strerror})") from error
+        raise CommandError(Exit.REFUSED, f"{path}: cannot be written ({error.strerror})") from error
 
     try:
-        load_site(site)
+        load_site(path)
         if then:
             then()
-        _write_schema(site.parent)
+        _write_schema(path.parent)
     except BaseException:
-        site.unlink()
+        path.unlink()
         raise
 
 

@@ -36,7 +36,8 @@ def choose_event_bus(client: Client, controllers: list[Object], argo_namespace: 
         all_buses = {}
     # Whoever can create a pod in the Sensor's namespace can use its ServiceAccount to start runs. So a bus in an
     # application's namespace is never chosen, and only mentioned in the note.
-    for namespace in (*_namespaces_of_argo_events(controllers), USUAL_NAMESPACE):
+    trusted_namespaces = [*_namespaces_of_argo_events(controllers), USUAL_NAMESPACE]
+    for namespace in trusted_namespaces:
         if namespace in all_buses and not find_other_installation(client, namespace, argo_namespace):
             bus = EventBus(name=_choose_bus(all_buses[namespace]), namespace=namespace)
             note = f"The Sensor and the EventSource go beside EventBus {namespace}/{bus.name}"
@@ -68,11 +69,13 @@ def _list_bus_names(client: Client, namespace: str) -> dict[str, list[str]]:
     """Return the names of the EventBuses, grouped by namespace."""
     names: dict[str, list[str]] = {}
     for bus in client.list(EVENT_BUS, namespace, "", dict):
-        names.setdefault(get_str(bus, "metadata", "namespace"), []).append(get_str(bus, "metadata", "name"))
+        bus_namespace = get_str(bus, "metadata", "namespace")
+        names.setdefault(bus_namespace, []).append(get_str(bus, "metadata", "name"))
     return names
 
 
 def _choose_bus(names: list[str]) -> str:
+    """Prefer the bus that Argo Events uses by default, and else the first by name."""
     return "default" if "default" in names else min(names)
 
 

@@ -60,7 +60,7 @@ class Cluster:
 
 
 @dataclass(frozen=True, slots=True)
-class Runs:
+class ArgoSettings:
     """The detected Argo settings: the runs' namespace, the instance ID and the EventBus."""
 
     namespace: str
@@ -120,20 +120,23 @@ class _ClusterReader:
 
         exempt = self._exemptions.get((namespace, name), Exempt())
         templates = [parse_reference(pool, *WORKER_TEMPLATE_PATH) for pool in workers]
-        if adapter is None:
+        if adapter is None:  # the control plane is unsupported, so runs supervise only the workers
             notes = list(advice.workers_only_notes(cluster, enforce=self._can_gate))
-            notes += _worker_edits(cluster, workers, exempt, enforce=self._can_gate)
+            notes += _worker_strategy_notes(cluster, workers, exempt, enforce=self._can_gate)
             kinds = self._machine_kinds(templates)
             return Cluster(
                 namespace, name, kinds, enforce=self._can_gate, notes=tuple(notes), provider=registry.OTHER_PROVIDER
             )
 
+        # The control plane's kind comes first in `machine_kinds`.
         templates.insert(0, parse_reference(control_plane, *adapter.infrastructure_path))
-        providers = find_provider_deployments(adapter, self._controllers, namespace)
-        enforce, notes = advice.decide_enforce_mode(adapter, control_plane, machines, providers, self._can_gate)
+        provider_deployments = find_provider_deployments(adapter, self._controllers, namespace)
+        enforce, notes = advice.decide_enforce_mode(
+            adapter, control_plane, machines, provider_deployments, self._can_gate
+        )
         if not exempt.control_plane:
             notes += advice.suggest_strategy_edits(cluster, control_plane, adapter, enforce=enforce)
-        notes += _worker_edits(cluster, workers, exempt, enforce=enforce)
+        notes += _worker_strategy_notes(cluster, workers, exempt, enforce=enforce)
         if enforce and not self._reboots_hosts:
             notes += note_hosts_without_bmc(self._client, machines)
 
@@ -143,12 +146,13 @@ class _ClusterReader:
             enforce=enforce,
             notes=tuple(notes),
             provider=adapter.provider,
-            service_account=advice.custom_service_account(adapter, providers),
+            service_account=advice.custom_service_account(adapter, provider_deployments),
             talos=talosctl.find_newest_release(adapter, control_plane, machines),
             machine_kinds=self._machine_kinds(templates),
         )
 
     def _list_members(self, kind: Kind, namespace: str, cluster_name: str) -> list[Object]:
+        """Return the objects of this kind that belong to the Cluster."""
         return [
             member
             for member in self.list_all(kind)
@@ -161,15 +165,19 @@ class _ClusterReader:
 
         The adapter is None for an unsupported kind, and the object is empty if it does not exist.
         """
-        target = parse_reference(cluster, "spec", "controlPlaneRef")
-        adapters = registry.adapters_for_kind(target.kind)
+        reference = parse_reference(cluster, "spec", "controlPlaneRef")
+        adapters = registry.adapters_for_kind(reference.kind)
         if not adapters:
             return None, {}
 
-        adapter, control_planes = request_first_served(adapters, lambda adapter: (adapter, self.list_all(adapter.kind)))
+        def list_control_planes(candidate: Adapter) -> tuple[Adapter, list[Object]]:
+            return candidate, self.list_all(candidate.kind)
+
+        # Several providers can share a kind's name. Use the first whose API the management cluster serves.
+        adapter, control_planes = request_first_served(adapters, list_control_planes)
         namespace = get_str(cluster, "metadata", "namespace")
         for control_plane in control_planes:
-            if _namespace_and_name(control_plane) == (namespace, target.name):
+            if _namespace_and_name(control_plane) == (namespace, reference.name):
                 return adapter, control_plane
         return adapter, {}
 
@@ -179,7 +187,7 @@ class _ClusterReader:
         return tuple(self._client.discovered(group, kind) for group, kind in dict.fromkeys(kinds))
 
 
-def _worker_edits(cluster: Object, workers: list[Object], exempt: Exempt, *, enforce: bool) -> Iterator[str]:
+def _worker_strategy_notes(cluster: Object, workers: list[Object], exempt: Exempt, *, enforce: bool) -> Iterator[str]:
     for pool in workers:
         if get_str(pool, "metadata", "name") not in exempt.machine_deployments:
             yield from advice.suggest_strategy_edits(cluster, pool, enforce=enforce)

@@ -10,10 +10,11 @@ from guards.probes.hosts import INVENTORY_READERS
 from guards.shared.durations import format_duration
 from workflows.connect.detect import format_storage_entry
 from workflows.init import talosctl
-from workflows.init.found import Cluster, Runs
+from workflows.init.found import ArgoSettings, Cluster
 from workflows.site import EventBus, Image
 
 SCHEMA_FILE = "rollout.schema.json"
+# The field widths, as in `{namespace:<15}`, align the comments of the written file.
 CONFIG_TEMPLATE = """\
 # yaml-language-server: $schema={schema}
 # `capi-rollout export` generates overlay/ from this file. `capi-rollout install` also applies it.
@@ -81,8 +82,8 @@ hosts:
 """
 
 
-def site(  # noqa: PLR0913 - a parameter is a part of the file
-    runs: Runs,
+def render_config(  # noqa: PLR0913 - a parameter is a part of the file
+    argo: ArgoSettings,
     clusters: Sequence[Cluster],
     image: Image,
     *,
@@ -94,27 +95,45 @@ def site(  # noqa: PLR0913 - a parameter is a part of the file
     kinds: list[Kind] = []
     for cluster in clusters:
         kinds += cluster.machine_kinds
-    bare_metal = any((kind.group, f"{kind.name}Template") in INVENTORY_READERS for kind in kinds)
+    has_host_inventory = any((kind.group, f"{kind.name}Template") in INVENTORY_READERS for kind in kinds)
     uses_sidero = any(kind.name == "MetalMachine" for kind in kinds)
-    secrets = [{"name": name} for name in pull_secrets]
+    is_any_enforced = any(cluster.enforce for cluster in clusters)
+
+    # An optional key without a value is written as a comment, which shows the user how to set it.
+    instance_line = "# instanceID: NAME"
+    if argo.instance_id:
+        instance_line = f"instanceID: {json.dumps(argo.instance_id)}"
+    digest_line = "# digest: sha256:…         # pin it in production"
+    if image.digest:
+        digest_line = f"digest: {image.digest}"
+    sync_period_line = "# syncPeriod: 1m"
+    if sync_period:
+        sync_period_line = f"syncPeriod: {format_duration(sync_period)}"
 
     return CONFIG_TEMPLATE.format(
-        pull_secrets=PULL_SECRETS_SECTION.format(json.dumps(secrets)) if secrets else "",
+        pull_secrets=_render_pull_secrets(pull_secrets),
         reboots=REBOOTS_SECTION if uses_sidero else "",
         schema=SCHEMA_FILE,
-        hosts=HOSTS_LINE if bare_metal else "",
-        namespace=json.dumps(runs.namespace),
-        instance=f"instanceID: {json.dumps(runs.instance_id)}" if runs.instance_id else "# instanceID: NAME",
+        hosts=HOSTS_LINE if has_host_inventory else "",
+        namespace=json.dumps(argo.namespace),
+        instance=instance_line,
         image=image,
-        digest=f"digest: {image.digest}" if image.digest else "# digest: sha256:…         # pin it in production",
-        protect="strict" if any(cluster.enforce for cluster in clusters) else "false",
-        sync_period=f"syncPeriod: {format_duration(sync_period)}" if sync_period else "# syncPeriod: 1m",
+        digest=digest_line,
+        protect="strict" if is_any_enforced else "false",
+        sync_period=sync_period_line,
         talosctl=_render_talosctl(clusters),
         bundle=json.dumps(bundle),
         clusters="".join(map(_render_cluster, clusters)),
-        events=json.dumps(runs.bus is not None),
-        bus=_render_bus(runs.bus or EventBus()),
+        events=json.dumps(argo.bus is not None),
+        bus=_render_bus(argo.bus or EventBus()),
     )
+
+
+def _render_pull_secrets(names: Sequence[str]) -> str:
+    if not names:
+        return ""
+    references = [{"name": name} for name in names]
+    return PULL_SECRETS_SECTION.format(json.dumps(references))
 
 
 def _render_bus(bus: EventBus) -> str:

@@ -46,6 +46,7 @@ def connect_step(
     client: Client, site: Site, root: Path, cluster: Cluster, route: WorkloadRoute
 ) -> tuple[InstallStep, list[ClusterNote]]:
     """Return the step that connects a cluster, with its warnings and the notes on its storage."""
+    # A Python program can export hooks that the config file does not list.
     may_lack_hooks = was_exported_by_a_program(root)
     request = ConnectRequest(
         site,
@@ -66,7 +67,9 @@ def connect_step(
 
     name = f"{cluster.namespace}/{cluster.name}"
     shown_notes = [f"{name}: {note}" for note in storage_notes]
-    run = partial(_run_request, client, request, route, warnings=preview.warnings, notes=shown_notes, store_only=False)
+    run = partial(
+        _run_request, client, request, route, shown_warnings=preview.warnings, shown_notes=shown_notes, store_only=False
+    )
     step = InstallStep(f"Give runs their own ServiceAccounts in cluster {name}", run, tuple(details))
     warnings = [f"warning: {warning}" for warning in preview.warnings]
     return step, [ClusterNote(name, note) for note in (*warnings, *storage_notes)]
@@ -82,8 +85,9 @@ def disconnect_step(
     details = [f"delete its kubeconfigs in namespace {request.runs_namespace}"]
     if not store_only:
         preview, _ = _preview_request(client, request, route)
-        details += (f"workload cluster: {removal}" for removal in objects.plan_deletions((), preview.live))
-    run = partial(_run_request, client, request, route, warnings=[], notes=[], store_only=store_only)
+        deletions = objects.plan_deletions((), preview.live)  # no object is desired any more
+        details += [f"workload cluster: {deletion}" for deletion in deletions]
+    run = partial(_run_request, client, request, route, shown_warnings=[], shown_notes=[], store_only=store_only)
     return InstallStep(f"Remove the access to cluster {cluster.namespace}/{cluster.name}", run, tuple(details))
 
 
@@ -110,19 +114,19 @@ def _run_request(  # noqa: PLR0913 - the request, and what was shown of it
     client: Client,
     request: ConnectRequest,
     route: WorkloadRoute,
-    warnings: list[str],
-    notes: list[str],
+    shown_warnings: list[str],
+    shown_notes: list[str],
     *,
     store_only: bool,
 ) -> None:
-    """Carry out the request. `warnings` and `notes` are those that the operator has already seen."""
+    """Carry out the request. Fail on a warning that the preview did not show, and repeat none of its notes."""
 
     def print_if_new(line: str) -> None:
-        if line not in notes:
+        if line not in shown_notes:
             print_message(f"   {line}")
 
     access = route.kubeconfig, route.context
-    check_warnings = partial(_reject_new_warnings, warnings)
+    check_warnings = partial(_reject_new_warnings, shown_warnings)
     request.run(client, access, route.server, store_only=store_only, confirm=check_warnings, report=print_if_new)
 
 

@@ -89,7 +89,8 @@ def install(  # noqa: PLR0913 - a parameter is a flag
 
     if not site.parent.is_dir():
         raise CommandError(Exit.USAGE, f"{site.parent} is not a folder. Next: create it, or correct --site")
-    route = access.WorkloadRoute(*resolve_workload_access(kubeconfig, workload_kubeconfig, workload_context), server)
+    route_kubeconfig, route_context = resolve_workload_access(kubeconfig, workload_kubeconfig, workload_context)
+    route = access.WorkloadRoute(route_kubeconfig, route_context, server)
     if not connects:
         print_warnings(unused_flag_warnings("with --no-connect", server=server))
 
@@ -106,16 +107,19 @@ def install(  # noqa: PLR0913 - a parameter is a flag
     )
 
     with connect_management_cluster(kubeconfig, context) as client:
-        installation = setup.plan_install(client, flags, route if connects else None, kubeconfig)
-        if installation.steps:
-            steps.confirm_and_run(installation.steps, installation.notes, yes=yes)
+        plan = setup.plan_install(client, flags, route if connects else None, kubeconfig)
+        if plan.steps:
+            steps.confirm_and_run(plan.steps, plan.notes, yes=yes)
         else:
-            print_message("\n".join([*merge_notes(installation.notes), "There is nothing to change."]))
+            print_message("\n".join([*merge_notes(plan.notes), "There is nothing to change."]))
         if applies:
-            _run_doctor(client, installation)
+            _run_doctor(client, plan)
 
-    print_message("Installed. Next:" if applies else "Nothing is gated until the manifests are applied. Next:")
-    for number, step in enumerate(_next_steps(installation, site, applies=applies), 1):
+    if applies:
+        print_message("Installed. Next:")
+    else:
+        print_message("Nothing is gated until the manifests are applied. Next:")
+    for number, step in enumerate(_next_steps(plan, site, applies=applies), 1):
         print_message(f"  {number}. {step}")
 
 
@@ -125,8 +129,8 @@ def _next_steps(plan: "InstallPlan", path: Path, *, applies: bool) -> Iterator[s
     for cluster in plan.unconnected_clusters:
         yield f"Connect the cluster: capi-rollout connect{site_flag} --cluster {cluster.namespace}/{cluster.name}"
     if applies:
-        first = plan.site.clusters[0]
-        drill = f"capi-rollout drill{site_flag} --cluster {first.namespace}/{first.name}"
+        first_cluster = plan.site.clusters[0]
+        drill = f"capi-rollout drill{site_flag} --cluster {first_cluster.namespace}/{first_cluster.name}"
         yield f"Try it in real pods, which replaces nothing: {drill}"
     yield f"Commit the files in {path.parent.absolute()}, without a change to machines."
     if not applies:
@@ -143,7 +147,8 @@ def _run_doctor(client: "Client", plan: "InstallPlan") -> None:
     findings = setup.check_installation(client, plan.site, plan.unconnected_clusters)
     problems = setup.select_rows_to_show(findings, plan.notes)
     if problems:
-        print_output(None, OutputFormat.TABLE, table=colour_lines(render_table(problems, readable_width())), name="")
+        table = colour_lines(render_table(problems, readable_width()))
+        print_output(None, OutputFormat.TABLE, table=table, name="")
     print_message(format_summary(findings))
 
     if failed_checks := checks_with_severity(findings, Severity.BAD):
@@ -175,7 +180,8 @@ def uninstall(  # noqa: PLR0913 - a parameter is a flag
         print_warnings(unused_flag_warnings("with --no-connect", **workload_flags))
 
     config = load_site(site)
-    route = access.WorkloadRoute(*resolve_workload_access(kubeconfig, workload_kubeconfig, workload_context))
+    route_kubeconfig, route_context = resolve_workload_access(kubeconfig, workload_kubeconfig, workload_context)
+    route = access.WorkloadRoute(route_kubeconfig, route_context)
     with connect_management_cluster(kubeconfig, context) as client:
         removal_steps = removal.plan_uninstall(client, config, route if connects else None)
         steps.confirm_and_run(removal_steps, notes=(), yes=yes)

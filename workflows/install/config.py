@@ -72,8 +72,9 @@ def prepare_new(client: Client, controllers: list[Object], flags: InstallFlags) 
         # The file states the period that the controllers will have after the installation.
         period = min(period, parse_duration(sync_period.RECOMMENDED_PERIOD))
 
+    # The bundle needs the RolloutPermit CRD, which `install` creates if it applies the manifests.
     bundle = flags.applies_manifests or register.is_crd_established(client)
-    content = text.site(
+    content = text.render_config(
         argo_settings, clusters, step_image, bundle=bundle, sync_period=period, pull_secrets=flags.pull_secrets
     )
 
@@ -84,7 +85,8 @@ def prepare_new(client: Client, controllers: list[Object], flags: InstallFlags) 
         site = load_site(draft, for_export=True)
 
     write = partial(config_file.write_config, flags.path, content)
-    details = (*_summarize_config(collect_stored_objects(client, site)), text.BACKSTOP_NOTE)
+    facts = collect_stored_objects(client, site)
+    details = (*_summarize_config(facts), text.BACKSTOP_NOTE)
     step = InstallStep(f"Write {flags.path}", write, details)
     return PreparedConfig(site, steps=(step,), notes=(*found.collect_notes(clusters), *argo_settings.notes))
 
@@ -109,17 +111,20 @@ def _describe_mode(facts: DoctorFacts, cluster: Cluster) -> str:
             return f"enforce mode, but {gap}"
     except KubeError as error:
         return f"enforce mode, but whether the gate can hold it is unknown: {error}"
-    return f"gated, except for {', '.join(cluster.exempt.keys)}" if cluster.exempt.keys else "gated"
+    if cluster.exempt.keys:
+        return f"gated, except for {', '.join(cluster.exempt.keys)}"
+    return "gated"
 
 
 def load_existing(client: Client, controllers: list[Object], flags: InstallFlags) -> PreparedConfig:
     """Return the config file as it is. It is the user's, so a flag that contradicts it is an error."""
     site = load_site(flags.path, for_export=True)
-    if contradiction := next(_find_conflicts(site, flags), None):
-        raise CommandError(Exit.USAGE, f"{flags.path} {contradiction}")
+    if conflict := next(_find_conflicts(site, flags), None):
+        raise CommandError(Exit.USAGE, f"{flags.path} {conflict}")
 
     listed_clusters = {(cluster.namespace, cluster.name) for cluster in site.clusters}
-    notes: list[Note] = [f"{flags.path}: {line}" for line in _summarize_config(collect_stored_objects(client, site))]
+    facts = collect_stored_objects(client, site)
+    notes: list[Note] = [f"{flags.path}: {line}" for line in _summarize_config(facts)]
     for cluster in found.discover_clusters(client, controllers, site):
         if (cluster.namespace, cluster.name) in listed_clusters:
             notes += found.collect_notes([cluster])
@@ -143,10 +148,10 @@ def _find_conflicts(site: Site, flags: InstallFlags) -> Iterator[str]:
     for secret in sorted(set(flags.pull_secrets) - configured_secrets):
         yield f'lacks the pull Secret {secret}. Next: add {{name: "{secret}"}} to the list podTemplate.imagePullSecrets'
 
-    names = []
+    cluster_names = []
     for cluster in site.clusters:
-        names += [cluster.name, f"{cluster.namespace}/{cluster.name}"]
-    if flags.cluster and flags.cluster not in names:
+        cluster_names += [cluster.name, f"{cluster.namespace}/{cluster.name}"]
+    if flags.cluster and flags.cluster not in cluster_names:
         yield f"does not list the cluster {flags.cluster}. Next: add it to `clusters`, or omit --cluster"
     if flags.namespace and flags.namespace != site.argo.namespace:
         yield f"has argo.namespace {site.argo.namespace}. Next: change that key, or omit --namespace"

@@ -38,7 +38,8 @@ def list_admission_objects(client: Client, site: Site, kind: Kind) -> list[Objec
     namespace_by_object = {}
     for reference in objects.list_by_label(client, kind, ALL_NAMESPACES, PART_OF_SELECTOR):
         if "." in reference.name:
-            namespace_by_object[reference] = reference.name.split(".")[1]
+            _purpose, namespace, *_cluster = reference.name.split(".")
+            namespace_by_object[reference] = namespace
 
     # A namespace that the config file omits still belongs to this installation if our runs have access to it.
     namespaces = set(site.namespaces)
@@ -63,12 +64,10 @@ def find_gated_clusters(client: Client, site: Site) -> set[ClusterKey]:
     """
     gated_clusters = set()
     for binding in list_admission_objects(client, site, BINDING):
-        parts = binding.name.split(".", 2)
-        if len(parts) < 3:
-            continue  # this binding concerns a whole namespace
-        _, namespace, name = parts
-        if cluster_exists(client, namespace, name):
-            gated_clusters.add((namespace, name))
+        # A Cluster's name may contain dots. A binding with only two parts concerns a whole namespace.
+        match binding.name.split(".", maxsplit=2):
+            case [_purpose, namespace, name] if cluster_exists(client, namespace, name):
+                gated_clusters.add((namespace, name))
 
     listed_clusters = {(cluster.namespace, cluster.name) for cluster in site.clusters}
     omitted_clusters = sorted(f"{namespace}/{name}" for namespace, name in gated_clusters - listed_clusters)
@@ -139,5 +138,6 @@ def _require_held_control_plane(client: Client, facts: DoctorFacts, cluster: Clu
 
 
 def cluster_target(site: Site, cluster: Cluster) -> Target:
+    """Return the target that selects all pools of the cluster."""
     arguments = {"clusterName": cluster.name, "clusterNamespace": cluster.namespace, "scope": "all"}
     return build_target(site, namespace=None, arguments=arguments)

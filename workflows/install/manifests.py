@@ -39,10 +39,11 @@ def export_steps(site: Site, path: Path, *, applies: bool) -> tuple[list[Install
         raise CommandError(Exit.REFUSED, f"{site.image.placeholder_warning} Nothing was changed")
 
     todos = [todo.text().rstrip() for todo in export.todos]
-    # A todo is an edit that `export` leaves to the user. Until it is made, kubectl would install only a part of the
-    # objects. A kustomization that moves objects to another namespace is refused even without kubectl, because a
-    # binding whose RolloutPermit is elsewhere rejects every update.
-    if (todos and applies) or any(todo.moved for todo in export.todos):
+    # A todo is an edit that `export` leaves to the user. Until it is made, kubectl would miss some objects.
+    would_apply_partly = applies and bool(todos)
+    # This is refused even with --no-apply: a binding whose RolloutPermit is in another namespace rejects every update.
+    would_move_objects = any(todo.moved for todo in export.todos)
+    if would_apply_partly or would_move_objects:
         raise CommandError(Exit.REFUSED, "\n".join([*todos, "Nothing was changed. Next: make these edits"]))
 
     notes = [*todos, *export.notes, export.validation, *export.not_checked, export.placeholder]
@@ -53,7 +54,8 @@ def export_steps(site: Site, path: Path, *, applies: bool) -> tuple[list[Install
     def write() -> None:
         export_files(load_site(path, for_export=True), path.parent, check=False)
 
-    if all(change.old is None for change in export.changes):
+    are_all_files_new = all(change.old is None for change in export.changes)
+    if are_all_files_new:
         details: tuple[str, ...] = (f"create {len(export.changes)} files",)
     else:
         details = tuple(f"{change.verb} {change.path}" for change in export.changes)
@@ -90,7 +92,8 @@ def _require_permissions(client: Client, missing: list[objects.ObjectReference])
     kinds_and_namespaces = []
     for reference in missing:
         # The kind RolloutPermit cannot be discovered before its CRD exists.
-        kind = ROLLOUT_PERMIT if reference.kind == ROLLOUT_PERMIT.name else objects.discover_kind(client, reference)
+        is_permit = reference.kind == ROLLOUT_PERMIT.name
+        kind = ROLLOUT_PERMIT if is_permit else objects.discover_kind(client, reference)
         kinds_and_namespaces.append((kind, reference.namespace))
 
     denied_resources = []

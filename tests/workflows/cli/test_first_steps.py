@@ -13,9 +13,8 @@ from typer.testing import CliRunner, Result
 import workflows
 from guards.checks.expression import find_compile_error
 from workflows.cli import app
-from workflows.exporter.overlay import LEGACY_GENERATED_HEADER
 from workflows.site import load
-from workflows.yamls.header import GENERATED_HEADER
+from workflows.yamls.header import GENERATED_HEADER, LEGACY_GENERATED_HEADER
 
 SITE = Path("rollout.yaml")
 INIT = "init --cluster lab --machines v1alpha3/MetalMachine --image registry.test/guards:1"

@@ -13,9 +13,9 @@ from typer.testing import CliRunner
 
 from workflows import Site, export
 from workflows.cli import app
-from workflows.exporter.overlay import CLUSTER_FILES, LEGACY_GENERATED_HEADER
+from workflows.exporter.overlay import CLUSTER_FILES
 from workflows.exporter.patch_checks import BadPatches
-from workflows.yamls.header import GENERATED_HEADER
+from workflows.yamls.header import GENERATED_HEADER, LEGACY_GENERATED_HEADER
 
 EARLIER = json.loads((Path(__file__).parent / "recorded/earlier-exports.json").read_text())
 LAB = "overlay/management/lab"

@@ -60,21 +60,28 @@ def check_expiries(facts: DoctorFacts) -> Iterator[ResultRow]:
             cluster_name=cluster.name, cluster_namespace=cluster.namespace, workflow_namespace=site.argo.namespace
         )
         for finding in expiry_findings(dates, parameters, facts.now):
-            rows.append(warning_row(finding.text, _format_remedy(finding.remedies[0])).for_cluster(name))
-    yield from rows or [good(f"no known expiry within {EXPIRY_WARNING_PERIOD.days} days")]
+            fix = _format_remedy(finding.remedies[0])
+            rows.append(warning_row(finding.text, fix).for_cluster(name))
+
+    yield from rows
+    if not rows:
+        yield good(f"no known expiry within {EXPIRY_WARNING_PERIOD.days} days")
 
 
 def _format_remedy(remedy: Remedy) -> str:
     """Return the remedy's commands as one shell line, with its manual steps in a trailing comment."""
     manual_steps = [step.text for step in remedy.steps if not step.command]
-    return " && ".join(remedy.commands) + (f"  # first: {'; '.join(manual_steps)}" if manual_steps else "")
+    line = " && ".join(remedy.commands)
+    if manual_steps:
+        line += f"  # first: {'; '.join(manual_steps)}"
+    return line
 
 
-def _read_credential_files(facts: DoctorFacts, cluster: Cluster, secrets: Iterable[str]) -> dict[str, bytes]:
+def _read_credential_files(facts: DoctorFacts, cluster: Cluster, secret_names: Iterable[str]) -> dict[str, bytes]:
     """Return the cluster's file in each of these Secrets, by the name of the Secret."""
     files = {}
-    key = talosconfig_key(cluster.namespace, cluster.name)
-    for name in secrets:
+    key = talosconfig_key(cluster.namespace, cluster.name)  # kubeconfigs are stored under the same key
+    for name in secret_names:
         with suppress(ValueError):  # invalid base64, which the checks of the credentials report
             secret = facts.get(SECRET, facts.site.argo.namespace, name) or {}
             files[name] = base64.b64decode(get_str(secret, "data", key))
@@ -88,6 +95,7 @@ def _certificate_expiries(facts: DoctorFacts) -> dict[str, dict[str, datetime]]:
         for machine in facts.list_objects(MACHINE, namespace):
             expires_at = get_time(machine, "status", "certificatesExpiryDate")
             if expires_at and not is_deleting(machine):
-                cluster_dates = dates.setdefault(f"{namespace}/{get_label(machine, CLUSTER_LABEL)}", {})
+                cluster_name = get_label(machine, CLUSTER_LABEL)
+                cluster_dates = dates.setdefault(f"{namespace}/{cluster_name}", {})
                 cluster_dates[get_str(machine, "metadata", "name")] = expires_at
     return dates

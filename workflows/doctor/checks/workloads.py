@@ -38,10 +38,11 @@ def _check_crd(facts: DoctorFacts) -> ResultRow:
 
     The gate's probe does not detect an older CRD, because the gate itself works without the newer fields.
     """
-    applied = facts.get(CRD, ALL_NAMESPACES, crd.NAME)
-    if applied is None:
+    applied_crd = facts.get(CRD, ALL_NAMESPACES, crd.NAME)
+    if applied_crd is None:
         return failure_row(f"CRD {crd.NAME} does not exist", _APPLY_CRD)
-    if _declared_fields(objects.build_crd()) - _declared_fields(applied):
+    missing_fields = _declared_fields(objects.build_crd()) - _declared_fields(applied_crd)
+    if missing_fields:
         return failure_row(
             "the RolloutPermit CRD is from an earlier release, so runs cannot record workloads", _APPLY_CRD
         )
@@ -49,6 +50,7 @@ def _check_crd(facts: DoctorFacts) -> ResultRow:
 
 
 def _declared_fields(definition: Object) -> set[str]:
+    """Return the paths of the fields that any version of a CRD declares."""
     fields: set[str] = set()
     for version in get_list(definition, "spec", "versions"):
         fields.update(_field_paths(get_dict(version, "schema", "openAPIV3Schema")))
