@@ -37,6 +37,8 @@ MACHINES_IN_TRANSITION = 'capi_machine_status_phase{phase=~"Pending|Provisioning
 """PromQL for the Machines that are being provisioned or deleted."""
 LEASE_AGE = f'time() - kube_lease_renew_time{{lease=~"{lease_name(".+")}"}}'
 """PromQL for the seconds since a run last renewed its Cluster's Lease, which it does every 15 s."""
+_ACTIVE_LEASE_SECONDS = 300
+"""The alerts count a run as active if it has renewed its Lease within this time."""
 EXPIRY_METRIC = "capi_machine_status_certificatesexpirydate"
 """The metric for the time at which a Machine's certificates expire. It is zero if the Machine reports none."""
 FAILED_RUNS = f'{ARGO_PREFIX}{RUNS_METRIC}{{exit_code!="0"}}'
@@ -60,6 +62,7 @@ def build(site: Site) -> Iterator[Manifest]:
         alerts.append(_attention_alert())
     alerts += [_held_alert(site, cluster, unless_queued) for cluster in site.enforced]
 
+    # A large fleet has more alerts than fit into one PrometheusRule.
     alert_batches = split_by_size(((alert, alert) for alert in alerts), MAX_OBJECT_BYTES)
     for name, rules in name_batches(MONITORING_OBJECT_NAME, alert_batches):
         spec = {"groups": [{"name": NAME, "rules": rules}]}
@@ -67,19 +70,21 @@ def build(site: Site) -> Iterator[Manifest]:
         yield build_manifest("monitoring.coreos.com/v1", "PrometheusRule", metadata, spec=spec)
 
     dashboard = {f"{NAME}.json": json.dumps(_dashboard(), indent=1) + "\n"}
-    yield build_manifest("v1", "ConfigMap", _metadata(site, grafana_dashboard="1"), data=dashboard)
+    metadata = build_metadata(MONITORING_OBJECT_NAME, site.argo.namespace)
+    metadata["labels"]["grafana_dashboard"] = "1"  # Grafana's sidecar loads the ConfigMaps with this label
+    yield build_manifest("v1", "ConfigMap", metadata, data=dashboard)
 
 
-def _metadata(site: Site, **labels: str) -> Manifest:
-    common = build_metadata(MONITORING_OBJECT_NAME, site.argo.namespace)
-    return common | {"labels": common["labels"] | labels}
+def _with_cluster_label(query: str, lease_pattern: str) -> str:
+    """Return PromQL that adds the label `cluster_name`, which `lease_pattern` captures from a Lease's name."""
+    return f'label_replace({query}, "cluster_name", "$1", "lease", "{lease_pattern}")'
 
 
 def _general_alerts() -> Iterator[Manifest]:
     """Yield the alerts that apply in both watch mode and enforce mode."""
     notice_seconds = int(CERTIFICATE_NOTICE_PERIOD.total_seconds())
     changing_clusters = f"count by (namespace, cluster_name) ({MACHINES_IN_TRANSITION})"
-    active_runs = f'label_replace({LEASE_AGE} < 300, "cluster_name", "$1", "lease", "{lease_name("(.+)")}")'
+    active_runs = _with_cluster_label(f"{LEASE_AGE} < {_ACTIVE_LEASE_SECONDS}", lease_name("(.+)"))
     yield _alert(
         "CapiRolloutUnwatched",
         expression=f"{changing_clusters}\nunless on (namespace, cluster_name)\n{active_runs}",
@@ -152,7 +157,7 @@ def _attention_alert() -> Manifest:
     is_overdue = f"time() - {waiting_since} > {int(WAIT_OVERDUE_AFTER.total_seconds())}"
     return _alert(
         "CapiRolloutNeedsAttention",
-        expression=(f'label_replace({is_overdue}, "cluster_name", "$1", "lease", "{attention_lease_name("(.+)")}")'),
+        expression=_with_cluster_label(is_overdue, attention_lease_name("(.+)")),
         pending_for="0m",
         summary=(
             "A run of {{ $labels.namespace }}/{{ $labels.cluster_name }} waits for a failing check or for a person"
@@ -174,20 +179,23 @@ def _held_alert(site: Site, cluster: Cluster, unless_queued: str) -> Manifest:
     name = cluster.name
     rejections = f'{REJECTIONS_METRIC}{{policy_binding="{binding_name(namespace, name)}",enforcement_action="deny"}}'
     renewal_time = f'kube_lease_renew_time{{namespace="{namespace}",lease="{lease_name(name)}"}}'
-    expiry = _expiry_suffix(f'"{namespace}" "{name}"') if site.provider_of(cluster) == KUBEADM.provider else ""
+    expiry = ""
+    if site.provider_of(cluster) == KUBEADM.provider:
+        expiry = _expiry_suffix(f'"{namespace}" "{name}"')
 
     alert = _alert(
         "CapiRolloutHeld",
         expression=(
             f"sum(increase({rejections}[20m])) > 0\n"
             f"and sum(increase({FORBIDDEN_REQUESTS}[20m])) > 0\n"
-            f"unless on () time() - {renewal_time} < 300{unless_queued}"
+            f"unless on () time() - {renewal_time} < {_ACTIVE_LEASE_SECONDS}{unless_queued}"
         ),
         pending_for="25m",
         summary=f"A rollout of {namespace}/{name} is held and no run is active{expiry}",
         next_command=submit_command(site.argo.namespace, namespace, name, Scope.ALL),
     )
-    return alert | {"labels": alert["labels"] | {"namespace": namespace, "cluster_name": name}}
+    alert["labels"] |= {"namespace": namespace, "cluster_name": name}  # `sum` drops all labels
+    return alert
 
 
 def _expiry_suffix(cluster: str) -> str:
@@ -206,10 +214,13 @@ def _queue_full_clause(site: Site) -> str:
     A run that is queued behind them renews no Lease, so it would look inactive.
     """
     limit = site.max_concurrent_clusters
-    active_leases = f"abs({LEASE_AGE}) < 300"
+    if not limit:
+        return ""
+
+    active_leases = f"abs({LEASE_AGE}) < {_ACTIVE_LEASE_SECONDS}"
     if site.suspends:
         active_leases += f" unless on (namespace, lease) ({_waiting_leases(site)})"
-    return f"\nunless on () count(count by (namespace, lease) ({active_leases})) >= {limit}" if limit else ""
+    return f"\nunless on () count(count by (namespace, lease) ({active_leases})) >= {limit}"
 
 
 def _waiting_leases(site: Site) -> str:
@@ -285,13 +296,16 @@ def _dashboard() -> Manifest:
 
 def _render_panel(number: int, panel: _Panel) -> Manifest:
     """Return a Grafana time series panel, positioned by `number` in a two-column grid."""
+    row, column = divmod(number, 2)
+    width = 12  # half of Grafana's grid
+    height = 8
     source = {"type": "prometheus", "uid": "$source"}  # without braces, which Flux would substitute
     return {
         "id": number + 1,
         "type": "timeseries",
         "title": panel.title,
         "datasource": source,
-        "gridPos": {"x": 12 * (number % 2), "y": 8 * (number // 2), "w": 12, "h": 8},
+        "gridPos": {"x": width * column, "y": height * row, "w": width, "h": height},
         "fieldConfig": {"defaults": {"unit": panel.unit, "min": 0}, "overrides": []},
         "targets": [{"refId": "A", "datasource": source, "expr": panel.query, "legendFormat": panel.legend}],
     }

@@ -57,12 +57,14 @@ def pin_step_defaults(step: Manifest, account: str) -> Manifest:
         return step
 
     # With OnError, a failed attempt's message, and so its exit code, becomes the message of the Workflow.
-    retry = step.get("retryStrategy") or {"limit": "0", "retryPolicy": "OnError", "backoff": {"duration": "1s"}}
+    no_retries = {"limit": "0", "retryPolicy": "OnError", "backoff": {"duration": "1s"}}
+    retry: Manifest = step.get("retryStrategy") or no_retries
+    backoff = retry["backoff"] | {"maxDuration": format_duration(UNLIMITED_DURATION)}
     return step | {
         "serviceAccountName": step.get("serviceAccountName", account),
         "automountServiceAccountToken": True,
         "daemon": False,
         "timeout": format_duration(UNLIMITED_DURATION),
         "activeDeadlineSeconds": str(int(UNLIMITED_DURATION.total_seconds())),
-        "retryStrategy": retry | {"backoff": retry["backoff"] | {"maxDuration": format_duration(UNLIMITED_DURATION)}},
+        "retryStrategy": retry | {"backoff": backoff},
     }

@@ -32,8 +32,8 @@ def rbac_rules_by_namespace(site: Site) -> dict[str, tuple[RbacRule, ...]]:
     by_namespace: dict[str, dict[RbacRule, None]] = {}  # each inner dict is an ordered set
     for cluster in site.enforced:
         enabled_probes = parse_probes(site.preconditions_of(cluster).probes)
-        if enabled_probes.keys() <= PER_MACHINE_PROBES.keys():
-            continue  # the probes of volumes read only the workload cluster
+        if all(probe in PER_MACHINE_PROBES for probe in enabled_probes):
+            continue  # these probes check volumes, and read only the workload cluster
         for namespace, rule in _cluster_rules(site, cluster):
             by_namespace.setdefault(namespace, {})[rule] = None
     return {namespace: tuple(namespace_rules) for namespace, namespace_rules in by_namespace.items()}
@@ -41,7 +41,8 @@ def rbac_rules_by_namespace(site: Site) -> dict[str, tuple[RbacRule, ...]]:
 
 def _cluster_rules(site: Site, cluster: Cluster) -> Iterator[tuple[str, RbacRule]]:
     """Yield (namespace or CLUSTER_WIDE, rule) for each permission that one cluster's probes need."""
-    yield from ((cluster.namespace, rule) for rule in template_rules(site, cluster))
+    for rule in template_rules(site, cluster):
+        yield cluster.namespace, rule
     if site.preconditions_of(cluster).hosts:
         yield from _host_rules(cluster)
 

@@ -4,7 +4,7 @@ No rule uses a wildcard or grants access to Secrets. There is one Role per names
 namespace, and a ClusterRole only for preconditions that list cluster-scoped kinds.
 """
 
-from collections.abc import Iterator
+from collections.abc import Iterator, Sequence
 from itertools import chain
 from typing import NamedTuple
 
@@ -49,7 +49,7 @@ from workflows.manifests.metadata import (
     build_metadata,
 )
 from workflows.manifests.sizes import name_batches, split_by_count
-from workflows.site import Site
+from workflows.site import Cluster, Site
 from workflows.site.hooks import HOOK_ACCOUNT
 
 RUN_ROLE = "capi-rollout-run"
@@ -61,6 +61,7 @@ CLUSTERS_PER_ROLE = 500
 A Role lists each cluster's Lease and RolloutPermit by name, so it grows with every cluster.
 """
 
+_CORE_GROUP = ""
 _RBAC_GROUP = "rbac.authorization.k8s.io"
 
 
@@ -82,8 +83,11 @@ def build(site: Site) -> list[Manifest]:
         accounts += role.accounts
         roles += _role_and_binding(site, role)
 
-    generated_accounts = [account for account in dict.fromkeys(accounts) if account not in user_managed_accounts(site)]
-    return [*(_service_account(site, account) for account in generated_accounts), *roles]
+    service_accounts = []
+    for account in dict.fromkeys(accounts):
+        if account not in user_managed_accounts(site):
+            service_accounts.append(_service_account(site, account))
+    return service_accounts + roles
 
 
 def _service_account(site: Site, name: str) -> Manifest:
@@ -105,7 +109,9 @@ def account_namespace(site: Site, account: str) -> str:
 
 def user_managed_accounts(site: Site) -> tuple[str, ...]:
     """Return the hook ServiceAccounts that the user must create. `export` generates only their RoleBinding."""
-    generated = (HOOK_ACCOUNT, GUARDS_ACCOUNT) if "guards" in site.service_accounts else (HOOK_ACCOUNT,)
+    generated = [HOOK_ACCOUNT]
+    if "guards" in site.service_accounts:
+        generated.append(GUARDS_ACCOUNT)
     return tuple(account for account in site.hook_accounts if account not in generated)
 
 
@@ -135,14 +141,12 @@ def list_bound_roles(site: Site) -> Iterator[BoundRole]:
 
 def _step_roles(site: Site, namespace: str, accounts: tuple[str, ...]) -> Iterator[BoundRole]:
     """Yield the Roles of runs and drills in a namespace that holds Clusters."""
-    provider_kinds: tuple[Kind, ...] = ()
-    for adapter in site.adapters_in(namespace):
-        provider_kinds += adapter.granted
-    machine_resources = tuple(dict.fromkeys((kind.group, kind.plural) for kind in site.infrastructure_in(namespace)))
+    provider_kinds = _provider_kinds(site, namespace)
+    machine_resources = _machine_resources(site, namespace)
 
     for account in accounts:
         is_remediator = account == REMEDIATOR_ACCOUNT
-        for name, clusters in name_batches(account, split_by_count(site.clusters_in(namespace), CLUSTERS_PER_ROLE)):
+        for name, clusters in _split_into_roles(account, site.clusters_in(namespace)):
             enforced = [cluster for cluster in clusters if site.enforces(cluster)]
             leases = tuple(lease_name(cluster.name) for cluster in clusters)
             leases += tuple(attention_lease_name(cluster.name) for cluster in enforced)
@@ -152,7 +156,7 @@ def _step_roles(site: Site, namespace: str, accounts: tuple[str, ...]) -> Iterat
             )
             yield BoundRole(name, namespace, rules, accounts=(account,))
 
-    drill_rules = select_read_only_rules(cluster_rules(machine_resources, (), providers=provider_kinds))
+    drill_rules = _read_only_rules(site, namespace)
     if any(map(site.enforces, site.clusters_in(namespace))):
         drill_rules += rules_for((ROLLOUT_PERMIT,), ("get",))
     yield BoundRole(DRILL_ACCOUNT, namespace, drill_rules, accounts=(DRILL_ACCOUNT,))
@@ -169,13 +173,14 @@ def _trigger_roles(site: Site, namespace: str) -> Iterator[BoundRole]:
 
 
 def _backstop_roles(site: Site, namespace: str) -> Iterator[BoundRole]:
+    """Yield the Roles of the backstop, the scheduled job that looks for rollouts whose event was lost."""
     provider_kinds: list[Kind] = []
     for adapter in site.adapters_in(namespace):
         provider_kinds += (kind for kind in adapter.granted if kind != adapter.bootstrap_template)
-        if adapter.compares_origins:
+        if adapter.compares_origins:  # it finds outdated machines by the template that each was made from
             provider_kinds += site.infrastructure_in(namespace)
 
-    for name, clusters in name_batches(BACKSTOP_NAME, split_by_count(site.clusters_in(namespace), CLUSTERS_PER_ROLE)):
+    for name, clusters in _split_into_roles(BACKSTOP_NAME, site.clusters_in(namespace)):
         leases = tuple(lease_name(cluster.name) for cluster in clusters)
         permits = tuple(permit_name(cluster.name) for cluster in clusters if site.enforces(cluster))
         rules = backstop_rules(tuple(provider_kinds), leases, permits)
@@ -198,9 +203,9 @@ def _optional_account_roles(site: Site) -> Iterator[BoundRole]:
 def _settings_roles(site: Site, account: str) -> Iterator[BoundRole]:
     """Yield the Roles that let an account read the clusters' settings ConfigMaps, if those are exported."""
     if settings.needs_config_maps(site):
-        for name, clusters in name_batches(f"{account}-settings", split_by_count(site.clusters, CLUSTERS_PER_ROLE)):
+        for name, clusters in _split_into_roles(f"{account}-settings", site.clusters):
             names = tuple(settings_name(cluster.namespace, cluster.name) for cluster in clusters)
-            rule = RbacRule("", (CONFIG_MAP.plural,), verbs=("get",), names=names)
+            rule = RbacRule(_CORE_GROUP, (CONFIG_MAP.plural,), verbs=("get",), names=names)
             yield BoundRole(name, site.argo.namespace, (rule,), accounts=(account,))
 
 
@@ -209,23 +214,48 @@ def _guard_roles(site: Site) -> Iterator[BoundRole]:
     yield BoundRole(f"{GUARDS_ACCOUNT}-run", site.argo.namespace, GUARDS_RULES, accounts=(GUARDS_ACCOUNT,))
     yield from _settings_roles(site, GUARDS_ACCOUNT)
     for namespace in site.namespaces:
-        machine_kinds = site.infrastructure_in(namespace)
-        machine_resources = tuple(dict.fromkeys((kind.group, kind.plural) for kind in machine_kinds))
-        provider_kinds = tuple(chain.from_iterable(adapter.granted for adapter in site.adapters_in(namespace)))
-        read_rules = select_read_only_rules(cluster_rules(machine_resources, (), providers=provider_kinds))
+        read_rules = _read_only_rules(site, namespace)
+        for name, clusters in _split_into_roles(GUARDS_ACCOUNT, site.clusters_in(namespace)):
+            rules = [*read_rules, *_guard_cluster_rules(site, clusters)]
+            unique_rules = tuple(dict.fromkeys(rules))
+            yield BoundRole(name, namespace, unique_rules, accounts=(GUARDS_ACCOUNT,))
 
-        batches = split_by_count(site.clusters_in(namespace), CLUSTERS_PER_ROLE)
-        for name, clusters in name_batches(GUARDS_ACCOUNT, batches):
-            rules = list(read_rules)
-            leases = tuple(lease_name(cluster.name) for cluster in clusters)
-            rules.append(RbacRule(LEASE.group, (LEASE.plural,), ("get",), leases))
-            enforced = [cluster for cluster in clusters if site.enforces(cluster)]
-            if permits := tuple(permit_name(cluster.name) for cluster in enforced):
-                rules.append(RbacRule(ROLLOUT_PERMIT.group, (ROLLOUT_PERMIT.plural,), ("get",), permits))
-            if site.preconditions.references:
-                for cluster in enforced:
-                    rules += preconditions.template_rules(site, cluster)
-            yield BoundRole(name, namespace, tuple(dict.fromkeys(rules)), accounts=(GUARDS_ACCOUNT,))
+
+def _guard_cluster_rules(site: Site, clusters: Sequence[Cluster]) -> Iterator[RbacRule]:
+    """Yield the rules with which users' scripts read these clusters' Leases, RolloutPermits and templates."""
+    leases = tuple(lease_name(cluster.name) for cluster in clusters)
+    yield RbacRule(LEASE.group, (LEASE.plural,), verbs=("get",), names=leases)
+
+    enforced = [cluster for cluster in clusters if site.enforces(cluster)]
+    permits = tuple(permit_name(cluster.name) for cluster in enforced)
+    if permits:  # a rule without names would apply to all RolloutPermits
+        yield RbacRule(ROLLOUT_PERMIT.group, (ROLLOUT_PERMIT.plural,), verbs=("get",), names=permits)
+    if site.preconditions.references:
+        for cluster in enforced:
+            yield from preconditions.template_rules(site, cluster)
+
+
+def _split_into_roles(name: str, clusters: Sequence[Cluster]) -> Iterator[tuple[str, Sequence[Cluster]]]:
+    """Return the name and the clusters of each Role that it takes to cover all these clusters."""
+    return name_batches(name, split_by_count(clusters, CLUSTERS_PER_ROLE))
+
+
+def _provider_kinds(site: Site, namespace: str) -> tuple[Kind, ...]:
+    """Return the control-plane and bootstrap kinds of a namespace's Clusters."""
+    return tuple(chain.from_iterable(adapter.granted for adapter in site.adapters_in(namespace)))
+
+
+def _machine_resources(site: Site, namespace: str) -> tuple[tuple[str, str], ...]:
+    """Return the API group and plural of each kind of infrastructure machine in a namespace."""
+    resources = [(kind.group, kind.plural) for kind in site.infrastructure_in(namespace)]
+    return tuple(dict.fromkeys(resources))
+
+
+def _read_only_rules(site: Site, namespace: str) -> tuple[RbacRule, ...]:
+    """Return the rules for reading the Cluster API objects of a namespace."""
+    machine_resources = _machine_resources(site, namespace)
+    rules = cluster_rules(machine_resources, leases=(), providers=_provider_kinds(site, namespace))
+    return select_read_only_rules(rules)
 
 
 def _role_and_binding(site: Site, bound_role: BoundRole) -> tuple[Manifest, Manifest]:

@@ -11,7 +11,11 @@ rounds is not known in advance, so they run in batches that call themselves:
 A round's last pod also waits for the following round, and passes it on in the parameter `round`. The value is the
 round's fields joined into one string, or `none` if no round follows. It is empty if the following round is unknown, as
 after a failure.
+
+All templates pass on two more inputs: `scope`, and `id`, which identifies the sequence that a round belongs to.
 """
+
+from string import ascii_lowercase
 
 from hera.workflows.parameter import Parameter
 
@@ -57,7 +61,7 @@ hold 4,095 batches, more than fit into a Workflow.
 
 _BEFORE_PHASES = (Phase.BEFORE_ROLLOUT, Phase.BEFORE_MACHINE)
 _ROUND_INPUT = f"inputs.parameters.{ROUND}"
-_ROUND_STEPS = [f"{ROUND}-{letter}" for letter in "abcdefghij"[:ROUNDS_PER_BATCH]]
+_ROUND_STEPS = [f"{ROUND}-{letter}" for letter in ascii_lowercase[:ROUNDS_PER_BATCH]]
 _MORE_STEP = "more"
 _REST_STEP = "rest"
 
@@ -65,10 +69,12 @@ _HAS_BEGUN = f"steps['{_ROUND_STEPS[0]}'].status != 'Skipped'"
 """False if `next` found no round, or failed. No further batch may follow then, or the loop would spin."""
 _HAS_NOT_ENDED = f"all({_ROUND_STEPS}, steps[#].outputs?.parameters?.{ROUND} != '{NO_ROUND}')"
 """True unless a round of this batch has reported that none follows. In Argo's `all`, `#` is the current list item."""
+_BATCH_STEPS = [_MORE_STEP, _REST_STEP]
+_OUTPUT_AFTER_FAILURE = f"ran in {_BATCH_STEPS} ? '{NO_ROUND}' : ''"
 _LAST_OUTPUT = (
-    f"let ran = findLast({[*_ROUND_STEPS, _MORE_STEP, _REST_STEP]}, steps[#].status != 'Skipped');\n"
+    f"let ran = findLast({_ROUND_STEPS + _BATCH_STEPS}, steps[#].status != 'Skipped');\n"
     f"ran == nil ? '{NO_ROUND}' : "
-    f"(steps[ran].outputs?.parameters?.{ROUND} ?? (ran in {[_MORE_STEP, _REST_STEP]} ? '{NO_ROUND}' : ''))"
+    f"(steps[ran].outputs?.parameters?.{ROUND} ?? ({_OUTPUT_AFTER_FAILURE}))"
 )
 """The Argo expression for the round that follows a batch, which is the output of the last step that ran.
 
@@ -83,10 +89,13 @@ def build_rounds_template(site: Site) -> Steps:
     It runs in parallel with the step that supervises the rollout, and stops when that step ends. That step decides what
     a failure means, so a batch never fails. After a failed round, the next batch starts with a `next` pod.
     """
-    output_fields = [name for name in ROUND_FIELDS if name not in _call_fields(*_BEFORE_PHASES)]
-    next_pod = _relay_pod(site, NEXT_ROUND_TEMPLATE, output_fields)
+    output_fields = [name for name in ROUND_FIELDS if name not in _hook_fields(*_BEFORE_PHASES)]
+    next_pod = _build_polling_pod(site, NEXT_ROUND_TEMPLATE, output_fields)
     single_round = _build_round_template(site)
-    optional_inputs = [Parameter(name=ROUND, default=""), Parameter(name="levels", default=str(MAX_BATCH_DEPTH))]
+    optional_inputs = [
+        Parameter(name=ROUND, default=""),
+        Parameter(name="levels", default=str(MAX_BATCH_DEPTH)),  # counts down in each nested batch
+    ]
 
     with Steps(name=ROUNDS_TEMPLATE, inputs=[*required_inputs("id", "scope"), *optional_inputs]) as batch:
         Step(
@@ -147,14 +156,15 @@ def _round_field_tag(round_expression: str, name: str) -> str:
     return expression_tag(f"sprig.splitList('{ROUND_SEPARATOR}', {round_expression})[{ROUND_FIELDS.index(name)}]")
 
 
-def _call_fields(*phases: Phase) -> list[str]:
+def _hook_fields(*phases: Phase) -> list[str]:
     """Return the names of the fields that say which hooks of these phases are due."""
     return [phase.template for phase in phases]
 
 
 def _build_round_template(site: Site) -> Steps:
     """Return the template that splits a round into its fields, and passes them to the machine's template."""
-    unused_fields = _call_fields(*(phase for phase in _BEFORE_PHASES if not site.hooks_in(phase)))
+    phases_without_hooks = [phase for phase in _BEFORE_PHASES if not site.hooks_in(phase)]
+    unused_fields = _hook_fields(*phases_without_hooks)
     fields = [name for name in ROUND_FIELDS if name not in unused_fields]
     machine = _build_machine_template(site, fields)
     with Steps(
@@ -163,22 +173,27 @@ def _build_round_template(site: Site) -> Steps:
         outputs=expression_outputs(round=step_output(MACHINE_TEMPLATE, ROUND)),
         title="round-{{inputs.parameters.position}}",
     ) as single_round:
-        arguments = {name: _round_field_tag(_ROUND_INPUT, name) for name in fields} | forward_inputs("id", "scope")
+        arguments = {name: _round_field_tag(_ROUND_INPUT, name) for name in fields}
+        arguments |= forward_inputs("id", "scope")
         Step(name=MACHINE_TEMPLATE, template=machine, arguments=arguments)
     return single_round
 
 
 def _build_machine_template(site: Site, fields: list[str]) -> Steps:
     """Return the template of one machine's hooks and pods. Only `afterMachine` hooks make a second pod necessary."""
-    after_phases = [Phase.AFTER_MACHINE] if site.hooks_in(Phase.AFTER_MACHINE) else []
-    pod = _relay_pod(site, STAGE_TEMPLATE, _call_fields(*after_phases), title="{{inputs.parameters.stage}}")
+    has_after_hooks = bool(site.hooks_in(Phase.AFTER_MACHINE))
+    output_fields = _hook_fields(Phase.AFTER_MACHINE) if has_after_hooks else []
+    pod = _build_polling_pod(site, STAGE_TEMPLATE, output_fields, title="{{inputs.parameters.stage}}")
 
     def add_stage(stage: Stage, when: str | None = None) -> None:
         arguments = {"stage": str(stage), **_pod_arguments(f"{{{{inputs.parameters.{NUMBER_INPUT}}}}}")}
         Step(name=str(stage), template=pod, arguments=arguments, when=when)
 
     def add_hooks(phase: Phase, call: str) -> str:
-        """Add the step that runs a phase's hooks, and return its `when` condition."""
+        """Add the step that runs a phase's hooks, and return its `when` condition.
+
+        `call` is the Argo expression for the hooks' input, which is empty if none of them is due.
+        """
         condition = expression_tag(f"({call}) != ''")
         Step(
             name=phase.template,
@@ -189,7 +204,7 @@ def _build_machine_template(site: Site, fields: list[str]) -> Steps:
         return condition
 
     next_round = step_output(Stage.REPLACE, ROUND)
-    if after_phases:
+    if has_after_hooks:
         next_round = _unless_skipped(Stage.AVAILABLE, step_output(Stage.AVAILABLE, ROUND), next_round)
     with Steps(
         name=MACHINE_TEMPLATE,
@@ -200,8 +215,9 @@ def _build_machine_template(site: Site, fields: list[str]) -> Steps:
         for phase in filter(site.hooks_in, _BEFORE_PHASES):
             add_hooks(phase, f"inputs.parameters['{phase.template}']")
         add_stage(Stage.REPLACE)
-        for phase in after_phases:
-            hooks_are_due = add_hooks(phase, step_output(Stage.REPLACE, phase.template))
+        if has_after_hooks:
+            after_call = step_output(Stage.REPLACE, Phase.AFTER_MACHINE.template)
+            hooks_are_due = add_hooks(Phase.AFTER_MACHINE, after_call)
             add_stage(Stage.AVAILABLE, when=hooks_are_due)
     return machine
 
@@ -210,10 +226,11 @@ def _pod_arguments(round_number: str) -> dict[str, str]:
     return {"round": round_number, "sequence": "{{inputs.parameters.id}}", **forward_inputs("scope")}
 
 
-def _relay_pod(site: Site, name: str, results: list[str], title: str = "") -> Script:
+def _build_polling_pod(site: Site, name: str, results: list[str], title: str = "") -> Script:
     """Return the template of a pod that polls the Lease, and outputs `results` and the following round."""
     cluster = {key: f"{{{{workflow.parameters.{key}}}}}" for key in ("clusterName", "clusterNamespace")}
-    fixed_values = cluster | FIXED_STEP_INPUTS | {"chained": "true"}
+    fixed_values = cluster | FIXED_STEP_INPUTS
+    fixed_values["chained"] = "true"  # the pod waits until hooks are due or the following round begins
     fixed_inputs = [Parameter(name=key, value=value) for key, value in fixed_values.items()]
 
     caller_inputs = required_inputs("round", "sequence", "scope")

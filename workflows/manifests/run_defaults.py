@@ -46,9 +46,13 @@ def format_site_values(site: Site) -> str:
 
 def site_wide_values(site: Site) -> dict[str, str]:
     """Return the run parameter values that apply unless a cluster has its own."""
-    varying_specs = [spec for spec in USER_PARAMETER_SPECS if varies_by_cluster(site, spec)]
-    fallbacks = {spec.name: parameter_default(site, spec) or "" for spec in varying_specs}
-    defaults = fallbacks | _notify_parameters(site.notify) | site.windows_of_runs
+    defaults: dict[str, str] = {}
+    for spec in USER_PARAMETER_SPECS:
+        if varies_by_cluster(site, spec):  # the WorkflowTemplate has no default for such a parameter
+            defaults[spec.name] = parameter_default(site, spec) or ""
+
+    defaults |= _notify_parameters(site.notify)
+    defaults |= site.windows_of_runs
     if site.waits:  # the steps then apply the deadline, because Argo would also count deliberate waits
         defaults["deadline"] = site.argo.deadline
     return defaults
@@ -61,7 +65,8 @@ def values_by_cluster(site: Site) -> dict[str, dict[str, str]]:
     """
     by_cluster = {ALL_CLUSTERS: site_wide_values(site)}
     for cluster in site.clusters:
-        if values := site.own_parameters(cluster) | _notify_parameters(cluster.notify):
+        values = site.own_parameters(cluster) | _notify_parameters(cluster.notify)
+        if values:
             by_cluster[f"{cluster.namespace}/{cluster.name}"] = values
     return by_cluster
 

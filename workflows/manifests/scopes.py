@@ -69,6 +69,7 @@ class SharedTemplates:
     preflight: Script
     rounds: Steps
     waiting: Steps | None
+    """None if nothing in the config can suspend a run."""
 
 
 def build_preflight(site: Site, *, tries_hooks: bool) -> Script:
@@ -93,8 +94,9 @@ def build_scope_templates(site: Site, preflight_template: Script) -> Sequence[Sc
     """
 
     def build_supervisor(name: str) -> Script:
-        wait_outputs = [file_output(key, default="") for key in suspension.SUSPENSION_OUTPUTS if site.suspends]
-        outputs = [summary_output(), timeline_output(), *wait_outputs]
+        outputs = [summary_output(), timeline_output()]
+        if site.suspends:
+            outputs += [file_output(key, default="") for key in suspension.SUSPENSION_OUTPUTS]
         return build_step_template(site, name, *outputs, may_remediate=True, **INITIAL_PROGRESS)
 
     supervisors = [build_supervisor(name) for name in SCOPES]
@@ -120,8 +122,8 @@ def _build_scope_template(site: Site, supervisor: Script, shared: SharedTemplate
         return supervision
 
     name = f"roll-{supervisor.name}"
-    work_step = QUEUE_TEMPLATE if site.max_concurrent_clusters else "roll"
-    deciding_steps = [CONTINUE_STEP, WAIT_STEP, work_step] if shared.waiting else [work_step]
+    supervision_step = QUEUE_TEMPLATE if site.max_concurrent_clusters else "roll"
+    deciding_steps = [CONTINUE_STEP, WAIT_STEP, supervision_step] if shared.waiting else [supervision_step]
     decision = _decision_expression(*deciding_steps)
 
     with Steps(
@@ -131,7 +133,7 @@ def _build_scope_template(site: Site, supervisor: Script, shared: SharedTemplate
     ) as roll:
         with roll.parallel():
             Step(
-                name=work_step,
+                name=supervision_step,
                 template=supervision,
                 arguments=forward_inputs(ENFORCED_OUTPUT, RESTARTED_INPUT),
                 when=_mode_condition(site, enforced=True),
@@ -139,30 +141,36 @@ def _build_scope_template(site: Site, supervisor: Script, shared: SharedTemplate
             if site.max_concurrent_clusters:  # watch mode cannot hold a rollout, so it must not queue
                 Step(name="watch", template=supervisor, when=_mode_condition(site, enforced=False))
 
-        # If the supervisor has asked for a wait, the run waits, and this template then calls itself.
         if shared.waiting:
-            request = {key: expression_tag(step_output(work_step, key)) for key in suspension.SUSPENSION_OUTPUTS}
-            Step(
-                name=WAIT_STEP,
-                template=shared.waiting,
-                arguments=request | {"id": f"{{{{steps.{work_step}.id}}}}"},
-                when=expression_tag(f"({step_output(work_step, SUSPEND_OUTPUT)}) != ''"),
-            )
-
-            wait_decision = step_output(WAIT_STEP, DECISION_OUTPUT)
-            Step(
-                name=CONTINUE_STEP,
-                template=name,
-                arguments=forward_inputs(ENFORCED_OUTPUT) | {RESTARTED_INPUT: "true"},
-                when=expression_tag(f"steps.{WAIT_STEP}.status == 'Succeeded' && ({wait_decision}) == 'roll'"),
-            )
+            _add_wait_and_restart(shared.waiting, supervision_step, scope_template=name)
     return roll
+
+
+def _add_wait_and_restart(waiting: Steps, supervision_step: str, scope_template: str) -> None:
+    """Add a step that waits if the supervisor has asked for it, and a step that then calls `scope_template` again."""
+    request = {key: expression_tag(step_output(supervision_step, key)) for key in suspension.SUSPENSION_OUTPUTS}
+    Step(
+        name=WAIT_STEP,
+        template=waiting,
+        arguments=request | {"id": f"{{{{steps.{supervision_step}.id}}}}"},
+        when=expression_tag(f"({step_output(supervision_step, SUSPEND_OUTPUT)}) != ''"),
+    )
+
+    wait_decision = step_output(WAIT_STEP, DECISION_OUTPUT)
+    Step(
+        name=CONTINUE_STEP,
+        template=scope_template,
+        arguments=forward_inputs(ENFORCED_OUTPUT) | {RESTARTED_INPUT: "true"},
+        when=expression_tag(f"steps.{WAIT_STEP}.status == 'Succeeded' && ({wait_decision}) == 'roll'"),
+    )
 
 
 def _mode_condition(site: Site, *, enforced: bool) -> str | None:
     """Return the `when` condition for enforce mode or watch mode. Without a queue, both take the same step."""
+    if not site.max_concurrent_clusters:
+        return None
     comparison = "!=" if enforced else "=="
-    return f"'{{{{inputs.parameters.{ENFORCED_OUTPUT}}}}}' {comparison} '0'" if site.max_concurrent_clusters else None
+    return f"'{{{{inputs.parameters.{ENFORCED_OUTPUT}}}}}' {comparison} '0'"  # 0 is watch mode
 
 
 def _decision_expression(*steps: str) -> str:
@@ -188,39 +196,55 @@ def _build_supervision_template(site: Site, supervisor: Script, shared: SharedTe
     the template succeeds or fails.
     """
     has_queue = bool(site.max_concurrent_clusters)
-    repeats_preflight = has_queue or shared.waiting is not None  # the cluster may have changed in the meantime
-    decision = _decision_expression("preflight") if repeats_preflight else _decision_expression()
-    may_roll = f"({decision}) == 'roll'" if repeats_preflight else None
-    wait_request = {name: step_output("supervise", name) for name in suspension.SUSPENSION_OUTPUTS if shared.waiting}
-    semaphore = models.SemaphoreRef(
-        config_map_key_ref=models.ConfigMapKeySelector(name=SEMAPHORE_CONFIG_MAP, key=SEMAPHORE_KEY)
-    )
+    if has_queue:
+        name = f"{QUEUE_TEMPLATE}-{supervisor.name}"
+        synchronization = _build_semaphore()
+        preflight_condition = None  # always, because any run may have waited for the semaphore
+    else:
+        name = f"supervise-{supervisor.name}"
+        synchronization = None
+        preflight_condition = f"{{{{inputs.parameters.{RESTARTED_INPUT}}}}}"
+
+    # The cluster may change while a run is queued or suspended.
+    repeats_preflight = has_queue or shared.waiting is not None
+    if repeats_preflight:
+        decision = _decision_expression("preflight")
+        may_roll = f"({decision}) == 'roll'"
+        supervisor_condition = expression_tag(may_roll)
+        rounds_id = "{{steps.preflight.id}}"
+    else:
+        decision = _decision_expression()
+        may_roll = None
+        supervisor_condition = None
+        rounds_id = str(supervisor.name)
+
+    wait_request: dict[str, str] = {}
+    if shared.waiting:
+        wait_request = {key: step_output("supervise", key) for key in suspension.SUSPENSION_OUTPUTS}
 
     with Steps(
-        name=f"{QUEUE_TEMPLATE if has_queue else 'supervise'}-{supervisor.name}",
+        name=name,
         inputs=required_inputs(ENFORCED_OUTPUT, RESTARTED_INPUT),
         outputs=expression_outputs(decision=decision, **wait_request),
-        synchronization=models.Synchronization(semaphores=[semaphore]) if has_queue else None,
+        synchronization=synchronization,
     ) as supervision:
         if repeats_preflight:
-            Step(
-                name="preflight",
-                template=shared.preflight,
-                when=None if has_queue else f"{{{{inputs.parameters.{RESTARTED_INPUT}}}}}",
-            )
+            Step(name="preflight", template=shared.preflight, when=preflight_condition)
 
         with supervision.parallel():
-            Step(name="supervise", template=supervisor, when=expression_tag(may_roll) if may_roll else None)
+            Step(name="supervise", template=supervisor, when=supervisor_condition)
             Step(
                 name=ROUNDS_TEMPLATE,
                 template=shared.rounds,
-                arguments={
-                    "id": "{{steps.preflight.id}}" if repeats_preflight else str(supervisor.name),
-                    "scope": supervisor.name,
-                },
+                arguments={"id": rounds_id, "scope": supervisor.name},
                 when=expression_tag(all_of(f"inputs.parameters.{ENFORCED_OUTPUT} != '0'", may_roll)),
             )
     return supervision
+
+
+def _build_semaphore() -> models.Synchronization:
+    limit = models.ConfigMapKeySelector(name=SEMAPHORE_CONFIG_MAP, key=SEMAPHORE_KEY)
+    return models.Synchronization(semaphores=[models.SemaphoreRef(config_map_key_ref=limit)])
 
 
 def _build_wait_template(site: Site) -> Steps:

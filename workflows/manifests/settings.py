@@ -57,7 +57,8 @@ def config_maps(site: Site) -> list[Manifest]:
     by_cluster = values_by_cluster(site)
     manifests = []
     for cluster in site.clusters:
-        values = by_cluster[ALL_CLUSTERS] | by_cluster.get(f"{cluster.namespace}/{cluster.name}", {})
+        own_values = by_cluster.get(f"{cluster.namespace}/{cluster.name}", {})
+        values = by_cluster[ALL_CLUSTERS] | own_values
         name = settings_name(cluster.namespace, cluster.name)
         object_metadata = build_metadata(name, site.argo.namespace, labels=PART_OF_LABELS | _ARGO_PARAMETER_LABEL)
         manifests.append(build_manifest("v1", "ConfigMap", object_metadata, data=_as_step_inputs(values)))

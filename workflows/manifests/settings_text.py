@@ -24,6 +24,10 @@ from workflows.yamls.plain import is_plain
 
 _UNSAFE_CHARACTER = r"\{(?=\{)|\$|[^\x20-\x7e]"
 """Matches a character that must be escaped: the first brace of `{{`, a `$`, or one outside printable ASCII."""
+_UNSAFE_IN_BLOCK = r"\{\{|\$|[^\x20-\x7e\n]"
+"""The same for a literal block, which may also hold line breaks."""
+_FRAGILE_WHITESPACE = r"^\s| \n| \Z|\n\n\Z"
+"""Matches whitespace at the start of a text or at the end of a line, and a blank last line."""
 _ESCAPES = {'"': '\\"', "\\": "\\\\", "\n": "\\n", "\t": "\\t"}
 _CANARY_COMMENT = "# canary holds the keys soak and approval of the config file.\n"
 
@@ -42,7 +46,7 @@ def format_settings(values: Mapping[str, Mapping[str, str]], same_soak: Collecti
     sharing_soak = []
     for cluster, parameters in values.items():
         if not parameters and len(values) > 1:
-            continue
+            continue  # an empty entry is written only if the document would otherwise have none
         settings = {name: _parse_parameter(name, text) for name, text in parameters.items()}
         document[cluster or DEFAULTS_KEY] = settings
         if cluster in same_soak and "canary" in settings:
@@ -72,11 +76,13 @@ def _parse_parameter(name: str, text: str) -> Any:
     """
     if name == "windows":
         return text.split("; ") if text else []
-    if name == "canary" and text:
+    if not text:
+        return text
+    if name == "canary":
         return _parse_canary(text)
-    if name in ("checks", "storage", "volumes") and text:
-        return json.loads(text, object_hook=lambda row: {_to_camel_case(key): value for key, value in row.items()})
-    if name == "hooks" and text:
+    if name in ("checks", "storage", "volumes"):
+        return json.loads(text, object_hook=_with_camel_case_keys)
+    if name == "hooks":
         return {pool or ALL_POOLS_KEY: phases for pool, phases in json.loads(text).items()}
     return text
 
@@ -94,6 +100,10 @@ def _parse_canary(text: str) -> dict[str, Any]:
 _to_camel_case = lru_cache(64)(to_camel)
 
 
+def _with_camel_case_keys(mapping: dict[str, Any]) -> dict[str, Any]:
+    return {_to_camel_case(key): value for key, value in mapping.items()}
+
+
 def _format_block(collection: dict[str, Any] | list[Any]) -> Iterator[str]:
     """Yield the lines of a mapping or a list in block style."""
     if isinstance(collection, dict):
@@ -104,14 +114,19 @@ def _format_block(collection: dict[str, Any] | list[Any]) -> Iterator[str]:
     for prefix, value in entries:
         if value and isinstance(value, dict | list):
             nested_lines = list(_format_block(value))
-            yield f"- {nested_lines.pop(0)}" if prefix == "-" else prefix
+            if isinstance(collection, list):
+                yield f"- {nested_lines.pop(0)}"  # a list item starts on the line of its dash
+            else:
+                yield prefix
         elif isinstance(value, str) and _can_be_literal_block(value):
             nested_lines = value.splitlines()
             yield f"{prefix} |" if value.endswith("\n") else f"{prefix} |-"
         else:
             nested_lines = []
             yield f"{prefix} {_format_inline_value(value)}"
-        yield from (f"  {line}" if line else "" for line in nested_lines)
+
+        for line in nested_lines:
+            yield f"  {line}" if line else ""
 
 
 def _format_inline_value(value: object) -> str:
@@ -124,7 +139,9 @@ def _format_inline_value(value: object) -> str:
 
 def _can_be_literal_block(text: str) -> bool:
     """Return whether a text has several lines, and can be a literal block, in which nothing can be escaped."""
-    return "\n" in text and not re.search(r"^\s| \n| \Z|\n\n\Z|\{\{|\$|[^\x20-\x7e\n]", text)
+    if re.search(_FRAGILE_WHITESPACE, text) or re.search(_UNSAFE_IN_BLOCK, text):
+        return False
+    return "\n" in text
 
 
 @lru_cache(4096)
@@ -138,5 +155,8 @@ def _format_scalar(text: str) -> str:
 
 
 def _escape(match: re.Match[str]) -> str:
-    code = ord(match[0])
-    return _ESCAPES.get(match[0]) or (f"\\u{code:04x}" if code <= 0xFFFF else f"\\U{code:08x}")
+    character = match[0]
+    if character in _ESCAPES:
+        return _ESCAPES[character]
+    code = ord(character)
+    return f"\\u{code:04x}" if code <= 0xFFFF else f"\\U{code:08x}"

@@ -48,7 +48,7 @@ def split_by_size(items: Iterable[tuple[T, object]], max_bytes: int) -> list[lis
     Each item comes paired with the content that it adds to the object, which determines its size.
     """
     parts: list[list[T]] = []
-    free_bytes = 0
+    free_bytes = 0  # so that the first item starts a part
     for item, content in items:
         item_bytes = json_size(content) + 1  # with the comma after it
         if item_bytes > free_bytes:
@@ -75,7 +75,8 @@ def describe_exceeded_limit(manifest: Manifest) -> str:
         return f"has {total_bytes:,} bytes; its pod cannot start with more than {MAX_EVENTS_OBJECT_BYTES:,}"
 
     if manifest["kind"] == "ValidatingAdmissionPolicy":
-        longest = max((len(variable["expression"]) for variable in manifest["spec"].get("variables", ())), default=0)
+        variables = manifest["spec"].get("variables", ())
+        longest = max((len(variable["expression"]) for variable in variables), default=0)
         if longest > MAX_CEL_CHARS:
             return f"has an expression of {longest:,} characters; CEL accepts {MAX_CEL_CHARS:,}"
 

@@ -44,7 +44,7 @@ MODULES_BY_DISTRIBUTION = {
     "websocket-client": "websocket",
     "yarl": "yarl",
 }
-"""The modules of each distribution in ci/image/requirements.lock."""
+"""The modules of each distribution in ci/image/requirements.lock, separated by spaces."""
 PYTHON_VERSION = (3, 11)
 _STANDARD_NAMES = """
 abc aifc antigravity argparse array ast asynchat asyncio asyncore atexit audioop base64 bdb binascii bisect builtins
@@ -68,6 +68,7 @@ STANDARD_MODULES = frozenset(_STANDARD_NAMES.split())
 UNAVAILABLE_STANDARD_MODULES = frozenset("idlelib msilib msvcrt nt tkinter turtle turtledemo winreg winsound".split())  # noqa: SIM905
 """Standard modules that need Windows or Tk."""
 OMITTED_PACKAGE = "cel_expr_python.ext"
+"""A subpackage that the image lacks, although its distribution is installed."""
 PARTIAL_PACKAGES = ("google", "cel_expr_python")
 """The packages of which the image has only a part."""
 BUILD_DEPENDENT_MODULES = frozenset(
@@ -75,7 +76,8 @@ BUILD_DEPENDENT_MODULES = frozenset(
 )
 """The modules that the Containerfile's base image has, but Debian's Python, which scripts/image uses, lacks."""
 
-_INSTALLED_PACKAGES = ("guards", *" ".join(MODULES_BY_DISTRIBUTION.values()).split())
+_THIRD_PARTY_PACKAGES = " ".join(MODULES_BY_DISTRIBUTION.values()).split()
+_INSTALLED_PACKAGES = ("guards", *_THIRD_PARTY_PACKAGES)
 
 
 def is_standard_module(module: str) -> bool:

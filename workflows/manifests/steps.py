@@ -115,7 +115,12 @@ def build_step_template(  # noqa: PLR0913 - one switch for each kind of Secret
 
 
 def build_guards_script(site: Site, verb: str, inputs: list[Parameter], **script_options: Any) -> Script:
-    """Return a Script that runs `python -m guards VERB` in an unprivileged, read-only container."""
+    """Return a Script that runs `python -m guards VERB` in an unprivileged, read-only container.
+
+    `script_options` go to Hera's Script. They may replace the default `name` and `volumes`.
+    """
+    script_options.setdefault("name", verb)
+    script_options.setdefault("volumes", [_tmp_volume()])
     return Script(
         constructor=_GuardsConstructor(),
         command=["python", "-m", "guards", verb],
@@ -127,7 +132,7 @@ def build_guards_script(site: Site, verb: str, inputs: list[Parameter], **script
         security_context=models.SecurityContext.model_validate(
             restricted_container_context() | {"readOnlyRootFilesystem": True}
         ),
-        **{"name": verb, "volumes": [_tmp_volume()], **script_options},
+        **script_options,
     )
 
 
@@ -214,13 +219,18 @@ def _build_inputs(site: Site) -> list[Parameter]:
     it directly as the Workflow's entrypoint.
     """
     run_parameters = {spec.name: f"{{{{workflow.parameters.{spec.name}}}}}" for spec in USER_PARAMETER_SPECS}
-    values = run_parameters | FIXED_STEP_INPUTS | ({"contract": ENFORCING_CONTRACT} if site.enforced else {})
+    values = run_parameters | FIXED_STEP_INPUTS
+    if site.enforced:
+        values["contract"] = ENFORCING_CONTRACT
     inputs = {name: Parameter(name=name, value=value) for name, value in values.items()}
 
     if settings.needs_config_maps(site):
-        inputs |= {name: _config_map_input(name, default) for name, default in settings.fallback_inputs(site).items()}
+        for name, default in settings.fallback_inputs(site).items():
+            inputs[name] = _config_map_input(name, default)
     elif inline_settings := format_site_values(site):
         inputs["siteValues"] = Parameter(name="siteValues", value=inline_settings)
+
+    # KNOBS lists all step parameters, and sets their order.
     return [inputs[spec.name] for spec in KNOBS if spec.name in inputs]
 
 
@@ -238,7 +248,7 @@ def _notification_volumes(site: Site) -> list[SecretVolume]:
     """
     secrets = site.notify_secrets
     if len(secrets) > settings.MAX_MOUNTED_SECRETS:
-        secrets = ("{{inputs.parameters.notifySecret}}",)
+        secrets = ("{{inputs.parameters.notifySecret}}",)  # only the Secret of the run's own cluster
     return _secret_volumes("notify", NOTIFY_FOLDER, secrets)
 
 
@@ -267,14 +277,15 @@ def _talos_volume(site: Site) -> SecretVolume:
 
 
 def backstop_volumes(
-    urls: Iterable[str], kubeconfigs: Iterable[str], talos: Iterable[str]
+    url_secrets: Iterable[str], kubeconfig_secrets: Iterable[str], talos_secrets: Iterable[str]
 ) -> list[EmptyDirVolume | SecretVolume]:
     """Return the volumes of a step of the backstop, given the names of its Secrets."""
-    credentials = [
-        *_secret_volumes("checks", SECRETS_FOLDER, kubeconfigs),
-        *_secret_volumes("talos", TALOS_FOLDER, talos),
+    return [
+        _tmp_volume(),
+        *_secret_volumes("notify", NOTIFY_FOLDER, url_secrets),
+        *_secret_volumes("checks", SECRETS_FOLDER, kubeconfig_secrets),
+        *_secret_volumes("talos", TALOS_FOLDER, talos_secrets),
     ]
-    return [_tmp_volume(), *_secret_volumes("notify", NOTIFY_FOLDER, urls), *credentials]
 
 
 def _secret_volumes(prefix: str, folder: str, secrets: Iterable[str]) -> list[SecretVolume]:

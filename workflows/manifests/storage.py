@@ -23,6 +23,7 @@ A step refuses only after it has polled the storage system until its own timeout
 wait. Argo takes the exit code from the main container, so it does retry a refusal of the init container.
 """
 _CLUSTER_KEY = "{{inputs.parameters.namespace}}.{{inputs.parameters.cluster}}"
+"""The key of a cluster's kubeconfig in a Secret: NAMESPACE.CLUSTER."""
 
 
 def step_template(site: Site, phase: Phase, hook: StorageHook, values_input: str) -> Manifest:
@@ -54,14 +55,15 @@ def step_template(site: Site, phase: Phase, hook: StorageHook, values_input: str
             "volumeMounts": [{"name": "tmp", "mountPath": "/tmp"}, *mounts],  # noqa: S108 - in the pod
         }
 
+    volumes: list[Manifest] = [{"name": "tmp", "emptyDir": {"medium": "Memory", "sizeLimit": "16Mi"}}]
+    for name, secret in secrets.items():
+        volumes.append({"name": name, "secret": _cluster_key_source(secret)})
+
     main_volumes = ["reader", "changer"] if hook.changes else ["reader"]
     manifest: Manifest = {
         "inputs": {"parameters": [{"name": name} for name in ("cluster", "namespace", "machine", values_input)]},
         "container": build_container(phase.value, *main_volumes),
-        "volumes": [
-            {"name": "tmp", "emptyDir": {"medium": "Memory", "sizeLimit": "16Mi"}},
-            *({"name": name, "secret": _cluster_key_source(secret)} for name, secret in secrets.items()),
-        ],
+        "volumes": volumes,
     }
 
     if verifies_changer:
@@ -79,8 +81,11 @@ def trial_template(site: Site, phase: Phase, hook: StorageHook, values_input: st
     read_only_hook = hook.model_copy(update={"changes": False, "later_changes": False})
     manifest = step_template(site, phase, read_only_hook, values_input)
     manifest["container"]["command"].insert(-1, TRIAL_ARGUMENT)  # before the phase, which is the last argument
-    account = {"serviceAccountName": hook.account, "automountServiceAccountToken": True}
-    return manifest | {"outputs": _outputs_section("result")} | account
+    return manifest | {
+        "outputs": _outputs_section("result"),
+        "serviceAccountName": hook.account,
+        "automountServiceAccountToken": True,
+    }
 
 
 def _outputs_section(name: str) -> Manifest:

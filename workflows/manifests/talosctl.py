@@ -38,12 +38,18 @@ def with_talosctl(site: Site, template: Manifest) -> Manifest:
 
     steps = []
     for step in template["spec"]["templates"]:
-        steps.append(with_sidecar(step, image_reference) if _needs_talosctl(step) else step)
+        if _needs_talosctl(step):
+            steps.append(with_sidecar(step, image_reference))
+        else:
+            steps.append(step)
     return template | {"spec": template["spec"] | {"templates": steps}}
 
 
 def _needs_talosctl(step: Manifest) -> bool:
-    return "script" in step and step["script"]["command"][-1] in _PRECONDITION_STEPS
+    if "script" not in step:
+        return False
+    verb = step["script"]["command"][-1]  # the command is `python -m guards VERB`
+    return verb in _PRECONDITION_STEPS
 
 
 def with_sidecar(step: Manifest, image_reference: str) -> Manifest:

@@ -21,8 +21,7 @@ import re
 from collections.abc import Iterator
 from dataclasses import dataclass
 from functools import lru_cache
-from itertools import chain, count
-from typing import Any
+from typing import Any, NamedTuple
 
 from workflows.manifests import captions
 from workflows.manifests.metadata import Manifest
@@ -39,6 +38,8 @@ _FRAGILE_WHITESPACE = re.compile(r"\A\s|[ \t]\n|[ \t]\Z|\n\n\Z")
 """Matches whitespace at the start of a text or at the end of a line, and a blank last line."""
 _NEVER_ALIASED_KEYS = frozenset({"steps", "dag"})
 """Keys below which nothing is aliased, so that the order of a run can be read in place."""
+_NO_ALIASES = ""
+"""The `owner` of a part of the manifest that gets neither anchors nor aliases."""
 
 
 @dataclass
@@ -54,20 +55,30 @@ class _Line:
         return " ".join(part for part in (self.head, anchor, self.value) if part)
 
 
+class _Occurrence(NamedTuple):
+    """The line on which an entry was written, and the name for its anchor in case the entry is repeated."""
+
+    line: _Line
+    anchor_name: str
+
+
 def format_workflow_template(manifest: Manifest) -> str:
     """Return the YAML of a WorkflowTemplate."""
-    head = {key: value for key, value in manifest.items() if key != "spec"}
+    top_fields = {key: value for key, value in manifest.items() if key != "spec"}
     spec = {key: value for key, value in manifest["spec"].items() if key != "templates"}
     writer = _Writer()
     comments = captions.template_comments(manifest)
 
     lines = [_Line(f"# {sentence}") for sentence in captions.legend_lines(manifest)]
-    lines += [*writer.block(head, "", owner=""), _Line("spec:"), *writer.block(spec, "  ", owner="")]
+    lines += writer.write_block(top_fields, indent="", owner=_NO_ALIASES)
+    lines.append(_Line("spec:"))
+    lines += writer.write_block(spec, indent="  ", owner=_NO_ALIASES)
 
     lines.append(_Line("  templates:"))
     for template in manifest["spec"]["templates"]:
         lines.append(_Line(f"  # {comments[template['name']]}"))
-        lines += _as_item(writer.block(template, "    ", owner=template["name"]), "  ")
+        template_lines = writer.write_block(template, indent="    ", owner=template["name"])
+        lines += _as_item(template_lines, indent="  ")
     return "".join(f"{line}\n" for line in lines)
 
 
@@ -75,19 +86,18 @@ class _Writer:
     """A writer of YAML lines that replaces a repeated entry with an alias of its first occurrence.
 
     An anchor is named OWNER-KEY, such as `preflight-inputs`. The argument `owner` is the `name` of the nearest
-    enclosing mapping that has one. An empty `owner` turns anchors and aliases off for that part of the manifest.
+    enclosing mapping that has one.
     """
 
     def __init__(self) -> None:
-        # By the JSON of a key and its value: the line that first had them, and the name for its anchor.
-        self._first_occurrences: dict[str, tuple[_Line, str]] = {}
+        self._first_occurrences: dict[str, _Occurrence] = {}  # by the JSON of a key and its value
         self._anchors: set[str] = set()
 
-    def block(self, collection: Manifest | list[Any], indent: str, owner: str) -> list[_Line]:
+    def write_block(self, collection: Manifest | list[Any], indent: str, owner: str) -> list[_Line]:
         """Return the lines of a mapping or a list in block style."""
         lines = []
         if isinstance(collection, dict):
-            if owner and collection.get("name"):
+            if owner != _NO_ALIASES and collection.get("name"):
                 owner = str(collection["name"])
             for key, value in collection.items():
                 lines += self._write_entry(key, value, indent, owner)
@@ -98,35 +108,43 @@ class _Writer:
 
     def _write_item(self, item: Any, indent: str, owner: str) -> list[_Line]:
         line = _Line(f"{indent}-")
-        if _is_collection(item) and not _try_one_line(item, line.head):
-            return _as_item(self.block(item, f"{indent}  ", owner), indent)
+        if _has_children(item) and not _try_one_line(item, line.head):
+            return _as_item(self.write_block(item, f"{indent}  ", owner), indent)
         return self._write_value(line, item, indent, owner)
 
     def _write_entry(self, key: str, value: Any, indent: str, owner: str) -> list[_Line]:
         """Return the lines of a key and its value, or an alias if the same entry has been written before."""
         line = _Line(f"{indent}{_format_scalar(key, in_flow=False)}:")
-        owner = "" if key in _NEVER_ALIASED_KEYS else owner
-        if key == "when" and isinstance(value, str) and (conditions := _fold_condition(value, line.head)):
-            return [_Line(line.head, ">-"), *(_Line(f"{indent}  {condition}") for condition in conditions)]
+        if key in _NEVER_ALIASED_KEYS:
+            owner = _NO_ALIASES
+        if key == "when" and isinstance(value, str):
+            conditions = _fold_condition(value, line.head)
+            if conditions:
+                line.value = ">-"
+                return [line, *_indent_lines(conditions, f"{indent}  ")]
 
         identity = json.dumps([key, value], sort_keys=True)
-        if owner and identity in self._first_occurrences:
+        if owner != _NO_ALIASES and identity in self._first_occurrences:
             first_line, anchor_name = self._first_occurrences[identity]
             return [_Line(line.head, f"*{self._ensure_anchor(first_line, anchor_name)}")]
 
         lines = self._write_value(line, value, indent, owner)
-        if owner and (len(lines) > 1 or key in _ALWAYS_ALIASED_KEYS):
+        is_worth_an_alias = len(lines) > 1 or key in _ALWAYS_ALIASED_KEYS
+        if owner != _NO_ALIASES and is_worth_an_alias:
             anchor_name = re.sub(r"[^\w-]", "-", f"{owner}-{key}", flags=re.ASCII)
-            self._first_occurrences[identity] = line, anchor_name
+            self._first_occurrences[identity] = _Occurrence(line, anchor_name)
         return lines
 
     def _write_value(self, line: _Line, value: Any, indent: str, owner: str) -> list[_Line]:
         """Put the value, or its start, on `line`. Return that line and those below it."""
         if isinstance(value, str) and _can_be_literal_block(value):
             line.value = "|" if value.endswith("\n") else "|-"
-            return [line, *(_Line(f"{indent}  {text}" if text else "") for text in value.splitlines())]
+            return [line, *_indent_lines(value.splitlines(), f"{indent}  ")]
 
-        line.value = _try_one_line(value, line.head) if _is_collection(value) else _format_scalar(value, in_flow=False)
+        if _has_children(value):
+            line.value = _try_one_line(value, line.head)
+        else:
+            line.value = _format_scalar(value, in_flow=False)
         if line.value:
             return [line]
 
@@ -135,15 +153,24 @@ class _Writer:
             return [line, *_wrap_flow_items(value, f"{indent}  ")]
 
         child_indent = indent if isinstance(value, list) else f"{indent}  "  # a list's dashes align with its key
-        return [line, *self.block(value, child_indent, owner)]
+        return [line, *self.write_block(value, child_indent, owner)]
 
     def _ensure_anchor(self, line: _Line, name: str) -> str:
         """Return the anchor of an earlier line. If it has none yet, give it `name`, with a number if that is taken."""
         if not line.anchor:
-            candidates = chain([name], (f"{name}-{number}" for number in count(2)))
-            line.anchor = next(candidate for candidate in candidates if candidate not in self._anchors)
+            line.anchor = name
+            number = 1
+            while line.anchor in self._anchors:
+                number += 1
+                line.anchor = f"{name}-{number}"
             self._anchors.add(line.anchor)
         return line.anchor
+
+
+def _indent_lines(texts: list[str], indent: str) -> Iterator[_Line]:
+    """Yield each text as an indented line. A blank line stays empty."""
+    for text in texts:
+        yield _Line(indent + text if text else "")
 
 
 def _as_item(lines: list[_Line], indent: str) -> list[_Line]:
@@ -177,7 +204,7 @@ def _fold_condition(when: str, head: str) -> list[str]:
     return []
 
 
-def _is_collection(value: Any) -> bool:
+def _has_children(value: Any) -> bool:
     return bool(value) and isinstance(value, dict | list)
 
 
@@ -185,13 +212,18 @@ def _try_one_line(value: Any, head: str) -> str:
     """Return a collection in flow style, or "" if it does not fit. A name and its value always stay together."""
     text = _try_flow_style(value)
     is_pair = isinstance(value, dict) and value.keys() == {"name", "value"}
-    return text if is_pair or len(f"{head} {text}") <= MAX_LINE_WIDTH else ""
+    fits = len(f"{head} {text}") <= MAX_LINE_WIDTH
+    if is_pair or fits:
+        return text
+    return ""
 
 
 def _try_flow_style(value: Any) -> str:
     """Return a value in flow style, or "" if it has a part that needs lines of its own."""
-    if not _is_collection(value):
-        return "" if isinstance(value, str) and _can_be_literal_block(value) else _format_scalar(value, in_flow=True)
+    if isinstance(value, str) and _can_be_literal_block(value):
+        return ""
+    if not _has_children(value):
+        return _format_scalar(value, in_flow=True)
     if isinstance(value, list):
         items = [_try_flow_style(item) for item in value]
         return f"[{', '.join(items)}]" if all(items) else ""
@@ -215,11 +247,14 @@ def _format_scalar(value: Any, *, in_flow: bool) -> str:
 @lru_cache(4096)
 def _format_string(text: str, in_flow: bool) -> str:
     """Return a string with the quotes that it needs. `in_flow` says that it stands inside `[...]` or `{...}`."""
-    if plain.is_plain(text) and not (in_flow and re.search("[,:]", text)):
+    has_flow_separator = in_flow and re.search("[,:]", text) is not None
+    if plain.is_plain(text) and not has_flow_separator:
         return text
     if '"' in text and text.isprintable():
         return "'" + text.replace("'", "''") + "'"
-    return json.dumps(text) if re.fullmatch(r"[ -~\n]*", text) else _dump_scalar(text)
+    if re.fullmatch(r"[ -~\n]*", text):  # printable ASCII and line breaks, which JSON quotes as YAML does
+        return json.dumps(text)
+    return _dump_scalar(text)
 
 
 def _dump_scalar(value: Any) -> str:

@@ -32,8 +32,10 @@ _RUN_ONLY_VARIABLES = re.compile(r"\{\{[^}]*\b(retries|lastRetry|workflow\.(stat
 _INPUT_TAG = re.compile(r"\{\{ *inputs\.parameters\.([-\w]+) *\}\}|\{\{ *(?:=|inputs)")
 """Matches a tag that may read inputs. The group is NAME for `{{inputs.parameters.NAME}}`, and otherwise empty."""
 _PYTHON_COMMAND = re.compile(r"([^ ]*/)?python[\d.]*( -[BIOsSuE]+)*")
+"""Matches an interpreter whose flags take no argument, such as `/usr/bin/python3.11 -u`."""
 _INSTALLS_MODULES = re.compile(r"sys\.path|addsitedir|\bpip\b")
 _IMPORT_GUARD = re.compile(r"TYPE_CHECKING|version_info|platform|suppress|find_spec")
+"""Matches an `if` or `with` clause that makes the imports below it optional."""
 
 _VOLUME = "capi-rollout-trial"
 _NO_OP_PATH = "/var/run/capi-rollout-trial/nothing"
@@ -108,21 +110,30 @@ def _build_trial(site: Site, hook: Manifest, calls_hook: bool) -> tuple[TrialMet
 
 def _disable_user_code(site: Site, trial: Manifest) -> TrialMethod:
     """Change the template in place so that no container runs the user's code, and return the trial's method."""
-    idle_containers = [*trial.get("initContainers", []), *trial.get("sidecars", [])]
-    if (modules := _required_modules(trial)) is not None:
-        script = {key: value for key, value in trial["script"].items() if key not in _CODE_KEYS}
-        env = [*script.get("env", []), {"name": MODULES_ENV_VAR, "value": " ".join(modules)}]
-        trial["script"] = script | {"command": trial["script"]["command"], "env": env, "source": _FIND_MODULES}
+    no_op_containers = [*trial.get("initContainers", []), *trial.get("sidecars", [])]
+    modules = _required_modules(trial)
+    if modules is not None:
+        trial["script"] = _build_import_check(trial["script"], modules)
     elif "containerSet" in trial:
         trial["containerSet"].pop("retryStrategy", None)
-        idle_containers += trial["containerSet"]["containers"]
+        no_op_containers += trial["containerSet"]["containers"]
     else:
-        idle_containers.append(trial.get("script") or trial["container"])
+        no_op_containers.append(trial.get("script") or trial["container"])
 
-    if idle_containers:
-        _replace_commands(site, trial, idle_containers)
-    trial.get("script", {}).setdefault("source", "# not run")
+    if no_op_containers:
+        _replace_commands(site, trial, no_op_containers)
+    if "script" in trial:
+        trial["script"].setdefault("source", "# not run")
     return TrialMethod.STARTED if modules is None else TrialMethod.IMPORTS
+
+
+def _build_import_check(script: Manifest, modules: list[str]) -> Manifest:
+    """Return a copy of the script's container in which the same interpreter only looks for these modules."""
+    check = {key: value for key, value in script.items() if key not in _CODE_KEYS}
+    check["command"] = script["command"]
+    check["env"] = [*script.get("env", []), {"name": MODULES_ENV_VAR, "value": " ".join(modules)}]
+    check["source"] = _FIND_MODULES
+    return check
 
 
 def _drop_unused_values(trial: Manifest) -> None:
@@ -131,12 +142,14 @@ def _drop_unused_values(trial: Manifest) -> None:
     A variable stays if the pod can refer to it, as in a `subPathExpr`.
     """
     main = trial.get("container") or trial.get("script", {})
-    if "env" in main and "$(" not in json.dumps(trial):
+    refers_to_variables = "$(" in json.dumps(trial)
+    if "env" in main and not refers_to_variables:
         main["env"] = [variable for variable in main["env"] if not _carries_hook_value(variable)]
 
     used_inputs = _INPUT_TAG.findall(json.dumps(trial))
-    # An empty name stands for an expression that may read any input, so all inputs must stay then.
-    if all(used_inputs) and (declared := trial.get("inputs", {}).get("parameters")):
+    may_read_any_input = "" in used_inputs  # an expression tag yields no name
+    declared = trial.get("inputs", {}).get("parameters")
+    if declared and not may_read_any_input:
         remaining_inputs = []
         for parameter in declared:
             has_only_a_name = parameter.keys() == {"name"}
@@ -144,10 +157,14 @@ def _drop_unused_values(trial: Manifest) -> None:
                 remaining_inputs.append(parameter)
         trial["inputs"]["parameters"] = remaining_inputs
 
-    # Remove the sections that are now empty.
-    for owner, key in ((main, "env"), (trial.get("inputs", {}), "parameters"), (trial, "inputs")):
-        if not owner.get(key):
-            owner.pop(key, None)
+    _drop_if_empty(main, "env")
+    _drop_if_empty(trial.get("inputs", {}), "parameters")
+    _drop_if_empty(trial, "inputs")
+
+
+def _drop_if_empty(section: Manifest, key: str) -> None:
+    if not section.get(key):
+        section.pop(key, None)
 
 
 def _carries_hook_value(variable: Manifest) -> bool:
@@ -193,11 +210,15 @@ def _required_modules(template: Manifest) -> list[str] | None:
     runs.
     """
     script = template.get("script", {})
-    is_plain_python = _PYTHON_COMMAND.fullmatch(" ".join(script.get("command", []))) and not script.get("args")
-    if not is_plain_python or "initContainers" in template or _INSTALLS_MODULES.search(script.get("source", "")):
+    command = " ".join(script.get("command", []))
+    if not _PYTHON_COMMAND.fullmatch(command) or script.get("args"):
+        return None
+
+    source = script.get("source", "")
+    if "initContainers" in template or _INSTALLS_MODULES.search(source):
         return None
     try:
-        return sorted(set(_unguarded_imports(ast.parse(script.get("source", "")))))
+        return sorted(set(_unguarded_imports(ast.parse(source))))
     except (SyntaxError, ValueError):
         return None
 
@@ -208,7 +229,8 @@ def _unguarded_imports(node: ast.AST) -> Iterator[str]:
         case ast.Import():
             yield from (alias.name for alias in node.names)
         case ast.ImportFrom(level=0, module=str(module)):
-            yield from (module if alias.name == "*" else f"{module}.{alias.name}" for alias in node.names)
+            for alias in node.names:
+                yield module if alias.name == "*" else f"{module}.{alias.name}"
         case ast.Try() if any(map(_catches_import_errors, node.handlers)):
             pass
         case ast.If() if _IMPORT_GUARD.search(ast.unparse(node.test)):

@@ -70,13 +70,13 @@ def build_templates(site: Site, hook_templates: list[Manifest], *, drill: bool) 
     templates_by_name = {template["name"]: template for template in hook_templates}
     hook_trials = list(_hook_trials(site, templates_by_name, drill))
     trials = [hook_trial.trial for hook_trial in hook_trials]
-    pods = [hook_trial.template for hook_trial in hook_trials if hook_trial.template]
+    trial_templates = [hook_trial.template for hook_trial in hook_trials if hook_trial.template]
     tasks = [_build_task(hook_trial, trials) for hook_trial in hook_trials if hook_trial.template]
 
     if talosctl_image := talosctl.sidecar_image(site):
         sidecar = Trial(SIDECAR_TRIAL, "talosctl sidecar", TrialMethod.SIDECAR, TRIAL_TIMEOUT_SECONDS)
         trials.append(sidecar)
-        pods.append(_with_name_and_timeout(sidecar, _sidecar_trial(site, talosctl_image, account)))
+        trial_templates.append(_with_name_and_timeout(sidecar, _sidecar_trial(site, talosctl_image, account)))
         is_selected = expression_tag(f"'{SIDECAR_TRIAL}' in {DECODED_CALL}")
         tasks.append({"name": SIDECAR_TRIAL, "template": sidecar.template, "when": is_selected})
 
@@ -87,11 +87,13 @@ def build_templates(site: Site, hook_templates: list[Manifest], *, drill: bool) 
         # A failed trial does not fail the template itself. The verdict step does, with an explanation.
         try_step = {"name": TRY_TEMPLATE, "template": TRY_TEMPLATE, "arguments": arguments}
         steps.append(try_step | {"continueOn": {"failed": True, "error": True}})
-        pods.insert(0, {"name": TRY_TEMPLATE, "inputs": call_input, "dag": {"failFast": False, "tasks": tasks}})
+        trial_templates.insert(
+            0, {"name": TRY_TEMPLATE, "inputs": call_input, "dag": {"failFast": False, "tasks": tasks}}
+        )
 
     root = {"name": TRIALS_TEMPLATE, "inputs": call_input, "failFast": False, "steps": [steps]}
     verdict = pin_step_defaults(_build_verdict_template(site, trials, drill), account)
-    return [move_name_keys_first(manifest) for manifest in (root, verdict, *pods)]
+    return [move_name_keys_first(manifest) for manifest in (root, verdict, *trial_templates)]
 
 
 def max_timeout_seconds(templates: list[Manifest]) -> int:
@@ -100,36 +102,43 @@ def max_timeout_seconds(templates: list[Manifest]) -> int:
     return max((pod["activeDeadlineSeconds"] for pod in pods), default=0)
 
 
-def _is_before_machine(trial: Trial) -> bool:
-    return trial.name.startswith(Phase.BEFORE_MACHINE.template)
-
-
 def _hook_trials(site: Site, hook_templates: dict[str, Manifest], drill: bool) -> Iterator[_HookTrial]:
     """Yield the trial of each hook. `hook_templates` has the hooks' own templates by name."""
     if not hook_templates:
         return
-    phases_and_hooks = []
     for phase in Phase:
-        phases_and_hooks += [(phase, hook) for hook in site.hooks_in(phase)]
+        for hook in site.hooks_in(phase):
+            hook_template = hook_templates[phase.template_of(hook.name)]
+            yield _build_hook_trial(site, phase, hook, hook_template, drill=drill)
 
-    for phase, hook in phases_and_hooks:
-        hook_template = hook_templates[phase.template_of(hook.name)]
-        template: Manifest
-        if hook.template_ref:
-            method = TrialMethod.REFERENCE
-            template = {}
-        elif isinstance(hook, StorageHook):
-            method = TrialMethod.STORAGE
-            template = storage.trial_template(site, phase, hook, ENCODED_VALUES_INPUT)
-        else:
-            method, template = build_trial_template(site, hook_template, calls_hook=drill and hook.drill)
 
-        seconds = hook.seconds if method is TrialMethod.CALLED else min(hook.seconds, TRIAL_TIMEOUT_SECONDS)
-        title = f"{phase} {hook.name}" if method is TrialMethod.STORAGE else f"{phase} hook {hook.name}"
-        trial = Trial(trial_name(phase, hook.name), title, method, seconds, required_secret_keys(template))
-        if template:
-            template = _with_name_and_timeout(trial, template)
-        yield _HookTrial(trial, hook, template)
+def _build_hook_trial(site: Site, phase: Phase, hook: Hook, hook_template: Manifest, *, drill: bool) -> _HookTrial:
+    """Choose how a hook is tried, and build the template of that trial."""
+    title = f"{phase} hook {hook.name}"
+    template: Manifest
+    if hook.template_ref:  # the pod is defined in another WorkflowTemplate
+        method = TrialMethod.REFERENCE
+        template = {}
+    elif isinstance(hook, StorageHook):
+        title = f"{phase} {hook.name}"
+        method = TrialMethod.STORAGE
+        template = storage.trial_template(site, phase, hook, ENCODED_VALUES_INPUT)
+    else:
+        method, template = build_trial_template(site, hook_template, calls_hook=drill and hook.drill)
+
+    seconds = hook.seconds
+    if method is not TrialMethod.CALLED:
+        seconds = min(seconds, TRIAL_TIMEOUT_SECONDS)
+    trial = Trial(
+        name=trial_name(phase, hook.name),
+        title=title,
+        method=method,
+        seconds=seconds,
+        secret_keys=required_secret_keys(template),
+    )
+    if template:
+        template = _with_name_and_timeout(trial, template)
+    return _HookTrial(trial, hook, template)
 
 
 def _with_name_and_timeout(trial: Trial, template: Manifest) -> Manifest:
@@ -138,16 +147,19 @@ def _with_name_and_timeout(trial: Trial, template: Manifest) -> Manifest:
     The template must have no retry strategy, because Argo would then not apply the timeout.
     """
     metadata = template.get("metadata", {})
+    labels = metadata.get("labels", {}) | {TRIAL_LABEL: trial.name}
     return template | {
         "name": trial.template,
-        "metadata": metadata | {"labels": metadata.get("labels", {}) | {TRIAL_LABEL: trial.name}},
+        "metadata": metadata | {"labels": labels},
         "timeout": f"{trial.seconds}s",
         "activeDeadlineSeconds": trial.seconds,
     }
 
 
-def _is_after_machine(trial: Trial) -> bool:
-    return trial.name.startswith(Phase.AFTER_MACHINE.template)
+def _select_names(trials: list[Trial], phase: Phase, method: TrialMethod) -> list[str]:
+    """Return the names of a phase's trials that use this method."""
+    in_phase = [trial for trial in trials if trial.name.startswith(phase.template)]
+    return [trial.name for trial in in_phase if trial.method is method]
 
 
 def _build_task(hook_trial: _HookTrial, trials: list[Trial]) -> Manifest:
@@ -158,12 +170,23 @@ def _build_task(hook_trial: _HookTrial, trials: list[Trial]) -> Manifest:
     waits for the trials of the `afterMachine` storage steps.
     """
     trial, hook, template = hook_trial
-    before_hooks = [other.name for other in trials if other.method is TrialMethod.CALLED and _is_before_machine(other)]
-    storage_steps = [other.name for other in trials if other.method is TrialMethod.STORAGE and _is_after_machine(other)]
-    dependencies = before_hooks + storage_steps if hook.after_storage else before_hooks
-    if not (dependencies and trial.method is TrialMethod.CALLED and _is_after_machine(trial)):
+    before_hooks = _select_names(trials, Phase.BEFORE_MACHINE, TrialMethod.CALLED)
+    after_hooks = _select_names(trials, Phase.AFTER_MACHINE, TrialMethod.CALLED)
+    dependencies: list[str] = []
+    if trial.name in after_hooks:
+        dependencies += before_hooks
+        if hook.after_storage:
+            dependencies += _select_names(trials, Phase.AFTER_MACHINE, TrialMethod.STORAGE)
+    if not dependencies:
         return build_hook_step(hook, template, trial.name)
 
+    values = _values_expression(trial, before_hooks)
+    depends = " && ".join(map(_ended_condition, dependencies))
+    return build_hook_step(hook, template, trial.name, values) | {"depends": depends}
+
+
+def _values_expression(trial: Trial, before_hooks: list[str]) -> str:
+    """Return the Argo expression for an `afterMachine` hook's values, with `prepared` from one of `before_hooks`."""
     # A chain of `CONDITION ? RESULT : ...` selects the result of the hook that the call names as the supplier.
     call = f"{DECODED_CALL}['{trial.name}']"
     prepared = ""
@@ -171,10 +194,7 @@ def _build_task(hook_trial: _HookTrial, trials: list[Trial]) -> Manifest:
         task = f"tasks['{name}']"
         result = f"{task}.outputs?.parameters?.result ?? {task}.outputs.result ?? ''"
         prepared += f"{task}.status == 'Succeeded' && {call}?.{PREPARED_BY_INPUT} == '{name}' ? ({result}) : "
-    values = f"sprig.set({call} ?? sprig.dict(), 'prepared', {prepared}'')"
-
-    depends = " && ".join(map(_ended_condition, dependencies))
-    return build_hook_step(hook, template, trial.name, values) | {"depends": depends}
+    return f"sprig.set({call} ?? sprig.dict(), 'prepared', {prepared}'')"
 
 
 def _ended_condition(task: str) -> str:
@@ -188,7 +208,8 @@ def _sidecar_trial(site: Site, talosctl_image: str, account: str) -> Manifest:
     step = _to_manifest(build_guards_script(site, VERDICT_TEMPLATE, []))
     step["script"] |= {"command": ["python"], "source": "pass"}
     pod_fields = {"serviceAccountName": account, "automountServiceAccountToken": True, "daemon": False}
-    return talosctl.with_sidecar({key: step[key] for key in ("script", "volumes")}, talosctl_image) | pod_fields
+    template = {"script": step["script"], "volumes": step["volumes"]}
+    return talosctl.with_sidecar(template, talosctl_image) | pod_fields
 
 
 @isolate_hera_context

@@ -17,6 +17,7 @@ from guards.shared.text import did_you_mean, printable
 from workflows.manifests.hook_source import UserCodeError
 
 _USER_CODE_LOCK = RLock()
+_MAX_ERROR_CHARS = 400
 
 
 class UserFiles:
@@ -48,7 +49,7 @@ class UserFiles:
                 return function(argument)
         except (Exception, SystemExit) as error:
             where = _error_location(error, Path(str(module.__file__)))
-            cause = f"{where} raised {type(error).__name__}: {printable(str(error), 400)}"
+            cause = f"{where} raised {type(error).__name__}: {printable(str(error), _MAX_ERROR_CHARS)}"
             raise UserCodeError(cause, "fix the function") from error
 
     def _load_module(self, file: str) -> ModuleType:
@@ -68,7 +69,7 @@ def _import_file(path: Path, image: str) -> ModuleType:
 
     module = ModuleType(f"capi_rollout_hook_{path.stem}")
     module.__file__ = str(path)
-    linecache.cache.pop(str(path), None)
+    linecache.cache.pop(str(path), None)  # the file may have changed since an earlier import
     try:
         with _user_environment(module, image):
             exec(compile(source, path, "exec", dont_inherit=True), vars(module))  # noqa: S102 - leaves no __pycache__
@@ -101,7 +102,9 @@ def _user_environment(module: ModuleType, image: str) -> Iterator[None]:
 def _fresh_hera_config(image: str) -> Iterator[None]:
     """Give a hook file a fresh Hera `global_config` while it is imported, and restore the caller's afterwards."""
     saved_config = vars(global_config)
-    global_config.__dict__ = vars(type(global_config)())
+    default_config = type(global_config)()
+    # Hera's modules have imported the object itself, so only its content can be replaced.
+    global_config.__dict__ = vars(default_config)
     global_config.image = image
     try:
         yield
@@ -128,6 +131,13 @@ def _sibling_imports(module: ModuleType, folder: Path) -> Iterator[None]:
         sys.path[:] = saved_path
         sys.dont_write_bytecode = saved_bytecode_flag
         for name in set(sys.modules) - saved_modules:
-            file = Path(getattr(sys.modules[name], "__file__", None) or "")
-            if file.parent == folder or file.is_relative_to(folder / name.partition(".")[0]):
+            if _is_imported_from(name, folder):
                 del sys.modules[name]
+
+
+def _is_imported_from(module_name: str, folder: Path) -> bool:
+    """Return whether a loaded module, or its top-level package, lies directly in the folder."""
+    file_name = getattr(sys.modules[module_name], "__file__", None)  # a built-in module has none
+    file = Path(file_name or "")
+    package = module_name.partition(".")[0]
+    return file.parent == folder or file.is_relative_to(folder / package)

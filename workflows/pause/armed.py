@@ -24,20 +24,21 @@ def make_auto_brake(cluster: ManagementCluster, report: Callable[[str], object])
     It skips the first poll, whose violation may be transient.
     """
     is_first_poll = True
-    printed: set[str] = set()
+    previous_lines: set[str] = set()
 
     def after_poll(situation: Situation) -> None:
-        nonlocal is_first_poll, printed
+        nonlocal is_first_poll, previous_lines
         if is_first_poll:
             is_first_poll = False
             return
 
         progress: list[str] = []
-        failures = pause_pools(cluster, situation.poll.snapshot, find_pools_to_pause(situation.poll), progress.append)
+        pools = find_pools_to_pause(situation.poll)
+        failures = pause_pools(cluster, situation.poll.snapshot, pools, progress.append)
         for line in progress + failures:
-            if line not in printed:  # a failed write is retried at every poll
+            if line not in previous_lines:  # a failed write is retried at every poll
                 report(line)
-        printed = {*progress, *failures}
+        previous_lines = {*progress, *failures}
 
     return after_poll
 
@@ -71,9 +72,14 @@ def _is_certainly_exceeded(counts: BudgetCounts, poll: Poll) -> bool:
 
     False if any of them has a stale or missing Node status.
     """
-    return any(check_budget(counts, poll)) and not any(map(is_hidden, (*counts.not_ready, *counts.deleting)))
+    if not any(check_budget(counts, poll)):
+        return False
+    down_machines = (*counts.not_ready, *counts.deleting)
+    return not any(is_hidden(machine) for machine in down_machines)
 
 
 def _scopes_of_budget(counts: BudgetCounts, poll: Poll) -> tuple[Scope, ...]:
     """Return the scopes that share this budget: one scope, or all of them for a cluster-wide budget."""
-    return tuple(scope for scope in poll.scopes if counts.label in (str(scope), "cluster"))
+    if counts.label == "cluster":
+        return tuple(poll.scopes)
+    return tuple(scope for scope in poll.scopes if str(scope) == counts.label)

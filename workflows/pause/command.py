@@ -21,6 +21,8 @@ if TYPE_CHECKING:
     from guards.kube.ports import ManagementCluster
     from workflows.pause.pause import Pause
 
+_MAX_AUTHOR_CHARS = 200
+
 BRAKE_EXAMPLES = """\b
 examples:
   capi-rollout brake
@@ -51,7 +53,8 @@ def brake(which: ClusterOptions, yes: YesOption = False) -> None:
 
     target = which.resolve_target()
     with which.connect() as client:
-        poll = create_reader(client, target).poll().poll
+        situation = create_reader(client, target).poll()
+        poll = situation.poll
         snapshot = poll.snapshot
         pools = pools_not_fully_paused(snapshot)
 
@@ -92,7 +95,8 @@ def release(which: ClusterOptions, yes: YesOption = False, pool: PoolsOption = N
 
     target = which.resolve_target()
     with which.connect() as client:
-        poll = create_reader(client, target).poll().poll
+        situation = create_reader(client, target).poll()
+        poll = situation.poll
         snapshot = poll.snapshot
         chosen_pools = select_pools(snapshot, pool or ())
         pauses = _pauses_by_pool(client, snapshot)
@@ -110,7 +114,8 @@ def release(which: ClusterOptions, yes: YesOption = False, pool: PoolsOption = N
         for released_pool in pools_to_release:
             for pause in _set_by_brake(pauses[released_pool]):
                 was_lifted = lift_pause(client, snapshot.cluster.namespace, pause)
-                typer.echo(f"{pause} {'released' if was_lifted else 'was changed by someone else; left unchanged'}")
+                outcome = "released" if was_lifted else "was changed by someone else; left unchanged"
+                typer.echo(f"{pause} {outcome}")
 
     for braked_pool in braked_pools:
         if braked_pool not in pools_to_release:  # --pool has left it out
@@ -140,8 +145,8 @@ def _release_prompt(poll: "Poll", released: "list[Pool]", pauses: "dict[Pool, li
     lines = []
     resumed = []
     for pool in released:
-        author = _set_by_brake(pauses[pool])[-1].brake_author
-        lines.append(f"release {pool}, paused by {printable(author, 200)}")
+        author = _set_by_brake(pauses[pool])[-1].brake_author  # the pool's own pause is listed last
+        lines.append(f"release {pool}, paused by {printable(author, _MAX_AUTHOR_CHARS)}")
         # Somebody else's pause on the pool itself stays in place.
         if all(pause.brake_author for pause in pauses[pool] if pause.is_on_pool(pool)):
             resumed.append(pool)
@@ -158,7 +163,9 @@ def _foreign_pause_lines(snapshot: "Snapshot", pool: "Pool", pauses: "list[Pause
         if not pause.brake_author:
             yield f"{pause} stays paused: `brake` did not pause it. If you annotated it yourself, run:"
             yield f"  {annotate} {pause.kind.resource} {pause.name} {PAUSED_ANNOTATION}-"
-    if pool.is_paused and pool.reference not in map(str, pauses):
+
+    is_pool_annotated = any(str(pause) == pool.reference for pause in pauses)
+    if pool.is_paused and not is_pool_annotated:
         yield f"{pool} stays paused: it has spec.paused. Remove the field in git."
 
 
@@ -169,9 +176,11 @@ def ongoing_work_warnings(snapshot: "Snapshot", pools: "tuple[Pool, ...]") -> It
 
     for pool in pools:
         adapter = registry.adapter_for_provider(pool.provider)
+        # Such a provider deletes the Machine first, and removes its etcd member only after the drain.
+        deletes_first = adapter is not None and isinstance(adapter.gate, DeleteGate)
         for machine in snapshot.machines_in(pool):
             name = machine.name
-            if machine.deleting_since is not None and adapter and isinstance(adapter.gate, DeleteGate):
+            if machine.deleting_since is not None and deletes_first:
                 yield f"{name} is still drained; unless it has left etcd already, its deletion waits until release"
             elif machine.deleting_since is not None:
                 yield f"pausing does not stop the deletion of {name}"

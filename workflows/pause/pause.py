@@ -72,7 +72,7 @@ def pause_pools(
     Return an error message for each object that could not be paused.
     """
     value = f"{BRAKE_VALUE_PREFIX}{whoami()} {snapshot.server_time:%Y-%m-%d %H:%M} UTC"
-    failures: dict[str, str] = {}
+    failures: dict[str, str] = {}  # at most one message for each object or listing that failed
 
     def pause(kind: Kind, name: str) -> None:
         subject = f"{kind.name} {name}"
@@ -119,9 +119,10 @@ def _machines_in_update(cluster: ManagementCluster, snapshot: Snapshot, pools: S
 
     machines = cluster.list(MACHINE, snapshot.cluster.namespace, f"{CLUSTER_LABEL}={snapshot.cluster.name}", dict)
     conditions_path = CONDITIONS_PATH[cluster.served_version(MACHINE)]
-    updating = {
-        require_str(machine, "metadata", "name") for machine in machines if read_update(machine, conditions_path).state
-    }
+    updating = set()
+    for machine in machines:
+        if read_update(machine, conditions_path).state:
+            updating.add(require_str(machine, "metadata", "name"))
     return sorted(members & updating)
 
 
@@ -150,7 +151,7 @@ def _machine_sets_until_confirmed(
 
         conditions_path = CONDITIONS_PATH[cluster.served_version(kind)]
         if get_condition(deployment, conditions_path, "Paused").status is not Ready.FALSE:
-            return
+            return  # confirmed, or the controller does not report this condition
         sleep(CONFIRM_INTERVAL_SECONDS)
     raise _PauseNotConfirmed("its controller has not confirmed the pause")
 
@@ -177,56 +178,61 @@ def read_pauses(cluster: ManagementCluster, snapshot: Snapshot, pool: Pool) -> l
     kind_of_pool = pool_kind(pool.kind, pool.provider)
     objects.append((kind_of_pool, cluster.get(kind_of_pool, namespace, pool.name)))
 
-    annotations = []
-    for kind, item in objects:
-        if get_annotation(item, PAUSED_ANNOTATION) is not None:
-            annotations.append(Pause(kind, require_str(item, "metadata", "name"), read_brake_author(item)))
-    return annotations
+    pauses = []
+    for kind, resource in objects:
+        if get_annotation(resource, PAUSED_ANNOTATION) is not None:
+            pauses.append(Pause(kind, require_str(resource, "metadata", "name"), read_brake_author(resource)))
+    return pauses
 
 
 def lift_pause(cluster: ManagementCluster, namespace: str, pause: Pause) -> bool:
     """Remove this pause if `brake` set it. Return False if it has been removed or replaced since it was read."""
 
-    def remove_pause(item: Object) -> Object | None:
-        is_same_brake = pause.brake_author and read_brake_author(item) == pause.brake_author
-        return _with_pause(item, None) if is_same_brake else None
+    def remove_pause(resource: Object) -> Object | None:
+        if pause.brake_author and read_brake_author(resource) == pause.brake_author:
+            return _with_pause(resource, None)
+        return None
 
     with suppress(NotFound):
         return update_with_retry(cluster, pause.kind, namespace, pause.name, remove_pause)
     return False
 
 
-def read_brake_author(item: Object) -> str:
+def read_brake_author(resource: Object) -> str:
     """Return the author and time of the object's `brake` pause.
 
     Empty if it is not paused, or was paused by something else.
     """
-    value = get_annotation(item, PAUSED_ANNOTATION) or ""
-    if _annotation_managers(item) - {FIELD_MANAGER}:
-        return ""
+    value = get_annotation(resource, PAUSED_ANNOTATION) or ""
+    other_managers = _annotation_managers(resource) - {FIELD_MANAGER}
+    if other_managers:
+        return ""  # another tool has set the annotation too
     if value.startswith(BRAKE_VALUE_PREFIX):
         return value.removeprefix(BRAKE_VALUE_PREFIX)
     # Earlier releases never paused a MachineSet, but Cluster API copies their annotation to it.
-    if value == "true" and get_str(item, "kind") != MACHINE_SET.name:
-        return get_annotation(item, BRAKED_ANNOTATION) or ""
+    if value == "true" and get_str(resource, "kind") != MACHINE_SET.name:
+        return get_annotation(resource, BRAKED_ANNOTATION) or ""
     return ""
 
 
-def _annotation_managers(item: Object) -> set[str]:
+def _annotation_managers(resource: Object) -> set[str]:
     """Return the field managers that own the object's paused annotation."""
     return {
         get_str(entry, "manager")
-        for entry in get_list(item, "metadata", "managedFields")
+        for entry in get_list(resource, "metadata", "managedFields")
         if f"f:{PAUSED_ANNOTATION}" in get_dict(entry, "fieldsV1", "f:metadata", "f:annotations")
     }
 
 
-def _add_pause(item: Object, value: str) -> Object | None:
-    return _with_pause(item, value) if get_annotation(item, PAUSED_ANNOTATION) is None else None
+def _add_pause(resource: Object, value: str) -> Object | None:
+    """Return the paused object, or None if it has a pause already, which must not be overwritten."""
+    if get_annotation(resource, PAUSED_ANNOTATION) is not None:
+        return None
+    return _with_pause(resource, value)
 
 
-def _with_pause(item: Object, value: str | None) -> Object:
+def _with_pause(resource: Object, value: str | None) -> Object:
     """Return the object with this value of the paused annotation. None removes it."""
-    changed = get_dict(item, "metadata", "annotations") | {PAUSED_ANNOTATION: value, BRAKED_ANNOTATION: None}
+    changed = get_dict(resource, "metadata", "annotations") | {PAUSED_ANNOTATION: value, BRAKED_ANNOTATION: None}
     annotations = {key: content for key, content in changed.items() if content is not None}
-    return item | {"metadata": item["metadata"] | {"annotations": annotations}}
+    return resource | {"metadata": resource["metadata"] | {"annotations": annotations}}

@@ -15,22 +15,29 @@ from workflows.terminal.problem import CommandError
 
 def select_pools(snapshot: Snapshot, names: Sequence[str]) -> tuple[Pool, ...]:
     """Return the pools given as `name` or `kind/name`; all pools if none is given."""
-    chosen: set[Pool] = set()
-    for name in names:
-        matches = [pool for pool in snapshot.pools if name.lower() in (pool.name, _qualified_name(pool))]
-        if len(matches) != 1:
-            known = ", ".join(map(_qualified_name, matches or snapshot.pools))
-            problem = "several pools" if matches else "no pool"
-            cause = f"Cluster {snapshot.cluster.name} has {problem} {name!r}"
-            raise CommandError(Exit.USAGE, f"{cause}. Next: use --pool with one of {known}")
-        chosen.update(matches)
-    return tuple(pool for pool in snapshot.pools if pool in chosen or not names)
+    if not names:
+        return tuple(snapshot.pools)
+    chosen = {_find_pool(snapshot, name) for name in names}
+    return tuple(pool for pool in snapshot.pools if pool in chosen)
+
+
+def _find_pool(snapshot: Snapshot, name: str) -> Pool:
+    """Return the pool with this name. Raises CommandError unless there is exactly one."""
+    matches = [pool for pool in snapshot.pools if name.lower() in (pool.name, _qualified_name(pool))]
+    if len(matches) == 1:
+        return matches[0]
+
+    choices = ", ".join(map(_qualified_name, matches or snapshot.pools))
+    problem = "several pools" if matches else "no pool"
+    cause = f"Cluster {snapshot.cluster.name} has {problem} {name!r}"
+    raise CommandError(Exit.USAGE, f"{cause}. Next: use --pool with one of {choices}")
 
 
 def release_pool_command(snapshot: Snapshot, pool: Pool) -> str:
     """Return the `capi-rollout release` command that unpauses only this pool."""
     is_name_unique = sum(other.name == pool.name for other in snapshot.pools) == 1
-    return f"{cluster_command('release', snapshot)} --pool {pool.name if is_name_unique else _qualified_name(pool)}"
+    name = pool.name if is_name_unique else _qualified_name(pool)
+    return f"{cluster_command('release', snapshot)} --pool {name}"
 
 
 def _qualified_name(pool: Pool) -> str:
@@ -58,11 +65,15 @@ def find_parallel_pools(poll: Poll, released_pools: Collection[Pool]) -> tuple[P
     return ()
 
 
+def _may_remove_without_permit(snapshot: Snapshot) -> bool:
+    return not is_gated(snapshot) or bool(active_overrides(snapshot))
+
+
 def release_warnings(poll: Poll, released_pools: Sequence[Pool]) -> Iterator[str]:
     """Yield the risks of resuming these pools: machines that are already down, and parallel rollouts over budget."""
     snapshot = poll.snapshot
     down = [machine.name for machine in snapshot.machines if machine.deleting_since is None and not is_ready(machine)]
-    if down and (not is_gated(snapshot) or active_overrides(snapshot)):
+    if down and _may_remove_without_permit(snapshot):
         yield f"Cluster API may remove another machine while these are not Ready: {', '.join(down)}"
 
     if parallel_pools := find_parallel_pools(poll, released_pools):

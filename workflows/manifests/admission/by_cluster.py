@@ -15,6 +15,8 @@ MAX_LISTED_CLUSTERS = 20
 
 With more clusters, a condition that holds for most of them lists only the exceptions.
 """
+_NOT_GATED = ""
+"""Stands for the kind of a control plane that is not gated. It gives the prefix `/`, which no pool has."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -70,7 +72,12 @@ def cluster_condition(names: Collection[str], clusters: Sequence[str]) -> str:
     if len(names) > max(MAX_LISTED_CLUSTERS, len(clusters) / 2):
         excluded = sorted(set(clusters) - set(names))
         return f"!({cluster_condition(excluded, clusters)})" if excluded else "true"
-    return "variables.cluster in [{}]".format(", ".join(f"'{name}'" for name in names))
+    return f"variables.cluster in {_format_cel_list(names)}"
+
+
+def _format_cel_list(names: Iterable[str]) -> str:
+    entries = ", ".join(f"'{name}'" for name in names)
+    return f"[{entries}]"
 
 
 def exempt_pools_clause(pools: Sequence[str]) -> str:
@@ -78,7 +85,7 @@ def exempt_pools_clause(pools: Sequence[str]) -> str:
 
     Each pool is given as CLUSTER/control-plane or CLUSTER/workers/NAME.
     """
-    pool_list = "[{}]".format(", ".join(f"'{pool}'" for pool in pools))
+    pool_list = _format_cel_list(pools)
     return f"""\
 // Exempt pools are always open. Workers are held at their MachineSet, so a Machine stands for the control plane.
 || (request.kind.kind == 'Machine' ? ['control-plane']
@@ -92,10 +99,10 @@ def in_place_update_condition(control_planes: Mapping[str, str], clusters: Seque
     `control_planes` maps a cluster to the kind of its control plane. The expression looks that kind up in a CEL map. In
     a large fleet, the most common kind becomes the default of the lookup, which keeps the map short.
     """
-    kinds = {cluster: control_planes.get(cluster, "") for cluster in clusters}
-    default_kind = ""
+    kinds = {cluster: control_planes.get(cluster, _NOT_GATED) for cluster in clusters}
+    default_kind = _NOT_GATED
     if len(clusters) > MAX_LISTED_CLUSTERS:
-        default_kind = Counter(kinds.values()).most_common(1)[0][0]
+        default_kind, _count = Counter(kinds.values()).most_common(1)[0]
 
     entries = ", ".join(f"'{cluster}': '{kind}/'" for cluster, kind in kinds.items() if kind != default_kind)
     owner_prefix = f"'{default_kind}/'"

@@ -54,9 +54,9 @@ local conditions = {{}}
 for _, condition in ipairs((status.v1beta2 or {{}}).conditions or status.conditions or {{}}) do
   conditions[condition.type] = condition.status
 end
-local hint = %s
+local hint = %(hint)s
 local paused = obj.spec.paused or (obj.metadata.annotations or {{}})["{PAUSED_ANNOTATION}"]
-if hint and not paused and (%s) then
+if hint and not paused and (%(condition)s) then
   result.message = result.message .. ". " .. hint
 end
 return result
@@ -94,9 +94,15 @@ def build_health_checks(site: Site) -> dict[Kind, str]:
     The names of the clusters in enforce mode are written into that code, because a health check can read only the one
     object that it checks.
     """
-    adapters = filter(None, map(site.adapter_of, site.clusters))
-    other_kinds = {KINDS[adapter.kind.name] for adapter in adapters if adapter.kind.name != TALOS_CONTROL_PLANE.name}
-    by_kind = DEFAULT_HEALTH_CHECKS | dict.fromkeys(sorted(other_kinds, key=str), CONTROL_PLANE_HEALTH)
+    non_talos_kinds = set()
+    for cluster in site.clusters:
+        adapter = site.adapter_of(cluster)
+        if adapter and adapter.kind.name != TALOS_CONTROL_PLANE.name:
+            non_talos_kinds.add(KINDS[adapter.kind.name])
+
+    by_kind = dict(DEFAULT_HEALTH_CHECKS)
+    for kind in sorted(non_talos_kinds, key=str):
+        by_kind[kind] = CONTROL_PLANE_HEALTH
     if not site.enforced:
         return by_kind
 
@@ -112,29 +118,31 @@ def _with_hints(site: Site, kind: Kind, check: str) -> str:
     """
     scope = Scope.WORKERS if kind == MACHINE_DEPLOYMENT else Scope.ALL
     definitions = f"local function check()\n{indent(check, '  ')}end\n"
-    pending = _HAS_PENDING_REMOVALS.get(kind, f"{_ROLLING_OUT} or {_HAS_SURPLUS}")
+    hint_condition = _HAS_PENDING_REMOVALS.get(kind, f"{_ROLLING_OUT} or {_HAS_SURPLUS}")
 
     # With `protect: strict`, the gate also holds the surplus machines of some pools in a scale-down.
     if scope is Scope.WORKERS and (held_table := _held_pools_table(site)):
         definitions += held_table
-        pending = f"{pending} or {_HAS_SURPLUS} and is_held(held[{_CLUSTER_KEY}] or held.any, obj.metadata.name)"
+        is_held = f"is_held(held[{_CLUSTER_KEY}] or held.any, obj.metadata.name)"
+        hint_condition += f" or {_HAS_SURPLUS} and {is_held}"
 
     if exempt_entries := _exempt_pool_entries(site, scope):
         definitions += f"local exempt = {{\n{exempt_entries}}}\n"
         name = "obj.metadata.name" if scope is Scope.WORKERS else '""'
-        pending = f'not exempt[{_CLUSTER_KEY} .. "/" .. {name}] and ({pending})'
+        hint_condition = f'not exempt[{_CLUSTER_KEY} .. "/" .. {name}] and ({hint_condition})'
 
     if len(site.enforced) > MAX_CLUSTER_HINTS:
         # `" .. EXPRESSION .. "` inserts a value into a Lua string.
         hint = _format_hint(site, '" .. (obj.metadata.namespace or "") .. "', '" .. cluster .. "', scope)
         generic_hint = f'cluster and "If this cluster is in enforce mode: {hint}"'
-        return definitions + _ADD_HINT % (generic_hint, pending)
+        return definitions + _ADD_HINT % {"hint": generic_hint, "condition": hint_condition}
 
     hints = ""
     for cluster in site.enforced:
         hint = _format_hint(site, cluster.namespace, cluster.name, scope)
         hints += f'  ["{cluster.namespace}/{cluster.name}"] = {json.dumps(hint)},\n'
-    return f"local hints = {{\n{hints}}}\n{definitions}{_ADD_HINT % (_HINT_LOOKUP, pending)}"
+    add_hint = _ADD_HINT % {"hint": _HINT_LOOKUP, "condition": hint_condition}
+    return f"local hints = {{\n{hints}}}\n{definitions}{add_hint}"
 
 
 def _held_pools_table(site: Site) -> str:
@@ -143,6 +151,7 @@ def _held_pools_table(site: Site) -> str:
     if not any(by_cluster.values()):
         return ""
     if len(site.enforced) > MAX_CLUSTER_HINTS:
+        # To save space, one entry stands for all pools of all clusters.
         by_cluster = {"any": HeldPools(("*",))}
 
     rows = ""

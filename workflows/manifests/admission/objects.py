@@ -68,6 +68,7 @@ def build_rollout_permit(site: Site, cluster: Cluster) -> Manifest:
 
     With `protect`, its metadata also holds the limits of a scale-down, and the exempt and the held pools.
     """
+    # In the first sync, the CRD does not exist yet when Argo CD makes its dry run.
     metadata = _metadata(permit_name(cluster.name), _PERMIT_WAVE, {_SYNC_OPTIONS: "SkipDryRunOnMissingResource=true"})
     metadata |= {"namespace": cluster.namespace, "labels": PART_OF_LABELS | {CLUSTER_LABEL: cluster.name}}
 
@@ -175,4 +176,7 @@ def _binding_manifest(name: str, spec: Manifest) -> Manifest:
 
 
 def _metadata(name: str, wave: int, annotations: dict[str, str] | None = None) -> Manifest:
-    return {"name": name, "labels": dict(PART_OF_LABELS), "annotations": {SYNC_WAVE: str(wave), **(annotations or {})}}
+    all_annotations = {SYNC_WAVE: str(wave)}
+    if annotations:
+        all_annotations |= annotations
+    return {"name": name, "labels": dict(PART_OF_LABELS), "annotations": all_annotations}

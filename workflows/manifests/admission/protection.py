@@ -47,6 +47,7 @@ _CLUSTER_NAME = f"params.metadata.name.substring({len(permit_name(''))})"
 _KIND_BY_RESOURCE = json.dumps({kind.plural: name for name, kind in POOL_KINDS.items()}).replace('"', "'")
 """A CEL map from a pool's resource name, such as `machinedeployments`, to its kind."""
 
+# Match conditions. A policy ignores a request for which one of its conditions is false.
 _PROTECTED = {"name": "protected", "expression": f"params.metadata.?labels[?'{BUDGET_LABEL}'].hasValue()"}
 _NOT_DELETING = {"name": "not-deleting", "expression": "!has(oldObject.metadata.deletionTimestamp)"}
 _SAME_CLUSTER = {
@@ -80,6 +81,8 @@ variables.clusterOpen || variables.pools.all(pool, pool in variables.overrides
 // Machines that are still being deleted count, so quick small steps add up.
 oldObject.?status.?replicas.orValue(variables.before)""",
 }
+
+# `held` is true if the pool's scale-down needs a permit. `step` is how many machines one such scale-down may remove.
 _STRICT_VARIABLES = {
     "held": IS_SCALE_DOWN_HELD,
     "step": f"int(params.metadata.labels['{SCALE_DOWN_STEP_LABEL}'])",
@@ -176,7 +179,8 @@ def policy_spec(
     rules = [
         policy.resource_rule("UPDATE", CAPI_GROUP, CLUSTER.plural, MACHINE_DEPLOYMENT.plural),
         policy.resource_rule("DELETE", CAPI_GROUP, MACHINE_DEPLOYMENT.plural, MACHINE_SET.plural),
-        *(policy.resource_rule(operation, CONTROL_PLANE_GROUP, *control_planes) for operation in ("UPDATE", "DELETE")),
+        policy.resource_rule("UPDATE", CONTROL_PLANE_GROUP, *control_planes),
+        policy.resource_rule("DELETE", CONTROL_PLANE_GROUP, *control_planes),
         policy.resource_rule("UPDATE", ROLLOUT_PERMIT.group, f"{ROLLOUT_PERMIT.plural}/status"),
     ]
 
@@ -194,11 +198,11 @@ def policy_spec(
         _REJECT_PROBE,
     ]
 
-    match = policy.match_constraints(namespace, clusters) | {"resourceRules": rules}
+    constraints = policy.match_constraints(namespace, clusters) | {"resourceRules": rules}
     variables = _POOL_VARIABLES | _TOPOLOGY_VARIABLES | {"teardown": _teardown_condition(core_user)}
     if holds_scale_downs:
         variables |= _STRICT_VARIABLES
-    return _assemble_spec(match, _NOT_DELETING, variables, validations)
+    return _assemble_spec(constraints, _NOT_DELETING, variables, validations)
 
 
 def _teardown_condition(core_user: str | None) -> str:
@@ -217,10 +221,12 @@ def scale_policy_spec(run_namespace: str, namespace: str, *, holds_scale_downs: 
     It finds the pool's cluster in `status.selector`.
     """
     rules = [policy.resource_rule("UPDATE", kind.group, f"{kind.plural}/scale") for kind in POOL_KINDS.values()]
-    match = policy.match_constraints(namespace, clusters=()) | {"objectSelector": {}, "resourceRules": rules}
-    variables = _POOL_VARIABLES | (_STRICT_VARIABLES if holds_scale_downs else {})
+    constraints = policy.match_constraints(namespace, clusters=()) | {"objectSelector": {}, "resourceRules": rules}
+    variables = dict(_POOL_VARIABLES)
+    if holds_scale_downs:
+        variables |= _STRICT_VARIABLES
     validations = list(_scale_down_validations(run_namespace, namespace, holds_scale_downs=holds_scale_downs))
-    return _assemble_spec(match, _SAME_CLUSTER, variables, validations)
+    return _assemble_spec(constraints, _SAME_CLUSTER, variables, validations)
 
 
 def binding_spec(namespace: str, cluster: str) -> Manifest:
@@ -251,6 +257,7 @@ def _embed(expression: str) -> str:
     return f"' + string({expression}) + '"
 
 
+# The names of the request's cluster and pool, for use inside a rejection message.
 _CLUSTER_TEXT = _embed("variables.cluster")
 _POOL_TEXT = _embed("variables.pools[0].split('/')[1]")
 
@@ -283,12 +290,12 @@ def _validation(expression: str, cause: str, run_namespace: str, namespace: str,
 
 
 def _assemble_spec(
-    match: Manifest, condition: Manifest, variables: dict[str, str], validations: list[Manifest]
+    constraints: Manifest, condition: Manifest, variables: dict[str, str], validations: list[Manifest]
 ) -> Manifest:
     return {
         "failurePolicy": "Fail",
         "paramKind": {"apiVersion": policy.PERMIT_API_VERSION, "kind": ROLLOUT_PERMIT.name},
-        "matchConstraints": match,
+        "matchConstraints": constraints,
         "matchConditions": [dict(_PROTECTED), dict(condition)],
         "variables": [{"name": name, "expression": expression} for name, expression in variables.items()],
         "validations": [dict(validation) for validation in validations],

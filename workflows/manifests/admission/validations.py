@@ -51,6 +51,8 @@ DELETE_NEEDS_PERMIT = """\
 // A provider that removes a control-plane machine by deleting it needs a permit. People and health checks do not.
 request.operation != 'DELETE' || !variables.providerDeletes || variables.open || size(variables.permits) > 0"""
 
+# A run parses this rejection. It gives the version of the RolloutPermit that the policy sees, and the API server's time
+# if the probe sets `currentSetsExpireAt`.
 REJECT_PROBE = {
     "expression": """\
 // Before it grants a permit, a run sends a dry-run probe. The rejection proves that the policy is in effect.

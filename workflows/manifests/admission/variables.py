@@ -12,9 +12,9 @@ In CEL, `a.?b.orValue(x)` is the field `b`, or `x` if that field is missing. CEL
 from guards.shared.naming import ETCD_LEAVING, permit_name
 from guards.shared.strict import HELD_POOLS_ANNOTATION
 
-_DESIRED_REPLICAS = "machinedeployment.clusters.x-k8s.io/desired-replicas"
-_REVISION = "machinedeployment.clusters.x-k8s.io/revision"
-_ON_DELETE = "cluster.x-k8s.io/disable-machine-create"
+_DESIRED_REPLICAS_ANNOTATION = "machinedeployment.clusters.x-k8s.io/desired-replicas"
+_REVISION_ANNOTATION = "machinedeployment.clusters.x-k8s.io/revision"
+_ON_DELETE_ANNOTATION = "cluster.x-k8s.io/disable-machine-create"
 
 EXPIRED_MESSAGE = "Its permit has expired."
 NO_CLOCK_MESSAGE = "The object has no managedFields, so the expiry of its permit cannot be checked."
@@ -26,6 +26,7 @@ def unexpired_condition(entry: str) -> str:
 
 
 REQUEST = {
+    # A RolloutPermit's name is a fixed prefix followed by the cluster's name.
     "cluster": f"params.metadata.name.substring({len(permit_name(''))})",
     "pools": """\
 // The object's owners, as KIND/NAME.
@@ -37,19 +38,20 @@ request.kind.kind == 'Machine'
 && object.metadata.?annotations[?'{ETCD_LEAVING}'].orValue('') == 'true'
 && oldObject.metadata.?annotations[?'{ETCD_LEAVING}'].orValue('') != 'true'""",
     "replicas": "object.spec.?replicas.orValue(0)",
-    "desired": f"object.metadata.?annotations[?'{_DESIRED_REPLICAS}'].orValue('')",
+    "desired": f"object.metadata.?annotations[?'{_DESIRED_REPLICAS_ANNOTATION}'].orValue('')",
+    # The pattern keeps `int()` from failing on a malformed annotation. An int32 has at most 10 digits.
     "removesWorker": f"""\
 // A rollout takes a MachineSet below the deployment's desired replicas; plain scaling never does.
 // The old MachineSets of an OnDelete deployment shrink only after a person has deleted a Machine.
 variables.pools.exists(pool, pool.startsWith('MachineDeployment/'))
 && variables.replicas < oldObject.spec.?replicas.orValue(0)
 && (!variables.desired.matches('^[0-9]{{1,10}}$') || variables.replicas < int(variables.desired))
-&& object.metadata.?annotations[?'{_ON_DELETE}'].orValue('') != 'true'""",
+&& object.metadata.?annotations[?'{_ON_DELETE_ANNOTATION}'].orValue('') != 'true'""",
     "becomesCurrent": f"""\
 // A new MachineSet, or an old one whose revision rises because its template is current again.
 request.kind.kind == 'MachineSet' && (request.operation == 'CREATE'
-  || object.metadata.?annotations[?'{_REVISION}'].orValue('')
-    != oldObject.metadata.?annotations[?'{_REVISION}'].orValue(''))""",
+  || object.metadata.?annotations[?'{_REVISION_ANNOTATION}'].orValue('')
+    != oldObject.metadata.?annotations[?'{_REVISION_ANNOTATION}'].orValue(''))""",
     "ready": """\
 // The MachineSet's Ready replicas, at API version v1beta1 or v1beta2.
 oldObject.?status.?v1beta2.?readyReplicas.orValue(oldObject.?status.?readyReplicas.orValue(0))""",
