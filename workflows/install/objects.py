@@ -33,7 +33,7 @@ class ObjectReference:
 
 
 def list_exported(site: Site) -> list[ObjectReference]:
-    """Return what `export` generates in the two folders, in the order in which it is applied.
+    """Return what `export` generates in `INSTALLED_FOLDERS`, in the order in which it is applied.
 
     Objects that users have added to those folders are not the orchestrator's, and are left out.
     """
@@ -43,21 +43,22 @@ def list_exported(site: Site) -> list[ObjectReference]:
             continue
         for manifest in yaml.safe_load_all(text):
             if metadata := manifest.get("metadata"):  # kustomize's own files have none
-                references.append(_reference(manifest["apiVersion"], manifest["kind"], metadata))
+                references.append(_build_reference(manifest["apiVersion"], manifest["kind"], metadata))
     return references
 
 
 def list_by_label(client: Client, kind: Kind, namespace: str, labels: str) -> list[ObjectReference]:
     """Return the objects that match a label selector. There are none if the kind is not served."""
     try:
+        # The core group has no name, so its API version is just "v1".
         api_version = f"{kind.group}/{client.served_version(kind)}".removeprefix("/")
-        entries = client.list(kind, namespace, labels, lambda resource: resource["metadata"])
+        metadata_of_matches = client.list(kind, namespace, labels, lambda resource: resource["metadata"])
     except NotServed:
         return []
-    return [_reference(api_version, kind.name, metadata) for metadata in entries]
+    return [_build_reference(api_version, kind.name, metadata) for metadata in metadata_of_matches]
 
 
-def _reference(api_version: str, kind: str, metadata: Object) -> ObjectReference:
+def _build_reference(api_version: str, kind: str, metadata: Object) -> ObjectReference:
     return ObjectReference(api_version, kind, metadata.get("namespace", ""), metadata["name"])
 
 

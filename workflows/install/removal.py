@@ -38,7 +38,10 @@ GATE_REMOVAL_WARNINGS = (
 
 
 def plan_uninstall(client: Client, site: Site, route: access.WorkloadRoute | None) -> list[InstallStep]:
-    """Return the steps of `uninstall` without running them. Without a `route`, they change no workload cluster."""
+    """Return the steps of `uninstall` without running them.
+
+    `route` says how to reach the workload clusters. Without it, the steps change none of them.
+    """
     if route:
         route.require_one_cluster(site)
     _require_idle(client, site)
@@ -59,17 +62,26 @@ def plan_uninstall(client: Client, site: Site, route: access.WorkloadRoute | Non
         delete = partial(_delete_other_objects, client, site)
         steps.append(InstallStep(title, delete, _describe_deletions(other_objects)))
 
-    for cluster in site.clusters:
-        has_accounts = site.enforces(cluster) and gates.cluster_exists(client, cluster.namespace, cluster.name)
-        store_only = route is None or not has_accounts
-        workload_route = route or access.WorkloadRoute()
-        steps.append(access.disconnect_step(client, site, cluster, workload_route, store_only=store_only))
+    steps += [_plan_disconnection(client, site, cluster, route) for cluster in site.clusters]
 
     if not foreign_permits:  # installations share the CRD and the controllers
         steps += sync_period.plan_restoration(client, management.list_deployments(client))
         if objects.get_if_exists(client, PERMIT_CRD):
             steps.append(InstallStep(f"Delete the CRD {crd.NAME}", partial(_delete_crd, client)))
     return steps
+
+
+def _plan_disconnection(
+    client: Client, site: Site, cluster: Cluster, route: access.WorkloadRoute | None
+) -> InstallStep:
+    """Return the step that removes the runs' access to a workload cluster.
+
+    With `store_only`, the step changes only what is stored on the management cluster.
+    """
+    has_accounts = site.enforces(cluster) and gates.cluster_exists(client, cluster.namespace, cluster.name)
+    if route is None:
+        return access.disconnect_step(client, site, cluster, access.WorkloadRoute(), store_only=True)
+    return access.disconnect_step(client, site, cluster, route, store_only=not has_accounts)
 
 
 def _require_idle(client: Client, site: Site) -> None:
@@ -145,22 +157,24 @@ def _list_other_objects(client: Client, site: Site) -> list[ObjectReference]:
     That is the reverse of the order in which they were applied, so the Sensor goes before the WorkflowTemplate and
     the Roles that its runs need.
     """
-    candidates = [reference for reference in reversed(objects.list_exported(site)) if reference.kind not in GATE_KINDS]
+    exported = objects.list_exported(site)
+    candidates = [reference for reference in exported if reference.kind not in GATE_KINDS]
+    candidates.reverse()
     runs = []
     for cluster in site.clusters:
         for name in (lease_name(cluster.name), attention_lease_name(cluster.name)):
             candidates.append(ObjectReference(f"{LEASE.group}/v1", LEASE.name, cluster.namespace, name))
-        runs += _runs_and_drills(client, site, cluster)
+        runs += _list_runs_and_drills(client, site, cluster)
 
     existing = []
     for reference in candidates:
-        with suppress(NotServed):
+        with suppress(NotServed):  # a kind that is not installed has no objects
             if objects.get_if_exists(client, reference):
                 existing.append(reference)
     return list(dict.fromkeys([*existing, *runs]))
 
 
-def _runs_and_drills(client: Client, site: Site, cluster: Cluster) -> list[ObjectReference]:
+def _list_runs_and_drills(client: Client, site: Site, cluster: Cluster) -> list[ObjectReference]:
     namespace = site.argo.namespace
     target = gates.cluster_target(site, cluster)
     workflows = objects.list_by_label(client, WORKFLOW, namespace, run_label_selector(target.parameters))
@@ -183,7 +197,7 @@ def _delete_with_retries(client: Client, reference: ObjectReference) -> None:
         with suppress(Conflict):  # Argo keeps writing the status of a CronWorkflow and of its passes
             _delete_once(client, reference)
             return
-    _delete_once(client, reference)
+    _delete_once(client, reference)  # the last attempt lets a Conflict propagate
 
 
 def _delete_once(client: Client, reference: ObjectReference) -> None:

@@ -64,7 +64,10 @@ class InstallPlan:
 def plan_install(
     client: Client, flags: config.InstallFlags, route: access.WorkloadRoute | None, kubeconfig: str | None
 ) -> InstallPlan:
-    """Return the steps of `install` without running them. Without a `route`, they connect no workload cluster."""
+    """Return the steps of `install` without running them.
+
+    `route` says how to reach the workload clusters. Without it, the steps connect none of them.
+    """
     client.served_version(CLUSTER)  # raises if Cluster API is not installed
     if not management.has_argo(client):
         raise CommandError(Exit.REFUSED, NO_ARGO_MESSAGE)
@@ -78,7 +81,8 @@ def plan_install(
     root = flags.path.parent
 
     export_steps, export_notes = manifests.export_steps(site, flags.path, applies=flags.applies_manifests)
-    facts = collect_stored_objects(client, site, build_template(site) if site.has_hooks else None)
+    template = build_template(site) if site.has_hooks else None
+    facts = collect_stored_objects(client, site, template)
     warnings = _require_installable(client, facts, flags, connects=route is not None)
 
     steps = [*config_file.steps, *export_steps]
@@ -95,9 +99,12 @@ def plan_install(
     if flags.shortens_sync_period:
         steps += sync_period.plan_shortening(client, controllers, site)
 
-    to_connect = [] if route else stored_access.find_unconnected_clusters(client, site)
-    notes += (ClusterNote(name, unconnected.NO_ACCESS_NOTE) for name in unconnected.qualified_names(to_connect))
-    return InstallPlan(site, steps, notes, to_connect)
+    unconnected_clusters: list[Cluster] = []
+    if not route:
+        unconnected_clusters = stored_access.find_unconnected_clusters(client, site)
+    for name in unconnected.qualified_names(unconnected_clusters):
+        notes.append(ClusterNote(name, unconnected.NO_ACCESS_NOTE))
+    return InstallPlan(site, steps, notes, unconnected_clusters)
 
 
 def _require_installable(
@@ -105,7 +112,8 @@ def _require_installable(
 ) -> list[str]:
     """Raise `CommandError` if the installation could not work, or would damage one that exists. Return the warnings."""
     site = facts.site
-    version_warnings = _require_supported_versions(unconnected.postpone_access_checks(facts, site.enforced), flags.path)
+    facts_before_connecting = unconnected.postpone_access_checks(facts, site.enforced)
+    version_warnings = _require_supported_versions(facts_before_connecting, flags.path)
     if site.enforced and not management.can_gate(client):
         raise CommandError(Exit.REFUSED, OLD_KUBERNETES_MESSAGE)
 
@@ -121,9 +129,12 @@ def _require_namespaces(client: Client, site: Site, flags: config.InstallFlags, 
 
     kubectl would otherwise apply the gate but fail on the WorkflowTemplate, so no run could grant a permit.
     """
-    required_namespaces = [site.argo.namespace] if connects and site.enforced else []
     if flags.applies_manifests and not manifests.may_create_a_namespace(flags.path.parent):
         required_namespaces = expected_namespaces(site)
+    elif connects and site.enforced:
+        required_namespaces = [site.argo.namespace]
+    else:
+        return
     for name in required_namespaces:
         if management.is_namespace_missing(client, name):
             cause = f"namespace {name} does not exist. Nothing was changed"
@@ -157,7 +168,8 @@ def _check_existing_template(client: Client, site: Site, path: Path) -> list[str
     except NotFound:
         return []
 
-    if any(get_label(template, key) != value for key, value in PART_OF_LABELS.items()):
+    is_ours = all(get_label(template, key) == value for key, value in PART_OF_LABELS.items())
+    if not is_ours:
         return [f"warning: {name} was not exported by capi-rollout, and will be replaced"]
     if not path.exists():
         cause = f"{name} is installed already, and a new {path} would drop its settings. Nothing was changed"
@@ -180,12 +192,12 @@ def _reject_foreign_sensor(client: Client, site: Site) -> None:
 
 
 def check_installation(
-    client: Client, site: Site, to_connect: Sequence[Cluster] = ()
+    client: Client, site: Site, unconnected_clusters: Sequence[Cluster] = ()
 ) -> list[tuple[DoctorCheck, ResultRow]]:
     """Return the results of `doctor`. Checks that fail while an installation starts are repeated for a while."""
     deadline = client.now() + STARTUP_TIMEOUT
     while True:
-        facts = unconnected.postpone_access_checks(collect_facts(client, site), to_connect)
+        facts = unconnected.postpone_access_checks(collect_facts(client, site), unconnected_clusters)
         results = list(run_checks(facts))
         is_starting = any(check.may_need_time and row.mark is Severity.BAD for check, row in results)
         if not is_starting or client.now() > deadline:

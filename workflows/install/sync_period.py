@@ -35,7 +35,9 @@ from workflows.install.steps import InstallStep
 from workflows.site import Site
 
 PREVIOUS_PERIOD_ANNOTATION = f"{KEY_PREFIX}previous-sync-period"
-"""The annotation that marks a changed holder. It has a provider object's earlier period, and is otherwise empty."""
+"""The annotation that marks a changed holder. Its value is the period to restore."""
+NO_PREVIOUS_PERIOD = ""
+"""The annotation's value if removing our setting is enough, as it always is for a Deployment."""
 SHORT_PERIOD_FLAG = f"{SYNC_PERIOD_FLAG}={RECOMMENDED_PERIOD}"
 _SHORT_PERIOD_SPELLINGS = (RECOMMENDED_PERIOD, f"{RECOMMENDED_PERIOD}0s")
 """Go writes the duration `1m` as `1m0s`, so a provider object can have either."""
@@ -46,8 +48,9 @@ PeriodEdit = Callable[[Object, str], Object]
 
 def plan_shortening(client: Client, controllers: list[Object], site: Site) -> list[InstallStep]:
     """Return a step for each controller whose period is too long, unless the config file asks for a longer one."""
-    wants_longer_period = site.sync_period and parse_duration(site.sync_period) > parse_duration(RECOMMENDED_PERIOD)
-    if wants_longer_period or not site.enforced:
+    if site.sync_period and parse_duration(site.sync_period) > parse_duration(RECOMMENDED_PERIOD):
+        return []
+    if not site.enforced:
         return []
 
     effect = (
@@ -69,7 +72,8 @@ def plan_restoration(client: Client, controllers: list[Object]) -> list[InstallS
     steps = []
     for deployment, image in find_controllers(controllers, registry.PROVIDERS):
         kind, namespace, name = _find_holder(client, deployment)
-        if get_annotation(client.get(kind, namespace, name), PREVIOUS_PERIOD_ANNOTATION) is not None:
+        holder = client.get(kind, namespace, name)
+        if get_annotation(holder, PREVIOUS_PERIOD_ANNOTATION) is not None:
             run = partial(_edit_holder, client, deployment, image, with_previous_period)
             steps.append(InstallStep(f"Restore the sync period of {kind.name} {namespace}/{name}", run))
     return steps
@@ -97,7 +101,8 @@ def _shorten(client: Client, deployment: Object, image: str) -> None:
 
 def _edit_holder(client: Client, deployment: Object, image: str, edit: PeriodEdit) -> None:
     kind, namespace, name = _find_holder(client, deployment)
-    client.update(kind, namespace, edit(client.get(kind, namespace, name), image))
+    holder = client.get(kind, namespace, name)
+    client.update(kind, namespace, edit(holder, image))
 
 
 def with_short_period(holder: Object, image: str) -> Object:
@@ -106,7 +111,7 @@ def with_short_period(holder: Object, image: str) -> Object:
     annotations = updated["metadata"].setdefault("annotations", {})
     if container := find_container(updated, image):
         container["args"] = [*container.get("args", []), SHORT_PERIOD_FLAG]  # the last of a repeated flag wins
-        annotations[PREVIOUS_PERIOD_ANNOTATION] = ""
+        annotations[PREVIOUS_PERIOD_ANNOTATION] = NO_PREVIOUS_PERIOD
         return updated
 
     # The holder is a provider object. The Operator's chart can omit its whole spec.
@@ -115,10 +120,11 @@ def with_short_period(holder: Object, image: str) -> Object:
     if period := get_str(manager, "additionalArgs", SYNC_PERIOD_FLAG):
         # The Operator stops reconciling a provider that sets the flag in both places.
         manager.pop("syncPeriod", None)
-        annotations[PREVIOUS_PERIOD_ANNOTATION] = annotations.get(PREVIOUS_PERIOD_ANNOTATION) or period
+        if not annotations.get(PREVIOUS_PERIOD_ANNOTATION):  # keep what an earlier `install` recorded
+            annotations[PREVIOUS_PERIOD_ANNOTATION] = period
         manager["additionalArgs"][SYNC_PERIOD_FLAG] = RECOMMENDED_PERIOD
     else:
-        annotations.setdefault(PREVIOUS_PERIOD_ANNOTATION, manager.get("syncPeriod", ""))
+        annotations.setdefault(PREVIOUS_PERIOD_ANNOTATION, manager.get("syncPeriod", NO_PREVIOUS_PERIOD))
         manager["syncPeriod"] = RECOMMENDED_PERIOD
     return updated
 
@@ -126,11 +132,15 @@ def with_short_period(holder: Object, image: str) -> Object:
 def with_previous_period(holder: Object, image: str) -> Object:
     """Undo `with_short_period`. A period that somebody has set since then stays."""
     updated = deepcopy(holder)
-    previous = updated["metadata"].get("annotations", {}).pop(PREVIOUS_PERIOD_ANNOTATION, "")
+    annotations = updated["metadata"].get("annotations", {})
+    previous = annotations.pop(PREVIOUS_PERIOD_ANNOTATION, NO_PREVIOUS_PERIOD)
     manager = updated.get("spec", {}).get("manager", {})
     if container := find_container(updated, image):
         container["args"] = [argument for argument in container.get("args", []) if argument != SHORT_PERIOD_FLAG]
-    elif manager.get("syncPeriod") in _SHORT_PERIOD_SPELLINGS:
+        return updated
+
+    # The holder is a provider object, which has the period in one of two fields.
+    if manager.get("syncPeriod") in _SHORT_PERIOD_SPELLINGS:
         del manager["syncPeriod"]
         if previous:
             manager["syncPeriod"] = previous

@@ -27,7 +27,8 @@ from workflows.site import Hook, Site, SiteError
 from workflows.site.hook_levels import as_hook, merge_phase_hooks
 from workflows.site.model import as_site
 
-_INPUT_TAG = re.compile(r"\{\{ *inputs\.parameters\.([\w-]+) *\}\}")
+_INPUT_TAG = re.compile(r"\{\{ *inputs\.parameters\.(?P<name>[\w-]+) *\}\}")
+"""An Argo tag such as `{{inputs.parameters.machine}}`."""
 # Runs the file `script` with some packages hidden: a module that is None in sys.modules cannot be imported.
 _LAUNCHER = (
     "import runpy, sys; sys.modules.update(dict.fromkeys({hidden})); runpy.run_path('script', run_name='__main__')"
@@ -78,18 +79,24 @@ def run_hook(
     _require_settable(hook, Phase(phase), overrides)
 
     # The entries of `with` are part of the exported template, whereas the run's values are its inputs.
-    constants = {key: overrides.pop(key, text) for key, text in hook.with_.items()}
+    constants = {key: overrides.get(key, text) for key, text in hook.with_.items()}
+    input_overrides = {key: text for key, text in overrides.items() if key not in constants}
     hook_under_test = hook.model_copy(update={"with_": constants})
     script = load_hook_template(site, Phase(phase), hook_under_test).get("script", {})
 
-    inputs = dict.fromkeys(hook.values, "") | SAMPLE_VALUES_BY_PHASE[Phase(phase)] | overrides
+    inputs = dict.fromkeys(hook.values, "")  # a value without a sample in this phase stays empty
+    inputs.update(SAMPLE_VALUES_BY_PHASE[Phase(phase)])
+    inputs.update(input_overrides)
     encoded_inputs = base64.b64encode(json.dumps(inputs).encode()).decode()
     variables = _resolve_environment(script, inputs | constants | {ENCODED_VALUES_INPUT: encoded_inputs})
     if VALUES_ENV_VAR not in variables:
         raise SiteError(f"{phase} hook {hook.name} is not a @script function, so only a pod can run it")
 
-    hidden_packages = _packages_missing_from_image() if script["image"] == site.image.reference else []
-    return _execute(script["source"], variables | dict(env or {}), hidden_packages, hook.seconds)
+    hidden_packages: list[str] = []
+    if script["image"] == site.image.reference:  # the packages of any other image are unknown
+        hidden_packages = _packages_missing_from_image()
+    variables.update(env or {})
+    return _execute(script["source"], variables, hidden_packages, timeout=hook.seconds)
 
 
 def _require_settable(hook: Hook, phase: Phase, values: Mapping[str, str]) -> None:
@@ -105,10 +112,14 @@ def _require_settable(hook: Hook, phase: Phase, values: Mapping[str, str]) -> No
 
 def _resolve_environment(script: Manifest, inputs: Mapping[str, str]) -> dict[str, str]:
     """Return the script's environment variables, with the inputs filled in as Argo does."""
+
+    def fill_in(tag: re.Match[str]) -> str:
+        return inputs.get(tag["name"], tag.group())  # an unknown tag stays as it is
+
     variables = {}
     for variable in script.get("env", []):
         if "value" in variable:  # only a cluster can resolve a `valueFrom`
-            variables[variable["name"]] = _INPUT_TAG.sub(lambda tag: inputs.get(tag[1], tag[0]), variable["value"])
+            variables[variable["name"]] = _INPUT_TAG.sub(fill_in, variable["value"])
     return variables
 
 
@@ -137,7 +148,7 @@ def _execute(source: str, variables: dict[str, str], hidden_packages: list[str],
 def _find_hook(site: Site, phase: str, selector: str | Callable[..., object] | Hook) -> Hook:
     """Return the hook that a name, a `@script` function or a Hook selects. Raises SiteError."""
     if isinstance(selector, str):
-        return _hook_named(site, phase, selector)
+        return _find_hook_by_name(site, phase, selector)
     if phase not in set(Phase):
         raise SiteError(f"phase is {short_repr(phase)}, expected one of {', '.join(Phase)}")
 
@@ -146,29 +157,34 @@ def _find_hook(site: Site, phase: str, selector: str | Callable[..., object] | H
     if len(entries) > 1:
         names = ", ".join(hook.name for hook in entries)
         raise SiteError(f"the {phase} hooks {names} all run that function. Next: pass one of these names")
+    if entries:
+        return entries[0]
     try:
-        return entries[0] if entries else as_hook(selector)
+        return as_hook(selector)
     except ValueError as error:
         raise SiteError(f"run_hook: {error}") from error
 
 
-def _hook_named(site: Site, phase: str, name: str) -> Hook:
-    known = []
+def _find_hook_by_name(site: Site, phase: str, name: str) -> Hook:
+    known_hooks = []
     for hook_phase in Phase:
         for hook in merge_phase_hooks(site, hook_phase):
             if (hook_phase.value, hook.name) == (phase, name):
                 return hook
-            known.append(f"{hook_phase} {hook.name}")
-    raise SiteError(f"there is no {phase} hook {name}; the hooks: {', '.join(known) or 'none'}")
+            known_hooks.append(f"{hook_phase} {hook.name}")
+    raise SiteError(f"there is no {phase} hook {name}; the hooks: {', '.join(known_hooks) or 'none'}")
 
 
 def _runs_function(site: Site, hook: Hook, function: object) -> bool:
     """Return whether the hook runs this function, which it may reference directly or as `FILE:NAME`."""
     if not isinstance(hook.python, str):
         return hook.python is function
-    file, _, attribute = hook.python.rpartition(":")
-    code = getattr(inspect.unwrap(function), "__code__", None) if callable(function) else None
-    if code is None or code.co_name != attribute:
+    if not callable(function):
+        return False
+
+    file, _, function_name = hook.python.rpartition(":")
+    code = getattr(inspect.unwrap(function), "__code__", None)
+    if code is None or code.co_name != function_name:
         return False
     return Path(code.co_filename).resolve() == (site.hook_files.folder / file).resolve()
 

@@ -39,14 +39,14 @@ def step(workflow_template: WorkflowTemplate, name: StepName | Unchecked) -> mod
     if not isinstance(workflow_template, WorkflowTemplate):
         raise SiteError(f"workflow_template is {short_repr(workflow_template)}, expected a Hera WorkflowTemplate")
 
-    by_name = {}
+    steps_by_name = {}
     for candidate in workflow_template.templates:
         if isinstance(candidate, models.Template):
-            by_name[str(candidate.name)] = candidate
-    if name not in by_name:
-        hint = did_you_mean(str(name), by_name) or f"; the steps: {', '.join(by_name)}"
+            steps_by_name[str(candidate.name)] = candidate
+    if name not in steps_by_name:
+        hint = did_you_mean(str(name), steps_by_name) or f"; the steps: {', '.join(steps_by_name)}"
         raise SiteError(f"the WorkflowTemplate has no step {short_repr(name)}{hint}")
-    return by_name[name]
+    return steps_by_name[name]
 
 
 def hera_backstop(site: Site | str | os.PathLike[str]) -> tuple[WorkflowTemplate, CronWorkflow]:
@@ -80,11 +80,12 @@ def hera_workflow(
     return _to_hera_object(Workflow, build_run_manifest(target))
 
 
-def _to_hera_object(kind: type[W], manifest: Manifest) -> W:
+def _to_hera_object(hera_class: type[W], manifest: Manifest) -> W:
     """Return an ordinary Hera object that has the manifest's content and none of `global_config`'s defaults."""
     # Hera's classes fill unset fields from the user's `global_config`, which would change the manifest. The module
     # `isolated` has classes of the same names that do not. Parse with one of those, then switch to Hera's class.
-    loaded: Workflow = getattr(isolated, kind.__name__).from_dict(manifest)
-    loaded.__class__ = kind
+    isolated_class = getattr(isolated, hera_class.__name__)
+    loaded: Workflow = isolated_class.from_dict(manifest)
+    loaded.__class__ = hera_class
     loaded.workflows_service = WorkflowsService()
     return cast(W, loaded)

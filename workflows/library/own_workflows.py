@@ -70,7 +70,8 @@ def rollout(
 
     name = _step_name(name, cluster)
     if site.argo.instance_id:
-        workflow.labels = instance_labels(site.argo.instance_id) | (workflow.labels or {})
+        own_labels = workflow.labels or {}
+        workflow.labels = instance_labels(site.argo.instance_id) | own_labels
 
     targets = _known_targets(site, arguments["cluster"], options.get("with_items"))
     for warning in _find_warnings(site, workflow, targets):
@@ -95,7 +96,7 @@ def mutex(site: Site | str | os.PathLike[str], cluster: str) -> models.Synchroni
         key = _cluster_arguments(site, cluster)["cluster"]
     if _is_expression(cluster):
         _require_enforced_namespace(site, cluster)
-    elif key not in (f"{enforced.namespace}/{enforced.name}" for enforced in site.enforced):
+    elif key not in map(_cluster_key, site.enforced):
         cause = f"cluster {key} is in watch mode, where Cluster API replaces machines whoever holds the mutex"
         raise RunError(f"{cause}. Next: set enforce: true")
     return models.Synchronization(mutexes=[models.Mutex(namespace=LOCK_NAMESPACE, name=key)])
@@ -129,19 +130,25 @@ def _require_enforced_namespace(site: Site, expression: str) -> None:
         )
 
 
+def _cluster_key(cluster: Cluster) -> str:
+    return f"{cluster.namespace}/{cluster.name}"
+
+
 def _is_expression(text: str) -> bool:
+    """Return whether the text has an Argo tag, such as `{{item}}`, whose value is known only at run time."""
     return "{{" in text
 
 
 def _enclosing_blocks() -> tuple[Workflow, Steps | Parallel | DAG]:
     """Return the Workflow and the innermost of Hera's `with` blocks that the caller has open. Raises RunError."""
-    blocks = _context.pieces or []
-    if not (blocks and isinstance(blocks[0], Workflow) and isinstance(blocks[-1], Steps | Parallel | DAG)):
-        raise RunError(
-            "rollout() is not inside a Workflow's `with Steps(...)` or `with DAG(...)`. Next: move it there; "
-            "to start a run at once, use submit()"
-        )
-    return blocks[0], blocks[-1]
+    if blocks := _context.pieces:
+        outermost, innermost = blocks[0], blocks[-1]
+        if isinstance(outermost, Workflow) and isinstance(innermost, Steps | Parallel | DAG):
+            return outermost, innermost
+    raise RunError(
+        "rollout() is not inside a Workflow's `with Steps(...)` or `with DAG(...)`. Next: move it there; "
+        "to start a run at once, use submit()"
+    )
 
 
 def _require_runnable(site: Site, workflow: Workflow) -> None:
@@ -164,8 +171,9 @@ def _known_targets(site: Site, cluster: str, with_items: object) -> list[Cluster
         return list(site.clusters)
     names = {cluster}
     if isinstance(with_items, list | tuple):
-        names = {cluster.replace(" ", "").replace("{{item}}", str(item)) for item in with_items}
-    return [entry for entry in site.clusters if names & {entry.name, f"{entry.namespace}/{entry.name}"}]
+        pattern = cluster.replace(" ", "")  # Argo also accepts `{{ item }}`
+        names = {pattern.replace("{{item}}", str(item)) for item in with_items}
+    return [entry for entry in site.clusters if entry.name in names or _cluster_key(entry) in names]
 
 
 def _find_warnings(site: Site, workflow: Workflow, targets: list[Cluster]) -> Iterator[str]:
@@ -177,8 +185,9 @@ def _find_warnings(site: Site, workflow: Workflow, targets: list[Cluster]) -> It
             f"{site.argo.instance_id} ignores it. Next: remove its label {INSTANCE_LABEL}"
         )
 
+    starts_runs_automatically = site.events.enabled or site.backstop
     for cluster in targets:
-        subject = f"cluster {cluster.namespace}/{cluster.name}"
+        subject = f"cluster {_cluster_key(cluster)}"
         if not site.enforces(cluster):
             yield (
                 f"{subject} is in watch mode, so a change rolls out without waiting for this Workflow. "
@@ -189,7 +198,7 @@ def _find_warnings(site: Site, workflow: Workflow, targets: list[Cluster]) -> It
                 f"{subject} has a trigger, and with `backstop: all` any change starts a run without waiting for this "
                 "Workflow. Next: set trigger: false on the cluster, then capi-rollout install"
             )
-        elif cluster.trigger and site.adapter_of(cluster) and (site.events.enabled or site.backstop):
+        elif cluster.trigger and site.adapter_of(cluster) and starts_runs_automatically:
             yield (
                 f"{subject} has a trigger, so a change to its control plane starts a run without waiting for this "
                 "Workflow. Next: set trigger: false on the cluster, then capi-rollout install"
@@ -200,7 +209,7 @@ def _cluster_arguments(site: Site, cluster: str) -> dict[str, str]:
     """Return the step's inputs that select the cluster. The pod looks an expression's value up in `clusters`."""
     if not isinstance(cluster, str):
         raise RunError(f"cluster is {short_repr(cluster)}, expected NAME or NAMESPACE/NAME")
-    cluster_keys = [f"{entry.namespace}/{entry.name}" for entry in site.clusters]
+    cluster_keys = [_cluster_key(entry) for entry in site.clusters]
     if _is_expression(cluster):
         return {"cluster": cluster, "clusters": ",".join(cluster_keys)}
     key = "/".join(find_cluster(cluster, cluster_keys))
@@ -214,7 +223,8 @@ def _run_arguments(parameters: RunParameters | None) -> dict[str, str]:
         if name in texts:
             raise RunError(f"the parameter {name} repeats the cluster. Next: pass NAMESPACE/NAME as the cluster")
     literal_values = {name: text for name, text in texts.items() if text and not _is_expression(text)}
-    read_parameters({"clusterName": "any", **literal_values})  # raises BadInput for an invalid value
+    # This raises BadInput for an invalid value. The parser also requires a cluster, so pass a placeholder.
+    read_parameters({"clusterName": "any", **literal_values})
     return texts
 
 
@@ -233,8 +243,8 @@ def _require_free_mutex(key: str) -> None:
         synchronization = getattr(block, "synchronization", None)  # `parallel()` has none
         if not synchronization:
             continue
-        for held in synchronization.mutexes or ():
-            if (held.namespace, held.name) == (LOCK_NAMESPACE, key):
+        for held_mutex in synchronization.mutexes or ():
+            if (held_mutex.namespace, held_mutex.name) == (LOCK_NAMESPACE, key):
                 raise RunError(
                     f"the Workflow or template holds the mutex of {key}, so the run would wait for it for ever. "
                     "Next: move the mutex to the templates that need it"
@@ -243,9 +253,11 @@ def _require_free_mutex(key: str) -> None:
 
 def _step_name(name: str | None, cluster: str) -> str:
     """Return the given name, or a default that is derived from the cluster. Raise RunError if it is invalid."""
-    if not name and _is_expression(cluster):
-        return "rollout"
-    name = name or cluster.rpartition("/")[2].replace(".", "-")
+    if not name:
+        if _is_expression(cluster):
+            return "rollout"
+        _, _, cluster_name = cluster.rpartition("/")
+        name = cluster_name.replace(".", "-")  # a Cluster's name may have dots, but a step's may not
     if not (isinstance(name, str) and re.fullmatch(r"[a-zA-Z0-9][-a-zA-Z0-9]*", name)):
         raise RunError(f"the step's name is {short_repr(name)}. Next: pass a name of letters, digits and hyphens")
     return name

@@ -32,6 +32,7 @@ if TYPE_CHECKING:
     from hera.workflows import WorkflowsService
 
 _HINTS = ErrorHints('pass cluster="{}"', "correct the arguments")
+"""The advice in an error about the arguments, worded for a Python caller instead of the command line."""
 
 
 class RunError(Exception):
@@ -124,7 +125,8 @@ def submit(  # noqa: PLR0913 - the flags of the command
     with translate_errors():
         open_backend = make_connector(kubeconfig, context, service)
         with closing(open_backend()) as backend:
-            created = workflow.submit(backend, target, workflow.build_submission(target), dry_run=dry_run)
+            manifest = workflow.build_submission(target)
+            created = workflow.submit(backend, target, manifest, dry_run=dry_run)
     name = created["metadata"]["name"]
     return Run(
         name=name,
@@ -165,10 +167,11 @@ def wait(  # noqa: PLR0913
     limit = parse_timeout(timeout)
     if not isinstance(run, Run | str):
         raise RunError(f"run is {short_repr(run)}, expected the result of submit or the name of a Workflow")
-    if isinstance(run, Run) and (namespace or kubeconfig or context or service):
-        raise RunError(f"{run.name} was submitted to {run.server}. Next: pass only the run and the timeout")
-    if isinstance(run, Run) and run.dry_run:
-        raise RunError(f"{run.name} was a dry run, so there is nothing to wait for. Next: submit without dry_run")
+    if isinstance(run, Run):
+        if namespace or kubeconfig or context or service:
+            raise RunError(f"{run.name} was submitted to {run.server}. Next: pass only the run and the timeout")
+        if run.dry_run:
+            raise RunError(f"{run.name} was a dry run, so there is nothing to wait for. Next: submit without dry_run")
 
     with translate_errors():
         if isinstance(run, Run):
@@ -180,7 +183,8 @@ def wait(  # noqa: PLR0913
             parse_run_parameters({"clusterName": "any", "workflowNamespace": namespace, "workflowName": run}, _HINTS)
             open_backend = make_connector(kubeconfig, context, service)
             with closing(open_backend()) as backend:
-                outcome = workflow.wait(backend, backend.get(WORKFLOW, namespace, run), limit)
+                manifest = backend.get(WORKFLOW, namespace, run)
+                outcome = workflow.wait(backend, manifest, limit)
 
     if isinstance(outcome, UnfinishedResult):
         raise StillRunning(outcome.sentence, outcome.exit)
@@ -241,8 +245,9 @@ def resolve_target(
 
     values = {} if cluster is None else {"clusterName": cluster}
     for name, text in parameters_as_text(parameters).items():
-        if values.setdefault(name, text) != text:
+        if name == "clusterName" and cluster not in (None, text):
             raise RunError(f"cluster is {cluster!r}, but the parameter {name} is {text!r}. Next: pass only one")
+        values[name] = text
     with translate_errors():
         return build_target(as_site(site), namespace, values, _HINTS)
 

@@ -26,8 +26,11 @@ from workflows.live.feature_gates import DEPLOYMENT
 from workflows.live.gate import exempt_deployments, is_gate_active
 
 MACHINE_POOL = "MachinePool"
+_NO_NAMESPACE = ""
+"""The namespace argument for a cluster-scoped object, or to list all namespaces."""
+_ANY_LABELS = ""
 EVIDENCE_TTL = timedelta(minutes=5)
-"""How long `watch` keeps evidence that shows no fault."""
+"""How long `watch` keeps evidence that shows no fault. A fault is a gap that the config does not intend."""
 
 
 @dataclass
@@ -51,6 +54,7 @@ class GapReader:
             self._evidence = self._read_evidence(snapshot)
             self._read_at = snapshot.taken_at
 
+        # `configured_providers` is empty if `_read_evidence` has chosen to ignore the local parameters.
         ungated_reasons = {}
         if self._evidence.configured_providers:
             ungated_reasons = {(pool.kind, pool.name): pool.ungated for pool in snapshot.pools}
@@ -73,7 +77,8 @@ class GapReader:
             providers = dict.fromkeys(adapter.provider for adapter in registry.adapters_for_kind(reference.kind))
             yield GatedPool(reference.kind, reference.name, Scope.CONTROL_PLANE, tuple(providers))
         for pool in snapshot.pools:
-            yield GatedPool(pool.kind, pool.name, pool.scope, (pool.provider,) if pool.provider else ())
+            pool_providers = (pool.provider,) if pool.provider else ()
+            yield GatedPool(pool.kind, pool.name, pool.scope, pool_providers)
         for name in exempt_deployments(self.parameters):
             yield GatedPool(MACHINE_DEPLOYMENT.name, name, Scope.WORKERS)
         for name in self._machine_pools:
@@ -88,18 +93,26 @@ class GapReader:
         self.unreadable_sources = ()
 
         with self._tolerate_read_errors("the admission policy"):
-            policy = self.cluster.get(POLICY, "", policy_name(namespace))
+            policy = self.cluster.get(POLICY, _NO_NAMESPACE, policy_name(namespace))
             evidence = replace(evidence, policy=read_policy(policy, name))
             if not self.has_installed_parameters:
                 # Local parameters may differ from those that the policy was exported with, so ignore them.
                 evidence = GateEvidence(policy=evidence.policy)
-                provider = next((pool.provider for pool in snapshot.pools if pool.provider), provider)
+                detected_providers = [pool.provider for pool in snapshot.pools if pool.provider]
+                if detected_providers:
+                    provider = detected_providers[0]
 
         with self._tolerate_read_errors("MachinePools"):
             kind = self.cluster.discovered(CAPI_GROUP, MACHINE_POOL)
             pools = self.cluster.list(kind, namespace, labels, lambda pool: get_str(pool, "metadata", "name"))
             self._machine_pools = tuple(pools)
 
+        return self._with_provider_evidence(evidence, provider, namespace, labels)
+
+    def _with_provider_evidence(
+        self, evidence: GateEvidence, provider: str, namespace: str, labels: str
+    ) -> GateEvidence:
+        """Add what is known about a supported control-plane provider. `labels` selects the Cluster's Machines."""
         adapter = registry.adapter_for_provider(provider)
         if adapter is None:
             return evidence
@@ -108,12 +121,16 @@ class GapReader:
             machines = self.cluster.list(MACHINE, namespace, labels, dict)
             evidence = replace(evidence, annotations=collect_annotation_keys(machines))
         with self._tolerate_read_errors("the provider's Deployment"):
-            deployments = find_provider_deployments(adapter, self.cluster.list(DEPLOYMENT, "", "", dict), namespace)
-            evidence = replace(evidence, controllers=tuple(read_controller(item, adapter) for item in deployments))
+            all_deployments = self.cluster.list(DEPLOYMENT, _NO_NAMESPACE, _ANY_LABELS, dict)
+            deployments = find_provider_deployments(adapter, all_deployments, namespace)
+            controllers = tuple(read_controller(deployment, adapter) for deployment in deployments)
+            evidence = replace(evidence, controllers=controllers)
 
-        if evidence.policy and evidence.policy.account and not evidence.controllers:
+        # If no controller was found, at least check that the ServiceAccount which the policy names exists.
+        account = evidence.policy.account if evidence.policy else None
+        if account and not evidence.controllers:
             with self._tolerate_read_errors("the provider's ServiceAccount"):
-                evidence = replace(evidence, is_account_missing=self._is_account_missing(evidence.policy.account))
+                evidence = replace(evidence, is_account_missing=self._is_account_missing(account))
         return evidence
 
     def _is_account_missing(self, account: str) -> bool:
@@ -140,5 +157,8 @@ def mark_ungated_pools(snapshot: Snapshot, gaps: tuple[Gap, ...]) -> Snapshot:
     if not is_gate_active(snapshot):
         return snapshot
     causes = {(gap.pool.kind, gap.pool.name): gap.cause for gap in gaps if gap.is_fault}
-    pools = (replace(pool, ungated=causes.get((pool.kind, pool.name), "")) for pool in snapshot.pools)
+    pools = []
+    for pool in snapshot.pools:
+        cause = causes.get((pool.kind, pool.name), "")  # a pool that the gate holds has none
+        pools.append(replace(pool, ungated=cause))
     return replace(snapshot, pools=tuple(pools))

@@ -107,9 +107,16 @@ def build_gate_status(situation: Situation, poll: Poll) -> GateStatus | None:
     turns = plan(poll) if is_gate_active(poll.snapshot) else ()
     overrides = active_overrides(poll.snapshot)
     records = known_open_replacements(situation)
+
+    state = situation.policy_test.state
+    reason = situation.policy_test.reason
+    if situation.gate_faults:  # the policy misses a pool that it should hold
+        state = Liveness.DOWN
+        reason = "; ".join(str(fault) for fault in situation.gate_faults)
+
     return GateStatus(
-        state=Liveness.DOWN if situation.gate_faults else situation.policy_test.state,
-        reason="; ".join(map(str, situation.gate_faults)) or situation.policy_test.reason,
+        state=state,
+        reason=reason,
         ungated=tuple(_ungated_pool(gap) for gap in situation.gaps),
         pending=tuple(_next_removal(poll, turn) for turn in turns),
         overrides=tuple(OverrideStatus.model_validate(override, from_attributes=True) for override in overrides),
@@ -122,10 +129,16 @@ def _ungated_pool(gap: Gap) -> UngatedPool:
 
 
 def _next_removal(poll: Poll, turn: Turn) -> NextRemoval:
+    """Describe the removals that the plan allows now or, if there are none, the pending ones and their hold."""
+    removals = turn.removals
+    hold = turn.hold
+    if turn.allowed:
+        removals = turn.allowed
+        hold = None
+
     names = []
-    for removal in turn.allowed or turn.removals:
+    for removal in removals:
         names += [machine.name for machine in removal.machines]
-    hold = None if turn.allowed else turn.hold
     return NextRemoval(
         kind=turn.pool.kind,
         pool=turn.pool.name,

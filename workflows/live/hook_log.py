@@ -17,7 +17,9 @@ from workflows.live.base_document import Document
 from workflows.live.run import Run
 
 NODE_ID_ANNOTATION = "workflows.argoproj.io/node-id"
-_TAIL_QUERY = {"tailLines": 10 * MAX_LOG_LINES, "limitBytes": 1 << 20}
+_MAX_ERROR_LENGTH = 400
+_MAX_LOG_BYTES = 1024 * 1024
+_TAIL_QUERY = {"tailLines": 10 * MAX_LOG_LINES, "limitBytes": _MAX_LOG_BYTES}
 """The request asks for more lines than are shown, because blank lines and those of Argo's executor are dropped."""
 
 
@@ -41,8 +43,8 @@ class _StepPod(NamedTuple):
     name: str
     node_id: str
     """The ID of the pod's node in the Argo Workflow, not a Kubernetes Node."""
-    container: str
-    """The container that has failed or timed out. Empty if none has started."""
+    container: str | None
+    """The container that has failed or timed out. None if none has started."""
 
 
 def read_hook_log(cluster: LogSource, namespace: str, run: Run | None) -> HookLog | None:
@@ -63,7 +65,7 @@ def read_hook_log(cluster: LogSource, namespace: str, run: Run | None) -> HookLo
         query = urlencode({"container": pod.container, **_TAIL_QUERY})
         log = cluster.get_raw(f"{path}?{query}")
     except KubeError as error:
-        return HookLog(hook=hook, unread=printable(str(error), 400))
+        return HookLog(hook=hook, unread=printable(str(error), _MAX_ERROR_LENGTH))
 
     lines = tail_hook_log(log.decode(errors="replace"))
     return HookLog(hook=hook, lines=lines) if lines else None
@@ -86,10 +88,12 @@ def _read_pod(pod: Object) -> _StepPod:
     )
 
 
-def _failed_container(pod: Object) -> str:
-    """Return the container whose log to show: `main` if it has failed, else the first that has, else ""."""
+def _failed_container(pod: Object) -> str | None:
+    """Return the container whose log to show: `main` if it has failed, else the first that has, else None."""
+    init_statuses = get_list(pod, "status", "initContainerStatuses")
+    regular_statuses = get_list(pod, "status", "containerStatuses")
     failed = []
-    for status in (*get_list(pod, "status", "initContainerStatuses"), *get_list(pod, "status", "containerStatuses")):
+    for status in (*init_statuses, *regular_statuses):
         name = get_str(status, "name")
         is_argo_sidecar = name in ("wait", "supervisor")
         if not is_argo_sidecar and _has_not_succeeded(status):
@@ -97,9 +101,11 @@ def _failed_container(pod: Object) -> str:
 
     if "main" in failed:
         return "main"
-    return failed[0] if failed else ""
+    return failed[0] if failed else None
 
 
 def _has_not_succeeded(status: Object) -> bool:
     """Return whether the container has failed, or is still shown as running, as it can be after a timeout."""
-    return bool(get_dict(status, "state", "terminated").get("exitCode") or get_dict(status, "state", "running"))
+    exit_code = get_dict(status, "state", "terminated").get("exitCode")
+    is_running = bool(get_dict(status, "state", "running"))
+    return bool(exit_code) or is_running

@@ -34,12 +34,19 @@ from workflows.live.replacements import known_open_replacements
 from workflows.live.situation import Situation
 
 DO_NOT_SUBMIT_YET = "Do not submit an ordinary run before the cause is fixed: it would be refused."
+_MAX_CAUSES_SHOWN = 3
+_MAX_CAUSE_LENGTH = 500
+_MAX_NAMES_IN_HEADLINE = 2
 
 
 def warn_against_new_run(situation: Situation, offered_remedies: Iterable[Remedy] = ()) -> tuple[str, ...]:
     """Return the advice not to submit a run yet. Empty if a run is active, or if a remedy is simply to start one."""
-    if situation.active_run or any(remedy.ends_with_a_run and not remedy.first for remedy in offered_remedies):
+    if situation.active_run:
         return ()
+    for remedy in offered_remedies:
+        needs_preparation = bool(remedy.first)
+        if remedy.ends_with_a_run and not needs_preparation:
+            return ()
     return (DO_NOT_SUBMIT_YET,)
 
 
@@ -59,13 +66,15 @@ def deadlock_notices(situation: Situation) -> Iterator[Insight]:
         offered_remedies += wait.remedies
     if not offered_remedies:
         offered_remedies.append(inspection_remedy("look for the cause", cluster_command("status", poll.snapshot)))
+
+    headline_suffix = _unavailable_clause(poll) or " and needs an operator"
     yield Insight(
         level=Level.WARNING,
         rule="deadlock",
         what=f"The rollout is deadlocked: {reason}",
         impact="Waiting does not end this. To list the remedies:",
         commands=(cli_command("explain", situation),),
-        headline=f"The rollout is deadlocked{_unavailable_clause(poll) or ' and needs an operator'}",
+        headline=f"The rollout is deadlocked{headline_suffix}",
         remedies=tuple(offered_remedies),
         avoid=("Do not wait for it to end by itself.",),
     )
@@ -82,7 +91,8 @@ def _would_deadlock(situation: Situation) -> bool:
         return False
     if any(maintenance_waits(poll, scope) for scope in poll.scopes):
         return False
-    return any(STEP_IS_IDLE.find_groups(poll)) and not predict_refusals(situation)
+    would_be_idle = any(STEP_IS_IDLE.find_groups(poll))
+    return would_be_idle and not predict_refusals(situation)
 
 
 def _can_progress(poll: Poll) -> bool:
@@ -99,18 +109,16 @@ def failed_run_notices(situation: Situation) -> Iterator[Insight]:
     was_stopped = failure.result.is_stop and "hook" not in failure.rules
     verb = "was stopped" if was_stopped else _failure_verb(failure)
     is_harmless = was_stopped or failure.exit is Exit.INTERRUPTED
-    causes = tuple(printable(cause, 500) for cause in failure.causes[:3])
-
-    # Cite the rule that refused the run, unless the obstacle is now the missing acknowledgement of the failure.
-    rule = "last-run"
-    if failure.rules and (failure.needs_commit or not unacknowledged_failures(situation)):
-        rule = failure.rules[0]
+    causes = tuple(printable(cause, _MAX_CAUSE_LENGTH) for cause in failure.causes[:_MAX_CAUSES_SHOWN])
+    rule = _rule_to_cite(situation, failure)
 
     if was_stopped and len(failure.result.causes) == 1:  # `stop_notices` reports the details of a stop
         yield Insight(level=Level.INFO, rule=rule, what=f"Run {failure.run} was stopped")
         return
+
+    needs_attention = has_work_left(situation.poll) and not is_harmless
     yield Insight(
-        level=Level.WARNING if has_work_left(situation.poll) and not is_harmless else Level.INFO,
+        level=Level.WARNING if needs_attention else Level.INFO,
         rule=rule,
         what=f"Run {failure.run} {verb}: {'; '.join(causes)}",
         impact=_failure_impact(situation, failure),
@@ -120,6 +128,15 @@ def failed_run_notices(situation: Situation) -> Iterator[Insight]:
         remedies=() if is_harmless else _failure_remedies(situation, failure),
         avoid=(DO_NOT_SUBMIT_YET,) if failure.needs_commit else (),
     )
+
+
+def _rule_to_cite(situation: Situation, failure: RunFailure) -> str:
+    """Return the rule that refused the run, or `last-run` if none did or the obstacle is a missing --acknowledge."""
+    if not failure.rules:
+        return "last-run"
+    if failure.needs_commit or not unacknowledged_failures(situation):
+        return failure.rules[0]
+    return "last-run"
 
 
 def _failure_verb(failure: RunFailure) -> str:
@@ -147,7 +164,7 @@ def _unavailable_clause(poll: Poll) -> str:
     if not down:
         return ""
     verb = "is" if len(down) == 1 else "are"
-    return f", and {join_truncated(down, 2)} {verb} not available"
+    return f", and {join_truncated(down, _MAX_NAMES_IN_HEADLINE)} {verb} not available"
 
 
 def _failure_impact(situation: Situation, failure: RunFailure) -> str:
@@ -164,7 +181,9 @@ def _diagnosis_command(situation: Situation, failure: RunFailure) -> str:
         return cli_command("plan", situation)
     if failure.exit in (Exit.FORBIDDEN, Exit.CONTRACT):
         return DOCTOR_COMMAND
-    return f"argo logs -n {situation.namespace} {failure.run}" if situation.run else cli_command("runs", situation)
+    if situation.run:
+        return f"argo logs -n {situation.namespace} {failure.run}"
+    return cli_command("runs", situation)  # without the Workflow, there are no logs
 
 
 def _failure_remedies(situation: Situation, failure: RunFailure) -> tuple[Remedy, ...]:
@@ -178,8 +197,10 @@ def _failure_remedies(situation: Situation, failure: RunFailure) -> tuple[Remedy
     if not can_submit(situation):
         stored_remedies = tuple(remedy for remedy in stored_remedies if remedy.purpose is not Purpose.RERUN)
     if failure.needs_commit:
-        check = Remedy("check that a run can start", command, Risk.NOTHING, purpose=Purpose.RERUN)
-        return (*(stored_remedies or [safe_remedy("correct or revert the change in git, and sync it")]), check)
+        if not stored_remedies:
+            stored_remedies = (safe_remedy("correct or revert the change in git, and sync it"),)
+        verification = Remedy("check that a run can start", command, Risk.NOTHING, purpose=Purpose.RERUN)
+        return (*stored_remedies, verification)
     # Repairing machines does not help after a failed hook, or after an error such as a missing permission.
     if "hook" in failure.rules or failure.exit not in (Exit.REFUSED, Exit.TIMED_OUT):
         return stored_remedies or (inspection_remedy("find the cause and fix it", command),)
@@ -267,9 +288,9 @@ def _held_turns(poll: Poll) -> list[Turn]:
 def _held_rollout_notice(held_turns: list[Turn], submit_remedies: tuple[Remedy, ...]) -> Insight:
     message = f"The rollout of {join_truncated(turn.pool.name for turn in held_turns)} is held: no run is active"
     details = [message]
-    allowed = [turn.allowed[0] for turn in held_turns if turn.allowed]
-    if allowed:
-        impact = f"{allowed[0]} goes next, once a run permits it."
+    next_removals = [turn.allowed[0] for turn in held_turns if turn.allowed]
+    if next_removals:
+        impact = f"{next_removals[0]} goes next, once a run permits it."
         details.append(impact)
     else:
         impact = "Nothing is removed until a run permits it."
@@ -286,7 +307,8 @@ def _start_remedies(situation: Situation) -> tuple[Remedy, ...]:
         if successor and successor.outdated and record.pending:
             text += f", which keeps {successor.name} until the afterMachine hooks have succeeded on it"
             break
-    return (suggest_rerun(submit_command(situation, scope_for_next_run(situation.poll)), text),)
+    command = submit_command(situation, scope_for_next_run(situation.poll))
+    return (suggest_rerun(command, text),)
 
 
 def _awaits_a_run(situation: Situation) -> bool:
@@ -295,7 +317,9 @@ def _awaits_a_run(situation: Situation) -> bool:
     if not is_gated(poll.snapshot):
         return False
     for record in known_open_replacements(situation):
+        if not record.departed_at:
+            continue
         # Without the WorkflowTemplate, any pool may have a soak time, a check or a hook.
-        if record.departed_at and (needs_run_to_complete(poll, record) or not situation.mode.has_template):
+        if needs_run_to_complete(poll, record) or not situation.mode.has_template:
             return True
     return bool(_held_turns(poll))

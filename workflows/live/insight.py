@@ -1,4 +1,16 @@
-"""The model of a notice: one condition that needs an operator's attention, with the commands to run."""
+"""The model of a notice: one condition that needs an operator's attention, with the commands to run.
+
+`status` prints a notice's `what`, `impact` and `commands`. `explain` opens with the `headline` of the worst notice,
+and prints `details` in place of `what`. For example, the notice about a failed run has these texts:
+
+    what:     Run prod-x7k2p failed: CAUSE
+    impact:   The next run needs --acknowledge.
+    headline: The last run failed, and the rollout is unfinished
+    details:  Run prod-x7k2p failed at 2026-01-05 09:30 UTC
+              CAUSE
+
+A remedy *finishes a revert* if it replaces a machine that still has the spec of a commit which has been reverted.
+"""
 
 from collections.abc import Iterable
 from datetime import datetime
@@ -95,34 +107,40 @@ class Insight(BaseModel):
         commands: list[str] = []
         for remedy in remedies:
             commands += remedy.commands
-        return {"commands": tuple(commands), **fields, "remedies": remedies}
+
+        completed_fields = {**fields, "remedies": remedies}
+        completed_fields.setdefault("commands", tuple(commands))
+        return completed_fields
 
 
 _REMEDIES = TypeAdapter(tuple[Remedy, ...])
 
 
 def notice_from_finding(level: Level, finding: Finding, **overrides: Any) -> Insight:
-    """Convert a rule's finding to a notice. `overrides` sets further fields, or replaces the default text.
+    """Convert a rule's finding to a notice. `overrides` sets further fields, or replaces the `defaults` below.
 
     The notice's text refers to its commands, which `status` prints below it.
     """
     message, commands = sentences.separate_commands(finding)
     cause = f"{finding.machine} {finding.text}" if finding.machine else subject_and_cause(finding)
-    fields = {
+    defaults: dict[str, Any] = {
         "what": message,
         "commands": commands,
         "headline": cause,
         "details": tuple(split_clauses(cause)),
-        **overrides,
+    }
+    fixed_fields: dict[str, Any] = {
         "cause": cause,
         "key": f"{finding.subject} {finding.key}",
         "routine": finding.key == ROUTINE_WAIT_KEY,
     }
+    fields = defaults | overrides | fixed_fields
     return Insight(level=level, rule=finding.rule, remedies=finding.remedies, **fields)
 
 
 def sort_by_severity(insights: Iterable[Insight]) -> tuple[Insight, ...]:
-    return tuple(sorted(insights, key=lambda insight: list(Level).index(insight.level)))
+    worst_first = list(Level)
+    return tuple(sorted(insights, key=lambda insight: worst_first.index(insight.level)))
 
 
 def cluster_command(verb: str, snapshot: Snapshot, *flags: str) -> str:

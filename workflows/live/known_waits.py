@@ -34,17 +34,28 @@ def with_known_waits(poll: Poll, lease_state: LeaseState, run: Run | None) -> Po
         stored_waits = [wait for wait in lease_state.progress.waits if wait.rule != "suspended"]
         permitted_uids = {permit.uid for permit in outstanding_permits(poll.snapshot)}
 
-    # Evaluate the rules as an observer that knows the approvals which the active run has been given.
-    workflow = replace(poll.run_state.workflow, approved=active_run.approval_ids if active_run else frozenset())
-    poll = replace(poll, run_state=replace(poll.run_state, workflow=workflow, observes=True, waits=()))
+    poll = _poll_as_seen_by_observer(poll, active_run)
 
     suspension = active_run.suspension if active_run else None
     asks_for_approval = suspension is not None and suspension.needs_approval
     waits = [*_unstored_waits(poll, active_run, stored_waits, permitted_uids), *stored_waits]
     if not asks_for_approval:
         # `approve` fails until a run has asked for approval, so it is not offered before then.
-        waits = [replace(wait, remedies=()) if wait.rule == "approval" else wait for wait in waits]
-    return replace(poll, run_state=replace(poll.run_state, waits=tuple(waits)))
+        waits = [_without_approve_command(wait) for wait in waits]
+    run_state = replace(poll.run_state, waits=tuple(waits))
+    return replace(poll, run_state=run_state)
+
+
+def _poll_as_seen_by_observer(poll: Poll, active_run: Run | None) -> Poll:
+    """Return the poll of an observer that knows the approvals which the active run has been given, but no waits."""
+    approval_ids = active_run.approval_ids if active_run else frozenset[str]()
+    workflow = replace(poll.run_state.workflow, approved=approval_ids)
+    run_state = replace(poll.run_state, workflow=workflow, observes=True, waits=())
+    return replace(poll, run_state=run_state)
+
+
+def _without_approve_command(wait: Wait) -> Wait:
+    return replace(wait, remedies=()) if wait.rule == "approval" else wait
 
 
 def _unstored_waits(
@@ -54,12 +65,14 @@ def _unstored_waits(
     if not poll.snapshot.gate:
         return
 
-    decided_removals = {(wait.pool, wait.before) for wait in stored_waits if _delays_removal(wait)}
+    # `wait.before` is the key of the removal that the wait delays.
+    delayed_removals = {(wait.pool, wait.before) for wait in stored_waits if _delays_removal(wait)}
     for pool in poll.snapshot.pools:
         for removal in predict_removals(poll, pool):
             if active_run and active_run.suspended_in_argo:
                 yield Wait("suspended", "the Workflow is suspended in Argo", pool=pool.reference, before=removal.key)
-            if (pool.reference, removal.key) not in decided_removals and removal.permit.uid not in permitted_uids:
+            has_stored_wait = (pool.reference, removal.key) in delayed_removals
+            if not has_stored_wait and removal.permit.uid not in permitted_uids:
                 yield from predict_waits(poll, pool, removal)
 
 
@@ -72,7 +85,8 @@ def predict_waits(poll: Poll, pool: Pool, removal: Removal) -> list[Wait]:
     """Return what a run would wait for before this removal. Waits that the CLI cannot evaluate come last."""
     known: list[Wait] = []
     unknown: list[Wait] = []
-    for wait in find_waits(poll.memoize(_poll_as_seen_by_run), pool, removal):
+    run_poll = poll.memoize(_poll_as_seen_by_run)
+    for wait in find_waits(run_poll, pool, removal):
         # A run reads a Node's baseline within a moment, so that wait is not worth showing.
         if wait.rule == "baseline":
             continue

@@ -72,28 +72,33 @@ def _awaiting_run_notice(situation: Situation, record: Replacement, submit_remed
     """Return the warning for a replacement that only a run, or `gate skip`, can close."""
     details = [describe_replacement(record)]
     impact = "No run is active, and a run closes it only after that."
-    stored = find_stored_record(situation.poll, record)
-    if stored and stored.available_at and stored.waiting_for != record.waiting_for:
-        last_wait = f"The last run waited for {stored.waiting_for}."
+    stored_record = find_stored_record(situation.poll, record)
+    if stored_record and stored_record.available_at and stored_record.waiting_for != record.waiting_for:
+        last_wait = f"The last run waited for {stored_record.waiting_for}."
         details.append(last_wait)
         impact += f" {last_wait}"
 
     fixes: list[Remedy] = []
     if wait := _last_workload_wait(situation, record):
         details += split_clauses(f"At its end, {wait.text}")
-        fixes += [
-            remedy for remedy in wait.remedies if remedy.purpose is Purpose.INSPECT or remedy == REVERT_COMMIT_REMEDY
-        ]
+        for remedy in wait.remedies:
+            if remedy.purpose is Purpose.INSPECT or remedy == REVERT_COMMIT_REMEDY:
+                fixes.append(remedy)
 
     commands: list[str] = []
     for remedy in submit_remedies:
         commands += remedy.commands
-    skip_remedies = () if any(lost_quorum_notices(situation)) else skip_or_close_remedies(situation.poll, record)
+
+    skip_remedies: tuple[Remedy, ...] = ()
+    has_lost_quorum = any(lost_quorum_notices(situation))
+    if not has_lost_quorum:
+        skip_remedies = skip_or_close_remedies(situation.poll, record)
     if skip_remedies and record.awaits_only_workloads:
         commands += skip_workloads_remedy(situation.poll, record).commands
     elif skip_remedies:
         impact += f" Closing it by hand discards {record.discarded_by_closing}."
-        commands += skip_remedies[-1].commands
+        close_remedy = skip_remedies[-1]  # the partial skips come before it
+        commands += close_remedy.commands
 
     # `unfinished_revert_notices` offers the other retries.
     retries = [retry for retry in _retry_remedies(situation, record) if not retry.finishes_a_revert]
@@ -138,13 +143,21 @@ def _retry_remedies(situation: Situation, record: Replacement) -> tuple[Remedy, 
         return ()
     retries = suggest_retries(situation.poll, [record])
 
-    # A wait for workloads does not keep a run from replacing the successor itself. So if the retry needs no step
-    # before its run, an ordinary run does the same.
-    ordinary_run_suffices = record.awaits_only_workloads and all(len(retry.steps) == 1 for retry in retries)
-    can_recommend_retry = not ordinary_run_suffices and can_submit(situation)
-    if can_recommend_retry and not (_has_unrelated_failure(situation) or _successor_seemed_healthy(situation, record)):
+    if _should_retry_first(situation, record, retries):
         return retries
     return tuple(drop_revert_priority(retry) for retry in retries)
+
+
+def _should_retry_first(situation: Situation, record: Replacement, retries: tuple[Remedy, ...]) -> bool:
+    """Return whether a retry could start now, and would achieve more than an ordinary run."""
+    # A wait for workloads does not keep a run from replacing the successor itself. So if the retry needs no step
+    # before its run, an ordinary run does the same.
+    needs_preparation = any(retry.first for retry in retries)
+    if record.awaits_only_workloads and not needs_preparation:
+        return False
+    if not can_submit(situation) or _has_unrelated_failure(situation):
+        return False
+    return not _successor_seemed_healthy(situation, record)
 
 
 def _has_unrelated_failure(situation: Situation) -> bool:
@@ -156,20 +169,25 @@ def _has_unrelated_failure(situation: Situation) -> bool:
     if failure is None:
         return False
     for cause in failure.refusals:
-        if cause.rule in PRECONDITION_RULES or (cause.rule == "hook" and cause.key != Phase.AFTER_MACHINE):
+        is_other_hook = cause.rule == "hook" and cause.key != Phase.AFTER_MACHINE
+        if is_other_hook or cause.rule in PRECONDITION_RULES:
             return True
     return False
 
 
 def _successor_seemed_healthy(situation: Situation, record: Replacement) -> bool:
     """Return whether the last run only waited for time to pass, so that an ordinary run can finish a revert."""
-    if record.pending:
+    if record.pending:  # its afterMachine hooks have yet to succeed
         return False
     outcome = situation.lease_state.outcome
     if outcome and any(cause.key == NO_FAILING_CHECK for cause in outcome.result.causes):
         return True
-    waits = situation.lease_state.progress.waits if situation.lease_state.progress else ()
-    return any(wait.until for wait in waits) and not any(map(is_failing_check, waits))
+
+    progress = situation.lease_state.progress
+    if progress is None:
+        return False
+    has_timed_wait = any(wait.until for wait in progress.waits)
+    return has_timed_wait and not any(is_failing_check(wait) for wait in progress.waits)
 
 
 def _may_need_a_retry(situation: Situation, record: Replacement) -> bool:
@@ -177,12 +195,14 @@ def _may_need_a_retry(situation: Situation, record: Replacement) -> bool:
     poll = situation.poll
     successor = find_successor(poll, record)
     checks = checks_for_pools(poll, [record.pool])
+    has_pending_hooks = bool(record.pending)
     if successor and successor.outdated:
-        return bool(record.pending or checks) or needs_workload_comparison(poll, record)
+        return has_pending_hooks or bool(checks) or needs_workload_comparison(poll, record)
 
     for check in checks:
         reading = poll.snapshot.readings.get(check)
         if reading and reading.passing_since is None:
             return True
     failure = last_failure(situation)
-    return bool(record.pending and failure and "hook" in failure.rules)
+    has_hook_failed = failure is not None and "hook" in failure.rules
+    return has_pending_hooks and has_hook_failed

@@ -41,7 +41,7 @@ def stuck_deletion_notices(situation: Situation) -> Iterator[Insight]:
         impact = "The rollout cannot continue until that is resolved."
         avoid = "Do not remove the Machine's own finalizer, or the pre-terminate hook that removes an etcd member."
         extra_fields: dict[str, object] = {}
-        if finding.gist:
+        if finding.gist:  # the text has details that soon go out of date, so it makes a poor headline
             machines = {machine.name: machine for machine in situation.poll.snapshot.machines}
             extra_fields["headline"] = f"The deletion of {finding.machine} does not end"
             extra_fields["since"] = machines[finding.machine].deleting_since
@@ -74,9 +74,9 @@ def late_machine_notices(situation: Situation) -> Iterator[Insight]:
     for pool in situation.poll.pools:
         for machine in situation.poll.snapshot.machines_in(pool):
             typical_duration = typical_phase_duration(situation.pool_timings, machine)
-            lateness = classify_delay(machine, situation.poll, typical_duration)
-            if lateness is not Delay.NONE and machine.name not in already_reported:
-                yield _delay_notice(situation, machine, lateness, typical_duration)
+            delay = classify_delay(machine, situation.poll, typical_duration)
+            if delay is not Delay.NONE and machine.name not in already_reported:
+                yield _delay_notice(situation, machine, delay, typical_duration)
 
 
 def _machines_with_other_notices(situation: Situation) -> set[str]:
@@ -93,30 +93,28 @@ def _machines_with_other_notices(situation: Situation) -> set[str]:
     return names
 
 
-def _delay_notice(
-    situation: Situation, machine: Machine, lateness: Delay, typical_duration: timedelta | None
-) -> Insight:
+def _delay_notice(situation: Situation, machine: Machine, delay: Delay, typical_duration: timedelta | None) -> Insight:
     """Return the warning for a slow or stalled machine. Only a stalled one gets remedies beyond inspecting it."""
     poll = situation.poll
     # A machine that ran before and is now not Ready has failed. Calling it slow to start would mislead.
     was_running = machine.outdated or machine.node_ready is Ready.UNKNOWN
-    if lateness is Delay.SLOW and was_running and machine_phase(machine) is Phase.NOT_READY:
+    if delay is Delay.SLOW and was_running and machine_phase(machine) is Phase.NOT_READY:
         summary = headline = f"{machine.name} is {Phase.NOT_READY}"
     else:
         comparison = f", usually {format_duration(typical_duration)}" if typical_duration else ""
-        summary = f"{machine.name} is {lateness}"
+        summary = f"{machine.name} is {delay}"
         headline = f"{summary} ({describe_machine_state(situation, machine)}{comparison})"
 
     impact = "The remaining machines are waiting for it."
     offered_remedies: tuple[Remedy, ...] = ()
-    if lateness is Delay.STALLED:
+    if delay is Delay.STALLED:
         impact = f"It has made no progress for {format_duration(poll.parameters.stuck_after)}. {impact}"
         offered_remedies = suggest_remedies(poll, active=bool(situation.active_run))
 
-    check = inspection_remedy(f"check {machine.name}", describe_machines(poll, machine))
-    commands = check.commands
+    inspection = inspection_remedy(f"check {machine.name}", describe_machines(poll, machine))
+    commands = inspection.commands
     if offered_remedies:  # only `explain` says under which conditions they apply
-        commands = (check.command, cli_command("explain", situation))
+        commands = (inspection.command, cli_command("explain", situation))
 
     reason = describe_machine_wait(machine)
     return Insight(
@@ -128,5 +126,5 @@ def _delay_notice(
         headline=headline,
         details=(summary,),
         commands=commands,
-        remedies=(*offered_remedies, check),
+        remedies=(*offered_remedies, inspection),
     )

@@ -18,7 +18,8 @@ def require_known(noun: str, name: object, known: Collection[str]) -> None:
     """Raise RunError, with the valid choices, unless `name` is in `known`. `noun` says what it should name."""
     if not isinstance(name, str) or name not in known:
         hint = did_you_mean(str(name), known) or "."
-        raise RunError(f"there is no {noun} {name!r}{hint} The {noun}s: {', '.join(known) or 'none'}")
+        choices = ", ".join(known) or "none"
+        raise RunError(f"there is no {noun} {name!r}{hint} The {noun}s: {choices}")
 
 
 def require_name_list(argument: str, names: Collection[str]) -> list[str]:
@@ -61,7 +62,11 @@ def select_checks(name: str, checks: Collection[Check]) -> list[Check]:
     It is the name of a check, the name of a `storage` entry for all its checks, or `NAME of workers/POOL` for the check
     of one pool.
     """
-    matching = [check for check in checks if name in (check.key, check.name, check.name.partition("/")[0])]
+    matching = []
+    for check in checks:
+        storage_entry, _, _ = check.name.partition("/")
+        if name in (check.key, check.name, storage_entry):
+            matching.append(check)
     if not matching:
         require_known("check", name, [check.key for check in checks])
     return matching

@@ -24,7 +24,7 @@ def list_unsimulated(site: Site, cluster: Cluster, parameters: Parameters) -> li
     names = [f"check {check}" for check in decode_checks(parameters.checks)]
     names += _precondition_names(parameters)
     names += [f"required condition {condition}" for condition in parameters.required_conditions]
-    configured = {
+    setting_by_feature = {
         "hosts.rebootFreed": parameters.reboot_freed,
         "syncPeriod": parameters.sync_period,
         "notify": site.notify or cluster.notify,
@@ -36,7 +36,8 @@ def list_unsimulated(site: Site, cluster: Cluster, parameters: Parameters) -> li
         "workloads other than one DaemonSet": parameters.compares_workloads,
         "heartbeats": parameters.enforce,
     }
-    names += [name for name, applies in configured.items() if applies]
+    # A feature is worth mentioning only if the setting that brings it into play is on.
+    names += [feature for feature, setting in setting_by_feature.items() if setting]
     return [*names, "pool specs other than the size"]
 
 
@@ -61,8 +62,9 @@ def export_warnings(site: Site) -> list[str]:
 
     messages = []
     for note in (*exported.notes, *exported.placeholder.splitlines()):
-        is_routine = note == crd_install_note(Path(empty_folder)) or note.startswith("not checked:")
-        if not is_routine:
+        is_install_reminder = note == crd_install_note(Path(empty_folder))
+        is_skipped_check = note.startswith("not checked:")
+        if not is_install_reminder and not is_skipped_check:
             messages.append(f"export warns: {note.removeprefix('warning: ')}")
     return messages
 
@@ -85,13 +87,14 @@ def fault_warnings(faults: FaultInjector, parameters: Parameters) -> Iterator[st
     if not parameters.enforce:
         return
     # A dead host may fail real checks and preconditions, such as those of storage. Here they were assumed to pass.
-    assumed = [f"check {check}" for check in decode_checks(parameters.checks) if not faults.has_failed(check)]
-    assumed += _precondition_names(parameters)
-    removed = faults.removed_after_a_power_loss()
-    if assumed and removed:
+    checks = decode_checks(parameters.checks)
+    assumed_to_pass = [f"check {check}" for check in checks if not faults.has_failed(check)]
+    assumed_to_pass += _precondition_names(parameters)
+    removed_machines = faults.removed_after_a_power_loss()
+    if assumed_to_pass and removed_machines:
         yield (
-            f"{removed[0]} was removed while a host was off, which these may forbid in a real run: "
-            f"{', '.join(assumed)}. Next: add Fault.failing_check for each check that needs that host"
+            f"{removed_machines[0]} was removed while a host was off, which these may forbid in a real run: "
+            f"{', '.join(assumed_to_pass)}. Next: add Fault.failing_check for each check that needs that host"
         )
 
 

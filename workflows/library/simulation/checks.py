@@ -29,8 +29,14 @@ from workflows.site.check_mistakes import validate_selector
 from workflows.site.model import as_exportable_site
 
 T = TypeVar("T")
-_SELECTOR_TERM = re.compile(r"(!?)\s*([\w./-]+)\s*(!=|==?|<|>|in|notin|)\s*\(?(.*?)\)?", re.DOTALL)
-"""One term of a label selector. The groups are the negation, the key, the operator and the operand."""
+_SELECTOR_TERM = re.compile(
+    r"(?P<negation>!?)\s*"
+    r"(?P<key>[\w./-]+)\s*"
+    r"(?P<operator>!=|==?|<|>|in|notin|)\s*"
+    r"\(?(?P<operand>.*?)\)?",
+    re.DOTALL,
+)
+"""One term of a label selector. The operator is empty if the term only tests whether the label exists."""
 _OPERATOR_NAMES = {"<": "lt", ">": "gt"}
 _TERM_SEPARATOR = re.compile(r",(?![^(]*\))")
 """A comma outside parentheses."""
@@ -62,13 +68,15 @@ def evaluate_check(
     with translate_errors():
         site = as_exportable_site(site)
         parameters = resolve_target(site, cluster, parameters=None, namespace=None).parameters
-        entry = find_cluster_entry(site, parameters)
+        cluster_entry = find_cluster_entry(site, parameters)
         check, source = _find_cel_check(name, decode_checks(parameters.checks))
 
         now = ServerClock().now() if at is None else require_utc_time("at", at)
         supplied = _SuppliedObjects(objects, now)
         # Only a check of the management cluster, which needs no Secret, defaults to the Cluster's namespace.
-        namespace = source.namespace or ("" if source.secret else entry.namespace)
+        namespace = source.namespace
+        if not namespace and not source.secret:
+            namespace = cluster_entry.namespace
         try:
             outcome = object_checks.evaluate(source, Expression(source.expression), supplied, namespace)
         except (CelMissing, ValueError) as error:
@@ -99,21 +107,22 @@ class _SuppliedObjects:
     def __init__(self, objects: object, at: datetime) -> None:
         try:
             # A YAML parser turns timestamps into datetimes. The round trip through JSON makes them strings again.
-            self._objects: list[Object] = json.loads(json.dumps(flatten_objects(objects), default=datetime.isoformat))
+            as_json = json.dumps(flatten_objects(objects), default=datetime.isoformat)
+            self._objects: list[Object] = json.loads(as_json)
         except (GuardError, TypeError) as error:
             raise RunError("objects: expected Kubernetes objects as JSON, each with apiVersion and kind") from error
-        if not all(get_str(item, "metadata", "name") for item in self._objects):
+        if not all(get_str(resource, "metadata", "name") for resource in self._objects):
             raise RunError("objects: expected metadata.name in each object")
-        self._objects.sort(key=lambda item: (get_str(item, "metadata", "namespace"), get_str(item, "metadata", "name")))
+        self._objects.sort(key=_namespace_and_name)
         self._at = at
 
     def now(self) -> datetime:
         return self._at
 
     def get(self, kind: Kind, namespace: str, name: str) -> Object:
-        for item in self.list(kind, namespace, "", lambda item: item):
-            if item["metadata"]["name"] == name:
-                return item
+        for resource in self.list(kind, namespace, labels="", read=lambda resource: resource):
+            if resource["metadata"]["name"] == name:
+                return resource
         if kind is object_checks.NAMESPACE:  # `allowEmpty` asks for it, and a test need not supply it
             return {}
         raise NotFound(f'{kind.resource} "{name}" not found')
@@ -123,13 +132,26 @@ class _SuppliedObjects:
         terms = _TERM_SEPARATOR.split(validate_selector(labels)) if labels else []
 
         results = []
-        for item in self._objects:
-            if (item["apiVersion"], item["kind"]) != (api_version, kind.name):
+        for resource in self._objects:
+            if (resource["apiVersion"], resource["kind"]) != (api_version, kind.name):
                 continue
-            is_in_namespace = not namespace or get_str(item, "metadata", "namespace") in ("", namespace)
-            if is_in_namespace and all(_matches_term(get_dict(item, "metadata", "labels"), term) for term in terms):
-                results.append(read(item))
+            if not _is_in_namespace(resource, namespace):
+                continue
+            resource_labels = get_dict(resource, "metadata", "labels")
+            if all(_matches_term(resource_labels, term) for term in terms):
+                results.append(read(resource))
         return results
+
+
+def _namespace_and_name(resource: Object) -> tuple[str, str]:
+    return get_str(resource, "metadata", "namespace"), get_str(resource, "metadata", "name")
+
+
+def _is_in_namespace(resource: Object, namespace: str) -> bool:
+    if not namespace:  # the request is for all namespaces
+        return True
+    own_namespace = get_str(resource, "metadata", "namespace")
+    return not own_namespace or own_namespace == namespace  # a sample object may omit its namespace
 
 
 def _matches_term(labels: Mapping[str, str], term: str) -> bool:
@@ -141,6 +163,7 @@ def _matches_term(labels: Mapping[str, str], term: str) -> bool:
 
     # Metal3's host selectors have the same operators as kubectl's selectors, so their evaluation is reused.
     if not operator:
-        return meets_host_requirement(label, negation or "exists", ())
+        existence_operator = "!" if negation else "exists"
+        return meets_host_requirement(label, existence_operator, values=())
     values = tuple(value.strip() for value in operand.split(","))
     return meets_host_requirement(label, _OPERATOR_NAMES.get(operator, operator), values)

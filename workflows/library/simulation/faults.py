@@ -3,6 +3,8 @@
 A fault is first *armed*: it waits for its trigger, such as the removal of a machine. A fault with a delay is then
 *scheduled*, and finally it is *injected*. Until then it counts as *unused*, so that `simulate` can warn about a fault
 that never happened.
+
+A test names the machines that exist at the start, the *original* ones. A fault reaches a successor through its host.
 """
 
 import math
@@ -32,7 +34,7 @@ class Fault:
     """
 
     _kind: Literal["never_boots", "power_off", "failing_check", "broken_daemon_set"]
-    _target: str
+    _target: str  # the name of a machine, a check or the DaemonSet, depending on the kind
     _at: timedelta = timedelta(0)
     _after: str | None = None
     _lasting: timedelta | None = None
@@ -67,23 +69,24 @@ class FaultInjector:
     def __init__(self, world: Simulation, checks: Collection[Check], requested: Iterable[Fault]) -> None:
         self._world = world
         self._checks = checks
-        self._machines = {machine.name: machine for machine in world.machines()}
+        self._original_machines = {machine.name: machine for machine in world.machines()}
         self._host_by_machine = {machine.name: machine.server for machine in world.machines()}
         self._failing_until: dict[Check, float] = {}
-        self._pending: list[Fault] = []
+        """The simulated second at which each check that has failed passes again."""
+        self._unused_faults: list[Fault] = []
         self._present_at_power_loss: list[MachineRecord] = []
         """The machines that had not been removed when the first host lost its power."""
         self.workloads = SimulatedWorkloads(world)
-        self.last_change = 0.0
+        self.last_fault_second = 0.0
         """The simulated second at which the last of the scheduled faults begins or ends."""
 
         for fault in requested:
             self._validate(fault)
-            self._pending.append(fault)
+            self._unused_faults.append(fault)
             self._arm(fault)
 
     def is_failing(self, check: Check) -> bool:
-        return self._world.engine.seconds < self._failing_until.get(check, -math.inf)
+        return self.has_failed(check) and self._world.engine.seconds < self._failing_until[check]
 
     def has_failed(self, check: Check) -> bool:
         """Return whether a fault has made the check fail at any time."""
@@ -95,24 +98,24 @@ class FaultInjector:
 
     def describe_unused(self) -> list[str]:
         """Describe the faults that have not been injected yet."""
-        return [f"fault {fault._kind} {fault._target}" for fault in self._pending]
+        return [f"fault {fault._kind} {fault._target}" for fault in self._unused_faults]
 
     def cancel_unused(self) -> None:
         """Cancel the faults that have not happened by the end of the run.
 
         `never_boots` stays armed: in watch mode Cluster API goes on after the run, and the successor must still fail.
         """
-        self._pending = [fault for fault in self._pending if fault._kind == "never_boots"]
+        self._unused_faults = [fault for fault in self._unused_faults if fault._kind == "never_boots"]
 
     def _validate(self, fault: Fault) -> None:
         if not isinstance(fault, Fault):
             raise RunError(f"a fault is {short_repr(fault)}, expected one such as Fault.power_off(MACHINE)")
         if fault._kind == "failing_check":
-            select_checks(fault._target, self._checks)
+            select_checks(fault._target, self._checks)  # raises RunError for an unknown name
         elif fault._kind != "broken_daemon_set":
-            require_known("machine", fault._target, self._machines)
+            require_known("machine", fault._target, self._original_machines)
         if fault._after is not None:
-            require_known("machine", fault._after, self._machines)
+            require_known("machine", fault._after, self._original_machines)
 
     def _arm(self, fault: Fault) -> None:
         """Make the fault wait for its trigger, or schedule it at once if it has none."""
@@ -122,14 +125,18 @@ class FaultInjector:
         elif fault._kind == "broken_daemon_set":
             self._world.once(self.workloads.has_new_node, partial(self._inject, fault))
         elif fault._after:
-            leaving = self._machines[fault._after]
+            leaving = self._original_machines[fault._after]
             self._world.once(lambda: leaving.deleted is not None, partial(self._schedule, fault))
         else:
             self._schedule(fault)
 
     def _schedule(self, fault: Fault) -> None:
-        end = fault._at + (fault._lasting or timedelta(0))
-        self.last_change = max(self.last_change, self._world.engine.seconds + end.total_seconds())
+        """Inject the fault after its delay, which counts from now."""
+        time_until_end = fault._at
+        if fault._lasting:
+            time_until_end += fault._lasting
+        end_second = self._world.engine.seconds + time_until_end.total_seconds()
+        self.last_fault_second = max(self.last_fault_second, end_second)
         if fault._at:
             self._world.engine.after(fault._at.total_seconds(), partial(self._inject, fault))
         else:
@@ -137,9 +144,9 @@ class FaultInjector:
 
     def _inject(self, fault: Fault) -> None:
         """Apply the fault to the simulation now, unless it has been cancelled."""
-        if fault not in self._pending:
+        if fault not in self._unused_faults:
             return
-        self._pending.remove(fault)
+        self._unused_faults.remove(fault)
 
         if fault._kind == "power_off":
             if not self._present_at_power_loss:
@@ -149,14 +156,15 @@ class FaultInjector:
             self._fail_checks(fault._target, fault._lasting)
         elif fault._kind == "broken_daemon_set":
             self.workloads.crashes_on_new_nodes = True
-        else:
+        elif fault._kind == "never_boots":
             self._prevent_boot_on_host_of(fault._target)
 
     def _fail_checks(self, name: str, duration: timedelta | None) -> None:
         """Make the named checks fail for `duration`, or forever. An earlier fault that lasts longer still applies."""
         until = math.inf if duration is None else self._world.engine.seconds + duration.total_seconds()
         for check in select_checks(name, self._checks):
-            self._failing_until[check] = max(until, self._failing_until.get(check, until))
+            previous_until = self._failing_until.get(check, until)
+            self._failing_until[check] = max(until, previous_until)
 
     def _prevent_boot_on_host_of(self, original: str) -> None:
         """Make the Machine that now occupies this original machine's host hang, even after a reboot."""
@@ -174,10 +182,12 @@ class FaultInjector:
                 faults.power_loss(self._world, machine.name)
             else:
                 machine.booted_at = None
-        has_successor = partial(self._is_host_reused, original, machine.name if machine else "")
+
+        occupant = machine.name if machine else None
+        has_successor = partial(self._is_host_reused, original, previous=occupant)
         self._world.once(has_successor, partial(self._keep_off, original))
 
-    def _is_host_reused(self, original: str, previous: str) -> bool:
+    def _is_host_reused(self, original: str, previous: str | None) -> bool:
         """Return whether the host of the machine `original` now has a Machine other than `previous`."""
         machine = self._machine_on_host_of(original)
         return machine is not None and machine.name != previous

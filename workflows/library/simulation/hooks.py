@@ -29,8 +29,15 @@ from workflows.site import Hook, Site
 _SIGTERM_EXIT_CODE = 143
 """The exit code of a hook's pod that is terminated at its timeout."""
 
-HookKey = tuple[Phase, str]
-"""The phase and the name that identify a hook."""
+_PYTHON_ERROR_EXIT_CODE = 1
+"""The exit code of Python after an uncaught exception, or after `sys.exit` with a message."""
+
+
+class HookKey(NamedTuple):
+    """Identifies a hook. Hooks of different phases can share a name."""
+
+    phase: Phase
+    name: str
 
 
 class HookOutcome(NamedTuple):
@@ -49,19 +56,21 @@ class SimulatedHooks:
     ) -> None:
         self._site = site
         self.calls: list[HookCall] = []
-        self.configured: dict[HookKey, Hook] = {}
+        self.configured = _select_run_hooks(site, hooks_parameter)
         """The run's hooks, in the order in which they run."""
-        for phase in Phase:
-            names = select_hook_names(hooks_parameter, phase, parse_hooks(hooks_parameter))
-            self.configured |= {(phase, hook.name): hook for hook in site.hooks_in(phase) if hook.name in names}
-
         self._stand_ins: dict[HookKey, Callable[..., object]] = {}
-        for name in sorted(stand_ins, key=lambda name: "/" in str(name)):  # PHASE/NAME overrides NAME
-            for key in self._select_keys(name):
-                _require_callable(stand_ins[name], self.configured[key])
-                self._stand_ins[key] = stand_ins[name]
-
         self._keys_to_execute: set[HookKey] = set()
+        self._register_stand_ins(stand_ins)
+        self._register_programs(execute)
+
+    def _register_stand_ins(self, stand_ins: Mapping[str, Callable[..., object]]) -> None:
+        for selector in sorted(stand_ins, key=_includes_phase):  # PHASE/NAME comes last, and so overrides NAME
+            for key in self._select_keys(selector):
+                _require_callable(stand_ins[selector], self.configured[key])
+                self._stand_ins[key] = stand_ins[selector]
+
+    def _register_programs(self, execute: Collection[str]) -> None:
+        """Note the hooks whose exported program is to run. Raise RunError if one has a stand-in, or needs a pod."""
         for name in execute:
             for key in self._select_keys(name):
                 if key in self._stand_ins:
@@ -81,7 +90,7 @@ class SimulatedHooks:
         for phase, name in filter(self._has_code, self.configured):
             if succeeded and name not in called:  # a test of a failed run may expect that the hook is not called
                 yield f"hook {name} was never called. Next: add its pool to `changed`, or do not pass the hook"
-            for difference in self._differences_from_real_run(phase, self.configured[phase, name]):
+            for difference in self._differences_from_real_run(phase, self.configured[HookKey(phase, name)]):
                 yield f"{phase} hook {name} {difference}"
 
     def _differences_from_real_run(self, phase: Phase, hook: Hook) -> Iterator[str]:
@@ -90,13 +99,14 @@ class SimulatedHooks:
         if not calls:
             return
 
-        if (phase, hook.name) in self._stand_ins:
-            arguments = set(inspect.signature(self._stand_ins[phase, hook.name]).parameters)
+        key = HookKey(phase, hook.name)
+        if key in self._stand_ins:
+            arguments = set(inspect.signature(self._stand_ins[key]).parameters)
         else:
             from workflows.manifests.hooks import load_hook_template  # loads Hera, which is slow
 
             script = load_hook_template(self._site, phase, hook)["script"]
-            arguments = {node.arg for node in ast.walk(ast.parse(script["source"])) if isinstance(node, ast.arg)}
+            arguments = _find_argument_names(script["source"])
             has_references = any("valueFrom" in variable for variable in script["env"])
             if has_references or script.get("envFrom") or hook.workload_rules:
                 yield "ran without its Secrets. Next: pass a function in hooks that calls run_hook with env"
@@ -126,9 +136,10 @@ class SimulatedHooks:
 
     def call(self, phase: Phase, name: str, run_values: Mapping[str, str], now: datetime) -> HookAttempt:
         """Make one attempt of a hook, record it in `calls`, and return its outcome as Argo would report it."""
-        key = phase, name
+        key = HookKey(phase, name)
         hook = self.configured[key]
-        values = {input_name: run_values.get(input_name, "") for input_name in hook.values} | hook.with_
+        values = {input_name: run_values.get(input_name, "") for input_name in hook.values}
+        values.update(hook.with_)
         if key in self._stand_ins:
             outcome = _call_stand_in(self._stand_ins[key], values)
         elif key in self._keys_to_execute:
@@ -160,10 +171,13 @@ class SimulatedHooks:
 
     def _select_keys(self, selector: str) -> list[HookKey]:
         """Return the hooks that NAME or PHASE/NAME selects. Raise RunError if there is none."""
-        keys = [(phase, name) for phase, name in self.configured if selector in (name, f"{phase}/{name}")]
+        keys = [key for key in self.configured if selector in (key.name, f"{key.phase}/{key.name}")]
         if not keys:
-            known = [f"{phase}/{name}" if "/" in str(selector) else name for phase, name in self.configured]
-            require_known("hook", selector, dict.fromkeys(known))
+            if _includes_phase(selector):
+                choices = [f"{key.phase}/{key.name}" for key in self.configured]
+            else:
+                choices = [key.name for key in self.configured]
+            require_known("hook", selector, dict.fromkeys(choices))
         return keys
 
     def _run_program(self, phase: Phase, hook: Hook, values: Mapping[str, str]) -> HookOutcome:
@@ -175,9 +189,31 @@ class SimulatedHooks:
             process = run_hook(self._site, phase.value, hook.name, settable)
         except TimeoutExpired:
             return HookOutcome(_SIGTERM_EXIT_CODE, error=f"it exceeded its timeout of {hook.timeout}")
-        if process:
+        if process.exit_code == 0:
             return HookOutcome(result=process.result)
-        return HookOutcome(process.exit_code, error=process.log.strip() or f"exit code {process.exit_code}")
+        error = process.log.strip() or f"exit code {process.exit_code}"
+        return HookOutcome(process.exit_code, error=error)
+
+
+def _select_run_hooks(site: Site, hooks_parameter: str) -> dict[HookKey, Hook]:
+    """Return the hooks of the config that the run parameter `hooks` lists."""
+    hooks = {}
+    for phase in Phase:
+        names = select_hook_names(hooks_parameter, phase, parse_hooks(hooks_parameter))
+        for hook in site.hooks_in(phase):
+            if hook.name in names:
+                hooks[HookKey(phase, hook.name)] = hook
+    return hooks
+
+
+def _includes_phase(selector: object) -> bool:
+    """Return whether the selector has the form PHASE/NAME. It comes from the test, and may not be a string."""
+    return "/" in str(selector)
+
+
+def _find_argument_names(source: str) -> set[str]:
+    """Return the argument names of all the functions in a Python program."""
+    return {node.arg for node in ast.walk(ast.parse(source)) if isinstance(node, ast.arg)}
 
 
 def _require_callable(function: Callable[..., object], hook: Hook) -> None:
@@ -189,7 +225,9 @@ def _require_callable(function: Callable[..., object], hook: Hook) -> None:
         raise RunError(f"hook {hook.name} is {short_repr(function)}, expected an ordinary function")
     names = [*hook.values, *hook.with_]
     try:
-        inspect.signature(function).bind(**{name: "" for name in names if accepts_keyword(function, name)})
+        signature = inspect.signature(function)
+        placeholders = {name: "" for name in names if accepts_keyword(function, name)}
+        signature.bind(**placeholders)
     except (TypeError, ValueError) as error:
         raise RunError(f"the function for hook {hook.name}: {error}. It can take {', '.join(names)}") from error
 
@@ -203,13 +241,14 @@ def _call_stand_in(function: Callable[..., object], values: Mapping[str, str]) -
     returned = None
     try:
         with redirect_stdout(printed):
-            returned = function(**{name: value for name, value in values.items() if accepts_keyword(function, name)})
+            arguments = {name: value for name, value in values.items() if accepts_keyword(function, name)}
+            returned = function(**arguments)
     except SystemExit as error:
         if error.code not in (None, 0):
-            exit_code = error.code if isinstance(error.code, int) else 1
+            exit_code = error.code if isinstance(error.code, int) else _PYTHON_ERROR_EXIT_CODE
             return HookOutcome(exit_code, error=f"SystemExit: {error}")
     except Exception as error:
-        return HookOutcome(1, error=f"{type(error).__name__}: {error}")
+        return HookOutcome(_PYTHON_ERROR_EXIT_CODE, error=f"{type(error).__name__}: {error}")
 
     if returned is None:
         return HookOutcome(result=printed.getvalue().removesuffix("\n"))

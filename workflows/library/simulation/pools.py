@@ -23,6 +23,8 @@ from workflows.rehearse.blueprint import (
 from workflows.site import Cluster, Site
 
 CONTROL_PLANE = Scope.CONTROL_PLANE.value
+_TYPO_SIMILARITY = 0.85
+"""How similar to `control-plane`, from 0 to 1, a name such as `controlplane` must be to count as a typo."""
 
 
 def build_blueprint(site: Site, cluster: Cluster, requested: Mapping[str, int]) -> tuple[Blueprint, list[str]]:
@@ -30,7 +32,7 @@ def build_blueprint(site: Site, cluster: Cluster, requested: Mapping[str, int]) 
     blueprint, _ = blueprint_from_site(site, cluster)
     control_plane_name = blueprint.control_plane.name
     sizes = _merge_sizes(cluster, control_plane_name, requested)
-    assumed = [name for name, size in sizes.items() if size is None]
+    pools_of_assumed_size = [name for name, size in sizes.items() if size is None]
 
     # The simulator identifies pools by name alone. If a worker pool has the control plane's name, rename the control
     # plane, because hooks and checks refer to a worker pool by its name.
@@ -40,7 +42,8 @@ def build_blueprint(site: Site, cluster: Cluster, requested: Mapping[str, int]) 
     control_plane = _build_pool(control_plane_name, sizes.pop(CONTROL_PLANE))
     pools = tuple(_build_pool(name, size) for name, size in sizes.items() if size != 0)
     blueprint = blueprint.model_copy(update={"control_plane": control_plane, "workers": pools})
-    return blueprint.with_run_parameters(default_run_parameters(site, cluster.namespace, cluster.name)), assumed
+    parameters = default_run_parameters(site, cluster.namespace, cluster.name)
+    return blueprint.with_run_parameters(parameters), pools_of_assumed_size
 
 
 def _merge_sizes(cluster: Cluster, control_plane_name: str, requested: Mapping[str, int]) -> dict[str, int | None]:
@@ -49,25 +52,28 @@ def _merge_sizes(cluster: Cluster, control_plane_name: str, requested: Mapping[s
     A name in `requested` that the config lacks adds a worker pool. Raise RunError if that name may be a typo.
     """
     workers = worker_sizes(cluster)
-    sizes = {CONTROL_PLANE: cluster.control_plane.replicas if cluster.control_plane else None, **workers}
+    control_plane_size = cluster.control_plane.replicas if cluster.control_plane else None
+    sizes = {CONTROL_PLANE: control_plane_size, **workers}
+    config_names_workers = bool(cluster.workers or cluster.worker_order)
     default_pool = f"{cluster.name}-workers"
 
     for name, size in requested.items():
         # A test may refer to the control plane by its object's name, unless a worker pool has that name too.
-        key = CONTROL_PLANE if name == control_plane_name and name not in workers else name
+        means_control_plane = name == control_plane_name and name not in workers
+        key = CONTROL_PLANE if means_control_plane else name
         if key not in sizes:
             if _is_misspelled_control_plane(key):
-                require_known("pool", key, [CONTROL_PLANE, *workers])
-            if cluster.workers or cluster.worker_order:
+                require_known("pool", key, [CONTROL_PLANE, *workers])  # raises, and lists the valid names
+            if config_names_workers:
                 _require_all_pools_listed(key, requested, workers)
             elif default_pool not in requested:
-                sizes.pop(default_pool, None)  # the config names no worker pool, so the test's replace the default
+                sizes.pop(default_pool, None)  # the test's worker pools replace the default one
         sizes[key] = size
     return sizes
 
 
 def _is_misspelled_control_plane(name: str) -> bool:
-    return bool(get_close_matches(str(name).lower(), [CONTROL_PLANE], cutoff=0.85))
+    return bool(get_close_matches(str(name).lower(), [CONTROL_PLANE], cutoff=_TYPO_SIMILARITY))
 
 
 def _require_all_pools_listed(added: str, requested: Collection[str], configured: Collection[str]) -> None:

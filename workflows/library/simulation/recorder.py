@@ -6,6 +6,8 @@ held throughout a rollout, for example that `guards.within_budget` always passed
 
 from collections.abc import Mapping
 from contextlib import nullcontext
+from datetime import datetime
+from typing import NamedTuple
 
 from guards.library.cluster import Cluster
 from guards.library.sources import Recording
@@ -17,15 +19,24 @@ QUIET_SECONDS = 1800.0
 """If no machine changes for this long, Cluster API has nothing left to do. This exceeds its longest retry delay."""
 
 
+class _MachineState(NamedTuple):
+    """The properties of a machine whose change is worth a new Moment."""
+
+    name: str
+    is_serving: bool
+    is_ready: bool
+    deleted_at: datetime | None
+
+
 class MomentRecorder:
     """Takes a `Moment` whenever a machine changes."""
 
     def __init__(self, world: Simulation, values: Mapping[str, str]) -> None:
         """Start recording. `values` are the run parameters that apply when a test calls a guard on a Moment."""
         self._world = world
-        self._values = values
+        self._run_parameters = values
         self._first_machine_by_host = {machine.server: machine.name for machine in world.machines()}
-        self._last_states: list[tuple[object, ...]] = []
+        self._last_states: list[_MachineState] = []
         self.moments: list[Moment] = []
         self.pool_by_removed_machine: dict[str, str] = {}
         """The pool of each removed machine, in the order of their removal."""
@@ -34,9 +45,9 @@ class MomentRecorder:
 
     def advance_until_quiet(self) -> None:
         """Advance the simulation until no machine has changed for `QUIET_SECONDS`."""
-        recorded = 0
-        while recorded != len(self.moments):
-            recorded = len(self.moments)
+        moment_count = 0
+        while moment_count != len(self.moments):
+            moment_count = len(self.moments)
             self._world.advance(QUIET_SECONDS)
 
     def record(self) -> None:
@@ -48,15 +59,16 @@ class MomentRecorder:
             recording = Recording(objects, now)
             return nullcontext((recording, recording))  # it serves as both the API and the clock
 
-        serving = {machine.server for machine in self._world.machines() if machine.serving}
-        down = tuple(name for host, name in self._first_machine_by_host.items() if host not in serving)
-        self.moments.append(Moment(at=now, down=down, cluster=Cluster(open_recording, self._values)))
+        # A host keeps the name of its first machine, because that is the name that the test knows.
+        serving_hosts = {machine.server for machine in self._world.machines() if machine.serving}
+        down = tuple(name for host, name in self._first_machine_by_host.items() if host not in serving_hosts)
+        self.moments.append(Moment(at=now, down=down, cluster=Cluster(open_recording, self._run_parameters)))
 
     def _record_change(self) -> None:
         """Record a Moment if any machine has changed since the last simulated event, and note the removed machines."""
         machines = self._world.machines()
-        states: list[tuple[object, ...]] = [
-            (machine.name, machine.serving, machine.ready(), machine.deleted) for machine in machines
+        states = [
+            _MachineState(machine.name, machine.serving, machine.ready(), machine.deleted) for machine in machines
         ]
         if states == self._last_states:
             return

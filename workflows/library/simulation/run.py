@@ -33,7 +33,7 @@ from workflows.library.simulation.arguments import (
     require_utc_time,
 )
 from workflows.library.simulation.faults import Fault, FaultInjector
-from workflows.library.simulation.hooks import SimulatedHooks
+from workflows.library.simulation.hooks import HookKey, SimulatedHooks
 from workflows.library.simulation.pools import build_blueprint, select_changed_pools
 from workflows.library.simulation.recorder import MomentRecorder
 from workflows.library.simulation.results import SimulatedRun
@@ -105,23 +105,29 @@ def simulate(  # noqa: PLR0913 - all but the first are optional
         world = start_upgrade(blueprint, upgraded_pools, simulated_parameters, start=start)
         if simulated_parameters.enforce:  # in watch mode, a late poll could miss a brief breach of the budget
             world.lag = _POLL_LAG_SECONDS
+
+        # Decide how the hooks, the checks and the approvals turn out.
+        hooks_to_execute = require_name_list("execute", execute)
+        simulated_hooks = SimulatedHooks(
+            site, simulated_parameters.hooks, stand_ins=hooks or {}, execute=hooks_to_execute
+        )
+        injector = FaultInjector(world, decode_checks(simulated_parameters.checks), faults)
+        approval_delay = None if approve_after is None else require_duration("approve_after", approve_after)
         surroundings = _TestSurroundings(
-            world=world,
-            hooks=SimulatedHooks(site, simulated_parameters.hooks, hooks or {}, require_name_list("execute", execute)),
-            faults=FaultInjector(world, decode_checks(simulated_parameters.checks), faults),
-            approves_after=None if approve_after is None else require_duration("approve_after", approve_after),
+            world=world, hooks=simulated_hooks, faults=injector, approves_after=approval_delay
         )
 
+        # The caveats need `target.parameters`, which still has the settings that the simulator cannot honor.
         unsimulated = [f"size of pool {name}" for name in pools_of_assumed_size]
         unsimulated += caveats.list_unsimulated(site, cluster_entry, target.parameters)
-        messages = [*caveats.export_warnings(site), *target.flag_warnings]
+        warning_texts = [*caveats.export_warnings(site), *target.flag_warnings]
 
         recorder = MomentRecorder(world, values)
         workflow = SimulatedWorkflow(surroundings, simulated_parameters)
         result = workflow.run()
-        messages += _collect_warnings(workflow, result, surroundings, target.parameters)
+        warning_texts += _collect_warnings(workflow, result, surroundings, target.parameters)
         run = _finish_simulation(workflow, result, surroundings, recorder, unsimulated)
-    for message in dict.fromkeys(messages):
+    for message in dict.fromkeys(warning_texts):
         warnings.warn(message, stacklevel=2)
     return run
 
@@ -136,10 +142,10 @@ class _TestSurroundings(Surroundings):
     approves_after: timedelta | None
 
     def order_hooks(self, phase: Phase, names: list[str]) -> list[str]:
-        return [name for hook_phase, name in self.hooks.configured if hook_phase is phase and name in names]
+        return [key.name for key in self.hooks.configured if key.phase is phase and key.name in names]
 
     def hook_retries(self, phase: Phase, name: str) -> int:
-        return self.hooks.configured[phase, name].retries
+        return self.hooks.configured[HookKey(phase, name)].retries
 
     def call_hook(self, phase: Phase, name: str, values: dict[str, str]) -> HookAttempt:
         return self.hooks.call(phase, name, values, self.world.now())
@@ -151,7 +157,7 @@ class _TestSurroundings(Surroundings):
         return lambda: nullcontext(cast("Client", self.faults.workloads))  # the run calls only its `list`
 
     def last_fault_second(self) -> float:
-        return self.faults.last_change
+        return self.faults.last_fault_second
 
 
 def _require_simulated_provider(site: Site, cluster: Cluster) -> None:
@@ -182,12 +188,12 @@ def _collect_warnings(
 ) -> list[str]:
     """Return the warnings about hooks and faults and, if the run succeeded, about why a real run might not."""
     succeeded = not result.exit
-    messages = list(surroundings.hooks.warnings(succeeded=succeeded))
-    messages += caveats.fault_warnings(surroundings.faults, configured)
+    warning_texts = list(surroundings.hooks.warnings(succeeded=succeeded))
+    warning_texts += caveats.fault_warnings(surroundings.faults, configured)
     if succeeded:
-        messages += caveats.limit_warnings(workflow.lines)
-        messages += caveats.dead_host_warnings(surroundings.world)
-    return messages
+        warning_texts += caveats.limit_warnings(workflow.lines)
+        warning_texts += caveats.dead_host_warnings(surroundings.world)
+    return warning_texts
 
 
 def _finish_simulation(
@@ -199,16 +205,20 @@ def _finish_simulation(
 ) -> SimulatedRun:
     """Follow the machines beyond the end of the run, and return the result."""
     duration = surroundings.world.now() - recorder.moments[0].at
-    unused = surroundings.faults.describe_unused()
-    ending: Literal["failed", "succeeded"] = "failed" if result.exit else "succeeded"
+    unused_faults = surroundings.faults.describe_unused()
+
+    outcome: Literal["succeeded", "failed", "held"] = "held"
+    exit_code = None
     if not workflow.is_held:
+        outcome = "failed" if result.exit else "succeeded"
+        exit_code = int(result.exit)
         surroundings.faults.cancel_unused()
         workflow.run_exit_handler()
         recorder.advance_until_quiet()
     recorder.record()
     return SimulatedRun(
-        outcome="held" if workflow.is_held else ending,
-        exit_code=None if workflow.is_held else int(result.exit),
+        outcome=outcome,
+        exit_code=exit_code,
         message=result.text,
         replaced=tuple(recorder.pool_by_removed_machine),
         pools=tuple(recorder.pool_by_removed_machine.values()),
@@ -217,6 +227,6 @@ def _finish_simulation(
         findings=to_public_findings(result),
         hook_calls=tuple(surroundings.hooks.calls),
         moments=tuple(recorder.moments),
-        not_simulated=(*surroundings.hooks.describe_unexecuted(), *unused, *unsimulated),
+        not_simulated=(*surroundings.hooks.describe_unexecuted(), *unused_faults, *unsimulated),
         log=format_log(workflow.lines),
     )
