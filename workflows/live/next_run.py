@@ -24,7 +24,9 @@ def cli_command(verb: str, situation: Situation, *flags: str) -> str:
 
     Unlike `cluster_command`, it also names the namespace of the runs if that is not the default.
     """
-    namespace_flag = f"-n {situation.namespace}" if situation.namespace != ARGO_NAMESPACE else ""
+    namespace_flag = ""
+    if situation.namespace != ARGO_NAMESPACE:
+        namespace_flag = f"-n {situation.namespace}"
     return cluster_command(verb, situation.poll.snapshot, namespace_flag, *flags)
 
 
@@ -61,12 +63,16 @@ def with_acknowledge_flag(situation: Situation, poll: Poll) -> Poll:
 
     The rules build their `submit` commands from the poll's parameters, so those commands then include the flag.
     """
-    return _with_parameters(poll, acknowledge=True) if unacknowledged_failures(situation) else poll
+    if unacknowledged_failures(situation):
+        return _with_parameters(poll, acknowledge=True)
+    return poll
 
 
 def predict_refusals(situation: Situation) -> list[Finding]:
     """Return why preflight would refuse the run that `submit_command` starts. Empty if it would not."""
-    poll = _with_parameters(situation.poll, acknowledge=True, scope=scope_for_next_run(situation.poll))
+    scope = scope_for_next_run(situation.poll)
+    # `submit_command` adds `--acknowledge` wherever it is needed.
+    poll = _with_parameters(situation.poll, acknowledge=True, scope=scope)
     result = preflight(poll, situation.lease_state, newer_run=None, holder=None)
     if result.exit is Exit.DONE:
         return []

@@ -71,9 +71,13 @@ class SituationReader:
     """The rate limiters that apply to this reader's requests."""
     mode: Mode = field(default_factory=Mode)
     _policy_verified_at: datetime | None = None
+    """When a dry run last showed the admission policy to be active. None if the latest one did not."""
     _run_state: RunState | None = None
+    """The run state after the previous poll. None before the first."""
     _request_record: RequestRecord = field(default_factory=RequestRecord)
+    """Who last asked for a rollout and how it ended, as of the latest call of `read_lease`."""
     _read_errors: dict[str, str] = field(default_factory=dict)
+    """Why the Lease or the Workflows could not be read, by the name of their kind."""
 
     @property
     def parameters(self) -> Parameters:
@@ -86,13 +90,15 @@ class SituationReader:
         run = select_current_run(runs)
         queued = tuple(other for other in runs if other.is_active and other is not run)
         lease_state, holder = self.poller.call_with_retries(self.read_lease)
-        if holder and any(holder.is_run(other) for other in runs if not other.is_active):
+        ended_runs = [other for other in runs if not other.is_active]
+        if holder and any(holder.is_run(ended_run) for ended_run in ended_runs):
             holder = None  # a run that is terminated leaves its Lease behind
 
         last_ended_at = lease_state.outcome.at if lease_state.outcome else None
         snapshot, policy_test = self._probe_gate(snapshot, holder, last_ended_at)
         gaps = self._gap_reader.find_gaps(snapshot) if is_gate_active(snapshot) else ()
-        snapshot = self.with_heartbeats(mark_ungated_pools(snapshot, gaps))
+        snapshot = mark_ungated_pools(snapshot, gaps)
+        snapshot = self.with_heartbeats(snapshot)
         poll = self._advance(snapshot, lease_state, holder, run)
 
         if run and run.is_active:
@@ -120,7 +126,9 @@ class SituationReader:
     ) -> Poll:
         """Return the poll as the active run, or else the next one, would see it. Keep its state for the next poll."""
         # The next run does not inherit an ended run's arguments, so they count only if it was selected by name.
-        followed_run = run if run and (run.is_active or self.run_name) else None
+        followed_run = None
+        if run and (run.is_active or self.run_name):
+            followed_run = run
         parameters = merge_run_parameters(self.parameters, followed_run)
         parameters = parameters.model_copy(update={"workflow_namespace": self.namespace})
 
@@ -128,8 +136,9 @@ class SituationReader:
         run_state = self._run_state or initial_run_state(snapshot, lease_state, renewed_at, run)
         run_state = with_pinned_pools(run_state, snapshot, parameters, is_first_poll=self._run_state is None)
         run_state = with_pinned_templates(run_state, snapshot, lease_state, run)
+        run_state_with_timers = with_timers(run_state, lease_state, run)
 
-        poll = build_poll(with_timers(run_state, lease_state, run), snapshot, parameters)
+        poll = build_poll(run_state_with_timers, snapshot, parameters)
         poll = with_known_waits(poll, lease_state, run)
         self._run_state = poll.run_state
 
@@ -178,11 +187,7 @@ class SituationReader:
             return snapshot, PolicyTestResult(Liveness.LIVE)
 
         test_result = check_policy(self.cluster, snapshot.cluster.namespace, snapshot.cluster.name)
-        write_times = (holder.renewed_at if holder else None, ended_at)
-        was_just_written = any(
-            written_at and snapshot.server_time - written_at < LEASE_DURATION for written_at in write_times
-        )
-        if test_result.is_lagging and was_just_written:
+        if test_result.is_lagging and _was_run_just_active(snapshot.server_time, holder, ended_at):
             # The policy's cache is expected to lag just after a run has written, so this is no sign of a broken gate.
             test_result = PolicyTestResult(Liveness.UNVERIFIED, test_result.reason)
 
@@ -196,8 +201,8 @@ class SituationReader:
 
         Also switch to the API rate limits for interactive commands.
         """
-        for limit in self.rate_limiters:
-            limit.allow(*INTERACTIVE_RATE)
+        for limiter in self.rate_limiters:
+            limiter.allow(*INTERACTIVE_RATE)
         if WORKFLOW.name not in self._read_errors:
             self.cluster.watch([WORKFLOW], self.namespace, run_label_selector(self.parameters))
 
@@ -214,7 +219,7 @@ class SituationReader:
         return runs
 
     def read_lease(self) -> tuple[LeaseState, LeaseHolder | None]:
-        """Read the Lease, and return its state and its holder."""
+        """Read the Lease, and return its state and its holder. Keep its request record for later calls."""
         name = lease_name(self.parameters.cluster_name)
         self._request_record = RequestRecord()
         try:
@@ -233,10 +238,18 @@ class SituationReader:
         return lease_state, holder
 
 
+def _was_run_just_active(now: datetime, holder: LeaseHolder | None, ended_at: datetime | None) -> bool:
+    """Return whether a run has renewed the Lease, or has ended, within the Lease's duration."""
+    if holder and holder.renewed_at and now - holder.renewed_at < LEASE_DURATION:
+        return True
+    return ended_at is not None and now - ended_at < LEASE_DURATION
+
+
 def select_current_run(runs: Sequence[Run]) -> Run | None:
     """Return the running run, else the next queued one, else the latest."""
     active_runs = [run for run in runs if run.is_active]
     if active_runs:
+        # Prefer a run that has started, then one that is not being stopped, then the oldest.
         return min(active_runs, key=lambda run: (run.phase == "Pending", bool(run.shutdown), run.created_at))
     return select_latest_run(runs)
 

@@ -34,15 +34,16 @@ def lost_quorum_notices(situation: Situation) -> Iterator[Insight]:
     if not members or any(machine.unread for machine in poll.snapshot.machines):
         return
 
-    down = [machine for machine in members if _is_member_down(machine, poll)]
-    alive = len(members) - len(down)
-    failure_tolerance = alive - quorum_size(len(members))  # how many more members can fail
-    failure_tolerance += _count_still_voting(down, poll)
+    down_members = [machine for machine in members if _is_member_down(machine, poll)]
+    alive_count = len(members) - len(down_members)
+    failure_tolerance = alive_count - quorum_size(len(members))  # how many more members can fail
+    failure_tolerance += _count_still_voting(down_members, poll)
 
     if failure_tolerance < 0:
-        suspects = down
-        reason = f"{len(down)} of {len(members)} etcd members are down or unknown ({join_machine_names(down)})"
-    elif failure_tolerance == 0 and is_unreachable(poll.snapshot) and alive < _desired_replicas(poll):
+        suspects = down_members
+        names = join_machine_names(down_members)
+        reason = f"{len(down_members)} of {len(members)} etcd members are down or unknown ({names})"
+    elif failure_tolerance == 0 and is_unreachable(poll.snapshot) and alive_count < _desired_replicas(poll):
         suspects = members
         reason = "the workload cluster's API went away while etcd could not spare another member"
     else:
@@ -51,14 +52,16 @@ def lost_quorum_notices(situation: Situation) -> Iterator[Insight]:
     yield _lost_quorum_error(poll, suspects, reason)
 
 
-def _count_still_voting(down: list[Machine], poll: Poll) -> int:
+def _count_still_voting(down_members: list[Machine], poll: Poll) -> int:
     """Count the machines that are down for Kubernetes, but whose etcd member is known to be running.
 
     A kubelet that reports NotReady is itself running. If the provider also finds etcd healthy, so is the member.
     """
-    if not any(pool.etcd_healthy for pool in poll.snapshot.pools) or is_unreachable(poll.snapshot):
+    is_etcd_healthy = any(pool.etcd_healthy for pool in poll.snapshot.pools)
+    if not is_etcd_healthy or is_unreachable(poll.snapshot):
         return 0
-    return sum(machine.node_ready is Ready.FALSE and not _reports_etcd_problem(machine) for machine in down)
+    with_running_kubelet = [machine for machine in down_members if machine.node_ready is Ready.FALSE]
+    return sum(not _reports_etcd_problem(machine) for machine in with_running_kubelet)
 
 
 def _lost_quorum_error(poll: Poll, suspects: list[Machine], reason: str) -> Insight:
@@ -93,7 +96,10 @@ def _voting_members(poll: Poll) -> list[Machine]:
     newest = max(machines, key=lambda machine: machine.created_at, default=None)
     members = []
     for machine in machines:
-        if not machine.node or machine.deleting_since or machine.leaving or machine.foreign:
+        has_joined = bool(machine.node)
+        is_leaving = machine.deleting_since is not None or machine.leaving
+        belongs_to_no_pool = bool(machine.foreign)
+        if not has_joined or is_leaving or belongs_to_no_pool:
             continue
         if machine is newest and may_be_starting(machine, poll) and counts_as_down(machine, poll):
             continue
@@ -107,11 +113,15 @@ def _is_member_down(machine: Machine, poll: Poll) -> bool:
         return False
     if is_hidden(machine):
         return is_unreachable(poll.snapshot) or ready_condition_age(machine, poll) >= UNKNOWN_HEALTH_GRACE
+    if _reports_etcd_problem(machine):
+        return True
+
+    is_node_ready = machine.node_ready is Ready.TRUE
     if is_unreachable(poll.snapshot):
-        return machine.node_ready is not Ready.TRUE or _reports_etcd_problem(machine) or bool(machine.updating)
-    if may_be_starting(machine, poll) and machine.node_ready is Ready.FALSE and not _reports_etcd_problem(machine):
+        return not is_node_ready or bool(machine.updating)
+    if may_be_starting(machine, poll) and machine.node_ready is Ready.FALSE:
         return False  # etcd starts before the Node's network
-    return machine.node_ready is not Ready.TRUE or _reports_etcd_problem(machine)
+    return not is_node_ready
 
 
 def _reports_etcd_problem(machine: Machine) -> bool:
@@ -120,6 +130,9 @@ def _reports_etcd_problem(machine: Machine) -> bool:
 
 
 def _desired_replicas(poll: Poll) -> int:
+    """Return the control plane's size according to its pool, or else its Cluster, or else its Machines."""
     snapshot = poll.snapshot
     replicas = sum(pool.replicas for pool in snapshot.pools_of(Scope.CONTROL_PLANE))
-    return replicas or snapshot.cluster.control_plane_replicas or len(snapshot.machines_of(Scope.CONTROL_PLANE))
+    if replicas:
+        return replicas
+    return snapshot.cluster.control_plane_replicas or len(snapshot.machines_of(Scope.CONTROL_PLANE))

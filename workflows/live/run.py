@@ -32,14 +32,16 @@ ESSENTIAL_STEPS = (*STEP_NAMES, CONCLUDE_STEP, REPORT_TEMPLATE)
 
 If the pod of such a step cannot start, the exit handler's pod probably cannot start either.
 """
-HOOK_NODE_PATTERN = re.compile(rf"\]\.({'|'.join(PHASES_BY_TEMPLATE)})\[\d+\]\.([a-z0-9-]+)")
-"""Regex that extracts a hook's phase and name from the full name of a node in an Argo Workflow's status."""
+_HOOK_PHASES = "|".join(PHASES_BY_TEMPLATE)
+HOOK_NODE_PATTERN = re.compile(rf"\]\.(?P<phase>{_HOOK_PHASES})\[\d+\]\.(?P<hook>[a-z0-9-]+)")
+"""Finds a hook's phase and name in the full name of an Argo node, such as `...[0].before-machine[1].drain`."""
 CREATOR_LABELS = (
     "workflows.argoproj.io/creator-preferred-username",
     "workflows.argoproj.io/creator-email",
     "workflows.argoproj.io/creator",
 )
 """Labels in which the Argo Server records the submitting user, most readable first."""
+_MAX_CREATOR_CHARS = 63  # the length limit of a label's value
 _TIMESTAMP_KEYS = ("startedAt", "finishedAt")
 
 
@@ -142,16 +144,19 @@ def read_run(workflow: Object) -> Run:
     """Parse a Workflow into a Run. Raises Malformed."""
     phase = get_str(workflow, "status", "phase") or "Pending"
     steps = read_steps(workflow)
+    blocked_essential_steps = _find_blocked_essential_steps(workflow)
     # A blocked step that every run needs explains more than a blocked hook.
-    blocked_essential = [
-        node
-        for node in list_argo_nodes(workflow)
-        if _is_blocked(node) and get_str(node, "templateName") in ESSENTIAL_STEPS
-    ]
-    blocked_nodes = blocked_essential or list(filter(_is_blocked, nodes_by_id(workflow).values()))
+    blocked_nodes = blocked_essential_steps
+    if not blocked_nodes:
+        blocked_nodes = [node for node in nodes_by_id(workflow).values() if _is_blocked(node)]
 
     parameters = dict(_parameters(workflow))
+    generation = parameters.get("tcpGeneration", "")
+    cluster_namespace = parameters.get("clusterNamespace", "")
+    cluster_name = parameters.get("clusterName", "")
+
     result = read_run_result(workflow)
+    has_failed = result is not None and bool(result.exit)
     suspension = None
     queued_since = None
     if result is None:  # a run that has ended waits for nothing, whatever its nodes still show
@@ -162,7 +167,7 @@ def read_run(workflow: Object) -> Run:
         name=require_str(workflow, "metadata", "name"),
         uid=require_str(workflow, "metadata", "uid"),
         scope=get_label(workflow, "capi-rollout/scope") or "",
-        generation=parameters.get("tcpGeneration", ""),
+        generation=generation,
         creator=_creator(workflow),
         created_at=creation_time(workflow),
         began_at=get_time(workflow, "status", "startedAt"),
@@ -178,26 +183,30 @@ def read_run(workflow: Object) -> Run:
         queued_since=queued_since,
         suspended_in_argo=result is None and is_suspended(workflow),
         shutdown=get_str(workflow, "spec", "shutdown"),
-        origin=read_origin(workflow, parameters.get("tcpGeneration", "")),
+        origin=read_origin(workflow, generation),
         stops_after_machine=stops_after_machine(workflow),
         is_no_op=_did_nothing(workflow, steps),
-        cannot_start=bool(blocked_essential),
+        cannot_start=bool(blocked_essential_steps),
         approval_ids=frozenset() if result else suspensions.read_given_approvals(workflow),
         last_step_at=_last_activity(steps),
-        mutex_holder=find_blocking_workflow(
-            workflow, parameters.get("clusterNamespace", ""), parameters.get("clusterName", "")
-        ),
-        failed_hook=first_failed_hook(nodes_by_id(workflow)) if result and result.exit else None,
+        mutex_holder=find_blocking_workflow(workflow, cluster_namespace, cluster_name),
+        failed_hook=first_failed_hook(nodes_by_id(workflow)) if has_failed else None,
         failed_step=next(filter(has_failed_permanently, steps), None),
         lost_step=next(filter(awaits_retry, steps), None),
     )
+
+
+def _find_blocked_essential_steps(workflow: Object) -> list[Object]:
+    blocked_nodes = filter(_is_blocked, list_argo_nodes(workflow))
+    return [node for node in blocked_nodes if get_str(node, "templateName") in ESSENTIAL_STEPS]
 
 
 def _did_nothing(workflow: Object, steps: list[StepResult]) -> bool:
     """Return whether the run did nothing, because it was stopped before its first step or superseded in it."""
     if not steps:
         return bool(get_str(workflow, "spec", "shutdown"))
-    return [step.decision for step in steps if step.phase == "Succeeded"] == [Decision.SUPERSEDED]
+    decisions = [step.decision for step in steps if step.phase == "Succeeded"]
+    return decisions == [Decision.SUPERSEDED]
 
 
 def _current_step(
@@ -231,15 +240,20 @@ def _last_activity(steps: list[StepResult]) -> datetime | None:
 
 def _is_blocked(node: Object) -> bool:
     """Return whether an Argo node is Pending for another reason than a queue or the normal start of its pod."""
-    pending = get_str(node, "phase") == "Pending" and get_str(node, "templateName") not in QUEUE_TEMPLATES
-    return pending and get_str(node, "message") not in ("", *POD_STARTUP_REASONS)
+    if get_str(node, "phase") != "Pending" or get_str(node, "templateName") in QUEUE_TEMPLATES:
+        return False
+    message = get_str(node, "message")
+    return bool(message) and message not in POD_STARTUP_REASONS
 
 
 def _node_message(node: Object) -> str:
     """Return the node's message, after the name of its hook if it belongs to one."""
-    hook = HOOK_NODE_PATTERN.search(get_str(node, "name"))
+    match = HOOK_NODE_PATTERN.search(get_str(node, "name"))
     message = get_str(node, "message")
-    return f"{PHASES_BY_TEMPLATE[hook[1]]} hook {hook[2]}: {message}" if hook else message
+    if match is None:
+        return message
+    hook_phase = PHASES_BY_TEMPLATE[match["phase"]]
+    return f"{hook_phase} hook {match['hook']}: {message}"
 
 
 def _creator(workflow: Object) -> str:
@@ -249,14 +263,18 @@ def _creator(workflow: Object) -> str:
     the original annotation.
     """
     submitter = get_annotation(workflow, SUBMITTED_BY)
-    if submitter == BACKSTOP_SUBMITTER and read_origin(workflow, "") is not Origin.BACKSTOP:
+    if submitter == BACKSTOP_SUBMITTER and read_origin(workflow, generation="") is not Origin.BACKSTOP:
         submitter = ""  # a person has resubmitted the backstop's run
-    candidates = (*(get_label(workflow, key) for key in CREATOR_LABELS), submitter)
-    return printable(next(filter(None, candidates), ""), 63)
+
+    label_values = [get_label(workflow, key) for key in CREATOR_LABELS]
+    for user in (*label_values, submitter):
+        if user:
+            return printable(user, _MAX_CREATOR_CHARS)
+    return ""
 
 
 def _parameters(workflow: Object) -> Iterator[tuple[str, str]]:
     """Yield the template's defaults and then the run's arguments, so that the arguments win in a dict."""
-    for root in (("status", "storedWorkflowTemplateSpec"), ("spec",)):
-        for row in get_list(workflow, *root, "arguments", "parameters"):
-            yield get_str(row, "name"), get_str(row, "value")
+    for spec_path in (("status", "storedWorkflowTemplateSpec"), ("spec",)):
+        for parameter in get_list(workflow, *spec_path, "arguments", "parameters"):
+            yield get_str(parameter, "name"), get_str(parameter, "value")

@@ -31,20 +31,31 @@ def unmonitored_rollout_notices(situation: Situation) -> Iterator[Insight]:
     if not unpaused_rolling_pools(snapshot) or is_idle_in_enforce_mode:
         return
 
-    polled_at = situation.lease_holder.renewed_at if situation.lease_holder else None
-    if run is None:
-        yield Insight(
-            level=Level.WARNING,
-            what="Machines are being replaced and no run is monitoring them",
-            since=_unwatched_since(situation),
-            impact="A second machine failure would go unreported.",
-            remedies=(suggest_rerun(submit_command(situation)),) if can_submit(situation) else (),
-        )
-    elif run.suspended_in_argo:
+    if run is not None:
+        yield from _stopped_polling_notices(situation, run)
+        return
+
+    remedies = []
+    if can_submit(situation):
+        remedies.append(suggest_rerun(submit_command(situation)))
+    yield Insight(
+        level=Level.WARNING,
+        what="Machines are being replaced and no run is monitoring them",
+        since=_unmonitored_since(situation),
+        impact="A second machine failure would go unreported.",
+        remedies=tuple(remedies),
+    )
+
+
+def _stopped_polling_notices(situation: Situation, run: Run) -> Iterator[Insight]:
+    """Warn if the active run has stopped renewing its Lease for no known reason."""
+    if run.suspended_in_argo:
         return  # no poll is expected, because Argo starts no pod while the run is suspended
-    elif any(failed_step_notices(situation)):
+    if any(failed_step_notices(situation)):
         return  # the notice about the failed step or the lost pod already explains it
-    elif polled_at and snapshot.server_time - polled_at > MAX_POLL_GAP:
+
+    polled_at = situation.lease_holder.renewed_at if situation.lease_holder else None
+    if polled_at and situation.poll.snapshot.server_time - polled_at > MAX_POLL_GAP:
         get_pods = _pods_command("get", situation, run)
         yield Insight(
             level=Level.WARNING,
@@ -55,7 +66,7 @@ def unmonitored_rollout_notices(situation: Situation) -> Iterator[Insight]:
         )
 
 
-def _unwatched_since(situation: Situation) -> datetime | None:
+def _unmonitored_since(situation: Situation) -> datetime | None:
     """Estimate when the rollout began to proceed without a run to monitor it.
 
     The estimate is the later of two times: the end of the last run, and the rollout's earliest Machine deletion or
@@ -83,26 +94,28 @@ def queue_notices(situation: Situation) -> Iterator[Insight]:
         return
 
     if run.queued_since:
+        ongoing_wait = QueuePeriod(run.queued_since, None)
         impact = "No timeout runs, and the gate holds the rollout."
         if situation.gate_faults or gate_of(situation.poll.snapshot).missing:
             impact = "No timeout runs."
         yield Insight(
             level=Level.INFO,
-            what=f"Run {run.name} {QueuePeriod(run.queued_since, None)}",
+            what=f"Run {run.name} {ongoing_wait}",
             since=run.queued_since,
             impact=impact,
             remedies=(inspection_remedy("Wait. To see the other clusters", "capi-rollout status --all"),),
         )
 
-    if holders := list(queued_run_mutex_notices(situation)):
-        yield from holders
+    if mutex_notices := list(queued_run_mutex_notices(situation)):
+        yield from mutex_notices
     elif run.phase == "Pending" and run.blocked_reason:
         yield Insight(level=Level.INFO, what=f"Run {run.name} is waiting: {run.blocked_reason}", since=run.created_at)
 
     if situation.queued_runs:
+        queued_names = join_truncated(queued.name for queued in situation.queued_runs)
         yield Insight(
             level=Level.INFO,
-            what=f"Queued behind {run.name}: {join_truncated(queued.name for queued in situation.queued_runs)}",
+            what=f"Queued behind {run.name}: {queued_names}",
             since=min(queued.created_at for queued in situation.queued_runs),
             impact="A cluster has one run at a time.",
         )

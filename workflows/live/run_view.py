@@ -21,6 +21,13 @@ from workflows.live.mode import FIXED_PARAMETERS
 from workflows.live.run import Run
 
 
+def _stored_state_of(run: Run | None, lease_state: LeaseState) -> RunState | None:
+    """Return the run state in the Lease, if it is this run's and the Lease does not record the run's end."""
+    if run is not None and is_run_under_way(lease_state, run.uid):
+        return lease_state.progress
+    return None
+
+
 def initial_run_state(
     snapshot: Snapshot, lease_state: LeaseState, renewed_at: datetime | None, run: Run | None
 ) -> RunState:
@@ -28,13 +35,17 @@ def initial_run_state(
 
     If there is none, return a new state that starts at this poll.
     """
-    if run is None or lease_state.progress is None or renewed_at is None or not is_run_under_way(lease_state, run.uid):
+    stored = _stored_state_of(run, lease_state)
+    if stored is None or renewed_at is None:
         return with_history(RunState(started_at=snapshot.taken_at), lease_state)
 
-    run_state = restore_run_state(lease_state.progress, renewed_at, snapshot.taken_at)
+    run_state = restore_run_state(stored, renewed_at, snapshot.taken_at)
+    if snapshot.gate is None:  # watch mode
+        return run_state
+
     # After a long gap between polls, a resumed step measures anew how long each machine has been stable. The CLI may
     # poll only once, and would see every machine as unstable, so it keeps the run's stored starting point.
-    return replace(run_state, ages_since=lease_state.progress.ages_since) if snapshot.gate else run_state
+    return replace(run_state, ages_since=stored.ages_since)
 
 
 def with_pinned_pools(
@@ -49,15 +60,16 @@ def with_pinned_pools(
     would appear newly added.
     """
     if is_first_poll:
-        pins = build_poll(RunState(started_at=snapshot.taken_at), snapshot, parameters).run_state.pinned
-        return replace(run_state, pinned={**pins, **run_state.pinned})
+        fresh_poll = build_poll(RunState(started_at=snapshot.taken_at), snapshot, parameters)
+        # The pins that the run has stored take precedence.
+        return replace(run_state, pinned={**fresh_poll.run_state.pinned, **run_state.pinned})
 
-    new_pins = {
-        pool.uid: replace(create_pin(pool), idle=True)
-        for pool in snapshot.pools
-        if _are_all_replicas_ready(pool, snapshot)
-    }
-    return replace(run_state, pinned={**run_state.pinned, **new_pins})
+    pins = dict(run_state.pinned)
+    for pool in snapshot.pools:
+        if _are_all_replicas_ready(pool, snapshot):
+            # An `idle` pool counts as having had no machine to replace so far.
+            pins[pool.uid] = replace(create_pin(pool), idle=True)
+    return replace(run_state, pinned=pins)
 
 
 def _are_all_replicas_ready(pool: Pool, snapshot: Snapshot) -> bool:
@@ -75,21 +87,31 @@ def with_pinned_templates(
         return run_state
 
     templates = {pool.uid: pool.template for pool in snapshot.pools}
-    if run and run.is_active and lease_state.progress and is_run_under_way(lease_state, run.uid):
-        templates |= {uid: pool_pin.template for uid, pool_pin in lease_state.progress.pinned.items()}
-    pins = {uid: replace(pool_pin, template=templates.get(uid, "")) for uid, pool_pin in run_state.pinned.items()}
+    stored = _stored_state_of(run, lease_state)
+    if stored and run and run.is_active:
+        for uid, stored_pin in stored.pinned.items():
+            templates[uid] = stored_pin.template
+
+    pins = {}
+    for uid, pin in run_state.pinned.items():
+        template = templates.get(uid, "")  # a deleted pool has none
+        pins[uid] = replace(pin, template=template)
     return replace(run_state, pinned=pins)
 
 
 def with_timers(run_state: RunState, lease_state: LeaseState, run: Run | None) -> RunState:
-    """Return the run state with the times since which the active run has been waiting, from the Lease."""
-    stored = lease_state.progress
-    if not (run and run.is_active and stored and is_run_under_way(lease_state, run.uid)):
+    """Return the run state with the times since which the active run has been waiting, from the Lease.
+
+    This also copies `damage`: the machines that have been unavailable since a repair run began.
+    """
+    stored = _stored_state_of(run, lease_state)
+    if stored is None or run is None or not run.is_active:
         return replace(run_state, waiting_since=None, held_since=None)
 
     # Waiting does not count against a timeout. If the run has waited since the last poll, its progress times win.
     if stored.waited != run_state.waited:
-        run_state = replace(run_state, waited=stored.waited, progress={**run_state.progress, **stored.progress})
+        progress_times = {**run_state.progress, **stored.progress}
+        run_state = replace(run_state, waited=stored.waited, progress=progress_times)
     return replace(run_state, waiting_since=stored.waiting_since, held_since=stored.held_since, damage=stored.damage)
 
 
@@ -103,17 +125,17 @@ def merge_run_parameters(local: Parameters, run: Run | None) -> Parameters:
         return local
 
     arguments = {}
-    inherited = {field: getattr(local, field) for field in FIXED_PARAMETERS.values()}
+    local_fields = {field: getattr(local, field) for field in FIXED_PARAMETERS.values()}
     for spec in USER_PARAMETER_SPECS:
         if value := run.parameters.get(spec.name):
             arguments[spec.name] = value
         else:
-            inherited[spec.field] = getattr(local, spec.field)
+            local_fields[spec.field] = getattr(local, spec.field)
 
     arguments["clusterName"] = local.cluster_name
     arguments["clusterNamespace"] = local.cluster_namespace
     arguments["scope"] = local.scope.value
     try:
-        return read_parameters(arguments).model_copy(update=inherited)
+        return read_parameters(arguments).model_copy(update=local_fields)
     except BadInput:  # the run is from another release
         return local

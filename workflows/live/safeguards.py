@@ -44,9 +44,11 @@ def summarize_safeguards(situation: Situation) -> Safeguards | None:
         return Safeguards(off=("enforce",))
 
     disabled_keys = []
+    # The level of `protect` is read from the labels that it puts on the RolloutPermit.
     permit = dict(gate_of(situation.poll.snapshot).stored)
     if permit and get_label(permit, SCALE_DOWN_STEP_LABEL) is None:
-        disabled_keys.append("protect" if get_label(permit, BUDGET_LABEL) is None else "protect: strict")
+        has_basic_protection = get_label(permit, BUDGET_LABEL) is not None
+        disabled_keys.append("protect: strict" if has_basic_protection else "protect")
     if installed.hooks and not situation.mode.tries_hooks:
         disabled_keys.append("tryHooks")
     disabled_keys += _disabled_preconditions(installed)
@@ -57,6 +59,7 @@ def summarize_safeguards(situation: Situation) -> Safeguards | None:
 
 def _disabled_preconditions(installed: Parameters) -> list[str]:
     """Return the keys of the preconditions that are off, or only `preconditions` if all of them are."""
+    # The storage probe has no key under `preconditions`.
     enabled = parse_probes(installed.preconditions).keys() - {Probe.STORAGE}
     if not enabled and not installed.compares_workloads:
         return ["preconditions"]
@@ -87,18 +90,22 @@ def blocking_volume_notices(cluster: ManagementCluster, situation: Situation) ->
     """Return the questions at which the next run would wait. `explain` must not advise that run before them."""
     questions = []
     # A pending rollout does not wait for the node-local volumes of other machines.
-    for outcome in _volume_outcomes(cluster, situation, every_pool=not pools_to_replace(situation.poll.snapshot)):
+    is_rollout_pending = bool(pools_to_replace(situation.poll.snapshot))
+    for outcome in _volume_outcomes(cluster, situation, every_pool=not is_rollout_pending):
         if outcome.rule == "unguarded-volume" and outcome.status is Status.FAILED:
             questions.append(outcome)
-    if questions:
-        apply = safe_remedy("once rollout.yaml has your answer, apply it", "capi-rollout install")
-        questions[-1] = replace(questions[-1], remedies=(*questions[-1].remedies, apply))
+
+    if questions:  # one `install` applies all answers, so only the last question mentions it
+        install = safe_remedy("once rollout.yaml has your answer, apply it", "capi-rollout install")
+        last_question = questions[-1]
+        questions[-1] = replace(last_question, remedies=(*last_question.remedies, install))
     return [unguarded_volume_notice(Level.WARNING, question) for question in questions]
 
 
 def unguarded_volume_notice(level: Level, outcome: Outcome) -> Insight:
     """Return the notice that asks how to treat some volumes, with the possible lines of rollout.yaml as choices."""
-    effect = "Runs wait before the first machine" if outcome.status is Status.FAILED else "Runs do not wait for that"
+    is_blocking = outcome.status is Status.FAILED
+    effect = "Runs wait before the first machine" if is_blocking else "Runs do not wait for that"
     return notice_from_finding(
         level,
         Finding(outcome.rule, outcome.text, remedies=outcome.remedies, key=outcome.name),
@@ -109,7 +116,7 @@ def unguarded_volume_notice(level: Level, outcome: Outcome) -> Insight:
 
 
 def _volume_outcomes(cluster: ManagementCluster, situation: Situation, *, every_pool: bool) -> Iterator[Outcome]:
-    """Evaluate the precondition `localVolumes` from this machine, unless it is off or a run is active.
+    """Evaluate the precondition `localVolumes` in the CLI, unless it is off or a run is active.
 
     `every_pool` includes the pools that have no pending rollout.
     """
@@ -127,5 +134,5 @@ def _volume_outcomes(cluster: ManagementCluster, situation: Situation, *, every_
     outcomes = prober.with_results(poll.snapshot).probed.outcomes[Probe.LOCAL_VOLUMES]
 
     # Every pool reports the same volumes, so outcomes with the same text are merged.
-    distinct = {outcome.text: outcome for outcome in outcomes if not is_outcome_waived(poll, outcome)}
-    yield from distinct.values()
+    outcomes_by_text = {outcome.text: outcome for outcome in outcomes if not is_outcome_waived(poll, outcome)}
+    yield from outcomes_by_text.values()

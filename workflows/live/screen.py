@@ -19,11 +19,16 @@ from workflows.terminal.program import with_invoked_name
 StyledLine = tuple[str, str]
 """A line, and its style on a terminal."""
 
+_PLAIN_STYLE = ""
+_BLANK_LINE: StyledLine = ("", _PLAIN_STYLE)
+_MAX_MESSAGE_CHARS = 1_000
+_MAX_NAME_CHARS = 253  # the longest name of a Kubernetes object
+
 COMMAND_STYLE = "cyan"
 """The terminal style of a command line."""
 MAX_QUEUED_ROWS = 3
 """Maximum number of not-yet-started machines that `status` lists; the rest are only counted."""
-LEVEL_MARKS = {Level.ERROR: ("✖", "bold red"), Level.WARNING: ("⚠", "yellow"), Level.INFO: ("•", "")}
+LEVEL_MARKS = {Level.ERROR: ("✖", "bold red"), Level.WARNING: ("⚠", "yellow"), Level.INFO: ("•", _PLAIN_STYLE)}
 """The symbol and the terminal style of each notice level."""
 
 
@@ -38,11 +43,11 @@ def render_status(status: Status, width: int, *, wide: bool = False) -> Iterator
     yield from _machine_table(status, width, wide)
     yield from _replacement_table(status, width)
     for insight in status.insights:
-        yield "", ""
+        yield _BLANK_LINE
         yield from insight_lines(insight, status.looked_at, width)
 
 
-def _styled(lines: Sequence[str], style: str = "") -> list[StyledLine]:
+def _styled(lines: Sequence[str], style: str = _PLAIN_STYLE) -> list[StyledLine]:
     return [(line, style) for line in lines]
 
 
@@ -59,7 +64,10 @@ def _header(status: Status) -> Iterator[StyledLine]:
         title.append(f"about {left} left, based on {status.left.source.label}")
     yield "   ".join(title), "bold"
 
-    yield (_run_line(status.run, status.looked_at) if status.run else "no runs found"), "dim"
+    if status.run:
+        yield _run_line(status.run, status.looked_at), "dim"
+    else:
+        yield "no runs found", "dim"
     if status.safeguards and status.safeguards.storage:
         yield f"storage: {', '.join(status.safeguards.storage)}", "dim"
     if status.safeguards and status.safeguards.off:
@@ -67,19 +75,26 @@ def _header(status: Status) -> Iterator[StyledLine]:
 
 
 def _gate_label(gate: GateStatus) -> str:
-    if ungated_pools := [entry.pool for entry in gate.ungated if not entry.intended]:
-        return f"gate {gate.state} for {join_truncated(ungated_pools)}"
-    exceptions = f", except for {join_truncated(entry.pool for entry in gate.ungated)}" if gate.ungated else ""
-    return f"gate {gate.state}{exceptions}"
+    """Return the gate's state, with the pools that it fails to hold, or else those that are exempt on purpose."""
+    faulty_pools = [gap.pool for gap in gate.ungated if not gap.intended]
+    if faulty_pools:
+        return f"gate {gate.state} for {join_truncated(faulty_pools)}"
+    if gate.ungated:
+        exempt_pools = join_truncated(gap.pool for gap in gate.ungated)
+        return f"gate {gate.state}, except for {exempt_pools}"
+    return f"gate {gate.state}"
 
 
 def _run_line(run: RunStatus, now: datetime) -> str:
     if run.exit is not None:
         ago = format_rough_duration(now - (run.ended_at or now))
         return f"run {run.name} ended {ago} ago with exit code {run.exit}: {run.gist}"
-    last_poll = f"; holds the lock, polled {format_rough_duration(now - run.looked_at)} ago" if run.looked_at else ""
+
     age = format_rough_duration(now - run.created_at)
-    return f"run {run.name}: {describe_activity(run)}, started by {describe_initiator(run)} {age} ago{last_poll}"
+    line = f"run {run.name}: {describe_activity(run)}, started by {describe_initiator(run)} {age} ago"
+    if run.looked_at:
+        line += f"; holds the lock, polled {format_rough_duration(now - run.looked_at)} ago"
+    return line
 
 
 def describe_activity(run: RunStatus) -> str:
@@ -114,12 +129,13 @@ def format_rough_duration(duration: timedelta) -> str:
 
 def _pool_table(status: Status, width: int) -> Iterator[StyledLine]:
     pending = status.gate.pending if status.gate else ()
-    admissions = {(removal.kind, removal.pool): removal.state.value for removal in pending}
+    gate_states = {(removal.kind, removal.pool): removal.state.value for removal in pending}
     rows: list[tuple[str, ...]] = [("POOL", "READY", "UPDATED", "DELETING", "DOWN", "GATE")]
     for pool in status.pools:
-        admission = admissions.get((pool.kind, pool.name), "")
-        rows.append((*_pool_row(pool), admission))
-    yield from _table(rows, ["yellow" if pool.down else "" for pool in status.pools], width)
+        gate_state = gate_states.get((pool.kind, pool.name), "")
+        rows.append((*_pool_row(pool), gate_state))
+    styles = ["yellow" if pool.down else _PLAIN_STYLE for pool in status.pools]
+    yield from _table(rows, styles, width)
 
 
 def _pool_row(pool: PoolStatus) -> tuple[str, ...]:
@@ -133,22 +149,32 @@ def _machine_table(status: Status, width: int, wide: bool) -> Iterator[StyledLin
     in_transition = [machine for machine in status.machines if machine.phase not in STEADY_PHASES]
     queued = [machine for machine in status.machines if machine.phase is Phase.OUTDATED]
     done = [machine for machine in status.machines if machine.phase is Phase.DONE]
-    shown = [*in_transition, *queued, *done] if wide else [*in_transition, *queued[:MAX_QUEUED_ROWS]]
+    steady = queued + done if wide else queued[:MAX_QUEUED_ROWS]
+    shown = in_transition + steady
 
     if shown:
         heading = ("MACHINE", "STATE", "FOR", "USUALLY", "VERSION", "POOL", "REASON")
         rows = [heading, *(_machine_row(machine, status.looked_at, wide) for machine in shown)]
-        yield from _table(rows, ["dim" if machine.phase in STEADY_PHASES else "" for machine in shown], width)
+        styles = ["dim" if machine.phase in STEADY_PHASES else _PLAIN_STYLE for machine in shown]
+        yield from _table(rows, styles, width)
     if len(queued) > MAX_QUEUED_ROWS and not wide:
         yield f"and {len(queued) - MAX_QUEUED_ROWS} more to be replaced", "dim"
 
 
 def _machine_row(machine: MachineStatus, now: datetime, wide: bool) -> tuple[str, ...]:
     elapsed = format_rough_duration(now - machine.since) if machine.since else ""
-    typical_duration = format_rough_duration(timedelta(seconds=machine.usual_seconds)) if machine.usual_seconds else ""
-    state = ", ".join(filter(None, (machine.state or machine.phase, machine.delay)))
-    wide_cells = (machine.version, machine.pool) if wide else ("", "")
-    return machine.name, state, elapsed, typical_duration, *wide_cells, printable(machine.waits_for, 1_000)
+    typical_duration = ""
+    if machine.usual_seconds:
+        typical_duration = format_rough_duration(timedelta(seconds=machine.usual_seconds))
+
+    state: str = machine.state or machine.phase.value
+    if machine.delay:
+        state += f", {machine.delay}"
+
+    version = machine.version if wide else ""
+    pool = machine.pool if wide else ""
+    reason = printable(machine.waits_for, _MAX_MESSAGE_CHARS)
+    return machine.name, state, elapsed, typical_duration, version, pool, reason
 
 
 def _replacement_table(status: Status, width: int) -> Iterator[StyledLine]:
@@ -157,16 +183,16 @@ def _replacement_table(status: Status, width: int) -> Iterator[StyledLine]:
     heading = ("OPEN REPLACEMENT", "SUCCESSOR", "FOR", "WAITS FOR")
     rows = []
     for record in status.gate.replacements:
-        name = printable(record.name, 253)
-        successor = printable(record.successor, 253)
+        name = printable(record.name, _MAX_NAME_CHARS)
+        successor = printable(record.successor, _MAX_NAME_CHARS)
         age = format_rough_duration(status.looked_at - record.opened_at)
-        rows.append((name, successor, age, printable(record.waiting_for, 1_000)))
-    yield from _table([heading, *rows], [""] * len(rows), width)
+        rows.append((name, successor, age, printable(record.waiting_for, _MAX_MESSAGE_CHARS)))
+    yield from _table([heading, *rows], [_PLAIN_STYLE] * len(rows), width)
 
 
 def _table(rows: Sequence[tuple[str, ...]], styles: Sequence[str], width: int) -> Iterator[StyledLine]:
     """Yield a blank line and a table. The first row is the heading, and `styles` has a style for each other row."""
-    yield "", ""
+    yield _BLANK_LINE
     for lines, style in zip(format_table_rows(rows, width), ["bold", *styles], strict=True):
         yield from _styled(lines, style)
 
@@ -174,7 +200,7 @@ def _table(rows: Sequence[tuple[str, ...]], styles: Sequence[str], width: int) -
 def insight_lines(insight: Insight, now: datetime | None, width: int) -> Iterator[StyledLine]:
     """Yield a notice's message, impact, choices and commands. With `now`, the message says how long it has lasted."""
     mark, style = LEVEL_MARKS[insight.level]
-    message = printable(insight.cause if insight.choices else insight.what, 1_000)
+    message = printable(insight.cause if insight.choices else insight.what, _MAX_MESSAGE_CHARS)
     if insight.since and now:
         message += f" (for {format_rough_duration(now - insight.since)})"
     if insight.rule:
@@ -183,6 +209,6 @@ def insight_lines(insight: Insight, now: datetime | None, width: int) -> Iterato
     yield from _styled(wrap_text(f"{mark} {message}", width), style)
     yield from _styled(wrap_text(f"  {insight.impact}", width))
     for choice in insight.choices:
-        yield from _styled(wrap_text(f"  - {printable(choice, 1_000)}", width, " " * 4))
+        yield from _styled(wrap_text(f"  - {printable(choice, _MAX_MESSAGE_CHARS)}", width, " " * 4))
     for command in insight.commands:
         yield f"    {with_invoked_name(command)}", COMMAND_STYLE

@@ -43,17 +43,18 @@ def stop_notices(situation: Situation) -> Iterator[Insight]:
     if stopped_at is None or not has_work_left(situation.poll):
         return
 
-    pending_steps = list_undone_steps(situation)
-    has_newer_spec = any(pool.changed_at and pool.changed_at > stopped_at for pool in situation.poll.snapshot.pools)
-    if has_newer_spec and not pending_steps:
+    undone_steps = list_undone_steps(situation)
+    change_times = [pool.changed_at for pool in situation.poll.snapshot.pools if pool.changed_at]
+    has_newer_spec = any(changed_at > stopped_at for changed_at in change_times)
+    if has_newer_spec and not undone_steps:
         return  # the pending work comes from a later commit, not from the stop
-    yield _stop_notice(situation, stopped_at, pending_steps)
+    yield _stop_notice(situation, stopped_at, undone_steps)
 
 
-def _stop_notice(situation: Situation, stopped_at: datetime, pending_steps: list[str]) -> Insight:
+def _stop_notice(situation: Situation, stopped_at: datetime, undone_steps: list[str]) -> Insight:
     is_held = is_gated(situation.poll.snapshot)
     subject = "The rollout" if is_held else "The last run"  # without the gate, the rollout goes on
-    details = (f"{subject} was stopped at {stopped_at:%Y-%m-%d %H:%M} UTC", *pending_steps)
+    details = (f"{subject} was stopped at {stopped_at:%Y-%m-%d %H:%M} UTC", *undone_steps)
     headline = "The rollout was stopped"
     if finishable_replacements(situation):
         headline += " in the middle of a machine"
@@ -81,20 +82,28 @@ def _stopped_at(situation: Situation) -> datetime | None:
     clear a recorded stop, so a stop no longer counts once such a run has followed it.
     """
     run = situation.run
-    stopped_run = run if run and run.result and run.result.is_stop else None
-    stopped_at = situation.request_record.stopped_at
-    if situation.request_record.ending is not Ending.STOPPED or stopped_at is None:
-        return (stopped_run.ended_at or stopped_run.created_at) if stopped_run else None
+    run_stopped_at = None
+    if run and run.result and run.result.is_stop:
+        run_stopped_at = run.ended_at or run.created_at
+
+    request_record = situation.request_record
+    if request_record.ending is not Ending.STOPPED or request_record.stopped_at is None:
+        return run_stopped_at
+    if run_stopped_at is None and _is_stop_superseded(situation, request_record.stopped_at):
+        return None
+    return request_record.stopped_at
+
+
+def _is_stop_superseded(situation: Situation, stopped_at: datetime) -> bool:
+    """Return whether a run has ended since the stop, and either succeeded or was from an earlier release."""
     last_outcome = situation.lease_state.outcome
-    if last_outcome and last_outcome.at > stopped_at:
-        is_superseded = last_outcome.exit == Exit.DONE or not supports_stop_after_machine(situation)
-        if is_superseded and not stopped_run:
-            return None
-    return stopped_at
+    if last_outcome is None or last_outcome.at <= stopped_at:
+        return False
+    return last_outcome.exit == Exit.DONE or not supports_stop_after_machine(situation)
 
 
 def finishable_replacements(situation: Situation) -> list[Replacement]:
-    """Return the open replacements that can close although no further machine goes.
+    """Return the open replacements that can close without the removal of another machine.
 
     Unlike a run's `replacements_to_finish`, this includes stored records that the CLI cannot infer.
     """
@@ -103,9 +112,11 @@ def finishable_replacements(situation: Situation) -> list[Replacement]:
 
 def list_undone_steps(situation: Situation) -> list[str]:
     """Return the steps that a stop has left out, and the preparations of machines that did not go."""
-    staying = {machine.name for machine in situation.poll.snapshot.machines if not is_departing(machine)}
-    preparations = situation.lease_state.progress.preparations if situation.lease_state.progress else {}
-    unused = {machine: preparation for machine, preparation in preparations.items() if machine in staying}
+    staying_names = {machine.name for machine in situation.poll.snapshot.machines if not is_departing(machine)}
+    run_state = situation.lease_state.progress
+    preparations = run_state.preparations if run_state else {}
+    unused = {name: preparation for name, preparation in preparations.items() if name in staying_names}
+
     steps = describe_undone_steps(
         situation.poll.parameters, known_open_replacements(situation), unclaimed_freed_hosts(situation)
     )
@@ -160,7 +171,9 @@ def supports_stop_after_machine(situation: Situation) -> bool:
     last_outcome = situation.lease_state.outcome
     if request is None:
         return False
-    if last_outcome is None or last_outcome.run == request.submission.uid or last_outcome.at <= request.began_at:
-        return True
+    if last_outcome is None or last_outcome.run == request.submission.uid:
+        return True  # the last run has recorded the request itself
+    if last_outcome.at <= request.began_at:
+        return True  # no run has ended since the request
     # A run that only finishes a machine records no request. Any other run without one means a downgrade.
     return last_outcome.workflow.startswith(finishing_run_prefix(situation))

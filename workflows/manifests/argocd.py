@@ -126,8 +126,9 @@ def sync_windows_patch(windows: Iterable[str]) -> Manifest:
 
 
 def _sync_window(window: Window) -> Manifest:
-    cron_days = [str((day + 1) % 7) for day in window.days]  # day 0 is Monday in a Window, but Sunday in cron
-    days = "*" if len(set(window.days)) == len(DAYS) else ",".join(cron_days)
+    cron_days = [str((day + 1) % len(DAYS)) for day in window.days]  # day 0 is Monday in a Window, but Sunday in cron
+    is_daily = len(set(window.days)) == len(DAYS)
+    days = "*" if is_daily else ",".join(cron_days)
     return {
         "kind": "allow",
         "schedule": f"{window.start.minute} {window.start.hour} * * {days}",

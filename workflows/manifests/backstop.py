@@ -39,6 +39,10 @@ from workflows.site.check_levels import collect_cluster_checks
 RETENTION_SECONDS = 24 * 60 * 60
 """How long the Workflow of a finished pass is retained."""
 
+_PASS_INTERVAL_MINUTES = 10
+"""The time between two passes, which is also the deadline of each."""
+
+_PARALLEL_ENTRYPOINT = "all"
 BACKSTOP_COMMAND = "backstop"
 PING_STEP = "backstop-ping"
 CLUSTERS_PER_STEP = 100
@@ -60,16 +64,18 @@ def workflow_template(site: Site) -> Manifest:
             "workflows.argoproj.io/title": "CAPI rollout backstop",
             "workflows.argoproj.io/description": "Starts the runs that are due, and announces what waits.",
         },
-        entrypoint=BACKSTOP_COMMAND if len(cluster_batches) == 1 else "all",
+        entrypoint=BACKSTOP_COMMAND if len(cluster_batches) == 1 else _PARALLEL_ENTRYPOINT,
         service_account_name=BACKSTOP_NAME,
-        active_deadline_seconds=10 * 60,
+        active_deadline_seconds=_PASS_INTERVAL_MINUTES * 60,
         **shared_pod_settings(site),
     ) as template:
         if len(cluster_batches) == 1:  # constructing a Script in this context adds it to the template
             _build_step(site, BACKSTOP_COMMAND, cluster_batches[0], site.backstop_ping)
         else:
             _add_parallel_steps(site, cluster_batches)
-    return sort_for_reading(pin_workflow_defaults(template.to_dict(), timedelta(seconds=RETENTION_SECONDS)))
+
+    retention = timedelta(seconds=RETENTION_SECONDS)
+    return sort_for_reading(pin_workflow_defaults(template.to_dict(), retention))
 
 
 def exported_templates(site: Site) -> list[Manifest]:
@@ -82,15 +88,19 @@ def exported_templates(site: Site) -> list[Manifest]:
     if not describe_exceeded_limit(unsplit):
         return [unsplit]
 
-    (entrypoint,) = (template for template in unsplit["spec"]["templates"] if "steps" in template)
+    all_templates = unsplit["spec"]["templates"]
+    (entrypoint,) = (template for template in all_templates if "steps" in template)
     calls = {call["name"]: call for call in chain.from_iterable(entrypoint["steps"])}
-    scripts = [(template, template) for template in unsplit["spec"]["templates"] if template is not entrypoint]
+    scripts = [template for template in all_templates if template is not entrypoint]
+    # `split_by_size` takes pairs of an item and the content to measure, which are the same here.
+    script_batches = split_by_size([(script, script) for script in scripts], MAX_OBJECT_BYTES)
 
-    manifests = [unsplit | {"spec": unsplit["spec"] | {"templates": [entrypoint]}}]
-    for name, templates in name_batches(f"{BACKSTOP_NAME}-steps", split_by_size(scripts, MAX_OBJECT_BYTES)):
+    entrypoint_spec = unsplit["spec"] | {"templates": [entrypoint]}
+    manifests = [unsplit | {"spec": entrypoint_spec}]
+    for name, templates in name_batches(f"{BACKSTOP_NAME}-steps", script_batches):
         metadata = unsplit["metadata"] | {"name": name}
         manifests.append(unsplit | {"metadata": metadata, "spec": {"templates": templates}})
-        for template in templates:
+        for template in templates:  # redirect the entrypoint's calls, in place
             call = calls[template["name"]]
             call["templateRef"] = {"name": name, "template": call.pop("template")}
     return manifests
@@ -106,7 +116,7 @@ def cron_workflow(site: Site) -> Manifest:
         name=BACKSTOP_NAME,
         namespace=site.argo.namespace,
         labels=PART_OF_LABELS | instance_labels(site.argo.instance_id),
-        schedules=["*/10 * * * *"],
+        schedules=[f"*/{_PASS_INTERVAL_MINUTES} * * * *"],
         concurrency_policy="Replace",
         successful_jobs_history_limit=1,
         failed_jobs_history_limit=3,
@@ -118,7 +128,9 @@ def cron_workflow(site: Site) -> Manifest:
 
 def talos_secrets(site: Site) -> list[str]:
     """Return the Secret with the Talos credentials, if runs use it."""
-    return [site.remediation.talos_secret] if site.remediation.enabled or site.hosts.reboot_freed else []
+    if site.remediation.enabled or site.hosts.reboot_freed:
+        return [site.remediation.talos_secret]
+    return []
 
 
 def kubeconfig_secrets(site: Site, cluster: Cluster) -> set[str]:
@@ -150,7 +162,7 @@ def _clusters_by_step(site: Site) -> list[list[Cluster]]:
             secrets.add(notify_secret)
 
         fits_last_step = (
-            cluster_batches
+            len(cluster_batches) > 0
             and len(cluster_batches[-1]) < CLUSTERS_PER_STEP
             and len(mounted_secrets | secrets) <= MAX_MOUNTED_SECRETS
         )
@@ -167,9 +179,11 @@ def _add_parallel_steps(site: Site, cluster_batches: list[list[Cluster]]) -> Non
     scripts = {}
     for name, clusters in name_batches(BACKSTOP_COMMAND, cluster_batches):
         scripts[name] = _build_step(site, name, clusters, ping_secret=None)
-    ping = _build_step(site, PING_STEP, clusters=[], ping_secret=site.backstop_ping) if site.backstop_ping else None
+    ping = None
+    if site.backstop_ping:
+        ping = _build_step(site, PING_STEP, clusters=[], ping_secret=site.backstop_ping)
 
-    with Steps(name="all") as steps:
+    with Steps(name=_PARALLEL_ENTRYPOINT) as steps:
         with steps.parallel():
             for name, template in scripts.items():
                 Step(name=name, template=template)
@@ -180,11 +194,17 @@ def _add_parallel_steps(site: Site, cluster_batches: list[list[Cluster]]) -> Non
 
 def _build_step(site: Site, name: str, clusters: Sequence[Cluster], ping_secret: str | None) -> Script:
     """Return the template of a step that checks these clusters, and pings if `ping_secret` is given."""
-    url_secrets = dict.fromkeys(filter(None, (*map(site.notify_secret_of, clusters), ping_secret)))
+    url_secrets = []
     kubeconfigs: set[str] = set()
     for cluster in clusters:
+        if notify_secret := site.notify_secret_of(cluster):
+            url_secrets.append(notify_secret)
         kubeconfigs |= kubeconfig_secrets(site, cluster)
-    volumes = backstop_volumes(url_secrets, sorted(kubeconfigs), talos_secrets(site) if clusters else [])
+    if ping_secret:
+        url_secrets.append(ping_secret)
+
+    talos = talos_secrets(site) if clusters else []  # a step without clusters only pings
+    volumes = backstop_volumes(dict.fromkeys(url_secrets), sorted(kubeconfigs), talos)
 
     inputs = _build_inputs(site, clusters, ping_secret)
     return build_guards_script(
@@ -197,23 +217,35 @@ def _build_step(site: Site, name: str, clusters: Sequence[Cluster], ping_secret:
     )
 
 
-def _build_inputs(site: Site, clusters: Sequence[Cluster], ping_secret: str | None) -> list[Parameter]:
-    """Return a step's input parameters. Empty values are left out, so that the step uses its defaults."""
-    namespaces = list(dict.fromkeys(cluster.namespace for cluster in clusters)) or [site.argo.namespace]
+def _format_control_planes(site: Site, clusters: Sequence[Cluster], namespaces: list[str]) -> str | None:
+    """Return the input `controlPlanes`, a list of NAMESPACE/KIND. None for the default: Talos in each namespace."""
     kinds = []
     for cluster in clusters:
         if adapter := site.adapter_of(cluster):
             kinds.append(f"{cluster.namespace}/{adapter.kind}")
-    is_all_talos = set(kinds) == {f"{namespace}/{TALOS_CONTROL_PLANE}" for namespace in namespaces}
-    control_planes = ",".join(dict.fromkeys(kinds)) or NO_CONTROL_PLANES
+    if not kinds:
+        return NO_CONTROL_PLANES
+
+    default_kinds = {f"{namespace}/{TALOS_CONTROL_PLANE}" for namespace in namespaces}
+    if set(kinds) == default_kinds:
+        return None
+    return ",".join(dict.fromkeys(kinds))
+
+
+def _build_inputs(site: Site, clusters: Sequence[Cluster], ping_secret: str | None) -> list[Parameter]:
+    """Return a step's input parameters. Empty values are left out, so that the step uses its defaults."""
+    namespaces = list(dict.fromkeys(cluster.namespace for cluster in clusters))
+    if not namespaces:  # the step only pings
+        namespaces = [site.argo.namespace]
 
     # A step sees all control planes of its namespaces, including those of other steps.
     untriggered = [cluster for cluster in site.clusters if cluster.namespace in namespaces and not cluster.trigger]
     values = {
         "namespaces": ",".join(namespaces),
-        "controlPlanes": None if is_all_talos else control_planes,  # the step assumes Talos by default
+        "controlPlanes": _format_control_planes(site, clusters, namespaces),
         "clusters": ",".join(f"{cluster.namespace}/{cluster.name}" for cluster in clusters),
         "skipClusters": ",".join(f"{cluster.namespace}/{cluster.name}" for cluster in untriggered),
+        # `backstop: true` in the config file stands for LOST_EVENTS.
         "starts": site.backstop if isinstance(site.backstop, str) else BackstopStarts.LOST_EVENTS.value,
         "pingSecret": ping_secret,
         "workflowNamespace": "{{workflow.namespace}}",

@@ -60,14 +60,21 @@ _SCOPE_COMMENTS = {
 }
 """The comments of the templates that exist once for the control plane and once for the workers."""
 _NOUN_BY_SCOPE = {"control-plane": "control-plane machines", "workers": "workers"}
+
+
+def _expand_for_scopes(patterns: dict[str, str]) -> dict[str, str]:
+    """Return each comment once per scope. `{}` becomes the scope in a name, and its machines in a comment."""
+    comments = {}
+    for name, text in patterns.items():
+        for scope, noun in _NOUN_BY_SCOPE.items():
+            comments[name.format(scope)] = text.format(noun)
+    return comments
+
+
 _COMMENTS = {
     "rollout": "The entrypoint. After a failed step, only the last step runs, and then `report`, which fails the run.",
     "preflight": "Changes nothing. Decides `roll` only if there is work to do and the cluster is fit for it.",
-    **{
-        name.format(scope): text.format(noun)
-        for name, text in _SCOPE_COMMENTS.items()
-        for scope, noun in _NOUN_BY_SCOPE.items()
-    },
+    **_expand_for_scopes(_SCOPE_COMMENTS),
     "rounds": "One round per machine, in batches of five. `more` and `rest` add batches until `round` is `none`.",
     "next": "Waits until `supervise` ends or names a machine in the Lease. Runs first, and after a failed round.",
     "round": "Splits `round` into its fields. If it fails, `supervise` decides whether the run fails.",
@@ -96,11 +103,10 @@ _COMMENTS = {
     "backstop": "Compares each Cluster with its record: starts the run that is due, or notifies.",
     "backstop-ping": "Pings the outside service, unless a step has failed or left something unannounced.",
 }
+"""The comment above each template in enforce mode, by the template's name."""
+
 _WATCH_MODE_COMMENTS = _COMMENTS | {
-    **{
-        scope: f"Watches the {noun}, and fails if too many are down. Holds nothing back."
-        for scope, noun in _NOUN_BY_SCOPE.items()
-    },
+    **_expand_for_scopes({"{}": "Watches the {}, and fails if too many are down. Holds nothing back."}),
     "report": "The exit handler, also after a failure or `argo stop`. Notifies, and sets the result.",
 }
 
@@ -150,7 +156,8 @@ def legend_lines(manifest: Manifest) -> list[str]:
         "Limits of one year (8760h, 31536000), and fields that seem redundant, override the Argo controller's",
         "workflowDefaults. `contract` is the version of a step's inputs; an image that lacks it refuses to run.",
     ]
-    if names & {TRIALS_TEMPLATE, *(phase.template for phase in Phase)}:
+    has_hooks = any(phase.template in names for phase in Phase)
+    if has_hooks or TRIALS_TEMPLATE in names:
         lines.append("`call` is set during a run: base64 of JSON with the hooks or trials to run, and their values.")
 
     text = json.dumps(manifest)

@@ -16,6 +16,7 @@ from workflows.site import Cluster, ControlPlane, Pool
 
 DEPLOYMENT_LABEL = "cluster.x-k8s.io/deployment-name"
 ARGOCD_PREFIX = "argocd.argoproj.io"
+_NAME_HASH_CHARS = 8
 
 
 def talos_config_template(cluster: Cluster, pool: Pool, adapter: Talos = TALOS) -> Manifest:
@@ -100,14 +101,16 @@ def _infrastructure_reference(cluster: Cluster, pool: ControlPlane, adapter: Tal
     The Talos providers differ in the fields of this reference and in its path, and `adapter` supplies both.
     """
     provider = cluster.infrastructure[0]
-    kind_and_name = {"kind": provider.templates, "name": pool.machine_template}
-    reference: Manifest = {"apiGroup": provider.group, **kind_and_name}
+    reference: Manifest
     if "apiVersion" in adapter.reference_fields:
         reference = {
             "apiVersion": f"{provider.group}/{provider.version}",
-            **kind_and_name,
+            "kind": provider.templates,
+            "name": pool.machine_template,
             "namespace": cluster.namespace,
         }
+    else:
+        reference = {"apiGroup": provider.group, "kind": provider.templates, "name": pool.machine_template}
 
     # Nest the reference under each key of its path below `spec`.
     for key in reversed(adapter.infrastructure_path[1:]):
@@ -130,9 +133,12 @@ def _metadata(cluster: Cluster, name: str, wave: str, annotations: dict[str, str
 
 def _config(generate_type: str, pool: Pool) -> Manifest:
     """Return a pool's Talos configuration. `generate_type` is `worker` or `controlplane`."""
-    patches = {"strategicPatches": list(pool.strategic_patches)} if pool.strategic_patches else {}
-    image = {"imageFactory": pool.image_factory.spec} if pool.image_factory and pool.image_factory.spec else {}
-    return {"generateType": generate_type, "talosVersion": pool.talos_version, **patches, **image}
+    config: Manifest = {"generateType": generate_type, "talosVersion": pool.talos_version}
+    if pool.strategic_patches:
+        config["strategicPatches"] = list(pool.strategic_patches)
+    if pool.image_factory and pool.image_factory.spec:
+        config["imageFactory"] = pool.image_factory.spec
+    return config
 
 
 def _config_name(pool: Pool) -> str:
@@ -142,4 +148,5 @@ def _config_name(pool: Pool) -> str:
     machines.
     """
     content = json.dumps(_config("worker", pool), sort_keys=True).encode()
-    return f"{pool.name}-{hashlib.sha256(content).hexdigest()[:8]}"
+    digest = hashlib.sha256(content).hexdigest()
+    return f"{pool.name}-{digest[:_NAME_HASH_CHARS]}"

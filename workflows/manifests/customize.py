@@ -16,6 +16,8 @@ from workflows.manifests.metadata import Manifest
 from workflows.manifests.user_code import UserFiles
 from workflows.site import Site, SiteError
 
+_MAX_ERROR_CHARS = 400
+
 
 def apply_customize(site: Site, generated: Manifest) -> Manifest:
     """Return the WorkflowTemplate as the config file's `customize` function leaves it. Raises SiteError."""
@@ -24,16 +26,23 @@ def apply_customize(site: Site, generated: Manifest) -> Manifest:
 
     try:
         files = UserFiles(site.hook_files.folder, site.image.reference)
-        manifest_after = _call_customize(files, site.customize, generated)
-        needs_run_history = bool(site.backstop) or "submitter" in site.service_accounts
-        if violations := find_unsafe_changes(generated, manifest_after, needs_run_history=needs_run_history):
-            advice = "undo that; docs/python.md#change-the-exported-template lists what may change"
-            raise UserCodeError(f"it {'; it '.join(violations)}", advice)
+        customized = _call_customize(files, site.customize, generated)
+        _require_safe_changes(site, generated, customized)
     except UserCodeError as error:
         raise SiteError(f"customize ({site.customize}): {error}") from error
 
-    ordered: Manifest = copy_key_order(generated, manifest_after)
+    ordered: Manifest = copy_key_order(generated, customized)
     return ordered
+
+
+def _require_safe_changes(site: Site, generated: Manifest, customized: Manifest) -> None:
+    # The backstop looks up finished runs, and so do the user's own Workflows, which run as `submitter`.
+    needs_run_history = bool(site.backstop) or "submitter" in site.service_accounts
+    violations = find_unsafe_changes(generated, customized, needs_run_history=needs_run_history)
+    if violations:
+        cause = "; ".join(f"it {violation}" for violation in violations)
+        advice = "undo that; docs/python.md#change-the-exported-template lists what may change"
+        raise UserCodeError(cause, advice)
 
 
 def _call_customize(files: UserFiles, location: str, generated: Manifest) -> Manifest:
@@ -63,7 +72,8 @@ def _to_valid_manifest(template: WorkflowTemplate) -> Manifest:
             manifest: Manifest = template.to_dict()
         reloaded: Manifest = _to_hera(manifest).to_dict()
     except Exception as error:
-        raise UserCodeError(f"the template is invalid ({printable(str(error), 400)})", advice) from error
+        reason = printable(str(error), _MAX_ERROR_CHARS)
+        raise UserCodeError(f"the template is invalid ({reason})", advice) from error
 
     path = next(find_differing_paths(manifest, reloaded), None)
     if path is not None:

@@ -47,6 +47,7 @@ _FIXED_POD_FIELDS = (
     "activeDeadlineSeconds",
     "terminationGracePeriodSeconds",
 )
+"""The fields of a pod that a `podSpecPatch` must not set."""
 _ANY_TEMPLATE_REF = "(templateRef)"
 """Stands for any `templateRef` among the names of the called templates."""
 
@@ -59,7 +60,8 @@ def find_unsafe_changes(before: Manifest, after: Manifest, *, needs_run_history:
     """
     old = before["spec"]
     new = after.get("spec", {})
-    changes = [*_check_metadata(before["metadata"], after.get("metadata", {})), *_check_spec(old, new)]
+    changes = list(_check_metadata(before["metadata"], after.get("metadata", {})))
+    changes += _check_spec(old, new)
     if needs_run_history and new.get("ttlStrategy") != old["ttlStrategy"]:
         changes.append(
             "changes ttlStrategy, but the backstop and rollout steps take a deleted run for one that never started"
@@ -71,33 +73,41 @@ def _check_metadata(old: Manifest, new: Manifest) -> Iterator[str]:
     for key in ("name", "generateName", "namespace"):
         if new.get(key) != old.get(key):
             yield f"changes the template's {key}, by which runs find it"
-    if not old["labels"].items() <= new.get("labels", {}).items():
+    if not _keeps_labels(old, new):
         yield "removes a label of the template; add to `labels` instead of replacing them"
 
 
 def _check_spec(old: Manifest, new: Manifest) -> Iterator[str]:
-    if not _keeps_entries(old["synchronization"]["mutexes"], new.get("synchronization", {}).get("mutexes")):
+    new_mutexes = new.get("synchronization", {}).get("mutexes")
+    if not _keeps_entries(old["synchronization"]["mutexes"], new_mutexes):
         yield "removes or changes the cluster's mutex"
 
     for event, hook in old["hooks"].items():
-        if new.get("hooks", {}).get(event) != hook:
-            yield "removes or changes the exit handler" if event == "exit" else f"changes the lifecycle hook {event}"
+        if new.get("hooks", {}).get(event) == hook:
+            continue
+        if event == "exit":
+            yield "removes or changes the exit handler"
+        else:
+            yield f"changes the lifecycle hook {event}"
 
     for key, description in _FIXED_SPEC_FIELDS.items():
         if new.get(key) != old.get(key):
             yield f"changes {description}"
 
-    if not _keeps_entries(old["arguments"]["parameters"], new.get("arguments", {}).get("parameters")):
+    new_parameters = new.get("arguments", {}).get("parameters")
+    if not _keeps_entries(old["arguments"]["parameters"], new_parameters):
         yield "changes a run parameter; set its default under `parameters` in the config file"
 
     yield from _check_run_labels(old["workflowMetadata"], new.get("workflowMetadata", {}))
     yield from _check_pod_spec_patch(new.get("podSpecPatch", ""), "the template")
-    yield from _check_step(old.get("templateDefaults", {}), new.get("templateDefaults", {}), "templateDefaults")
+    yield from _check_template_fields(
+        old.get("templateDefaults", {}), new.get("templateDefaults", {}), "templateDefaults"
+    )
 
 
 def _check_run_labels(old: Manifest, new: Manifest) -> Iterator[str]:
     """Require that `workflowMetadata` keeps its labels, and that `labelsFrom` overrides none of them."""
-    if not old["labels"].items() <= new.get("labels", {}).items():
+    if not _keeps_labels(old, new):
         yield "removes a label by which runs are found (workflowMetadata)"
 
     old_expressions = old.get("labelsFrom", {})
@@ -124,17 +134,23 @@ def _check_templates(old: Manifest, new: Manifest) -> Iterator[str]:
             new_groups = template.get("steps", [])
             additions += _added_steps(old_groups, new_groups)
             yield from _check_step_order(old_groups, new_groups)
-            yield from _check_step(generated[name], template | {"steps": old_groups}, f"step {name}")
+            # The steps have just been checked, so only the entrypoint's other fields are compared.
+            yield from _check_template_fields(generated[name], template | {"steps": old_groups}, f"step {name}")
         elif name in generated:
-            yield from _check_step(generated[name], template, f"step {name}")
+            yield from _check_template_fields(generated[name], template, f"step {name}")
         else:
             additions.append(template)
             yield from _check_added_template(name, template)
     yield from _check_calls(additions, generated, names)
 
 
+def _generated_step_names(groups: list[Any]) -> list[str]:
+    """Return the steps' names. Argo nests steps in parallel groups, but each generated group has only one step."""
+    return [group[0]["name"] for group in groups]
+
+
 def _added_steps(old_groups: list[Any], new_groups: list[Any]) -> Iterator[Manifest]:
-    generated_names = [group[0]["name"] for group in old_groups]
+    generated_names = _generated_step_names(old_groups)
     for group in new_groups:
         for step in group:
             if step.get("name") not in generated_names:
@@ -162,12 +178,14 @@ def _check_calls(additions: list[Any], generated: dict[str, Manifest], names: li
 
 def _check_step_order(old: list[Any], new: list[Any]) -> Iterator[str]:
     """Allow further groups of steps between the generated ones, which stay alone in their groups."""
-    changed = [group[0]["name"] for group in old if group not in new]
-    generated_names = [group[0]["name"] for group in old]
+    changed = _generated_step_names([group for group in old if group not in new])
+    generated_names = _generated_step_names(old)
     new_names = [step.get("name") for step in chain.from_iterable(new)]
+    new_order = [name for name in new_names if name in generated_names]
+
     if changed:
         yield f"removes step {', '.join(changed)}, changes its conditions or arguments, or runs a step beside it"
-    elif [name for name in new_names if name in generated_names] != generated_names:
+    elif new_order != generated_names:
         yield "reorders or repeats the steps"
     elif new[-1] != old[-1]:
         yield f"adds a step after {generated_names[-1]}, which must be the last so that a terminated run fails"
@@ -190,7 +208,7 @@ def _called_templates(part: Any) -> Iterator[str]:
                 yield from _called_templates(list(value.values()))
 
 
-def _check_step(old: Manifest, new: Manifest, where: str) -> Iterator[str]:
+def _check_template_fields(old: Manifest, new: Manifest, where: str) -> Iterator[str]:
     """Compare two versions of a generated template. `where` names the template in the phrases."""
     for key in _changed_keys(old, new):
         if key in ("script", "container") and key in old and key in new:
@@ -233,11 +251,17 @@ def _check_pod_spec_patch(text: str, where: str) -> Iterator[str]:
         if key in _FIXED_POD_FIELDS or str(key).startswith("$"):  # `$patch: replace` would drop the rest of the pod
             yield f"sets `{key}` in {where}"
     for main in main_containers:
+        # Compared with a container that has only a name, each field of the patch counts as a change.
         yield from _check_container({"name": main.get("name")}, main, where)
 
 
 def _changed_keys(old: Manifest, new: Manifest) -> list[str]:
     return [key for key in {**old, **new} if old.get(key) != new.get(key)]
+
+
+def _keeps_labels(old: Manifest, new: Manifest) -> bool:
+    """Return whether every old label is still there with the same value."""
+    return all(label in new.get("labels", {}).items() for label in old["labels"].items())
 
 
 def _keeps_entries(old: list[Any], new: list[Any] | None) -> bool:

@@ -40,13 +40,17 @@ def last_step_template(site: Site) -> Suspend | Steps:
         return not_terminated
 
     ended = Suspend(name="ended", duration="0s")
-    exit_hook = {"exit": models.LifecycleHook(template=_build_finish_template(site).name)}
+    finish = _build_finish_template(site)
+    exit_hook = {"exit": models.LifecycleHook(template=finish.name)}
+
+    # Constructing this template adds it to the open Hera context. `lifecycle_hooks` refers to it by name.
     with Steps(name=CUT_SHORT):
         Step(name="ended", template=ended, hooks=exit_hook, continue_on=CONTINUE_ON_FAILURE)
 
     with Steps(name=ENDING_TEMPLATE) as ending:
         Step(name=NOT_TERMINATED_STEP, template=not_terminated)
         Step(name="ended", template=ended, hooks=exit_hook, continue_on=CONTINUE_ON_FAILURE)
+        # Test again, because the run may have been terminated during the hooks.
         Step(name=HOOKS_ENDED_STEP, template=not_terminated)
     return ending
 
@@ -77,7 +81,8 @@ def lifecycle_hooks(site: Site) -> dict[str, models.LifecycleHook]:
     """
     hooks = {"exit": models.LifecycleHook(template="report")}
     if site.hooks_in(Phase.AFTER_ROLLOUT):
-        hooks[CUT_SHORT] = models.LifecycleHook(template=CUT_SHORT, expression="workflow.status in ['Failed', 'Error']")
+        has_failed = "workflow.status in ['Failed', 'Error']"
+        hooks[CUT_SHORT] = models.LifecycleHook(template=CUT_SHORT, expression=has_failed)
     return hooks
 
 

@@ -49,7 +49,8 @@ class PythonHookLoader:
         The second value is None if the hook is not a Python function.
         """
         from_file = isinstance(hook.python, str)
-        definition = _unwrap_script(self._files.load_attribute(hook.python) if from_file else hook.python)
+        user_object = self._files.load_attribute(hook.python) if from_file else hook.python
+        definition = _unwrap_script(user_object)
         if not (isinstance(definition, Script) and callable(definition.source)):
             template = _build_manifest(definition)
             self._require_imports(template, has_explicit_image=False)
@@ -72,7 +73,8 @@ class PythonHookLoader:
         Only the modules of the standard step image are known. If the hook's author has set an image in the decorator
         (`has_explicit_image`), or the step image has an unusual name or tag, it may have further packages.
         """
-        uses_default_image = template.get("script", {}).get("image") == self._image and not has_explicit_image
+        image = template.get("script", {}).get("image")
+        uses_default_image = image == self._image and not has_explicit_image
         in_step_image = uses_default_image and bool(_STANDARD_STEP_IMAGE.search(self._image))
         require_importable(template, in_step_image=in_step_image)
 
@@ -114,24 +116,30 @@ def _require_plain_signature(function: Callable[..., Any]) -> None:
     function = inspect.unwrap(function)
     for name, raw_annotation in inspect.get_annotations(function).items():
         annotation = resolve_annotation(raw_annotation, function.__globals__)
-        subject = "its return value" if name == "return" else f"its parameter {name}"
-        if inspect.isclass(annotation) and issubclass(annotation, InputMixin | OutputMixin):
-            raise UserCodeError(f"{subject} is a Hera Input or Output", advice)
+        if problem := _describe_runner_feature(name, annotation):
+            subject = "its return value" if name == "return" else f"its parameter {name}"
+            raise UserCodeError(f"{subject} {problem}", advice)
 
-        markers = get_args(annotation)[1:] if get_origin(annotation) is Annotated else ()
-        for marker in markers:
-            if isinstance(marker, Artifact):
-                cause = f"{subject} is annotated as an Artifact, which would not be read or written"
-                raise UserCodeError(cause, advice)
-            if not isinstance(marker, Parameter):
-                continue
-            is_renamed = marker.name not in (None, name)
-            if name != "return" and (marker.output or is_renamed):
-                cause = f"{subject} is annotated as the Parameter {marker.name}, which it would not get"
-                raise UserCodeError(cause, advice)
-            if marker.loads or marker.dumps:
-                cause = f"{subject} has a Parameter with `loads` or `dumps`, which would not be called"
-                raise UserCodeError(cause, advice)
+
+def _describe_runner_feature(name: str, annotation: Any) -> str | None:
+    """Return why the annotation of a parameter, or of `return`, needs Hera's runner. None if it does not."""
+    if inspect.isclass(annotation) and issubclass(annotation, InputMixin | OutputMixin):
+        return "is a Hera Input or Output"
+    if get_origin(annotation) is not Annotated:
+        return None
+
+    _annotated_type, *markers = get_args(annotation)
+    for marker in markers:
+        if isinstance(marker, Artifact):
+            return "is annotated as an Artifact, which would not be read or written"
+        if not isinstance(marker, Parameter):
+            continue
+        is_renamed = marker.name not in (None, name)
+        if name != "return" and (marker.output or is_renamed):
+            return f"is annotated as the Parameter {marker.name}, which it would not get"
+        if marker.loads or marker.dumps:
+            return "has a Parameter with `loads` or `dumps`, which would not be called"
+    return None
 
 
 def _has_default_image(script: Script) -> bool:
@@ -140,14 +148,16 @@ def _has_default_image(script: Script) -> bool:
     Hera fills in the default, so `script.image` alone cannot show this. The decorator's source code is therefore
     searched for `image=` too.
     """
-    builtin_default = type(global_config)().image
+    builtin_default = type(global_config)().image  # a fresh config, without the calling program's changes
     return script.image in (global_config.image, builtin_default) and not _decorator_sets_image(script)
 
 
 def _decorator_sets_image(script: Script) -> bool:
     """Return whether `image=` occurs in the source code above the function's `def`."""
     assert callable(script.source)
-    return "image=" in inspect.getsource(script.source).partition(f"def {script.source.__name__}")[0]
+    source = inspect.getsource(script.source)
+    decorators, _, _ = source.partition(f"def {script.source.__name__}")
+    return "image=" in decorators
 
 
 def _is_hera_template(definition: Any) -> bool:

@@ -19,12 +19,21 @@ from workflows.manifests.metadata import Manifest
 
 CUSTOM_IMAGE_ADVICE = "name an image that has it with @script(image=...)"
 UNDEFINED_NAME_ADVICE = "add the import inside the function, or correct the name"
+
+_HOOK_WRAPPER = "_run_hook"
+"""The function that `hook_source` appends to the user's function in order to call it."""
 _IMPORT_ERRORS = {"ImportError", "ModuleNotFoundError", "Exception", "BaseException"}
+"""The exception classes that catch a failed import."""
+_IMPORT_GUARD = re.compile(r"TYPE_CHECKING|find_spec")
+"""Matches the condition of an `if` whose body never runs, or runs only if a module exists."""
 _LOOPS = (ast.For, ast.While, ast.ListComp, ast.SetComp, ast.DictComp, ast.GeneratorExp)
 _BRANCHES = (ast.If, ast.IfExp, ast.BoolOp, ast.Match, ast.ExceptHandler, ast.Lambda, *_LOOPS)
+"""The syntax nodes whose children may not be executed."""
 _CODE_CHANGES_PATH = re.compile(r"sys\.(path|modules|meta_path)\b|from sys import .*\bpath\b|addsitedir|\bpip3?\b")
+"""Matches code that may install modules, or change where Python looks for them."""
 _DEFINES_NAMES_DYNAMICALLY = re.compile(r"import \*|\b(globals|vars|exec|builtins|__builtins__|NameError)\b")
 _POD_CHANGES_PATH = re.compile(r"PYTHON(PATH|HOME|USERBASE)|envFrom|/opt/capi-rollout|(site|dist)-packages")
+"""Matches a pod's variables and mount paths that may add modules to those of its image."""
 
 
 class ImportNeed(IntEnum):
@@ -47,8 +56,10 @@ class Import:
 def parse_script(template: Manifest) -> ast.Module | None:
     """Return the syntax tree of a template's Python script, or None if it has none that can be parsed."""
     script = template.get("script", {})
-    command = script.get("command") or [""]
-    executable = command[0].rpartition("/")[2]
+    command = script.get("command")
+    if not command:
+        return None
+    _folder, _, executable = command[0].rpartition("/")
     if not executable.startswith("python"):
         return None
     try:
@@ -82,13 +93,14 @@ def find_undefined_names(template: Manifest) -> dict[str, ImportNeed]:
 
     defined = {symbol.get_name() for symbol in symbols if symbol.is_assigned() or symbol.is_imported()}
     defined.update(dir(builtins))
-    undefined = {symbol.get_name() for symbol in symbols if not symbol.get_name().startswith("__")} - defined
+    used = {symbol.get_name() for symbol in symbols}
+    # Python itself provides names such as `__file__`.
+    undefined = {name for name in used - defined if not name.startswith("__")}
 
     def find_undefined(node: ast.AST) -> list[str]:
         return [node.id] if isinstance(node, ast.Name) and node.id in undefined else []
 
-    # `_run_hook` is the wrapper that `hook_source` appends to the user's function.
-    user_code = [statement for statement in program.body if getattr(statement, "name", "") != "_run_hook"]
+    user_code = [statement for statement in program.body if getattr(statement, "name", "") != _HOOK_WRAPPER]
     return _collect_needs(ast.Module(user_code, []), ImportNeed.ALWAYS, find_undefined)
 
 
@@ -98,13 +110,15 @@ def require_importable(template: Manifest, *, in_step_image: bool) -> None:
     `in_step_image` says that the script runs in the standard step image, whose modules are known.
     """
     required_modules = [imported.module for imported in find_imports(template) if imported.need is ImportNeed.ALWAYS]
-    if relative := [module for module in required_modules if module.startswith(".")]:
+    relative = [module for module in required_modules if module.startswith(".")]
+    if relative:
         raise UserCodeError(
             f"it has a relative import ({relative[0]}), but only the function is exported",
             f"move that code into the function, or import it by its full name and {CUSTOM_IMAGE_ADVICE}",
         )
 
-    if undefined := [name for name, need in find_undefined_names(template).items() if need is ImportNeed.ALWAYS]:
+    undefined = [name for name, need in find_undefined_names(template).items() if need is ImportNeed.ALWAYS]
+    if undefined:
         raise UserCodeError(f"it uses {', '.join(undefined)} without importing or defining it", UNDEFINED_NAME_ADVICE)
 
     missing = [module for module in required_modules if not step_image.may_have_module(module)]
@@ -117,8 +131,11 @@ def require_importable(template: Manifest, *, in_step_image: bool) -> None:
 
 def _may_add_modules(template: Manifest, program: ast.Module) -> bool:
     """Return whether the pod may find modules that are not in its image."""
-    settings = template | {"script": template["script"] | {"source": ""}}
-    return bool(_CODE_CHANGES_PATH.search(ast.unparse(program)) or _POD_CHANGES_PATH.search(str(settings)))
+    if _CODE_CHANGES_PATH.search(ast.unparse(program)):
+        return True
+    script_without_source = template["script"] | {"source": ""}
+    pod_settings = template | {"script": script_without_source}
+    return bool(_POD_CHANGES_PATH.search(str(pod_settings)))
 
 
 def _global_symbols(scope: symtable.SymbolTable) -> Iterator[symtable.Symbol]:
@@ -153,29 +170,42 @@ def _imported_modules(node: ast.AST) -> list[str]:
             if package in step_image.PARTIAL_PACKAGES:  # the image has `google.protobuf`, but not `google.cloud`
                 return [f"{package}.{alias.name}" for alias in names]
             return [package]
-        case ast.Call(ast.Name(called) | ast.Attribute(attr=called), arguments, keywords):
-            if called not in ("import_module", "__import__", "run_module"):
-                return []
-            candidates = [*arguments[:1], *(keyword.value for keyword in keywords if keyword.arg == "name")]
-            constants = [candidate.value for candidate in candidates if isinstance(candidate, ast.Constant)]
-            return [name for name in constants if isinstance(name, str) and not name.startswith(".")]
+        case ast.Call(ast.Name(function_name) | ast.Attribute(attr=function_name)):
+            if function_name in ("import_module", "__import__", "run_module"):
+                return _literal_module_names(node)
     return []
+
+
+def _literal_module_names(call: ast.Call) -> list[str]:
+    """Return the absolute module names that a call passes literally, as its first argument or as `name=`."""
+    arguments = call.args[:1]
+    arguments += [keyword.value for keyword in call.keywords if keyword.arg == "name"]
+    literals = [argument.value for argument in arguments if isinstance(argument, ast.Constant)]
+    return [name for name in literals if isinstance(name, str) and not name.startswith(".")]
 
 
 def _need_of_child(parent: ast.AST, child: ast.AST) -> ImportNeed:
     """Return how much the code of `parent` depends on an import in `child`."""
     match parent:
-        case ast.If(test, body) if child in body and re.search(r"TYPE_CHECKING|find_spec", ast.unparse(test)):
+        case ast.If(test, body) if child in body and _IMPORT_GUARD.search(ast.unparse(test)):
             return ImportNeed.OPTIONAL
         case ast.Try(body, handlers) | ast.TryStar(body, handlers) if child in body:
-            catchers = [handler for handler in handlers if not handler.type or _names_in(handler.type) & _IMPORT_ERRORS]
-            return _need_if_caught(catchers[0]) if catchers else ImportNeed.ALWAYS
+            for handler in handlers:
+                if _catches_import_errors(handler):
+                    return _need_if_caught(handler)
+            return ImportNeed.ALWAYS
         case ast.With(items) if any(map(_suppresses_import_errors, items)):
             return ImportNeed.OPTIONAL
 
     if isinstance(child, ast.FunctionDef | ast.AsyncFunctionDef):
         return ImportNeed.ALWAYS if _calls_directly(parent, child.name) else ImportNeed.SOMETIMES
     return ImportNeed.SOMETIMES if isinstance(parent, _BRANCHES) else ImportNeed.ALWAYS
+
+
+def _catches_import_errors(handler: ast.ExceptHandler) -> bool:
+    if handler.type is None:  # a bare `except:`
+        return True
+    return bool(_names_in(handler.type) & _IMPORT_ERRORS)
 
 
 def _suppresses_import_errors(item: ast.withitem) -> bool:
@@ -196,13 +226,15 @@ def _calls_directly(block: ast.AST, function_name: str) -> bool:
 def _called_functions(call: ast.Call) -> set[str]:
     """Return the function that a call certainly runs. A generated program passes the hook to `_run_hook`."""
     name = ast.unparse(call.func)
-    return _names_in(call) if name == "_run_hook" else {name}
+    return _names_in(call) if name == _HOOK_WRAPPER else {name}
 
 
 def _need_if_caught(handler: ast.ExceptHandler) -> ImportNeed:
     """Return the need for an import whose failure is caught. It is optional unless the handler raises or exits."""
-    ends_the_hook = any(isinstance(node, ast.Raise) for node in ast.walk(handler)) or "exit" in _names_in(handler)
-    return ImportNeed.SOMETIMES if ends_the_hook else ImportNeed.OPTIONAL
+    raises = any(isinstance(node, ast.Raise) for node in ast.walk(handler))
+    if raises or "exit" in _names_in(handler):
+        return ImportNeed.SOMETIMES
+    return ImportNeed.OPTIONAL
 
 
 def _names_in(node: ast.AST) -> set[str]:

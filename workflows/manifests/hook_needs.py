@@ -35,17 +35,22 @@ def find_pod_dependencies(template: Object) -> list[PodDependency]:
 
 def iter_containers(template: Object) -> Iterator[Object]:
     """Yield every container of an Argo template's pod."""
-    yield from (template[kind] for kind in ("script", "container") if get_dict(template, kind))
-    for path in (("containerSet", "containers"), ("initContainers",), ("sidecars",)):
-        yield from get_list(template, *path)
+    for key in ("script", "container"):
+        if get_dict(template, key):
+            yield template[key]
+    yield from get_list(template, "containerSet", "containers")
+    yield from get_list(template, "initContainers")
+    yield from get_list(template, "sidecars")
 
 
 def _volume_dependencies(template: Object) -> Iterator[PodDependency]:
     for volume in get_list(template, "volumes"):
-        if get_str(volume, "name") != KUBECONFIG_VOLUME:  # `doctor` checks the hook's kubeconfig under `connection`
-            yield PodDependency(CLAIM, get_str(volume, "persistentVolumeClaim", "claimName"))
-            for source in (volume, *get_list(volume, "projected", "sources")):
-                yield from _secret_dependencies(get_dict(source, "secret"))
+        if get_str(volume, "name") == KUBECONFIG_VOLUME:
+            continue  # `doctor` checks the hook's kubeconfig under `connection`
+        if claim_name := get_str(volume, "persistentVolumeClaim", "claimName"):
+            yield PodDependency(CLAIM, claim_name)
+        for source in (volume, *get_list(volume, "projected", "sources")):
+            yield from _secret_dependencies(get_dict(source, "secret"))
 
 
 def _environment_dependencies(container: Object) -> Iterator[PodDependency]:

@@ -42,6 +42,8 @@ _run_hook({name})
 """
 """The end of a generated script, which calls the user's function and prints its result."""
 _REDIRECT_STDOUT = "    os.dup2(2, 1)  # only the return value is the result; other output goes to the log\n"
+_BLOCK_HEADER = "if True:\n"
+"""A line without effect, below which indented code is valid."""
 _UNSAFE_SEQUENCE = re.compile(r"\{\{|\$\$")
 """Sequences that would be altered in a script's source.
 
@@ -82,7 +84,8 @@ def require_matching_parameters(
     for name in unsupplied_names:
         undeclared_values = (value for value in HOOK_INPUTS if value not in parameters)
         hint = did_you_mean(name, undeclared_values, _TYPO_SIMILARITY).rstrip("?")
-        if parameters[name]:
+        is_required = parameters[name]
+        if is_required:
             raise UserCodeError(
                 f"its parameter {name} is not a value of the run, is not in `with`, and has no default{hint}",
                 f"add it to `with`, give it a default, or rename it to one of {', '.join(HOOK_INPUTS)}",
@@ -113,11 +116,18 @@ def build_hook_program(
             "A module that the step image lacks also needs @script(image=...)",
         )
 
-    lines = "".join(f"\n        {argument}," for argument in _format_arguments(function, constants, values))
+    _require_text_keywords(function, constants, values)
+
+    arguments = ""
+    for argument in _format_arguments(function, constants, values):
+        arguments += f"\n        {argument},"
+    if arguments:
+        arguments += "\n    "  # the closing parenthesis gets a line of its own
+
     epilogue = _EPILOGUE.format(
         variable=VALUES_ENV_VAR,
         redirect=_REDIRECT_STDOUT if find_return_values(node) else "",
-        arguments=lines and f"{lines}\n    ",
+        arguments=arguments,
         name=node.name,
     )
     return _escape_source(_PROLOGUE + text + epilogue)
@@ -144,8 +154,10 @@ def _read_definition(function: Callable[..., Any]) -> tuple[str, ast.FunctionDef
     try:
         lines, _ = inspect.getsourcelines(function)
         # A nested function is indented, so it can be parsed only inside a block.
-        wrapper = ["if True:\n"] if lines[0][0].isspace() else []
-        outer = ast.parse("".join(wrapper + lines)).body[0]
+        is_indented = lines[0][0].isspace()
+        if is_indented:
+            lines = [_BLOCK_HEADER, *lines]
+        outer = ast.parse("".join(lines)).body[0]
     except (OSError, TypeError, SyntaxError) as error:
         raise UserCodeError(f"its source cannot be read ({error})", "define it with `def` in a file") from error
 
@@ -155,8 +167,9 @@ def _read_definition(function: Callable[..., Any]) -> tuple[str, ast.FunctionDef
     if len(node.decorator_list) > 1:
         raise UserCodeError("it has a decorator besides @script, which would not be exported", "remove that decorator")
 
-    text = "".join((wrapper + lines)[node.lineno - 1 :]).rstrip() + "\n"
-    if not wrapper:
+    lines_from_def = lines[node.lineno - 1 :]
+    text = "".join(lines_from_def).rstrip() + "\n"
+    if not is_indented:
         return text, node
 
     # Removing the indentation can change a multi-line string. In that case, the function stays inside the block.
@@ -165,12 +178,14 @@ def _read_definition(function: Callable[..., Any]) -> tuple[str, ast.FunctionDef
     dedented = textwrap.dedent(text)
     if _parses_to(dedented, original_tree):
         return dedented, node
-    return wrapper[0] + text, node
+    return _BLOCK_HEADER + text, node
 
 
 def _find_external_names(function: Callable[..., Any], code: CodeType) -> set[str]:
     """Return the names that the compiled code takes from the function's module or from an enclosing function."""
-    outer_names = {*function.__globals__, *function.__code__.co_freevars} - {"__name__"}
+    outer_names = {*function.__globals__, *function.__code__.co_freevars}
+    outer_names.discard("__name__")  # the generated program has its own
+
     loaded_names: set[str] = set()
     stored_names: set[str] = set()
     for instruction in dis.get_instructions(code):
@@ -186,10 +201,8 @@ def _find_external_names(function: Callable[..., Any], code: CodeType) -> set[st
     return external_names
 
 
-def _format_arguments(
-    function: Callable[..., Any], constants: Mapping[str, str], values: Collection[str]
-) -> Iterator[str]:
-    """Yield the source text of each keyword argument in the call of the function. Raises `UserCodeError`."""
+def _require_text_keywords(function: Callable[..., Any], constants: Mapping[str, str], values: Collection[str]) -> None:
+    """Raise `UserCodeError` unless the function can take its values as keyword arguments of type `str`."""
     parameters = inspect.signature(function).parameters
     for name, parameter in parameters.items():
         if parameter.kind in (parameter.POSITIONAL_ONLY, parameter.VAR_POSITIONAL):
@@ -203,7 +216,15 @@ def _format_arguments(
                 "annotate it as str, and convert it inside the function",
             )
 
-    yield from (f'{name}=values["{name}"]' for name in HOOK_INPUTS if accepts_keyword(function, name))
+
+def _format_arguments(
+    function: Callable[..., Any], constants: Mapping[str, str], values: Collection[str]
+) -> Iterator[str]:
+    """Yield the source text of each keyword argument in the call of the function."""
+    parameters = inspect.signature(function).parameters
+    for name in HOOK_INPUTS:
+        if accepts_keyword(function, name):
+            yield f'{name}=values["{name}"]'
     if DRY_RUN_INPUT in values:  # only a drill passes this value
         yield f'{DRY_RUN_INPUT}=values.get("{DRY_RUN_INPUT}", "")'
     for name, text in constants.items():
@@ -234,7 +255,9 @@ def _is_string_annotation(annotation: Any, names: dict[str, Any]) -> bool:
 def find_return_values(node: ast.AST) -> list[ast.expr]:
     """Return the values that a function itself, not one nested in it, returns, except `None`."""
     if isinstance(node, ast.Return):
-        return [node.value] if node.value and ast.unparse(node.value) != "None" else []
+        if node.value is None or ast.unparse(node.value) == "None":
+            return []
+        return [node.value]
     values = []
     for child in ast.iter_child_nodes(node):
         if not isinstance(child, ast.FunctionDef | ast.AsyncFunctionDef):
@@ -252,10 +275,12 @@ def _escape_source(source: str) -> str:
     while match := _UNSAFE_SEQUENCE.search(source):
         before = source[: match.start()]
         after = source[match.end() :]
-        candidates = (before + spelling + after for spelling in _spellings(match[0][0]))
+        doubled_char = source[match.start()]
+        candidates = (before + spelling + after for spelling in _spellings(doubled_char))
         respelled = next((candidate for candidate in candidates if _parses_to(candidate, tree)), None)
         if respelled is None:
-            line = source.splitlines()[source.count("\n", 0, match.start())].strip()
+            line_index = before.count("\n")
+            line = source.splitlines()[line_index].strip()
             raise UserCodeError(f"Argo would rewrite {match[0]} in `{line}`", "write it without the doubled character")
         source = respelled
     return source
@@ -269,7 +294,7 @@ def _spellings(char: str) -> Iterator[str]:
     yield escape  # a literal brace in an f-string
     for quote in ('"', "'", '"""', "'''"):  # a raw string is split in two
         yield from (f"{char}{quote} {prefix}{quote}{char}" for prefix in ("r", "rb", "rf"))
-        yield f'{quote} "{char}" rf{quote}'
+        yield f'{quote} "{char}" rf{quote}'  # a literal brace in a raw f-string
 
 
 def _parses_to(source: str, tree: str) -> bool:

@@ -26,16 +26,8 @@ def require_declared_inputs(hook: Hook, template: Manifest) -> None:
     """Raise `UserCodeError` if a tag refers to an input that is not declared."""
     input_names = _declared_inputs(template)
     for name in _referenced_inputs(json.dumps(template)):
-        if name in input_names:
-            continue
-        if name in hook.values:
-            advice = f'add Parameter(name="{name}") to its `inputs`'
-        elif hook.container:
-            advice = f"add {name} to `with`, or use one of {', '.join(hook.values)}"
-        else:
-            advice = f"correct the name, or add {name} to its `inputs` and to `with`"
-        hint = "" if name in hook.values else did_you_mean(name, [*input_names, *hook.values]).rstrip("?")
-        raise UserCodeError(f"it uses {{{{inputs.parameters.{name}}}}}, but has no input {name}{hint}", advice)
+        if name not in input_names:
+            raise _undeclared_input_error(hook, name, input_names)
 
     # The calling step passes the `with` constants, and `call` is the only input that exists there.
     for key, text in _constants_passed_as_inputs(hook, template):
@@ -44,6 +36,19 @@ def require_declared_inputs(hook: Hook, template: Manifest) -> None:
                 continue
             cause = f"`with.{key}` uses {{{{inputs.parameters.{name}}}}}, but `with` cannot refer to an input"
             raise UserCodeError(cause, "use that tag in the hook's own command or template instead")
+
+
+def _undeclared_input_error(hook: Hook, name: str, input_names: list[str]) -> UserCodeError:
+    cause = f"it uses {{{{inputs.parameters.{name}}}}}, but has no input {name}"
+    if name in hook.values:  # a run provides the value, so only the declaration is missing
+        return UserCodeError(cause, f'add Parameter(name="{name}") to its `inputs`')
+
+    if hook.container:
+        advice = f"add {name} to `with`, or use one of {', '.join(hook.values)}"
+    else:
+        advice = f"correct the name, or add {name} to its `inputs` and to `with`"
+    hint = did_you_mean(name, [*input_names, *hook.values]).rstrip("?")
+    return UserCodeError(cause + hint, advice)
 
 
 def tag_warnings(hook: Hook, template: Manifest) -> Iterator[str]:
@@ -57,8 +62,11 @@ def tag_warnings(hook: Hook, template: Manifest) -> Iterator[str]:
             )
 
     for tag in _TAG.findall(json.dumps(template)):
-        if not tag.startswith("=") or "??" in tag:
-            continue  # it is no expression, or it has a fallback
+        is_expression = tag.startswith("=")
+        has_fallback = "??" in tag
+        if not is_expression or has_fallback:
+            continue
+        # Unlike in a plain tag, a hyphen in an expression is a minus sign, and ends the name.
         for name in re.findall(r"inputs\.parameters\.(\w+)", tag):
             if name not in _declared_inputs(template):
                 problem = f"an expression uses inputs.parameters.{name}, but it has no such input"

@@ -55,8 +55,8 @@ def build_hook_template(site: Site, phase: Phase, hook: Hook, loader: PythonHook
     name_field = {"name": phase.template_of(hook.name)}
     if isinstance(hook, StorageHook):
         retry = _retry_strategy(hook) | {"expression": storage.RETRY_UNLESS_REFUSED}
-        pod = storage.step_template(site, phase, hook, ENCODED_VALUES_INPUT) | {"retryStrategy": retry}
-        return name_field | _with_pod_settings(hook, pod)
+        pod = storage.step_template(site, phase, hook, ENCODED_VALUES_INPUT)
+        return name_field | _with_pod_settings(hook, pod | {"retryStrategy": retry})
     if loader is None and hook.python is not None:
         return name_field
 
@@ -90,23 +90,36 @@ def _require_supplied(site: Site, phase: Phase, hook: Hook, required: Collection
     Without this check at export time, the hook would fail only after a machine had been removed.
     """
     for name in required:
-        # A function that is listed in several phases may require `machine` and still cope with an empty value in
-        # afterRollout. `export` only warns about such a hook.
-        is_set_before_machine = not is_always_empty(name, Phase.BEFORE_MACHINE)
-        is_shared = is_set_before_machine and any(other != phase for other in find_hook_phases(site, hook))
-        if is_always_empty(name, phase) and not is_shared:
+        if is_always_empty(name, phase) and not _may_expect_empty_value(site, phase, hook, name):
             alternative = f"remove {name} from `inputs`" if hook.template_ref else f"give {name} a default"
             raise UserCodeError(
                 f"it requires {name}, which is always empty in {phase}",
                 f"move the hook to {format_phases_with_value(name)}, or {alternative}",
             )
 
-    if "prepared" not in required:
-        return
+    if "prepared" in required:
+        _require_prepared_supplier(site, hook)
+
+
+def _may_expect_empty_value(site: Site, phase: Phase, hook: Hook, name: str) -> bool:
+    """Return whether beforeMachine sets this value, and the hook is also listed in another phase.
+
+    Such a hook may require `machine` and still cope with an empty value in afterRollout, so `export` only warns.
+    """
+    if is_always_empty(name, Phase.BEFORE_MACHINE):
+        return False
+    return any(other_phase != phase for other_phase in find_hook_phases(site, hook))
+
+
+def _require_prepared_supplier(site: Site, hook: Hook) -> None:
+    """Raise `UserCodeError` for the first pool in which no beforeMachine hook supplies the value `prepared`."""
     for pool, before_hooks in pools_without_prepared(site, hook.name):
-        ambiguous = f"several beforeMachine hooks ({', '.join(before_hooks)}) and none of this name"
+        if before_hooks:
+            problem = f"several beforeMachine hooks ({', '.join(before_hooks)}) and none of this name"
+        else:
+            problem = "no beforeMachine hook"
         raise UserCodeError(
-            f"it requires prepared, but {pool} has {ambiguous if before_hooks else 'no beforeMachine hook'}",
+            f"it requires prepared, but {pool} has {problem}",
             f"add or rename a beforeMachine hook so that this pool has one named {hook.name}, "
             "or list both hooks only under the pools that need them",
         )
@@ -123,11 +136,11 @@ def _reference_template(phase: Phase, hook: Hook) -> Manifest:
         "name": TEMPLATE_REF_STEP,
         "templateRef": hook.template_ref.model_dump(by_alias=True, exclude_defaults=True),
     }
-    if names:
-        step["arguments"] = {"parameters": name_value_pairs({name: input_tag(name) for name in names})}
 
     template: Manifest = {}
     if names:
+        arguments = {name: input_tag(name) for name in names}
+        step["arguments"] = {"parameters": name_value_pairs(arguments)}
         template["inputs"] = inputs_section(names)
     if phase is Phase.BEFORE_MACHINE:
         template["outputs"] = {"parameters": [result_output("result", TEMPLATE_REF_STEP)]}
@@ -152,10 +165,9 @@ def _python_template(hook: Hook, loader: PythonHookLoader) -> tuple[Manifest, li
     _require_account(hook, template)
 
     declared_inputs = {entry["name"]: entry for entry in input_parameters(template)}
-    is_required_by_name = {
-        name: not entry.keys() & {"default", "value", "valueFrom"} for name, entry in declared_inputs.items()
-    }
+    is_required_by_name = {name: not _has_value(entry) for name, entry in declared_inputs.items()}
     if function:
+        # A key under `with` also counts as a parameter if the function takes it through `**kwargs`.
         is_required_by_name |= {name: False for name in hook.with_ if accepts_keyword(function, name)}
         is_required_by_name |= inspect_parameters(function)
 
@@ -163,14 +175,24 @@ def _python_template(hook: Hook, loader: PythonHookLoader) -> tuple[Manifest, li
     require_matching_parameters(is_required_by_name, hook.with_, hook.values)
 
     if function:
-        # The generated script reads all its values from one environment variable.
-        extra_inputs = [{"name": name} for name in ("machine", ENCODED_VALUES_INPUT) if name not in declared_inputs]
-        template["inputs"] = template.get("inputs", {}) | {"parameters": [*extra_inputs, *declared_inputs.values()]}
-        template["script"]["env"] = [
-            *name_value_pairs({VALUES_ENV_VAR: input_tag(ENCODED_VALUES_INPUT)}),
-            *template["script"].get("env", []),
-        ]
-    return template, [name for name, required in is_required_by_name.items() if required]
+        _add_encoded_values(template, declared_inputs)
+    return template, [name for name, is_required in is_required_by_name.items() if is_required]
+
+
+def _has_value(input_parameter: Manifest) -> bool:
+    return any(key in input_parameter for key in ("default", "value", "valueFrom"))
+
+
+def _add_encoded_values(template: Manifest, declared_inputs: dict[str, Manifest]) -> None:
+    """Add the inputs of a generated script, and the environment variable from which it reads all its values."""
+    missing_names = [name for name in ("machine", ENCODED_VALUES_INPUT) if name not in declared_inputs]
+    parameters: list[Manifest] = [{"name": name} for name in missing_names]
+    parameters += declared_inputs.values()
+    template["inputs"] = template.get("inputs", {}) | {"parameters": parameters}
+
+    script = template["script"]
+    variables = name_value_pairs({VALUES_ENV_VAR: input_tag(ENCODED_VALUES_INPUT)})
+    script["env"] = [*variables, *script.get("env", [])]
 
 
 def _require_consistent_dry_run(hook: Hook, is_required_by_name: dict[str, bool]) -> None:
@@ -229,7 +251,8 @@ def _with_pod_settings(hook: Hook, template: Manifest) -> Manifest:
     A timeout or retry strategy already in the template is kept, unless the hook's config sets one.
     """
     limits: Manifest = {"activeDeadlineSeconds": hook.seconds, "retryStrategy": _retry_strategy(hook)}
-    if "timeout" not in hook.model_fields_set and template.keys() & {"activeDeadlineSeconds", "timeout"}:
+    has_own_timeout = "activeDeadlineSeconds" in template or "timeout" in template
+    if has_own_timeout and "timeout" not in hook.model_fields_set:
         del limits["activeDeadlineSeconds"]
     else:
         # Argo replaces the pod's deadline with `timeout`, so the controller's default must not fill that in.
@@ -245,6 +268,7 @@ def _with_pod_settings(hook: Hook, template: Manifest) -> Manifest:
             container["terminationMessagePolicy"] = "FallbackToLogsOnError"
 
     defaults = {"serviceAccountName": hook.account, "automountServiceAccountToken": True, "daemon": False}
+    # The template overrides these defaults, except for `daemon`: Argo does not wait for a daemon to finish.
     user_fields = {key: value for key, value in template.items() if value != {} and key != "daemon"}
     return defaults | user_fields | limits
 

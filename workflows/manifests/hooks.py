@@ -29,6 +29,7 @@ DECODED_CALL = (
 )
 """Argo expression that decodes the input parameter listing the hooks to run and their values."""
 _TRIAL_TEMPLATE_NAME = re.compile(rf"{TRY_TEMPLATE}-|({TRY_TEMPLATE}|{TRIALS_TEMPLATE}|{VERDICT_TEMPLATE})$")
+"""Matches the names of the trials: the templates that try the hooks before a machine depends on them."""
 
 
 def build_templates(site: Site) -> list[Manifest]:
@@ -39,12 +40,16 @@ def build_templates(site: Site) -> list[Manifest]:
 
     Add the templates to the WorkflowTemplate only after `pin_workflow_defaults`, so that they keep their timeouts.
     """
-    loader = PythonHookLoader(site.hook_files.folder, site.image.reference) if site.hook_files.importable else None
+    loader = None
+    if site.hook_files.importable:
+        loader = PythonHookLoader(site.hook_files.folder, site.image.reference)
+
     manifests = []
     for phase in Phase:
         if hooks := site.hooks_in(phase):
             hook_templates = [build_hook_template(site, phase, hook, loader) for hook in hooks]
-            manifests += [_phase_template(phase, zip(hooks, hook_templates, strict=True)), *hook_templates]
+            manifests.append(_phase_template(phase, zip(hooks, hook_templates, strict=True)))
+            manifests += hook_templates
     return [move_name_keys_first(manifest) for manifest in manifests]
 
 
@@ -78,13 +83,15 @@ def strip_python_hooks(site: Site, template: Manifest) -> Manifest:
     """
     python_hooks: set[str] = set()
     for phase in Phase:
-        python_hooks.update(phase.template_of(hook.name) for hook in site.hooks_in(phase) if hook.python is not None)
+        for hook in site.hooks_in(phase):
+            if hook.python is not None:
+                python_hooks.add(phase.template_of(hook.name))
 
     stripped_templates = []
     for step_template in template["spec"].get("templates", []):
-        is_stripped_trial = python_hooks and _TRIAL_TEMPLATE_NAME.match(step_template.get("name", ""))
-        if not is_stripped_trial:
-            stripped_templates.append(_strip_hooks(step_template, python_hooks))
+        if python_hooks and _TRIAL_TEMPLATE_NAME.match(step_template.get("name", "")):
+            continue
+        stripped_templates.append(_strip_hooks(step_template, python_hooks))
     stripped_templates.sort(key=lambda step_template: step_template.get("name", ""))
     return template | {"spec": template["spec"] | {"templates": stripped_templates}}
 
@@ -97,8 +104,14 @@ def _strip_hooks(template: Manifest, hook_names: Collection[str]) -> Manifest:
         return template
     groups = []
     for group in template["steps"]:
-        groups.append([step | {"arguments": {}} if step.get("template") in hook_names else step for step in group])
+        groups.append([_strip_hook_arguments(step, hook_names) for step in group])
     return template | {"steps": groups}
+
+
+def _strip_hook_arguments(step: Manifest, hook_names: Collection[str]) -> Manifest:
+    if step.get("template") in hook_names:
+        return step | {"arguments": {}}
+    return step
 
 
 def _phase_template(phase: Phase, hooks: Iterable[tuple[Hook, Manifest]]) -> Manifest:
@@ -107,14 +120,13 @@ def _phase_template(phase: Phase, hooks: Iterable[tuple[Hook, Manifest]]) -> Man
     if phase is Phase.AFTER_ROLLOUT:
         steps = [step | {"continueOn": {"failed": True, "error": True}} for step in steps]
 
-    results = [result_output(step["name"], step["name"]) for step in steps]
-    return {
-        "name": phase.template,
-        "inputs": inputs_section([CALL_PARAMETER]),
-        **({"outputs": {"parameters": results}} if phase is Phase.BEFORE_MACHINE else {}),
-        "failFast": False,
-        "steps": [[step] for step in steps],
-    }
+    phase_template: Manifest = {"name": phase.template, "inputs": inputs_section([CALL_PARAMETER])}
+    if phase is Phase.BEFORE_MACHINE:  # the afterMachine hooks get these results as `prepared`
+        results = [result_output(step["name"], step["name"]) for step in steps]
+        phase_template["outputs"] = {"parameters": results}
+    phase_template["failFast"] = False
+    phase_template["steps"] = [[step] for step in steps]  # Argo runs the groups one after another
+    return phase_template
 
 
 def build_hook_step(hook: Hook, template: Manifest, key: str, values: str = "") -> Manifest:

@@ -18,7 +18,10 @@ _NAME_KEYS = ("name", "template", "when")
 
 def sort_for_reading(workflow_template: Manifest) -> Manifest:
     """Return a copy whose spec starts with the entrypoint and ends with the templates, in the order of a run."""
-    spec = _with_keys_first(_SPEC_KEYS, move_name_keys_first(workflow_template["spec"]))
+    spec = move_name_keys_first(workflow_template["spec"])
+    spec = _with_keys_first(_SPEC_KEYS, spec)
+
+    # Removing `templates` and adding it again makes it the last key.
     templates = [_with_keys_first(_TEMPLATE_KEYS, template) for template in spec.pop("templates")]
     spec["templates"] = _sort_by_first_call(templates, _root_template_names(spec))
     return {**move_name_keys_first(workflow_template), "spec": spec}
@@ -27,14 +30,19 @@ def sort_for_reading(workflow_template: Manifest) -> Manifest:
 def _root_template_names(spec: Manifest) -> list[str]:
     """Return the templates that Argo itself starts: the entrypoint, the lifecycle hooks and the exit handler."""
     lifecycle_hooks = [hook["template"] for event, hook in spec.get("hooks", {}).items() if event != "exit"]
-    return [spec["entrypoint"], *lifecycle_hooks, spec.get("onExit", "")]
+    names = [spec["entrypoint"], *lifecycle_hooks]
+    if "onExit" in spec:
+        names.append(spec["onExit"])
+    return names
 
 
 def _sort_by_first_call(templates: list[Manifest], root_names: list[str]) -> list[Manifest]:
     """Return the templates in the order in which they are first called. Those that are never called come last."""
     unvisited = {template["name"]: template for template in templates}
-    positions = {name: position for position, name in enumerate(_walk_calls(root_names, unvisited))}
-    return sorted(templates, key=lambda template: positions.get(template["name"], len(positions)))
+    call_order = _walk_calls(root_names, unvisited)
+    positions = {name: position for position, name in enumerate(call_order)}
+    last_position = len(positions)
+    return sorted(templates, key=lambda template: positions.get(template["name"], last_position))
 
 
 def copy_key_order(original: Any, edited: Any) -> Any:
@@ -44,7 +52,8 @@ def copy_key_order(original: Any, edited: Any) -> Any:
     makes a diff of the exported file show only what the user has changed.
     """
     if isinstance(edited, dict) and isinstance(original, dict):
-        keys = [key for key in original | edited if key in edited]
+        keys = [key for key in original if key in edited]
+        keys += [key for key in edited if key not in original]
         return {key: copy_key_order(original.get(key), edited[key]) for key in keys}
     if isinstance(edited, list) and isinstance(original, list):
         return [copy_key_order(_find_original_item(item, original), item) for item in edited]
@@ -53,12 +62,13 @@ def copy_key_order(original: Any, edited: Any) -> Any:
 
 def _find_original_item(item: Any, original_items: list[Any]) -> Any:
     """Return the item of `original_items` that is equal, or else has the same name. None if the item is new."""
-    if item in original_items:
+    if item in original_items:  # equal mappings can still differ in the order of their keys
         return original_items[original_items.index(item)]
 
-    name = item.get("name") if isinstance(item, dict) else None
+    if not isinstance(item, dict) or not item.get("name"):
+        return None
     for candidate in original_items:
-        if name and isinstance(candidate, dict) and candidate.get("name") == name:
+        if isinstance(candidate, dict) and candidate.get("name") == item["name"]:
             return candidate
     return None
 
@@ -92,4 +102,5 @@ def move_name_keys_first(value: Any) -> Any:
 
 
 def _with_keys_first(keys: Iterable[str], mapping: Manifest) -> Manifest:
-    return {key: mapping[key] for key in keys if key in mapping} | mapping
+    leading_entries = {key: mapping[key] for key in keys if key in mapping}
+    return leading_entries | mapping  # a union keeps the positions of its left side's keys

@@ -20,6 +20,7 @@ FILE_NAMES = ("kustomization.yaml", "kustomization.yml", "Kustomization")
 """The kustomization file names that kustomize accepts. It rejects a folder that has more than one."""
 
 _VERSION_FIELD = re.compile(r"""(newTag|digest): *("[^"]*"|'[^']*'|[^\s#,}]+)""")
+"""Matches `newTag: VALUE` or `digest: VALUE` in a line of YAML. The value may be quoted."""
 
 BASE_TRANSFORMER_CONFIG: Manifest = {
     "images": [{"group": "argoproj.io", "kind": "WorkflowTemplate", "path": "spec/templates[]/script/image"}]
@@ -108,7 +109,8 @@ def pinned_version(entry: Manifest) -> str:
 def replace_image_pin(text: str, image: Image) -> str:
     """Return the kustomization's text with this image pinned. Everything else, including comments, is preserved."""
     lines = text.splitlines(keepends=True)
-    for entry in next(parse_documents(text, "")).items("images"):
+    document = next(parse_documents(text, ""))
+    for entry in document.items("images"):
         if entry.text("name") != image.name:
             continue
         # The first of these keys gets the tag and the digest. If the entry has both keys, the second is removed.
@@ -126,8 +128,10 @@ def missing_entries(required: Manifest, actual: Manifest) -> Manifest:
 
     The entries are grouped by key, as in `{"resources": ["a.yaml"]}`. Empty if nothing is missing.
     """
-    present = _list_fields(actual)
-    missing = {key: _subtract_entries(entries, present.get(key, [])) for key, entries in _list_fields(required).items()}
+    actual_lists = _list_fields(actual)
+    missing = {}
+    for key, required_entries in _list_fields(required).items():
+        missing[key] = _subtract_entries(required_entries, actual_lists.get(key, []))
     return _without_empty(missing)
 
 
@@ -144,7 +148,9 @@ def dangling_entries(actual: Manifest, files: Collection[str]) -> Manifest:
         is_local_yaml = name.endswith((".yaml", ".yml")) and "/" not in name
         return bool(is_local_yaml) and name not in files
 
-    dangling = {key: list(filter(is_missing_file, entries)) for key, entries in _list_fields(actual).items()}
+    dangling = {}
+    for key, entries in _list_fields(actual).items():
+        dangling[key] = [entry for entry in entries if is_missing_file(entry)]
     return _without_empty(dangling)
 
 
@@ -163,8 +169,8 @@ def _without_empty(lists: Manifest) -> Manifest:
 
 
 def _subtract_entries(required: list[Any], actual: list[Any]) -> list[Any]:
-    present = [_entry_name(entry) for entry in actual]
-    return [entry for entry in required if _entry_name(entry) not in present]
+    actual_names = [_entry_name(entry) for entry in actual]
+    return [entry for entry in required if _entry_name(entry) not in actual_names]
 
 
 def _entry_name(entry: Any) -> Any:
