@@ -69,27 +69,29 @@ def _changes_of(after: Tree, before: Tree, pair: ObjectChange) -> Iterator[PoolC
                 reasons=reasons,
             )
     elif new.is_a(CLUSTER):
-        yield from find_topology_changes(TopologyCluster(after, *pair.after), TopologyCluster(before, *pair.before))
+        new_cluster = TopologyCluster(after, *pair.after)
+        old_cluster = TopologyCluster(before, *pair.before)
+        yield from find_topology_changes(new_cluster, old_cluster)
 
 
 def cluster_key_of(tree: Tree, applied: AppliedObject) -> ClusterKey:
     """Return the Cluster to which an object belongs."""
-    applier, item = applied
+    applier, manifest = applied
     return ClusterKey(
         realm=applier.destination,
-        namespace=item.namespace or applier.namespace,
+        namespace=manifest.namespace or applier.namespace,
         cluster=find_cluster_name(tree, applied),
     )
 
 
-def _as_pool(item: Object) -> Pool:
+def _as_pool(manifest: Object) -> Pool:
     """Convert a pool's manifest to the model that the rollout rules use."""
     return replace(
-        pools.parse_pool(item),
-        kind=item.kind,
-        name=item.name,
-        version=pool_version(item),
-        skipped_checks=parse_skipped_checks(item.plain),
+        pools.parse_pool(manifest),
+        kind=manifest.kind,
+        name=manifest.name,
+        version=pool_version(manifest),
+        skipped_checks=parse_skipped_checks(manifest.plain),
     )
 
 
@@ -105,7 +107,8 @@ def _replacement_reasons(after: Tree, before: Tree, pair: ObjectChange) -> Itera
 
 def find_renamed_templates(after: Tree, before: Tree, pair: ObjectChange) -> Iterator[tuple[Object, Object]]:
     """Yield each template that a pool now references under a new name, with the old template."""
-    old_by_kind = {old.kind: old for _, old in resolve_references(before, *pair.before) if not old.is_a(CLUSTER)}
+    old_targets = resolve_references(before, *pair.before)
+    old_by_kind = {old.kind: old for _, old in old_targets if not old.is_a(CLUSTER)}
     for _, new in resolve_references(after, *pair.after):
         old = old_by_kind.get(new.kind)
         if old is not None and new.name != old.name:

@@ -57,7 +57,7 @@ def _replacement_reasons(after: TopologyCluster, before: TopologyCluster) -> Ite
         # A new version reaches the control plane, and each worker pool that has machines at both ends of the range.
         nonempty_before = set(_workers_with_machines(before.cluster))
         for name, pool in _generated_pools(after).items():
-            is_control_plane = bool(pool.adapter)
+            is_control_plane = bool(pool.adapter)  # only control-plane kinds have an adapter
             if is_control_plane or (name in nonempty_before and not pool.is_scaled_to_zero):
                 yield name, f"topology.version {old_version} → {new_version}"
 

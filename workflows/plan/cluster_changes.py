@@ -4,7 +4,7 @@ A range may change the pools of several clusters, but a live plan covers only on
 changes, and lists the others, so that the plan can say what it leaves out.
 """
 
-from collections.abc import Iterable, Iterator, Mapping, Sequence
+from collections.abc import Iterator, Mapping, Sequence
 from dataclasses import replace
 from typing import TYPE_CHECKING, TypeVar
 
@@ -27,10 +27,9 @@ def split_exempt_changes(
 ) -> "tuple[RangeAnalysis, tuple[PoolChange, ...]]":
     """Split off the changes of exempt MachineDeployments, whose machines a run does not read."""
     exempt_names = exempt_deployments(parameters)
-    changes: Iterable[PoolChange] = select_for_cluster(analysis.rollouts, snapshot.cluster)
-    exempt = tuple(
-        change for change in changes if change.pool.scope is Scope.WORKERS and change.pool.name in exempt_names
-    )
+    cluster_changes = select_for_cluster(analysis.rollouts, snapshot.cluster)
+    worker_changes = [change for change in cluster_changes if change.pool.scope is Scope.WORKERS]
+    exempt = tuple(change for change in worker_changes if change.pool.name in exempt_names)
 
     gated_changes = {}
     for cluster_key, changes in analysis.rollouts.items():
@@ -40,13 +39,15 @@ def split_exempt_changes(
 
 def add_range_analysis(preview: RunPreview, analysis: "RangeAnalysis", snapshot: Snapshot) -> RunPreview:
     """Add the notices and the unevaluated changes of the git range to the preview."""
+    unevaluated = (*preview.unevaluated, *_unevaluated_changes(analysis, snapshot))
+    gaps = select_for_cluster(analysis.gaps, snapshot.cluster)
     return replace(
         preview,
         commits=analysis.commits,
         git_notices=_git_notices(analysis, snapshot),
         other_clusters_pools=tuple(_pools_of_other_clusters(analysis, snapshot)),
-        unevaluated=tuple(dict.fromkeys((*preview.unevaluated, *_unread_changes(analysis, snapshot)))),
-        breaks_gate=any(gap.is_fault for gap in select_for_cluster(analysis.gaps, snapshot.cluster)),
+        unevaluated=tuple(dict.fromkeys(unevaluated)),
+        breaks_gate=any(gap.is_fault for gap in gaps),
     )
 
 
@@ -58,16 +59,16 @@ def _git_notices(analysis: "RangeAnalysis", snapshot: Snapshot) -> tuple[Insight
     return protection.predict_from_cluster(snapshot, removals, analysis.notices)
 
 
-def _unread_changes(analysis: "RangeAnalysis", snapshot: Snapshot) -> Iterator[str]:
+def _unevaluated_changes(analysis: "RangeAnalysis", snapshot: Snapshot) -> Iterator[str]:
     """Yield the changes in git to this Cluster whose effect `plan` cannot predict.
 
     One example is a change to a pool whose name does not exist in the live cluster. That happens with ClusterClass
     pools, whose names are generated.
     """
     yield from select_for_cluster(analysis.unevaluated, snapshot.cluster)
-    names = {(pool.kind, pool.name) for pool in snapshot.pools}
+    live_pools = {(pool.kind, pool.name) for pool in snapshot.pools}
     for change in select_for_cluster(analysis.rollouts, snapshot.cluster):
-        if (change.pool.kind, change.pool.name) not in names:
+        if (change.pool.kind, change.pool.name) not in live_pools:
             yield str(change.pool)
 
 
@@ -76,16 +77,18 @@ def select_for_cluster(by_cluster: "Mapping[ClusterKey, Sequence[T]]", cluster: 
 
     Each key identifies a Cluster by name and namespace. An empty name or namespace matches any.
     """
-    for cluster_key, changes in by_cluster.items():
-        if cluster_key.cluster in ("", cluster.name) and cluster_key.namespace in ("", cluster.namespace):
-            yield from changes
+    for cluster_key, entries in by_cluster.items():
+        name_matches = not cluster_key.cluster or cluster_key.cluster == cluster.name
+        namespace_matches = not cluster_key.namespace or cluster_key.namespace == cluster.namespace
+        if name_matches and namespace_matches:
+            yield from entries
 
 
 def _pools_of_other_clusters(analysis: "RangeAnalysis", snapshot: Snapshot) -> Iterator[str]:
     """Yield the pools that the commits change, but that this Cluster does not have."""
-    names = {(pool.kind, pool.name) for pool in snapshot.pools}
+    live_pools = {(pool.kind, pool.name) for pool in snapshot.pools}
     candidates = select_for_cluster(analysis.rollouts, snapshot.cluster)
-    previewed = [change for change in candidates if (change.pool.kind, change.pool.name) in names]
+    previewed = [change for change in candidates if (change.pool.kind, change.pool.name) in live_pools]
     for cluster_key, changes in analysis.rollouts.items():
         for change in changes:
             if change not in previewed:

@@ -30,6 +30,8 @@ if TYPE_CHECKING:
     from workflows.plan.preview import RunPreview
     from workflows.plan.range_analysis import RangeAnalysis
 
+_MAX_NOTE_CHARACTERS = 900
+
 EXAMPLES = """\b
 examples:
   capi-rollout plan
@@ -76,13 +78,18 @@ def plan(  # noqa: PLR0913
     """
     from workflows.plan.document import build_live_plan, of_files
 
-    for flag, is_given in (("--helm", helm), ("--files", list_files), ("--unrelated", unrelated)):
-        if is_given and not git:
-            example = f"{flag} apps" if flag == "--unrelated" else flag
-            raise CommandError(Exit.USAGE, f"{flag} needs --git. Next: capi-rollout plan --git HEAD {example}")
+    analysis = None
+    if git:
+        analysis = _read_range(git, find_helm(helm), unrelated=tuple(unrelated or ()))
+    elif helm:
+        raise _needs_git_error("--helm", example="--helm")
+    elif list_files:
+        raise _needs_git_error("--files", example="--files")
+    elif unrelated:
+        raise _needs_git_error("--unrelated", example="--unrelated apps")
 
-    analysis = _read_range(git, find_helm(helm), tuple(unrelated or ())) if git else None
-    if analysis and not (which.kubeconfig or which.context):
+    is_offline = not (which.kubeconfig or which.context)
+    if analysis and is_offline:
         flags = {"site": which.site, "namespace": which.namespace, **passed_flags(which.arguments)}
         print_warnings(unused_flag_warnings("with --git, unless you pass --context or --kubeconfig", **flags))
         document: Plan | Commits = of_files(analysis)
@@ -93,8 +100,12 @@ def plan(  # noqa: PLR0913
     _print_plan(document, output, files=list_files)
     if analysis:
         for note in analysis.notes:
-            print_message(printable(note, 900))
+            print_message(printable(note, _MAX_NOTE_CHARACTERS))
     raise typer.Exit(document.exit)
+
+
+def _needs_git_error(flag: str, example: str) -> CommandError:
+    return CommandError(Exit.USAGE, f"{flag} needs --git. Next: capi-rollout plan --git HEAD {example}")
 
 
 def _read_range(commits: str, helm: str | None, unrelated: tuple[str, ...]) -> "RangeAnalysis":
@@ -136,20 +147,23 @@ def _preview_cluster(
     print_warnings(target.flag_warnings)
 
     # Read every pool, even with --scope, because the workers depend on the state of the control plane.
-    all_pools = replace(target, parameters=target.parameters.model_copy(update={"scope": Scope.ALL}))
+    unscoped_parameters = target.parameters.model_copy(update={"scope": Scope.ALL})
+    unscoped_target = replace(target, parameters=unscoped_parameters)
     with selection.connect() as client:
         try:
-            reader = create_reader(client, all_pools)
+            reader = create_reader(client, unscoped_target)
             preview = preview_run(reader, target.parameters, analysis, deadline=target.deadline, given=target.arguments)
         except UnreadableLease as error:
             raise CommandError(error.exit, str(error)) from error
-        preview = replace(preview, credential_expiry=read_certificate_expiry(client.connection.endpoint.certificate))
+        expiry = read_certificate_expiry(client.connection.endpoint.certificate)
+        preview = replace(preview, credential_expiry=expiry)
 
         step_notices = (
             *planned_hook_notices(target.parameters.hooks),
             *storage_entry_notices(target.parameters.storage),
         )
-        in_place_notices = in_place_update_notices(client, target.parameters.storage or preview.poll.parameters.storage)
+        encoded_storage = target.parameters.storage or preview.poll.parameters.storage
+        in_place_notices = in_place_update_notices(client, encoded_storage)
         drain_notices = undrained_node_notices(client, preview)
         check_notices = health_check_notices(client, preview.situation, target.parameters)
         return preview, (*check_notices, *drain_notices, *in_place_notices, *step_notices)

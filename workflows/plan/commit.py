@@ -62,7 +62,9 @@ class PoolReduction:
         """The number of machines that will be deleted, or None if it is unknown."""
         if self.remaining is None:
             return 0
-        return None if self.machine_count is None else self.machine_count - self.remaining
+        if self.machine_count is None:
+            return None
+        return self.machine_count - self.remaining
 
 
 def apply_pool_changes(snapshot: Snapshot, changes: Iterable[PoolChange]) -> Snapshot:
@@ -75,6 +77,7 @@ def apply_pool_changes(snapshot: Snapshot, changes: Iterable[PoolChange]) -> Sna
         change = by_pool.get((pool.kind, pool.name))
         if change:
             reasons[pool.scope, pool.name] = change.reasons
+            # A note about the pool's OnDelete strategy describes the spec that the commit replaces.
             stale_notes.update(describe_on_delete_pools(snapshot, pool.uid))
             pool = _with_spec(pool, change.pool)
         pools.append(pool)

@@ -40,8 +40,8 @@ def find_gaps_by_cluster(tree: Tree, cluster_keys: Collection[ClusterKey]) -> di
     """Return the pools of each of these clusters that its gate does not hold."""
     gaps: dict[ClusterKey, list[Gap]] = {cluster_key: [] for cluster_key in cluster_keys}
     for cluster_key, cluster_tree in split_by_cluster(tree, cluster_keys):
-        for applier, item in cluster_tree.checked_objects:
-            gaps[cluster_key] += find_gaps(tree, applier, item)
+        for applier, manifest in cluster_tree.checked_objects:
+            gaps[cluster_key] += find_gaps(tree, applier, manifest)
     return gaps
 
 
@@ -61,11 +61,12 @@ def late_gate_notices(after: list[Gap], before: list[Gap], changes: Iterable[Poo
 
 
 def _clusters_with_gate(tree: Tree) -> set[ClusterKey]:
-    return {
-        cluster_key_of(tree, (applier, item))
-        for applier, item in tree.checked_objects
-        if (item.is_a(CLUSTER) or item.kind in POOL_KINDS) and is_gated(tree, applier, item)
-    }
+    cluster_keys = set()
+    for applier, manifest in tree.checked_objects:
+        is_cluster_or_pool = manifest.is_a(CLUSTER) or manifest.kind in POOL_KINDS
+        if is_cluster_or_pool and is_gated(tree, applier, manifest):
+            cluster_keys.add(cluster_key_of(tree, (applier, manifest)))
+    return cluster_keys
 
 
 def read_run_parameters(tree: Tree, cluster_key: ClusterKey) -> Mapping[str, str]:
@@ -101,5 +102,6 @@ def rollout_start_notice(namespace: str, cluster: str, scopes: Iterable[Scope], 
 
     text = f"{cluster} is in enforce mode: after the sync, each {machine_noun} is held until a run permits its removal"
     if gaps:
-        text += f", except in {join_truncated(dict.fromkeys(str(gap.pool) for gap in gaps))}"
+        ungated_pools = dict.fromkeys(str(gap.pool) for gap in gaps)
+        text += f", except in {join_truncated(ungated_pools)}"
     return Insight(level=Level.INFO, what=text, impact=impact, commands=(f"{submit} --watch",))

@@ -27,7 +27,7 @@ ChangesByCluster = Mapping[ClusterKey, Sequence[PoolChange]]
 
 
 def collect_findings(
-    accounting: Accounting, base_revision: str, rollouts: ChangesByCluster, absent_templates: list[MissingTemplate]
+    accounting: Accounting, base_revision: str, rollouts: ChangesByCluster, missing_templates: list[MissingTemplate]
 ) -> tuple[list[VerifyFinding], int]:
     """Return the findings that concern the range, and the number of findings that are left out.
 
@@ -36,24 +36,35 @@ def collect_findings(
     after = accounting.machine_changes.after
     before = accounting.machine_changes.before
     tree_candidates = list(_tree_candidates(accounting, rollouts))
-    candidates = [*tree_candidates, *_change_candidates(after, before, base_revision, rollouts, absent_templates)]
+    change_candidates = _change_candidates(after, before, base_revision, rollouts, missing_templates)
+    candidates = [*tree_candidates, *change_candidates]
 
     rule_candidates = list(verify_rollouts(after, rollouts))
     rule_candidates += _new_candidates(after, before, candidates + rule_candidates)
-    # A missing template is a broken reference too, and has been reported in more detail.
-    duplicates = {("reference", template.finding.place, template.reference.kind) for template in absent_templates}
-    for finding, is_relevant in rule_candidates:
-        if (finding.rule, finding.place, finding.missing_kind) not in duplicates:
-            candidates.append(Candidate(finding, is_relevant))
+    candidates += _drop_template_duplicates(rule_candidates, missing_templates)
 
-    # A doubt needs no warning if a finding at the same place gives its cause.
-    explained_places = {finding.place for finding in _relevant_findings(tree_candidates) if finding.rule != "unread"}
+    # A doubt needs no warning if a finding at the same place gives its cause. The rule `unread` only repeats the doubt.
+    tree_findings = _relevant_findings(tree_candidates)
+    explained_places = {finding.place for finding in tree_findings if finding.rule != "unread"}
     doubts = [doubt for doubt in accounting.doubts if doubt.location not in explained_places]
-    shown = [*doubts_to_warnings(doubts, base_revision), *accounting.findings, *_relevant_findings(candidates)]
+
+    shown = list(doubts_to_warnings(doubts, base_revision))
+    shown += accounting.findings
+    shown += _relevant_findings(candidates)
 
     candidate_keys = {_finding_key(candidate.finding) for candidate in candidates}
     shown_keys = {_finding_key(finding) for finding in shown}
     return shown, len(candidate_keys - shown_keys)
+
+
+def _drop_template_duplicates(candidates: list[Candidate], templates: list[MissingTemplate]) -> Iterator[Candidate]:
+    """Leave out the broken references to these missing templates, which have more detailed findings of their own."""
+    reported = {(template.finding.place, template.reference.kind) for template in templates}
+    for candidate in candidates:
+        finding = candidate.finding
+        if finding.rule == "reference" and (finding.place, finding.missing_kind) in reported:
+            continue
+        yield candidate
 
 
 def _tree_candidates(accounting: Accounting, rollouts: ChangesByCluster) -> Iterator[Candidate]:
@@ -87,13 +98,13 @@ def _rolling_appliers(tree: Tree, rollouts: ChangesByCluster) -> set[Applier]:
         names.update((cluster_key.realm, change.pool.name) for change in changes)
     return {
         applier
-        for applier, item in tree.checked_objects
-        if pruned.has_machines(item) and (applier.destination, item.name) in names
+        for applier, manifest in tree.checked_objects
+        if pruned.has_machines(manifest) and (applier.destination, manifest.name) in names
     }
 
 
 def _change_candidates(
-    after: Tree, before: Tree, base_revision: str, rollouts: ChangesByCluster, absent_templates: list[MissingTemplate]
+    after: Tree, before: Tree, base_revision: str, rollouts: ChangesByCluster, missing_templates: list[MissingTemplate]
 ) -> Iterator[Candidate]:
     """Yield the findings that come from comparing the two commits."""
     for rule in CHANGE_RULES:
@@ -101,8 +112,9 @@ def _change_candidates(
             continue  # the plan lists those pools itself
         for finding in rule(after, before, base_revision):
             yield Candidate(finding, is_relevant=True)
-    for template in absent_templates:
-        yield Candidate(template.finding, is_relevant=template.is_new or _is_needed(template, rollouts))
+    for template in missing_templates:
+        is_relevant = template.is_new or _is_needed(template, rollouts)
+        yield Candidate(template.finding, is_relevant)
     for finding in find_ineffective_edits(after, before, rollouts):
         yield Candidate(finding, is_relevant=True)
 

@@ -21,9 +21,10 @@ def split_by_cluster(tree: Tree, cluster_keys: Iterable[ClusterKey]) -> Iterator
     The copy selects the cluster's own objects, its ClusterClass and its templates.
     """
     objects_by_cluster: dict[ClusterKey, list[AppliedObject]] = {}
-    for applier, item in tree.checked_objects:
-        if has_machines(item) or item.is_a(MACHINE_HEALTH_CHECK):
-            objects_by_cluster.setdefault(cluster_key_of(tree, (applier, item)), []).append((applier, item))
+    for applier, manifest in tree.checked_objects:
+        if has_machines(manifest) or manifest.is_a(MACHINE_HEALTH_CHECK):
+            member = (applier, manifest)
+            objects_by_cluster.setdefault(cluster_key_of(tree, member), []).append(member)
 
     for cluster_key in cluster_keys:
         members = []
@@ -43,24 +44,26 @@ def _with_dependencies(tree: Tree, members: list[AppliedObject]) -> list[Applied
     """Return the objects, their ClusterClasses, and what either refers to. Each object appears once."""
     classes = []
     for member in members:
-        classes += _class_of(tree, member)
+        if cluster_class := _class_of(tree, member):
+            classes.append(cluster_class)
 
     selected = {}
     for member in members + classes:
-        for applier, item in (member, *resolve_references(tree, *member)):
-            selected[id(item)] = (applier, item)
+        for applier, manifest in (member, *resolve_references(tree, *member)):
+            selected[id(manifest)] = (applier, manifest)
     return list(selected.values())
 
 
-def _class_of(tree: Tree, applied: AppliedObject) -> list[AppliedObject]:
-    """Return a Cluster's ClusterClass as a list of one. Empty for other objects, or if the class is absent."""
-    applier, item = applied
-    if not item.is_a(CLUSTER):
-        return []
-    cluster_class = topology.find_cluster_class(tree, applier, item)
+def _class_of(tree: Tree, member: AppliedObject) -> AppliedObject | None:
+    """Return a Cluster's ClusterClass with its applier. None for other objects, or if the class is absent."""
+    applier, manifest = member
+    if not manifest.is_a(CLUSTER):
+        return None
+    cluster_class = topology.find_cluster_class(tree, applier, manifest)
     if cluster_class is None:
-        return []
-    return tree.resolve_reference(applier, cluster_class.name, lambda candidate: candidate is cluster_class)[:1]
+        return None
+    matches = tree.resolve_reference(applier, cluster_class.name, lambda candidate: candidate is cluster_class)
+    return matches[0] if matches else None
 
 
 def _may_be_same_cluster(first: ClusterKey, second: ClusterKey) -> bool:
@@ -68,5 +71,8 @@ def _may_be_same_cluster(first: ClusterKey, second: ClusterKey) -> bool:
 
     One without a cluster name matches any cluster in its namespace.
     """
-    names_match = first.cluster == second.cluster or "" in (first.cluster, second.cluster)
-    return names_match and first.realm == second.realm and may_be_same_namespace(first.namespace, second.namespace)
+    if first.realm != second.realm:  # they belong to different management clusters
+        return False
+    if first.cluster and second.cluster and first.cluster != second.cluster:
+        return False
+    return may_be_same_namespace(first.namespace, second.namespace)

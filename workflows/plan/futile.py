@@ -5,6 +5,7 @@ renaming a template without editing it replaces every machine with an identical 
 """
 
 from collections.abc import Iterable, Iterator, Mapping, Sequence
+from typing import NamedTuple
 
 from guards.core.wording import join_truncated
 from guards.judge.successor import SERVER_KEYS
@@ -29,6 +30,13 @@ from workflows.verify.rules.references import (
 from workflows.verify.tree import CLUSTERCTL_VARIABLE, AppliedObject, ObjectChange, Tree
 
 RULE = "no-effect"
+
+
+class _Edit(NamedTuple):
+    """An edited object, and the first of its changed fields that only new machines read."""
+
+    source: Object
+    path: FieldPath
 
 
 def find_ineffective_edits(
@@ -81,10 +89,10 @@ def _warn_of_ignored_inputs(
     after: Tree, pairs: Iterable[ObjectChange], idle_pools: list[AppliedObject]
 ) -> Iterator[VerifyFinding]:
     """Warn about each edited object that only new machines read, if a pool that uses it keeps its machines."""
-    edits: dict[int, tuple[Object, FieldPath]] = {}
+    edits: dict[int, _Edit] = {}  # by the `id` of the edited object
     for (_, new), (_, old) in pairs:
         if paths := _changed_paths(new, old):
-            edits[id(new)] = (new, paths[0])
+            edits[id(new)] = _Edit(new, paths[0])
     if not edits:
         return
 
@@ -109,20 +117,23 @@ def _changed_paths(new: Object, old: Object) -> list[FieldPath]:
         new_spec = comparable_spec(new, old)
         old_spec = comparable_spec(old)
         for path in find_template_edits(new, old):
-            paths += [("spec", *named_path) for named_path in find_changed_arguments(new_spec, old_spec, path[1:])]
+            path_in_spec = path[1:]
+            # In a list of kubeadm arguments, this names the argument instead of its index.
+            for named_path in find_changed_arguments(new_spec, old_spec, path_in_spec):
+                paths.append(("spec", *named_path))
     else:
         for field in _fields_read_at_creation(new):
             paths += find_differences(value_at(new.plain, *field), value_at(old.plain, *field), field)
     return paths
 
 
-def _fields_read_at_creation(item: Object) -> list[FieldPath]:
+def _fields_read_at_creation(manifest: Object) -> list[FieldPath]:
     """Return the fields of a Sidero object or a Secret that are read only when a machine is provisioned."""
-    if item.group == SIDERO_GROUP and item.kind == "Environment":
+    if manifest.group == SIDERO_GROUP and manifest.kind == "Environment":
         return [("spec",)]
-    if item.group == SIDERO_GROUP:
+    if manifest.group == SIDERO_GROUP:
         return [("spec", key) for key in SERVER_KEYS]
-    if item.kind == "Secret":
+    if manifest.kind == "Secret":
         return [("data",), ("stringData",)]
     return []
 
@@ -131,22 +142,24 @@ def _machine_inputs(tree: Tree, applier: Applier, pool: Object) -> Iterator[Obje
     """Yield the objects from which a new machine of the pool is made."""
 
     def find(kind: str, name: str) -> list[Object]:
-        matches = tree.resolve_reference(
-            applier, name, lambda item: item.kind == kind and may_be_same_namespace(item.namespace, pool.namespace)
-        )
-        return [item for _, item in matches]
+        def is_match(candidate: Object) -> bool:
+            return candidate.kind == kind and may_be_same_namespace(candidate.namespace, pool.namespace)
+
+        return [match for _, match in tree.resolve_reference(applier, name, is_match)]
 
     templates = [template for _, template in resolve_references(tree, applier, pool)]
     yield from templates
-    for item in (pool, *templates):
-        for name in list_secret_names(item):
+    for manifest in (pool, *templates):
+        for name in list_secret_names(manifest):
             yield from find("Secret", name)
 
-        hosts = find("ServerClass", item.root.text(*TEMPLATE_SPEC_PATH, "serverClassRef", "name"))
-        hosts += find("Server", item.root.text(*TEMPLATE_SPEC_PATH, "serverRef", "name"))
+        hosts = find("ServerClass", manifest.root.text(*TEMPLATE_SPEC_PATH, "serverClassRef", "name"))
+        hosts += find("Server", manifest.root.text(*TEMPLATE_SPEC_PATH, "serverRef", "name"))
         for host in hosts:
             yield host
-            yield from find("Environment", host.root.text("spec", "environmentRef", "name") or "default")
+            # Sidero falls back to the Environment named `default`.
+            environment = host.root.text("spec", "environmentRef", "name") or "default"
+            yield from find("Environment", environment)
 
 
 def _warn_of_unused_templates(after: Tree, pairs: Iterable[ObjectChange]) -> Iterator[VerifyFinding]:
@@ -156,8 +169,8 @@ def _warn_of_unused_templates(after: Tree, pairs: Iterable[ObjectChange]) -> Ite
         return
 
     references: list[TemplateReference] = []
-    for _, item in after.applied_objects:
-        references += list_references(item)
+    for _, manifest in after.applied_objects:
+        references += list_references(manifest)
 
     for template in templates:
         names_in_use = {
@@ -171,9 +184,10 @@ def _warn_of_unused_templates(after: Tree, pairs: Iterable[ObjectChange]) -> Ite
 
 
 def _new_templates(after: Tree, pairs: Iterable[ObjectChange]) -> Iterator[Object]:
-    existed_before = {id(item) for (_, item), _ in pairs}
-    for _, item in after.checked_objects:
-        if id(item) in existed_before or CLUSTERCTL_VARIABLE in item.name:
+    """Yield the templates that the range adds. One with a `${VARIABLE}` in its name is never applied as it is."""
+    existed_before = {id(manifest) for (_, manifest), _ in pairs}
+    for _, manifest in after.checked_objects:
+        if id(manifest) in existed_before or CLUSTERCTL_VARIABLE in manifest.name:
             continue
-        if item.is_machine_template or item.group == BOOTSTRAP_GROUP:
-            yield item
+        if manifest.is_machine_template or manifest.group == BOOTSTRAP_GROUP:
+            yield manifest

@@ -12,13 +12,14 @@ from guards.shared.naming import permit_name
 from workflows.live.insight import Insight, Level
 from workflows.plan.accounting.accounts import Accounting
 from workflows.plan.accounting.model import Doubt
-from workflows.plan.changes import ClusterKey
+from workflows.plan.changes import ANY_CLUSTER, ClusterKey
 from workflows.verify.objects import Object
 from workflows.verify.rules.gate import bound_permit_name, explain_inactive_binding
 from workflows.verify.tree import Tree
 
 RULE = "gate"
 _POLICY_KIND = "ValidatingAdmissionPolicy"
+_PERMIT_NAME_PREFIX = permit_name("")
 
 
 class _GateKey(NamedTuple):
@@ -52,7 +53,7 @@ def report_gate_changes(after: Tree, before: Tree, accounting: Accounting) -> It
                 location=binding.place(),
                 text="is removed by this range: machines that it holds are then replaced without permits",
                 files=frozenset(),
-                cluster=ClusterKey(realm="", namespace=gate.namespace, cluster=gate.cluster),
+                cluster=ClusterKey(realm=ANY_CLUSTER.realm, namespace=gate.namespace, cluster=gate.cluster),
                 is_always_reported=True,
             )
             accounting.add_doubt(doubt, parts)
@@ -60,14 +61,16 @@ def report_gate_changes(after: Tree, before: Tree, accounting: Accounting) -> It
 
 def _active_gates(tree: Tree) -> Iterator[tuple[_GateKey, list[Object]]]:
     """Yield each gate in force with its parts: the binding, then the policy and the Namespace if the tree has them."""
-    policies = {item.name: item for _, item in tree.checked_objects if item.kind == _POLICY_KIND}
-    namespaces = {item.name: item for _, item in tree.checked_objects if item.kind == "Namespace"}
+    manifests = [manifest for _, manifest in tree.checked_objects]
+    policies = {manifest.name: manifest for manifest in manifests if manifest.kind == _POLICY_KIND}
+    namespaces = {manifest.name: manifest for manifest in manifests if manifest.kind == "Namespace"}
     for applier, binding in tree.checked_objects:
         permit = bound_permit_name(binding)
         if not permit or explain_inactive_binding(tree, applier, binding):
             continue
 
         namespace = binding.root.text("spec", "paramRef", "namespace")
-        cluster = permit.removeprefix(permit_name(""))
-        parts = [binding, policies.get(binding.root.text("spec", "policyName")), namespaces.get(namespace)]
+        cluster = permit.removeprefix(_PERMIT_NAME_PREFIX)
+        policy_name = binding.root.text("spec", "policyName")
+        parts = [binding, policies.get(policy_name), namespaces.get(namespace)]
         yield _GateKey(namespace, cluster), [part for part in parts if part]

@@ -9,6 +9,7 @@ from workflows.live.screen import LEVEL_MARKS
 from workflows.plan.model import Commits, Plan, PoolPlan, PoolRemoval
 from workflows.plan.repeats import collapse_repeated_notices, truncate_reasons
 from workflows.plan.screen import (
+    MAX_TEXT_CHARACTERS,
     describe_pool_rollout,
     describe_removal,
     format_estimate,
@@ -93,4 +94,4 @@ def _row(*cells: str) -> str:
 
 def _escape(text: str) -> str:
     """Return the text on one line with Markdown escaped, because names may contain any character."""
-    return MARKUP_CHARACTERS.sub(r"\\\1", printable(text, 2_000))
+    return MARKUP_CHARACTERS.sub(r"\\\1", printable(text, MAX_TEXT_CHARACTERS))

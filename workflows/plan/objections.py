@@ -42,10 +42,10 @@ def distinct_findings(
         postponed_pools.update(_postponed_pools(rollouts.get(cluster_key, []), exempt[cluster_key]))
     all_gated = rollouts.keys() <= gated.keys()
 
-    distinct: dict[tuple[str, str, str], VerifyFinding] = {}
+    distinct: dict[tuple[str, str | None, str], VerifyFinding] = {}
     for finding in findings:
         # This rule reports the same text for each pool, and the text names them all, so one finding is enough.
-        subject = "" if finding.rule == "parallel-deployments" else finding.object
+        subject = None if finding.rule == "parallel-deployments" else finding.object
         key = (finding.rule, subject, finding.text)
         distinct.setdefault(key, _adjust_level(finding, postponed_pools, gated=all_gated))
     return list(distinct.values())
@@ -56,9 +56,13 @@ def _postponed_pools(changes: list[PoolChange], exempt: tuple[str, ...]) -> list
 
     In enforce mode, a run rolls out the other pools first, and only then rejects these.
     """
-    pools = [change.pool for change in changes if pool_key(change.pool.scope, change.pool.name) not in exempt]
-    unsupported = [pool.name for pool in pools if pool.scope is Scope.WORKERS and any(check_pool_strategy(pool))]
-    return unsupported if len(unsupported) < len(pools) else []
+    pools = [change.pool for change in changes]
+    gated_pools = [pool for pool in pools if pool_key(pool.scope, pool.name) not in exempt]
+    workers = [pool for pool in gated_pools if pool.scope is Scope.WORKERS]
+    unsupported = [pool.name for pool in workers if any(check_pool_strategy(pool))]
+    if len(unsupported) == len(gated_pools):  # no other pool can go first
+        return []
+    return unsupported
 
 
 def _adjust_level(finding: VerifyFinding, postponed_pools: set[str], *, gated: bool) -> VerifyFinding:
@@ -67,8 +71,9 @@ def _adjust_level(finding: VerifyFinding, postponed_pools: set[str], *, gated: b
     if gated and finding.rule == "waves":
         return replace(finding, level=Severity.WARNING)
 
-    is_error = finding.level is Severity.ERROR and finding.rule in STRATEGY_RULE_IDS
-    if is_error and finding.object.startswith(MACHINE_DEPLOYMENT.name) and object_name_of(finding) in postponed_pools:
+    is_strategy_error = finding.level is Severity.ERROR and finding.rule in STRATEGY_RULE_IDS
+    is_deployment = finding.object.startswith(MACHINE_DEPLOYMENT.name)
+    if is_strategy_error and is_deployment and object_name_of(finding) in postponed_pools:
         text = f"{finding.text}; a run rolls out the other pools, then fails"
         return replace(finding, level=Severity.WARNING, text=text)
     return finding
@@ -77,7 +82,8 @@ def _adjust_level(finding: VerifyFinding, postponed_pools: set[str], *, gated: b
 def notice_from_verify_finding(finding: VerifyFinding) -> Insight:
     """Convert a finding of `verify` to a notice that begins with its file and line."""
     place = f"{finding.place.path}:{finding.place.line}"
-    text = finding.text if finding.object == finding.place.path else finding.sentence
+    is_about_file = finding.object == finding.place.path  # the full sentence would repeat the path
+    text = finding.text if is_about_file else finding.sentence
     message = shell.escape_non_utf8(f"{place}  {text}")
     return Insight(level=Level(finding.level), rule=finding.rule, what=message, commands=(finding.next,))
 
@@ -97,7 +103,10 @@ def removal_notices(
         rejections = protection.keep_rejections(notices)
         is_gate_broken = any(gap.is_fault for gap in gaps[cluster_key])
         # A broken gate holds nothing, but the rejections come from separate policies and still apply.
-        yield from rejections if is_gate_broken else notices
+        if is_gate_broken:
+            yield from rejections
+        else:
+            yield from notices
         if rejections:  # the machines stay
             del admitted_removals[cluster_key]
     yield from deleted_pool_notices(admitted_removals)
@@ -112,7 +121,9 @@ def removal_notices(
 def _control_plane_size_errors(after: Tree, removals: dict[ClusterKey, list[PoolReduction]]) -> Iterator[Insight]:
     """Yield an error for each control plane that shrinks below three machines, unless its Cluster is deleted too."""
     remaining_clusters = {
-        cluster_key_of(after, (applier, item)) for applier, item in after.checked_objects if has_machines(item)
+        cluster_key_of(after, (applier, manifest))
+        for applier, manifest in after.checked_objects
+        if has_machines(manifest)
     }
     for cluster_key in sorted(removals.keys() & remaining_clusters):
         for removal in removals[cluster_key]:

@@ -29,6 +29,7 @@ from workflows.verify.tree import APPLIER_KIND_PATTERN, Tree, folders_above
 _ADD_ON_GROUPS = ("addons.", "operator.", "clusterctl.")
 """The API groups of Cluster API that install software and define no machine."""
 _CLUSTER_API_MANIFEST = re.compile(rf"apiVersion\W+(?!{'|'.join(_ADD_ON_GROUPS)})[\w.]*{re.escape(CLUSTER.group)}")
+"""Matches a line such as `apiVersion: cluster.x-k8s.io/v1beta2`, for any Cluster API group but the add-ons."""
 _HOST_GROUPS = (SIDERO_GROUP, "metal3.io", "tinkerbell.org")
 """The API groups of the hosts on which machines run."""
 
@@ -49,9 +50,10 @@ def find_relevant_appliers(after: Tree, before: Tree, unlisted_files: Collection
     `unlisted_files` are changed manifests that nothing applies. A broken kustomization above them may be the reason.
     """
     secret_files = _secret_files(after)
-    folders: set[str] = set()
-    for path in (*unlisted_files, *(secret_files - after.used_files)):
-        folders.update(folders_above(path, after.folder))
+    unlisted_secret_files = secret_files - after.used_files
+    parent_folders: set[str] = set()
+    for path in (*unlisted_files, *unlisted_secret_files):
+        parent_folders.update(folders_above(path, after.folder))
 
     direct = set()
     indirect = set()
@@ -59,25 +61,28 @@ def find_relevant_appliers(after: Tree, before: Tree, unlisted_files: Collection
         for applier in tree.checked_appliers:
             if _may_apply_relevant_objects(tree, applier):
                 direct.add(applier.label)
-            elif any(_is_host(item) for item in applier.objects):
+            elif any(_is_host(resource) for resource in applier.objects):
                 indirect.add(applier.label)
 
     # These apply a Secret of a machine, or could if their kustomization listed every file below it.
     for applier in after.checked_appliers:
-        if applier.files & secret_files or any(build.folders & folders for build in applier.builds):
+        applies_secret = bool(applier.files & secret_files)
+        is_above_unlisted_file = any(build.folders & parent_folders for build in applier.builds)
+        if applies_secret or is_above_unlisted_file:
             indirect.add(applier.label)
 
     labels = direct | indirect
-    return RelevantAppliers(direct, _with_suppliers(after, labels) | _with_suppliers(before, labels))
+    all_labels = _with_suppliers(after, labels) | _with_suppliers(before, labels)
+    return RelevantAppliers(direct_labels=direct, all_labels=all_labels)
 
 
 def _secret_files(tree: Tree) -> set[str]:
     """Return the files of the Secrets that a relevant object names."""
     names: set[str] = set()
-    for _, item in tree.checked_objects:
-        if _is_relevant(item):
-            names.update(list_secret_names(item))
-    return {item.path for item in tree.raw_objects if item.kind == "Secret" and item.name in names}
+    for _, resource in tree.checked_objects:
+        if _is_relevant(resource):
+            names.update(list_secret_names(resource))
+    return {resource.path for resource in tree.raw_objects if resource.kind == "Secret" and resource.name in names}
 
 
 def _may_apply_relevant_objects(tree: Tree, applier: Applier) -> bool:
@@ -87,25 +92,28 @@ def _may_apply_relevant_objects(tree: Tree, applier: Applier) -> bool:
         _, texts = read_applier_inputs(tree, applier)
         if any(_CLUSTER_API_MANIFEST.search(text or "") for text in texts.values()):
             return True
-    if any(_is_relevant(item) for item in applier.objects):
+    if any(_is_relevant(resource) for resource in applier.objects):
         return True
     return any(_may_be_relevant(tree, path) for path in unparsed)
 
 
-def _is_relevant(item: Object) -> bool:
+def _is_relevant(resource: Object) -> bool:
     """Return whether the object belongs to Cluster API (except for its add-ons) or to this tool."""
-    is_cluster_api = item.group.endswith(CLUSTER.group) and not item.group.startswith(_ADD_ON_GROUPS)
-    return is_cluster_api or TOOL_NAME in item.name
+    is_cluster_api = resource.group.endswith(CLUSTER.group) and not resource.group.startswith(_ADD_ON_GROUPS)
+    return is_cluster_api or TOOL_NAME in resource.name
 
 
-def _is_host(item: Object) -> bool:
-    return item.group.endswith(_HOST_GROUPS)
+def _is_host(resource: Object) -> bool:
+    return resource.group.endswith(_HOST_GROUPS)
 
 
 def _may_be_relevant(tree: Tree, path: str) -> bool:
     """Return whether a file that does not parse may have a Cluster API object. True if it is unreadable."""
     text = tree.sources.text(path)
-    return text is not None and (not text or bool(_CLUSTER_API_MANIFEST.search(text)))
+    if text is None:
+        return False
+    is_unreadable = not text
+    return is_unreadable or bool(_CLUSTER_API_MANIFEST.search(text))
 
 
 def _with_suppliers(tree: Tree, labels: set[str]) -> set[str]:
@@ -120,17 +128,20 @@ def _with_suppliers(tree: Tree, labels: set[str]) -> set[str]:
 
 def _suppliers(tree: Tree, labels: set[str]) -> Iterator[str]:
     """Yield the appliers on which one of these depends, or that read its manifest or an object that it names."""
-    manifests = [applier.manifest for applier in tree.checked_appliers if applier.manifest and applier.label in labels]
+    consumers = [applier for applier in tree.checked_appliers if applier.label in labels]
+    manifests = [applier.manifest for applier in consumers if applier.manifest]
     files = set()
     dependencies = set()
     for manifest in manifests:
         files.add(manifest.path)
-        files.update(item.path for item in find_referenced_objects(tree, manifest))
+        files.update(resource.path for resource in find_referenced_objects(tree, manifest))
         for dependency in manifest.root.items("spec", "dependsOn"):
             dependencies.add((manifest.kind, dependency.text("name")))
 
     for applier in tree.checked_appliers:
-        is_dependency = applier.manifest and (applier.manifest.kind, applier.manifest.name) in dependencies
+        is_dependency = False
+        if applier.manifest:
+            is_dependency = (applier.manifest.kind, applier.manifest.name) in dependencies
         if is_dependency or applier.files & files:
             yield applier.label
 
@@ -147,19 +158,20 @@ def classify_build_problems(
         return
 
     changes = [change for change in accounting.differences if role_of(change.item) is Role.MACHINE]
-    unlisted_files = [
-        change.item.path for change in changes if change.after and change.item.path not in after.used_files
-    ]
+    changed_paths = [change.item.path for change in changes if change.after]
+    unlisted_files = [path for path in changed_paths if path not in after.used_files]
     relevance = find_relevant_appliers(after, before, unlisted_files)
     appliers = [applier for applier in after.checked_appliers if applier.label in relevance.all_labels]
 
-    with_changed_machines = {applier.label for applier in rolling_appliers}
-    with_changed_machines |= {change.applier.label for change in changes}
-    with_changed_machines &= relevance.direct_labels
+    machine_change_labels = {applier.label for applier in rolling_appliers}
+    machine_change_labels |= {change.applier.label for change in changes}
+    machine_change_labels &= relevance.direct_labels
 
-    range_problems = set(_applier_problems(after, before, appliers, with_changed_machines, accounting.changed_appliers))
+    range_problems = set(_applier_problems(after, before, appliers, machine_change_labels, accounting.changed_appliers))
     range_problems.update(_relevant_parse_problems(after, before, accounting.commits.changed_files))
-    supplier_errors = set(_errors_of_suppliers(after, appliers)) if rolling_appliers or unlisted_files else set()
+    supplier_errors: set[VerifyFinding] = set()
+    if rolling_appliers or unlisted_files:
+        supplier_errors.update(_errors_of_suppliers(after, appliers))
 
     for problem in problems:
         if problem in range_problems:
@@ -171,7 +183,7 @@ def classify_build_problems(
 
 
 def _applier_problems(
-    after: Tree, before: Tree, appliers: list[Applier], with_changed_machines: set[str], with_changed_files: set[str]
+    after: Tree, before: Tree, appliers: list[Applier], machine_change_labels: set[str], file_change_labels: set[str]
 ) -> Iterator[VerifyFinding]:
     """Yield the problems of these appliers that concern the range.
 
@@ -183,8 +195,8 @@ def _applier_problems(
     # its text, because its applier may have been renamed.
     old_unread_texts = {problem.text for problem in old_problems if problem.rule == "unread"}
     for applier in appliers:
-        changes_machines = applier.label in with_changed_machines
-        is_changed = changes_machines or applier.label in with_changed_files
+        changes_machines = applier.label in machine_change_labels
+        is_changed = changes_machines or applier.label in file_change_labels
         for problem in _problems_of(after, applier):
             if problem.level is Severity.ERROR:
                 if is_changed or fingerprint(problem) not in old_problems:
@@ -195,13 +207,17 @@ def _applier_problems(
 
 def _errors_of_suppliers(tree: Tree, appliers: list[Applier]) -> Iterator[VerifyFinding]:
     for applier in appliers:
-        if not any(map(has_machines, applier.objects)):  # an applier with pools of its own is not a mere supplier
-            yield from (problem for problem in _problems_of(tree, applier) if problem.level is Severity.ERROR)
+        if any(has_machines(resource) for resource in applier.objects):
+            continue  # an applier with pools of its own is not a mere supplier
+        for problem in _problems_of(tree, applier):
+            if problem.level is Severity.ERROR:
+                yield problem
 
 
 def _problems_of(tree: Tree, applier: Applier) -> Iterator[VerifyFinding]:
     yield from applier.problems
-    if not applier.label.startswith("folder "):  # its files are not known to be applied together
+    is_plain_folder = applier.label.startswith("folder ")
+    if not is_plain_folder:  # the files of a plain folder are not known to be applied together
         for path in applier.files:
             yield from tree.sources.problems.get(path, ())
 
@@ -219,4 +235,4 @@ def _relevant_parse_problems(after: Tree, before: Tree, changed: Collection[str]
 
 
 def _has_relevant_objects(tree: Tree, path: str) -> bool:
-    return any(_is_relevant(item) or _is_host(item) for item in tree.sources.objects(path))
+    return any(_is_relevant(resource) or _is_host(resource) for resource in tree.sources.objects(path))

@@ -26,6 +26,11 @@ from workflows.verify.rules.losses import find_teardowns
 from workflows.verify.tree import Tree
 from workflows.yamls.located import YamlNode
 
+_DEFAULT_REPLICAS = 1
+"""Cluster API's default for a pool without an autoscaler."""
+_MAX_COUNT_DIGITS = 9
+"""Every number of this length fits into `replicas`, which is a 32-bit integer."""
+
 
 class _DeclaredPool(NamedTuple):
     """A pool as its manifest, or the topology of its Cluster, declares it."""
@@ -36,7 +41,11 @@ class _DeclaredPool(NamedTuple):
     replicas: int | None
     """None if the manifest does not determine the number."""
 
-    def removal(self, remaining: int | None, reason: str, *, whole: bool = False) -> PoolReduction:
+    def deletion(self, reason: str) -> PoolReduction:
+        """Describe the deletion of the pool itself, with all its machines."""
+        return replace(self.reduction(remaining=0, reason=reason), deletes_pool=True)
+
+    def reduction(self, remaining: int | None, reason: str) -> PoolReduction:
         """Describe the pool's reduction to `remaining` machines. None means that it is dropped, but not pruned."""
         return PoolReduction(
             kind=self.kind,
@@ -45,7 +54,6 @@ class _DeclaredPool(NamedTuple):
             machine_count=self.replicas,
             remaining=remaining,
             reason=reason,
-            deletes_pool=whole,
         )
 
 
@@ -72,7 +80,9 @@ def deleted_pool_notices(removals: Mapping[ClusterKey, list[PoolReduction]]) -> 
         for removal in removals[cluster_key]:
             if removal.is_teardown:
                 continue  # the rule `teardown` reports it
-            if removal.deletes_pool and removal.machine_count != 0 and removal.kind != MACHINE_KIND:
+            may_have_machines = removal.machine_count != 0  # None stands for an unknown number
+            is_whole_pool = removal.deletes_pool and removal.kind != MACHINE_KIND
+            if is_whole_pool and may_have_machines:
                 by_reason.setdefault(removal.reason, []).append(removal)
 
         for deleted_pools in by_reason.values():
@@ -101,20 +111,21 @@ def _scale_downs(after: Tree, before: Tree) -> Iterator[tuple[ClusterKey, PoolRe
         new_pools = _declared_pools(new)
         for key, old_pool in _declared_pools(old).items():
             if removal := _scale_down(new, new_pools.get(key), old_pool):
-                yield cluster_key_of(after, (applier, new)), replace(removal, from_topology=new.is_a(CLUSTER))
+                cluster_key = cluster_key_of(after, (applier, new))
+                yield cluster_key, replace(removal, from_topology=new.is_a(CLUSTER))
 
 
 def _scale_down(manifest: Object, new: _DeclaredPool | None, old: _DeclaredPool) -> PoolReduction | None:
     """Compare the two sizes of a pool. Return None unless it is known to shrink."""
     if new is None:
-        return old.removal(remaining=0, reason=f"removed from the topology of Cluster {manifest.name}", whole=True)
+        return old.deletion(f"removed from the topology of Cluster {manifest.name}")
 
     remaining = new.replicas
     if remaining is None:  # Cluster API then keeps the current number, up to the autoscaler's maximum
         remaining = _parse_count(_autoscaler_maximum(manifest))
     if old.replicas is None or remaining is None or remaining >= old.replicas:
         return None
-    return old.removal(remaining=remaining, reason=f"replicas {old.replicas} → {remaining}")
+    return old.reduction(remaining=remaining, reason=f"replicas {old.replicas} → {remaining}")
 
 
 def _dropped_pools(
@@ -125,33 +136,38 @@ def _dropped_pools(
     The pools of a Cluster that is no longer deployed come last. Deleting a Cluster deletes all its pools, even those
     that are exempt from pruning.
     """
+
+    def drops_cluster(entry: tuple[Applier, Object, Object | None]) -> bool:
+        _applier, manifest, _pruner = entry
+        return manifest.is_a(CLUSTER)
+
     dropped = pruned.find_dropped_pools(after, before)
-    clusters_last = sorted(dropped, key=lambda entry: entry[1].is_a(CLUSTER))
-    for applier, item, pruner in clusters_last:
-        cluster_key = cluster_key_of(before, (applier, item))
-        is_cluster = item.is_a(CLUSTER)
-        if pruned.is_deleted_automatically(applier, item, pruner):
-            reason = _why_deleted(applier, item, pruner)
-            pools = clusters[cluster_key] if is_cluster else _declared_pools(item)
-            removals = [pool.removal(remaining=0, reason=reason, whole=True) for pool in pools.values()]
+    for applier, manifest, pruner in sorted(dropped, key=drops_cluster):
+        cluster_key = cluster_key_of(before, (applier, manifest))
+        is_cluster = manifest.is_a(CLUSTER)
+        if pruned.is_deleted_automatically(applier, manifest, pruner):
+            reason = _why_deleted(applier, manifest, pruner)
+            pools = clusters[cluster_key] if is_cluster else _declared_pools(manifest)
+            removals = [pool.deletion(reason) for pool in pools.values()]
         else:
-            reason = _why_kept(applier, item, pruner)
-            removals = [pool.removal(remaining=None, reason=reason) for pool in _declared_pools(item).values()]
+            reason = _why_kept(applier, manifest, pruner)
+            pools = _declared_pools(manifest)
+            removals = [pool.reduction(remaining=None, reason=reason) for pool in pools.values()]
         for removal in removals:
             yield cluster_key, replace(removal, drops_cluster=is_cluster)
 
 
-def _why_deleted(applier: Applier, item: Object, pruner: Object | None) -> str:
+def _why_deleted(applier: Applier, manifest: Object, pruner: Object | None) -> str:
     if pruner is None:
-        return pruned.describe_removal(applier, item)
-    return f"{item} is no longer applied, and {pruner} prunes it: all its machines are deleted at once"
+        return pruned.describe_removal(applier, manifest)
+    return f"{manifest} is no longer applied, and {pruner} prunes it: all its machines are deleted at once"
 
 
-def _why_kept(applier: Applier, item: Object, pruner: Object | None) -> str:
-    reason = f"{item} is no longer applied, and {pruner or 'its applier'} does not prune it"
+def _why_kept(applier: Applier, manifest: Object, pruner: Object | None) -> str:
+    reason = f"{manifest} is no longer applied, and {pruner or 'its applier'} does not prune it"
     is_argo_cd = pruner is not None and pruner.kind == "Application"
-    is_kept_by_owner = is_argo_cd and not item.is_a(CLUSTER)
-    if is_kept_by_owner and predict_pruning(item, applier.manifest, pruner) is not PruneOutcome.KEPT:
+    is_kept_by_owner = is_argo_cd and not manifest.is_a(CLUSTER)
+    if is_kept_by_owner and predict_pruning(manifest, applier.manifest, pruner) is not PruneOutcome.KEPT:
         reason += ", because Argo CD prunes nothing that has an owner, and its Cluster owns it"
     return f"{reason}: its machines stay until it is deleted"
 
@@ -164,34 +180,34 @@ def _torn_down_pools(
         if cause.outcome is not PruneOutcome.DELETED:
             continue
         reason = f"{cause.item} is no longer applied: all its machines are deleted at once if it is pruned"
-        for applier, item in cause.lost_objects:
-            if not pruned.has_machines(item):
+        for applier, manifest in cause.lost_objects:
+            if not pruned.has_machines(manifest):
                 continue
-            cluster_key = cluster_key_of(before, (applier, item))
-            pools = clusters[cluster_key] if item.is_a(CLUSTER) else _declared_pools(item)
+            cluster_key = cluster_key_of(before, (applier, manifest))
+            pools = clusters[cluster_key] if manifest.is_a(CLUSTER) else _declared_pools(manifest)
             for pool in pools.values():
-                yield cluster_key, replace(pool.removal(remaining=0, reason=reason, whole=True), is_teardown=True)
+                yield cluster_key, replace(pool.deletion(reason), is_teardown=True)
 
 
 def _pools_by_cluster(tree: Tree) -> dict[ClusterKey, PoolsByKey]:
     clusters: dict[ClusterKey, PoolsByKey] = {}
-    for applier, item in tree.checked_objects:
-        if pruned.has_machines(item):
-            cluster_key = cluster_key_of(tree, (applier, item))
-            clusters.setdefault(cluster_key, {}).update(_declared_pools(item))
+    for applier, manifest in tree.checked_objects:
+        if pruned.has_machines(manifest):
+            cluster_key = cluster_key_of(tree, (applier, manifest))
+            clusters.setdefault(cluster_key, {}).update(_declared_pools(manifest))
     return clusters
 
 
-def _declared_pools(item: Object) -> PoolsByKey:
+def _declared_pools(manifest: Object) -> PoolsByKey:
     """Return the pools that an object defines: itself, or those in a Cluster's topology."""
-    if item.is_a(CLUSTER):
-        return {(pool.kind, pool.name): pool for pool in _topology_pools(item)}
+    if manifest.is_a(CLUSTER):
+        return {(pool.kind, pool.name): pool for pool in _topology_pools(manifest)}
 
-    is_control_plane = item.group == CONTROL_PLANE_GROUP or is_control_plane_machine(item)
+    is_control_plane = manifest.group == CONTROL_PLANE_GROUP or is_control_plane_machine(manifest)
     scope = Scope.CONTROL_PLANE if is_control_plane else Scope.WORKERS
-    default = None if _autoscaler_maximum(item) else 1
-    replicas = _parse_count(item.root.at("spec", "replicas"), default)
-    return {(item.kind, item.name): _DeclaredPool(item.kind, item.name, scope, replicas)}
+    default = None if _autoscaler_maximum(manifest) else _DEFAULT_REPLICAS
+    replicas = _parse_count(manifest.root.at("spec", "replicas"), default)
+    return {(manifest.kind, manifest.name): _DeclaredPool(manifest.kind, manifest.name, scope, replicas)}
 
 
 def _topology_pools(cluster: Object) -> Iterator[_DeclaredPool]:
@@ -206,8 +222,8 @@ def _topology_pools(cluster: Object) -> Iterator[_DeclaredPool]:
             yield _DeclaredPool(kind, name, Scope.WORKERS, replicas=_parse_count(entry.at("replicas")))
 
 
-def _autoscaler_maximum(item: Object) -> YamlNode | None:
-    return item.annotation(f"{AUTOSCALER_PREFIX}-max-size")
+def _autoscaler_maximum(manifest: Object) -> YamlNode | None:
+    return manifest.annotation(f"{AUTOSCALER_PREFIX}-max-size")
 
 
 def _parse_count(node: YamlNode | None, default: int | None = None) -> int | None:
@@ -215,4 +231,6 @@ def _parse_count(node: YamlNode | None, default: int | None = None) -> int | Non
     if node is None:
         return default
     text = node.text()
-    return int(text) if text.isdecimal() and len(text) < 10 else None
+    if text.isdecimal() and len(text) <= _MAX_COUNT_DIGITS:
+        return int(text)
+    return None

@@ -44,7 +44,7 @@ def verify_rollouts(after: Tree, rollouts: Mapping[ClusterKey, Sequence[PoolChan
     """Yield each finding about a cluster that rolls out, with whether the rollout needs it fixed."""
     for cluster_key, cluster_tree in split_by_cluster(after, rollouts):
         rolling_pools = {change.pool.name for change in rollouts[cluster_key]}
-        idle = _idle_objects(cluster_tree, rolling_pools)
+        idle_objects = _idle_objects(cluster_tree, rolling_pools)
         has_runs = _has_runs(after, cluster_key, cluster_tree)
 
         rules = list(ROLLOUT_RULES)
@@ -53,8 +53,9 @@ def verify_rollouts(after: Tree, rollouts: Mapping[ClusterKey, Sequence[PoolChan
 
         for rule in rules:
             for finding in rule(cluster_tree):
-                is_unused_strategy = finding.rule in STRATEGY_RULE_IDS and object_name_of(finding) not in rolling_pools
-                is_idle = finding.object in idle and rule is not health.check_sync_deadlock
+                is_rolling_pool = object_name_of(finding) in rolling_pools
+                is_unused_strategy = finding.rule in STRATEGY_RULE_IDS and not is_rolling_pool
+                is_idle = finding.object in idle_objects and rule is not health.check_sync_deadlock
                 is_unused_wave = rule is waves.check_apply_order and not has_runs  # sync waves matter only to a run
                 is_irrelevant = is_unused_strategy or is_idle or is_unused_wave
                 yield Candidate(finding, is_relevant=not is_irrelevant)
@@ -64,32 +65,36 @@ def _has_runs(tree: Tree, cluster_key: ClusterKey, cluster_tree: Tree) -> bool:
     """Return whether the tree applies the WorkflowTemplate or the gate for the cluster that `cluster_tree` selects."""
     if read_run_parameters(tree, cluster_key):
         return True
-    return any(is_gated(tree, applier, item) for applier, item in cluster_tree.checked_objects if item.is_pool)
+    return any(
+        is_gated(tree, applier, manifest) for applier, manifest in cluster_tree.checked_objects if manifest.is_pool
+    )
 
 
 def _idle_objects(cluster_tree: Tree, rolling_pools: Collection[str]) -> set[str]:
     """Return the pools that keep their machines, and the templates that only those use."""
-    needed: set[str] = set()
-    idle: set[str] = set()
-    for applier, item in cluster_tree.checked_objects:
-        if not item.is_pool:
+    needed_objects: set[str] = set()
+    idle_objects: set[str] = set()
+    for applier, manifest in cluster_tree.checked_objects:
+        if not manifest.is_pool:
             continue
-        names = {str(item)}
-        for _, target in references.resolve_references(cluster_tree, applier, item):
+        names = {str(manifest)}
+        for _, target in references.resolve_references(cluster_tree, applier, manifest):
             if not target.is_a(CLUSTER):
                 names.add(str(target))
-        if item.name in rolling_pools:
-            needed |= names
+        if manifest.name in rolling_pools:
+            needed_objects |= names
         else:
-            idle |= names
-    return idle - needed
+            idle_objects |= names
+    return idle_objects - needed_objects
 
 
 def object_name_of(finding: VerifyFinding) -> str:
-    """Return the name of the finding's object, without its kind and namespace."""
+    """Return the name of the finding's object: `workers` for `MachineDeployment default/workers`."""
     return re.split("[ /]", finding.object)[-1]
 
 
 def _changes_minor_version(change: PoolChange) -> bool:
     """Return whether the change moves to another Kubernetes minor version."""
-    return parse_version_numbers(change.old_version)[:2] != parse_version_numbers(change.pool.version)[:2]
+    old_major_minor = parse_version_numbers(change.old_version)[:2]
+    new_major_minor = parse_version_numbers(change.pool.version)[:2]
+    return old_major_minor != new_major_minor

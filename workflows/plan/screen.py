@@ -12,6 +12,11 @@ from workflows.live.screen import StyledLine, format_rough_duration, insight_lin
 from workflows.plan.model import Commits, Plan, PoolPlan, PoolRemoval
 from workflows.plan.repeats import collapse_repeated_notices, truncate_reasons
 
+MAX_TEXT_CHARACTERS = 2_000
+"""The length at which a single text of the plan is cut off."""
+_PLAIN_STYLE = ""
+_BLANK_LINE: StyledLine = ("", _PLAIN_STYLE)
+
 ON_DELETE = "OnDelete"
 CANNOT_TELL = "cannot tell whether machines are replaced"
 NOT_CHECKED_FOR_COMMITS = ("its hosts", "whether images exist")
@@ -29,7 +34,7 @@ def render_plan(document: Plan | Commits, width: int, *, files: bool = False) ->
         blocks.append(_file_lines(document, width))
     for index, block in enumerate(blocks):
         if index > 0:
-            yield "", ""
+            yield _BLANK_LINE
         yield from block
 
 
@@ -52,7 +57,7 @@ def _blocks(document: Plan | Commits, width: int) -> Iterator[Iterator[StyledLin
 def _file_lines(document: Plan | Commits, width: int) -> Iterator[StyledLine]:
     yield format_count(len(document.files), "changed file"), "bold"
     for file in document.files:
-        style = "yellow" if file.status == "unread" else ""
+        style = "yellow" if file.status == "unread" else _PLAIN_STYLE
         yield from _wrap(f"  {file.status:<10}  {file.path}: {file.why}", width, style)
 
 
@@ -66,19 +71,23 @@ def format_names(document: Plan | Commits) -> str:
     shrunk = []
     for plan in plans_of(document):
         for pool in plan.pools:
-            replaced += [machine.name for machine in pool.machines] or [pool.name]
+            if pool.machines:
+                replaced += [machine.name for machine in pool.machines]
+            else:
+                replaced.append(pool.name)
         shrunk += [removal.name for removal in plan.removals if removal.deleted != 0]
     return "\n".join(dict.fromkeys(replaced + shrunk))
 
 
 def headline_without_plans(document: Plan | Commits) -> str:
     """Return the summary of a range in which no cluster is known to have machines to replace or remove."""
-    if document.hosts and document.exit:
+    is_feasible = document.exit == 0
+    if document.hosts and not is_feasible:
         return f"{document.commits}: not feasible: {_describe_lost_hosts(document)}"
     if document.unread:
-        verdict = "not feasible, and " if document.exit else ""
+        verdict = "" if is_feasible else "not feasible, and "
         return f"{document.commits}: {verdict}{CANNOT_TELL}; not read: {join_truncated(document.unread)}"
-    verdict = "not feasible, although " if document.exit else ""
+    verdict = "" if is_feasible else "not feasible, although "
     return f"{document.commits}: {verdict}no machine is replaced{_unrendered_charts_suffix(document)}"
 
 
@@ -119,7 +128,8 @@ def format_estimate(plan: Plan) -> str:
 def format_headline(plan: Plan) -> str:
     """Return a one-sentence summary of the plan."""
     unread = f"; not read: {join_truncated(plan.unread)}" if plan.unread else ""
-    is_rolling = bool(plan.pools) and plan.decision in ("", Decision.ROLL)
+    may_start = not plan.decision or plan.decision == Decision.ROLL  # an offline plan has no decision
+    is_rolling = bool(plan.pools) and may_start
     is_feasible = plan.exit == 0
     if is_feasible and not is_rolling and not plan.removals:
         if unread:  # the sentence of preflight would read as an all-clear
@@ -127,10 +137,17 @@ def format_headline(plan: Plan) -> str:
         return plan.sentence + _unrendered_charts_suffix(plan)
 
     verdict = "feasible" if is_feasible else "not feasible"
-    text = f"{verdict}: {', '.join(_describe_effects(plan)) or CANNOT_TELL}"
-    if plan.looked_at and plan.pools and not plan.left:
+    effects = ", ".join(_describe_effects(plan)) or CANNOT_TELL
+    text = f"{verdict}: {effects}"
+    lacks_estimate = _is_live(plan) and plan.left is None
+    if plan.pools and lacks_estimate:
         text += "; no estimate: no complete rollout has been recorded yet"
     return f"{text}{unread}{_unrendered_charts_suffix(plan)}{_not_checked_suffix(plan)}"
+
+
+def _is_live(plan: Plan) -> bool:
+    """Return whether a cluster was queried for the plan."""
+    return plan.looked_at is not None
 
 
 def _describe_effects(plan: Plan) -> Iterator[str]:
@@ -139,7 +156,8 @@ def _describe_effects(plan: Plan) -> Iterator[str]:
     on_delete_counts = []
     for pool in plan.pools:
         # Where the machines were not read, all of them count.
-        count = _replacement_count(pool) if plan.looked_at and not _is_exempt_deployment(pool) else pool.replicas
+        were_machines_read = _is_live(plan) and not _is_exempt_deployment(pool)
+        count = _replacement_count(pool) if were_machines_read else pool.replicas
         if pool.strategy == ON_DELETE:
             on_delete_counts.append(count)
         else:
@@ -148,7 +166,8 @@ def _describe_effects(plan: Plan) -> Iterator[str]:
     to_replace = f"{format_count(sum(rolling_counts), 'machine')} to replace"
     is_empty = not (plan.pools or plan.removals or plan.unread)
     if len(rolling_counts) > 1:
-        order = ", in the order below" if plan.enforced or plan.sequential else " at the same time"
+        is_ordered = plan.enforced or plan.sequential
+        order = ", in the order below" if is_ordered else " at the same time"
         yield f"{to_replace} in {len(rolling_counts)} pools{order}"
     elif rolling_counts or is_empty:
         yield to_replace
@@ -165,7 +184,7 @@ def _not_checked_suffix(plan: Plan) -> str:
     if plan.not_checked:
         subjects.append(join_truncated(plan.not_checked))
     if plan.commits and plan.exit == 0:
-        subjects += NOT_CHECKED_FOR_COMMITS if plan.looked_at else NOT_CHECKED_OFFLINE
+        subjects += NOT_CHECKED_FOR_COMMITS if _is_live(plan) else NOT_CHECKED_OFFLINE
     return f"; not checked: {', '.join(subjects)}" if subjects else ""
 
 
@@ -183,12 +202,13 @@ def _replacement_count(pool: PoolPlan) -> int:
 
 
 def _removal_effects(removals: tuple[PoolRemoval, ...]) -> Iterator[str]:
-    known = sum(removal.deleted or 0 for removal in removals)
+    """Yield the headline's phrases on removals. `deleted` is None if unknown, and 0 for a pool that is not pruned."""
+    known_count = sum(removal.deleted or 0 for removal in removals)
     if any(removal.deleted is None for removal in removals):
-        machines = f"{known} or more machines" if known else "machines"
+        machines = f"{known_count} or more machines" if known_count else "machines"
         yield f"{machines} to delete without replacement"
-    elif known:
-        yield f"{format_count(known, 'machine')} to delete without replacement"
+    elif known_count:
+        yield f"{format_count(known_count, 'machine')} to delete without replacement"
 
     kept = [removal.name for removal in removals if removal.deleted == 0]
     if kept:
@@ -198,7 +218,9 @@ def _removal_effects(removals: tuple[PoolRemoval, ...]) -> Iterator[str]:
 def describe_removal(removal: PoolRemoval) -> str:
     if removal.deleted is None:
         return "all machines deleted"
-    return f"{removal.deleted} of {removal.machines} deleted" if removal.deleted else "no longer applied"
+    if removal.deleted == 0:
+        return "no longer applied"
+    return f"{removal.deleted} of {removal.machines} deleted"
 
 
 def _removal_lines(removal: PoolRemoval, width: int) -> Iterator[StyledLine]:
@@ -208,7 +230,8 @@ def _removal_lines(removal: PoolRemoval, width: int) -> Iterator[StyledLine]:
 
 def describe_pool_rollout(pool: PoolPlan) -> str:
     """Return a one-line description of how the pool rolls out."""
-    count = _replacement_count(pool) if pool.machines or pool.under_way else pool.replicas
+    were_machines_read = bool(pool.machines or pool.under_way)
+    count = _replacement_count(pool) if were_machines_read else pool.replicas
     if pool.strategy == ON_DELETE:
         return f"{count} of {pool.replicas} outdated; with OnDelete, each is replaced only when you delete it"
     if pool.exempt:
@@ -221,7 +244,8 @@ def describe_pool_rollout(pool: PoolPlan) -> str:
         spares = min(pool.max_surge, pool.replicas)
         parts.append(f"new machines come first, which needs {format_count(spares, 'spare host')}")
     elif pool.scope is Scope.CONTROL_PLANE:
-        parts.append(f"etcd keeps {pool.replicas - 1} votes and needs {pool.replicas // 2 + 1}")
+        quorum = pool.replicas // 2 + 1
+        parts.append(f"etcd keeps {pool.replicas - 1} votes and needs {quorum}")
     if not pool.in_order:
         parts.append("the order is undetermined (several old MachineSets)")
     if pool.under_way:
@@ -241,15 +265,16 @@ def _pool_lines(pool: PoolPlan, width: int) -> Iterator[StyledLine]:
             yield from _reason_lines(machine.why, width)
             last_reasons = machine.why
         position = number if pool.in_order else "-"
-        yield f"  {position:>4}  {machine.name}", ""
+        yield f"  {position:>4}  {machine.name}", _PLAIN_STYLE
 
 
-def _reason_lines(fields: Iterable[str], width: int) -> Iterator[StyledLine]:
-    for text in fields:
+def _reason_lines(reasons: Iterable[str], width: int) -> Iterator[StyledLine]:
+    for text in reasons:
         yield from _wrap(f"  {text}", width, "yellow")
 
 
-def _wrap(text: str, width: int, style: str = "") -> Iterator[StyledLine]:
+def _wrap(text: str, width: int, style: str = _PLAIN_STYLE) -> Iterator[StyledLine]:
     indent = " " * (len(text) - len(text.lstrip()))
-    for line in wrap(printable(text, 2_000), width, subsequent_indent=f"{indent}  ", break_on_hyphens=False):
+    safe_text = printable(text, MAX_TEXT_CHARACTERS)
+    for line in wrap(safe_text, width, subsequent_indent=f"{indent}  ", break_on_hyphens=False):
         yield line, style

@@ -20,6 +20,7 @@ from workflows.live.insight import Insight, Level
 from workflows.site.storage_expansion import storage_entry_checks
 
 CORE_PROVIDER_SELECTOR = "cluster.x-k8s.io/provider=cluster-api"
+_ALL_NAMESPACES = ""
 
 
 def storage_entry_notices(encoded_storage: str) -> Iterator[Insight]:
@@ -34,7 +35,7 @@ def in_place_update_notices(cluster: ManagementCluster, encoded_storage: str) ->
     if not encoded_storage:
         return
     try:
-        controllers = cluster.list(DEPLOYMENT, "", CORE_PROVIDER_SELECTOR, dict)
+        controllers = cluster.list(DEPLOYMENT, _ALL_NAMESPACES, CORE_PROVIDER_SELECTOR, dict)
     except KubeError as error:
         yield _in_place_unknown(str(error))
         return
@@ -81,8 +82,10 @@ def _describe_entry(entry: StorageEntry) -> Iterator[str]:
 
 def _summarize_entry(entry: StorageEntry, profile: Profile) -> str:
     namespaces = f"namespace {entry.namespace}" if entry.namespace else "all namespaces"
-    discards = entry.disks is Disks.WIPED and profile.changes_anything
-    fate = f"discarded after {_format_seconds(entry.grace_seconds)}" if discards else "never discarded"
+    if entry.disks is Disks.WIPED and profile.changes_anything:
+        fate = f"discarded after {_format_seconds(entry.grace_seconds)}"
+    else:
+        fate = "never discarded"
     summary = f"{namespaces}, disks {entry.disks}, copies are {fate}"
     if profile.tested:
         summary += f"; {profile.tested}"
@@ -91,10 +94,11 @@ def _summarize_entry(entry: StorageEntry, profile: Profile) -> str:
 
 def _read_grant(source: ObjectCheck) -> AccessRule:
     """Return the RBAC permission that a check needs in order to read its objects."""
-    group = source.api_version.rpartition("/")[0]
+    group, _, _version = source.api_version.rpartition("/")
+    resources = (source.resource,)
     if source.name:
-        return AccessRule(group, (source.resource,), ("get",), source.namespace, (source.name,))
-    return AccessRule(group, (source.resource,), ("list",), source.namespace, ())
+        return AccessRule(group, resources, verbs=("get",), namespace=source.namespace, names=(source.name,))
+    return AccessRule(group, resources, verbs=("list",), namespace=source.namespace)
 
 
 def _describe_permissions(grants: Iterable[AccessRule]) -> list[str]:

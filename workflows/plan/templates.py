@@ -25,6 +25,7 @@ from workflows.verify.tree import CLUSTERCTL_VARIABLE, Tree
 
 RULE = "missing-template"
 """The rule ID reported for a missing template. A run uses the same ID when it checks the live objects."""
+_MAX_LISTED_ALTERNATIVES = 4
 
 
 @dataclass(frozen=True, slots=True)
@@ -44,7 +45,7 @@ class _Template:
     """A template that a pool refers to: its API group, and the Applications or Kustomizations that deploy it."""
 
     group: str
-    owners: list[Applier]
+    appliers: list[Applier]
 
 
 def find_missing_templates(
@@ -55,45 +56,52 @@ def find_missing_templates(
     For the `rolling_clusters`, yield every missing template. For other clusters, yield only those that were not
     already missing before the change.
     """
-    old_versions = {(id(applier), id(item)): old for (applier, item), old in pair_with_earlier(after, before)}
-    for applier, item in after.checked_objects:
-        if not has_machines(item):
+    # Several appliers can apply one manifest, so the key identifies both.
+    old_versions = {}
+    for (applier, manifest), old_version in pair_with_earlier(after, before):
+        old_versions[id(applier), id(manifest)] = old_version
+
+    for applier, manifest in after.checked_objects:
+        if not has_machines(manifest):
             continue
-        cluster_key = cluster_key_of(after, (applier, item))
-        old = old_versions.get((id(applier), id(item)))
+        cluster_key = cluster_key_of(after, (applier, manifest))
+        old = old_versions.get((id(applier), id(manifest)))
         old_templates = _used_templates(before, *old) if old else {}
-        references_by_name = {str(reference): reference for reference in _template_references(after, applier, item)}
+        references = _template_references(after, applier, manifest)
+        references_by_name = {str(reference): reference for reference in references}
 
         for name, reference in references_by_name.items():
             if _appliers_of(after, applier, reference):
                 continue
-            was_missing = name in old_templates and not old_templates[name].owners
+            was_missing = name in old_templates and not old_templates[name].appliers
             if was_missing and cluster_key not in rolling_clusters:
                 continue
 
             predecessors = _predecessors(reference, old_templates, references_by_name)
             if _is_certainly_missing(after, applier, reference, predecessors):
-                problem = _missing_template_error(after, reference)
+                finding = _missing_template_error(after, reference)
             else:
-                problem = report_unchecked_reference(reference, "it may be applied from outside this tree")
-            problem = _apply_waiver(after, cluster_key, reference, problem)
-            yield MissingTemplate(cluster_key, reference, problem, is_new=not was_missing)
+                finding = report_unchecked_reference(reference, "it may be applied from outside this tree")
+            finding = _apply_waiver(after, cluster_key, reference, finding)
+            yield MissingTemplate(cluster_key, reference, finding, is_new=not was_missing)
 
 
 def _apply_waiver(
-    tree: Tree, cluster_key: ClusterKey, reference: TemplateReference, problem: VerifyFinding
+    tree: Tree, cluster_key: ClusterKey, reference: TemplateReference, finding: VerifyFinding
 ) -> VerifyFinding:
     """Lower the finding to a warning if the cluster's `waive` parameter covers this template."""
     if is_waived(read_list_parameter(tree, cluster_key, "waive"), RULE, reference.name):
-        return replace(problem, level=Severity.WARNING, text=f"waived: {problem.text}")
-    return problem
+        return replace(finding, level=Severity.WARNING, text=f"waived: {finding.text}")
+    return finding
 
 
-def _used_templates(tree: Tree, applier: Applier, item: Object) -> dict[str, _Template]:
-    references = _template_references(tree, applier, item)
-    return {
-        str(reference): _Template(reference.group, _appliers_of(tree, applier, reference)) for reference in references
-    }
+def _used_templates(tree: Tree, applier: Applier, manifest: Object) -> dict[str, _Template]:
+    """Return the templates that a pool or a Cluster refers to, by the text of each reference."""
+    templates = {}
+    for reference in _template_references(tree, applier, manifest):
+        appliers = _appliers_of(tree, applier, reference)
+        templates[str(reference)] = _Template(reference.group, appliers)
+    return templates
 
 
 def _predecessors(
@@ -107,18 +115,19 @@ def _predecessors(
     """
     if str(reference) in old_templates:
         return [old_templates[str(reference)]]
-    other_groups = {other.group for other in references_by_name.values()} - {reference.group}
-    return [
-        old for name, old in old_templates.items() if name not in references_by_name and old.group not in other_groups
-    ]
+
+    other_groups = {other.group for other in references_by_name.values()}
+    other_groups.discard(reference.group)
+    no_longer_used = [old for name, old in old_templates.items() if name not in references_by_name]
+    return [old for old in no_longer_used if old.group not in other_groups]
 
 
-def _template_references(tree: Tree, applier: Applier, item: Object) -> list[TemplateReference]:
+def _template_references(tree: Tree, applier: Applier, manifest: Object) -> list[TemplateReference]:
     """Return the references to bootstrap and infrastructure templates in a pool's manifest.
 
     If the manifest is a Cluster, return the template references in its ClusterClass.
     """
-    source = topology.find_cluster_class(tree, applier, item) if item.is_a(CLUSTER) else item
+    source = topology.find_cluster_class(tree, applier, manifest) if manifest.is_a(CLUSTER) else manifest
     if source is None:
         return []
     templates = []
@@ -130,7 +139,8 @@ def _template_references(tree: Tree, applier: Applier, item: Object) -> list[Tem
 
 def _appliers_of(tree: Tree, applier: Applier, reference: TemplateReference) -> list[Applier]:
     """Return the Applications, Kustomizations or folders that deploy the template. Empty if it is missing."""
-    return [owner for owner, _ in tree.resolve_reference(applier, reference.name, reference.points_to)]
+    matches = tree.resolve_reference(applier, reference.name, reference.points_to)
+    return [template_applier for template_applier, _ in matches]
 
 
 def _is_certainly_missing(
@@ -140,30 +150,35 @@ def _is_certainly_missing(
 
     This requires that the pool's templates are normally kept in this repository, and that all their sources were read.
     """
-    former_owners = set()
-    for template in predecessors:
-        for owner in template.owners:
-            former_owners.add(owner.identity)
-
-    sources = [applier, *(source for source in tree.appliers if source.identity in former_owners)]
-    if CLUSTERCTL_VARIABLE in reference.name or any(is_incomplete(source) for source in sources):
+    if CLUSTERCTL_VARIABLE in reference.name:  # the real name is unknown
         return False
-    return bool(former_owners) or any(_has_same_kind_and_namespace(reference, item) for item in applier.objects)
+
+    former_identities = set()
+    for template in predecessors:
+        for former_applier in template.appliers:
+            former_identities.add(former_applier.identity)
+
+    former_appliers = [other for other in tree.appliers if other.identity in former_identities]
+    if is_incomplete(applier) or any(is_incomplete(other) for other in former_appliers):
+        return False
+    if former_identities:  # this repository applied the template's predecessor
+        return True
+    return any(_has_same_kind_and_namespace(reference, manifest) for manifest in applier.objects)
 
 
-def _has_same_kind_and_namespace(reference: TemplateReference, item: Object) -> bool:
-    return reference.matches_kind(item) and may_be_same_namespace(reference.namespace, item.namespace)
+def _has_same_kind_and_namespace(reference: TemplateReference, manifest: Object) -> bool:
+    return reference.matches_kind(manifest) and may_be_same_namespace(reference.namespace, manifest.namespace)
 
 
 def _missing_template_error(tree: Tree, reference: TemplateReference) -> VerifyFinding:
     alternatives = {
-        item.name
-        for applier, item in tree.applied_objects
-        if applier.is_deployed and _has_same_kind_and_namespace(reference, item)
+        manifest.name
+        for applier, manifest in tree.applied_objects
+        if applier.is_deployed and _has_same_kind_and_namespace(reference, manifest)
     }
     text = f"refers to {reference}, which this tree does not apply, so no new machine can be created"
     if alternatives:
-        text += f"; it applies {join_truncated(sorted(alternatives), 4)}"
+        text += f"; it applies {join_truncated(sorted(alternatives), _MAX_LISTED_ALTERNATIVES)}"
     text += "; correct the name, or add the template and list its file in the kustomization, if there is one"
     text += f"; or {waiver_instructions(RULE, reference.name)}"
     return make_error(RULE, reference.referrer, reference.place, text)

@@ -45,8 +45,10 @@ def _load_range(
 
     # Both ends exclude the same paths, so that a new exclusion does not look like a deletion.
     new_sources = Sources(FilteredFiles(new_files, folder, new_settings.exclude, repository.is_trackable))
-    is_same = partial(base.is_same_in, tip) if tip else base.is_same
-    old_sources = Sources(FilteredFiles(base, folder, new_settings.exclude), new_sources, is_same)
+    # The earlier tree reuses what the later one has parsed, for each file that is the same in both.
+    is_unchanged = partial(base.is_same_in, tip) if tip else base.is_same
+    old_files = FilteredFiles(base, folder, new_settings.exclude)
+    old_sources = Sources(old_files, new_sources, is_unchanged)
 
     remotes = repository.remotes()
     after = load_tree(new_sources, folder, repository.top, remotes, helm)
@@ -55,10 +57,12 @@ def _load_range(
         after.is_plaintext = repository.stores_plaintext
         after.is_trackable = repository.is_trackable
 
+    # A name is relative to the repository's root, as git prints it. A path is how the trees know the same file.
     path_of = partial(_tree_path, repository, folder)
-    names = base.find_changed_names(tip)
-    changed = {path_of(name): name for name in sorted(names)}
-    aliases = {path_of(alias): path_of(name) for alias, name in _symlink_aliases(base.list_symlinks(), names)}
+    changed_names = base.find_changed_names(tip)
+    changed = {path_of(name): name for name in sorted(changed_names)}
+    alias_names = _symlink_aliases(base.list_symlinks(), changed_names)
+    aliases = {path_of(alias): path_of(name) for alias, name in alias_names}
 
     # A path counts as unrelated only if both commits list it. Otherwise a pull request could hide its own changes by
     # adding them to the list.
@@ -83,11 +87,21 @@ def _load_range(
 
 def _resolve_range(repository: Repository, commits: str) -> tuple[Commit | None, Commit]:
     """Return the end of the range, which is None for the working tree, and its start."""
-    since, dots, until = commits.partition("..")
+    since, dots, _ = commits.partition("..")
     if not dots:
         return None, Commit(repository, since)
-    tip = repository.resolve_commit(until.removeprefix(".") or "HEAD")
-    return Commit(repository, tip, tip), Commit(repository, since or "HEAD", tip)
+
+    # A `Commit` is the merge base of `name` and `tip`.
+    tip_hash = repository.resolve_commit(_end_revision(commits))
+    tip = Commit(repository, name=tip_hash, tip=tip_hash)
+    base = Commit(repository, name=since or "HEAD", tip=tip_hash)
+    return tip, base
+
+
+def _end_revision(commits: str) -> str:
+    """Return `B` for `A..B` or `A...B`, and `HEAD` for `A..`."""
+    _, _, until = commits.partition("..")
+    return until.removeprefix(".") or "HEAD"
 
 
 def _earlier_settings(before: Commit, folder: str) -> Settings:
@@ -112,16 +126,18 @@ def _symlink_aliases(links: dict[str, str], names: set[str]) -> Iterator[tuple[s
 
 def find_uncommitted_manifests(folder: str, commits: str, after: Tree) -> list[str]:
     """Return the manifests that differ in the working tree, if the range ends at HEAD and so leaves them out."""
-    _, dots, until = commits.partition("..")
     repository = Repository(folder)
-    if not dots or repository.resolve_commit(until.removeprefix(".") or "HEAD") != repository.resolve_commit("HEAD"):
+    if ".." not in commits:  # the range ends at the working tree
+        return []
+    if repository.resolve_commit(_end_revision(commits)) != repository.resolve_commit("HEAD"):
         return []
 
-    manifests = {repository.relative_path(path) for path in (*after.paths, *after.chart_templates, *after.used_files)}
+    known_paths = (*after.paths, *after.chart_templates, *after.used_files)
+    manifests = {repository.relative_path(path) for path in known_paths}
     on_disk = Sources(Worktree(repository.top))
     uncommitted = repository.list_changed_files("HEAD") | repository.list_untracked_files()
     dirty_files = paths_below(repository.relative_path(folder), sorted(uncommitted))
-    manifests |= {
-        name for name in dirty_files if is_source_file(name) and on_disk.is_manifest(f"{repository.top}/{name}")
-    }
+    for name in dirty_files:
+        if is_source_file(name) and on_disk.is_manifest(f"{repository.top}/{name}"):
+            manifests.add(name)
     return [name for name in dirty_files if name in manifests]

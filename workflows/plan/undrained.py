@@ -31,6 +31,8 @@ NO_DRAIN_MESSAGE = "Talos control-plane Nodes are usually not drained"
 _NO_DRAIN_IMPACT = "No PodDisruptionBudget applies and no database switches over"
 _IGNORED_OWNERS = ("DaemonSet", "Node", "Job", "Workflow")
 """Owners whose pods gain nothing from a drain: it skips DaemonSet and static pods, and interrupts jobs anyway."""
+_ALL_NAMESPACES = ""
+_ANY_LABELS = ""
 
 
 @dataclass(frozen=True, slots=True)
@@ -98,7 +100,7 @@ def read_control_plane_workloads(
 
 
 def _read_workloads(client: Client) -> ControlPlaneWorkloads:
-    nodes = client.list(NODE, "", CONTROL_PLANE_ROLE, dict)
+    nodes = client.list(NODE, _ALL_NAMESPACES, CONTROL_PLANE_ROLE, dict)
     if not nodes:
         return ControlPlaneWorkloads(error=f"no Node has the label {CONTROL_PLANE_ROLE}")
 
@@ -106,10 +108,14 @@ def _read_workloads(client: Client) -> ControlPlaneWorkloads:
     for node in nodes:
         node_name = get_str(node, "metadata", "name")
         pods = POD.where("spec.nodeName", node_name)
-        applications += filter(None, client.list(pods, "", "", partial(_application_on, node_name)))
+        read_application = partial(_application_on, node_name)
+        for application in client.list(pods, _ALL_NAMESPACES, _ANY_LABELS, read_application):
+            if application is not None:
+                applications.append(application)
 
     names = dict.fromkeys(application.name for application in sorted(applications))
-    return ControlPlaneWorkloads(tuple(names), is_schedulable=any(map(_accepts_applications, nodes)))
+    is_schedulable = any(_accepts_applications(node) for node in nodes)
+    return ControlPlaneWorkloads(applications=tuple(names), is_schedulable=is_schedulable)
 
 
 def _accepts_applications(node: Object) -> bool:
@@ -119,14 +125,19 @@ def _accepts_applications(node: Object) -> bool:
 
 def _application_on(node_name: str, pod: Object) -> _Application | None:
     """Return the pod's application, if the pod runs on this Node and would gain from a drain."""
-    if get_str(pod, "spec", "nodeName") != node_name or get_str(pod, "status", "phase") in ("Succeeded", "Failed"):
+    if get_str(pod, "spec", "nodeName") != node_name:
+        return None
+    if get_str(pod, "status", "phase") in ("Succeeded", "Failed"):
         return None
     kind, name = _owner_of(pod)
-    if kind in _IGNORED_OWNERS or get_annotation(pod, "kubernetes.io/config.mirror"):
+    if kind in _IGNORED_OWNERS:
+        return None
+    if get_annotation(pod, "kubernetes.io/config.mirror"):  # a static pod
         return None
 
     namespace = get_str(pod, "metadata", "namespace")
-    is_stateless = not any("persistentVolumeClaim" in volume for volume in get_list(pod, "spec", "volumes"))
+    volumes = get_list(pod, "spec", "volumes")
+    is_stateless = not any("persistentVolumeClaim" in volume for volume in volumes)
     # Add-ons such as CoreDNS tolerate the control plane's taint, so nearly every cluster would get the warning.
     if namespace == "kube-system" and is_stateless:
         return None

@@ -3,11 +3,15 @@
 A difference is an object that the range changes, and a doubt is a change whose effect on machines is unknown (see
 `model`). One difference can lead to more: an edited ConfigMap may supply a variable to a MachineDeployment, which may
 then differ too. A file is reported as unread if such a chain ends in a doubt.
+
+A file's account is its status with the reason, as `plan --files` prints it. A blind spot is a changed field of an
+applier that `plan` does not evaluate, so that any of the applier's objects may differ.
 """
 
 from collections.abc import Iterable, Iterator
 from dataclasses import replace
 from functools import cache, partial
+from typing import NamedTuple
 
 from guards.core.wording import join_truncated
 from workflows.plan.accounting import appliers, topology
@@ -40,6 +44,12 @@ from workflows.yamls.located import SourceLocation
 AccountingEntry = FileAccount | Difference | Doubt | VerifyFinding
 
 
+class _DifferenceKey(NamedTuple):
+    applier_id: int
+    object_id: int
+    blind_spot: BlindSpot | None
+
+
 class Accounting:
     """Collects the differences and doubts of a git range.
 
@@ -62,27 +72,32 @@ class Accounting:
         self._unrelated_doubts: list[Doubt] = []
         self._default_accounts: dict[str, FileAccount] = {}
         """The account of each file that has been followed, unless a difference or a doubt says more."""
-        self._visited_differences: set[tuple[int, int, BlindSpot | None]] = set()
+        self._visited_differences: set[_DifferenceKey] = set()
 
-        self._consumers = [ConsumerTracer(tree) for tree in commits.trees]
+        self._consumer_tracers = [ConsumerTracer(tree) for tree in commits.trees]
         self._chart_classifiers = {id(tree): ChartClassifier(tree) for tree in commits.trees}
         self._appliers_by_manifest: dict[SourceLocation, list[TreeApplier]] = {}
         """The appliers by the place of their manifest. An ApplicationSet has several."""
         for tree in commits.trees:
             for applier in tree.appliers:
                 if applier.manifest:
-                    self._appliers_by_manifest.setdefault(applier.manifest.root.place, []).append((tree, applier))
+                    place = applier.manifest.root.place
+                    self._appliers_by_manifest.setdefault(place, []).append((tree, applier))
 
     def trace_changes(self) -> None:
         """Trace every changed file, and add the doubts that come from comparing pools and ClusterClasses."""
         self._record_entries(self._trace_files())
-        trees = self.machine_changes.after, self.machine_changes.before
-        for doubt, objects in (*find_controller_doubts(*trees), *topology.find_class_doubts(*trees)):
+
+        after = self.machine_changes.after
+        before = self.machine_changes.before
+        controller_doubts = find_controller_doubts(after, before)
+        class_doubts = topology.find_class_doubts(after, before)
+        for doubt, objects in (*controller_doubts, *class_doubts):
             self.add_doubt(doubt, objects)
 
     def add_doubt(self, doubt: Doubt, objects: Iterable[Object]) -> None:
         """Record a rule's doubt for the files that have changed these objects."""
-        object_ids = {id(item) for item in objects}
+        object_ids = {id(manifest) for manifest in objects}
         files = doubt.files
         for difference in self.differences:
             if any(id(version) in object_ids for version in difference.versions):
@@ -121,7 +136,7 @@ class Accounting:
             if path not in self._default_accounts:
                 yield from account_for_loose_file(commits, path, programs)
             elif problems:
-                yield Doubt(path, problems[0].place, "cannot be parsed", frozenset([path]))
+                yield Doubt(name=path, location=problems[0].place, text="cannot be parsed", files=frozenset([path]))
 
     def _record_entries(self, entries: Iterable[AccountingEntry]) -> None:
         """Store each entry by its type, together with the entries that follow from each new difference."""
@@ -135,11 +150,16 @@ class Accounting:
                 elif isinstance(entry, Doubt):
                     self._record_doubt(entry)
                 else:
-                    key = id(entry.applier), id(entry.item), entry.blind_spot
-                    if key not in self._visited_differences:  # objects can depend on each other in a cycle
-                        self._visited_differences.add(key)
-                        self.differences.append(entry)
-                        queue += self._trace_difference(entry)
+                    queue += self._record_difference(entry)
+
+    def _record_difference(self, difference: Difference) -> list[Doubt | Difference]:
+        """Store a difference unless it is known already, and return what follows from it."""
+        key = _DifferenceKey(id(difference.applier), id(difference.item), difference.blind_spot)
+        if key in self._visited_differences:  # objects can depend on each other in a cycle
+            return []
+        self._visited_differences.add(key)
+        self.differences.append(difference)
+        return list(self._trace_difference(difference))
 
     def _trace_difference(self, difference: Difference) -> Iterator[Doubt | Difference]:
         """Yield the doubts and the further differences that follow from one changed object."""
@@ -150,10 +170,10 @@ class Accounting:
         elif role is Role.MACHINE:
             yield from self.machine_changes.find_doubts(difference)
         elif role is Role.APPLIER:
-            rendered: list[TreeApplier] = []
+            rendered_appliers: list[TreeApplier] = []
             for version in difference.versions:
-                rendered += self._appliers_by_manifest.get(version.root.place, ())
-            yield from appliers.find_manifest_doubts(self.commits, difference, rendered)
+                rendered_appliers += self._appliers_by_manifest.get(version.root.place, ())
+            yield from appliers.find_manifest_doubts(self.commits, difference, rendered_appliers)
         elif role is Role.UNKNOWN:
             yield doubt_about(difference, f"{difference.verb}, and plan does not know this kind")
         elif role is not Role.ORCHESTRATOR:
@@ -161,18 +181,19 @@ class Accounting:
 
     def _indirect_effects(self, difference: Difference) -> Iterator[Doubt | Difference]:
         """Follow an object that is no machine itself: a source, data, or a part of an application."""
-        versions = zip(self._consumers, (difference.after, difference.before), strict=True)
-        existing_versions = [(consumers, applied) for consumers, applied in versions if applied]
+        versions = zip(self._consumer_tracers, (difference.after, difference.before), strict=True)
+        existing_versions = [(tracer, version) for tracer, version in versions if version]
         if role_of(difference.item) is not Role.SOURCE:  # a source acts only through what uses it
             # Argo CD's settings name Cluster API in their health checks, so `ConsumerTracer` judges them by key.
-            if difference.item.name != ARGO_CD_CONFIG_MAP and any(map(mentions_machines, difference.versions)):
+            is_argo_cd_config = difference.item.name == ARGO_CD_CONFIG_MAP
+            if not is_argo_cd_config and any(map(mentions_machines, difference.versions)):
                 yield doubt_about(difference, f"{difference.verb}, and names Cluster API, a provider or a host")
-            for consumers, applied in existing_versions:
-                yield from consumers.trace_workloads(difference, applied)
+            for tracer, version in existing_versions:
+                yield from tracer.trace_workloads(difference, version)
 
         if _has_dependents(difference):
-            for consumers, applied in existing_versions:
-                yield from consumers.trace_dependents(difference, applied)
+            for tracer, version in existing_versions:
+                yield from tracer.trace_dependents(difference, version)
 
     def _record_doubt(self, doubt: Doubt) -> None:
         """Store a doubt for reporting, or dismiss it.
@@ -180,18 +201,25 @@ class Accounting:
         A doubt is dismissed if the user has listed every affected path as `unrelated`, or if it concerns only charts
         of ordinary applications. A doubt about a deployed Cluster API object or host is never dismissed.
         """
-        are_applications = (
-            self._chart_classifiers[id(tree)].is_application(applier, doubt.files) for tree, applier in doubt.appliers
-        )
         if doubt.is_always_reported:
             self.doubts.append(doubt)
         elif all(map(self.commits.is_listed_as_unrelated, self._affected_paths(doubt))):
             self._unrelated_doubts.append(doubt)
-        elif doubt.appliers and all(are_applications):
+        elif self._concerns_only_applications(doubt):
             for _, applier in doubt.appliers:
-                self.application_charts.setdefault(str(applier.manifest or applier.label), set()).update(doubt.files)
+                chart = str(applier.manifest or applier.label)
+                self.application_charts.setdefault(chart, set()).update(doubt.files)
         else:
             self.doubts.append(doubt)
+
+    def _concerns_only_applications(self, doubt: Doubt) -> bool:
+        if not doubt.appliers:
+            return False
+        for tree, applier in doubt.appliers:
+            classifier = self._chart_classifiers[id(tree)]
+            if not classifier.is_application(applier, doubt.files):
+                return False
+        return True
 
     def _affected_paths(self, doubt: Doubt) -> set[str]:
         """Return the files that define the objects which the doubt affects.
@@ -205,10 +233,15 @@ class Accounting:
             if applier not in visited:
                 visited.add(applier)
                 paths.update(appliers.unrendered_paths(tree, applier, doubt.files))
-                for item in applier.objects:
-                    paths.add(item.path)
-                    queue += self._appliers_by_manifest.get(item.root.place, ())
-        return paths or {doubt.affected_object.path if doubt.affected_object else doubt.location.path}
+                for manifest in applier.objects:
+                    paths.add(manifest.path)
+                    queue += self._appliers_by_manifest.get(manifest.root.place, ())
+
+        if paths:
+            return paths
+        if doubt.affected_object:
+            return {doubt.affected_object.path}
+        return {doubt.location.path}
 
     def file_accounts(self) -> list[FileAccount]:
         """Return the status of each changed file. A doubt overrides every other status of its files."""
@@ -219,7 +252,10 @@ class Accounting:
             *self._accounts_from_doubts(),
         ):
             by_path[account.path] = account
-        return [by_path[path]._replace(path=name) for path, name in sorted(self.commits.changed_files.items())]
+
+        # The result names each file as git does, relative to the repository's root.
+        changed_files = sorted(self.commits.changed_files.items())
+        return [by_path[path]._replace(path=git_name) for path, git_name in changed_files]
 
     def _accounts_from_differences(self) -> Iterator[FileAccount]:
         """Yield a status for each file that changes objects. It is unrelated if they are only applications or data."""
@@ -228,18 +264,19 @@ class Accounting:
             for path in difference.files:
                 changed_objects.setdefault(path, []).append(difference.item)
 
-        for path, items in changed_objects.items():
-            is_harmless = all(role_of(item) in (Role.APPLICATION, Role.DATA) for item in items)
-            kinds = join_truncated(sorted({item.kind for item in items}))
-            yield FileAccount(path, FileStatus.UNRELATED if is_harmless else FileStatus.UNDERSTOOD, f"changes {kinds}")
+        for path, manifests in changed_objects.items():
+            is_harmless = all(role_of(manifest) in (Role.APPLICATION, Role.DATA) for manifest in manifests)
+            kinds = join_truncated(sorted({manifest.kind for manifest in manifests}))
+            status = FileStatus.UNRELATED if is_harmless else FileStatus.UNDERSTOOD
+            yield FileAccount(path, status, f"changes {kinds}")
 
     def _accounts_from_dismissed_doubts(self) -> Iterator[FileAccount]:
         """Mark the files of dismissed doubts as unrelated."""
         # A file that also changes an applied Cluster API object is not unrelated.
         machine_files: set[str] = set()
         for difference in self.differences:
-            item = difference.item
-            is_machine = role_of(item) is Role.MACHINE and str(item) not in self.application_charts
+            manifest = difference.item
+            is_machine = role_of(manifest) is Role.MACHINE and str(manifest) not in self.application_charts
             if is_machine and difference.applier.is_deployed:
                 machine_files |= difference.files
 
@@ -263,9 +300,13 @@ class Accounting:
 
 def _has_dependents(difference: Difference) -> bool:
     """Return whether other objects may change as a result of this difference."""
-    item = difference.item
-    if role_of(item) is not Role.APPLICATION or item.group == IMAGE_AUTOMATION_GROUP:
+    manifest = difference.item
+    if role_of(manifest) is not Role.APPLICATION or manifest.group == IMAGE_AUTOMATION_GROUP:
         return True
+    if manifest.kind != "Namespace":
+        return False
+
     # A Namespace affects its objects only by being deleted.
-    may_be_deleted = difference.after is None or bool(difference.blind_spot and difference.blind_spot.may_delete)
-    return item.kind == "Namespace" and may_be_deleted
+    if difference.after is None:
+        return True
+    return difference.blind_spot is not None and difference.blind_spot.may_delete

@@ -59,6 +59,8 @@ _SOURCE_SELECTING_FIELDS = (
 )
 """The fields that can point an applier at another repository, revision or chart, which `plan` does not fetch."""
 _CHART_METADATA_FILES = ("Chart.yaml", "Chart.lock", "requirements.yaml", "requirements.lock")
+_MAX_SHOWN_KEYS = 4
+"""How much of a field's path a message shows, as in `spec.source.helm.parameters`."""
 
 
 def unrendered_reason(tree: Tree, applier: Applier) -> str:
@@ -70,23 +72,42 @@ def unrendered_reason(tree: Tree, applier: Applier) -> str:
             reason = _why_chart_is_unrendered(tree, applier, build)
             if reason:
                 return reason
-        if build.is_partial or any(generator.root.at("secretFrom") for generator in build.generators):
+        if build.is_partial or _generates_ksops_secrets(build):
             return "its build has a chart, a generator or a remote part that is not rendered"
-    return f"not all its sources are rendered ({applier.external_source})" if applier.external_source else ""
+    if applier.external_source:
+        return f"not all its sources are rendered ({applier.external_source})"
+    return ""
+
+
+def _generates_ksops_secrets(build: Build) -> bool:
+    return any(generator.root.at("secretFrom") for generator in build.generators)
 
 
 def unrendered_paths(tree: Tree, applier: Applier, changed: Paths) -> Iterator[str]:
-    """Yield the paths that stand for the unrendered parts: local folders, and what names a chart or a remote source."""
-    if applier.manifest and (applier.external_source or any(build.is_chart for build in applier.builds)):
+    """Yield the paths that a user must list as `unrelated` to dismiss the applier's unrendered parts."""
+    builds_chart = any(build.is_chart for build in applier.builds)
+    if applier.manifest and (applier.external_source or builds_chart):
         yield applier.manifest.path
+
     for build in applier.builds:
-        if build.is_chart:  # without a manifest, one applier stands for all the charts that nothing refers to
-            folders = [build.folder] if applier.manifest else map(tree.charts.find_chart, changed)
-            yield from (os.path.normpath(f"{folder}/Chart.yaml") for folder in folders if folder)
+        if build.is_chart:
+            for folder in _chart_folders(tree, applier, build, changed):
+                if folder:
+                    yield os.path.normpath(f"{folder}/Chart.yaml")
         elif build.by_plugin:
             yield build.folder
         else:
-            yield from (problem.place.path for problem in build.problems if problem.rule == "unread")
+            for problem in build.problems:
+                if problem.rule == "unread":
+                    yield problem.place.path
+
+
+def _chart_folders(tree: Tree, applier: Applier, build: Build, changed: Paths) -> Iterator[str | None]:
+    if applier.manifest:
+        yield build.folder
+    else:  # without a manifest, one applier stands for all the charts that nothing refers to
+        for path in changed:
+            yield tree.charts.find_chart(path)
 
 
 def _why_chart_is_unrendered(tree: Tree, applier: Applier, build: Build) -> str:
@@ -99,7 +120,9 @@ def _why_chart_is_unrendered(tree: Tree, applier: Applier, build: Build) -> str:
         return "nothing in this tree shows the values of the chart"
     if any("fileParameters" in path for path, _ in walk_leaves(applier.manifest.root)):
         return "fileParameters are not rendered"
-    return f"the output of the chart depends on {build.external_input}" if build.external_input else ""
+    if build.external_input:
+        return f"the output of the chart depends on {build.external_input}"
+    return ""
 
 
 def assess_applier(commits: GitRange, change: ApplierChange) -> Doubt | BlindSpot | None:
@@ -108,8 +131,7 @@ def assess_applier(commits: GitRange, change: ApplierChange) -> Doubt | BlindSpo
     The result is a `Doubt` if it may apply unknown objects, and a `BlindSpot` if only its known objects may differ.
     """
     fields = _edited_fields(change)
-    is_added_or_removed = change.is_edited and len(change.versions) == 1
-    is_manifest_changed = bool(fields) or is_added_or_removed
+    is_manifest_changed = bool(fields) or _is_added_or_removed(change)
     if not (change.changed_files or is_manifest_changed):
         return None
 
@@ -129,25 +151,34 @@ def assess_applier(commits: GitRange, change: ApplierChange) -> Doubt | BlindSpo
             appliers=change.versions,
         )
 
-    if _is_removed_application(change) and any(item.is_host for item in change.applier.objects):
+    if _is_removed_application(change) and any(manifest.is_host for manifest in change.applier.objects):
         text = "is removed, and deletes its hosts if it has Argo CD's finalizer in the cluster"
         return Doubt(name=label, location=change.location, text=text, files=files, is_always_reported=True)
 
     for path in fields:
-        if is_under(path, _RENDERED_FIELDS):
-            continue
-        text = f"{format_field_path(path[:4])} has changed, and plan does not evaluate that"
-        if is_under(path, _SOURCE_SELECTING_FIELDS) or has_chart(change.applier):  # either can bring other objects
-            return Doubt(
-                name=label,
-                location=change.location,
-                text=text,
-                files=change.upstream_files,
-                is_always_reported=concerns_machines,
-                appliers=change.versions,
-            )
-        return BlindSpot(name=label, location=change.location, text=text, files=change.upstream_files)
+        if not is_under(path, _RENDERED_FIELDS):
+            return _assess_unevaluated_field(change, path, concerns_machines=concerns_machines)
     return None
+
+
+def _assess_unevaluated_field(change: ApplierChange, path: FieldPath, *, concerns_machines: bool) -> Doubt | BlindSpot:
+    """Return a doubt if the edited field can bring other objects, and otherwise a blind spot."""
+    label = change.applier.label
+    text = f"{format_field_path(path[:_MAX_SHOWN_KEYS])} has changed, and plan does not evaluate that"
+    if is_under(path, _SOURCE_SELECTING_FIELDS) or has_chart(change.applier):
+        return Doubt(
+            name=label,
+            location=change.location,
+            text=text,
+            files=change.upstream_files,
+            is_always_reported=concerns_machines,
+            appliers=change.versions,
+        )
+    return BlindSpot(name=label, location=change.location, text=text, files=change.upstream_files)
+
+
+def _is_added_or_removed(change: ApplierChange) -> bool:
+    return change.is_edited and len(change.versions) == 1
 
 
 def _why_unrendered(commits: GitRange, change: ApplierChange) -> str:
@@ -163,7 +194,7 @@ def _is_removed_application(change: ApplierChange) -> bool:
 
 
 def applies_machines(applier: Applier) -> bool:
-    return any(has_machines(item) or item.is_host for item in applier.objects)
+    return any(has_machines(manifest) or manifest.is_host for manifest in applier.objects)
 
 
 def _reaches_unrendered_objects(change: ApplierChange) -> bool:
@@ -187,15 +218,17 @@ def _edited_fields(change: ApplierChange) -> list[FieldPath]:
 
 def _describe_change(change: ApplierChange, fields: list[FieldPath]) -> str:
     if fields:
-        path = fields[0]
-        is_helm_value = "values" in path[:2]
-        shown_path = path[:2] if is_helm_value else path[:4]  # the keys of Helm values may be secret
-        return f"{format_field_path(shown_path)} has changed"
-    if change.is_edited and len(change.versions) == 1:
+        path = fields[0][:_MAX_SHOWN_KEYS]
+        spec_field = path[:2]
+        if "values" in spec_field:  # the keys below `spec.values` may be secret
+            path = spec_field
+        return f"{format_field_path(path)} has changed"
+    if _is_added_or_removed(change):
         return "is new" if change.after else "is removed"
 
     patches_and_settings = change.changed_files - change.changed_manifests
-    return f"{min(patches_and_settings or change.changed_files)} has changed"
+    likely_causes = patches_and_settings or change.changed_files
+    return f"{min(likely_causes)} has changed"
 
 
 def _why_chart_is_stale(commits: GitRange, change: ApplierChange) -> str:
@@ -229,7 +262,8 @@ def _upgrades_only_on_new_version(applier: Applier) -> bool:
 
 def _has_key_changed(commits: GitRange, path: str, key: str) -> bool:
     def values_in(tree: Tree) -> list[object]:
-        return [plain_at(document, key) for document in tree.sources.documents(path) or () if document.at(key)]
+        documents = tree.sources.documents(path) or ()
+        return [plain_at(document, key) for document in documents if document.at(key)]
 
     return values_in(commits.after) != values_in(commits.before)
 
@@ -256,22 +290,32 @@ def find_manifest_doubts(
 def _is_application_set_rendered(difference: Difference, rendered_appliers: list[TreeApplier]) -> bool:
     """Return whether the generated Applications were all rendered, and show the whole change of the ApplicationSet."""
     for _, applier in rendered_appliers:
-        has_open_parameter = applier.manifest is not None and "{{" in repr(applier.manifest.root.to_python())
-        if applier.external_source or has_open_parameter:
+        if _has_unresolved_parameter(applier) or applier.external_source:
             return False
     if not difference.is_edit:
         return True
     # Only these two fields show in the generated Applications.
-    return all(is_under(path, _spec_fields("generators template")) for path in significant_edits(*difference.versions))
+    rendered_fields = ("spec.generators", "spec.template")
+    return all(is_under(path, rendered_fields) for path in significant_edits(*difference.versions))
+
+
+def _has_unresolved_parameter(applier: Applier) -> bool:
+    """Return whether a generated Application still has a placeholder such as `{{name}}` in any field."""
+    return applier.manifest is not None and "{{" in repr(applier.manifest.root.to_python())
 
 
 def _hypothetical_appliers(commits: GitRange, difference: Difference) -> list[TreeApplier]:
     """Return the appliers that a manifest would be if somebody applied it by hand."""
     appliers = []
-    for item in difference.versions:
-        namespace = item.root.text("spec", "targetNamespace") or item.namespace
+    for manifest in difference.versions:
+        namespace = manifest.root.text("spec", "targetNamespace") or manifest.namespace
         applier = Applier(
-            label=str(item), engine=Engine.UNKNOWN, builds=[], manifest=item, namespace=namespace, is_deployed=False
+            label=str(manifest),
+            engine=Engine.UNKNOWN,
+            builds=[],
+            manifest=manifest,
+            namespace=namespace,
+            is_deployed=False,
         )
         appliers.append((commits.after, applier))
     return appliers
