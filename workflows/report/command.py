@@ -67,9 +67,12 @@ def report(
         document = build_report(run_data, log)
 
     if output is ReportFormat.JSON:
-        return print_output(document.model_dump(mode="json", by_alias=True), OutputFormat.JSON, table="", name="")
-    if output is ReportFormat.HTML:
-        return typer.echo(render_page(document, everything=everything), nl=False)
-    if output is ReportFormat.MARKDOWN:
-        return typer.echo("\n".join(render_markdown(document, everything=everything)))
-    return typer.echo(with_invoked_name("\n".join(render_text(document, terminal_width(), everything=everything))))
+        content = document.model_dump(mode="json", by_alias=True)
+        print_output(content, OutputFormat.JSON, table="", name="")
+    elif output is ReportFormat.HTML:
+        typer.echo(render_page(document, everything=everything), nl=False)
+    elif output is ReportFormat.MARKDOWN:
+        typer.echo("\n".join(render_markdown(document, everything=everything)))
+    else:
+        lines = render_text(document, terminal_width(), everything=everything)
+        typer.echo(with_invoked_name("\n".join(lines)))

@@ -26,11 +26,13 @@ PROGRESS_RULES = ("next", "permit")
 TURN_RULES = ("order", "quorum", "budget", "replacement", "scope", "hook")
 """The rules by which a machine waits for its turn. They accompany every other wait, so they explain the least."""
 UNUSED_PERMIT_RULES = ("back-off", "unused-permit")
+"""The rules that report a permit which Cluster API has not used yet."""
 HOLD_RULES = {*GATE_RULES, *PRECONDITION_RULES, "window", "paused", "hold", "in-place", "required-condition", "G4"}
-"""The rules that name a specific cause for a wait."""
+"""The rules that name a specific cause for a wait. G4 reports an unreliable view of the cluster."""
 UNEXPLAINED = Finding("", "the run recorded no reason")
 
 Period = tuple[datetime, datetime]
+"""A start and an end."""
 
 
 class _Reason(NamedTuple):
@@ -78,38 +80,62 @@ def _replacement_periods(slots: Iterable[Slot]) -> Iterator[Period]:
 def _uncovered_periods(periods: Iterable[Period], began: datetime, ended: datetime) -> Iterator[Period]:
     """Yield the gaps between `began` and `ended` that none of the periods covers."""
     covered_until = began
-    for since, until in sorted([*periods, (ended, ended)]):
+    end_marker = (ended, ended)  # an empty period, so that the loop also finds the last gap
+    for since, until in sorted([*periods, end_marker]):
         if since > covered_until:
             yield covered_until, since
         covered_until = max(covered_until, until)
 
 
-def _reason_timeline(events: Iterable[Event]) -> list[_Reason]:
-    """Return what held the rollout from each time on. Of several holds, it is the one that began last.
+class _ReasonTracker:
+    """Follows a run's events, and knows what holds the rollout after each.
 
     A run logs when a hold begins, but not when it ends. So a hold lasts until a machine may go, and a soak time until
     its replacement closes.
     """
-    reasons = []
-    holds: list[FindingReported] = []
-    fallback = UNEXPLAINED
-    for event in events:
-        if isinstance(event, ReplacementChanged):
-            # The start of a replacement ends every hold, and its completion ends the soak time.
-            holds = [] if event.open else [hold for hold in holds if hold.rule != "soak"]
-        elif not isinstance(event, FindingReported | PermitChanged):
-            continue
-        elif event.finding.rule in PROGRESS_RULES:
-            holds = [hold for hold in holds if hold.at == event.at]  # those of the same poll still apply
-            fallback = event.finding
-        elif event.finding.rule in TURN_RULES:
+
+    def __init__(self) -> None:
+        self._holds: list[FindingReported] = []
+        self._fallback = UNEXPLAINED
+
+    @property
+    def current_finding(self) -> Finding:
+        """The hold that began last. Without a hold, the latest finding of a progress rule or a turn rule."""
+        return self._holds[-1].finding if self._holds else self._fallback
+
+    def apply_replacement(self, event: ReplacementChanged) -> None:
+        if event.open:
+            self._holds = []
+        else:
+            self._holds = [hold for hold in self._holds if hold.rule != "soak"]
+
+    def apply_finding(self, event: FindingReported | PermitChanged) -> None:
+        rule = event.finding.rule
+        if rule in PROGRESS_RULES:
+            # Only the holds of the same poll still apply.
+            self._holds = [hold for hold in self._holds if hold.at == event.at]
+            self._fallback = event.finding
+        elif rule in TURN_RULES:
             # The workers report `order` for as long as the control plane rolls out. That must not replace the reason
             # for which the control plane itself is waiting.
-            if event.finding.rule != "order" or fallback is UNEXPLAINED:
-                fallback = event.finding
+            if rule != "order" or self._fallback is UNEXPLAINED:
+                self._fallback = event.finding
         elif isinstance(event, FindingReported) and event.rule in HOLD_RULES:
-            holds.append(event)
-        reasons.append(_Reason(event.at, holds[-1].finding if holds else fallback))
+            self._holds.append(event)
+
+
+def _reason_timeline(events: Iterable[Event]) -> list[_Reason]:
+    """Return what held the rollout after each event that can change it."""
+    tracker = _ReasonTracker()
+    reasons = []
+    for event in events:
+        if isinstance(event, ReplacementChanged):
+            tracker.apply_replacement(event)
+        elif isinstance(event, FindingReported | PermitChanged):
+            tracker.apply_finding(event)
+        else:
+            continue
+        reasons.append(_Reason(event.at, tracker.current_finding))
     return reasons
 
 
@@ -132,9 +158,12 @@ def _split_by_rule(since: datetime, until: datetime, reasons: Sequence[_Reason],
             description = _first_clause(finding)
 
         is_new_hook = running_hook is not None and running_hook.since == start
-        if parts and parts[-1].rule in PROGRESS_RULES and rule in UNUSED_PERMIT_RULES:
-            start = parts.pop().since  # a run reports an unused permit only after a while
-        elif parts and parts[-1].rule == rule and not is_new_hook:
+        previous_rule = parts[-1].rule if parts else None
+        if previous_rule in PROGRESS_RULES and rule in UNUSED_PERMIT_RULES:
+            # A run reports an unused permit only after a while. The wait began with the permit.
+            start = parts.pop().since
+        elif previous_rule == rule and not is_new_hook:
+            # The same wait continues, so extend it.
             previous = parts.pop()
             start = previous.since
             description = previous.what
@@ -151,4 +180,6 @@ def _finding_at(instant: datetime, reasons: Sequence[_Reason]) -> Finding:
 
 def _first_clause(finding: Finding) -> str:
     """Return a finding's subject and first clause, without the advice, which is outdated once the run has ended."""
-    return ": ".join(filter(None, (finding.subject, *split_clauses(finding.text)[:1])))
+    clauses = split_clauses(finding.text)
+    parts = [finding.subject, *clauses[:1]]
+    return ": ".join(part for part in parts if part)

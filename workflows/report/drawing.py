@@ -37,8 +37,9 @@ class _Axis:
     since: datetime
     until: datetime
 
-    def x(self, instant: datetime) -> float:
+    def percent_at(self, instant: datetime) -> float:
         """Return the position of `instant`, from 0 to 100."""
+        # The minimum avoids a division by zero for a run that ended at once.
         duration = max(self.until - self.since, timedelta(seconds=1))
         fraction = (instant - self.since) / duration
         return round(100 * min(1.0, max(0.0, fraction)), 2)
@@ -47,12 +48,12 @@ class _Axis:
         """Yield the position and the label of each axis tick, at round clock times."""
         minutes = self._minutes_per_tick()
         label_format = "%H:%M" if minutes < MINUTES_PER_DAY else "%m-%d"
-        step = minutes * 60
-        timestamp = ceil(self.since.timestamp() / step) * step
+        interval_seconds = minutes * 60
+        timestamp = ceil(self.since.timestamp() / interval_seconds) * interval_seconds
         while timestamp <= self.until.timestamp():
             tick = datetime.fromtimestamp(timestamp, UTC)
-            yield self.x(tick), tick.strftime(label_format)
-            timestamp += step
+            yield self.percent_at(tick), tick.strftime(label_format)
+            timestamp += interval_seconds
 
     def _minutes_per_tick(self) -> int:
         minimum = (self.until - self.since).total_seconds() / 60 / MAX_TICKS
@@ -80,7 +81,8 @@ def render_timeline(report: Report, slots: Sequence[Slot], waits: Sequence[Delay
     for wait in waits:
         bars = [_render_bar(axis, "waiting", delay.since, delay.until, delay.what) for delay in wait.delays]
         first_delay = wait.delays[0]
-        parts.append(_render_lane(axis, first_delay.rule or first_delay.what, bars, duration=wait.duration))
+        label = first_delay.rule or first_delay.what
+        parts.append(_render_lane(axis, label, bars, duration=wait.duration))
 
     return f"<figure>{''.join(parts)}<figcaption>{_render_legend(slots, waits)}</figcaption></figure>"
 
@@ -89,11 +91,18 @@ def _render_legend(slots: Sequence[Slot], waits: Sequence[DelayGroup]) -> str:
     drawn_states: set[MachineState] = set()
     for slot in slots:
         drawn_states.update(span.state for span in slot.spans)
-    entries = [(css_class, str(state)) for state, css_class in CSS_CLASSES.items() if state in drawn_states]
+
+    entries = []
+    for state, css_class in CSS_CLASSES.items():
+        if state in drawn_states:
+            entries.append(_render_legend_entry(css_class, str(state)))
     if waits:
-        entries.append(("waiting", "no machine is being replaced"))
-    spans = [f'<span><i class="{css_class}"></i>{name}</span>' for css_class, name in entries]
-    return "".join(spans) + "<span>Times are UTC</span>"
+        entries.append(_render_legend_entry("waiting", "no machine is being replaced"))
+    return "".join(entries) + "<span>Times are UTC</span>"
+
+
+def _render_legend_entry(css_class: str, label: str) -> str:
+    return f'<span><i class="{css_class}"></i>{label}</span>'
 
 
 def _render_lane(axis: _Axis, name: str, bars: Iterable[str], duration: timedelta, problem: str = "") -> str:
@@ -119,16 +128,23 @@ def _lane_label(slot: Slot) -> str:
 
     The new machine appears only by its suffix, because it shares the old one's prefix.
     """
-    first = slot.original_machine or slot.latest_machine
-    return first if slot.latest_machine == first else f"{first} → {slot.latest_machine.rsplit('-', 1)[-1]}"
+    old_name = slot.original_machine
+    if not old_name or old_name == slot.latest_machine:
+        return slot.latest_machine
+    new_suffix = slot.latest_machine.rsplit("-", 1)[-1]
+    return f"{old_name} → {new_suffix}"
 
 
 def _span_bar(axis: _Axis, span: Span) -> str:
-    reason = f": {span.waits_for}" if span.waits_for else ""
-    return _render_bar(axis, CSS_CLASSES[span.state], span.since, span.until, f"{span.machine} {span.state}{reason}")
+    description = f"{span.machine} {span.state}"
+    if span.waits_for:
+        description += f": {span.waits_for}"
+    return _render_bar(axis, CSS_CLASSES[span.state], span.since, span.until, description)
 
 
 def _render_bar(axis: _Axis, css_class: str, since: datetime, until: datetime, description: str) -> str:
     tooltip = f"{description}, {format_rough_duration(until - since)} from {since:%H:%M:%S}"
-    box = f"left:{axis.x(since)}%;width:{axis.x(until) - axis.x(since):.2f}%"
+    left = axis.percent_at(since)
+    width = axis.percent_at(until) - left
+    box = f"left:{left}%;width:{width:.2f}%"
     return f'<i class="{css_class}" style="{box}" title="{escape(tooltip)}"></i>'

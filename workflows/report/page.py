@@ -23,7 +23,7 @@ def render_page(report: Report, *, everything: bool = False) -> str:
         *_timeline_section(report, slots),
         *_notices_section(report),
         *_machines_section(slots),
-        *_events_section(summary.select_events(report), unfolded=everything),
+        *_events_section(summary.select_events(report), expanded=everything),
         *_log_section(report.log),
     ]
     title = f"{report.namespace}/{report.cluster}: {report.run.name}"
@@ -56,11 +56,11 @@ def _header_section(report: Report, *, everything: bool) -> Iterator[str]:
         if advice.commands:
             yield _render_commands(advice.commands)
 
-    facts = "".join(_render_figure(name, value) for name, value in _key_figures(report))
+    facts = "".join(_render_key_figure(name, value) for name, value in _key_figures(report))
     yield f'<dl class="facts">{facts}</dl>'
 
 
-def _render_figure(name: str, value: str) -> str:
+def _render_key_figure(name: str, value: str) -> str:
     return f"<div><dt>{escape(name)}</dt><dd>{escape(value)}</dd></div>"
 
 
@@ -71,9 +71,9 @@ def _key_figures(report: Report) -> Iterator[tuple[str, str]]:
     yield "Machines replaced", "unknown" if report.replaced is None else str(report.replaced)
     if report.run.updated:
         yield "Updated in place", str(report.run.updated)
-    down = [slot.downtime.total_seconds() for slot in report.slots if slot.is_replaced]
-    if down:
-        yield "Median downtime", format_rough_duration(timedelta(seconds=median(down)))
+    downtime_seconds = [slot.downtime.total_seconds() for slot in report.slots if slot.is_replaced]
+    if downtime_seconds:
+        yield "Median downtime", format_rough_duration(timedelta(seconds=median(downtime_seconds)))
 
 
 def _timeline_section(report: Report, slots: Sequence[Slot]) -> Iterator[str]:
@@ -91,8 +91,8 @@ def _notices_section(report: Report) -> Iterator[str]:
     if notices or report.missing:
         yield "<h2>Notices</h2>"
         yield _render_list((summary.format_time(notice.at), notice.what) for notice in notices)
-        for gap in report.missing:
-            yield f'<p class="quiet">Missing data: {escape(gap)}</p>'
+        for description in report.missing:
+            yield f'<p class="quiet">Missing data: {escape(description)}</p>'
 
 
 def _machines_section(slots: Sequence[Slot]) -> Iterator[str]:
@@ -103,15 +103,24 @@ def _machines_section(slots: Sequence[Slot]) -> Iterator[str]:
     yield "<h2>Machines</h2>"
     yield f"<table><thead><tr>{heading}</tr></thead>"
     for slot in slots:
-        cells = zip(names, summary.table_cells(slot), strict=True)
-        yield "<tr>" + "".join(f'<td data-heading="{name}">{escape(text)}</td>' for name, text in cells) + "</tr>"
+        yield _render_table_row(names, summary.table_cells(slot))
     yield "</table>"
 
 
-def _events_section(events: Sequence[Mark], *, unfolded: bool) -> Iterator[str]:
+def _render_table_row(headings: Sequence[str], texts: Sequence[str]) -> str:
+    """Return a row whose cells carry their headings, which the stylesheet shows beside them on a narrow screen."""
+    cells = []
+    for heading, text in zip(headings, texts, strict=True):
+        cells.append(f'<td data-heading="{heading}">{escape(text)}</td>')
+    return f"<tr>{''.join(cells)}</tr>"
+
+
+def _events_section(events: Sequence[Mark], *, expanded: bool) -> Iterator[str]:
     if events:
-        yield f"<details{' open' if unfolded else ''}><summary>All events ({len(events)})</summary>"
-        yield _render_list((summary.format_time(event.at), event.what) for event in events) + "</details>"
+        opening_tag = "<details open>" if expanded else "<details>"
+        rows = [(summary.format_time(event.at), event.what) for event in events]
+        yield f"{opening_tag}<summary>All events ({len(events)})</summary>"
+        yield _render_list(rows) + "</details>"
 
 
 def _log_section(lines: tuple[Line, ...]) -> Iterator[str]:
@@ -121,7 +130,7 @@ def _log_section(lines: tuple[Line, ...]) -> Iterator[str]:
 
 def _render_list(items: Iterable[tuple[str, str]]) -> str:
     """Return a list with two columns: a time or duration, and a text."""
-    rows = (f'<li><span class="quiet">{lead}</span><span>{escape(text)}</span></li>' for lead, text in items)
+    rows = (f'<li><span class="quiet">{time}</span><span>{escape(text)}</span></li>' for time, text in items)
     return f"<ul>{''.join(rows)}</ul>"
 
 

@@ -52,7 +52,10 @@ class Slot(Document):
     @property
     def original_machine(self) -> str:
         """The name of the original Machine of this replica, which existed when the run began. Empty if unknown."""
-        return "" if self.spans[0].state is MachineState.STARTING else self.spans[0].machine
+        first_span = self.spans[0]
+        if first_span.state is MachineState.STARTING:
+            return ""  # the run saw only the new machine
+        return first_span.machine
 
     @property
     def latest_machine(self) -> str:
@@ -71,8 +74,11 @@ class Slot(Document):
     @property
     def downtime(self) -> timedelta:
         """The total time that the replica was unavailable, without the periods in which its state was unknown."""
-        durations = (span.duration for span in self.unavailable_spans if span.state is not MachineState.UNSEEN)
-        return sum(durations, timedelta(0))
+        total = timedelta(0)
+        for span in self.unavailable_spans:
+            if span.state is not MachineState.UNSEEN:
+                total += span.duration
+        return total
 
     @property
     def is_replaced(self) -> bool:
@@ -180,4 +186,5 @@ class Report(Document):
 
     @property
     def replaced(self) -> int | None:
+        """The number of machines that the run replaced. None if unknown."""
         return self.run.replaced

@@ -62,11 +62,15 @@ def fetch_finished_run(reader: SituationReader, name: str = "") -> FinishedRunDa
     if run.is_active:
         raise NoFinishedRun(f"run {run.name} has not finished. Next: capi-rollout watch")
 
-    events, event_errors = _read_warnings(reader)
+    read_errors = list(situation.read_errors)
+    try:
+        events = _read_warnings(reader)
+    except (Forbidden, Malformed) as error:
+        events = ()
+        read_errors.append(f"Events: {error}")
+
     workflow = reader.cluster.get(WORKFLOW, reader.namespace, run.name)
-    return FinishedRunData(
-        workflow=workflow, situation=situation, events=events, read_errors=(*situation.read_errors, *event_errors)
-    )
+    return FinishedRunData(workflow=workflow, situation=situation, events=events, read_errors=tuple(read_errors))
 
 
 def _select_run(runs: list[Run], name: str) -> Run | None:
@@ -75,19 +79,18 @@ def _select_run(runs: list[Run], name: str) -> Run | None:
     return select_latest_run([run for run in runs if not run.is_active])
 
 
-def _read_warnings(reader: SituationReader) -> tuple[tuple[WarningEvent, ...], tuple[str, ...]]:
-    """Return the namespace's Warning Events, except this tool's own, and an error message if they could not be read."""
-    try:
-        warnings = reader.cluster.list(EVENT, reader.parameters.cluster_namespace, "", _parse_warning)
-    except (Forbidden, Malformed) as error:
-        return (), (f"Events: {error}",)
-    return tuple(event for event in warnings if event is not None), ()
+def _read_warnings(reader: SituationReader) -> tuple[WarningEvent, ...]:
+    """Return the namespace's Warning Events, except this tool's own."""
+    warnings = reader.cluster.list(EVENT, reader.parameters.cluster_namespace, "", _parse_warning)
+    return tuple(event for event in warnings if event is not None)
 
 
 def _parse_warning(event: Object) -> WarningEvent | None:
     """Parse an Event. Return None unless it is a Warning from another controller."""
     if get_str(event, "type") != "Warning" or get_str(event, "reportingController") == REPORTER:
         return None
+
+    # An Event that was written through the older core API may have no `eventTime`.
     at = get_time(event, "eventTime") or get_time(event, "deprecatedFirstTimestamp") or creation_time(event)
     object_name = get_str(event, "regarding", "name")
     message = f"{get_str(event, 'reason')}: {get_str(event, 'note')}"

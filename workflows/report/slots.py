@@ -20,6 +20,8 @@ from guards.core.model import Machine, Ready
 from workflows.report.record import Slot, Span
 
 VACANT_STATES = (MachineState.DELETING, MachineState.ABSENT)
+_SHARED_SCOPE = "cluster"
+"""The scope in a run of an earlier release, in which the control plane and the workers shared one budget."""
 
 
 class _Change(NamedTuple):
@@ -37,8 +39,9 @@ class _Replica:
 
     scope: str
     pool: str | None
+    """None if the event did not name the pool. A new machine of any pool can then fill the replica."""
     changes: list[_Change] = field(default_factory=list)
-    lost_at: datetime | None = None
+    overflowed_at: datetime | None = None
     """The time at which the run's event log overflowed, which left this replica's state unknown.
 
     None if no events were dropped, or if a later event shows the state again.
@@ -54,23 +57,30 @@ class _Replica:
 
     def record(self, at: datetime, state: MachineState, machine: str, waits_for: str = "") -> None:
         """Append a change, unless it repeats the current state."""
-        self.lost_at = None
+        self.overflowed_at = None
         if self.changes and self.changes[-1].at >= at:
             at = self.changes[-1].at
             # The previous state took no time. It stays only if it is needed to name an earlier machine.
-            if self.machine == machine or (self.state is MachineState.ABSENT and len(self.changes) > 1):
+            is_absence_after_removal = self.state is MachineState.ABSENT and len(self.changes) > 1
+            if self.machine == machine or is_absence_after_removal:
                 self.changes.pop()
 
-        change = _Change(at, state, machine, waits_for)
-        repeats_last_change = bool(self.changes) and self.changes[-1]._replace(at=at) == change
-        if not repeats_last_change:
-            self.changes.append(change)
+        if not self._is_current(state, machine, waits_for):
+            self.changes.append(_Change(at, state, machine, waits_for))
+
+    def _is_current(self, state: MachineState, machine: str, waits_for: str) -> bool:
+        if not self.changes:
+            return False
+        latest = self.changes[-1]
+        return (latest.state, latest.machine, latest.waits_for) == (state, machine, waits_for)
 
     def is_vacant_for(self, event: MachineChanged) -> bool:
         """Return whether the new machine in `event` could be the replacement for this replica's removed machine."""
         if self.state not in VACANT_STATES:
             return False
-        if self.scope not in (event.scope, "cluster") or self.pool not in (None, event.pool):
+        if self.scope not in (event.scope, _SHARED_SCOPE):
+            return False
+        if self.pool is not None and self.pool != event.pool:
             return False
         if self.state is MachineState.ABSENT:
             return True
@@ -101,39 +111,56 @@ class _Replicas:
         if isinstance(event, MachineChanged):
             self._apply_change(event)
         elif isinstance(event, MachineWaiting):
-            replica = self._by_machine.get(event.machine)
-            if replica is None or replica.machine != event.machine:
-                return
-            if replica.state not in (MachineState.READY, MachineState.ABSENT):
-                replica.record(event.at, replica.state, replica.machine, event.reason)
+            self._apply_wait_reason(event)
         elif isinstance(event, StepStarted):
-            # A step's first poll reports every machine that is not Ready. Reset all replicas before those events apply.
+            self._reset_states(event.at)
+        elif _is_overflow(event):
             for replica in self.all:
-                gone = replica.state in (*VACANT_STATES, MachineState.STARTING)
-                replica.record(event.at, MachineState.ABSENT if gone else MachineState.READY, replica.machine)
-        elif isinstance(event, EventsDropped) and event.of == MachineChanged.type:
-            for replica in self.all:
-                replica.lost_at = replica.lost_at or event.at
+                if replica.overflowed_at is None:
+                    replica.overflowed_at = event.at
+
+    def _apply_wait_reason(self, event: MachineWaiting) -> None:
+        replica = self._by_machine.get(event.machine)
+        if replica is None or replica.machine != event.machine:
+            return
+        if replica.state not in (MachineState.READY, MachineState.ABSENT):
+            replica.record(event.at, replica.state, replica.machine, event.reason)
+
+    def _reset_states(self, at: datetime) -> None:
+        """Reset all replicas when a step starts. Its first poll then reports every machine that is not Ready."""
+        for replica in self.all:
+            is_being_replaced = replica.state in VACANT_STATES or replica.state is MachineState.STARTING
+            state = MachineState.ABSENT if is_being_replaced else MachineState.READY
+            replica.record(at, state, replica.machine)
 
     def _apply_change(self, event: MachineChanged) -> None:
-        """Record a machine's new state in its replica. A machine that is seen for the first time gets a replica."""
+        """Record a machine's new state in its replica."""
+        ready_at = event.ready
         replica = self._by_machine.get(event.machine)
         if replica is None:
-            is_new = event.state is MachineState.STARTING or event.created is not None
-            replica = self._find_vacant_replica(event) if is_new else self._add(event)
-            self._by_machine[event.machine] = replica
-            if event.created is not None:
-                replica.backdate(event.created)
-                replica.record(event.created, MachineState.STARTING, event.machine)
+            replica = self._assign_replica(event)
         elif replica.machine != event.machine:
-            return  # its replacement was created before it was gone
-        elif event.ready is not None and replica.state is MachineState.READY:
-            return  # a retried step reports the finished machines again
-        elif event.ready is not None:
-            replica.backdate(event.ready)
-        replica.record(min(event.at, event.ready or event.at), event.state, event.machine)
+            return  # the machine's successor has already taken over the replica
+        elif ready_at is not None:
+            if replica.state is MachineState.READY:
+                return  # a retried step reports the finished machines again
+            replica.backdate(ready_at)
 
-    def _find_vacant_replica(self, event: MachineChanged) -> _Replica:
+        # A machine can become Ready some time before a poll notices it.
+        changed_at = event.at if ready_at is None else min(event.at, ready_at)
+        replica.record(changed_at, event.state, event.machine)
+
+    def _assign_replica(self, event: MachineChanged) -> _Replica:
+        """Give a replica to a machine that is seen for the first time, and return that replica."""
+        is_successor = event.state is MachineState.STARTING or event.created is not None
+        replica = self._find_vacant_or_add(event) if is_successor else self._add(event)
+        self._by_machine[event.machine] = replica
+        if event.created is not None:
+            replica.backdate(event.created)
+            replica.record(event.created, MachineState.STARTING, event.machine)
+        return replica
+
+    def _find_vacant_or_add(self, event: MachineChanged) -> _Replica:
         """Return the vacant replica that a new machine fills, or a new replica if none is vacant."""
         vacant = [replica for replica in self.all if replica.is_vacant_for(event)]
         if not vacant:
@@ -145,9 +172,16 @@ class _Replicas:
         return self.all[-1]
 
 
+def _is_overflow(event: Event) -> bool:
+    """Return whether the event says that the run's event log has dropped changes of machines."""
+    return isinstance(event, EventsDropped) and event.of == MachineChanged.type
+
+
 def _filling_order(replica: _Replica) -> tuple[bool, bool, datetime]:
     """Prefer a replica whose state is known, then one whose machine is gone, then the one that has waited longest."""
-    return replica.lost_at is not None, replica.state is not MachineState.ABSENT, replica.changes[-1].at
+    is_unknown = replica.overflowed_at is not None
+    has_machine = replica.state is not MachineState.ABSENT
+    return is_unknown, has_machine, replica.changes[-1].at
 
 
 def build_slots(events: Sequence[Event], ended_at: datetime, present: Iterable[Machine] = ()) -> tuple[Slot, ...]:
@@ -161,8 +195,8 @@ def build_slots(events: Sequence[Event], ended_at: datetime, present: Iterable[M
     for event in _restore_ready_events(events, ended_at, present):
         replicas.apply(event)
     for replica in replicas.all:
-        if replica.lost_at is not None and replica.state is not MachineState.READY:
-            replica.record(replica.lost_at, MachineState.UNSEEN, replica.machine)
+        if replica.overflowed_at is not None and replica.state is not MachineState.READY:
+            replica.record(replica.overflowed_at, MachineState.UNSEEN, replica.machine)
 
     sorted_replicas = sorted(replicas.all, key=lambda replica: replica.scope)
     timelines = (Slot(scope=replica.scope, spans=_to_spans(replica, ended_at)) for replica in sorted_replicas)
@@ -172,16 +206,18 @@ def build_slots(events: Sequence[Event], ended_at: datetime, present: Iterable[M
 def _restore_ready_events(events: Sequence[Event], ended_at: datetime, present: Iterable[Machine]) -> list[Event]:
     """Return the events, with the Ready events that the log has lost inserted at their times."""
     merged = list(events)
-    for arrival in sorted(_lost_ready_events(events, ended_at, present), key=lambda event: event.at):
-        later = (index for index, event in enumerate(merged) if event.at > arrival.at)
-        merged.insert(next(later, len(merged)), arrival)
+    lost_events = _lost_ready_events(events, ended_at, present)
+    for lost_event in sorted(lost_events, key=lambda event: event.at):
+        later_indexes = (index for index, event in enumerate(merged) if event.at > lost_event.at)
+        position = next(later_indexes, len(merged))
+        merged.insert(position, lost_event)
     return merged
 
 
 def _lost_ready_events(events: Sequence[Event], ended_at: datetime, present: Iterable[Machine]) -> Iterator[Event]:
     """Yield an event for each new Machine that became Ready after the run's event log had overflowed."""
-    overflows = [event.at for event in events if isinstance(event, EventsDropped) and event.of == MachineChanged.type]
-    lost_at = min(overflows, default=ended_at)
+    overflows = [event.at for event in events if _is_overflow(event)]
+    overflowed_at = min(overflows, default=ended_at)
     changes = [event for event in events if isinstance(event, MachineChanged)]
     seen_ready = {event.machine for event in changes if event.state is MachineState.READY}
     seen_starting = {event.machine for event in changes if event.state is MachineState.STARTING}
@@ -190,8 +226,8 @@ def _lost_ready_events(events: Sequence[Event], ended_at: datetime, present: Ite
         ready_at = machine.ready_since
         if machine.ready is not Ready.TRUE or ready_at is None or machine.name in seen_ready:
             continue
-        is_new = machine.name in seen_starting or machine.created_at >= lost_at
-        if is_new and lost_at < ready_at <= ended_at:
+        is_new = machine.name in seen_starting or machine.created_at >= overflowed_at
+        if is_new and overflowed_at < ready_at <= ended_at:
             yield MachineChanged(
                 at=ready_at,
                 machine=machine.name,

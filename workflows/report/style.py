@@ -1,6 +1,6 @@
 """The HTML report's stylesheet, for light mode, dark mode and print."""
 
-STYLE = """
+_COLOURS = """
 :root {
   color-scheme: light dark;
   --paper: #fbfbfa; --card: #ffffff; --ink: #1f2328; --quiet: #667079; --line: #e4e6e8; --stripe: #f4f5f6;
@@ -14,6 +14,9 @@ STYLE = """
     --deleting: #e09a3e; --absent: #59626b; --starting: #5b93f0; --ready: #3f9a6c; --down: #e5595e; --waiting: #a48be0;
   }
 }
+"""
+
+_TEXT_AND_HEADER = """\
 * { box-sizing: border-box; }
 body {
   margin: 0 auto; max-width: 1120px; padding: 40px 28px 56px; background: var(--paper); color: var(--ink);
@@ -31,6 +34,10 @@ pre { margin: 12px 0 0; padding: 10px 14px; background: var(--stripe); border-ra
 .facts { display: flex; flex-wrap: wrap; gap: 14px 44px; margin: 24px 0 0; }
 .facts dt { color: var(--quiet); font-size: 13px; }
 .facts dd { margin: 0; font-size: 19px; font-weight: 600; font-variant-numeric: tabular-nums; }
+"""
+
+# A lane is a label, a track and a duration. In a track, `i` is a bar, `hr` a grid line and `time` an axis label.
+_TIMELINE = """\
 figure { margin: 0; padding: 16px 18px; background: var(--card); border: 1px solid var(--line);
   border-radius: 12px; }
 figcaption { display: flex; flex-wrap: wrap; gap: 4px 20px; margin-top: 10px; color: var(--quiet); font-size: 13px; }
@@ -56,6 +63,9 @@ figcaption i { display: inline-block; width: 18px; height: 10px; margin-right: 6
 .unseen { background: var(--absent); }
 .absent { border: 1px dashed var(--quiet); }
 .waiting { background: var(--waiting); }
+"""
+
+_TABLES_AND_LISTS = """\
 table { width: 100%; border-collapse: collapse; font-variant-numeric: tabular-nums; font-size: 14px; }
 th { color: var(--quiet); font-weight: 500; font-size: 13px; }
 th, td { padding: 7px 16px 7px 0; text-align: left; vertical-align: top; border-bottom: 1px solid var(--line); }
@@ -65,6 +75,10 @@ li { display: grid; grid-template-columns: 64px minmax(0, 1fr); padding: 4px 0; 
 pre span { display: inline-block; }
 .advice + pre { margin-top: 4px; }
 summary { margin: 24px 0 8px; font-weight: 600; cursor: pointer; }
+"""
+
+# Each track moves below its label, and each table row becomes a block of headings and values.
+_NARROW_SCREEN = """\
 @media screen and (max-width: 720px) {
   body { padding: 20px 16px 40px; }
   h1 { font-size: 22px; }
@@ -78,6 +92,9 @@ summary { margin: 24px 0 8px; font-weight: 600; cursor: pointer; }
   td::before { content: attr(data-heading); color: var(--quiet); font-weight: 400; }
   td:first-child { font-weight: 600; }
 }
+"""
+
+_PRINT = """\
 @page { margin: 14mm; }
 @media print {
   :root {
@@ -94,3 +111,5 @@ summary { margin: 24px 0 8px; font-weight: 600; cursor: pointer; }
   details:not([open]) { display: none; }
 }
 """
+
+STYLE = _COLOURS + _TEXT_AND_HEADER + _TIMELINE + _TABLES_AND_LISTS + _NARROW_SCREEN + _PRINT

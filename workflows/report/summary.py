@@ -26,7 +26,11 @@ from workflows.report.record import Delay, Mark, Report, Slot
 TABLE_HEADINGS = ("MACHINE", "REPLACED BY", "DOWN AT", "READY AT", "DOWN FOR", "WAITED LONGEST FOR")
 MAX_MESSAGE_CHARS = 2_000
 """The most characters of one message."""
-NOTABLE_RULES = ("act", "G4", "G6")
+_MAX_DELAY_REASON_CHARS = 300
+_MAX_TABLE_REASON_CHARS = 50
+_REMEDIATION_RULE = "act"
+"""The rule of the events that report a reboot or a deletion by the run."""
+NOTABLE_RULES = (_REMEDIATION_RULE, "G4", "G6")
 """The rules whose findings are shown even if they cost no time, besides those that warn.
 
 They report a remediation, an unreliable view of the cluster, and a machine that belongs to no pool.
@@ -58,9 +62,13 @@ class DelayGroup(NamedTuple):
     def text(self) -> str:
         """The reason of the longest delay, with its time."""
         longest = max(self.delays, key=lambda delay: delay.duration)
-        times = f"in {len(self.delays)} waits, the longest " if len(self.delays) > 1 else ""
-        rule = f" [{longest.rule}]" if longest.rule else ""
-        return f"{times}from {format_time(longest.since)}: {printable(longest.what, 300)}{rule}"
+        reason = printable(longest.what, _MAX_DELAY_REASON_CHARS)
+        text = f"from {format_time(longest.since)}: {reason}"
+        if longest.rule:
+            text += f" [{longest.rule}]"
+        if len(self.delays) > 1:
+            text = f"in {len(self.delays)} waits, the longest {text}"
+        return text
 
 
 def outcome_symbol(report: Report) -> str:
@@ -69,14 +77,16 @@ def outcome_symbol(report: Report) -> str:
 
 def format_outcome(report: Report) -> str:
     stopped = "stopped with " if report.run.is_stopped else ""
-    return f"{stopped}exit code {report.run.exit} after {format_rough_duration(report.ended_at - report.began_at)}"
+    duration = format_rough_duration(report.ended_at - report.began_at)
+    return f"{stopped}exit code {report.run.exit} after {duration}"
 
 
 def format_verdict(report: Report) -> str:
     """Return the run's final status message without its advice."""
     if not report.causes:
         return printable(report.run.reason, MAX_MESSAGE_CHARS)
-    causes = "; ".join(printable(sentences.format_with_rule(cause), MAX_MESSAGE_CHARS) for cause in report.causes)
+    messages = [sentences.format_with_rule(cause) for cause in report.causes]
+    causes = "; ".join(printable(message, MAX_MESSAGE_CHARS) for message in messages)
     return f"{report.label}: {causes}" if report.label else causes
 
 
@@ -84,8 +94,9 @@ def hook_log_lines(report: Report) -> list[str]:
     """Return a heading and the end of the failed hook's log, unless the verdict quotes it, as with `logInMessage`."""
     hook_log = report.hook_log
     if hook_log and hook_log.lines:
-        message = format_verdict(report)
-        if all(line.strip() in message for line in hook_log.lines[-2:]):
+        verdict = format_verdict(report)
+        last_lines = hook_log.lines[-2:]  # the verdict may quote fewer lines than were read
+        if all(line.strip() in verdict for line in last_lines):
             return []
     return format_hook_log(hook_log)
 
@@ -99,7 +110,8 @@ def list_advice(report: Report, *, everything: bool) -> Iterator[Advice]:
         yield Advice("to pause the rollout", _printable_commands(report.run.commands))
 
     has_omitted = False
-    for introduction, remedy in sentences.with_connecting_words([cause.remedies for cause in report.causes]):
+    remedies_by_cause = [cause.remedies for cause in report.causes]
+    for introduction, remedy in sentences.with_connecting_words(remedies_by_cause):
         if remedy.loss is not Risk.NOTHING and not everything:
             has_omitted = True
             continue
@@ -131,8 +143,8 @@ def group_delays(report: Report) -> list[DelayGroup]:
     by_rule: dict[str, list[Delay]] = {}
     for delay in report.delays:
         by_rule.setdefault(delay.rule or delay.what, []).append(delay)
-    totals = [DelayGroup(tuple(delays)) for delays in by_rule.values()]
-    return sorted(totals, key=lambda wait: wait.duration, reverse=True)
+    groups = [DelayGroup(tuple(delays)) for delays in by_rule.values()]
+    return sorted(groups, key=lambda wait: wait.duration, reverse=True)
 
 
 def select_events(report: Report) -> tuple[Mark, ...]:
@@ -149,9 +161,9 @@ def select_notices(report: Report) -> list[Mark]:
     cited_rules = {cause.rule for cause in report.causes} | {delay.rule for delay in report.delays}
     notable = []
     for event in select_events(report):
-        if event.rule == "act":  # a reboot or a deletion by the run
+        if event.rule == _REMEDIATION_RULE:
             notable.append(event)
-        elif event.rule not in cited_rules and (event.rule in NOTABLE_RULES or look_up_rule(event.rule).is_warning):
+        elif event.rule not in cited_rules and _is_notable(event.rule):
             cited_rules.add(event.rule)
             notable.append(event.model_copy(update={"what": _first_clause(event)}))
 
@@ -161,6 +173,10 @@ def select_notices(report: Report) -> list[Mark]:
     if len(left_open) > failed_hooks:
         notable.append(Mark(at=report.ended_at, what=f"left open: replacement of {', '.join(left_open)}"))
     return notable
+
+
+def _is_notable(rule: str) -> bool:
+    return rule in NOTABLE_RULES or look_up_rule(rule).is_warning
 
 
 def _first_clause(event: Mark) -> str:
@@ -192,15 +208,18 @@ def format_time(instant: datetime) -> str:
 
 def table_cells(slot: Slot) -> tuple[str, ...]:
     """Return a replica's row of the table, in the order of `TABLE_HEADINGS`."""
+    old_name = slot.original_machine or "unknown"
+    new_name = slot.latest_machine if slot.latest_machine != slot.original_machine else ""
+    down_at = format_time(slot.unavailable_spans[0].since)
+    last_span = slot.spans[-1]
+    ready_at = format_time(last_span.since) if slot.is_ready else f"{last_span.state} at the end"
+    down_for = format_rough_duration(slot.downtime)
+    return old_name, new_name, down_at, ready_at, down_for, _describe_longest_wait(slot)
+
+
+def _describe_longest_wait(slot: Slot) -> str:
     longest = max(slot.unavailable_spans, key=lambda span: span.duration)
     reason = longest.waits_for or longest.state
-    if slot.is_ready:  # the details of a wait that is over would only be cut off
+    if slot.is_ready:  # the wait is over, so drop the details after the colon instead of truncating them
         reason = reason.partition(": ")[0]
-    return (
-        slot.original_machine or "unknown",
-        slot.latest_machine if slot.latest_machine != slot.original_machine else "",
-        format_time(slot.unavailable_spans[0].since),
-        format_time(slot.spans[-1].since) if slot.is_ready else f"{slot.spans[-1].state} at the end",
-        format_rough_duration(slot.downtime),
-        f"{printable(reason, 50)}, {format_duration(longest.duration)}",
-    )
+    return f"{printable(reason, _MAX_TABLE_REASON_CHARS)}, {format_duration(longest.duration)}"

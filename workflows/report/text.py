@@ -17,6 +17,9 @@ BASE_LINE_BUDGET = 24
 """The number of lines that a report may take, besides one for each machine."""
 _MIN_MACHINE_LINES = 6
 """The line budget always allows for this many machines, even if the report has fewer."""
+_INDENT = "  "
+_EVENT_INDENT = " " * len("12:34  ")
+"""Aligns the later lines of an event with the text after its time."""
 
 
 def render_text(report: Report, width: int = sys.maxsize, *, everything: bool = False) -> Iterator[str]:
@@ -31,10 +34,10 @@ def render_text(report: Report, width: int = sys.maxsize, *, everything: bool = 
     yield from essentials
 
     waits = [
-        _wrap(f"Waited {format_rough_duration(wait.duration)} {wait.text}", "  ", width)
+        _wrap(f"Waited {format_rough_duration(wait.duration)} {wait.text}", width)
         for wait in summary.group_delays(report)
     ]
-    missing = _flatten(_wrap(f"Missing data: {gap}", "  ", width) for gap in report.missing)
+    missing = _flatten(_wrap(f"Missing data: {description}", width) for description in report.missing)
     if everything:
         events = _flatten(_event_lines(event, width) for event in summary.select_events(report))
         yield from _paragraph(_flatten(waits))
@@ -44,7 +47,9 @@ def render_text(report: Report, width: int = sys.maxsize, *, everything: bool = 
     notices = [_event_lines(notice, width) for notice in summary.select_notices(report)]
     free_lines = max_lines - len(essentials) - len(missing) - 1  # one line separates the paragraphs
     details = _truncate(notices + waits, free_lines) + missing
-    yield from _paragraph(details) if free_lines > 0 else details
+    if details and free_lines > 0:
+        yield ""
+    yield from details
 
 
 def _essential_lines(
@@ -61,22 +66,31 @@ def _essential_lines(
         # A row can take several lines in a narrow terminal.
         narrow_table = _table_lines([_short_cells(slot) for slot in slots], width)
         machines = min(machines, narrow_table, key=len)
-        while len(log) + len(machines) >= free_lines and len(log) > 3:
-            del log[2]  # the oldest line, after the blank one and the heading
+        log = _shorten_log(log, free_lines - len(machines))
     return head + log + advice + machines
+
+
+def _shorten_log(paragraph: list[str], free_lines: int) -> list[str]:
+    """Drop the oldest log lines until the paragraph is shorter than `free_lines`. The newest line always stays."""
+    heading = paragraph[:2]  # with the blank line above it
+    log_lines = paragraph[2:]
+    while len(log_lines) > 1 and len(heading) + len(log_lines) >= free_lines:
+        del log_lines[0]
+    return heading + log_lines
 
 
 def _header_lines(report: Report, width: int) -> Iterator[str]:
     run = f"run {report.run.name}, {summary.format_origin(report)}"
-    yield from _wrap(f"{report.namespace}/{report.cluster}   {run}", "  ", width)
-    verdict = f"{summary.outcome_symbol(report)} {summary.format_outcome(report)}: {summary.format_verdict(report)}"
-    yield from wrap_text(verdict, min(width, MAX_WIDTH), "  ")
-    yield from _wrap(f"  {summary.format_overview(report)}", "  ", width)
+    yield from _wrap(f"{report.namespace}/{report.cluster}   {run}", width)
+    outcome = f"{summary.outcome_symbol(report)} {summary.format_outcome(report)}"
+    verdict = f"{outcome}: {summary.format_verdict(report)}"
+    yield from wrap_text(verdict, min(width, MAX_WIDTH), _INDENT)
+    yield from _wrap(f"  {summary.format_overview(report)}", width)
 
 
 def _advice_lines(report: Report, width: int, *, everything: bool) -> Iterator[str]:
     for advice in summary.list_advice(report, everything=everything):
-        yield from _wrap(advice.sentence, "  ", width)
+        yield from _wrap(advice.sentence, width)
         for command in advice.commands:
             yield f"    {command}"
 
@@ -96,18 +110,22 @@ def _short_cells(slot: Slot) -> tuple[str, ...]:
 
 
 def _event_lines(event: Mark, width: int) -> list[str]:
-    return _wrap(f"{summary.format_time(event.at)}  {event.what}", "       ", width)
+    return _wrap(f"{summary.format_time(event.at)}  {event.what}", width, indent=_EVENT_INDENT)
 
 
 def _truncate(entries: list[list[str]], free_lines: int) -> list[str]:
     """Return the lines of as many of the first entries as fit, and a line that counts the others."""
-    if not entries or sum(map(len, entries)) <= free_lines:
+    if not entries or _count_lines(entries) <= free_lines:
         return _flatten(entries)
     kept = list(entries)
-    while kept and sum(map(len, kept)) >= free_lines:
+    while kept and _count_lines(kept) >= free_lines:  # leave one line for the count
         kept.pop()
     omitted = format_count(len(entries) - len(kept), "more event")
     return [*_flatten(kept), f"{omitted}: add --all"]
+
+
+def _count_lines(entries: list[list[str]]) -> int:
+    return sum(len(entry) for entry in entries)
 
 
 def _flatten(blocks: Iterable[Iterable[str]]) -> list[str]:
@@ -118,5 +136,5 @@ def _paragraph(block: list[str]) -> list[str]:
     return ["", *block] if block else []
 
 
-def _wrap(text: str, indent: str, width: int) -> list[str]:
+def _wrap(text: str, width: int, indent: str = _INDENT) -> list[str]:
     return wrap_text(printable(text, summary.MAX_MESSAGE_CHARS), min(width, MAX_WIDTH), indent)

@@ -23,14 +23,19 @@ def fields_with_added_hooks(site: SiteKeys, hooks: Hooks, cluster: str | None, p
     if pool == Scope.CONTROL_PLANE and not has_control_plane:
         raise ValueError(f"cluster {target.name} has controlPlaneProvider: other, so only its workers have hooks")
 
-    updated_cluster = Cluster.model_validate(dict(target) | _updated_cluster_fields(target, hooks, pool))
-    return {"clusters": tuple(updated_cluster if entry is target else entry for entry in site.clusters)}
+    fields = dict(target) | _updated_cluster_fields(target, hooks, pool)
+    updated_cluster = Cluster.model_validate(fields)
+    clusters = [updated_cluster if entry is target else entry for entry in site.clusters]
+    return {"clusters": tuple(clusters)}
 
 
 def _find_cluster(site: SiteKeys, name: str | None) -> Cluster:
     """Return the cluster with this NAME or NAMESPACE/NAME, or without a name the only one."""
     clusters = {f"{cluster.namespace}/{cluster.name}": cluster for cluster in site.clusters}
-    matches = [cluster for full_name, cluster in clusters.items() if name in (None, cluster.name, full_name)]
+    matches = []
+    for full_name, cluster in clusters.items():
+        if name is None or name in (cluster.name, full_name):
+            matches.append(cluster)
     if len(matches) != 1:
         raise ValueError(f"cluster is {short_repr(name)}, expected one of {', '.join(clusters)}")
     return matches[0]
@@ -45,7 +50,8 @@ def _updated_cluster_fields(cluster: Cluster, hooks: Hooks, pool_name: str | Non
     if pool_name is None:
         return {"hooks": cluster.hooks + hooks}
     if any(pool.name == pool_name for pool in cluster.workers):
-        return {"workers": tuple(with_hooks(pool) if pool.name == pool_name else pool for pool in cluster.workers)}
+        workers = [with_hooks(pool) if pool.name == pool_name else pool for pool in cluster.workers]
+        return {"workers": tuple(workers)}
 
     # If the config file does not list the control plane, an entry with only a name is enough to carry the hooks.
     control_plane = cluster.control_plane or ControlPlane(name=str(Scope.CONTROL_PLANE))

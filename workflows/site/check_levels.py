@@ -60,20 +60,24 @@ def _find_mistakes(site: SiteKeys) -> Iterator[tuple[KeyPath, str]]:
         yield from _find_level_mistakes(path, cluster.checks, site.checks, admin_secrets)
         inherited = (*site.checks, *cluster.checks)
         for entry in iter_pool_entries(cluster):
-            yield from _find_level_mistakes((*path, *entry.path), entry.pool.checks, inherited, admin_secrets)
+            pool_path = (*path, *entry.path)
+            yield from _find_level_mistakes(pool_path, entry.pool.checks, inherited, admin_secrets)
 
 
 def _find_level_mistakes(
     path: KeyPath, checks: Checks, inherited: Checks, admin_secrets: set[str]
 ) -> Iterator[tuple[KeyPath, str]]:
     """Yield the mistakes in the checks of one level. `inherited` are the checks of the levels above it."""
-    for number, check in enumerate(checks):
-        check_path = (*path, "checks", number)
-        if any(check.name == other.name for other in (*inherited, *checks[:number])):
+    used_names = {check.name for check in inherited}
+    for index, check in enumerate(checks):
+        check_path = (*path, "checks", index)
+        if check.name in used_names:
             text = f"another check is named {check.name}; checks add up and never override each other"
             yield (*check_path, "name"), text
+        used_names.add(check.name)
 
         secret = check.spec().source.secret
         if secret in admin_secrets:
             text = f"{secret} is Cluster API's admin kubeconfig; remove the key and run `connect`"
-            yield (*check_path, "objects" if check.objects else "prometheus", "secret"), text
+            source_key = "objects" if check.objects else "prometheus"
+            yield (*check_path, source_key, "secret"), text

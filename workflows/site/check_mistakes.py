@@ -13,9 +13,10 @@ from guards.checks.expression import CelMissing, Expression
 from guards.shared.check_specs import ObjectCheck
 from workflows.yamls.located import YamlNode
 
+_CORE_GROUP = ""
 _NAMESPACED = {
-    "": "configmaps endpoints events limitranges persistentvolumeclaims pods podtemplates replicationcontrollers "
-    "resourcequotas serviceaccounts services",
+    _CORE_GROUP: "configmaps endpoints events limitranges persistentvolumeclaims pods podtemplates "
+    "replicationcontrollers resourcequotas serviceaccounts services",
     "apps": "controllerrevisions daemonsets deployments replicasets statefulsets",
     "autoscaling": "horizontalpodautoscalers",
     "batch": "cronjobs jobs",
@@ -27,8 +28,9 @@ _NAMESPACED = {
     "longhorn.io": "nodes replicas volumes",
     "postgresql.cnpg.io": "backups clusters",
 }
+"""Well-known namespaced resources, as space-separated names by API group."""
 _CLUSTER_SCOPED = {
-    "": "componentstatuses namespaces nodes persistentvolumes",
+    _CORE_GROUP: "componentstatuses namespaces nodes persistentvolumes",
     "admissionregistration.k8s.io": "mutatingwebhookconfigurations validatingadmissionpolicies "
     "validatingadmissionpolicybindings validatingwebhookconfigurations",
     "apiextensions.k8s.io": "customresourcedefinitions",
@@ -49,15 +51,21 @@ The lists must be complete for Kubernetes' own groups without a dot, such as the
 unknown resource of such a group is reported as a mistake.
 """
 
-# The grammar of a Kubernetes label selector.
+# The grammar of a Kubernetes label selector. A word has at most 63 characters, and a key's DNS prefix 253.
 _WORD = r"[A-Za-z0-9](?:[\w.-]{0,61}[A-Za-z0-9])?"
 _KEY = rf"(?:[a-z0-9](?:[a-z0-9.-]{{0,251}}[a-z0-9])?/)?{_WORD}"
 _VALUE = rf"\s*(?:{_WORD}\s*)?"
-_OPERATOR_AND_VALUE = rf"(?:==?|!=){_VALUE}|[<>]\s*\d+\s*|(?<=\s)(?:in|notin)\s*\({_VALUE}(?:,{_VALUE})*\)\s*"
+_EQUALITY_TEST = rf"(?:==?|!=){_VALUE}"  # != test
+_NUMBER_TEST = r"[<>]\s*\d+\s*"  # > 3
+_SET_TEST = rf"(?<=\s)(?:in|notin)\s*\({_VALUE}(?:,{_VALUE})*\)\s*"  # in (db,cache)
+_OPERATOR_AND_VALUE = f"{_EQUALITY_TEST}|{_NUMBER_TEST}|{_SET_TEST}"
+# A requirement is `!key`, `key`, or a key with one of the tests above.
 _REQUIREMENT = rf"\s*(?:!\s*{_KEY}\s*|{_KEY}\s*(?:{_OPERATOR_AND_VALUE})?)"
 
 _NEVER_BOOLEAN = re.compile(r"\s*object\.(apiVersion|kind|spec|status(\.(conditions|phase))?|metadata(\.\w+)*)\s*")
+"""Matches a CEL expression that only names a text, list or map field, such as `object.status.phase`."""
 _TIME_LITERAL = re.compile(r"""(?<![\w.'"])(?:duration|timestamp)\(\s*(?:'[^'\\]*'|"[^"\\]*")\s*\)""")
+"""Matches a CEL call with a constant argument, such as `duration('24h')`."""
 
 _COMPARISONS = {
     "==": operator.eq,
@@ -68,6 +76,7 @@ _COMPARISONS = {
     ">=": operator.ge,
 }
 _TRAILING_COMPARISON = re.compile(r"([=!<>]=|[<>])\s*(\d+(?:\.\d+)?)\s*$")
+"""Matches the end of a query such as `up == 0`, and captures the operator and the number."""
 _WEAKER_THAN_A_COMPARISON = re.compile(r"\b(and|or|unless|default|if|ifnot)\b|#", re.IGNORECASE)
 """Regex for the PromQL and MetricsQL operators that bind more weakly than a comparison, and for a comment.
 
@@ -110,7 +119,9 @@ def validate_query(text: str) -> str:
     if comparison is None or _WEAKER_THAN_A_COMPARISON.search(text):
         return text
     symbol, number = comparison.groups()
-    if not _COMPARISONS[symbol](1, float(number)):
+    compare = _COMPARISONS[symbol]
+    keeps_passing_samples = compare(1, float(number))
+    if not keeps_passing_samples:
         raise ValueError(
             f"`{comparison[0].strip()}` keeps no sample that is 1, so the check can never pass; "
             f"write `{symbol} bool {number}`"
@@ -147,7 +158,7 @@ def _request_mistakes(check: ObjectCheck) -> Iterator[_Mistake]:
     elif is_namespaced and reads_workload_cluster and is_name_without_namespace:
         yield _Mistake("name", f"a {check.kind} cannot be read by its name alone", "add namespace")
 
-    if re.search(r"[/%]", check.name):
+    if re.search(r"[/%]", check.name):  # Kubernetes forbids both, because a name is a segment of a URL path
         yield _Mistake("name", f"no object can be named {check.name!r}", "give the name without its kind or namespace")
 
 

@@ -35,7 +35,13 @@ Other commands do not pass it, because they must still be able to load a config 
 
 def _only_on_export(validate: Callable[[str], str]) -> Callable[[str, ValidationInfo], str]:
     """Return a validator that applies `validate` only when the config file is loaded for `export`."""
-    return lambda text, info: validate(text) if info.context == EXPORT_CONTEXT else text
+
+    def validator(text: str, info: ValidationInfo) -> str:
+        if info.context == EXPORT_CONTEXT:
+            return validate(text)
+        return text
+
+    return validator
 
 
 MAX_EXPRESSION_CHARS = 4000
@@ -60,7 +66,9 @@ def _validate_url(text: str) -> str:
     if parts.username is not None:
         raise ValueError("the URL contains a login; put it into a Secret and name that in `secret`")
 
-    has_safe_characters = text.isascii() and text.isprintable() and not set(text) & set(" ?#")
+    # The API's path is appended to the URL, so the URL cannot have a query or a fragment.
+    has_separator = any(character in text for character in " ?#")
+    has_safe_characters = text.isascii() and text.isprintable() and not has_separator
     has_address = bool(parts.hostname) and parts.scheme in ("http", "https")
     if not has_address or parts.port == 0 or not has_safe_characters:
         raise ValueError(f"seen {text!r}, expected a base URL like https://prometheus.example.org:9090")
@@ -128,6 +136,7 @@ class Objects(ConfigSection):
         return self
 
     def spec(self) -> ObjectCheck:
+        """Return the form that the steps evaluate. In it, an empty `secret` selects the management cluster."""
         return ObjectCheck(
             api_version=self.api_version,
             kind=self.kind,
@@ -169,7 +178,7 @@ class Prometheus(ConfigSection):
         return self
 
     def spec(self) -> PrometheusCheck:
-        return PrometheusCheck(self.url, self.query, self.secret or "", self.tenant or "")
+        return PrometheusCheck(url=self.url, query=self.query, secret=self.secret or "", tenant=self.tenant or "")
 
 
 class HealthCheck(ConfigSection):
@@ -204,7 +213,13 @@ class HealthCheck(ConfigSection):
         source = self.objects or self.prometheus
         assert source is not None
         seconds = int(parse_duration(self.stable_for).total_seconds())
-        return Check(self.name, seconds, source.spec(), pool, self.skip_for_repair)
+        return Check(
+            name=self.name,
+            stable_seconds=seconds,
+            source=source.spec(),
+            pool=pool,
+            skip_for_repair=self.skip_for_repair,
+        )
 
 
 Checks = Annotated[tuple[HealthCheck, ...], Field(strict=False)]

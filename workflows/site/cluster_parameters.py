@@ -68,19 +68,23 @@ def _enforce_mode_parameters(site: SiteKeys, cluster: Cluster) -> dict[str, str]
         parameters["syncPeriod"] = site.sync_period
     parameters["enforce"] = "true"
 
-    order = cluster.worker_order or [pool.name for pool in cluster.workers if pool.replicas]
+    # An entry without `replicas` only carries settings, such as a soak time, and does not affect the order.
+    default_order = [pool.name for pool in cluster.workers if pool.replicas]
+    order = cluster.worker_order or default_order
     if order:
         parameters["workerOrder"] = ",".join(order)
     return parameters
 
 
 def _storage_parameters(site: SiteKeys, cluster: Cluster) -> dict[str, str]:
-    values = {
-        "storage": encode_storage(cluster_storage_entries(site, cluster)),
-        "volumes": encode_volumes(volume_declarations(site, cluster)),
-        "allVolumes": "true" if site.preconditions.all_volumes else "",
-    }
-    return {name: value for name, value in values.items() if value}
+    parameters = {}
+    if storage := encode_storage(cluster_storage_entries(site, cluster)):
+        parameters["storage"] = storage
+    if volumes := encode_volumes(volume_declarations(site, cluster)):
+        parameters["volumes"] = volumes
+    if site.preconditions.all_volumes:
+        parameters["allVolumes"] = "true"
+    return parameters
 
 
 def cluster_canary_json(site: SiteKeys, cluster: Cluster) -> str:

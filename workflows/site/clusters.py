@@ -74,14 +74,31 @@ class Infrastructure(ConfigSection):
         return infrastructure_kind(self.machines, self.group, self.version)
 
 
-def _missing_key_errors(pool: object, *path: int) -> Iterator[dict[str, Any]]:
+def _wrap_single_mapping(value: object) -> object:
+    """Accept one mapping in place of a list of mappings."""
+    return [value] if isinstance(value, dict) else value
+
+
+def _incomplete_pool_errors(section: object) -> Iterator[dict[str, Any]]:
+    """Yield the missing keys of an unvalidated section: the list `workers`, or the single pool `controlPlane`."""
+    if isinstance(section, list | tuple):
+        for index, pool in enumerate(section):
+            yield from _missing_key_errors(pool, path=(index,))
+    else:
+        yield from _missing_key_errors(section, path=())
+
+
+def _missing_key_errors(pool: object, path: KeyPath) -> Iterator[dict[str, Any]]:
     """Yield an error for each key that the pool lacks, and that `export` needs to generate its manifests."""
     if not isinstance(pool, dict | Pool):
         return
     values = dict(pool)
-    for key in ("replicas", "version", "talos_version", "machine_template"):
-        if values.get(to_camel(key), values.get(key)) is None:
-            yield {"type": "missing", "loc": (*path, to_camel(key)), "input": pool}
+    for field_name in ("replicas", "version", "talos_version", "machine_template"):
+        # The config file spells a key in camel case, and a Python caller may use snake case.
+        yaml_key = to_camel(field_name)
+        value = values.get(yaml_key, values.get(field_name))
+        if value is None:
+            yield {"type": "missing", "loc": (*path, yaml_key), "input": pool}
 
 
 def _validate_protect(value: object) -> object:
@@ -145,7 +162,7 @@ class Cluster(ConfigSection):
         tuple[Infrastructure, ...],
         Field(strict=False),
         BeforeValidator(
-            lambda value: [value] if isinstance(value, dict) else value,
+            _wrap_single_mapping,
             json_schema_input_type=Infrastructure | tuple[Infrastructure, ...],
         ),
     ]
@@ -214,11 +231,7 @@ class Cluster(ConfigSection):
         """
         errors: list[Any] = []
         if info.data.get("overlay"):
-            if isinstance(value, list | tuple):
-                for number, pool in enumerate(value):
-                    errors += _missing_key_errors(pool, number)
-            else:
-                errors += _missing_key_errors(value)
+            errors += _incomplete_pool_errors(value)
         if not errors:
             return validate(value)
 
@@ -273,5 +286,5 @@ def iter_pool_entries(cluster: Cluster) -> Iterator[PoolEntry]:
     """Yield the pools that the config file lists for a cluster, the control plane first."""
     if cluster.control_plane:
         yield PoolEntry(("controlPlane",), str(Scope.CONTROL_PLANE), cluster.control_plane)
-    for number, pool in enumerate(cluster.workers):
-        yield PoolEntry(("workers", number), pool_key(Scope.WORKERS, pool.name), pool)
+    for index, pool in enumerate(cluster.workers):
+        yield PoolEntry(("workers", index), pool_key(Scope.WORKERS, pool.name), pool)

@@ -22,6 +22,17 @@ from guards.shared.check_specs import TENANT_PATTERN
 from guards.shared.storage import Disks, StorageKind
 from guards.shared.volumes import Data
 
+
+def _unanchored(pattern: str) -> str:
+    """Return a pattern without its `^` and `$`, for use within another pattern."""
+    return pattern.removeprefix("^").removesuffix("$")
+
+
+def _one_of(words: Iterable[str]) -> str:
+    return f"^({'|'.join(words)})$"
+
+
+# The length bounds are Kubernetes' limits: 63 characters for a label, and 253 for an object's name.
 DNS_LABEL = r"^[a-z0-9]([-a-z0-9]{0,61}[a-z0-9])?$"
 KIND = r"^[A-Z][A-Za-z0-9]{0,62}$"
 VERSION = r"^v[0-9]+\.[0-9]+(\.[0-9]+)?(-[a-z0-9.]+)?$"
@@ -36,23 +47,24 @@ SOPS_FILE_NAME = r"^[A-Za-z0-9._-]+\.sops\.yaml$"
 QUANTITY = r"^[0-9]+(\.[0-9]+)?(m|Ki|Mi|Gi)?$"
 TOLERATION_OPERATOR = r"^(Exists|Equal)$"
 TAINT_EFFECT = r"^(NoSchedule|PreferNoSchedule|NoExecute)$"
-NOTIFY_RECEIVER = rf"^({'|'.join(Notify)})$"
+NOTIFY_RECEIVER = _one_of(Notify)
 OBJECT_NAME = r"^[a-z0-9]([-a-z0-9.]{0,251}[a-z0-9])?$"
 LABEL_VALUE = r"^[A-Za-z0-9]([-A-Za-z0-9_.]{0,61}[A-Za-z0-9])?$"
-PROVIDER = rf"^({'|'.join(PROVIDERS)})$"
-SERVICE_ACCOUNT = f"{DNS_LABEL[:-1]}/{OBJECT_NAME[1:]}"
+PROVIDER = _one_of(PROVIDERS)
+SERVICE_ACCOUNT = f"^{_unanchored(DNS_LABEL)}/{_unanchored(OBJECT_NAME)}$"
 USER_NAME = r"^[A-Za-z0-9][-A-Za-z0-9_.:@/#]{0,252}$"
 BOOTLOADER = r"^(auto|dual-boot|grub|sd-boot)$"
 NOT_BLANK = r"\S"
 CHECKED_CLUSTER = r"^(workload|management)$"
-GROUP_VERSION = f"^({OBJECT_NAME[1:-1]}/)?{API_VERSION[1:]}"
+GROUP_VERSION = f"^({_unanchored(OBJECT_NAME)}/)?{_unanchored(API_VERSION)}$"
 RESOURCE_NAME = r"^[a-z][-a-z0-9]{0,62}$"
 PYTHON_REFERENCE = r"^[^:]+\.py:[A-Za-z_][A-Za-z0-9_]*$"
-STORAGE_KIND = rf"^({'|'.join(StorageKind)})$"
-DISKS_PATTERN = rf"^({'|'.join(Disks)})$"
-VOLUME_DATA = rf"^({'|'.join(Data)})$"
+STORAGE_KIND = _one_of(StorageKind)
+DISKS_PATTERN = _one_of(Disks)
+VOLUME_DATA = _one_of(Data)
 DRIVER = r"^[A-Za-z0-9][-A-Za-z0-9_./]{0,252}$"
-STORAGE_CLASS = f"^({OBJECT_NAME[1:-1]})?$"
+STORAGE_CLASS = f"^({_unanchored(OBJECT_NAME)})?$"
+
 PATTERN_DESCRIPTIONS = {
     VOLUME_DATA: "external if the data lives outside the machines, or disposable if it may be lost",
     DRIVER: "one driver's whole name, like driver.longhorn.io or nfs",
@@ -129,6 +141,7 @@ class ConfigSection(BaseModel):
 
     @classmethod
     def __get_pydantic_json_schema__(cls, core_schema: Any, handler: GetJsonSchemaHandler) -> dict[str, Any]:
+        """Allow the extension keys in the JSON schema too, with any value."""
         schema = handler(core_schema)
         handler.resolve_ref_schema(schema)["patternProperties"] = {f"^{EXTENSION_PREFIX}": {}}
         return schema
@@ -147,7 +160,7 @@ def raise_mistakes(mistakes: Iterable[tuple[KeyPath, str]]) -> None:
 
 
 def require_unique(key: str, names: Sequence[str]) -> None:
-    duplicates = sorted({name for name in names if list(names).count(name) > 1})
+    duplicates = sorted({name for name in names if names.count(name) > 1})
     if duplicates:
         raise ValueError(f"{key}: {', '.join(duplicates)} listed more than once")
 

@@ -16,7 +16,7 @@ from collections.abc import Iterator
 from dataclasses import dataclass, field
 from itertools import pairwise
 from pathlib import Path
-from typing import Any
+from typing import Any, NamedTuple
 
 from guards.shared.hooks import Phase
 from guards.shared.text import short_repr
@@ -37,6 +37,13 @@ class HookFiles:
 
     folder: Path = field(default=Path(), compare=False)
     importable: bool = True
+
+
+class _Definition(NamedTuple):
+    """A hook, and where the config file defines it."""
+
+    path: KeyPath
+    hook: Hook
 
 
 def _all_hook_sections(site: SiteKeys) -> Iterator[tuple[KeyPath, Hooks]]:
@@ -76,8 +83,8 @@ def hooks_parameter(site: SiteKeys, cluster: Cluster) -> str:
     by_pool = {_EVERY_POOL: _cluster_hooks(site, cluster)}
     for pool_entry in iter_pool_entries(cluster):
         by_pool[pool_entry.key] = _pool_hooks(site, cluster, pool_entry.pool)
-    with_hooks = {key: phases for key, phases in by_pool.items() if phases}
-    return json.dumps(with_hooks, separators=(",", ":")) if with_hooks else ""
+    pools_with_hooks = {key: phases for key, phases in by_pool.items() if phases}
+    return json.dumps(pools_with_hooks, separators=(",", ":")) if pools_with_hooks else ""
 
 
 def _cluster_hooks(site: SiteKeys, cluster: Cluster) -> dict[Phase, list[str]]:
@@ -114,23 +121,26 @@ def pools_without_prepared(site: SiteKeys, name: str) -> Iterator[tuple[str, lis
     Each item is a description of the pool and the names of its `beforeMachine` hooks.
     """
     for cluster in site.enforced:
-        for pool, pool_hooks in _gated_pools(site, cluster).items():
+        for pool_description, pool_hooks in _gated_pools(site, cluster).items():
             levels = site.hooks, cluster.hooks, pool_hooks
             before_hooks = _ordered_names(Phase.BEFORE_MACHINE, *levels)
             has_supplier = name in before_hooks or len(before_hooks) == 1
             if name in _ordered_names(Phase.AFTER_MACHINE, *levels) and not has_supplier:
-                yield f"{pool} of cluster {cluster.name}", before_hooks
+                yield f"{pool_description} of cluster {cluster.name}", before_hooks
 
 
 def _gated_pools(site: SiteKeys, cluster: Cluster) -> dict[str, Hooks]:
     """Return the pool-level hooks of each pool that needs permits, by the pool's description for a message."""
-    gated_pools = [entry.pool for entry in iter_pool_entries(cluster) if entry.key not in cluster.exempt.keys]
-    pools = {f"pool {pool.name}": pool.hooks for pool in gated_pools}
+    pools = {}
+    for entry in iter_pool_entries(cluster):
+        if entry.key not in cluster.exempt.keys:
+            pools[f"pool {entry.pool.name}"] = entry.pool.hooks
 
     # A pool that the config file does not list still runs the hooks of the upper levels.
-    if not (cluster.control_plane or cluster.exempt.control_plane) and site.adapter_of(cluster):
+    is_control_plane_gated = not cluster.exempt.control_plane and site.adapter_of(cluster) is not None
+    if is_control_plane_gated and cluster.control_plane is None:
         pools["the control plane"] = Hooks()
-    if not cluster.overlay:
+    if not cluster.overlay:  # with an overlay, the pools are generated from the config file, so all are listed
         pools["any unlisted pool"] = Hooks()
     return pools
 
@@ -168,7 +178,8 @@ def _consecutive_pairs(site: SiteKeys, phase: Phase) -> set[tuple[str, str]]:
     for cluster in site.clusters:
         pairs.update(pairwise(_ordered_names(phase, site.hooks, cluster.hooks)))
         for pool_entry in iter_pool_entries(cluster):
-            pairs.update(pairwise(_ordered_names(phase, site.hooks, cluster.hooks, pool_entry.pool.hooks)))
+            names = _ordered_names(phase, site.hooks, cluster.hooks, pool_entry.pool.hooks)
+            pairs.update(pairwise(names))
     return pairs
 
 
@@ -183,23 +194,25 @@ def require_valid_hooks(site: SiteKeys) -> None:
 
 def _find_conflicts(site: SiteKeys) -> Iterator[tuple[KeyPath, str]]:
     """Yield the path of each conflicting hook, with its error message."""
-    definitions: dict[tuple[Phase, str], tuple[KeyPath, Hook]] = {}
+    first_definitions: dict[tuple[Phase, str], _Definition] = {}
     storage_names: set[str] = set()
     for cluster in site.clusters:
         storage_names.update(entry.name for entry in cluster_storage_entries(site, cluster))
 
     for path, level in _all_hook_sections(site):
-        for phase, number, hook in level.each():
-            hook_path = (*path, phase.value, number)
-            first_path, first_hook = definitions.setdefault((phase, hook.name), (hook_path, hook))
+        for phase, index, hook in level.each():
+            hook_path = (*path, phase.value, index)
+            original = first_definitions.setdefault((phase, hook.name), _Definition(hook_path, hook))
+            earlier_names = [earlier.name for earlier in level.of(phase)[:index]]
+
             if hook.name in storage_names:
                 yield hook_path, f"{hook.name} is the name of a step that `storage` adds; rename the hook"
             elif hook.after_storage and phase is not Phase.AFTER_MACHINE:
                 yield hook_path, f"afterStorage is only for afterMachine hooks; remove it from {hook.name}"
-            elif any(hook.name == earlier.name for earlier in level.of(phase)[:number]):
+            elif hook.name in earlier_names:
                 yield hook_path, f"{hook.name} is listed more than once; give each {phase} hook its own name"
-            elif dict(hook) != dict(first_hook):
-                cause = f"{hook.name} is defined differently at {_format_path(first_path)}"
+            elif dict(hook) != dict(original.hook):
+                cause = f"{hook.name} is defined differently at {_format_path(original.path)}"
                 yield hook_path, f"{cause}; hooks add up, so rename one of them"
 
     for phase in Phase:
@@ -211,7 +224,8 @@ def _find_conflicts(site: SiteKeys) -> Iterator[tuple[KeyPath, str]]:
 
 def _format_path(path: KeyPath) -> str:
     """Return a path in the form `clusters[0].hooks`."""
-    return "".join(f"[{key}]" if isinstance(key, int) else f".{key}" for key in path)[1:]
+    segments = [f"[{key}]" if isinstance(key, int) else f".{key}" for key in path]
+    return "".join(segments).removeprefix(".")
 
 
 def as_hook(code: Any) -> Hook:
@@ -226,9 +240,12 @@ def as_hook(code: Any) -> Hook:
 
 def find_hook_phases(site: SiteKeys, hook: Hook) -> list[Phase]:
     """Return the phases that list a hook's function, container or template, under any name."""
-    code = hook.python, hook.container, hook.template_ref
     phases = []
     for phase in Phase:
-        if any((other.python, other.container, other.template_ref) == code for other in merge_phase_hooks(site, phase)):
+        if any(_runs_same_code(other, hook) for other in merge_phase_hooks(site, phase)):
             phases.append(phase)
     return phases
+
+
+def _runs_same_code(hook: Hook, other: Hook) -> bool:
+    return (hook.python, hook.container, hook.template_ref) == (other.python, other.container, other.template_ref)

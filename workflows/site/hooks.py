@@ -36,10 +36,16 @@ def _validate_name_length(name: str) -> str:
 
 def _validate_python(code: Any) -> Any:
     """Accept FILE:ATTRIBUTE, or an object from a program, such as a function."""
-    is_bad_location = isinstance(code, str) and not re.fullmatch(PYTHON_REFERENCE, code)
-    if is_bad_location or isinstance(code, dict | list | int | float):
+    is_bad_reference = isinstance(code, str) and not re.fullmatch(PYTHON_REFERENCE, code)
+    is_plain_data = isinstance(code, dict | list | int | float)
+    if is_bad_reference or is_plain_data:
         raise ValueError(f"seen {short_repr(code)}, expected {PATTERN_DESCRIPTIONS[PYTHON_REFERENCE]}")
     return code
+
+
+def _to_input_name(key: str) -> str:
+    """Spell a key of `with` like the run's inputs: `Dry-Run` becomes `dry_run`."""
+    return key.lower().replace("-", "_")
 
 
 def _validate_constants(constants: dict[str, str]) -> dict[str, str]:
@@ -47,14 +53,17 @@ def _validate_constants(constants: dict[str, str]) -> dict[str, str]:
     for key in constants:
         if not re.fullmatch(r"[A-Za-z_][A-Za-z0-9_-]*", key):
             raise ValueError(f"seen the key {key!r}, expected letters, digits, underscores and hyphens")
-        if key.lower().replace("-", "_") in (*HOOK_INPUTS, "values"):
+        # A key `values` would become ROLLOUT_VALUES, the variable in which a Python hook receives all its inputs.
+        if _to_input_name(key) in (*HOOK_INPUTS, "values"):
             raise ValueError(f"{key} is provided by the run; choose another name")
     return constants
 
 
 def _validate_input_name(name: str) -> str:
     if name not in HOOK_INPUTS:
-        hint = did_you_mean(name, list(HOOK_INPUTS)) or f", expected one of {', '.join(HOOK_INPUTS)}"
+        hint = did_you_mean(name, list(HOOK_INPUTS))
+        if not hint:
+            hint = f", expected one of {', '.join(HOOK_INPUTS)}"
         raise ValueError(f"{name} is not a value of the run{hint}")
     return name
 
@@ -176,7 +185,8 @@ class Hook(ConfigSection):
 
     @model_validator(mode="after")
     def _check_consistency(self) -> "Hook":
-        if sum(kind is not None for kind in (self.python, self.container, self.template_ref)) != 1:
+        sources = (self.python, self.container, self.template_ref)
+        if sum(source is not None for source in sources) != 1:
             raise ValueError("expected exactly one of python, container and templateRef")
         if self.template_ref:
             self._reject_pod_settings()
@@ -204,7 +214,7 @@ class Hook(ConfigSection):
         variables = [variable.name for variable in self.container.env] if self.container else []
         if self.workload_rules and "KUBECONFIG" in variables:
             raise ValueError("workloadRules provides KUBECONFIG; remove it from env")
-        if self.drill and any(key.lower().replace("-", "_") == DRY_RUN_INPUT for key in self.with_):
+        if self.drill and any(_to_input_name(key) == DRY_RUN_INPUT for key in self.with_):
             raise ValueError(f"drill provides {DRY_RUN_INPUT}; remove it from `with`")
         if self.drill and "ROLLOUT_DRY_RUN" in variables:
             raise ValueError("drill provides ROLLOUT_DRY_RUN; remove it from env")
@@ -245,11 +255,11 @@ class Hooks(ConfigSection):
     def each(self) -> Iterator[tuple[Phase, int, Hook]]:
         """Yield every hook with its phase, and its index in that phase's list."""
         for phase in Phase:
-            for number, hook in enumerate(self.of(phase)):
-                yield phase, number, hook
+            for index, hook in enumerate(self.of(phase)):
+                yield phase, index, hook
 
     def __bool__(self) -> bool:
-        return any(map(self.of, Phase))
+        return any(self.of(phase) for phase in Phase)
 
     def __add__(self, other: "Hooks") -> "Hooks":
         return Hooks.model_validate({phase.value: self.of(phase) + other.of(phase) for phase in Phase})

@@ -89,7 +89,8 @@ class Image(ConfigSection):
 
     @property
     def pin(self) -> str:
-        return self.tag + (f"@{self.digest}" if self.digest else "")
+        """The part of the reference that selects the version: `TAG` or `TAG@DIGEST`."""
+        return f"{self.tag}@{self.digest}" if self.digest else self.tag
 
     @property
     def reference(self) -> str:
@@ -106,10 +107,13 @@ class Image(ConfigSection):
 
 def is_placeholder_image(image: str) -> bool:
     """Return whether an image is a placeholder: at registry.example.org, or the earlier default without a digest."""
+    if image.startswith("registry.example.org/"):
+        return True
+
     # With a digest, a stranger cannot substitute the image, and a real release may be published under that name.
     is_pinned = "@" in image
     has_legacy_name = image.partition(":")[0] == LEGACY_DEFAULT_IMAGE
-    return (has_legacy_name and not is_pinned) or image.startswith("registry.example.org/")
+    return has_legacy_name and not is_pinned
 
 
 class Remediation(ConfigSection):
@@ -160,13 +164,16 @@ class EventBus(ConfigSection):
     """Generate a JetStream EventBus. Omit it to use an existing bus."""
 
 
+def _expand_bus_name(value: object) -> object:
+    """Read `eventBus: NAME` as `eventBus: {name: NAME}`."""
+    return {"name": value} if isinstance(value, str) else value
+
+
 class Events(ConfigSection):
     enabled: bool = True
     """Generate the EventSource and Sensor that start a run when a control plane changes."""
     event_bus: Annotated[
         EventBus,
-        BeforeValidator(
-            lambda value: {"name": value} if isinstance(value, str) else value, json_schema_input_type=Name | EventBus
-        ),
+        BeforeValidator(_expand_bus_name, json_schema_input_type=Name | EventBus),
     ] = EventBus()
     """The EventBus. A plain name refers to an existing bus in `argo.namespace`."""

@@ -133,7 +133,8 @@ class SiteKeys(ConfigSection):
     def notify_secrets(self) -> tuple[str, ...]:
         """Names of the Secrets that hold the notification receivers' URLs."""
         secrets = []
-        for notify in (self.notify, *(cluster.notify for cluster in self.clusters)):
+        cluster_settings = [cluster.notify for cluster in self.clusters]
+        for notify in (self.notify, *cluster_settings):
             if notify and notify.receiver != Notify.NOBODY:
                 secrets.append(notify.secret)
         return tuple(dict.fromkeys(secrets))
@@ -141,7 +142,9 @@ class SiteKeys(ConfigSection):
     def notify_secret_of(self, cluster: Cluster) -> str | None:
         """Return the Secret of a cluster's receiver, or None if nobody is notified."""
         notify = cluster.notify or self.notify
-        return notify.secret if notify and notify.receiver != Notify.NOBODY else None
+        if not notify or notify.receiver == Notify.NOBODY:
+            return None
+        return notify.secret
 
     def enforces(self, cluster: Cluster) -> bool:
         """Return whether a cluster of this site is in enforce mode."""
@@ -172,7 +175,9 @@ class SiteKeys(ConfigSection):
         return self._protection_of(cluster) == "strict"
 
     def _protection_of(self, cluster: Cluster) -> Protect:
-        return self.enforces(cluster) and (self.protect if cluster.protect is None else cluster.protect)
+        if not self.enforces(cluster):
+            return False
+        return self.protect if cluster.protect is None else cluster.protect
 
     def provider_of(self, cluster: Cluster) -> str:
         """Return a cluster's `controlPlaneProvider`."""
@@ -201,7 +206,10 @@ class SiteKeys(ConfigSection):
     @property
     def has_trigger(self) -> bool:
         """Whether an EventSource and a Sensor are exported."""
-        return self.events.enabled and any(map(self.adapter_of, self.clusters))
+        if not self.events.enabled:
+            return False
+        # The trigger watches control planes, so it needs a cluster with a supported provider.
+        return any(self.adapter_of(cluster) for cluster in self.clusters)
 
     @property
     def trigger_namespace(self) -> str:

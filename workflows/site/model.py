@@ -53,7 +53,7 @@ class _LoadedValues:
     They are wrapped in this class so that comparing two Sites ignores them.
     """
 
-    keys: dict[str, object] | None = field(default=None, compare=False)
+    by_field: dict[str, object] | None = field(default=None, compare=False)
 
 
 class Site(SiteKeys):
@@ -125,7 +125,12 @@ class Site(SiteKeys):
         Raises:
             SiteError: The cluster or pool is unknown or not enforced, or a name is invalid or already defined.
         """
-        by_phase = dict(zip(Phase, (before_rollout, before_machine, after_machine, after_rollout), strict=True))
+        by_phase = {
+            Phase.BEFORE_ROLLOUT: before_rollout,
+            Phase.BEFORE_MACHINE: before_machine,
+            Phase.AFTER_MACHINE: after_machine,
+            Phase.AFTER_ROLLOUT: after_rollout,
+        }
         try:
             for entries in by_phase.values():
                 if not isinstance(entries, list | tuple):
@@ -151,6 +156,7 @@ class Site(SiteKeys):
         that such a hook may bring back.
         """
         hooks = (*merge_phase_hooks(self, phase), *storage_hooks(self, phase))
+        # The sort is stable, so it only moves the `afterStorage` hooks to the end.
         return tuple(sorted(hooks, key=lambda hook: hook.after_storage))
 
     @property
@@ -158,7 +164,9 @@ class Site(SiteKeys):
         """The distinct ServiceAccount names that hooks set in `serviceAccountName`."""
         accounts = []
         for phase in Phase:
-            accounts += [hook.service_account_name for hook in self.hooks_in(phase) if hook.service_account_name]
+            for hook in self.hooks_in(phase):
+                if hook.service_account_name:
+                    accounts.append(hook.service_account_name)
         return tuple(dict.fromkeys(accounts))
 
     @property
@@ -209,7 +217,8 @@ class Site(SiteKeys):
     def soaks(self) -> bool:
         """Whether a soak time applies to any enforced cluster."""
         for cluster in self.enforced:
-            if any(settings.soak for settings in parse_canary(cluster_canary_json(self, cluster)).values()):
+            settings_by_pool = parse_canary(cluster_canary_json(self, cluster))
+            if any(settings.soak for settings in settings_by_pool.values()):
                 return True
         return False
 
@@ -224,7 +233,8 @@ class Site(SiteKeys):
             windows = self.windows if cluster.windows is None else cluster.windows
             if windows or self.max_concurrent_clusters:
                 return True
-            for settings in parse_canary(cluster_canary_json(self, cluster)).values():
+            settings_by_pool = parse_canary(cluster_canary_json(self, cluster))
+            for settings in settings_by_pool.values():
                 if settings.after_first_machine or settings.before_workers:
                     return True
         return False
@@ -287,9 +297,11 @@ def load(path: str | os.PathLike[str], *, for_export: bool = False) -> Site:
     errors: list[str] = []
     sources = PatchSources()
     root = expand_shorthands(read_document(path), path.parent, errors, sources)
+    context = EXPORT_CONTEXT if for_export else None
     try:
-        site = SiteFile.model_validate(root.to_python(), context=EXPORT_CONTEXT if for_export else None)
+        site = SiteFile.model_validate(root.to_python(), context=context)
     except ValidationError as error:
+        # If a run parameter is written one level too high, the error points to `parameters`.
         parent_keys = dict.fromkeys(CONFIGURABLE_PARAMETERS, "parameters")
         errors += format_validation_errors(root, SiteFile, error, PATTERN_DESCRIPTIONS, parent_keys)
 
@@ -299,9 +311,13 @@ def load(path: str | os.PathLike[str], *, for_export: bool = False) -> Site:
 
     # YAML drops an unquoted leading `!`, which inverts a check. That blocks only the export, so that commands such as
     # `status` keep working.
-    site._export_error = format_errors(path, negation_errors) if negation_errors else ""
+    if negation_errors:
+        site._export_error = format_errors(path, negation_errors)
+
+    loaded_values = dict(site)
+    loaded_values["parameters"] = dict(site.parameters)  # a copy, because a program can change this dict in place
+    site._as_loaded = _LoadedValues(loaded_values)
     site._patch_sources = sources
-    site._as_loaded = _LoadedValues(dict(site) | {"parameters": dict(site.parameters)})
     site._hook_files = HookFiles(path.absolute().parent)
     return site
 
@@ -318,7 +334,7 @@ def as_site(site: Site | str | os.PathLike[str]) -> Site:
 
 def is_changed_by_program(site: Site) -> bool:
     """Return whether a program has built or changed the config, so that no config file describes it."""
-    return dict(site) != site._as_loaded.keys
+    return dict(site) != site._as_loaded.by_field
 
 
 def as_exportable_site(site: Site | str | os.PathLike[str]) -> Site:

@@ -46,10 +46,17 @@ def find_altered_scalars(document: YamlNode) -> Iterator[AlteredScalar]:
     # A patch that is a list consists of JSON6902 operations.
     for operation in document.items():
         if value := operation.at("value"):
-            # In the path of a JSON6902 operation, a number or `-` is a position in a list.
-            segments = operation.text("path").split("/")
-            keys = tuple(key for key in segments if key not in ("", "-") and not key.isdecimal())
-            yield from _find_altered_below(value, keys)
+            yield from _find_altered_below(value, _mapping_keys(operation.text("path")))
+
+
+def _mapping_keys(json_pointer: str) -> tuple[str, ...]:
+    """Return a path's keys without its list positions: `/machine/files/0` gives `machine` and `files`."""
+    keys = []
+    for segment in json_pointer.split("/"):
+        is_list_position = segment == "-" or segment.isdecimal()  # `-` is the end of a list
+        if segment and not is_list_position:
+            keys.append(segment)
+    return tuple(keys)
 
 
 def _find_altered_below(node: YamlNode, keys: tuple[str, ...]) -> Iterator[AlteredScalar]:
@@ -59,6 +66,7 @@ def _find_altered_below(node: YamlNode, keys: tuple[str, ...]) -> Iterator[Alter
         yield from _find_altered_below(child, keys)
 
     if node.raw_text and not _is_non_string_field(keys):
+        # YAML can end a lone scalar with the line `...`, which is not part of the value.
         serialized = yamls.dump(node.value).splitlines()[0]
         if serialized != node.raw_text:
             yield AlteredScalar(node.place, ".".join(keys), node.raw_text, serialized)

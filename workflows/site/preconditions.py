@@ -72,30 +72,42 @@ class Preconditions(ClusterPreconditions):
 
     @model_validator(mode="before")
     @classmethod
-    def _imply_local_volumes(cls, keys: object) -> object:
+    def _imply_local_volumes(cls, section: object) -> object:
         """Turn on `localVolumes` if `allVolumes` is true. Python callers may spell both in snake case."""
-        if not isinstance(keys, dict) or keys.get("allVolumes", keys.get("all_volumes")) is not True:
-            return keys
-        key = "local_volumes" if "local_volumes" in keys else "localVolumes"
-        if keys.get(key) is False:
+        if not isinstance(section, dict):
+            return section
+        all_volumes = section.get("allVolumes", section.get("all_volumes"))
+        if all_volumes is not True:
+            return section
+
+        key = "local_volumes" if "local_volumes" in section else "localVolumes"
+        if section.get(key) is False:
             raise ValueError("allVolumes: true contradicts localVolumes: false; give both the same value")
-        return {key: True} | keys
+        return {key: True} | section
 
     @property
     def probes(self) -> str:
         """The enabled probes, as the value of the run parameter `preconditions`."""
-        budgets = self.disruption_budgets
-        switches = {
-            Probe.REFERENCES: self.references,
-            Probe.TALOSCTL: self.talosctl,
-            Probe.HOSTS: self.hosts,
-            Probe.IMAGES: self.images,
-            f"{Probe.DISRUPTION_BUDGETS}={budgets and budgets.secret}": budgets,
-            Probe.LOCAL_VOLUMES: self.local_volumes,
-            WORKLOADS_ENTRY: self.workloads,
-        }
-        return ",".join(name for name, is_enabled in switches.items() if is_enabled)
+        entries: list[str] = []
+        if self.references:
+            entries.append(Probe.REFERENCES)
+        if self.talosctl:
+            entries.append(Probe.TALOSCTL)
+        if self.hosts:
+            entries.append(Probe.HOSTS)
+        if self.images:
+            entries.append(Probe.IMAGES)
+        if self.disruption_budgets:
+            entries.append(f"{Probe.DISRUPTION_BUDGETS}={self.disruption_budgets.secret}")
+        if self.local_volumes:
+            entries.append(Probe.LOCAL_VOLUMES)
+        if self.workloads:
+            entries.append(WORKLOADS_ENTRY)
+        return ",".join(entries)
 
     def probes_with(self, *, storage: bool) -> str:
         """Return `probes` for one cluster. A `storage` entry adds the probe for last copies."""
-        return ",".join(filter(None, (self.probes, Probe.STORAGE if storage else "")))
+        entries = [self.probes] if self.probes else []
+        if storage:
+            entries.append(Probe.STORAGE)
+        return ",".join(entries)

@@ -2,7 +2,7 @@
 
 from guards.kube.access import TALOS_CONTROL_PLANE
 from guards.kube.capi.control_planes.talos_community import TALOS_COMMUNITY
-from workflows.site.clusters import Cluster
+from workflows.site.clusters import Cluster, iter_pool_entries
 from workflows.site.image_factory import sets_installer_image
 from workflows.site.keys import SiteKeys
 
@@ -13,7 +13,8 @@ def validate_provider_keys(site: SiteKeys) -> None:
         _validate_cluster_keys(site, cluster)
 
     adapters = [site.adapter_of(cluster) for cluster in site.clusters]
-    if site.remediation.enabled and not any(adapter and adapter.remediable for adapter in adapters):
+    can_remediate = any(adapter.remediable for adapter in adapters if adapter)
+    if site.remediation.enabled and not can_remediate:
         raise ValueError("remediation.enabled: remediation needs Talos, which no cluster uses; remove the key")
 
     if site.hosts.reboot_freed and not any(map(site.reboots_hosts, site.clusters)):
@@ -32,8 +33,10 @@ def _validate_cluster_keys(site: SiteKeys, cluster: Cluster) -> None:
         raise ValueError(f"{subject}, but only Talos manifests are generated; remove overlay")
     if cluster.control_plane_service_account and not site.service_account_of(cluster):
         raise ValueError(f"{subject}, whose gate needs no account; remove controlPlaneServiceAccount")
-    if adapter and not adapter.remediable and int(cluster.parameters.get("maxRemediations", "0")):
-        raise ValueError(f"{subject}, but remediation needs Talos; remove maxRemediations")
+    if adapter and not adapter.remediable:
+        max_remediations = int(cluster.parameters.get("maxRemediations", "0"))
+        if max_remediations:
+            raise ValueError(f"{subject}, but remediation needs Talos; remove maxRemediations")
 
 
 def _validate_shared_account(site: SiteKeys) -> None:
@@ -54,9 +57,10 @@ def _validate_shared_account(site: SiteKeys) -> None:
 def require_supported_image_factory(site: SiteKeys) -> None:
     """Raise ValueError if a pool's `imageFactory` cannot take effect."""
     for cluster in site.clusters:
-        for pool in filter(None, (cluster.control_plane, *cluster.workers)):
+        for entry in iter_pool_entries(cluster):
+            pool = entry.pool
             if not (pool.image_factory and pool.image_factory.spec):
-                continue
+                continue  # unset, or turned off with `imageFactory: {}`
 
             subject = f"cluster {cluster.name}, pool {pool.name}: imageFactory"
             if site.adapter_of(cluster) is not TALOS_COMMUNITY:

@@ -15,7 +15,9 @@ from workflows.yamls.input_files import OverLimit
 from workflows.yamls.located import SourceLocation, YamlNode
 from workflows.yamls.reading import InvalidYaml
 
-POOL_PATHS = (("controlPlane",), ("workers", "*"))
+_EVERY_ITEM = "*"
+"""In a path, stands for every item of a list."""
+POOL_PATHS = (("controlPlane",), ("workers", _EVERY_ITEM))
 PATCHES_KEY = "strategicPatches"
 
 
@@ -33,16 +35,19 @@ def expand_shorthands(
 
     def expand_pool(cluster: YamlNode, pool: YamlNode) -> YamlNode:
         pool = _with_defaults(pool, defaults)
-        key = cluster.text("namespace") or "default", cluster.text("name"), pool.text("name")
-        return reader.expand_patches(pool, by_pool.setdefault(key, []))
+        namespace = cluster.text("namespace") or "default"
+        key = namespace, cluster.text("name"), pool.text("name")
+        pool_sources = by_pool.setdefault(key, [])
+        return reader.expand_patches(pool, pool_sources)
 
     def expand_cluster(cluster: YamlNode) -> YamlNode:
         for path in POOL_PATHS:
             cluster = _apply_at(cluster, path, partial(expand_pool, cluster))
         return cluster
 
+    # pydantic validates the `defaults` section too, so its patches must also become text.
     root = _apply_at(root, ("defaults",), lambda pool: reader.expand_patches(pool, sources=[]))
-    return _apply_at(root, ("clusters", "*"), expand_cluster)
+    return _apply_at(root, ("clusters", _EVERY_ITEM), expand_cluster)
 
 
 def _with_defaults(pool: YamlNode, defaults: dict[str, YamlNode]) -> YamlNode:
@@ -52,25 +57,34 @@ def _with_defaults(pool: YamlNode, defaults: dict[str, YamlNode]) -> YamlNode:
     """
     if not isinstance(pool.value, dict):
         return pool
-    values = pool.value
-    patches = values.get(PATCHES_KEY)
-    if patches and PATCHES_KEY in defaults and isinstance(patches.value, list):
-        values = values | {PATCHES_KEY: YamlNode(defaults[PATCHES_KEY].items() + patches.items(), patches.place)}
-    return YamlNode(defaults | values, pool.place)
+    merged = defaults | pool.value
+    own_patches = pool.value.get(PATCHES_KEY)
+    if own_patches and PATCHES_KEY in defaults and isinstance(own_patches.value, list):
+        all_patches = defaults[PATCHES_KEY].items() + own_patches.items()
+        merged[PATCHES_KEY] = YamlNode(all_patches, own_patches.place)
+    return YamlNode(merged, pool.place)
+
+
+def _with_original_text(node: YamlNode) -> YamlNode:
+    """Return an unquoted scalar as the text that the user wrote. Other nodes are returned unchanged."""
+    return YamlNode(node.raw_text, node.place) if node.raw_text else node
 
 
 def _apply_at(node: YamlNode, path: tuple[str, ...], change: Callable[[YamlNode], YamlNode]) -> YamlNode:
-    """Return a copy with `change` applied at `path`, where `*` means every list item.
+    """Return a copy with `change` applied at `path`, which consists of keys and `_EVERY_ITEM`.
 
     A missing path changes nothing.
     """
     if not path:
         return change(node)
-    key, *rest = path
-    if key == "*" and isinstance(node.value, list):
-        return YamlNode([_apply_at(item, tuple(rest), change) for item in node.value], node.place)
+    key, rest = path[0], path[1:]
+    if key == _EVERY_ITEM and isinstance(node.value, list):
+        children = [_apply_at(child, rest, change) for child in node.value]
+        return YamlNode(children, node.place)
     if isinstance(node.value, dict) and key in node.value:
-        return YamlNode(node.value | {key: _apply_at(node.value[key], tuple(rest), change)}, node.place)
+        entries = dict(node.value)
+        entries[key] = _apply_at(entries[key], rest, change)
+        return YamlNode(entries, node.place)
     return node
 
 
@@ -87,17 +101,20 @@ class _PatchReader:
         """Return the pool with its versions and its patches as text. Append the patches to `sources`."""
 
         def to_text_node(entry: YamlNode) -> YamlNode:
-            talos_version = pool.text("talosVersion")
-            key = id(entry), talos_version
-            if key not in self._cache:
-                self._cache[key] = self._read_and_validate(entry, talos_version)
-            sources.append(self._cache[key])
-            return YamlNode(self._cache[key].text, entry.place)
+            source = self._read_cached(entry, pool.text("talosVersion"))
+            sources.append(source)
+            return YamlNode(source.text, entry.place)
 
         # YAML reads `1.10` as a number. With its original text, the error says that the leading v is missing.
         for name in ("version", "talosVersion"):
-            pool = _apply_at(pool, (name,), lambda node: YamlNode(node.raw_text, node.place) if node.raw_text else node)
-        return _apply_at(pool, (PATCHES_KEY, "*"), to_text_node)
+            pool = _apply_at(pool, (name,), _with_original_text)
+        return _apply_at(pool, (PATCHES_KEY, _EVERY_ITEM), to_text_node)
+
+    def _read_cached(self, entry: YamlNode, talos_version: str) -> PatchSource:
+        key = id(entry), talos_version  # a patch from `defaults` is the same node in every pool
+        if key not in self._cache:
+            self._cache[key] = self._read_and_validate(entry, talos_version)
+        return self._cache[key]
 
     def _read_and_validate(self, entry: YamlNode, talos_version: str) -> PatchSource:
         """Read a patch and report its mistakes. An unreadable patch is returned as an empty one."""

@@ -59,9 +59,12 @@ class Storage(ConfigSection):
     @model_validator(mode="before")
     @classmethod
     def _explain_missing_keys(cls, entry: Any) -> Any:
-        if isinstance(entry, dict) and "kind" not in entry and entry.keys() & {"driver", "storageClass"}:
+        if not isinstance(entry, dict):
+            return entry
+        has_volume_keys = "driver" in entry or "storageClass" in entry
+        if has_volume_keys and "kind" not in entry:
             raise ValueError("a line with driver or storageClass belongs under volumes (docs/storage.md)")
-        if isinstance(entry, dict) and "disks" not in entry:
+        if "disks" not in entry:
             raise ValueError(
                 f"disks is missing and has no default; expected {PATTERN_DESCRIPTIONS[DISKS_PATTERN]} (docs/storage.md)"
             )
@@ -69,8 +72,9 @@ class Storage(ConfigSection):
 
     def spec(self) -> StorageEntry:
         kind = StorageKind(self.kind)
-        seconds = int(parse_duration(self.grace).total_seconds())
-        return StorageEntry(kind, Disks(self.disks), self.namespace or DEFAULT_NAMESPACES[kind], seconds)
+        namespace = self.namespace or DEFAULT_NAMESPACES[kind]
+        grace_seconds = int(parse_duration(self.grace).total_seconds())
+        return StorageEntry(kind, Disks(self.disks), namespace, grace_seconds)
 
 
 def _reject_duplicates(entries: tuple[Storage, ...]) -> tuple[Storage, ...]:

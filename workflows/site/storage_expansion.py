@@ -67,10 +67,12 @@ def _with_waivers(check: Check, waivers: Iterable[str]) -> Check:
     """Tell a LINSTOR check which missing volumes the user has waived. Other checks are returned unchanged."""
     if not isinstance(check.source, LinstorCheck):
         return check
-    patterns = [
-        waiver.removeprefix(MISSING_VOLUME_PREFIX) for waiver in waivers if waiver.startswith(MISSING_VOLUME_PREFIX)
-    ]
-    return replace(check, source=replace(check.source, may_be_missing=",".join(patterns)))
+    patterns = []
+    for waiver in waivers:
+        if waiver.startswith(MISSING_VOLUME_PREFIX):
+            patterns.append(waiver.removeprefix(MISSING_VOLUME_PREFIX))
+    source = replace(check.source, may_be_missing=",".join(patterns))
+    return replace(check, source=source)
 
 
 def storage_waivers(site: SiteKeys, cluster: Cluster) -> tuple[str, ...]:
@@ -87,27 +89,30 @@ def storage_step_names(site: SiteKeys, cluster: Cluster, phase: Phase) -> list[s
 
 
 def storage_hooks(site: SiteKeys, phase: Phase) -> Iterator[StorageHook]:
-    """Yield the storage steps of all clusters in one phase.
-
-    Entries of the same name share one template, which gets the longest timeout and the most rights that any needs.
-    """
+    """Yield the storage steps of all clusters in one phase. Entries of the same name share one step."""
     all_entries: list[StorageEntry] = []
     for cluster in site.clusters:
         all_entries += cluster_storage_entries(site, cluster)
 
-    by_name: dict[str, set[StorageEntry]] = {}
+    by_name: dict[str, list[StorageEntry]] = {}
     for entry in dict.fromkeys(all_entries):
         if phase in profile_of(entry).steps:
-            by_name.setdefault(entry.name, set()).add(entry)
+            by_name.setdefault(entry.name, []).append(entry)
 
-    for name, entries in by_name.items():
-        profiles = list(map(profile_of, entries))
-        timeout_seconds = max(retry_timeout_seconds(entry, phase) for entry in entries) + HOOK_MARGIN_SECONDS
-        yield StorageHook(
-            name=name,
-            container=HookContainer(image=site.image.reference),
-            timeout=f"{timeout_seconds}s",
-            kind=next(iter(entries)).kind,
-            changes=any(profile.steps[phase].changes for profile in profiles),
-            later_changes=any(profile.changes_anything and not profile.steps[phase].changes for profile in profiles),
-        )
+    for entries in by_name.values():
+        yield _build_shared_hook(entries, phase, site.image.reference)
+
+
+def _build_shared_hook(entries: list[StorageEntry], phase: Phase, image: str) -> StorageHook:
+    """Return the step for entries of one name, with the longest timeout and the most rights that any of them needs."""
+    profiles = [profile_of(entry) for entry in entries]
+    read_only_in_phase = [profile for profile in profiles if not profile.steps[phase].changes]
+    retry_seconds = max(retry_timeout_seconds(entry, phase) for entry in entries)
+    return StorageHook(
+        name=entries[0].name,
+        container=HookContainer(image=image),
+        timeout=f"{retry_seconds + HOOK_MARGIN_SECONDS}s",
+        kind=entries[0].kind,
+        changes=any(profile.steps[phase].changes for profile in profiles),
+        later_changes=any(profile.changes_anything for profile in read_only_in_phase),
+    )

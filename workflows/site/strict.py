@@ -25,16 +25,19 @@ def held_pools(site: Site, cluster: Cluster) -> HeldPools:
 
     parameters = site.own_parameters(cluster)
     pools_with_checks = {check.pool for check in collect_cluster_checks(site, cluster)}
-    canary = parse_canary(parameters.get("canary", ""))
+    soak_settings = parse_canary(parameters.get("canary", ""))
 
     def has_safeguard(key: str) -> bool:
-        settings = canary.get(key) or canary.get(_EVERY_POOL)
+        settings = soak_settings.get(key) or soak_settings.get(_EVERY_POOL)
         has_soak = bool(settings and settings.soak)
         has_check = _EVERY_POOL in pools_with_checks or key in pools_with_checks
-        return has_soak or has_check or _has_machine_hooks(parameters, key) or site.preconditions.local_volumes
+        if has_soak or has_check:
+            return True
+        return _has_machine_hooks(parameters, key) or site.preconditions.local_volumes
 
     is_held = {pool.name: has_safeguard(pool_key(Scope.WORKERS, pool.name)) for pool in cluster.workers}
-    is_held |= dict.fromkeys(cluster.exempt.machine_deployments, False)
+    for name in cluster.exempt.machine_deployments:
+        is_held[name] = False
 
     # The cluster's settings also apply to pools that the config file does not list. `*` then holds every pool, and
     # `!NAME` makes an exception.
@@ -47,15 +50,20 @@ def held_pools(site: Site, cluster: Cluster) -> HeldPools:
 def unavailability_budget(site: Site, cluster: Cluster) -> int:
     """Return the cluster's `maxConcurrentUnavailable`."""
     configured = site.parameters | cluster.parameters
-    arguments = {key: value for key, value in configured.items() if key == "maxConcurrentUnavailable"}
-    return read_parameters({"clusterName": cluster.name} | arguments).max_concurrent_unavailable
+    # The run's own parser converts the value and supplies its default.
+    arguments = {"clusterName": cluster.name}
+    if "maxConcurrentUnavailable" in configured:
+        arguments["maxConcurrentUnavailable"] = configured["maxConcurrentUnavailable"]
+    return read_parameters(arguments).max_concurrent_unavailable
 
 
 def max_scale_down_step(site: Site, cluster: Cluster) -> int:
     """Return how many machines one held scale-down may remove: the budget, or one if any pool has machine hooks."""
     parameters = site.own_parameters(cluster)
-    has_machine_hooks = any(_has_machine_hooks(parameters, key) for key in parse_hooks(parameters.get("hooks", "")))
-    return 1 if has_machine_hooks else unavailability_budget(site, cluster)
+    hooks_by_pool = parse_hooks(parameters.get("hooks", ""))
+    if any(_has_machine_hooks(parameters, key) for key in hooks_by_pool):
+        return 1
+    return unavailability_budget(site, cluster)
 
 
 def _has_machine_hooks(parameters: dict[str, str], key: str) -> bool:

@@ -9,7 +9,7 @@ from pydantic import AfterValidator, Field
 from guards.shared.workload_access import AccessRule
 from workflows.site.forms import OBJECT_NAME, RESOURCE_NAME, ConfigSection, Name
 
-_OWN_KUBECONFIG = "If the hook needs that, mount a kubeconfig of your own"
+_KUBECONFIG_ADVICE = "If the hook needs that, mount a kubeconfig of your own"
 _CREDENTIAL_RESOURCE = re.compile(r"secrets?|token(s|requests?|reviews?)?")
 
 
@@ -27,18 +27,23 @@ def _validate_group(text: str) -> str:
 
 
 def _validate_resource(text: str) -> str:
-    parts = _reject_wildcard(text).split("/")
+    """Accept `RESOURCE` or `RESOURCE/SUBRESOURCE`, unless it gives access to credentials."""
+    _reject_wildcard(text)
+    parts = text.split("/")
     names = [part.lower().partition(".")[0] for part in parts]  # without the group, as in `deployments.apps`
     if any(_CREDENTIAL_RESOURCE.fullmatch(name) for name in names):
-        raise ValueError(f"{text} is refused: Secrets and tokens give the rights of other accounts. {_OWN_KUBECONFIG}")
+        raise ValueError(
+            f"{text} is refused: Secrets and tokens give the rights of other accounts. {_KUBECONFIG_ADVICE}"
+        )
     if len(parts) > 2 or not all(re.fullmatch(RESOURCE_NAME, part) for part in parts):
         raise ValueError(f"seen {text!r}, expected a resource like pods or deployments/scale")
     return text
 
 
 def _validate_verb(text: str) -> str:
-    if _reject_wildcard(text).lower().startswith(("bind", "escalate", "impersonate")):
-        raise ValueError(f"{text} is refused: it gives the rights of other accounts. {_OWN_KUBECONFIG}")
+    _reject_wildcard(text)
+    if text.lower().startswith(("bind", "escalate", "impersonate")):
+        raise ValueError(f"{text} is refused: it gives the rights of other accounts. {_KUBECONFIG_ADVICE}")
     if not re.fullmatch(r"[a-z]+", text):
         raise ValueError(f"seen {text!r}, expected a verb like get, list or patch")
     return text
@@ -56,7 +61,10 @@ def _reject_empty(values: tuple[str, ...]) -> tuple[str, ...]:
     return values
 
 
-_NOT_EMPTY = Field(strict=False), AfterValidator(_reject_empty)
+_ApiGroup = Annotated[str, AfterValidator(_validate_group)]
+_Resource = Annotated[str, AfterValidator(_validate_resource)]
+_Verb = Annotated[str, AfterValidator(_validate_verb)]
+_ObjectName = Annotated[str, AfterValidator(_validate_name)]
 
 
 class WorkloadRule(ConfigSection):
@@ -64,13 +72,13 @@ class WorkloadRule(ConfigSection):
     refused.
     """
 
-    api_groups: Annotated[tuple[Annotated[str, AfterValidator(_validate_group)], ...], *_NOT_EMPTY]
+    api_groups: Annotated[tuple[_ApiGroup, ...], Field(strict=False), AfterValidator(_reject_empty)]
     """API groups, with `""` for the core group."""
-    resources: Annotated[tuple[Annotated[str, AfterValidator(_validate_resource)], ...], *_NOT_EMPTY]
+    resources: Annotated[tuple[_Resource, ...], Field(strict=False), AfterValidator(_reject_empty)]
     """Plural resource names, such as `pods` or `deployments/scale`."""
-    verbs: Annotated[tuple[Annotated[str, AfterValidator(_validate_verb)], ...], *_NOT_EMPTY]
+    verbs: Annotated[tuple[_Verb, ...], Field(strict=False), AfterValidator(_reject_empty)]
     """Verbs, such as `get` or `patch`."""
-    resource_names: tuple[Annotated[str, AfterValidator(_validate_name)], ...] = Field(default=(), strict=False)
+    resource_names: tuple[_ObjectName, ...] = Field(default=(), strict=False)
     """Names of the only objects that the rule applies to."""
     namespace: Name | None = None
     """The only namespace that the rule applies to. If omitted, it applies to the whole cluster."""

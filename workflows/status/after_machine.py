@@ -35,8 +35,10 @@ def may_have_machine_to_finish(situation: Situation) -> bool:
     if situation.read_errors:
         raise _refusal_error(situation, f"could not read {situation.read_errors[0]}")
     run = _find_finishing_run(situation)
-    # A run that waits for the fleet's slot has no pod, and would notice the request only at its turn.
-    return bool(finishable_replacements(situation)) or (run is not None and not run.queued_since)
+    if finishable_replacements(situation):
+        return True
+    # A run that is queued behind other clusters has no pod, and would notice the request only at its turn.
+    return run is not None and not run.queued_since
 
 
 def stop_after_machine(cluster: ManagementCluster, situation: Situation) -> list[str]:
@@ -51,7 +53,7 @@ def stop_after_machine(cluster: ManagementCluster, situation: Situation) -> list
     if run is None and (failures := unacknowledged_failures(situation)):
         raise _refusal_error(situation, f"a new run would be refused, because {failures[0].text}")
 
-    lines = [*record_stop(cluster, situation)]
+    lines = list(record_stop(cluster, situation))
     automatic_runs = [queued for queued in situation.queued_runs if queued.origin.is_automatic]
     lines += stop_queued_runs(cluster, situation, automatic_runs)
     if situation.active_run and situation.active_run is not run:
@@ -77,10 +79,12 @@ def _find_finishing_run(situation: Situation) -> Run | None:
     A run that has not begun has written nothing to the Lease, so its release is unknown. It is not chosen unless it
     already has the annotation.
     """
-    for run in filter(None, (situation.active_run, *situation.queued_runs)):
+    for run in (situation.active_run, *situation.queued_runs):
+        if run is None or run.shutdown:
+            continue
         has_recorded_request = is_request_of_run(situation.request_record, run.uid)
         has_begun = has_recorded_request or situation.lease_state.progress_run == run.uid
-        if (has_begun or run.stops_after_machine) and not run.shutdown:
+        if has_begun or run.stops_after_machine:
             return run
     return None
 
@@ -93,10 +97,10 @@ def _can_stop_after_machine(situation: Situation, run: Run | None) -> bool:
 
 
 def _refusal_error(situation: Situation, reason: str) -> CommandError:
-    cluster = situation.poll.snapshot.cluster.name
+    cluster_name = situation.poll.snapshot.cluster.name
     can_stop_now = situation.active_run and not situation.active_run.shutdown
     command = cli_command("stop" if can_stop_now else "explain", situation)
-    message = f"{cluster} cannot stop after a machine: {reason}. Nothing was changed. Next: {command}"
+    message = f"{cluster_name} cannot stop after a machine: {reason}. Nothing was changed. Next: {command}"
     return CommandError(Exit.REFUSED, message)
 
 
@@ -105,10 +109,11 @@ def _with_stop_request(workflow: Object) -> Object:
 
     A suspended Workflow starts no hook, so it could not finish the machine. Removing the field grants no approval.
     """
-    metadata = workflow["metadata"]
-    annotations = get_dict(workflow, "metadata", "annotations") | {STOP_AFTER_MACHINE: metadata["name"]}
+    metadata = dict(workflow["metadata"])
+    annotations = get_dict(workflow, "metadata", "annotations")
+    metadata["annotations"] = annotations | {STOP_AFTER_MACHINE: metadata["name"]}
     spec = {key: value for key, value in workflow["spec"].items() if key != "suspend"}
-    return workflow | {"metadata": metadata | {"annotations": annotations}, "spec": spec}
+    return workflow | {"metadata": metadata, "spec": spec}
 
 
 def _start_finishing_run(cluster: ManagementCluster, situation: Situation) -> str:
@@ -117,15 +122,17 @@ def _start_finishing_run(cluster: ManagementCluster, situation: Situation) -> st
     request = situation.request_record.request
     # The name is not left to the API server, because the annotation must hold it from the start.
     name = finishing_run_prefix(situation) + fingerprint(snapshot.cluster.uid, str(snapshot.server_time))
-    arguments = {
-        **(request.submission.arguments if request else {}),
-        "clusterName": snapshot.cluster.name,
-        "clusterNamespace": snapshot.cluster.namespace,
-        "scope": (Scope.WORKERS if snapshot.unsupported_control_plane else Scope.ALL).value,
-    }
+
+    # Repeat the arguments of the last request, but cover every pool that a run can supervise.
+    scope = Scope.WORKERS if snapshot.unsupported_control_plane else Scope.ALL
+    arguments = dict(request.submission.arguments) if request else {}
+    arguments["clusterName"] = snapshot.cluster.name
+    arguments["clusterNamespace"] = snapshot.cluster.namespace
+    arguments["scope"] = scope.value
 
     template = cluster.get(WORKFLOW_TEMPLATE_KIND, situation.namespace, WORKFLOW_TEMPLATE)
-    workflow = build_run_workflow({"name": name}, situation.namespace, arguments, get_label(template, INSTANCE_LABEL))
+    instance_id = get_label(template, INSTANCE_LABEL)
+    workflow = build_run_workflow({"name": name}, situation.namespace, arguments, instance_id)
     workflow["metadata"]["annotations"][SUBMITTED_BY] = whoami()
     cluster.create(WORKFLOW, situation.namespace, _with_stop_request(workflow))
     return name

@@ -77,7 +77,10 @@ def status(
     from workflows.status.show import print_status
 
     if every:
-        return _status_of_all(which, OutputFormat.TABLE if output is StatusFormat.WIDE else OutputFormat(output))
+        # The table of all clusters has no wide form.
+        fleet_format = OutputFormat.TABLE if output is StatusFormat.WIDE else OutputFormat(output)
+        return _print_fleet_status(which, fleet_format)
+
     target = which.resolve_target()
     with which.connect() as client:
         situation = create_reader(client, target).poll()
@@ -89,18 +92,19 @@ def status(
     return print_output(content, OutputFormat(output), table="", name=cluster_status.cluster)
 
 
-def _status_of_all(which: ClusterOptions, output: OutputFormat) -> None:
+def _print_fleet_status(which: ClusterOptions, output: OutputFormat) -> None:
     """Print a row for each cluster of the config file, and then fail if any of them was unreadable."""
     from workflows.status.fleet import format_fleet_table, read_fleet
 
     targets = which.resolve_all_targets()
     with which.connect() as client:
-        client.served_version(CLUSTER)
-        rows = list(read_fleet(client, client, targets))
+        client.served_version(CLUSTER)  # without Cluster API, fail once instead of in every row
+        rows = list(read_fleet(client, clock=client, targets=targets))
 
     names = "\n".join(f"{row.namespace}/{row.cluster}" for row in rows)
     document = {"clusters": [row.model_dump(mode="json", by_alias=True) for row in rows]}
-    print_output(document, output, table="\n".join(format_fleet_table(rows, terminal_width())), name=names)
+    table = "\n".join(format_fleet_table(rows, terminal_width()))
+    print_output(document, output, table=table, name=names)
 
     if failed := [row for row in rows if row.exit]:
         status_command = f"capi-rollout status --cluster {failed[0].namespace}/{failed[0].cluster}"
@@ -156,9 +160,13 @@ def explain(
     target = which.resolve_target()
     with which.connect() as client:
         situation = create_reader(client, target).poll()
-        log = read_hook_log(client, situation.namespace, situation.run) if last_failure(situation) else None
-        blocker_notices = (*read_mutex_notices(client, situation), *blocking_volume_notices(client, situation))
-        diagnosis = build_advice(situation, tuple(missing_copy_notices(client, situation)), blocker_notices, log)
+        hook_log = None
+        if last_failure(situation):
+            hook_log = read_hook_log(client, situation.namespace, situation.run)
+        blocker_notices = tuple(read_mutex_notices(client, situation))
+        blocker_notices += tuple(blocking_volume_notices(client, situation))
+        storage_notices = tuple(missing_copy_notices(client, situation))
+        diagnosis = build_advice(situation, storage_notices, blocker_notices, hook_log)
 
     if output is StreamFormat.JSON:
         print_output(diagnosis.model_dump(mode="json", by_alias=True), OutputFormat.JSON, table="", name="")
@@ -169,7 +177,8 @@ def explain(
         if not line or line.strip() in explanation.commands:  # a wrapped command could not be copied
             typer.echo(with_invoked_name(line))
         else:
-            typer.echo("\n".join(wrap_text(with_invoked_name(line), terminal_width(), " " * 4)))
+            wrapped_lines = wrap_text(with_invoked_name(line), terminal_width(), indent="    ")
+            typer.echo("\n".join(wrapped_lines))
 
 
 @handle_command_errors
@@ -186,14 +195,17 @@ def runs(
         statuses = list_runs(client, target.namespace, target.parameters)
         now = client.now() + client.server_ahead()
         last_outcome = ""
-        if not statuses:
+        if not statuses:  # the Lease keeps the last outcome after Argo has deleted the run
             cluster_reader = create_reader(client, target)
             lease_state, holder = cluster_reader.read_lease()
             record = cluster_reader.request_record_with_ending(lease_state, holder)
             last_outcome = describe_stored_outcome(lease_state, record=record)
 
-    no_runs_lines = ["no runs found; Argo deletes them after a week", *wrap_text(last_outcome, terminal_width())]
-    table = "\n".join(format_runs_table(statuses, now, terminal_width()) if statuses else no_runs_lines)
+    if statuses:
+        table = "\n".join(format_runs_table(statuses, now, terminal_width()))
+    else:
+        outcome_lines = wrap_text(last_outcome, terminal_width())
+        table = "\n".join(["no runs found; Argo deletes them after a week", *outcome_lines])
     documents = [run.model_dump(mode="json", by_alias=True) for run in statuses]
     print_output(documents, output, table=table, name="\n".join(run.name for run in statuses))
 
