@@ -25,6 +25,8 @@ MAX_DETAIL_LENGTH = 200
 """The maximum number of characters in a line of details. `status` shows whole messages."""
 COMMAND_INDENT = "      "
 """The indentation of a command."""
+_MAX_SENTENCE_LENGTH = 1000
+"""The maximum number of characters in a sentence before it is shortened or broken into lines."""
 _RULE_TAG_WIDTH = 25
 """The characters that a line of details keeps free for a rule's ID, such as ` [budget]`."""
 _UNREACHABLE_RULE = "G4"
@@ -70,16 +72,18 @@ def build_advice(
     """
     notices = [*collect_notices(situation), *holders]
     problems = _errors_and_warnings(notices)
-    quorum_errors = [problem for problem in problems if problem.rule == "quorum" and problem.level is Level.ERROR]
-    headline = _headline(problems[0]) if problems else describe_rollout(situation, tuple(notices))
+    quorum_errors = [problem for problem in problems if _is_quorum_error(problem)]
+    if problems:
+        worst_problem = problems[0]
+        headline = _headline(worst_problem)
+    else:
+        headline = describe_rollout(situation, tuple(notices))
 
     # Without quorum, any other remedy could destroy an etcd member. Only those that stop further removals are kept.
     if quorum_errors:
         brakes = [remedy for remedy in _remedies_of(problems) if remedy.purpose is Purpose.BRAKE]
         remedies = [*quorum_errors[0].remedies, *brakes]
-        notices = [
-            notice for notice in notices if not (notice.level is Level.INFO and notice.rule == _UNREACHABLE_RULE)
-        ]
+        notices = [notice for notice in notices if not _is_unreachable_info(notice)]
     else:
         remedies = _usual_remedies(situation, notices)
 
@@ -96,16 +100,24 @@ def build_advice(
         problems = [*missing_copies, *problems]
         remedies = [*_remedies_of(missing_copies), *remedies]
 
-    warnings: list[str] = []
+    actions_to_avoid: list[str] = []
     for problem in quorum_errors or problems:
-        warnings += problem.avoid
+        actions_to_avoid += problem.avoid
     return Advice(
         headline=_as_sentence(headline),
         remedies=_deduplicate_remedies(remedies),
-        avoid=tuple(dict.fromkeys(warnings)),
+        avoid=tuple(dict.fromkeys(actions_to_avoid)),
         details=tuple(dict.fromkeys(_without_headline(details, headline))),
         hook_log=log,
     )
+
+
+def _is_quorum_error(notice: Insight) -> bool:
+    return notice.rule == "quorum" and notice.level is Level.ERROR
+
+
+def _is_unreachable_info(notice: Insight) -> bool:
+    return notice.level is Level.INFO and notice.rule == _UNREACHABLE_RULE
 
 
 def _errors_and_warnings(notices: Iterable[Insight]) -> list[Insight]:
@@ -140,9 +152,12 @@ def render_advice(document: Advice) -> Explanation:
     other_remedies = document.remedies[len(revert_remedies) :]
     lines += revert_lines(revert_remedies)
 
-    titles = _HEADING_BY_RISK | {Risk.NOTHING: OTHERWISE_HEADING} if revert_remedies else _HEADING_BY_RISK
-    for risk, title in titles.items():
-        lines += format_section(title, remedy_lines([remedy for remedy in other_remedies if remedy.loss is risk]))
+    headings = dict(_HEADING_BY_RISK)
+    if revert_remedies:
+        headings[Risk.NOTHING] = OTHERWISE_HEADING
+    for risk, heading in headings.items():
+        remedies = [remedy for remedy in other_remedies if remedy.loss is risk]
+        lines += format_section(heading, remedy_lines(remedies))
         if risk is Risk.NOTHING:
             lines += format_section("What not to do:", (f"  - {line}" for line in document.avoid))
     detail_lines = [f"  - {printable(line.rstrip('.'), MAX_DETAIL_LENGTH)}" for line in document.details]
@@ -154,17 +169,20 @@ def render_advice(document: Advice) -> Explanation:
     return Explanation("\n".join(lines), tuple(commands))
 
 
-def revert_lines(retries: Iterable[Remedy]) -> list[str]:
+def revert_lines(remedies: Iterable[Remedy]) -> list[str]:
     """Return the remedies that finish a revert, each below a heading that says what it can lose."""
     lines = []
-    for retry in retries:
-        lines += format_section(f"{sentences.revert_introduction(retry).capitalize()}:", remedy_lines([retry]))
+    for remedy in remedies:
+        heading = sentences.revert_introduction(remedy).capitalize()
+        lines += format_section(f"{heading}:", remedy_lines([remedy]))
     return lines
 
 
 def _headline(worst: Insight) -> str:
     """Return as much of the first clause of the notice's headline as fits."""
-    text = printable(split_clauses(worst.headline or worst.what)[0], 1_000)
+    clauses = split_clauses(worst.headline or worst.what)
+    text = printable(clauses[0], _MAX_SENTENCE_LENGTH)
+
     # Drop one trailing phrase at a time, and never leave a parenthesis open.
     while len(text) > MAX_HEADLINE_LENGTH:
         end = max(text.rfind(": "), text.rfind(" ("), text.rfind(", "))
@@ -185,11 +203,19 @@ def _deduplicate_remedies(remedies: Iterable[Remedy]) -> tuple[Remedy, ...]:
         )
         if remedy.purpose is Purpose.RERUN and is_run_advised:
             continue
-        if remedy.ends_with_a_run:  # the run and the CLI may give one `submit` different flags
-            distinct.setdefault((remedy.first, remedy.text), remedy)
-        else:
-            distinct.setdefault(remedy.commands or remedy, remedy)
+        distinct.setdefault(_remedy_key(remedy), remedy)
     return tuple(distinct.values())
+
+
+def _remedy_key(remedy: Remedy) -> object:
+    """Return a value that is equal for two remedies that ask the operator to do the same."""
+    if remedy.ends_with_a_run:
+        # The run and the CLI may give the same `submit` different flags, so the last command is ignored.
+        earlier_steps = remedy.first
+        return earlier_steps, remedy.text
+    if remedy.commands:
+        return remedy.commands
+    return remedy
 
 
 def remedy_lines(remedies: Sequence[Remedy]) -> Iterator[str]:
@@ -204,7 +230,7 @@ def remedy_lines(remedies: Sequence[Remedy]) -> Iterator[str]:
 
 
 def _instruction_lines(bullet: str, text: str, commands: Sequence[str]) -> Iterator[str]:
-    instruction = printable(_as_sentence(text).removesuffix("."), 1_000)
+    instruction = printable(_as_sentence(text).removesuffix("."), _MAX_SENTENCE_LENGTH)
     if commands:
         instruction += ":"
     first, *rest = _break_at_commas(instruction)
@@ -224,13 +250,24 @@ def _break_at_commas(text: str) -> Iterator[str]:
     yield text
 
 
-def _details_of(insight: Insight) -> list[str]:
-    """Return a notice's clauses, the first with the rule's ID, and its impact unless it has advice of its own."""
-    lines = list(split_clauses(insight.what) if insight.details is None else insight.details)
-    if lines and insight.rule and not any(line.endswith(f"[{insight.rule}]") for line in lines):
-        lines[0] = f"{printable(lines[0].rstrip('.'), MAX_DETAIL_LENGTH - _RULE_TAG_WIDTH)} [{insight.rule}]"
-    if not insight.remedies and insight.details is None:
-        lines += split_clauses(insight.impact)
+def _details_of(notice: Insight) -> list[str]:
+    """Return a notice's lines for the "Details" section, tagged once with its rule, as in `[budget]`.
+
+    If the notice has no details of its own, each clause of its message becomes a line.
+    """
+    details: Iterable[str] | None = notice.details
+    if details is None:
+        details = split_clauses(notice.what)
+    lines = list(details)
+
+    tag = f"[{notice.rule}]"
+    is_tagged = any(line.endswith(tag) for line in lines)
+    if lines and notice.rule and not is_tagged:
+        first_line = printable(lines[0].rstrip("."), MAX_DETAIL_LENGTH - _RULE_TAG_WIDTH)
+        lines[0] = f"{first_line} {tag}"
+
+    if not notice.remedies and notice.details is None:
+        lines += split_clauses(notice.impact)
     return lines
 
 
@@ -246,6 +283,7 @@ def _normalize(text: str) -> str:
 
 def _as_sentence(text: str) -> str:
     """Add a full stop, and a capital letter unless the text begins with a name."""
-    word = text.split(" ", 1)[0].rstrip(",")
-    start = text[:1].upper() if word.isalpha() and word != "etcd" else text[:1]
+    first_word = text.split(" ", 1)[0].rstrip(",")
+    is_name = not first_word.isalpha() or first_word == "etcd"  # such as lab-cp-1
+    start = text[:1] if is_name else text[:1].upper()
     return f"{start}{text[1:].rstrip('.:')}."

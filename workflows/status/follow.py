@@ -20,6 +20,8 @@ from workflows.live.situation import Situation
 
 MAX_POLL_INTERVAL = timedelta(seconds=10)
 """Longest time between two polls. A watch event triggers one earlier."""
+_MAX_SUBJECT_LENGTH = 300
+_MAX_STATE_LENGTH = 1_000
 
 
 def follow_run(
@@ -27,11 +29,11 @@ def follow_run(
     show: Callable[[Status], None],
     timeout: timedelta | None = None,
     on_poll: Callable[[Situation], None] | None = None,
-    idle: Callable[[], None] | None = None,
+    on_idle: Callable[[], None] | None = None,
 ) -> Result:
     """Poll the cluster and show its status until the active run ends, then return that run's result.
 
-    If no run is active, wait for the next one. `on_poll` is called after each poll is shown. `idle` is called once,
+    If no run is active, wait for the next one. `on_poll` is called after each poll is shown. `on_idle` is called once,
     the first time that no run is active.
     """
     reader.watch()
@@ -47,20 +49,21 @@ def follow_run(
         show(build_status(situation))
         if on_poll:
             on_poll(situation)
+        # Until a run is being followed, a result is that of an earlier run.
         if situation.run and situation.run.result and reader.run_name:
             return situation.run.result
 
         # Stay with the first active run, so that a queued one does not take its place.
         reader.run_name = situation.active_run.name if situation.active_run else ""
-        if idle and not situation.active_run:
-            idle()
-            idle = None
+        if on_idle and not situation.active_run:
+            on_idle()
+            on_idle = None
 
         pause = MAX_POLL_INTERVAL
         if timeout is not None:
             time_remaining = started_at + timeout - reader.poller.clock.now()
             if time_remaining <= timedelta(0):
-                limit = format_duration(timeout or time_remaining)
+                limit = format_duration(timeout)
                 return Result(Exit.CLI_TIMEOUT, f"not finished within {limit}; the run continues")
             pause = min(MAX_POLL_INTERVAL, time_remaining)
         reader.poller.wait(pause)
@@ -104,8 +107,14 @@ def describe_changes(before: Status | None, current: Status) -> Iterator[str]:
 
 
 def _replacement_states(status: Status) -> dict[str, str]:
-    records = status.gate.replacements if status.gate else ()
-    return {_replacement_label(record): printable(f"waits for {record.waiting_for}", 1_000) for record in records}
+    """Return what each open replacement waits for, by its label."""
+    if not status.gate:
+        return {}
+    states = {}
+    for record in status.gate.replacements:
+        state = printable(f"waits for {record.waiting_for}", _MAX_STATE_LENGTH)
+        states[_replacement_label(record)] = state
+    return states
 
 
 def _replacement_label(record: ReplacementStatus) -> str:
@@ -116,18 +125,22 @@ def _replacement_label(record: ReplacementStatus) -> str:
     kind = "replacement of"
     if record.name == record.successor:
         kind = "in-place update of" if record.in_place else "replacement that created"
-    return printable(f"{kind} {record.name}", 300)
+    return printable(f"{kind} {record.name}", _MAX_SUBJECT_LENGTH)
 
 
 def _subject_states(status: Status) -> Iterator[tuple[str, str]]:
-    """Yield a subject and its state for everything whose changes are printed."""
+    """Yield a subject and its state for everything whose changes are printed.
+
+    A subject is the run, a machine, a pending removal, a replacement or a notice. It begins the printed line.
+    """
     if status.run:
         run = status.run
         step = describe_activity(run) if run.suspended_for else run.step
         phase = "Stopped" if run.is_stopped else run.phase
         yield run.name, " ".join(filter(None, (phase, step, run.sentence)))
     for machine in status.machines:
-        yield machine.name, f"{machine.state or machine.phase}: {machine.waits_for}".removesuffix(": ")
+        state = machine.state or machine.phase
+        yield machine.name, f"{state}: {machine.waits_for}".removesuffix(": ")
     if status.gate:
         for removal in status.gate.pending:
             yield f"{removal.kind} {removal.pool}", str(removal.state)

@@ -24,6 +24,7 @@ ENDING_GRACE = timedelta(minutes=5)
 """The grace once a step has failed. Argo still runs the exit handler, and the run's result then has the cause."""
 _ROUTINE_RULES = ("next", "order", "budget", "replacement", "version-skew")
 """The rules that hold machines in every healthy rollout, simply because they are replaced one after another."""
+_MAX_ENTRY_LENGTH = 1000
 _STARTUP_PHASES = (Phase.INSTALLING, Phase.BOOTING, Phase.NOT_READY, Phase.SETTLING)
 
 
@@ -41,7 +42,7 @@ class _DelayedEntry:
 
     entry: LogEntry
     grace: timedelta
-    is_timed: bool = True
+    is_grace_running: bool = True
     """Whether its grace period is running. For an informational notice, it runs only between replacements."""
 
 
@@ -51,6 +52,7 @@ class ProgressLog:
 
     _run_name: str = ""
     _phases: dict[str, Phase] | None = None
+    """The phase of each machine at the previous poll, by name. None before the first poll."""
     _awaited_machines: set[str] = field(default_factory=set)
     """The machines that are new or being updated, and not up to date yet."""
     _first_seen_at: dict[object, datetime] = field(default_factory=dict)
@@ -68,10 +70,15 @@ class ProgressLog:
         entries += self._arrivals(status, previous)
         entries += _departures(previous or {}, self._phases)
 
-        has_ended = status.run is not None and status.run.name == self._run_name and status.run.exit is not None
-        if not has_ended:
+        if not self._has_run_ended(status):
             entries += self._lasting_waits(status)
         return entries
+
+    def _has_run_ended(self, status: Status) -> bool:
+        """Return whether the run whose start was logged has ended."""
+        if status.run is None or status.run.name != self._run_name:
+            return False
+        return status.run.exit is not None
 
     def _run_start(self, status: Status) -> Iterator[LogEntry]:
         """Yield one entry when a new run is first seen, with the number of outdated machines in each pool."""
@@ -80,14 +87,13 @@ class ProgressLog:
             return
         self._run_name = run.name
         unfinished = [pool for pool in status.pools if pool.updated < pool.replicas]
-        left = [f"{pool.replicas - pool.updated} in {pool.name}" for pool in unfinished]
-        yield LogEntry(f"{run.name}  outdated machines: {', '.join(left) or 'none'}")
+        outdated_counts = [f"{pool.replicas - pool.updated} in {pool.name}" for pool in unfinished]
+        yield LogEntry(f"{run.name}  outdated machines: {', '.join(outdated_counts) or 'none'}")
 
     def _arrivals(self, status: Status, previous: dict[str, Phase] | None) -> Iterator[LogEntry]:
         """Yield the machines that have become up to date. `previous` is None at the first poll."""
         for machine in status.machines:
-            # At the first poll there is nothing to compare with, so a machine counts as new if it is starting.
-            is_new = machine.phase in _STARTUP_PHASES if previous is None else machine.name not in previous
+            is_new = _is_new_machine(machine.name, machine.phase, previous)
             if is_new or machine.phase in (Phase.OUTDATED, Phase.UPDATING):
                 self._awaited_machines.add(machine.name)
             if machine.phase is Phase.DONE and machine.name in self._awaited_machines:
@@ -98,7 +104,8 @@ class ProgressLog:
         """Yield the waits that have outlasted their grace period and have not been printed yet."""
         now = status.looked_at
         waits = dict(_delayed_entries(status))
-        self._first_seen_at = {key: self._first_seen_at.get(key, now) for key, wait in waits.items() if wait.is_timed}
+        timed_keys = [key for key, wait in waits.items() if wait.is_grace_running]
+        self._first_seen_at = {key: self._first_seen_at.get(key, now) for key in timed_keys}
 
         for key, seen_at in list(self._printed_last_seen_at.items()):
             if key in waits:
@@ -111,6 +118,13 @@ class ProgressLog:
             if key not in self._printed_last_seen_at and now - since >= waits[key].grace:
                 self._printed_last_seen_at[key] = now
                 yield waits[key].entry
+
+
+def _is_new_machine(name: str, phase: Phase, previous: dict[str, Phase] | None) -> bool:
+    if previous is None:
+        # At the first poll there is nothing to compare with, so a machine counts as new if it is starting.
+        return phase in _STARTUP_PHASES
+    return name not in previous
 
 
 def _unseen_deletions(previous: dict[str, Phase], current: dict[str, Phase]) -> Iterator[LogEntry]:
@@ -137,10 +151,12 @@ def _pool_progress(status: Status, pool_name: str) -> str:
 
 def _delayed_entries(status: Status) -> Iterator[tuple[object, _DelayedEntry]]:
     """Yield everything that may be worth printing, with a key that stays the same while it lasts."""
-    is_busy = any(machine.phase not in STEADY_PHASES and machine.delay is Delay.NONE for machine in status.machines)
+    is_replacing = any(
+        machine.phase not in STEADY_PHASES and machine.delay is Delay.NONE for machine in status.machines
+    )
     for machine in status.machines:
         if machine.draining:
-            text = printable(f"{machine.name}  still draining: {machine.waits_for}", 1_000)
+            text = printable(f"{machine.name}  still draining: {machine.waits_for}", _MAX_ENTRY_LENGTH)
             describe = f"kubectl -n {status.namespace} describe {MACHINES} {machine.name}"
             yield machine.name, _DelayedEntry(LogEntry(text, (describe,)), DRAIN_GRACE)
 
@@ -148,20 +164,34 @@ def _delayed_entries(status: Status) -> Iterator[tuple[object, _DelayedEntry]]:
     usual_grace = ENDING_GRACE if is_ending else NOTICE_GRACE
     for notice in status.insights:
         is_problem = notice.level is not Level.INFO
-        if is_problem or not _is_expected(notice):
-            key = notice.level, notice.rule, notice.machine, notice.key or notice.headline or notice.what
-            grace = timedelta(0) if notice.rule == "quorum" and notice.level is Level.ERROR else usual_grace
-            yield key, _DelayedEntry(_notice_entry(status, notice), grace, is_timed=is_problem or not is_busy)
+        if not is_problem and _is_expected(notice):
+            continue
+
+        grace = usual_grace
+        if notice.rule == "quorum" and notice.level is Level.ERROR:
+            grace = timedelta(0)  # a loss of etcd's quorum is printed at once
+        is_grace_running = is_problem or not is_replacing
+        entry = _notice_entry(status, notice)
+        yield _notice_key(notice), _DelayedEntry(entry, grace, is_grace_running)
+
+
+def _notice_key(notice: Insight) -> object:
+    """Return what identifies a notice across polls. A notice whose text can change has its own `key`."""
+    identity = notice.key or notice.headline or notice.what
+    return notice.level, notice.rule, notice.machine, identity
 
 
 def _is_expected(notice: Insight) -> bool:
-    """Return whether every run has this wait, or has not reached it yet. An approval has a remedy once it is due."""
-    return notice.routine or notice.rule in _ROUTINE_RULES or (notice.rule == "approval" and not notice.remedies)
+    """Return whether every run has this wait, or has not reached it yet."""
+    if notice.routine or notice.rule in _ROUTINE_RULES:
+        return True
+    # An approval has no remedy until the run reaches it.
+    return notice.rule == "approval" and not notice.remedies
 
 
 def _notice_entry(status: Status, notice: Insight) -> LogEntry:
     """Return the notice with the commands of its first remedy that loses nothing. `explain` has the others."""
-    text = printable(notice.cause or notice.what, 1_000)
+    text = printable(notice.cause or notice.what, _MAX_ENTRY_LENGTH)
     if notice.rule:
         text += f" [{notice.rule}]"
     if notice.level is not Level.INFO:
@@ -169,5 +199,7 @@ def _notice_entry(status: Status, notice: Insight) -> LogEntry:
 
     if notice.rule == "soak":  # its text has the time at which it ends
         return LogEntry(text)
-    safe_commands = (remedy.commands for remedy in notice.remedies if remedy.loss is Risk.NOTHING and remedy.commands)
-    return LogEntry(text, next(safe_commands, (status.explain,)))
+    for remedy in notice.remedies:
+        if remedy.loss is Risk.NOTHING and remedy.commands:
+            return LogEntry(text, remedy.commands)
+    return LogEntry(text, commands=(status.explain,))

@@ -36,8 +36,12 @@ from workflows.live.run import Run
 from workflows.live.screen import format_rough_duration
 from workflows.live.situation import Situation
 
-MAX_CAUSES = 5
-"""The number of distinct machine states that are listed, and of clauses of each."""
+_MAX_MACHINE_GROUPS = 5
+"""How many groups of machines with the same state are described. The other machines are only named."""
+_MAX_CLAUSES_PER_GROUP = 5
+_MAX_MACHINES_TO_INSPECT = 3
+_MAX_MUTEX_HOLDER_LENGTH = 320
+"""Enough for a Workflow's namespace (63 characters) and name (253)."""
 
 
 def describe_rollout(situation: Situation, notices: Sequence[Insight]) -> str:
@@ -46,12 +50,11 @@ def describe_rollout(situation: Situation, notices: Sequence[Insight]) -> str:
     if run and (state := _why_not_supervising(run)):
         return state
     if busy_machines := _machines_in_transition(situation.poll):
-        # Prefer a machine of the scope that the run is working on.
-        current_scope = situation.lease_state.progress_step
-        featured = max(busy_machines, key=lambda machine: bool(run) and machine.scope == current_scope)
+        featured = _pick_headline_machine(situation, busy_machines)
         return f"The rollout is in progress: {featured.name} is {describe_machine_state(situation, featured)}"
     if wait := next(_current_waits(situation), None):
-        return f"The rollout is waiting for {look_up_rule(wait.rule).waiting_for or 'its preconditions'}"
+        awaited = look_up_rule(wait.rule).waiting_for or "its preconditions"
+        return f"The rollout is waiting for {awaited}"
     if any(notice.rule == "back-off" for notice in notices):
         return "The rollout is waiting for a controller to retry"
 
@@ -67,6 +70,15 @@ def describe_rollout(situation: Situation, notices: Sequence[Insight]) -> str:
     return f"No rollout is in progress: all {total} machines are up to date and available{exempt}"
 
 
+def _pick_headline_machine(situation: Situation, machines: Sequence[Machine]) -> Machine:
+    """Return the first machine of the scope that the run is working on, or else the first of all."""
+    if situation.active_run:
+        for machine in machines:
+            if machine.scope == situation.lease_state.progress_step:
+                return machine
+    return machines[0]
+
+
 def _why_not_supervising(run: Run) -> str:
     """Return why an active run is not working on the rollout, or "" if it is."""
     if run.shutdown:
@@ -74,7 +86,8 @@ def _why_not_supervising(run: Run) -> str:
     if run.queued_since:
         return f"Run {run.name} is queued: maxConcurrentClusters other clusters are rolling out"
     if run.phase == "Pending" and run.mutex_holder:
-        return f"Run {run.name} waits for Workflow {printable(run.mutex_holder, 320)}, which holds the cluster's mutex"
+        holder = printable(run.mutex_holder, _MAX_MUTEX_HOLDER_LENGTH)
+        return f"Run {run.name} waits for Workflow {holder}, which holds the cluster's mutex"
     if run.phase == "Pending":
         return f"Run {run.name} has not started yet"
     return ""
@@ -101,10 +114,11 @@ def inspection_remedies(situation: Situation, problems: Sequence[Insight]) -> It
         # After a failed run, any machine in transition may be the cause. Otherwise only one that is not Ready matters.
         if not any(problem.rule == "last-run" for problem in problems):
             machines = [machine for machine in machines if machine_phase(machine) is Phase.NOT_READY]
+        # A machine that may still be booting needs no inspection yet.
         machines = [machine for machine in machines if not may_come_up(poll, machine)]
 
     if machines:
-        shown = machines[:3]
+        shown = machines[:_MAX_MACHINES_TO_INSPECT]
         names = join_truncated(machine.name for machine in shown)
         text = f"check {names}" if problems else f"Wait. To look at {names}"
         yield inspection_remedy(text, describe_machines(poll, *shown))
@@ -137,16 +151,22 @@ def machine_lines(situation: Situation) -> Iterator[str]:
 
     unlisted = []
     for position, ((state, reason), names) in enumerate(groups.items()):
-        if position >= MAX_CAUSES:
+        if position < _MAX_MACHINE_GROUPS:
+            yield from _machine_group_lines(names, state, reason)
+        else:
             unlisted += names
-            continue
-        first, *rest = split_clauses(reason)[:MAX_CAUSES] or [""]
-        verb = "is" if len(names) == 1 else "are"
-        yield f"{join_truncated(names)} {verb} {state}: {first}".removesuffix(": ")
-        for clause in rest:
-            yield f"{names[0]}: {clause}"
     if unlisted:
         yield f"also not available: {join_truncated(unlisted)}"
+
+
+def _machine_group_lines(names: list[str], state: str, reason: str) -> Iterator[str]:
+    """Yield a line with the machines, their state and the reason's first clause, then one per further clause."""
+    clauses = split_clauses(reason)[:_MAX_CLAUSES_PER_GROUP]
+    first_clause = clauses[0] if clauses else ""
+    verb = "is" if len(names) == 1 else "are"
+    yield f"{join_truncated(names)} {verb} {state}: {first_clause}".removesuffix(": ")
+    for clause in clauses[1:]:
+        yield f"{names[0]}: {clause}"
 
 
 def progress_lines(situation: Situation) -> Iterator[str]:

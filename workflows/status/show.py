@@ -57,9 +57,13 @@ def _display(console: "Console", wide: bool) -> "Iterator[Callable[[Status], Non
         from rich.live import Live
 
         with Live(console=console, auto_refresh=False, vertical_overflow="visible") as live:
-            yield lambda status: live.update(_rich_text(partial(_live_lines, status, wide), console), refresh=True)
-        return
-    if wide:
+
+            def redraw(status: "Status") -> None:
+                render = partial(_live_lines, status, wide)
+                live.update(_rich_text(render, console), refresh=True)
+
+            yield redraw
+    elif wide:
         yield _change_printer(console, _timestamp_lines)
     else:
         yield partial(_print_log_entries, console, ProgressLog())
@@ -122,4 +126,5 @@ def _rich_text(render: "Callable[[int], Iterable[StyledLine]]", console: "Consol
     from rich.text import Text
 
     width = console.width if _can_redraw(console) else PIPE_WIDTH_COLUMNS
-    return Text("\n", overflow="fold").join(Text(with_invoked_name(line), style) for line, style in render(width))
+    lines = [Text(with_invoked_name(line), style) for line, style in render(width)]
+    return Text("\n", overflow="fold").join(lines)

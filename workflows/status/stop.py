@@ -31,6 +31,8 @@ from workflows.live.situation import Situation
 from workflows.live.stopped import can_finish_machine, finishable_replacements, list_undone_steps
 from workflows.terminal.problem import CommandError
 
+_MAX_STEP_LENGTH = 500
+
 
 def stop_now(cluster: ManagementCluster, situation: Situation) -> list[str]:
     """Stop the rollout at once, and return the lines to print.
@@ -47,10 +49,12 @@ def stop_now(cluster: ManagementCluster, situation: Situation) -> list[str]:
         outcome = stop_run(cluster, situation.namespace, situation.active_run)
         lines.append(f"{situation.active_run.name} {outcome}")
 
-    if undone := list_undone_steps(situation):
-        lines += ["Left undone:", *(f"  - {printable(step, 500)}" for step in undone)]
+    if undone_steps := list_undone_steps(situation):
+        lines.append("Left undone:")
+        lines += [f"  - {printable(step, _MAX_STEP_LENGTH)}" for step in undone_steps]
     if can_finish_machine(situation) and not situation.manually_queued_runs:
-        lines += [f"To {FINISH_MACHINE_TEXT}:", f"  {cli_command('stop', situation, '--after-machine')}"]
+        finish_command = cli_command("stop", situation, "--after-machine")
+        lines += [f"To {FINISH_MACHINE_TEXT}:", f"  {finish_command}"]
     return [*lines, *advice_after_stop(situation)]
 
 
@@ -70,8 +74,11 @@ def record_stop(cluster: ManagementCluster, situation: Situation) -> Iterator[st
         update_request_record(cluster, situation.poll.parameters, add_stop)
     except (KubeError, UnreadableLease) as error:
         yield f"The stop could not be recorded in the Lease: {error}"
-        sentence_start = "Unless the run records it as it ends, a" if situation.active_run else "A"
-        yield f"{sentence_start} repeated event or the backstop may continue the rollout."
+        risk = "repeated event or the backstop may continue the rollout"
+        if situation.active_run:
+            yield f"Unless the run records it as it ends, a {risk}."
+        else:
+            yield f"A {risk}."
         yield "To rule that out, repeat this command as a user who may update that Lease."
     else:
         if situation.active_run is None:
@@ -135,13 +142,16 @@ def advice_after_stop(situation: Situation) -> Iterator[str]:
 def _gate_advice(situation: Situation) -> Iterator[str]:
     """Yield whether the gate now holds the rollout, and what can still pass it: overrides, exempt pools and permits."""
     snapshot = situation.poll.snapshot
-    close_line = f"  {cluster_command('gate close', snapshot)}"
+    gate_close_line = f"  {cluster_command('gate close', snapshot)}"
     is_held = any(not turn.pool.exempt for turn in plan(situation.poll))
-    needs_closing = any(needs_run_to_complete(situation.poll, record) for record in finishable_replacements(situation))
+    records = finishable_replacements(situation)
+    replacement_needs_run = any(needs_run_to_complete(situation.poll, record) for record in records)
+    needs_run = is_held or replacement_needs_run
+
     if active_overrides(snapshot):
         yield "An override still admits removals. To close it:"
-        yield close_line
-    elif (is_held or needs_closing) and not situation.manually_queued_runs:
+        yield gate_close_line
+    elif needs_run and not situation.manually_queued_runs:
         yield "The rollout is held. To continue it later:"
         yield f"  {continue_command(situation)}"
 
@@ -150,4 +160,4 @@ def _gate_advice(situation: Situation) -> Iterator[str]:
             yield f"{turn.pool} is exempt and keeps rolling out."
     if permits := outstanding_permits(snapshot):
         yield f"{permits[0]} has a permit until the run revokes it. If its pod cannot run:"
-        yield close_line
+        yield gate_close_line

@@ -1,7 +1,7 @@
 """Show a run until it ends, for `watch` and `submit --watch`."""
 
 from collections.abc import Callable
-from contextlib import nullcontext
+from contextlib import AbstractContextManager, nullcontext
 from datetime import timedelta
 from typing import TYPE_CHECKING
 
@@ -12,6 +12,7 @@ if TYPE_CHECKING:
     from rich.console import Console
 
     from guards.core.verdict import Result
+    from workflows.live.document import Status
     from workflows.live.hook_log import LogSource
     from workflows.live.polling import SituationReader
     from workflows.live.situation import Situation
@@ -50,21 +51,24 @@ def watch_run(  # noqa: PLR0913 - the options of two commands
         if on_poll:
             on_poll(situation)
 
-    display = (
-        nullcontext(make_json_printer(console))
-        if form is StreamFormat.JSON
-        else status_display(console, wide=form is StreamFormat.WIDE)
-    )
+    def announce_idle() -> None:
+        print_message(NO_ACTIVE_RUN_MESSAGE)
+
+    display: AbstractContextManager[Callable[[Status], None]]
+    if form is StreamFormat.JSON:
+        display = nullcontext(make_json_printer(console))
+    else:
+        display = status_display(console, wide=form is StreamFormat.WIDE)
+
     with display as show:
-        result = follow_run(
-            reader, show, timeout, on_poll=after_poll, idle=lambda: print_message(NO_ACTIVE_RUN_MESSAGE)
-        )
+        result = follow_run(reader, show, timeout, on_poll=after_poll, on_idle=announce_idle)
     if last_situation is None:
         return result, []
 
     explain_command = cli_command("explain", last_situation)
     if result.is_stop:
-        stop_result = with_undone_steps(result, list_undone_steps(last_situation), remedies_after_stop(last_situation))
+        undone_steps = list_undone_steps(last_situation)
+        stop_result = with_undone_steps(result, undone_steps, remedies_after_stop(last_situation))
         return result, format_ending(stop_result, log=None, explain_command=explain_command)
 
     # The result can also come from the CLI itself, for example after --timeout.

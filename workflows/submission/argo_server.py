@@ -30,6 +30,9 @@ REQUEST_TIMEOUT_SECONDS = 30.0
 """Seconds for one request, from name resolution to the last byte."""
 
 _URL = re.compile(r"https?://([\w.-]+|\[[0-9a-fA-F:.]+\])(:\d{1,5})?(/[\w.~%/-]*)?", re.ASCII)
+"""Matches `http[s]://HOST[:PORT][/PATH]`, without credentials or a query. HOST may be an IPv6 address."""
+_PRINTABLE_ASCII = re.compile(r"[ -~]*")
+_MAX_MESSAGE_LENGTH = 500
 _GRPC_NOT_FOUND = 5
 _CHECK_ADDRESS = "Check ARGO_SERVER, ARGO_SECURE and ARGO_BASE_HREF"
 
@@ -46,8 +49,11 @@ def service_from_environment(environ: Mapping[str, str]) -> WorkflowsService:
     )
 
     token = environ.get("ARGO_TOKEN", "").strip()
+    if len(token.split()) == 1:  # a bare token, without a scheme
+        token = f"Bearer {token}"
+
     # Hera falls back to the credentials in `global_config`, and requests to ~/.netrc. Both may be for another server.
-    service.token = f"Bearer {token}" if len(token.split()) == 1 else token or None
+    service.token = token or None
     service.client_certs = None
     service.session.auth = lambda request: request
     return service
@@ -55,6 +61,8 @@ def service_from_environment(environ: Mapping[str, str]) -> WorkflowsService:
 
 @dataclass(frozen=True, slots=True)
 class _Address:
+    """Provides `connection.server`, as the Kubernetes client does."""
+
     server: str
 
 
@@ -70,10 +78,11 @@ class ArgoServer:
         if not _URL.fullmatch(url):
             source = "ARGO_SERVER with ARGO_BASE_HREF" if owned else "the service's host"
             raise CommandError(Exit.USAGE, f"{source} is not a valid address. Expected: https://HOST[:PORT][/PATH]")
-        if not re.fullmatch(r"[ -~]*", service.token or ""):
+        if not _PRINTABLE_ASCII.fullmatch(service.token or ""):
             raise CommandError(Exit.USAGE, "the Argo Server token is not one line of ASCII. Next: set ARGO_TOKEN again")
         if not service.verify_ssl:  # the user asked for this, and urllib3 would print a warning for each request
-            warnings.filterwarnings("ignore", f"Unverified HTTPS request .*'{re.escape(str(urlsplit(url).hostname))}'")
+            hostname = re.escape(str(urlsplit(url).hostname))
+            warnings.filterwarnings("ignore", f"Unverified HTTPS request .*'{hostname}'")
 
         self.connection = _Address(url)
         self._service = service
@@ -107,16 +116,15 @@ class ArgoServer:
         the error message, and `name` is the name of the requested object, if it has one yet.
         """
         action = f"{action} on Argo Server {self.connection.server}"
-        response = self._send(action, _capture_request(self._service, self.connection.server, method))
+        request = _capture_request(self._service, self.connection.server, method)
+        response = self._send(action, request)
         document: Object = {}
-        with suppress(ValueError, TypeError):
+        with suppress(ValueError, TypeError):  # the body may not be JSON, or not a mapping
             document = {**response.json()}
         status = response.status_code
         message = self._redact(document.get("message", ""))
 
-        metadata = document.get("metadata")
-        is_object = isinstance(metadata, dict) and all(map(metadata.get, ("name", "namespace", "uid")))
-        if status == 200 and is_object:
+        if status == 200 and _is_stored_object(document):
             return document | {"apiVersion": f"{kind.group}/{kind.versions[0]}", "kind": kind.name}
 
         is_missing = bool(name) and document.get("code") == _GRPC_NOT_FOUND and name in message
@@ -157,7 +165,15 @@ class ArgoServer:
         text = str(message)
         if words := (self._service.token or "").split():  # such as "Bearer SECRET"
             text = text.replace(words[-1], "<token>")
-        return " ".join(text.split())[:500]
+        return " ".join(text.split())[:_MAX_MESSAGE_LENGTH]
+
+
+def _is_stored_object(document: Object) -> bool:
+    """Return whether a response has the metadata that identifies a Kubernetes object."""
+    metadata = document.get("metadata")
+    if not isinstance(metadata, dict):
+        return False
+    return all(metadata.get(key) for key in ("name", "namespace", "uid"))
 
 
 def _error_for_status(action: str, status: int, message: str, *, reports_missing_object: bool) -> KubeError:

@@ -126,15 +126,6 @@ def _submit(
     print_warnings(target.flag_warnings)
     body = runs.build_submission(target)
 
-    def create(backend: "ArgoBackend") -> "Object":
-        cluster = f"{target.parameters.cluster_namespace}/{target.parameters.cluster_name}"
-        print_message(f"cluster {cluster}  scope {target.parameters.scope}  Workflow namespace {target.namespace}")
-        notice = runs.queued_run_notice(backend, target)
-        manifest = runs.submit(backend, target, body, dry_run=dry_run is DryRun.SERVER)
-        if notice:
-            print_message(notice)
-        return manifest
-
     if dry_run is DryRun.CLIENT:
         yield body, lambda _: (Result(Exit.DONE, "nothing was submitted"), [])
     elif server := select_argo_server(options.kubeconfig, options.context):
@@ -144,11 +135,15 @@ def _submit(
                 "--watch needs the Kubernetes API (--context or --kubeconfig); waiting without progress instead"
             )
         with closing(server):
-            manifest = create(server)
-            yield manifest, lambda max_wait: (runs.wait(server, manifest, max_wait, tell=print_message), [])
+            manifest = _create_workflow(server, target, body, dry_run)
+
+            def wait_on_server(max_wait: timedelta | None) -> tuple[Result, list[str]]:
+                return runs.wait(server, manifest, max_wait, tell=print_message), []
+
+            yield manifest, wait_on_server
     else:
         with options.connect() as client:
-            manifest = create(client)
+            manifest = _create_workflow(client, target, body, dry_run)
             for finding in forecast_run_limits(client, target):
                 print_message(f"warning: {finding}")
 
@@ -159,6 +154,19 @@ def _submit(
                 return watch_run(client, cluster_reader, create_console(stderr=True), max_wait)
 
             yield manifest, wait_for_result
+
+
+def _create_workflow(backend: "ArgoBackend", target: Target, body: "Object", dry_run: DryRun) -> "Object":
+    """Create the run's Workflow and return it. Tell the user if it queues behind a run that awaits approval."""
+    from workflows.submission import workflow as runs
+
+    cluster = f"{target.parameters.cluster_namespace}/{target.parameters.cluster_name}"
+    print_message(f"cluster {cluster}  scope {target.parameters.scope}  Workflow namespace {target.namespace}")
+    notice = runs.queued_run_notice(backend, target)
+    manifest = runs.submit(backend, target, body, dry_run=dry_run is DryRun.SERVER)
+    if notice:
+        print_message(notice)
+    return manifest
 
 
 def _submit_all(options: ClusterOptions, output: OutputFormat, watch: bool, max_wait: timedelta | None) -> None:
@@ -195,8 +203,13 @@ def _dry_run_all(options: ClusterOptions, output: OutputFormat, dry_run: DryRun)
 
 
 def _full_name(workflow: "Object") -> str:
-    return f"workflow.argoproj.io/{workflow['metadata'].get('name') or workflow['metadata']['generateName']}"
+    metadata = workflow["metadata"]
+    name = metadata.get("name") or metadata["generateName"]  # a client dry run has no name
+    return f"workflow.argoproj.io/{name}"
 
 
 def _creation_message(workflow: "Object", dry_run: DryRun) -> str:
-    return f"{_full_name(workflow)} created" + ("" if dry_run is DryRun.NONE else f" ({dry_run} dry run)")
+    message = f"{_full_name(workflow)} created"
+    if dry_run is not DryRun.NONE:
+        message += f" ({dry_run} dry run)"
+    return message

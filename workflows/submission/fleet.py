@@ -14,6 +14,8 @@ from workflows.terminal.layout import format_table
 from workflows.terminal.problem import CommandError
 from workflows.terminal.target import Target
 
+_MAX_REASON_LENGTH = 200
+
 
 class ClusterRunState(StrEnum):
     DONE = "done"
@@ -63,7 +65,8 @@ def roll_out_sequentially(targets: Sequence[Target], roll_out: Callable[[Cluster
         try:
             cluster_run.result = roll_out(cluster_run)
         except (CommandError, KubeError) as error:
-            if cluster_run.run_name or isinstance(error, CreateUnconfirmed):
+            may_have_started = bool(cluster_run.run_name) or isinstance(error, CreateUnconfirmed)
+            if may_have_started:
                 cluster_run.result = UnfinishedResult(error.exit, str(error))
             else:
                 cluster_run.result = Result(error.exit, str(error))
@@ -85,7 +88,7 @@ def overall_result(cluster_runs: Sequence[ClusterRun]) -> Result:
     if done_count == len(cluster_runs):
         return Result(Exit.DONE, f"{done_count} of {done_count} clusters")
 
-    unsuccessful = cluster_runs[done_count]
+    unsuccessful = cluster_runs[done_count]  # all clusters before it are done
     result = unsuccessful.result
     assert result is not None
     remaining_count = len(cluster_runs) - done_count - 1
@@ -99,6 +102,6 @@ def format_results(cluster_runs: Sequence[ClusterRun], width: int) -> list[str]:
         code = reason = ""
         if cluster_run.result:
             code = str(int(cluster_run.result.exit))
-            reason = printable(cluster_run.result.reason, 200)
+            reason = printable(cluster_run.result.reason, _MAX_REASON_LENGTH)
         rows.append((cluster_run.cluster, cluster_run.state_label, cluster_run.run_name, code, reason))
     return format_table(rows, width)

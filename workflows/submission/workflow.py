@@ -27,7 +27,8 @@ from workflows.terminal.problem import CommandError
 from workflows.terminal.target import Target
 
 APPLY_COMMAND = "kubectl apply -k overlay/management/argo-workflows"
-_WATCHED_LABELS = ("capi-rollout/cluster", "capi-rollout/namespace")
+_CLUSTER_LABELS = ("capi-rollout/cluster", "capi-rollout/namespace")
+"""The labels that select the Workflows of one cluster."""
 
 
 class CreateUnconfirmed(CommandError):
@@ -54,11 +55,12 @@ def submit(client: ArgoBackend, target: Target, body: Object, *, dry_run: bool) 
 
     metadata = body["metadata"]
     labels = metadata.get("labels", {}) | instance_labels(_instance_id(template, target))
-    body = body | {"metadata": metadata | {"labels": labels}}
+    labelled_metadata = metadata | {"labels": labels}
+    body = body | {"metadata": labelled_metadata}
 
     try:
         return client.create(WORKFLOW, target.namespace, body, dry_run=dry_run)
-    except Unauthenticated:
+    except Unauthenticated:  # a subclass of Forbidden, but no permission is missing
         raise
     except Forbidden as error:
         raise _permission_error(client, "create", WORKFLOW, target.namespace, error) from error
@@ -105,9 +107,11 @@ def wait(
     """
     metadata = workflow["metadata"]
     if isinstance(client, Client):  # Argo Server is only polled
-        terms = (f"{key}={value}" for key, value in metadata.get("labels", {}).items() if key in _WATCHED_LABELS)
+        labels = metadata.get("labels", {})
+        terms = [f"{key}={value}" for key, value in labels.items() if key in _CLUSTER_LABELS]
         client.watch([WORKFLOW], metadata["namespace"], ",".join(terms))
 
+    # The client is also the Follower's clock.
     follower = Follower(client, client, metadata["namespace"], metadata["name"], metadata["uid"], tell)
     return follower.wait_for_result(timeout)
 
@@ -133,12 +137,14 @@ def _get_template(client: ArgoBackend, namespace: str, name: str) -> Object:
         text = f"{client.connection.server} does not run Argo Workflows: {error}. Next: check --context"
         raise CommandError(error.exit, text) from error
     except NotFound as error:
-        export_advice = "" if name == WORKFLOW_TEMPLATE else "capi-rollout export, add the file that it names, and "
+        advice = APPLY_COMMAND
+        if name != WORKFLOW_TEMPLATE:
+            advice = f"capi-rollout export, add the file that it names, and {APPLY_COMMAND}"
         cause = f"there is no WorkflowTemplate {name} in namespace {namespace}"
-        raise CommandError(Exit.CONTRACT, f"{cause}. Next: {export_advice}{APPLY_COMMAND}, or pass -n") from error
+        raise CommandError(Exit.CONTRACT, f"{cause}. Next: {advice}, or pass -n") from error
     except Invalid as error:  # Argo Server rejects a template of another controller instance
         raise CommandError(Exit.CONTRACT, f"{error}. Next: compare argo.instanceID with the server's") from error
-    except Unauthenticated:
+    except Unauthenticated:  # a subclass of Forbidden, but no permission is missing
         raise
     except Forbidden as error:
         raise _permission_error(client, "get", WORKFLOW_TEMPLATE_KIND, namespace, error) from error

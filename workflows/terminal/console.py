@@ -80,21 +80,23 @@ def print_output(document: Any, output: OutputFormat, *, table: str, name: str, 
         text = yamls.dump(document).rstrip("\n")
     elif output is OutputFormat.NAME:
         text = name
+    elif verbatim:
+        text = table
     else:
-        text = table if verbatim else with_invoked_name(table)
+        text = with_invoked_name(table)
     if text:
         typer.echo(text, color=_colour_override())
 
 
-def exit_with_status(code: int, sentence: str, brake: tuple[str, ...] = ()) -> None:
-    """Print a run's final status message and any `brake` commands to stderr, then exit with `code`."""
+def exit_with_status(code: int, sentence: str, pause_commands: tuple[str, ...] = ()) -> None:
+    """Print a run's final status message and any `pause_commands` to stderr, then exit with `code`."""
     if code == 0:
         _print_to_stderr(f"done: {sentence}", fg=typer.colors.GREEN)
     else:
         _print_to_stderr(f"exit {code}: {sentence}", fg=typer.colors.RED)
-    if brake:
+    if pause_commands:
         heading = "Brake: these commands pause the rollout, so that no replacement is created."
-        _print_to_stderr("\n  ".join([heading, *brake]))
+        _print_to_stderr("\n  ".join([heading, *pause_commands]))
     raise typer.Exit(code)
 
 

@@ -21,7 +21,8 @@ def terminal_width() -> int:
 
 def readable_width() -> int:
     """Return the terminal's width, but at most `MAX_OUTPUT_WIDTH`, which is also the width for a pipe."""
-    return min(get_terminal_size((MAX_OUTPUT_WIDTH, 0)).columns, MAX_OUTPUT_WIDTH)
+    size = get_terminal_size((MAX_OUTPUT_WIDTH, 0))  # the argument is the fallback size
+    return min(size.columns, MAX_OUTPUT_WIDTH)
 
 
 def wrap_text(text: str, width: int, indent: str = COLUMN_GAP) -> list[str]:
@@ -51,10 +52,12 @@ def format_table_rows(rows: Sequence[tuple[str, ...]], width: int) -> Iterator[l
         cp-1   Running
           version: v1.36.1; age: 3d
     """
-    used_columns = [column for column in zip(*rows, strict=True) if any(column[1:])]
+    columns = zip(*rows, strict=True)  # each begins with its heading
+    used_columns = [column for column in columns if any(column[1:])]
     widths = [max(map(len, column)) + len(COLUMN_GAP) for column in used_columns]
     right_edges = [end - len(COLUMN_GAP) for end in accumulate(widths)]
-    fitting_count = max(1, sum(edge <= width for edge in right_edges))
+    fitting_count = sum(edge <= width for edge in right_edges)
+    fitting_count = max(1, fitting_count)  # the first column stays in its row, however wide
 
     for row in range(len(rows)):
         line = ""
@@ -65,7 +68,8 @@ def format_table_rows(rows: Sequence[tuple[str, ...]], width: int) -> Iterator[l
                 line += cell.ljust(widths[position])
             elif row > 0 and cell:
                 overflow.append(f"{heading.lower()}: {cell}" if heading else cell)
-        yield [line.rstrip(), *wrap_text(COLUMN_GAP + "; ".join(overflow), width)]
+        overflow_lines = wrap_text(COLUMN_GAP + "; ".join(overflow), width)
+        yield [line.rstrip(), *overflow_lines]
 
 
 def format_table(rows: Sequence[tuple[str, ...]], width: int) -> list[str]:

@@ -67,8 +67,11 @@ PullSecretsOption = Annotated[
     typer.Option(metavar="NAME", help="Pull Secret of a private registry, in the runs' namespace. Repeatable."),
 ]
 
-_ALIASES = {"clusterName": ("--cluster", "--cluster-name"), "repairMachines": ("--machine", "--repair-machines")}
-_REPEATABLE = ("repairMachines",)
+_FLAGS_BY_PARAMETER = {
+    "clusterName": ("--cluster", "--cluster-name"),
+    "repairMachines": ("--machine", "--repair-machines"),
+}
+_REPEATABLE_PARAMETERS = ("repairMachines",)
 _DEFAULT_HELP = {
     "clusterName": "the only cluster in the config file",
     "clusterNamespace": "from the config file, else default",
@@ -144,17 +147,21 @@ def parameter_flags(*, without: tuple[str, ...] = ()) -> Callable[[Callable[...,
 
 def _build_flag(spec: ParameterSpec) -> inspect.Parameter:
     """Return the function parameter from which Typer derives the flag of a run parameter."""
-    repeatable = " The flag can be repeated." if spec.name in _REPEATABLE else ""
+    text = spec.help
+    value_type: Any = str | None
+    if spec.name in _REPEATABLE_PARAMETERS:
+        text += " The flag can be repeated."
+        value_type = list[str] | None
     default = _DEFAULT_HELP.get(spec.name, spec.default or "empty")
-    text = f"{spec.help}{repeatable} [default: {default}]"
+    text += f" [default: {default}]"
 
-    value_type: Any = list[str] | None if spec.name in _REPEATABLE else str | None
     if spec.default in ("true", "false"):
         value_type = bool | None
-        option = typer.Option(f"{spec.flag}/--no-{spec.flag[2:]}", help=text)
+        negated_flag = "--no-" + spec.flag.removeprefix("--")
+        option = typer.Option(f"{spec.flag}/{negated_flag}", help=text)
     else:
         complete = (lambda: list(spec.choices)) if spec.choices else None
-        names = _ALIASES.get(spec.name, (spec.flag,))
+        names = _FLAGS_BY_PARAMETER.get(spec.name, (spec.flag,))
         option = typer.Option(*names, metavar=_metavar(spec), help=text, autocompletion=complete)
     return inspect.Parameter(
         spec.field, inspect.Parameter.KEYWORD_ONLY, default=None, annotation=Annotated[value_type, option]
@@ -169,9 +176,9 @@ def _metavar(spec: ParameterSpec) -> str:
         return "|".join(spec.choices)
     if spec.default and spec.default.isdecimal():
         return "COUNT"
-    if spec.default and spec.default[0].isdecimal():
+    if spec.default and spec.default[0].isdecimal():  # such as 90m
         return "DURATION"
-    return spec.field.rsplit("_", 1)[-1].upper()
+    return spec.field.rsplit("_", 1)[-1].upper()  # NAMESPACE for cluster_namespace
 
 
 def _as_parameter_text(value: str | bool | list[str]) -> str:
@@ -198,7 +205,9 @@ def load_site(path: Path, *, for_export: bool = False) -> "Site":
         return load(path, for_export=for_export)
     except SiteError as error:
         if isinstance(error.__cause__, FileNotFoundError):
-            init = "capi-rollout init" + ("" if path == DEFAULT_SITE_FILE else f" --site {shlex.quote(str(path))}")
+            init = "capi-rollout init"
+            if path != DEFAULT_SITE_FILE:
+                init += f" --site {shlex.quote(str(path))}"
             raise CommandError(Exit.USAGE, f"{error}. Next: {init}, or pass another file with --site FILE") from error
         if isinstance(error.__cause__, OSError | UnicodeDecodeError):
             raise CommandError(Exit.USAGE, f"{error}. Next: pass another file with --site FILE") from error
@@ -207,7 +216,11 @@ def load_site(path: Path, *, for_export: bool = False) -> "Site":
 
 def _load_optional_site(path: Path | None) -> "Site | None":
     """Load the config file. Return None if no path was given and the default file does not exist."""
-    return None if path is None and not DEFAULT_SITE_FILE.exists() else load_site(path or DEFAULT_SITE_FILE)
+    if path is not None:
+        return load_site(path)
+    if DEFAULT_SITE_FILE.exists():
+        return load_site(DEFAULT_SITE_FILE)
+    return None
 
 
 @contextmanager
@@ -222,7 +235,10 @@ def connect_management_cluster(kubeconfig: str | None, context: str | None, offl
     try:
         connection = connect(kubeconfig, context)
     except NotConfigured as error:
-        raise CommandError(Exit.USAGE, f"{error}. Without a cluster: {offline}" if offline else str(error)) from error
+        message = str(error)
+        if offline:
+            message += f". Without a cluster: {offline}"
+        raise CommandError(Exit.USAGE, message) from error
 
     print_message(f"context {connection.context}  {connection.server}", bold=True)
     client = Client(connection)

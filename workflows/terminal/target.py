@@ -69,7 +69,9 @@ def build_target(
     name = arguments["clusterName"]
     site_defaults = site.parameters_of(arguments["clusterNamespace"], name) if site else {}
     parameters = parse_run_parameters(site_defaults | arguments, hints)
-    namespace = namespace or (site.argo.namespace if site else ARGO_NAMESPACE)
+
+    if not namespace:
+        namespace = site.argo.namespace if site else ARGO_NAMESPACE
     parse_run_parameters({"clusterName": "any", "workflowNamespace": namespace}, hints)  # validates only the namespace
 
     cluster_namespaces = _find_cluster_namespaces(site, name)
@@ -84,8 +86,10 @@ def build_target(
 
     remediates = None  # unknown, unless the config file lists the cluster
     if parameters.cluster_namespace in cluster_namespaces:
-        has_explicit_limit = "maxRemediations" in site_defaults | arguments
-        remediates = parameters.max_remediations > 0 if has_explicit_limit else site.remediation.enabled
+        if "maxRemediations" in site_defaults or "maxRemediations" in arguments:
+            remediates = parameters.max_remediations > 0
+        else:
+            remediates = site.remediation.enabled
     flag_warnings = tuple(unused_parameter_warnings(parameters, arguments, remediates=remediates))
     return Target(
         parameters,
@@ -112,7 +116,8 @@ def _complete_cluster_arguments(site: "Site | None", arguments: dict[str, str], 
     if "clusterNamespace" not in arguments and len(namespaces) > 1:
         hint = hints.cluster.format(f"{namespaces[0]}/{name}")
         raise CommandError(Exit.USAGE, f"{name} exists in namespaces {', '.join(namespaces)}. Next: {hint}")
-    return {"clusterName": name, "clusterNamespace": namespaces[0]} | arguments
+    defaults = {"clusterName": name, "clusterNamespace": namespaces[0]}
+    return defaults | arguments
 
 
 def _find_cluster_namespaces(site: "Site | None", name: str) -> list[str]:
@@ -127,8 +132,8 @@ def split_cluster_argument(arguments: dict[str, str]) -> dict[str, str]:
     namespace, slash, name = arguments.get("clusterName", "").partition("/")
     if not (slash and name):
         return arguments
-    if arguments.get("clusterNamespace", namespace) != namespace:
-        given_namespace = arguments["clusterNamespace"]
+    given_namespace = arguments.get("clusterNamespace", namespace)
+    if given_namespace != namespace:
         raise CommandError(
             Exit.USAGE,
             f"the cluster is {namespace}/{name}, but its namespace is {given_namespace}. Next: pass only one",

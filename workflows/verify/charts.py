@@ -27,6 +27,7 @@ NOT_VERIFIED_HINT = "objects are not verified; `--helm` does it with helm on PAT
 _CHART_ENTRY = re.compile(r"templates|charts|crds|files|ci|tests|Chart\.yaml|values.*")
 """Names of files and folders that belong to a chart, by Helm's rules or by convention."""
 _CLUSTER_LOOKUP = re.compile(r"\blookup\s+[\"$.(]|\.Capabilities\b|\.Release\.(IsUpgrade|IsInstall|Revision)\b")
+"""Matches the template expressions that read the cluster or the release's history."""
 _VARYING_CALL = re.compile(r"(?<![\w.$])(now|ago|date|dateInZone|htmlDate|randInt|shuffle)\b")
 """Matches the template functions whose result depends on the time or on chance.
 
@@ -36,6 +37,7 @@ random text are not listed, because their output differs in every rendering.
 _NOT_CODE = re.compile(r'^[-\s]*/\*.*|"[^"]*"', re.DOTALL)
 """A comment or a string in a template action."""
 _SOURCE_COMMENT = re.compile(r"^# Source: [^/\n]+/(.*)$", re.MULTILINE)
+"""Matches helm's comment above each manifest, and captures the template's path within the chart."""
 
 
 class RenderError(Exception):
@@ -65,10 +67,11 @@ class Charts:
     """
 
     def __init__(self, paths: Iterable[str], helm: str | None, top: str, files: FileReader | None = None) -> None:
-        folders = {os.path.dirname(path) or "." for path in paths if os.path.basename(path) == "Chart.yaml"}
+        chart_files = [path for path in paths if os.path.basename(path) == "Chart.yaml"]
+        folders = {os.path.dirname(path) or "." for path in chart_files}
         self._top = os.path.realpath(top)
         self._root_charts = {folder for folder in folders if os.path.realpath(folder) == self._top}
-        self.folders = {folder for folder in folders if self._find_outermost_chart(folders, folder) in (folder, None)}
+        self.folders = {folder for folder in folders if not self._is_subchart(folders, folder)}
         """Folders of the charts that are not subcharts."""
         self.used: set[str] = set()
         """Folders of the charts that an Argo CD Application or Flux HelmRelease in this repository uses."""
@@ -79,6 +82,10 @@ class Charts:
     def find_chart(self, path: str) -> str | None:
         """Return the folder of the chart that contains the file, or None."""
         return self._find_outermost_chart(self.folders, path)
+
+    def _is_subchart(self, charts: set[str], folder: str) -> bool:
+        outermost = self._find_outermost_chart(charts, folder)
+        return outermost is not None and outermost != folder
 
     def _find_outermost_chart(self, charts: set[str], path: str) -> str | None:
         for folder in (".", *path_prefixes(path)):
@@ -101,21 +108,22 @@ class Charts:
 
     def build(self, folder: str, release: Release | None) -> Build:
         """Render a chart. Without a release, use the chart's default values."""
-        build = Build(folder, is_chart=True, values_files=set(release.files if release else ()))
-        build.files.add(os.path.normpath(f"{folder}/Chart.yaml"))
-        place = release.node.place if release else SourceLocation(os.path.normpath(f"{folder}/Chart.yaml"), 1)
+        chart_file = os.path.normpath(f"{folder}/Chart.yaml")
+        values_files = release.files if release else ()
+        build = Build(folder, is_chart=True, values_files=set(values_files))
+        build.files.add(chart_file)
+        place = release.node.place if release else SourceLocation(chart_file, 1)
 
         if self._helm is None:
             text = f"the chart {folder} is not rendered, its {NOT_VERIFIED_HINT}"
-            build.problems.append(
-                make_warning("unread", place.path, place, text, next=_verify_command(folder, release))
-            )
+            command = _verify_command(folder, release)
+            build.problems.append(make_warning("unread", place.path, place, text, next=command))
             build.is_partial = True
             return build
 
         try:
-            text, build.external_input = self._run_helm(self._helm, folder, release)
-            _add_rendered_objects(build, folder, text, place)
+            manifests, build.external_input = self._run_helm(self._helm, folder, release)
+            _add_rendered_objects(build, folder, manifests, place)
         except RenderError as error:
             build.problems.append(_render_failure(folder, release, place, str(error)))
             build.is_partial = True
@@ -142,13 +150,16 @@ class Charts:
         """
         if link := self._find_escaping_symlink(folder):
             raise RenderError(f"{link} is a link out of this tree")
-        command = [helm, "template", "--skip-schema-validation"]  # a `$ref` may name any host, or any file
+
+        # Validation would follow each `$ref` in the chart's schema, which may name any host or file.
+        command = [helm, "template", "--skip-schema-validation"]
         with tempfile.TemporaryDirectory() as scratch:
             if release:
                 command += _write_release_options(release, scratch)
 
             folder = self._files.materialize(folder, f"{scratch}/chart")
-            command += ["--", release.name if release else "release", os.path.abspath(folder)]  # `--` ends the options
+            release_name = release.name if release else "release"
+            command += ["--", release_name, os.path.abspath(folder)]  # `--` ends the options
             # With an empty home folder, helm loads none of the user's plugins.
             environment = {"PATH": os.environ.get("PATH", os.defpath), "HOME": scratch}
 
@@ -163,29 +174,39 @@ class Charts:
                 )
             except subprocess.TimeoutExpired as error:
                 raise RenderError(f"it takes longer than {HELM_TIMEOUT_SECONDS} s") from error
-            depends_on = _find_external_input(folder, release)
+            external_input = _find_external_input(folder, release)
 
         if process.returncode:
-            lines = process.stderr.strip().splitlines() or [f"exit code {process.returncode}"]
-            message = next((line for line in lines if line.startswith("Error: ")), lines[-1])
-            raise RenderError(message.removeprefix("Error: "))
+            raise RenderError(_helm_error_message(process.stderr, process.returncode))
         if len(process.stdout) > MAX_OUTPUT_CHARS:
             raise RenderError("its output exceeds the size limit")
-        return process.stdout, depends_on
+        return process.stdout, external_input
 
     def _find_escaping_symlink(self, folder: str) -> str | None:
         """Return a symlink in the Helm chart that points outside the repository being verified, or None."""
         queue = [folder]
-        for top in queue:
+        for queued_folder in queue:  # the queue grows during the loop
             paths = []
-            for parent, folders, files in os.walk(top):
+            for parent, folders, files in os.walk(queued_folder):
                 paths += [f"{parent}/{name}" for name in (*folders, *files)]
             for link in filter(os.path.islink, paths):
-                if not is_within(real := os.path.realpath(link), self._top):
+                target = os.path.realpath(link)
+                if not is_within(target, self._top):
                     return link
-                if real not in queue:
-                    queue.append(real)  # inside the tree, but it may contain more symlinks
+                if target not in queue:
+                    queue.append(target)  # inside the tree, but it may contain more symlinks
         return None
+
+
+def _helm_error_message(stderr: str, exit_code: int) -> str:
+    """Return the first error that helm has printed, or else its last line."""
+    lines = stderr.strip().splitlines()
+    if not lines:
+        return f"exit code {exit_code}"
+    for line in lines:
+        if line.startswith("Error: "):
+            return line.removeprefix("Error: ")
+    return lines[-1]
 
 
 def _write_release_options(release: Release, scratch: str) -> list[str]:
@@ -202,15 +223,18 @@ def _write_release_options(release: Release, scratch: str) -> list[str]:
 
 
 def _find_external_input(folder: str, release: Release | None) -> str:
-    """Name what can make the chart render differently when it is deployed. Empty if nothing can."""
+    """Name what can make the chart render differently when it is deployed. Empty if nothing can.
+
+    The result completes the sentence "the output of the chart depends on ...".
+    """
     texts = list(_templates_and_values(folder))
     if release:  # `tpl` renders a value as a template
         texts += [*release.values, *release.set_arguments]
     for text in texts:
-        for rest in text.split("{{")[1:]:
-            if _CLUSTER_LOOKUP.search(rest):
+        for after_braces in text.split("{{")[1:]:
+            if _CLUSTER_LOOKUP.search(after_braces):
                 return "the cluster"
-            action = rest.partition("}}")[0]
+            action = after_braces.partition("}}")[0]
             if _VARYING_CALL.search(_NOT_CODE.sub("", action)):
                 return "the time or on chance"
     return ""
@@ -259,8 +283,8 @@ def _add_rendered_objects(build: Build, folder: str, text: str, place: SourceLoc
             for document in parse_documents(part, path):
                 build.objects += objects_in(to_node(document.to_python(), SourceLocation(path, 1)))
         except InvalidYaml as error:
-            text = f"is not YAML once it is rendered: {error}"
-            build.problems.append(make_error("not-yaml", path, SourceLocation(path, 1), text))
+            message = f"is not YAML once it is rendered: {error}"
+            build.problems.append(make_error("not-yaml", path, SourceLocation(path, 1), message))
         build.files.add(path)
 
 

@@ -54,12 +54,12 @@ def verify(
     from workflows.verify.settings import BadSettings
     from workflows.yamls.reading import YamlLimitExceeded
 
-    folder, only = _folder_and_files(paths)
+    folder, selected_files = _folder_and_files(paths)
     try:
         options = Options(
             since=DEFAULT_COMMIT if since is None else since,
             exclude=tuple(exclude or ()),
-            only=only,
+            only=selected_files,
             helm=find_helm(helm),
         )
         with limit_resources(VERIFY_TIMEOUT_SECONDS):
@@ -98,23 +98,25 @@ def _folder_and_files(paths: list[Path]) -> tuple[str, frozenset[str]]:
     return ".", files
 
 
-def _require_files(report: "Report", folder_arg: str, options: "Options") -> None:
+def _require_files(report: "Report", quoted_folder: str, options: "Options") -> None:
     """Fail if no file was verified, because a report without findings would read as a pass."""
     from guards.core.wording import join_truncated
     from workflows.verify.settings import SETTINGS_FILE
 
     if not report.files and report.excluded_files:
         text = (
-            f"{folder_arg}: all {report.excluded_files} YAML files are excluded (--exclude, {SETTINGS_FILE}), "
+            f"{quoted_folder}: all {report.excluded_files} YAML files are excluded (--exclude, {SETTINGS_FILE}), "
             "nothing was verified"
         )
-        next_command = f"capi-rollout verify {folder_arg}" if options.exclude else f"cat {folder_arg}/{SETTINGS_FILE}"
+        next_command = (
+            f"capi-rollout verify {quoted_folder}" if options.exclude else f"cat {quoted_folder}/{SETTINGS_FILE}"
+        )
         raise _usage_error(f"{text}. Next: {next_command}")
 
     if not report.files:
-        find_command = f"find {folder_arg} -name '*.y*ml' -not -path '*/.*'"
+        find_command = f"find {quoted_folder} -name '*.y*ml' -not -path '*/.*'"
         raise _usage_error(
-            f"{folder_arg}: no YAML files outside of hidden folders, nothing was verified. Next: {find_command}"
+            f"{quoted_folder}: no YAML files outside of hidden folders, nothing was verified. Next: {find_command}"
         )
 
     if report.unverified_paths:
@@ -123,6 +125,17 @@ def _require_files(report: "Report", folder_arg: str, options: "Options") -> Non
         if len(report.unverified_paths) == len(options.only):
             raise _usage_error(f"{message}, nothing was verified. Next: capi-rollout verify .")
         print_message(message)
+
+
+def _comparison_notes(report: "Report", since: str, *, has_since: bool) -> list[str]:
+    """Return why no change was verified, if the comparison failed or found no difference."""
+    notes = []
+    if report.comparison_error:
+        notes.append(f"changes since {since} were not verified ({report.comparison_error})")
+    if report.is_unchanged:
+        hint = "" if has_since else "; --since names another commit"
+        notes.append(f"nothing differs from {since}: there was no change to verify{hint}")
+    return notes
 
 
 def _print_and_exit(
@@ -136,19 +149,15 @@ def _print_and_exit(
     from workflows.verify.findings import Severity
     from workflows.verify.render import format_summary, render_report
 
-    folder_arg = shell.quote_path(folder)
-    _require_files(report, folder_arg, options)
+    quoted_folder = shell.quote_path(folder)
+    _require_files(report, quoted_folder, options)
 
+    # A failed comparison is an error only if the user has asked for one. Otherwise it is just a note.
     comparison_error = report.comparison_error if has_since else ""
     if text := render_report(report, output, comparison_error):
         typer.echo(with_invoked_name(text) if output is ReportFormat.TABLE else text)
 
-    notes = []
-    if report.comparison_error:
-        notes.append(f"changes since {options.since} were not verified ({report.comparison_error})")
-    if report.is_unchanged:
-        hint = "" if has_since else "; --since names another commit"
-        notes.append(f"nothing differs from {options.since}: there was no change to verify{hint}")
+    notes = _comparison_notes(report, options.since, has_since=has_since)
     for note in (*notes, *report.not_checked, *report.unset_safeguards):
         print_message(shell.escape_unprintable(note))
     print_message(format_summary(report))
@@ -160,6 +169,6 @@ def _print_and_exit(
         raise _usage_error(f"{message}. Next: {report.fetch_command or 'git log'}")
     if not report.objects and not report.undeployed_objects:
         raise _usage_error(
-            f"{folder_arg}: {report.files} YAML files and no relevant objects (MachineDeployment, "
+            f"{quoted_folder}: {report.files} YAML files and no relevant objects (MachineDeployment, "
             "control plane, …), nothing was verified. Next: grep -rl 'kind: MachineDeployment' .",
         )

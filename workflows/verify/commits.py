@@ -8,6 +8,7 @@ import os
 from collections.abc import Iterator
 from functools import cached_property
 from pathlib import Path
+from typing import NamedTuple
 
 from workflows.verify import shell
 from workflows.verify.files import decode_text, is_hidden, is_source_file, path_prefixes, paths_below
@@ -15,6 +16,12 @@ from workflows.verify.git import SUBMODULE_MODE, SYMLINK_MODE, NoCommit, Reposit
 
 MAX_SYMLINK_DEPTH = 8
 """The maximum length of a symlink chain."""
+
+
+class _CommittedFile(NamedTuple):
+    repository: Repository
+    """The repository or submodule that stores the file."""
+    entry: TreeEntry
 
 
 class Commit:
@@ -26,7 +33,7 @@ class Commit:
     def __init__(self, repository: Repository, name: str, tip: str = "HEAD") -> None:
         """Load the file list of the merge base. Raises NoCommit."""
         self.repository = repository
-        self._files: dict[str, tuple[Repository, TreeEntry]] = {}
+        self._files: dict[str, _CommittedFile] = {}
         self._names: set[str] = set()
         """All files and folders."""
         self._links_and_submodules: set[str] = set()
@@ -51,7 +58,7 @@ class Commit:
             if entry.mode in (SYMLINK_MODE, SUBMODULE_MODE):
                 self._links_and_submodules.add(prefix + name)
             if entry.mode != SUBMODULE_MODE:
-                self._files[prefix + name] = repository, entry
+                self._files[prefix + name] = _CommittedFile(repository, entry)
             elif os.path.exists(f"{repository.top}/{name}/.git"):
                 submodule = repository.open_submodule(name)
                 try:
@@ -65,22 +72,33 @@ class Commit:
     def find_changed_names(self, other: "Commit | None") -> set[str]:
         """Return the files and submodules that differ in another commit, or else in the working tree."""
         if other is None:
-            pinned = self.repository.submodules()
-            absent = {name for name in pinned if not os.path.exists(f"{self.repository.top}/{name}/.git")}
-            old_pins = {name: entry.id for name, entry in self._absent_submodules.items()}
-            moved = {name for name in absent | old_pins.keys() if pinned.get(name) != old_pins.get(name)}
-            return self.changed | self._untracked | moved
+            moved_submodules = self._find_moved_absent_submodules()
+            return self.changed | self._untracked | moved_submodules
 
         entries = self._entries()
         other_entries = other._entries()
-        return {name for name in entries | other_entries if entries.get(name) != other_entries.get(name)}
+        names = entries.keys() | other_entries.keys()
+        return {name for name in names if entries.get(name) != other_entries.get(name)}
+
+    def _find_moved_absent_submodules(self) -> set[str]:
+        """Return the submodules that are not checked out, and whose pinned commit differs in git's index."""
+        new_pins = self.repository.submodules()
+        old_pins = {name: entry.id for name, entry in self._absent_submodules.items()}
+        absent_names = set(old_pins)
+        for name in new_pins:
+            if not os.path.exists(f"{self.repository.top}/{name}/.git"):
+                absent_names.add(name)
+        return {name for name in absent_names if new_pins.get(name) != old_pins.get(name)}
 
     def _entries(self) -> dict[str, TreeEntry]:
-        return {name: entry for name, (_, entry) in self._files.items()} | self._absent_submodules
+        file_entries = {name: file.entry for name, file in self._files.items()}
+        return file_entries | self._absent_submodules
 
     @cached_property
     def _untracked(self) -> set[str]:
-        repositories = {repository for repository, _ in self._files.values()} | {self.repository}
+        """The names of the untracked files in the working tree, including those in submodules."""
+        repositories = {file.repository for file in self._files.values()}
+        repositories.add(self.repository)
         paths = []
         for repository in repositories:
             paths += [f"{repository.top}/{name}" for name in repository.list_untracked_files()]
@@ -98,7 +116,8 @@ class Commit:
         """Return whether the file is identical in the working tree and in this commit."""
         name = self.repository.relative_path(path)
         target = self._resolve_links(name)
-        return target in self._files and not {name, target} & self.changed
+        has_changed = name in self.changed or target in self.changed
+        return target in self._files and not has_changed
 
     def is_same_in(self, other: "Commit", path: str) -> bool:
         """Return whether the file is identical in both commits."""
@@ -107,7 +126,7 @@ class Commit:
 
     def _resolve_entry(self, path: str) -> TreeEntry | None:
         name = self._resolve_links(self.repository.relative_path(path))
-        return self._files[name][1] if name in self._files else None
+        return self._files[name].entry if name in self._files else None
 
     def read_text(self, path: str) -> str | None:
         name = self._resolve_links(self.repository.relative_path(path))
@@ -117,7 +136,10 @@ class Commit:
 
     def exists(self, path: str) -> bool:
         name = self.repository.relative_path(path)
-        return name == "." or name in self._names or not self._links_and_submodules.isdisjoint(path_prefixes(name))
+        if name == "." or name in self._names:
+            return True
+        # Any path may exist below a symlink or a submodule.
+        return any(prefix in self._links_and_submodules for prefix in path_prefixes(name))
 
     def list_files(self, folder: str) -> Iterator[str]:
         return self._list_files(folder, hidden=False)
@@ -152,6 +174,7 @@ class Commit:
 
         for name in paths_below(root, [*self._files]):
             target = self._resolve_links(name)
+            # A crafted commit can have a name such as `../x`, which would be written outside `scratch`.
             leaves_the_copy = any(part in ("", "..") for part in name.split("/"))
             if target in self._files and not leaves_the_copy:
                 files[os.path.relpath(name, root)] = self._content(target)
@@ -168,7 +191,8 @@ class Commit:
     def _resolve_links(self, name: str) -> str:
         """Resolve symlinks within the commit and return the target's name."""
         for _ in range(MAX_SYMLINK_DEPTH):
-            if name not in self._files or self._files[name][1].mode != SYMLINK_MODE:
+            if name not in self._files or self._files[name].entry.mode != SYMLINK_MODE:
                 break
-            name = os.path.normpath(os.path.join(os.path.dirname(name), os.fsdecode(self._content(name))))
+            link_text = os.fsdecode(self._content(name))
+            name = os.path.normpath(os.path.join(os.path.dirname(name), link_text))
         return name

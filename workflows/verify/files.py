@@ -54,14 +54,14 @@ class RealPathCache:
     """A cache of the real paths of folders, so that each folder's symlinks are resolved only once."""
 
     def __init__(self) -> None:
-        self._real: dict[str, str] = {}
+        self._real_folders: dict[str, str] = {}
 
     def resolve_parent(self, path: str) -> str:
         """Return the path with symlinks resolved in its folder, but not in its last component."""
         folder, name = os.path.split(path)
-        if folder not in self._real:
-            self._real[folder] = os.path.realpath(folder or ".")
-        return os.path.normpath(f"{self._real[folder]}/{name}")
+        if folder not in self._real_folders:
+            self._real_folders[folder] = os.path.realpath(folder or ".")
+        return os.path.normpath(f"{self._real_folders[folder]}/{name}")
 
 
 class Worktree:
@@ -75,7 +75,7 @@ class Worktree:
 
     def read_text(self, path: str) -> str | None:
         try:
-            real_path = self._real(path)
+            real_path = self._resolve_within_tree(path)
             status = os.stat(real_path)
             if stat.S_ISDIR(status.st_mode):
                 os.scandir(real_path).close()  # raises if the folder cannot be listed
@@ -83,7 +83,9 @@ class Worktree:
             if not stat.S_ISREG(status.st_mode):
                 raise UnreadableFile("not a regular file")
             with open(real_path, "rb") as file:
-                return decode_text(file.read(min(status.st_size, MAX_FILE_BYTES) + 1))
+                # The extra byte lets `decode_text` see that a file exceeds the limit.
+                read_limit = min(status.st_size, MAX_FILE_BYTES) + 1
+                return decode_text(file.read(read_limit))
         except (FileNotFoundError, NotADirectoryError):
             if os.path.islink(path):
                 raise UnreadableFile("a broken symlink") from None
@@ -91,21 +93,25 @@ class Worktree:
         except OSError as error:
             raise UnreadableFile(error.strerror) from error
 
-    def _real(self, path: str) -> str:
+    def _resolve_within_tree(self, path: str) -> str:
         """Return the real path, and raise if a symlink leads to a file outside the tree."""
-        real = self._folders.resolve_parent(path)
-        is_link = os.path.islink(real)
+        real_path = self._folders.resolve_parent(path)
+        is_link = os.path.islink(real_path)
         if is_link:
-            real = os.path.realpath(real)
+            real_path = os.path.realpath(real_path)
 
-        top = self._top or self._listed_folder
-        if not top:
-            return real
+        boundary = self._top or self._listed_folder
+        if not boundary:
+            return real_path
 
-        # A path that looks as if it is inside the tree can still leave it, if a parent folder is a symlink.
-        must_be_inside = is_link or self._top or is_within(os.path.abspath(path), top)
-        if not must_be_inside or is_within(real, top) or os.path.isdir(real):
-            return real
+        # If the tree's top is unknown, a path such as `../base/a.yaml` may openly leave the listed folder.
+        # A path that looks as if it is inside must not leave it through a parent folder that is a symlink.
+        may_leave = not is_link and not self._top
+        if may_leave and not is_within(os.path.abspath(path), boundary):
+            return real_path
+        if is_within(real_path, boundary) or os.path.isdir(real_path):
+            return real_path
+
         if is_link:
             raise UnreadableFile("a symlink that points outside this tree")
         raise FileNotFoundError(path)
@@ -148,8 +154,9 @@ def _walk(top: str, *, include_hidden: bool = False) -> Iterator[str]:
             continue
 
         subfolders = {entry.name for entry in entries if entry.is_dir(follow_symlinks=False)}
-        to_visit = (name for name in subfolders - {".git"} if include_hidden or not name.startswith("."))
-        pending += [f"{folder}/{name}" for name in sorted(to_visit, reverse=True)]
+        for name in sorted(subfolders - {".git"}, reverse=True):  # the last one pushed is visited first
+            if include_hidden or not name.startswith("."):
+                pending.append(f"{folder}/{name}")
         for entry in entries:
             if is_source_file(entry.name) and entry.name not in subfolders:
                 yield f"{folder}/{entry.name}"
@@ -166,16 +173,16 @@ class FilteredFiles:
         files: FileReader,
         folder: str,
         patterns: tuple[str, ...],
-        in_git: Callable[[str], bool] = lambda path: True,
+        is_trackable: Callable[[str], bool] = lambda path: True,
     ) -> None:
         """Wrap `files` so that its listings omit the paths that match `patterns` or that git ignores.
 
-        `in_git` returns False for an ignored path. It is disregarded if git ignores `folder` itself.
+        `is_trackable` returns False for an ignored path. It is disregarded if git ignores `folder` itself.
         """
         self._files = files
         self._folder = folder
         self._patterns = patterns
-        self._in_git = in_git if in_git(folder) else lambda path: True
+        self._is_trackable = is_trackable if is_trackable(folder) else lambda path: True
         self.excluded_paths: set[str] = set()
 
     def read_text(self, path: str) -> str | None:
@@ -193,7 +200,7 @@ class FilteredFiles:
     def _filter_paths(self, paths: Iterator[str]) -> Iterator[str]:
         """Yield the paths that are neither excluded nor ignored by git. Raises YamlLimitExceeded."""
         count = 0
-        for path in filter(self._in_git, paths):
+        for path in filter(self._is_trackable, paths):
             if self._is_excluded(path):
                 self.excluded_paths.add(path)
                 continue
@@ -213,10 +220,12 @@ class FilteredFiles:
 
 def matches_any_pattern(path: str, folder: str, patterns: tuple[str, ...]) -> bool:
     """Return whether one of the patterns, which are relative to `folder`, matches the file or a folder above it."""
-    trail = path_prefixes(os.path.relpath(path, folder)) if patterns else []
+    if not patterns:
+        return False
+    prefixes = path_prefixes(os.path.relpath(path, folder))
     for pattern in patterns:
         normalized = os.path.normpath(pattern).strip("/")
-        if any(fnmatchcase(prefix, normalized) for prefix in trail):
+        if any(fnmatchcase(prefix, normalized) for prefix in prefixes):
             return True
     return False
 
@@ -226,6 +235,7 @@ def is_source_file(name: str) -> bool:
 
 
 def is_within(path: str, top: str) -> bool:
+    """Return whether the path is `top` or below it. `/a/bc` is not within `/a/b`."""
     return f"{path}/".startswith(os.path.join(top, ""))
 
 
@@ -235,8 +245,9 @@ def paths_below(folder: str, paths: list[str]) -> list[str]:
 
 def path_prefixes(path: str) -> list[str]:
     """Return all prefixes of a path: `a`, `a/b` and `a/b/c` for `a/b/c`."""
-    return list(accumulate(path.split("/"), "{}/{}".format))
+    return list(accumulate(path.split("/"), lambda parent, name: f"{parent}/{name}"))
 
 
 def is_hidden(path: str) -> bool:
+    """Return whether the file is in a hidden folder. Its own name does not count."""
     return any(part.startswith(".") for part in path.split("/")[:-1])

@@ -35,7 +35,10 @@ class VerifyFinding:
 
     @property
     def sentence(self) -> str:
-        return self.text if self.text.startswith(self.object) else f"{self.object}: {self.text}"
+        """The message, beginning with the affected object."""
+        if self.text.startswith(self.object):
+            return self.text
+        return f"{self.object}: {self.text}"
 
 
 def make_error(rule: str, subject: Object | str, place: SourceLocation, text: str, *, next: str = "") -> VerifyFinding:
@@ -53,7 +56,8 @@ def edit_command(place: SourceLocation) -> str:
 def make_warning(
     rule: str, subject: Object | str, place: SourceLocation, text: str, *, next: str = ""
 ) -> VerifyFinding:
-    return replace(make_error(rule, subject, place, text, next=next), level=Severity.WARNING)
+    error = make_error(rule, subject, place, text, next=next)
+    return replace(error, level=Severity.WARNING)
 
 
 def build_and_verify_command(build_command: str) -> str:

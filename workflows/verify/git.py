@@ -28,6 +28,10 @@ ENCRYPTED_PREFIXES = (b"\0GITCRYPT", b"U2FsdGVkX1")
 """The first bytes of files encrypted by git-crypt and transcrypt."""
 SAFETY_OPTIONS = ("-c", "core.fsmonitor=false", "-c", "core.hooksPath=/dev/null")
 """Options that stop git from running the programs that a checkout configures."""
+_NO_FILTER = {"clean": "", "process": "", "required": "false"}
+"""The settings that turn one filter driver off."""
+_CONFIG_ADVICE = re.compile(rb"^\s+(git config .*)$", re.MULTILINE)
+"""Matches the command that git suggests on dubious ownership, which is common in CI containers."""
 
 
 class NoCommit(Exception):
@@ -53,12 +57,13 @@ class Repository:
         """Locate the repository. Raises NoCommit if the folder is not in one."""
         if not _has_git_folder_above(folder):  # detects most non-repositories without running git
             raise NoCommit(f"{folder} is not in a git repository")
-        self.top = os.path.realpath(git_output(folder, "rev-parse", "--show-toplevel").removesuffix("\n"))
+        output = git_output(folder, "rev-parse", "--show-toplevel")
+        self.top = os.path.realpath(output.removesuffix("\n"))
         if not os.path.exists(f"{self.top}/.git"):
             raise NoCommit(f"core.worktree is {self.top}, which is not a repository")
         self._process: subprocess.Popen[bytes] | None = None
         self._folders = RealPathCache()
-        self._modules: dict[str, Repository] = {}
+        self._open_submodules: dict[str, Repository] = {}
 
     def resolve_commit(self, name: str) -> str:
         """Resolve a revision to its full commit hash. Raises NoCommit."""
@@ -67,7 +72,7 @@ class Repository:
             sha = git_output(self.top, "rev-parse", "--verify", "--quiet", "--end-of-options", revision).strip()
         except NoCommit:
             sha = ""
-        if not sha.isalnum():
+        if not sha.isalnum():  # for a name such as `^main`, git prints `^HASH`
             where = "a shallow clone" if self._is_shallow else "this repository"
             raise NoCommit(f"there is no commit {name} in {where}", self._fetch_command(name))
         return sha
@@ -79,7 +84,8 @@ class Repository:
         if branch and (remote in remotes or remote == "origin"):
             branch = re.split("[~^]", branch)[0]
             refspec = shell.quote_word(f"{branch}:refs/remotes/{remote}/{branch}")  # for single-branch clones
-            return f"git fetch {'--unshallow ' if self._is_shallow else ''}{shell.quote_word(remote)} {refspec}"
+            fetch = "git fetch --unshallow" if self._is_shallow else "git fetch"
+            return f"{fetch} {shell.quote_word(remote)} {refspec}"
         if self._is_shallow:
             return "git fetch --unshallow"
         return "git fetch --all --tags" if remotes else "git log --all --oneline"
@@ -93,14 +99,14 @@ class Repository:
 
         A branch is compared with its merge base, so that later commits on the base branch do not count as its changes.
         """
-        head = git_output(self.top, "cat-file", "commit", tip).partition("\n\n")[0]
-        if f"parent {commit}" in head.splitlines():
+        tip_headers = git_output(self.top, "cat-file", "commit", tip).partition("\n\n")[0]
+        if f"parent {commit}" in tip_headers.splitlines():
             return commit  # also works for a merge commit that CI checked out without history
 
         base = run_git(self.top, "merge-base", tip, commit).stdout.decode().strip()
         if not base and self._is_shallow:
             raise NoCommit("this shallow clone lacks the merge base", "git fetch --unshallow")
-        return base or commit
+        return base or commit  # unrelated histories have no merge base
 
     def tree(self, commit: str) -> dict[str, TreeEntry]:
         """Return the commit's files by name."""
@@ -134,11 +140,15 @@ class Repository:
 
         It would unless the file is ignored, or encrypted by git-crypt or transcrypt.
         """
-        blob_id = self._staged.get(self.relative_path(path))
-        return self.is_trackable(path) and not (blob_id and self.content(blob_id).startswith(ENCRYPTED_PREFIXES))
+        blob_id = self._staged_blob_ids.get(self.relative_path(path))
+        if not self.is_trackable(path):
+            return False
+        if not blob_id:  # not staged, so nothing shows that it would be encrypted
+            return True
+        return not self.content(blob_id).startswith(ENCRYPTED_PREFIXES)
 
     @cached_property
-    def _staged(self) -> dict[str, str]:
+    def _staged_blob_ids(self) -> dict[str, str]:
         """Return the blob id of each file in the git index, by name."""
         return {name: entry.id for name, entry in self._list_index() if entry.mode != SUBMODULE_MODE}
 
@@ -167,22 +177,24 @@ class Repository:
 
     def list_untracked_files(self) -> set[str]:
         """Return the files that git neither tracks nor ignores."""
-        return set(git_output(self.top, "ls-files", "--others", "--exclude-standard", "-z").split("\0")) - {""}
+        output = git_output(self.top, "ls-files", "--others", "--exclude-standard", "-z")
+        return {name for name in output.split("\0") if name}
 
     def remotes(self) -> set[str]:
         """Return the URLs of the repository's remotes."""
         rows = [line.split() for line in git_output(self.top, "remote", "-v").splitlines()]
-        return {row[1] for row in rows if len(row) > 1}
+        return {row[1] for row in rows if len(row) > 1}  # a row is "NAME URL (fetch)"
 
     def relative_path(self, path: str) -> str:
         """Return a working-tree file's path relative to the repository root."""
-        real = self._folders.resolve_parent(path)
-        inside = real.removeprefix(f"{self.top}/")
-        return inside if inside != real else os.path.relpath(real, self.top)
+        real_path = self._folders.resolve_parent(path)
+        if real_path.startswith(f"{self.top}/"):
+            return real_path.removeprefix(f"{self.top}/")
+        return os.path.relpath(real_path, self.top)
 
     def content(self, blob_id: str) -> bytes:
         """Return the content of a git blob. Raises NoCommit."""
-        stdin, stdout = self._batch()
+        stdin, stdout = self._cat_file_pipes()
         stdin.write(f"{blob_id}\n".encode())
         stdin.flush()
 
@@ -190,27 +202,34 @@ class Repository:
         header = stdout.readline().split()
         if len(header) != 3:
             raise _partial_clone_error()
-        return stdout.read(int(header[2]) + 1)[:-1]
+        _id, _type, size = header
+        content_and_newline = stdout.read(int(size) + 1)
+        return content_and_newline[:-1]
 
-    def _batch(self) -> tuple[IO[bytes], IO[bytes]]:
+    def _cat_file_pipes(self) -> tuple[IO[bytes], IO[bytes]]:
         """Return the pipes of one long-running `git cat-file --batch`, so that no file needs a process of its own."""
         if self._process is None:
             command = ("git", "-C", self.top, *SAFETY_OPTIONS, "cat-file", "--batch")
-            pipe, nowhere = subprocess.PIPE, subprocess.DEVNULL
-            self._process = subprocess.Popen(command, stdin=pipe, stdout=pipe, stderr=nowhere, env=_environment({}))  # noqa: S603
+            self._process = subprocess.Popen(  # noqa: S603
+                command,
+                stdin=subprocess.PIPE,
+                stdout=subprocess.PIPE,
+                stderr=subprocess.DEVNULL,
+                env=_environment({}),
+            )
         assert self._process.stdin is not None
         assert self._process.stdout is not None
         return self._process.stdin, self._process.stdout
 
     def open_submodule(self, name: str) -> "Repository":
         """Return the repository of a checked-out submodule."""
-        if name not in self._modules:
-            self._modules[name] = Repository(f"{self.top}/{name}")
-        return self._modules[name]
+        if name not in self._open_submodules:
+            self._open_submodules[name] = Repository(f"{self.top}/{name}")
+        return self._open_submodules[name]
 
     def close(self) -> None:
-        for module in self._modules.values():
-            module.close()
+        for submodule in self._open_submodules.values():
+            submodule.close()
         if self._process is not None:
             self._process.communicate()
 
@@ -225,10 +244,6 @@ def _has_git_folder_above(folder: str) -> bool:
     return True
 
 
-_NO_FILTER = {"clean": "", "process": "", "required": "false"}
-_ADVICE = re.compile(rb"^\s+(git config .*)$", re.MULTILINE)
-
-
 def git_output(folder: str, *arguments: str, settings: Mapping[str, str] | None = None) -> str:
     """Run git and return its output. Raises NoCommit if it fails."""
     process = run_git(folder, *arguments, settings=settings)
@@ -236,8 +251,10 @@ def git_output(folder: str, *arguments: str, settings: Mapping[str, str] | None 
         raise _partial_clone_error()
     if process.returncode:
         message = process.stderr.decode(errors="replace").strip() or arguments[-1]
-        advice = _ADVICE.search(process.stderr)  # git's hint on dubious ownership, common in CI containers
-        raise NoCommit(f"git {arguments[0]}: {message}".splitlines()[0], advice[1].decode() if advice else "")
+        first_line = f"git {arguments[0]}: {message}".splitlines()[0]
+        if advice := _CONFIG_ADVICE.search(process.stderr):
+            raise NoCommit(first_line, advice[1].decode())
+        raise NoCommit(first_line)
     return process.stdout.decode(errors="surrogateescape")
 
 
@@ -264,7 +281,7 @@ def _environment(settings: Mapping[str, str]) -> dict[str, str]:
     environment = {key: value for key, value in os.environ.items() if key not in GIT_HOOK_VARIABLES}
     environment |= OFFLINE_ENVIRONMENT
 
-    first = int(environment.get("GIT_CONFIG_COUNT") or 0)
-    for number, (name, value) in enumerate(settings.items(), first):
+    inherited_count = int(environment.get("GIT_CONFIG_COUNT") or 0)
+    for number, (name, value) in enumerate(settings.items(), start=inherited_count):
         environment |= {f"GIT_CONFIG_KEY_{number}": name, f"GIT_CONFIG_VALUE_{number}": value}
-    return environment | {"GIT_CONFIG_COUNT": str(first + len(settings))}
+    return environment | {"GIT_CONFIG_COUNT": str(inherited_count + len(settings))}

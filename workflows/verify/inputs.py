@@ -44,8 +44,11 @@ def read_applier_inputs(tree: Tree, applier: Applier) -> tuple[Any, dict[str, st
     text of each file that it may read, by path.
     """
     manifest = applier.manifest
-    unused_charts = tree.charts.folders - tree.charts.used
-    charts = unused_charts if manifest is None else {build.folder for build in applier.builds}
+    if manifest is None:
+        chart_folders = tree.charts.folders - tree.charts.used
+    else:
+        build_folders = {build.folder for build in applier.builds}
+        chart_folders = build_folders & tree.charts.folders
 
     chart_inputs: set[str] = set()
     for build in applier.builds:
@@ -53,9 +56,12 @@ def read_applier_inputs(tree: Tree, applier: Applier) -> tuple[Any, dict[str, st
             chart_inputs.update(find_chart_inputs(tree, build))
 
     paths = applier.files | chart_inputs
-    for folder in (charts & tree.charts.folders) | chart_inputs:
+    for folder in chart_folders | chart_inputs:
         paths.update(paths_below(folder, [*tree.chart_templates, *tree.paths]))
-    return manifest and read_object_inputs(tree, manifest), {path: tree.sources.text(path) for path in paths}
+
+    object_inputs = None if manifest is None else read_object_inputs(tree, manifest)
+    text_by_path = {path: tree.sources.text(path) for path in paths}
+    return object_inputs, text_by_path
 
 
 def find_chart_inputs(tree: Tree, build: Build) -> Iterator[str]:
@@ -86,15 +92,17 @@ def read_object_inputs(tree: Tree, manifest: Object) -> tuple[Any, set[str], dic
     files that it references.
     """
     contents = set()
-    for item in find_referenced_objects(tree, manifest):
-        contents.add(repr([item.plain.get(key) for key in ("spec", "data", "stringData")]))
+    for resource in find_referenced_objects(tree, manifest):
+        fields = [resource.plain.get(key) for key in ("spec", "data", "stringData")]
+        contents.add(repr(fields))  # as text, because a set cannot hold mappings
 
     spec = manifest.root.at("spec") or manifest.root
     names = {node.text() for node in _walk_nodes(spec) if node.text().endswith(_VALUES_SUFFIXES)}
     texts = {}
     for name in names:
         # The folder that a name is relative to is not known here, so any file that ends like it counts.
-        pattern = _VARIABLE.sub("*", _PATH_PREFIX.sub("", name))
+        relative_name = _PATH_PREFIX.sub("", name)
+        pattern = _VARIABLE.sub("*", relative_name)  # `{{cluster}}.yaml` becomes `*.yaml`
         for path in tree.paths:
             if fnmatchcase(f"/{path}", f"*/{pattern}"):
                 texts[path] = tree.sources.text(path)
@@ -110,10 +118,14 @@ def find_referenced_objects(tree: Tree, manifest: Object) -> Iterator[Object]:
     for reference in _walk_nodes(manifest.root.at("spec") or manifest.root):
         kind = reference.text("kind")
         name = reference.text("name")
-        if kind:
-            deployed = [item for _, item in visible.get(name, []) if item.kind == kind]
+        if not kind:
+            continue
+        deployed = [resource for _, resource in visible.get(name, []) if resource.kind == kind]
+        if deployed:
+            yield from deployed
+        else:
             # If the manifest is applied from outside this repository, its inputs may look undeployed too.
-            yield from deployed or (item for _, item in tree.find_by_name(name) if item.kind == kind)
+            yield from (resource for _, resource in tree.find_by_name(name) if resource.kind == kind)
 
 
 def _walk_nodes(node: YamlNode) -> Iterator[YamlNode]:

@@ -55,12 +55,18 @@ def check_build_errors(tree: Tree) -> Iterator[VerifyFinding]:
         yield from applier.problems
         paths |= applier.files
 
-    has_undeployed = any(not applier.is_deployed for applier in tree.appliers)
-    is_last_call = not tree.checks_deployed if has_undeployed else tree.checks_deployed
-    if is_last_call:
+    if _is_last_pass(tree):
         paths |= tree.sources.problems.keys() - tree.used_files
     for path in sorted(paths):
         yield from tree.sources.problems.get(path, [])
+
+
+def _is_last_pass(tree: Tree) -> bool:
+    """Return whether this pass of the rules is the last with something to check. Undeployed manifests come last."""
+    has_undeployed = any(not applier.is_deployed for applier in tree.appliers)
+    if has_undeployed:
+        return not tree.checks_deployed
+    return tree.checks_deployed
 
 
 OBJECT_RULES: tuple[Rule, ...] = (
@@ -169,7 +175,10 @@ def verify_folder(folder: str, options: Options | None = None) -> Report:
 
     worktree = Worktree(repository.top if repository else None)
     patterns = (*options.exclude, *read_settings(worktree, folder).exclude)
-    files = FilteredFiles(worktree, folder, patterns, repository.is_trackable if repository else lambda path: True)
+    if repository:
+        files = FilteredFiles(worktree, folder, patterns, repository.is_trackable)
+    else:
+        files = FilteredFiles(worktree, folder, patterns)
     sources = Sources(files)
     tree = _load_repository(sources, folder, repository, options.helm)
 
@@ -182,6 +191,7 @@ def verify_folder(folder: str, options: Options | None = None) -> Report:
     fetch_command = ""
     is_unchanged = False
     try:
+        # Outside a repository, the second attempt to open one raises the reason for the report.
         commit = Commit(repository or Repository(folder), options.since)
         is_unchanged = not commit.changed and not commit.repository.list_untracked_files()
         if not is_unchanged:
@@ -193,7 +203,10 @@ def verify_folder(folder: str, options: Options | None = None) -> Report:
         if repository:
             repository.close()
 
-    reported = [finding for finding in findings if not options.only or finding.place.path in options.only]
+    reported = findings
+    if options.only:
+        reported = [finding for finding in findings if finding.place.path in options.only]
+    known_paths = {*tree.paths, *tree.used_files, *files.excluded_paths}
     return Report(
         findings=tuple(redirect_to_config_file(_sort_and_deduplicate(reported), sources)),
         files=len(tree.paths),
@@ -204,18 +217,19 @@ def verify_folder(folder: str, options: Options | None = None) -> Report:
         undeployed_objects=len(_checked_objects(tree, deployed=False)),
         excluded_files=len(files.excluded_paths),
         omitted_findings=len(set(findings)) - len(set(reported)),
-        unverified_paths=tuple(sorted(options.only - {*tree.paths, *tree.used_files, *files.excluded_paths})),
+        unverified_paths=tuple(sorted(options.only - known_paths)),
         not_checked=tuple(summarize_unchecked(tree.not_checked)),
         unset_safeguards=tuple(safeguards.describe_unset_safeguards(tree)),
     )
 
 
 def _load_repository(sources: Sources, folder: str, repository: Repository | None, helm: str | None) -> Tree:
-    remotes = repository.remotes() if repository else set[str]()
-    tree = load_tree(sources, folder, repository.top if repository else None, remotes, helm)
-    if repository:
-        tree.is_plaintext = repository.stores_plaintext
-        tree.is_trackable = repository.is_trackable
+    if repository is None:
+        return load_tree(sources, folder, top=None, remotes=set(), helm=helm)
+
+    tree = load_tree(sources, folder, repository.top, repository.remotes(), helm)
+    tree.is_plaintext = repository.stores_plaintext
+    tree.is_trackable = repository.is_trackable
     return tree
 
 
@@ -238,9 +252,9 @@ def _run_rules(tree: Tree, rules: Iterable[Rule]) -> Iterator[VerifyFinding]:
     """
     rules = tuple(rules)
     for is_deployed in (True, False):
-        part = tree.select_appliers(reached=is_deployed)
+        selected_tree = tree.select_appliers(reached=is_deployed)
         for rule in rules:
-            for finding in rule(part):
+            for finding in rule(selected_tree):
                 yield finding if is_deployed else _as_warning(finding)
 
 
@@ -251,10 +265,11 @@ def _as_warning(finding: VerifyFinding) -> VerifyFinding:
 
 
 def _checked_objects(tree: Tree, *, deployed: bool) -> set[tuple[str, ...]]:
+    """Return a key for each checked object. Objects of the same name in different folders count separately."""
     return {
-        (*item.key, os.path.dirname(item.path))
-        for applier, item in tree.applied_objects
-        if item.is_checked_kind and applier.is_deployed is deployed
+        (*resource.key, os.path.dirname(resource.path))
+        for applier, resource in tree.applied_objects
+        if resource.is_checked_kind and applier.is_deployed is deployed
     }
 
 
@@ -264,7 +279,8 @@ def _sort_and_deduplicate(findings: list[VerifyFinding]) -> list[VerifyFinding]:
     Duplicates arise because a kustomize base produces the same finding in each overlay that uses it.
     """
     unique: dict[tuple[object, ...], VerifyFinding] = {}
-    for finding in sorted(dict.fromkeys(findings), key=lambda finding: finding.level is Severity.WARNING):
+    errors_first = sorted(dict.fromkeys(findings), key=lambda finding: finding.level is Severity.WARNING)
+    for finding in errors_first:
         text = finding.text.removesuffix(NOT_APPLIED_SUFFIX)
         unique.setdefault((finding.rule, finding.place, finding.object, text), finding)
     return sorted(unique.values(), key=lambda finding: (finding.place, finding.rule, finding.text))

@@ -33,8 +33,13 @@ _GENERATOR_OPTIONS = {
     "immutable": BOOLEAN,
 }
 _GENERATOR = {
-    **dict.fromkeys(("namespace", "name", "behavior", "env"), TEXT),
-    **{key: [TEXT] for key in ("literals", "files", "envs")},
+    "namespace": TEXT,
+    "name": TEXT,
+    "behavior": TEXT,
+    "env": TEXT,
+    "literals": [TEXT],
+    "files": [TEXT],
+    "envs": [TEXT],
     "options": _GENERATOR_OPTIONS,
 }
 _IMAGE = dict.fromkeys(("name", "newName", "tagSuffix", "newTag", "digest"), TEXT)
@@ -45,8 +50,11 @@ KUSTOMIZATION_SCHEMA: dict[str, Shape] = {
     "kind": TEXT,
     "metadata": {"name": TEXT, "namespace": TEXT, "labels": TEXT_MAP, "annotations": TEXT_MAP},
     "openapi": TEXT_MAP,
-    **dict.fromkeys(("namePrefix", "nameSuffix", "namespace"), TEXT),
-    **dict.fromkeys(("commonLabels", "commonAnnotations"), TEXT_MAP),
+    "namePrefix": TEXT,
+    "nameSuffix": TEXT,
+    "namespace": TEXT,
+    "commonLabels": TEXT_MAP,
+    "commonAnnotations": TEXT_MAP,
     "labels": [{"pairs": TEXT_MAP, "includeSelectors": BOOLEAN, "includeTemplates": BOOLEAN, "fields": [_FIELD]}],
     "patchesStrategicMerge": [TEXT],
     "patchesJson6902": [_PATCH],
@@ -57,8 +65,15 @@ KUSTOMIZATION_SCHEMA: dict[str, Shape] = {
     "replicas": [{"name": TEXT, "count": NUMBER}],
     "vars": [ANY],
     "sortOptions": ANY,
-    **{key: [TEXT] for key in ("resources", "components", "crds", "bases", "configurations", "generators")},
-    **{key: [TEXT] for key in ("transformers", "validators", "buildMetadata")},
+    "resources": [TEXT],
+    "components": [TEXT],
+    "crds": [TEXT],
+    "bases": [TEXT],
+    "configurations": [TEXT],
+    "generators": [TEXT],
+    "transformers": [TEXT],
+    "validators": [TEXT],
+    "buildMetadata": [TEXT],
     "configMapGenerator": [_GENERATOR],
     "secretGenerator": [{**_GENERATOR, "type": TEXT}],
     "helmGlobals": ANY,
@@ -69,28 +84,36 @@ KUSTOMIZATION_SCHEMA: dict[str, Shape] = {
 _CANONICAL_KEYS = {key.lower(): key for key in KUSTOMIZATION_SCHEMA}
 API_VERSIONS = {"Kustomization": "kustomize.config.k8s.io/v1beta1", "Component": "kustomize.config.k8s.io/v1alpha1"}
 
+_MAX_QUOTED_LENGTH = 60
+
 SchemaViolation = tuple[SourceLocation, str]
+"""The location of a mistake, and the message about it."""
 
 
 def normalize_keys(content: YamlNode) -> YamlNode:
     """Return the kustomization with its top-level keys in canonical case. kustomize ignores the case of keys."""
-    return YamlNode(
-        {_CANONICAL_KEYS.get(key.lower(), key): node for key, node in content.entries().items()}, content.place
-    )
+    entries = {}
+    for key, node in content.entries().items():
+        canonical_key = _CANONICAL_KEYS.get(key.lower(), key)
+        entries[canonical_key] = node
+    return YamlNode(entries, content.place)
 
 
 def find_violations(content: YamlNode) -> Iterator[SchemaViolation]:
     """Yield the reasons why kustomize would reject this normalized kustomization."""
-    yield from _check_value(content, KUSTOMIZATION_SCHEMA, "")
+    yield from _check_value(content, KUSTOMIZATION_SCHEMA, path="")
 
     kind = content.text("kind") or "Kustomization"
     if kind not in API_VERSIONS:
-        yield content.find_nearest("kind")[0].place, f"kind is {kind!r}, expected {' or '.join(API_VERSIONS)}"
+        kind_node = content.find_nearest("kind")[0]
+        yield kind_node.place, f"kind is {kind!r}, expected {' or '.join(API_VERSIONS)}"
     elif content.text("apiVersion") not in ("", API_VERSIONS[kind]):
         message = f"apiVersion is {content.text('apiVersion')!r}, expected {API_VERSIONS[kind]} for a {kind}"
-        yield content.find_nearest("apiVersion")[0].place, message
+        version_node = content.find_nearest("apiVersion")[0]
+        yield version_node.place, message
 
-    if all(key in ("apiVersion", "kind") or node.value is None for key, node in content.entries().items()):
+    settings = [node for key, node in content.entries().items() if key not in ("apiVersion", "kind")]
+    if all(node.value is None for node in settings):
         yield content.place, "is empty"
 
 
@@ -130,10 +153,14 @@ def _has_type(node: YamlNode, shape: str) -> bool:
         return isinstance(value, dict) and all(isinstance(child.value, str | None) for child in value.values())
     if shape == NUMBER:
         return isinstance(value, int) and not isinstance(value, bool)
-    return isinstance(value, bool if shape == BOOLEAN else str)
+    if shape == BOOLEAN:
+        return isinstance(value, bool)
+    return isinstance(value, str)
 
 
 def _describe(node: YamlNode) -> str:
-    if isinstance(node.value, dict | list):
-        return "a mapping" if isinstance(node.value, dict) else "a list"
-    return repr(node.value)[:60]
+    if isinstance(node.value, dict):
+        return "a mapping"
+    if isinstance(node.value, list):
+        return "a list"
+    return repr(node.value)[:_MAX_QUOTED_LENGTH]

@@ -25,6 +25,7 @@ from workflows.verify.sources import Sources
 from workflows.verify.tree import BUILD_OPTIONS_KEY, CLUSTERCTL_VARIABLE, Tree, is_component, may_have_unread_appliers
 
 NO_LOAD_RESTRICTIONS = "LoadRestrictionsNone"
+"""The option with which kustomize may read files outside a kustomization's folder."""
 
 
 def load_tree(sources: Sources, folder: str, top: str | None, remotes: set[str], helm: str | None) -> Tree:
@@ -41,13 +42,13 @@ def load_tree(sources: Sources, folder: str, top: str | None, remotes: set[str],
     documents = []
     for path in paths:
         documents += sources.documents(path) or []
-    kustomized = _kustomization_folders(sources, paths)
+    kustomize_folders = _kustomization_folders(sources, paths)
     tree = Tree(
         folder=folder,
         paths=paths,
         documents=documents,
         sources=sources,
-        kustomize_folders=kustomized,
+        kustomize_folders=kustomize_folders,
         charts=charts,
         chart_templates=templates,
     )
@@ -86,16 +87,16 @@ def _find_appliers(tree: Tree, context: RenderContext) -> Iterator[Applier]:
     yield from gitops_appliers
 
     # If Argo CD or Flux deploys only other things, such as workflows, the clusters may still be applied by hand.
-    applies_machines = any(item.is_pool or item.is_a(CLUSTER) for item in _objects_of(gitops_appliers))
-    are_all_known = applies_machines and not context.may_apply_any_folder and not may_have_unread_appliers(tree)
+    applies_machines = any(resource.is_pool or resource.is_a(CLUSTER) for resource in _objects_of(gitops_appliers))
+    is_gitops_complete = applies_machines and not context.may_apply_any_folder and not may_have_unread_appliers(tree)
     engine = Engine.FLUX if _has_only_flux(tree) else Engine.UNKNOWN
     for applier in _find_unreferenced(tree, context, gitops_appliers, roots, plain_files):
-        yield from _classify_unreferenced(replace(applier, engine=engine), are_all_known)
+        yield from _classify_unreferenced(replace(applier, engine=engine), is_gitops_complete)
 
     unreferenced_charts = context.charts.folders - context.charts.used
-    unused_charts = sorted(chart for chart in unreferenced_charts if _makes_objects(tree, chart))
+    unused_charts = sorted(chart for chart in unreferenced_charts if _is_installable(tree, chart))
     if builds := context.charts.build_unused(unused_charts):
-        yield Applier("charts", engine, builds, is_deployed=not are_all_known)
+        yield Applier("charts", engine, builds, is_deployed=not is_gitops_complete)
 
 
 def _objects_of(appliers: list[Applier]) -> Iterator[Object]:
@@ -118,47 +119,55 @@ def _find_unreferenced(
 
 
 def _has_only_flux(tree: Tree) -> bool:
-    has_argo_cd = any(item.kind.startswith("Application") and item.group == ARGO_GROUP for item in tree.raw_objects)
-    has_flux = any(".fluxcd." in f".{item.group}" for item in tree.raw_objects)
-    return has_flux and not has_argo_cd and not any(item.annotation(SYNC_WAVE) for item in tree.raw_objects)
+    """Return whether the tree has Flux objects, and no sign of Argo CD: no Application or sync wave."""
+    for resource in tree.raw_objects:
+        is_application = resource.kind.startswith("Application") and resource.group == ARGO_GROUP
+        if is_application or resource.annotation(SYNC_WAVE):
+            return False
+    return any(".fluxcd." in f".{resource.group}" for resource in tree.raw_objects)
 
 
-def _makes_objects(tree: Tree, chart: str) -> bool:
+def _is_installable(tree: Tree, chart: str) -> bool:
     """Return whether the chart can be installed. A library chart only provides templates for other charts."""
     metadata = tree.sources.documents(os.path.normpath(f"{chart}/Chart.yaml")) or []
     return all(document.text("type") != "library" for document in metadata)
 
 
-def _classify_unreferenced(applier: Applier, are_all_known: bool) -> Iterator[Applier]:
+def _classify_unreferenced(applier: Applier, is_gitops_complete: bool) -> Iterator[Applier]:
     """Yield a folder or kustomization that nothing refers to, marked as deployed or not.
 
-    `are_all_known` is true if Argo CD or Flux objects in the repository deploy the machine pools. An unreferenced
-    folder then normally counts as not deployed.
+    `is_gitops_complete` is true if Argo CD or Flux deploys the pools, and all their objects could be read.
+    An unreferenced folder then normally counts as not deployed.
 
     Each clusterctl template in the folder is yielded separately, and never counts as deployed.
     """
     build = applier.builds[0]
-    unfilled = [item for item in build.objects if CLUSTERCTL_VARIABLE in item.name]
-    templates = {item.path for item in unfilled if applier.label.startswith("folder")}
+    templates: set[str] = set()
+    is_plain_folder = applier.label.startswith("folder")
+    if is_plain_folder:
+        # A file is a clusterctl template if an object's name has a variable, such as ${CLUSTER_NAME}.
+        templates = {resource.path for resource in build.objects if CLUSTERCTL_VARIABLE in resource.name}
+
     if not templates:
         # A kustomization with an Application or a Flux Kustomization in it is applied by hand, to bootstrap GitOps.
         bootstraps = bool(build.folders) and any(map(arrivals.is_applier, build.objects))
-        yield replace(applier, is_deployed=bootstraps or not are_all_known)
+        yield replace(applier, is_deployed=bootstraps or not is_gitops_complete)
         return
 
-    manifests = [item for item in build.objects if item.path not in templates]
+    manifests = [resource for resource in build.objects if resource.path not in templates]
     without_templates = replace(build, objects=manifests, files=build.files - templates)
-    yield replace(applier, builds=[without_templates], is_deployed=not are_all_known)
+    yield replace(applier, builds=[without_templates], is_deployed=not is_gitops_complete)
 
-    objects_by_template = group_pairs((item.path, item) for item in build.objects if item.path in templates)
-    for path, items in objects_by_template.items():
-        template_build = replace(build, objects=items, files={path})
+    template_objects = [resource for resource in build.objects if resource.path in templates]
+    objects_by_template = group_pairs((resource.path, resource) for resource in template_objects)
+    for path, objects in objects_by_template.items():
+        template_build = replace(build, objects=objects, files={path})
         yield Applier(f"template {path}", applier.engine, [template_build], is_deployed=False)
 
 
 def _kustomization_folders(sources: Sources, paths: list[str]) -> set[str]:
-    named = {os.path.dirname(path) or "." for path in paths if os.path.basename(path) in FILE_NAMES}
-    return {folder for folder in named if sources.kustomization(folder) is not None}
+    candidates = {os.path.dirname(path) or "." for path in paths if os.path.basename(path) in FILE_NAMES}
+    return {folder for folder in candidates if sources.kustomization(folder) is not None}
 
 
 def _find_root_kustomizations(tree: Tree, context: RenderContext) -> list[str]:

@@ -118,6 +118,7 @@ class Object:
 
     @cached_property
     def plain(self) -> Any:
+        """Return the object as ordinary dicts and lists, without source locations."""
         return self.root.to_python()
 
     def __str__(self) -> str:
@@ -133,7 +134,9 @@ class Object:
         For an unknown API version, return the adapter of the kind's preferred version.
         """
         adapters = [adapter for adapter in registry.adapters_for_kind(self.kind) if self.is_a(adapter.kind)]
-        return (registry.adapter_for_version(self.kind, self.version) or adapters[0]) if adapters else None
+        if not adapters:
+            return None
+        return registry.adapter_for_version(self.kind, self.version) or adapters[0]
 
     @property
     def is_pool(self) -> bool:
@@ -152,7 +155,8 @@ class Object:
     def is_scaled_to_zero(self) -> bool:
         """Return whether this is a MachineDeployment with 0 replicas that the cluster autoscaler does not manage."""
         autoscaler_max = self.annotation(f"{AUTOSCALER_PREFIX}-max-size")
-        return self.is_a(MACHINE_DEPLOYMENT) and self.root.text("spec", "replicas") == "0" and not autoscaler_max
+        has_no_replicas = self.root.text("spec", "replicas") == "0"
+        return self.is_a(MACHINE_DEPLOYMENT) and has_no_replicas and not autoscaler_max
 
     @property
     def is_control_plane(self) -> bool:
@@ -184,7 +188,8 @@ class Object:
 
         The object's current namespace and name are added to the copy's list of former names (`former_names`).
         """
-        return replace(self, root=root, former_names=(*self.former_names, (self.namespace, self.name)))
+        current_name = (self.namespace, self.name)
+        return replace(self, root=root, former_names=(*self.former_names, current_name))
 
 
 def group_pairs(pairs: Iterable[tuple[K, T]]) -> dict[K, list[T]]:

@@ -39,9 +39,9 @@ def render_report(report: "Report", form: ReportFormat, comparison_error: str = 
 
 
 def format_summary(report: "Report") -> str:
-    errors = report.count(Severity.ERROR)
-    warnings = report.count(Severity.WARNING)
-    parts = [f"{format_count(errors, 'error')}, {format_count(warnings, 'warning')} in {_checked_counts(report)}"]
+    errors = format_count(report.count(Severity.ERROR), "error")
+    warnings = format_count(report.count(Severity.WARNING), "warning")
+    parts = [f"{errors}, {warnings} in {_checked_counts(report)}"]
     if report.undeployed_objects:
         parts.append(f"{format_count(report.undeployed_objects, 'object')} not applied")
     if report.excluded_files:
@@ -63,7 +63,7 @@ def _format_table_entry(finding: VerifyFinding) -> str:
 
 def _format_annotation(finding: VerifyFinding) -> str:
     """Format a finding as a GitHub Actions workflow command, which Forgejo and Gitea also read."""
-    file = _percent_encode(_utf8(finding.place.path), also=":,")
+    file = _percent_encode(_to_valid_utf8(finding.place.path), separators=":,")
     message = _percent_encode(f"{escape_unprintable(finding.sentence)}. Next: {finding.next}")
     return f"::{finding.level} file={file},line={finding.place.line},title={finding.rule}::{message}"
 
@@ -74,11 +74,14 @@ def _format_comparison_error(report: "Report", comparison_error: str) -> str:
     return f"::error title=since::{_percent_encode(message)}{_percent_encode(fetch)}"
 
 
-def _percent_encode(text: str, also: str = "") -> str:
-    return "".join(f"%{ord(char):02X}" if char in f"%\r\n{also}" else char for char in text)
+def _percent_encode(text: str, separators: str = "") -> str:
+    """Escape `%`, line breaks and the given separators, which have a meaning in a workflow command."""
+    for char in f"%\r\n{separators}":  # `%` comes first, so that no escape is escaped again
+        text = text.replace(char, f"%{ord(char):02X}")
+    return text
 
 
-def _utf8(path: str) -> str:
+def _to_valid_utf8(path: str) -> str:
     """Return the path as valid UTF-8, with a replacement character for each invalid byte."""
     return os.fsencode(path).decode(errors="replace")
 
@@ -89,7 +92,7 @@ def to_json_document(report: "Report") -> dict[str, Any]:
             {
                 "rule": finding.rule,
                 "level": str(finding.level),
-                "file": _utf8(finding.place.path),
+                "file": _to_valid_utf8(finding.place.path),
                 "line": finding.place.line,
                 "object": finding.object,
                 "text": finding.text,

@@ -43,7 +43,7 @@ class Sources:
         """Read and parse errors, by file."""
         self._other_cache = known
         self._is_same = is_same
-        self._budget = ValueQuota()
+        self._value_quota = ValueQuota()
         self._documents: dict[str, list[YamlNode] | None] = {}
         self._kustomizations: dict[str, YamlNode | None] = {}
 
@@ -70,8 +70,14 @@ class Sources:
 
     def select_manifests(self, files: list[str]) -> list[str]:
         """Return the files that may contain plain manifests: no Jsonnet, and only JSON that looks like a manifest."""
-        data = (path for path in files if not path.endswith(JSONNET_SUFFIX))
-        return [path for path in data if not path.endswith(JSON_SUFFIX) or self.is_manifest(path)]
+        manifests = []
+        for path in files:
+            if path.endswith(JSONNET_SUFFIX):
+                continue
+            if path.endswith(JSON_SUFFIX) and not self.is_manifest(path):
+                continue
+            manifests.append(path)
+        return manifests
 
     def is_manifest(self, path: str) -> bool:
         """Return whether a file looks like a manifest. True if it is unreadable."""
@@ -85,7 +91,9 @@ class Sources:
 
     def parse_inline(self, scalar: YamlNode) -> list[YamlNode]:
         """Parse the YAML documents embedded in a scalar, and record any parse error as a finding."""
-        return self._record_error(*self.try_parse_inline(scalar))
+        documents, failure = self.try_parse_inline(scalar)
+        self._record_error(failure)
+        return documents
 
     def try_parse_inline(self, scalar: YamlNode) -> tuple[list[YamlNode], ParseFailure | None]:
         """Parse the YAML documents embedded in a scalar, and return them with any error for the caller to report."""
@@ -100,16 +108,18 @@ class Sources:
         return self._kustomizations[folder]
 
     def kustomizations(self, folder: str) -> dict[str, YamlNode]:
-        """Return the parsed kustomization files of a folder, by file name.
+        """Return the parsed kustomization files of a folder, by path.
 
         kustomize itself fails if there are several, or if the content is not a mapping.
         """
         by_path = {}
-        for path in (os.path.normpath(f"{folder}/{name}") for name in FILE_NAMES):
+        for name in FILE_NAMES:
+            path = os.path.normpath(f"{folder}/{name}")
             parsed = self.documents(path)
             if parsed is None or path in self.problems:
                 continue
             content = parsed[0] if parsed else YamlNode({}, SourceLocation(path, 1))
+            # A Flux Kustomization may have the same file name, but is an ordinary manifest.
             if not content.text("apiVersion").startswith(FLUX_KUSTOMIZE_GROUP):
                 by_path[path] = kustomization_form.normalize_keys(content)
         return by_path
@@ -124,13 +134,16 @@ class Sources:
         try:
             text = self.files.read_text(path)
         except UnreadableFile as error:
-            return self._record_error([], ParseFailure(SourceLocation(path, 1), f"cannot be read ({error})"))
+            self._record_error(ParseFailure(SourceLocation(path, 1), f"cannot be read ({error})"))
+            return []
         if text is None:
             return None
 
         if path.endswith(JSON_SUFFIX):
             text = text.replace("\t", " ")  # apart from tabs, JSON is valid YAML
-        return self._record_error(*self._parse_text(text, path, line_offset=0))
+        documents, failure = self._parse_text(text, path, line_offset=0)
+        self._record_error(failure)
+        return documents
 
     def _parse_text(self, text: str, path: str, line_offset: int) -> tuple[list[YamlNode], ParseFailure | None]:
         """Return the documents up to the first error, and that error.
@@ -139,10 +152,12 @@ class Sources:
         """
         parsed: list[YamlNode] = []
         try:
-            parsed.extend(parse_documents(text, path, line_offset, self._budget))
+            parsed.extend(parse_documents(text, path, line_offset, self._value_quota))
         except InvalidYaml as error:
             index = error.place.line - line_offset - 1
-            is_template = any(map(TEMPLATE_PLACEHOLDER.search, text.split("\n")[index : index + 1]))
+            failing_line = "".join(text.split("\n")[index : index + 1])  # empty if past the end
+            # A template may become valid YAML once its placeholders are filled.
+            is_template = TEMPLATE_PLACEHOLDER.search(failing_line) is not None
             level = Severity.WARNING if is_template else Severity.ERROR
             return parsed, ParseFailure(error.place, f"is not YAML: {error}", level)
         except RecursionError:
@@ -150,9 +165,8 @@ class Sources:
             return parsed, ParseFailure(SourceLocation(path, line_offset + 1), message)
         return parsed, None
 
-    def _record_error(self, parsed: list[YamlNode], failure: ParseFailure | None) -> list[YamlNode]:
+    def _record_error(self, failure: ParseFailure | None) -> None:
         if failure:
             place, text, level = failure
             not_yaml = make_error("not-yaml", place.path, place, f"{text}; nothing after it is verified")
             self.problems.setdefault(place.path, []).append(replace(not_yaml, level=level))
-        return parsed

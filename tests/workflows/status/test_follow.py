@@ -116,7 +116,7 @@ def test_follow_mode_prints_one_notice_that_it_is_waiting_for_a_run_if_none_is_a
     simulation = world("converged")
     put(simulation, workflow)
     seen: list[None] = []
-    follow_run(reader(simulation), lambda _: None, timedelta(seconds=30), idle=lambda: seen.append(None))
+    follow_run(reader(simulation), lambda _: None, timedelta(seconds=30), on_idle=lambda: seen.append(None))
     assert len(seen) == notices
 
 
