@@ -96,7 +96,7 @@ class Blueprint(ConfigSection):
     def with_run_parameters(self, values: Mapping[str, str]) -> "Blueprint":
         """Return a copy to which these run parameters, such as `enforce` or `exempt`, are applied."""
         exempt_keys = values.get("exempt", "").split(",")
-        exempt_names = [unique_pool_name(key.partition("/")[2], self.control_plane) for key in exempt_keys]
+        exempt_names = [unique_pool_name(_pool_name_in(key), self.control_plane) for key in exempt_keys]
         update: dict[str, Any] = {
             "parameters": {name: values[name] for name in CONFIGURABLE_PARAMETERS if values.get(name)},
             "workers": tuple(_with_exemption(pool, pool.name in exempt_names) for pool in self.workers),
@@ -113,9 +113,11 @@ class Blueprint(ConfigSection):
 
     def _in_enforce_mode(self, values: Mapping[str, str]) -> "Blueprint":
         """Return a copy with the parameters that only enforce mode has, and with the workers in rollout order."""
-        order = [unique_pool_name(name, self.control_plane) for name in values.get("workerOrder", "").split(",")]
+        ordered_names = values.get("workerOrder", "").split(",")
+        order = [unique_pool_name(name, self.control_plane) for name in ordered_names]
 
         def position(pool: Pool) -> tuple[int, str]:
+            """Sort the pools that `workerOrder` omits last, by name."""
             index = order.index(pool.name) if pool.name in order else len(order)
             return index, pool.name
 
@@ -143,8 +145,10 @@ class Blueprint(ConfigSection):
 
         An example is `control-plane,workers/gpu`.
         """
-        workers = [pool_key(Scope.WORKERS, pool.name) for pool in self.workers if pool.exempt]
-        return ",".join([Scope.CONTROL_PLANE, *workers] if self.control_plane.exempt else workers)
+        keys = [pool_key(Scope.WORKERS, pool.name) for pool in self.workers if pool.exempt]
+        if self.control_plane.exempt:
+            keys.insert(0, Scope.CONTROL_PLANE)
+        return ",".join(keys)
 
     def create_simulation(  # noqa: PLR0913 - it passes on the simulator's options
         self,
@@ -158,7 +162,7 @@ class Blueprint(ConfigSection):
     ) -> Simulation:
         """Return a new simulation of this cluster in its initial state."""
         paces = {pool.name: METAL.scaled(_seconds(pool.starting), _seconds(pool.deleting)) for pool in self.pools}
-        world = Simulation(
+        simulation = Simulation(
             seed=seed,
             api=api,
             remediator=remediator,
@@ -174,28 +178,35 @@ class Blueprint(ConfigSection):
             start=start,
         )
         for pool in self.pools:
-            _configure_pool(world, pool)
-        return world
+            _configure_pool(simulation, pool)
+        return simulation
 
 
-def _configure_pool(world: Simulation, pool: Pool) -> None:
+def _configure_pool(simulation: Simulation, pool: Pool) -> None:
     """Copy the pool's rollout strategy and exemption into the simulation."""
-    record = world.pool(pool.name)
-    record.max_surge = pool.max_surge
-    record.max_unavailable = pool.max_unavailable
-    record.strategy = pool.strategy
-    record.drain_timeout = _seconds(pool.drain_timeout) or record.drain_timeout
+    simulated_pool = simulation.pool(pool.name)
+    simulated_pool.max_surge = pool.max_surge
+    simulated_pool.max_unavailable = pool.max_unavailable
+    simulated_pool.strategy = pool.strategy
+    if pool.drain_timeout:
+        simulated_pool.drain_timeout = pool.drain_timeout.total_seconds()
 
     if pool.exempt:
-        world.admission.exempt.add(pool.name)
+        simulation.admission.exempt.add(pool.name)
         # An exempt pool may surge, and is assumed to have the spare hosts for that.
-        spare_hosts = resolve_machine_count(pool.max_surge, pool.replicas, 1, up=True) or 0
+        spare_hosts = resolve_machine_count(pool.max_surge, pool.replicas, default=1, up=True) or 0
         for _ in range(spare_hosts):
-            world.servers.add(pool.name)
+            simulation.servers.add(pool.name)
+
+
+def _pool_name_in(key: str) -> str:
+    """Return `gpu` for the key `workers/gpu`."""
+    _, _, name = key.partition("/")
+    return name
 
 
 def _with_exemption(pool: Pool, exempt: bool) -> Pool:
-    return pool.model_copy(update={"exempt": exempt or None})
+    return pool.model_copy(update={"exempt": exempt or None})  # a snapshot file omits None
 
 
 def _seconds(duration: timedelta | None) -> float | None:
@@ -244,10 +255,11 @@ def worker_sizes(cluster: Cluster) -> dict[str, int | None]:
     """Return the size, if known, of each worker pool that the config file names. If it names none, one is assumed."""
     sizes: dict[str, int | None] = dict.fromkeys(cluster.worker_order or ())
     sizes |= {pool.name: pool.replicas for pool in cluster.workers}
-    sizes = sizes or {f"{cluster.name}-workers": None}
+    if not sizes:
+        sizes[f"{cluster.name}-workers"] = None
     for key in cluster.exempt.keys:
         if key != Scope.CONTROL_PLANE:
-            sizes.setdefault(key.partition("/")[2], None)
+            sizes.setdefault(_pool_name_in(key), None)
     return sizes
 
 

@@ -44,8 +44,15 @@ class Row(NamedTuple):
 
 HEADINGS = Row(" ", "MACHINE", "REPLACED BY", "DOWN AT", "READY AT", "DOWN FOR", style="bold")
 
+_READY_AT_WIDTH = len("shutting down")
+"""The READY AT column also shows a server's state, of which this is the longest."""
+_REMARK_INDENT = len("  0:00  ")
+"""Aligns the continuation of a log line with the text after its time."""
+
 StyledLine = tuple[str, str]
 """A line, and its style on a terminal."""
+_NO_STYLE = ""
+_BLANK_LINE = ("", _NO_STYLE)
 
 
 def render_summary(rehearsal: Rehearsal) -> str:
@@ -59,12 +66,16 @@ def render_summary(rehearsal: Rehearsal) -> str:
 
 
 def animate_summary(rehearsal: Rehearsal, console: "Console", longest: float = MAX_ANIMATION_SECONDS) -> None:
-    """Animate the table of machine replacements on a terminal, then print the simulated run's result."""
+    """Animate the table of machine replacements on a terminal, then print the simulated run's result.
+
+    `longest` limits the duration of the animation, in seconds.
+    """
     from rich.live import Live
     from rich.text import Text
 
     def styled(lines: Iterator[StyledLine]) -> Text:
-        return Text("\n", no_wrap=True, overflow="ellipsis").join(Text(line, style) for line, style in lines)
+        separator = Text("\n", no_wrap=True, overflow="ellipsis")
+        return separator.join(Text(line, style) for line, style in lines)
 
     pause = min(FRAME_SECONDS, longest / len(rehearsal.frames))
     console.print(styled(_title_lines(rehearsal, min(console.width, MAX_WIDTH))))
@@ -79,7 +90,7 @@ def _title_lines(rehearsal: Rehearsal, width: int) -> Iterator[StyledLine]:
     yield from _wrap(f"{rehearsal.scenario}: {rehearsal.summary}", "bold", width)
     mode = " in enforce mode" if rehearsal.enforce else " in watch mode"
     yield f"A simulated cluster{mode}. Times are hours:minutes.", "dim"
-    yield "", ""
+    yield _BLANK_LINE
 
 
 def render_table(frame: Frame, width: int) -> Iterator[StyledLine]:
@@ -100,8 +111,8 @@ def render_table(frame: Frame, width: int) -> Iterator[StyledLine]:
     for row in (HEADINGS, *rows):
         cells = [row.machine.ljust(machine_width + 1), row.successor.ljust(successor_width + 1)]
         if shows_down_at:
-            cells.append(row.down_at.ljust(7))
-        cells += [row.ready_at.ljust(13), row.down_for]
+            cells.append(row.down_at.ljust(len(HEADINGS.down_at)))
+        cells += [row.ready_at.ljust(_READY_AT_WIDTH), row.down_for]
         yield f"{row.mark} {'  '.join(cells)}".rstrip(), row.style
 
 
@@ -112,34 +123,41 @@ def _build_row(slot: ServerSlot, now: float, *, shorten: bool) -> Row:
     if slot.latest == slot.original:
         successor = ""
     elif shorten:
-        successor = f"…-{slot.latest.rpartition('-')[2]}"
+        _, _, number = slot.latest.rpartition("-")
+        successor = f"…-{number}"
     else:
         successor = slot.latest
 
-    down_at = format_clock(slot.down_at)
-    down_for = format_seconds(slot.downtime_seconds(now))
-    if slot.state == READY:
-        return Row("✔", slot.original, successor, down_at, format_clock(slot.since), down_for, style="green")
-    return Row("●", slot.original, successor, down_at, slot.state, down_for, style="yellow")
+    is_ready = slot.state == READY
+    return Row(
+        mark="✔" if is_ready else "●",
+        machine=slot.original,
+        successor=successor,
+        down_at=format_clock(slot.down_at),
+        ready_at=format_clock(slot.since) if is_ready else slot.state,
+        down_for=format_seconds(slot.downtime_seconds(now)),
+        style="green" if is_ready else "yellow",
+    )
 
 
 def _result_lines(rehearsal: Rehearsal, width: int) -> Iterator[StyledLine]:
     """Yield the lines below the table: the reported rules, the result, the peaks, and how to see the full log."""
-    yield "", ""
+    yield _BLANK_LINE
     for remark in _first_line_per_rule(rehearsal):
-        yield from _wrap(remark, "yellow", width, indent=8)
+        yield from _wrap(remark, "yellow", width, indent=_REMARK_INDENT)
 
     mark, style = ("✔", "bold green") if rehearsal.exit == 0 else ("✖", "bold red")
-    took = format_seconds(rehearsal.simulated_seconds)
-    yield from _wrap(f"{mark} exit code {rehearsal.exit} after {took}: {rehearsal.reason}", style, width)
+    duration = format_seconds(rehearsal.simulated_seconds)
+    yield from _wrap(f"{mark} exit code {rehearsal.exit} after {duration}: {rehearsal.reason}", style, width)
     if rehearsal.commands:
-        yield "  A real run would print these commands to pause the rollout:", ""
+        yield "  A real run would print these commands to pause the rollout:", _NO_STYLE
         for command in rehearsal.commands:
             yield f"    {command}", "cyan"
 
     yield from _wrap(f"  Most machines down at once: {_describe_peaks(rehearsal)}", "bold", width)
     if copies := rehearsal.copies:
-        yield f"  Fewest copies of the data: {copies}", "bold" if copies.fewest else "bold red"
+        copies_style = "bold" if copies.fewest else "bold red"
+        yield f"  Fewest copies of the data: {copies}", copies_style
     yield f"  Full log: {program.invoked_name()} rehearse {rehearsal.arguments_with_seed} --log", "dim"
 
 
@@ -182,7 +200,8 @@ def _wrap(line: str, style: str, width: int, indent: int = 2) -> Iterator[Styled
 
 def format_clock(seconds: float) -> str:
     """Format seconds as H:MM."""
-    return f"{int(seconds) // 3600}:{int(seconds) // 60 % 60:02}"
+    hours, minutes = divmod(int(seconds) // 60, 60)
+    return f"{hours}:{minutes:02}"
 
 
 def format_seconds(seconds: float) -> str:

@@ -136,13 +136,15 @@ def rehearse(  # noqa: PLR0913 - a parameter is a flag
     from workflows.rehearse.source import ClusterSource
 
     source = ClusterSource(which, from_cluster, snapshot)
-    is_own_cluster = any((source.is_specified, save, fault, only, "clusterName" in which.arguments))
-    modes = _mode_parameters(compare=compare, enforce=enforce, formatted=log or output is not OutputFormat.TABLE)
+    selects_cluster = source.is_specified or "clusterName" in which.arguments
+    is_own_cluster = selects_cluster or any((save, fault, only))
+    has_format_flag = log or output is not OutputFormat.TABLE
+    modes = _mode_parameters(compare=compare, enforce=enforce, has_format_flag=has_format_flag)
     if not from_cluster:
         warnings = unused_flag_warnings("without --from-cluster", kubeconfig=which.kubeconfig, context=which.context)
         print_warnings(warnings)
 
-    has_mode_flag = any(modes)
+    has_mode_flag = compare or enforce is not None
     if scenario is None and not is_own_cluster and not has_mode_flag:
         warnings = unused_flag_warnings("on the list of scenarios", log=log, seed=seed, **passed_flags(which.arguments))
         print_warnings(warnings)
@@ -150,29 +152,37 @@ def rehearse(  # noqa: PLR0913 - a parameter is a flag
         return
     if scenario is not None and is_own_cluster:
         raise _example_only_error(scenario)
-    parse_run_parameters({"clusterName": "any"} | which.arguments)  # validates the parameter flags
+
+    # Only validate the parameter flags. The cluster is not loaded yet, so it gets a placeholder name.
+    parse_run_parameters({"clusterName": "any"} | which.arguments)
 
     settings_per_mode = [Settings(which.arguments | mode, seed, api) for mode in modes]
     with _usage_errors(is_own_cluster=is_own_cluster):
         if scenario is None:
-            cluster = _load_blueprint(source, save)
+            blueprint = _load_blueprint(source)
+            if save is not None:
+                _save_snapshot(blueprint, save)
             prepared_runs = [
-                commit_play(cluster, fault or [], only, settings, source.arguments) for settings in settings_per_mode
+                commit_play(blueprint, fault or [], only, settings, source.arguments) for settings in settings_per_mode
             ]
         else:
             prepared_runs = [prepare_example(scenario, settings) for settings in settings_per_mode]
         if log and is_own_cluster:
             print_message(NOT_SIMULATED_NOTE)
-        exit_code = _run_and_compare(*prepared_runs) if compare else _run_and_show(prepared_runs[0], output, log=log)
+        if compare:
+            watch_run, enforce_run = prepared_runs
+            exit_code = _run_and_compare(watch_run, enforce_run)
+        else:
+            exit_code = _run_and_show(prepared_runs[0], output, log=log)
     raise typer.Exit(exit_code)
 
 
-def _mode_parameters(*, compare: bool, enforce: bool | None, formatted: bool) -> list[dict[str, str]]:
+def _mode_parameters(*, compare: bool, enforce: bool | None, has_format_flag: bool) -> list[dict[str, str]]:
     """Return the parameter that sets the mode of each run to simulate. It is absent if the cluster's mode applies.
 
-    `formatted` says that --log or -o was passed, which --compare does not support.
+    `has_format_flag` says that --log or -o was passed, which --compare does not support.
     """
-    if compare and (formatted or enforce is not None):
+    if compare and (has_format_flag or enforce is not None):
         message = "--compare prints one chart of both modes. Next: omit --log, -o and --[no-]enforce"
         raise CommandError(Exit.USAGE, message)
     if compare:
@@ -193,8 +203,9 @@ def _usage_errors(*, is_own_cluster: bool) -> Iterator[None]:
     try:
         yield
     except ValueError as error:
-        choices = "capi-rollout rehearse --help" if is_own_cluster else "capi-rollout rehearse"
-        raise CommandError(Exit.USAGE, f"{str(error).rstrip('?')}. Next: {choices}") from error
+        list_command = "capi-rollout rehearse --help" if is_own_cluster else "capi-rollout rehearse"
+        problem = str(error).rstrip("?")  # it may end with "did you mean ...?"
+        raise CommandError(Exit.USAGE, f"{problem}. Next: {list_command}") from error
 
 
 def _run_and_show(prepared: "PreparedRun", output: OutputFormat, *, log: bool) -> int:
@@ -216,38 +227,40 @@ def _run_and_compare(watch: "PreparedRun", enforce: "PreparedRun") -> int:
     return enforced.run.exit
 
 
-def _load_blueprint(source: "ClusterSource", save: Path | None) -> "Blueprint":
-    """Return the description of the cluster to simulate, and write it to the snapshot file `save` if that is given."""
+def _load_blueprint(source: "ClusterSource") -> "Blueprint":
+    """Return the description of the cluster. Refuse an unsupported provider, and warn of a large cluster."""
     from guards.simulator.state import SIMULATED_PROVIDERS
-    from workflows.rehearse import snapshots
 
-    cluster = source.load_blueprint()
-    provider = cluster.control_plane_provider
+    blueprint = source.load_blueprint()
+    provider = blueprint.control_plane_provider
     if provider not in (None, *SIMULATED_PROVIDERS):
         raise CommandError(
             Exit.REFUSED,
-            f"{cluster.cluster} has controlPlaneProvider {provider}; only {', '.join(SIMULATED_PROVIDERS)} can be "
-            f"simulated. Next: capi-rollout plan --cluster {cluster.namespace}/{cluster.cluster}",
+            f"{blueprint.cluster} has controlPlaneProvider {provider}; only {', '.join(SIMULATED_PROVIDERS)} can be "
+            f"simulated. Next: capi-rollout plan --cluster {blueprint.namespace}/{blueprint.cluster}",
         )
 
-    machines = sum(pool.replicas for pool in cluster.pools)
+    machines = sum(pool.replicas for pool in blueprint.pools)
     if machines > MANY_MACHINES:
         print_message(
             f"With {machines} machines, each simulated replacement takes seconds. For a quick answer, pass --only POOL "
             "with a small pool, or lower the replicas in a snapshot from --save FILE."
         )
 
-    if save is not None:
-        try:
-            snapshots.save(cluster, save)
-        except snapshots.BadSnapshot as error:
-            raise CommandError(Exit.REFUSED, f"{error}. Next: pass another file to --save") from error
-        except OSError as error:
-            raise CommandError(Exit.REFUSED, f"{save}: cannot be written ({error.strerror})") from error
-        print_message(
-            f"saved {cluster.cluster} to {save}, without secrets. Next: capi-rollout rehearse --snapshot {save}"
-        )
-    return cluster
+    return blueprint
+
+
+def _save_snapshot(blueprint: "Blueprint", path: Path) -> None:
+    from workflows.rehearse import snapshots
+
+    try:
+        snapshots.save(blueprint, path)
+    except snapshots.BadSnapshot as error:
+        raise CommandError(Exit.REFUSED, f"{error}. Next: pass another file to --save") from error
+    except OSError as error:
+        raise CommandError(Exit.REFUSED, f"{path}: cannot be written ({error.strerror})") from error
+    next_command = f"capi-rollout rehearse --snapshot {path}"
+    print_message(f"saved {blueprint.cluster} to {path}, without secrets. Next: {next_command}")
 
 
 def _print_scenarios(output: OutputFormat) -> None:

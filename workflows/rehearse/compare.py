@@ -9,7 +9,7 @@ from guards.parameters import Scope
 from workflows.rehearse.brief import MAX_WIDTH, format_seconds
 from workflows.rehearse.play import PreparedRun, perform
 from workflows.rehearse.rehearsal import Rehearsal
-from workflows.rehearse.slots import READY, Frame, FrameRecorder, peak_unavailable
+from workflows.rehearse.slots import READY, WHOLE_CLUSTER, Frame, FrameRecorder, peak_unavailable
 from workflows.terminal import program
 
 UP_SYMBOL = "·"
@@ -17,8 +17,8 @@ DOWN_SYMBOL = "█"
 GAP = "   "
 LABEL_WIDTH = 26
 BAR_COLUMNS = (MAX_WIDTH - LABEL_WIDTH) // 2 - len(GAP)
-PEAK_SCOPES = {"  control plane": Scope.CONTROL_PLANE, "  workers": Scope.WORKERS, "  whole cluster": ""}
-"""The scope that each row under "Most machines down at once" counts. The empty scope is the whole cluster."""
+PEAK_SCOPES = {"  control plane": Scope.CONTROL_PLANE, "  workers": Scope.WORKERS, "  whole cluster": WHOLE_CLUSTER}
+"""The scope that each row under "Most machines down at once" counts."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -41,9 +41,9 @@ def simulate_both_modes(watch: PreparedRun, enforce: PreparedRun) -> tuple[Chart
     # Advance both clusters to the same time, rounded up so that each column covers whole minutes.
     longest_minutes = max(run.simulated_seconds for run in runs) / 60
     minutes_per_column = max(math.ceil(longest_minutes / BAR_COLUMNS), 1)
-    end = 60 * minutes_per_column * BAR_COLUMNS
+    chart_seconds = 60 * minutes_per_column * BAR_COLUMNS
     for prepared, run in zip(prepared_runs, runs, strict=True):
-        prepared.simulation.advance(end - run.simulated_seconds)
+        prepared.simulation.advance(chart_seconds - run.simulated_seconds)
     return ChartSide(runs[0], recorders[0].frames()), ChartSide(runs[1], recorders[1].frames())
 
 
@@ -66,8 +66,9 @@ def _chart_lines(watch: ChartSide, enforce: ChartSide) -> Iterator[str]:
 
     yield _format_row("", ("WATCH MODE", "ENFORCE MODE"))
     yield _format_row("", ("Cluster API sets the pace", "each removal needs a permit"))
-    for index, slot in enumerate(watch.frames[0].slots):
-        yield _format_row(slot.original, [_downtime_bar(side.frames, index, column_seconds) for side in sides])
+    for slot_index, slot in enumerate(watch.frames[0].slots):
+        bars = [_downtime_bar(side.frames, slot_index, column_seconds) for side in sides]
+        yield _format_row(slot.original, bars)
 
     yield ""
     yield from _summary_lines(watch, enforce)
@@ -78,7 +79,7 @@ def _summary_lines(watch: ChartSide, enforce: ChartSide) -> Iterator[str]:
     sides = (watch, enforce)
     yield "Most machines down at once"
     for label, scope in PEAK_SCOPES.items():
-        total = sum(scope in ("", slot.scope) for slot in watch.frames[0].slots)
+        total = sum(slot.is_in_scope(scope) for slot in watch.frames[0].slots)
         peaks = [peak_unavailable(side.frames, scope) for side in sides]
         yield _format_row(label, [f"{down} of {total}" for down, _ in peaks])
     if enforce.run.copies:
@@ -96,11 +97,14 @@ def _summary_lines(watch: ChartSide, enforce: ChartSide) -> Iterator[str]:
 
 def _format_row(label: str, cells: Sequence[str]) -> str:
     if len(label) > LABEL_WIDTH:
-        label = f"…{label[1 - LABEL_WIDTH :]}"
-    return GAP.join((label.ljust(LABEL_WIDTH), *(cell.ljust(BAR_COLUMNS) for cell in cells)))
+        # Keep the end, in which the names of a pool's machines differ.
+        kept_length = LABEL_WIDTH - len("…")
+        label = f"…{label[-kept_length:]}"
+    padded_cells = [cell.ljust(BAR_COLUMNS) for cell in cells]
+    return GAP.join([label.ljust(LABEL_WIDTH), *padded_cells])
 
 
-def _downtime_bar(frames: Sequence[Frame], index: int, column_seconds: float) -> str:
+def _downtime_bar(frames: Sequence[Frame], slot_index: int, column_seconds: float) -> str:
     """Return the text bar that shows when one machine was up or down.
 
     Each column shows the state at the midpoint of its time span. Two machines therefore appear down in the same column
@@ -110,10 +114,10 @@ def _downtime_bar(frames: Sequence[Frame], index: int, column_seconds: float) ->
     for column in range(BAR_COLUMNS):
         midpoint = (column + 0.5) * column_seconds
         frame = next(frame for frame in reversed(frames) if frame.at <= midpoint)
-        bar += UP_SYMBOL if frame.slots[index].state == READY else DOWN_SYMBOL
+        bar += UP_SYMBOL if frame.slots[slot_index].state == READY else DOWN_SYMBOL
     return bar
 
 
 def _format_result(run: Rehearsal) -> str:
-    took = format_seconds(run.simulated_seconds)
-    return f"✖ failed after {took} (exit {run.exit})" if run.exit else f"✔ succeeded after {took}"
+    duration = format_seconds(run.simulated_seconds)
+    return f"✖ failed after {duration} (exit {run.exit})" if run.exit else f"✔ succeeded after {duration}"

@@ -21,6 +21,10 @@ from guards.shared.naming import CLUSTER_LABEL, WORKFLOW_TEMPLATE
 from workflows.live.progress import PoolTimings, Source
 from workflows.rehearse.blueprint import Blueprint, Pool, unique_pool_name, version_or_default
 
+# Cluster API's defaults for a rolling update
+_DEFAULT_MAX_SURGE = 1
+_DEFAULT_MAX_UNAVAILABLE = 0
+
 MIN_PLAUSIBLE_DELETION = timedelta(minutes=3)
 """The shortest measured deletion of a control-plane machine that is plausible."""
 
@@ -39,8 +43,8 @@ def read_blueprint(
     """
     whole_cluster = target.model_copy(update={"scope": Scope.ALL, "enforce": False})
     snapshot = Observer(cluster, clock, whole_cluster).poll()
-    labels = f"{CLUSTER_LABEL}={target.cluster_name}"
-    drain_timeouts = dict(cluster.list(MACHINE_DEPLOYMENT, target.cluster_namespace, labels, _name_and_drain_timeout))
+    selector = f"{CLUSTER_LABEL}={target.cluster_name}"
+    drain_timeouts = dict(cluster.list(MACHINE_DEPLOYMENT, target.cluster_namespace, selector, _name_and_drain_timeout))
 
     control_planes = [_convert_pool(snapshot, pool) for pool in snapshot.pools_of(Scope.CONTROL_PLANE)]
     if not control_planes:
@@ -52,16 +56,19 @@ def read_blueprint(
     for live_pool in snapshot.pools_of(Scope.WORKERS):
         if live_pool.replicas:
             pool = _convert_pool(snapshot, live_pool, drain_timeouts.get(live_pool.name))
-            workers.append(pool.model_copy(update={"name": unique_pool_name(pool.name, control_plane)}))
+            unique_name = unique_pool_name(pool.name, control_plane)
+            workers.append(pool.model_copy(update={"name": unique_name}))
 
     (live_control_plane,) = snapshot.pools_of(Scope.CONTROL_PLANE)
-    return Blueprint(
+    blueprint = Blueprint(
         cluster=target.cluster_name,
         namespace=target.cluster_namespace,
         version=version_or_default(live_control_plane.version),
         control_plane=control_plane,
         workers=tuple(workers),
-    ).with_run_parameters(run_parameters | {"controlPlaneProvider": live_control_plane.provider})
+    )
+    provider_parameter = {"controlPlaneProvider": live_control_plane.provider}
+    return blueprint.with_run_parameters(run_parameters | provider_parameter)
 
 
 def _name_and_drain_timeout(deployment: Object) -> tuple[str, timedelta | None]:
@@ -70,7 +77,7 @@ def _name_and_drain_timeout(deployment: Object) -> tuple[str, timedelta | None]:
     return name, read_drain_timeout(deployment, api_version)
 
 
-def _convert_pool(snapshot: Snapshot, live_pool: LivePool, drain: timedelta | None = None) -> Pool:
+def _convert_pool(snapshot: Snapshot, live_pool: LivePool, drain_timeout: timedelta | None = None) -> Pool:
     """Return a live pool's size and strategy, with the timings measured during its last rollout."""
     timings = PoolTimings(measure_pace(snapshot.machines_in(live_pool)), Source.LAST_ROLL)
     surge = live_pool.strategy.max_surge
@@ -78,12 +85,12 @@ def _convert_pool(snapshot: Snapshot, live_pool: LivePool, drain: timedelta | No
     return Pool(
         name=live_pool.name,
         replicas=live_pool.replicas,
-        max_surge=1 if surge is None else surge,  # the default if unset
-        max_unavailable=0 if unavailable is None else unavailable,
+        max_surge=_DEFAULT_MAX_SURGE if surge is None else surge,
+        max_unavailable=_DEFAULT_MAX_UNAVAILABLE if unavailable is None else unavailable,
         strategy=live_pool.strategy.type,
         starting=timings.pace.starting,
         deleting=_deletion_time(live_pool, timings.deletion_time),
-        drain_timeout=drain,
+        drain_timeout=drain_timeout,
     )
 
 
@@ -93,7 +100,9 @@ def _deletion_time(live_pool: LivePool, measured: timedelta | None) -> timedelta
     The measured time can be too short for a control plane, because its provider starts deleting the next machine before
     the new one is Ready. A simulation with that time would wrongly show two machines down at once.
     """
-    if measured is not None and live_pool.scope is Scope.CONTROL_PLANE and measured < MIN_PLAUSIBLE_DELETION:
+    if measured is None:
+        return None
+    if live_pool.scope is Scope.CONTROL_PLANE and measured < MIN_PLAUSIBLE_DELETION:
         return None
     return measured
 
@@ -102,7 +111,7 @@ def read_applied_parameters(cluster: ManagementCluster, namespace: str, target: 
     """Return the run parameters that the applied WorkflowTemplate gives this cluster, or None if it cannot be read."""
     try:
         template = cluster.get(WORKFLOW_TEMPLATE_KIND, namespace, WORKFLOW_TEMPLATE)
-        settings = config_map_reader(cluster, namespace)
-        return dict(read_installed_parameters(template, target.cluster_namespace, target.cluster_name, settings))
+        read_config_map = config_map_reader(cluster, namespace)
+        return dict(read_installed_parameters(template, target.cluster_namespace, target.cluster_name, read_config_map))
     except (Forbidden, NotFound, NotServed):
         return None

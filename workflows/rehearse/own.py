@@ -40,19 +40,20 @@ def prepare_example(name: str, settings: Settings) -> PreparedRun:
     if name in SCENARIOS:
         return prepare_scenario(name, settings.seed, settings.api, settings.overrides)
 
-    fault = find_fault(name, "scenario", SCENARIOS)
-    control_plane = EXAMPLE_CLUSTER.control_plane.model_copy(update={"replicas": fault.replicas or DEFAULT_POOL_SIZE})
+    fault = find_fault(name, noun="scenario", other_names=SCENARIOS)
+    replicas = fault.replicas or DEFAULT_POOL_SIZE  # some faults need a pool of a certain size
+    control_plane = EXAMPLE_CLUSTER.control_plane.model_copy(update={"replicas": replicas})
     cluster = EXAMPLE_CLUSTER.model_copy(update={"control_plane": control_plane})
     pool = control_plane if fault.scope == Scope.CONTROL_PLANE else EXAMPLE_CLUSTER.workers[0]
 
     arguments = " ".join((name, *format_flags(settings.overrides)))
-    world, parameters = _set_up(cluster, [Injection(fault, pool)], [pool], settings)
+    simulation, parameters = _build_simulation(cluster, [Injection(fault, pool)], [pool], settings)
     return PreparedRun(
         name=fault.name,
         summary=fault.description,
         arguments=arguments,
         seed=settings.seed,
-        simulation=world,
+        simulation=simulation,
         parameters=parameters,
     )
 
@@ -75,13 +76,13 @@ def commit_play(
     arguments += [f"--fault {fault}" for fault in faults]
     arguments += format_flags(settings.overrides)
 
-    world, parameters = _set_up(blueprint, injections, pools, settings)
+    simulation, parameters = _build_simulation(blueprint, injections, pools, settings)
     return PreparedRun(
         name=blueprint.cluster,
         summary=summary,
         arguments=" ".join(arguments),
         seed=settings.seed,
-        simulation=world,
+        simulation=simulation,
         parameters=parameters,
     )
 
@@ -91,7 +92,8 @@ def _describe_rehearsal(
 ) -> str:
     """Return the title of the rehearsal: the changed pools, the faults, and what is assumed."""
     sizes = []
-    for pool in sorted(pools, key=lambda pool: pool is not blueprint.control_plane):
+    control_plane_first = sorted(pools, key=lambda pool: pool is not blueprint.control_plane)
+    for pool in control_plane_first:
         exemption = ", exempt" if pool.exempt else ""
         sizes.append(f"{pool.name} ({pool.replicas}{exemption})")
 
@@ -111,7 +113,8 @@ def _describe_assumptions(blueprint: Blueprint) -> str:
         names: list[str] = []
         for phase in Phase:
             names += select_hook_names(blueprint.hooks, phase, parse_hooks(blueprint.hooks))
-        text += f"; assuming that the hooks succeed, without executing them ({', '.join(dict.fromkeys(names))})"
+        unique_names = ", ".join(dict.fromkeys(names))
+        text += f"; assuming that the hooks succeed, without executing them ({unique_names})"
     if blueprint.checks:
         text += f"; assuming that the health checks pass at once ({', '.join(blueprint.checks)})"
     if blueprint.windows:
@@ -119,15 +122,16 @@ def _describe_assumptions(blueprint: Blueprint) -> str:
     return text
 
 
-def _set_up(
+def _build_simulation(
     blueprint: Blueprint, injections: Sequence[Injection], pools: Sequence[Pool], settings: Settings
 ) -> tuple[Simulation, Parameters]:
     """Return a simulation with an upgrade of `pools` and the faults, and the parameters of its run."""
     parameters = build_run_parameters(_parameter_values(blueprint, injections, settings.overrides))
-    world = start_upgrade(blueprint, pools, parameters, seed=settings.seed, api=settings.api)
+    simulation = start_upgrade(blueprint, pools, parameters, seed=settings.seed, api=settings.api)
     for fault, pool in injections:
-        fault.inject(FaultContext(world, world.pool(pool.name), parameters.stuck_after.total_seconds()))
-    return world, parameters
+        stuck_seconds = parameters.stuck_after.total_seconds()
+        fault.inject(FaultContext(simulation, simulation.pool(pool.name), stuck_seconds))
+    return simulation, parameters
 
 
 def start_upgrade(  # noqa: PLR0913 - the simulator's options
@@ -140,7 +144,7 @@ def start_upgrade(  # noqa: PLR0913 - the simulator's options
     start: datetime = START_TIME,
 ) -> Simulation:
     """Return a simulation in which a commit has just upgraded `pools` to the next Kubernetes patch release."""
-    world = blueprint.create_simulation(
+    simulation = blueprint.create_simulation(
         seed,
         api,
         remediator=may_remediate(parameters),
@@ -149,8 +153,8 @@ def start_upgrade(  # noqa: PLR0913 - the simulator's options
         start=start,
     )
     for pool in pools:
-        world.change(pool.name, version=_next_patch(blueprint.version))
-    return world
+        simulation.change(pool.name, version=_next_patch(blueprint.version))
+    return simulation
 
 
 def _parameter_values(
@@ -161,9 +165,22 @@ def _parameter_values(
     They start as the cluster's own parameters. Parameters that the injected faults need override those, and the user's
     `overrides` come last.
     """
+    values = _cluster_parameters(blueprint)
+    for fault, pool in injections:
+        is_remediation_off = values.get("maxRemediations", "0") == "0"
+        if fault.remediates and is_remediation_off:
+            values["maxRemediations"] = DEFAULT_REMEDIATIONS
+        successor = first_successor_name(pool.name, pool.replicas)
+        for name, template in fault.parameters.items():
+            values[name] = template.format(newcomer=successor)
+    return values | dict(overrides)
+
+
+def _cluster_parameters(blueprint: Blueprint) -> dict[str, str]:
+    """Return the blueprint's settings as run parameters."""
     values = {"clusterName": blueprint.cluster, "clusterNamespace": blueprint.namespace, **blueprint.parameters}
     values |= {
-        "enforce": str(bool(blueprint.enforce)).lower(),
+        "enforce": "true" if blueprint.enforce else "false",
         "workerOrder": ",".join(pool.name for pool in blueprint.workers),
     }
     if blueprint.control_plane_provider:
@@ -174,17 +191,12 @@ def _parameter_values(
         values["exempt"] = blueprint.exempt
 
     stable_for = blueprint.stable_for or {}
-    checks = [simulated_check(key, stable_for.get(key, timedelta(0))) for key in blueprint.checks or ()]
+    check_names = blueprint.checks or ()
+    checks = [simulated_check(name, stable_for.get(name, timedelta(0))) for name in check_names]
     values["checks"] = encode_checks(checks)
     values["hooks"] = blueprint.hooks or ""
     values.pop("requiredConditions", None)  # the controllers that set them are not simulated
-
-    for fault, pool in injections:
-        if fault.remediates and values.get("maxRemediations", "0") == "0":
-            values["maxRemediations"] = DEFAULT_REMEDIATIONS
-        for key, value in fault.parameters.items():
-            values[key] = value.format(newcomer=first_successor_name(pool.name, pool.replicas))
-    return values | dict(overrides)
+    return values
 
 
 def _parameter_note(blueprint: Blueprint, injections: Sequence[Injection], overrides: Mapping[str, str]) -> str:
@@ -192,12 +204,13 @@ def _parameter_note(blueprint: Blueprint, injections: Sequence[Injection], overr
     without_faults = _parameter_values(blueprint, (), overrides)
     with_faults = _parameter_values(blueprint, injections, overrides)
     provider = with_faults.pop("controlPlaneProvider", None)  # `rehearse` has no flag for it
-    changes = format_flags({name: value for name, value in with_faults.items() if without_faults.get(name) != value})
+    changed_values = {name: value for name, value in with_faults.items() if without_faults.get(name) != value}
+    changes = format_flags(changed_values)
     if provider != blueprint.control_plane_provider:
         changes.append(f"controlPlaneProvider {provider or SIDEROLABS}")
     return f"; simulated with {' '.join(changes)}" if changes else ""
 
 
 def _next_patch(version: str) -> str:
-    minor, _, patch = version.rpartition(".")
-    return f"{minor}.{int(patch) + 1}"
+    major_and_minor, _, patch = version.rpartition(".")
+    return f"{major_and_minor}.{int(patch) + 1}"

@@ -26,6 +26,8 @@ A run needs them to hold the Lease, which it must do to remediate or grant permi
 RUNNER_NODE = "management-1"
 """The Node on which the simulated steps run. It belongs to no machine that is replaced."""
 STORAGE_CHECK = simulated_check("storage", timedelta(minutes=1))
+"""The health check that protects a scenario's replicated volume in enforce mode."""
+_ENFORCE_ONLY_PARAMETERS = ("hooks", "checks", "storage")
 
 
 @dataclass(frozen=True, slots=True)
@@ -76,10 +78,11 @@ def build_run_parameters(values: Mapping[str, str]) -> Parameters:
     Lease. Watch mode has neither hooks nor checks.
     """
     if values.get("enforce") != "true":
-        values = {name: value for name, value in values.items() if name not in ("hooks", "checks", "storage")}
+        values = {name: value for name, value in values.items() if name not in _ENFORCE_ONLY_PARAMETERS}
     parameters = Parameters.model_validate(values)
     if may_remediate(parameters) or parameters.enforce:
-        return Parameters.model_validate({"nodeName": RUNNER_NODE, **WORKFLOW_IDENTITY, **values})
+        defaults = {"nodeName": RUNNER_NODE, **WORKFLOW_IDENTITY}
+        return Parameters.model_validate({**defaults, **values})
     return parameters
 
 
@@ -91,7 +94,7 @@ def may_remediate(parameters: Parameters) -> bool:
 def perform(prepared: PreparedRun) -> Rehearsal:
     """Run a prepared rehearsal to its end and return the result."""
     simulation = prepared.simulation
-    began = simulation.engine.seconds
+    start_second = simulation.engine.seconds
     peaks = _track_peaks(simulation)
     recorder = FrameRecorder(simulation)
 
@@ -111,7 +114,7 @@ def perform(prepared: PreparedRun) -> Rehearsal:
         sentence=result.sentence,
         reason=result.reason,
         commands=result.commands,
-        simulated_seconds=int(simulation.engine.seconds - began),
+        simulated_seconds=int(simulation.engine.seconds - start_second),
         requests=simulation.requests,
         worst={scope: Worst(**peak) for scope, peak in peaks.items()},
         lines=workflow.lines,
@@ -123,27 +126,33 @@ def perform(prepared: PreparedRun) -> Rehearsal:
 def format_flags(values: Mapping[str, str]) -> list[str]:
     """Return the run parameters as command-line flags."""
     arguments = []
-    for spec in KNOBS:
-        if spec.name not in values:
+    for parameter in KNOBS:
+        if parameter.name not in values:
             continue
-        value = values[spec.name]
-        switches = {"true": spec.flag, "false": f"--no-{spec.flag.removeprefix('--')}"}
-        if spec.default in switches:
-            arguments.append(switches[value])
+        value = values[parameter.name]
+        flag_by_boolean = {"true": parameter.flag, "false": f"--no-{parameter.flag.removeprefix('--')}"}
+        is_boolean = parameter.default in flag_by_boolean
+        if is_boolean:
+            arguments.append(flag_by_boolean[value])
         else:
-            arguments.append(f"{spec.flag} {value}")
+            arguments.append(f"{parameter.flag} {value}")
     return arguments
 
 
 def _track_peaks(simulation: Simulation) -> dict[str, Counter[str]]:
-    """Return the fields of `Worst` for each scope. They are updated after every event."""
+    """Start to count the most machines of each scope that are deleting, not Ready or down at once.
+
+    The simulation updates the returned counters after every event.
+    """
     peaks: dict[str, Counter[str]] = {str(scope): Counter() for scope in SCOPES}
 
     def measure() -> None:
         for scope, peak in peaks.items():
             machines = [machine for machine in simulation.machines() if machine.pool.scope == scope]
-            peak["deleting"] = max(peak["deleting"], sum(machine.deleted is not None for machine in machines))
-            peak["not_ready"] = max(peak["not_ready"], sum(not machine.ready() for machine in machines))
+            deleting = sum(machine.deleted is not None for machine in machines)
+            not_ready = sum(not machine.ready() for machine in machines)
+            peak["deleting"] = max(peak["deleting"], deleting)
+            peak["not_ready"] = max(peak["not_ready"], not_ready)
             peak["down"] = max(peak["down"], simulation.count_down(scope))
 
     simulation.event_callbacks.append(measure)

@@ -52,6 +52,12 @@ Process = Generator[float, None, T]
 _MAX_POD_OVERRUN_SECONDS = 120
 _MAX_ROUNDS_OVERRUN_SECONDS = 4000
 
+_MIN_POLL_SECONDS = 2
+_MAX_POLL_SECONDS = 20
+
+_UNKNOWN_ROUND = ""
+"""No pod has named the next round yet. `NO_ROUND`, in contrast, says that there is none."""
+_RUN_IDENTITY_FIELDS = {"cluster_name", "cluster_namespace", "workflow_name", "workflow_namespace", "workflow_uid"}
 _HOOKS_BEFORE = {Stage.REPLACE: (Phase.BEFORE_ROLLOUT, Phase.BEFORE_MACHINE), Stage.AVAILABLE: (Phase.AFTER_MACHINE,)}
 """The phases whose hooks run before each of a round's pods."""
 
@@ -79,10 +85,11 @@ class _OnePoll:
     slept: float = 0.0
 
     def get(self, kind: Kind, namespace: str, name: str) -> Object:
-        record = self.cluster.find(kind.name, name)
-        if not isinstance(record, StoredObject):
+        stored_object = self.cluster.find(kind.name, name)
+        if not isinstance(stored_object, StoredObject):
             raise NotFound(name)
-        return record.body | {"metadata": {"annotations": record.annotations, "resourceVersion": str(record.version)}}
+        metadata = {"annotations": stored_object.annotations, "resourceVersion": str(stored_object.version)}
+        return stored_object.body | {"metadata": metadata}
 
     def now(self) -> datetime:
         return self.cluster.now() + timedelta(seconds=self.slept)
@@ -129,10 +136,10 @@ class SimulatedRounds(ABC):
 
     def _await_rounds(self, rounds: Object) -> None:
         """Advance the simulation until the node of the rounds has ended."""
-        until = self.cluster.engine.seconds + _MAX_ROUNDS_OVERRUN_SECONDS
+        deadline = self.cluster.engine.seconds + _MAX_ROUNDS_OVERRUN_SECONDS
         while rounds["phase"] == "Running":
-            assert self.cluster.engine.seconds < until, "the rounds never end"
-            self.cluster.advance(2)
+            assert self.cluster.engine.seconds < deadline, "the rounds never end"
+            self.cluster.advance(_MIN_POLL_SECONDS)
 
     def _drive(self, process: Process[None]) -> None:
         """Run the process until it sleeps, and schedule its continuation."""
@@ -148,32 +155,38 @@ class SimulatedRounds(ABC):
         A successful round names its successor. At the start and after a failed round, a separate pod finds the next
         round.
         """
-        next_round = ""
+        next_round = _UNKNOWN_ROUND
         for position in count(1):
-            if not next_round:
+            if next_round == _UNKNOWN_ROUND:
                 outputs = yield from self._run_round_pod(
                     rounds, step, template=NEXT_ROUND_TEMPLATE, step_index=position, round="0", **inputs
                 )
-                next_round = (outputs or {}).get(ROUND) or NO_ROUND
+                if outputs is None:
+                    break
+                next_round = outputs.get(ROUND) or NO_ROUND
             if next_round == NO_ROUND:
                 break
 
             node = self._add_node(rounds, ROUND, kind="Steps", template=ROUND, step_index=position)
             fields = dict(zip(ROUND_FIELDS, next_round.split(ROUND_SEPARATOR), strict=True))
             next_round = yield from self._run_machine_round(node, step, fields, inputs)
-            self._end_node(node, ok=bool(next_round))
+            self._end_node(node, ok=next_round != _UNKNOWN_ROUND)
         self._end_node(rounds, ok=True)
 
     def _run_machine_round(
         self, parent: Object, step: Object, fields: dict[str, str], inputs: dict[str, str]
     ) -> Process[str]:
-        """Run a machine's hooks and pods. Return the following round, or "" if one of them fails."""
+        """Run a machine's hooks and pods. Return the following round, or `_UNKNOWN_ROUND` if one of them fails."""
         node = self._add_node(parent, MACHINE_TEMPLATE, kind="Steps", template=MACHINE_TEMPLATE, step_index=0, **fields)
+        # The outputs of each pod name the hooks to call next. They are empty after a failure.
         outputs = fields
         for stage, phases in _HOOKS_BEFORE.items():
             for phase in phases:
                 call = outputs.get(phase.template)
-                if call and not (yield from self._run_hooks(node, phase, call)):
+                if not call:
+                    continue
+                have_hooks_passed = yield from self._run_hooks(node, phase, call)
+                if not have_hooks_passed:
                     outputs = {}  # a failed hook skips the rest of the round
 
             has_ended = not outputs or ROUND in outputs  # a step has failed, or has named the following round
@@ -189,7 +202,7 @@ class SimulatedRounds(ABC):
                 )
                 outputs = (yield from pod) or {}
         self._end_node(node, ok=bool(outputs))
-        return outputs[ROUND] if outputs else ""
+        return outputs[ROUND] if outputs else _UNKNOWN_ROUND
 
     def _run_round_pod(
         self, parent: Object, step: Object, template: str, step_index: int, **inputs: str
@@ -197,8 +210,7 @@ class SimulatedRounds(ABC):
         """Run a pod that follows a round. Return its outputs, or None if it fails."""
         step_name = inputs.get("stage", template)
         node = self._add_node(parent, step_name, kind="Pod", template=template, step_index=step_index)
-        identity = {"cluster_name", "cluster_namespace", "workflow_name", "workflow_namespace", "workflow_uid"}
-        run_identity = self.parameters.model_dump(include=identity)
+        run_identity = self.parameters.model_dump(include=_RUN_IDENTITY_FIELDS)
         parameters = RoundParameters.model_validate({**run_identity, **inputs, "chained": True})
 
         yield self.latency / 2
@@ -223,29 +235,35 @@ class SimulatedRounds(ABC):
             yield self._poll_period(began)
 
     def _poll_period(self, began: float) -> float:
-        """Poll less often as the wait grows, between every 2 and every 20 seconds."""
+        """Return the seconds until the next poll: a tenth of the wait so far, within the limits."""
         waited = self.cluster.engine.seconds - began
-        return min(max(waited / 10, 2), 20)
+        return min(max(waited / 10, _MIN_POLL_SECONDS), _MAX_POLL_SECONDS)
 
     def _stored_rounds(self) -> object:
         """Return the run and its rounds as the Lease stores them, only to detect a change."""
         lease = self.cluster.find("Lease", lease_name(self.parameters.cluster_name))
         progress = json.loads(lease.annotations.get(PROGRESS_KEY, "{}")) if lease else {}
-        return progress.get("run"), progress.get("memory", {}).get("rounds")
+        run_state = progress.get("memory", {})
+        return progress.get("run"), run_state.get("rounds")
 
     def _run_hooks(self, parent: Object, phase: Phase, call: str) -> Process[bool]:
         """Run the hooks of one phase, and return whether the round goes on."""
         group = self._add_node(parent, phase.template, kind="Steps", template=phase.template, call=call)
-        values = decode_call(call)
+        inputs_by_hook = decode_call(call)
         results = {}
-        for step_index, name in enumerate(self._order_hooks(phase, list(values))):
-            retry = self._add_node(group, name, kind="Retry", template=phase.template_of(name), step_index=step_index)
-            result = yield from self._run_hook(group, step_index, phase, name, values[name])
-            self._end_node(retry, ok=result is not None)
+        for step_index, name in enumerate(self._order_hooks(phase, list(inputs_by_hook))):
+            retry_node = self._add_node(
+                group, name, kind="Retry", template=phase.template_of(name), step_index=step_index
+            )
+            result = yield from self._run_hook(group, step_index, phase, name, inputs_by_hook[name])
+            self._end_node(retry_node, ok=result is not None)
+            # A failure skips the remaining hooks, except after the rollout.
             if result is None and phase is not Phase.AFTER_ROLLOUT:
                 self._end_node(group, ok=False)
                 return False
-            results[name] = result if result and phase is Phase.BEFORE_MACHINE else ""
+            results[name] = ""
+            if result and phase is Phase.BEFORE_MACHINE:  # only these hooks pass on a result
+                results[name] = result
         self._end_node(group, ok=True, outputs=node_parameters(results))
         return True
 

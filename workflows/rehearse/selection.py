@@ -46,23 +46,24 @@ def parse_fault(text: str, blueprint: Blueprint, changed_pools: Sequence[Pool]) 
     if fault.needs_talos and blueprint.control_plane_provider == KUBEADM:
         raise ValueError(f"--fault {text}: needs a Talos cluster, and {blueprint.cluster} uses kubeadm")
     if target_name and target_name not in targets:
-        hint = did_you_mean(target_name, targets) or f", known: {', '.join(targets)}"
+        hint = _suggest_pool(target_name, list(targets))
         raise ValueError(f"--fault {text}: {blueprint.cluster} has no pool {target_name!r}{hint}")
 
-    in_scope = targets.get(fault.scope, blueprint.pools)
-    requested = targets.get(target_name, blueprint.pools)
-    candidates = [pool for pool in in_scope if pool in requested]
+    # A fault without a scope fits every pool, and so does a flag without `@POOL`.
+    pools_in_scope = targets.get(fault.scope, blueprint.pools)
+    requested_pools = targets.get(target_name, blueprint.pools)
+    candidates = [pool for pool in pools_in_scope if pool in requested_pools]
     if not candidates:
         raise ValueError(f"--fault {text}: applies to {fault.scope} only; use {name}@{fault.scope}")
 
-    target = next((pool for pool in candidates if pool in changed_pools), None)
-    if target is None:
+    chosen_pool = next((pool for pool in candidates if pool in changed_pools), None)
+    if chosen_pool is None:
         raise ValueError(f"--fault {text}: no machine of {candidates[0].name} is replaced in this rehearsal")
-    if fault.replicas not in (0, target.replicas):
+    if fault.replicas and fault.replicas != chosen_pool.replicas:
         raise ValueError(
-            f"--fault {text}: needs a pool of {fault.replicas} machines, {target.name} has {target.replicas}"
+            f"--fault {text}: needs a pool of {fault.replicas} machines, {chosen_pool.name} has {chosen_pool.replicas}"
         )
-    return Injection(fault, target)
+    return Injection(fault, chosen_pool)
 
 
 def _pools_by_target(blueprint: Blueprint) -> dict[str, tuple[Pool, ...]]:
@@ -76,10 +77,16 @@ def select_changed_pools(blueprint: Blueprint, scope: str, only: str | None) -> 
 
     Raises ValueError if no pool has that name.
     """
-    known = {pool.name: pool for pool in blueprint.pools}
-    if only is not None:
-        if only not in known:
-            hint = did_you_mean(only, known) or f", known: {', '.join(known)}"
-            raise ValueError(f"--only {only}: {blueprint.cluster} has no such pool{hint}")
-        return (known[only],)
-    return _pools_by_target(blueprint).get(scope, blueprint.pools)
+    if only is None:
+        return _pools_by_target(blueprint).get(scope, blueprint.pools)
+
+    pools_by_name = {pool.name: pool for pool in blueprint.pools}
+    if only not in pools_by_name:
+        hint = _suggest_pool(only, list(pools_by_name))
+        raise ValueError(f"--only {only}: {blueprint.cluster} has no such pool{hint}")
+    return (pools_by_name[only],)
+
+
+def _suggest_pool(name: str, known_names: list[str]) -> str:
+    """Return the end of an error message: a similar name, or else all the known ones."""
+    return did_you_mean(name, known_names) or f", known: {', '.join(known_names)}"

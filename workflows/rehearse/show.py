@@ -11,6 +11,7 @@ if TYPE_CHECKING:
     from rich.console import Console
 
 OUTPUT_FORMATS = ("table", "json", "yaml", "name")
+_STEP_WIDTH = len("control-plane")
 
 
 def print_rehearsal(
@@ -36,27 +37,28 @@ def print_rehearsal(
 
 def format_timeline(rehearsal: Rehearsal) -> str:
     """The timeline as plain text, one line per change: elapsed time, step, text."""
-    copies = f"fewest copies of the data: {rehearsal.copies}\n" if rehearsal.copies else ""
-    return format_log(rehearsal.lines) + copies + _format_footer(rehearsal)
+    copies_line = f"fewest copies of the data: {rehearsal.copies}\n" if rehearsal.copies else ""
+    return format_log(rehearsal.lines) + copies_line + _format_footer(rehearsal)
 
 
 def format_log(lines: list[Line]) -> str:
-    return "".join(f"{_elapsed_time(line)}  {line.step:<13}  {line.text}\n" for line in lines)
+    return "".join(f"{_elapsed_time(line)}  {line.step:<{_STEP_WIDTH}}  {line.text}\n" for line in lines)
 
 
 def _elapsed_time(line: Line) -> str:
     minutes, seconds = divmod(line.elapsed, 60)
-    return f"+{minutes // 60}:{minutes % 60:02}:{seconds:02}"
+    hours, minutes = divmod(minutes, 60)
+    return f"+{hours}:{minutes:02}:{seconds:02}"
 
 
 def _format_footer(rehearsal: Rehearsal) -> str:
     """Return the lines below the log: the exit code, the peaks, and the command that repeats the rehearsal."""
-    worst = "; ".join(
+    peaks = "; ".join(
         f"{scope}: deleting {counts.deleting}, notReady {counts.not_ready}, out of service {counts.down}"
         for scope, counts in rehearsal.worst.items()
     )
     return (
-        f"exit {rehearsal.exit} after {rehearsal.simulated_seconds // 60} simulated minutes; at most: {worst}\n"
+        f"exit {rehearsal.exit} after {rehearsal.simulated_seconds // 60} simulated minutes; at most: {peaks}\n"
         f"again: {program.invoked_name()} rehearse {rehearsal.arguments} --seed {rehearsal.seed}\n"
     )
 
@@ -83,7 +85,7 @@ def _print_log(rehearsal: Rehearsal, console: "Console | None") -> None:
         return
 
     for line in rehearsal.lines:
-        step_column = f"{line.step:<13}"
+        step_column = line.step.ljust(_STEP_WIDTH)
         row = Text.assemble(
             (_elapsed_time(line), "dim"), "  ", (step_column, "cyan"), "  ", (line.text, _line_style(line))
         )

@@ -12,6 +12,9 @@ from guards.simulator.records import MachineRecord
 from guards.simulator.simulation import Simulation
 
 READY = "Ready"
+WHOLE_CLUSTER = ""
+"""In place of a scope, selects both the control plane and the workers."""
+_STATE_BY_DELETION_REASON = {"DrainingNode": "draining", WAITING_FOR_HOOK: "held"}
 
 
 @dataclass(frozen=True, slots=True)
@@ -37,7 +40,13 @@ class ServerSlot:
 
     def downtime_seconds(self, now: float) -> float:
         """Return the total seconds of downtime up to `now`."""
-        return self.past_downtime + (0.0 if self.state == READY else now - self.since)
+        if self.state == READY:
+            return self.past_downtime
+        current_outage = now - self.since
+        return self.past_downtime + current_outage
+
+    def is_in_scope(self, scope: str) -> bool:
+        return scope in (WHOLE_CLUSTER, self.scope)
 
 
 @dataclass(frozen=True, slots=True)
@@ -85,7 +94,9 @@ def _update_slot(slot: ServerSlot, machine: MachineRecord | None, now: float) ->
     if (state, name) == (slot.state, slot.latest):
         return slot
     updated = replace(slot, latest=name, state=state)
-    if (state == READY) == (slot.state == READY):
+    was_ready = slot.state == READY
+    is_ready = state == READY
+    if is_ready == was_ready:
         return updated
     # The server has gone out of service, or has come back.
     down_at = now if slot.down_at is None else slot.down_at
@@ -98,22 +109,23 @@ def _describe_state(machine: MachineRecord | None) -> str:
     if machine.serving:
         return READY
     if machine.deleted is not None:
-        return {"DrainingNode": "draining", WAITING_FOR_HOOK: "held"}.get(machine.deleting, "shutting down")
+        return _STATE_BY_DELETION_REASON.get(machine.deleting, "shutting down")
     if not machine.infrastructure_ready:
         return "installing"
     return "booting" if machine.node is None else "not Ready"
 
 
-def peak_unavailable(frames: Iterable[Frame], scope: str = "") -> tuple[int, float]:
+def peak_unavailable(frames: Iterable[Frame], scope: str = WHOLE_CLUSTER) -> tuple[int, float]:
     """Return the peak number of simulated servers that were down at once, and the total seconds spent at that peak.
 
-    `scope` is `control-plane`, `workers`, or empty for the whole cluster.
+    `scope` is `control-plane`, `workers`, or `WHOLE_CLUSTER`.
     """
     seconds_by_count: dict[int, float] = {0: 0.0}
     for frame, next_frame in pairwise(frames):
-        down = sum(slot.state != READY and scope in ("", slot.scope) for slot in frame.slots)
+        down = sum(slot.state != READY and slot.is_in_scope(scope) for slot in frame.slots)
         seconds_by_count[down] = seconds_by_count.get(down, 0.0) + next_frame.at - frame.at
 
     # A count that lasted no time at all is not a peak.
-    peak = max(down for down, duration in seconds_by_count.items() if duration or not down)
+    lasting_counts = [down for down, seconds in seconds_by_count.items() if seconds]
+    peak = max(lasting_counts, default=0)
     return peak, seconds_by_count[peak]

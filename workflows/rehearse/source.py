@@ -73,8 +73,9 @@ class ClusterSource:
             advice = "fix it, or create a new one with --from-cluster --save"
             raise CommandError(Exit.USAGE, f"{error}. Next: {advice}") from error
 
-        identity = {"clusterName": saved.cluster, "clusterNamespace": saved.namespace}
-        if any(self.options.arguments.get(name, value) != value for name, value in identity.items()):
+        requested_name = self.options.arguments.get("clusterName", saved.cluster)
+        requested_namespace = self.options.arguments.get("clusterNamespace", saved.namespace)
+        if requested_name != saved.cluster or requested_namespace != saved.namespace:
             message = f"{path} is a snapshot of {saved.namespace}/{saved.cluster}. Next: omit --cluster"
             raise CommandError(Exit.USAGE, message)
         return saved
@@ -88,7 +89,7 @@ class ClusterSource:
                 values = live.read_applied_parameters(client, target.namespace, target.parameters)
                 if values is None:
                     values = self._parameters_from_config(target)
-                return live.read_blueprint(client, client, target.parameters, values)
+                return live.read_blueprint(client, clock=client, target=target.parameters, run_parameters=values)
             except live.NothingToRehearse as error:
                 raise CommandError(Exit.REFUSED, f"{error}. Next: kubectl get {CLUSTERS} -A") from error
             except BadInput as error:
@@ -98,7 +99,8 @@ class ClusterSource:
         """Return the config file's run parameters, as a fallback when the WorkflowTemplate cannot be read."""
         site = self._load_site_if_any()
         selection = target.parameters
-        origin = f"the parameters in {self.options.site or DEFAULT_SITE_FILE}" if site else "the default parameters"
+        path = self.options.site or DEFAULT_SITE_FILE
+        origin = f"the parameters in {path}" if site else "the default parameters"
         print_message(f"no readable WorkflowTemplate in namespace {target.namespace}; using {origin}")
         if site is None:
             return {}
@@ -121,13 +123,12 @@ class ClusterSource:
         clusters = {f"{cluster.namespace}/{cluster.name}": cluster for cluster in site.clusters}
         cluster = clusters.get(key)
         if cluster is None:
-            hint = did_you_mean(key, clusters) or "."
+            hint = did_you_mean(key, clusters) or "."  # a suggestion brings its own question mark
             message = f"{path} has no cluster {key}{hint} {FROM_CLUSTER_HINT}, or correct --cluster"
             raise CommandError(Exit.USAGE, message)
 
-        configured, assumed = blueprint.blueprint_from_site(site, cluster)
-        if assumed:
-            print_message(
-                f"{path} does not list the pools of {cluster.name}; assuming {', '.join(assumed)}. {FROM_CLUSTER_HINT}"
-            )
-        return configured
+        cluster_blueprint, assumed_sizes = blueprint.blueprint_from_site(site, cluster)
+        if assumed_sizes:
+            sizes = ", ".join(assumed_sizes)
+            print_message(f"{path} does not list the pools of {cluster.name}; assuming {sizes}. {FROM_CLUSTER_HINT}")
+        return cluster_blueprint

@@ -39,14 +39,14 @@ class Watchdog:
         self, surroundings: Surroundings, parameters: Parameters, get_findings: Callable[[], list[Finding]]
     ) -> None:
         self._surroundings = surroundings
-        self._world = surroundings.world
+        self._simulation = surroundings.world
         self._parameters = parameters
         self._get_findings = get_findings
         self._idle_suspensions = 0
 
     def watch(self, pod: Object) -> None:
         """Check for a standstill at intervals, for as long as the Workflow node `pod` is running."""
-        self._check(pod, self._machine_states(), changed_at=self._world.engine.seconds)
+        self._detect_standstill(pod, self._machine_states(), changed_at=self._simulation.engine.seconds)
 
     def count_suspension(self, wait: Wait) -> None:
         """Count a wait for a window or an approval. Raise RunHeld if there were too many since a machine changed."""
@@ -54,30 +54,34 @@ class Watchdog:
         if self._idle_suspensions > MAX_IDLE_SUSPENSIONS:
             raise RunHeld(wait.finding)
 
-    def _check(self, pod: Object, last_states: MachineStates, changed_at: float) -> None:
+    def _detect_standstill(self, pod: Object, last_states: MachineStates, changed_at: float) -> None:
         """Check once, and schedule the next check. `changed_at` is the simulated second of the last change."""
         if pod["phase"] != "Running":
             return
 
-        now = self._world.engine.seconds
+        now = self._simulation.engine.seconds
         states = self._machine_states()
         if states != last_states:
             changed_at = now
             self._idle_suspensions = 0
 
-        idle_seconds = now - max(changed_at, self._surroundings.last_fault_second())
+        # A scheduled fault may still change something, so the standstill starts after the last one.
+        idle_since = max(changed_at, self._surroundings.last_fault_second())
+        idle_seconds = now - idle_since
         if idle_seconds > _longest_standstill(self._parameters).total_seconds():
             raise RunHeld(*self._get_findings())
-        self._world.engine.after(CHECK_INTERVAL_SECONDS, partial(self._check, pod, states, changed_at))
+        self._simulation.engine.after(CHECK_INTERVAL_SECONDS, partial(self._detect_standstill, pod, states, changed_at))
 
     def _machine_states(self) -> MachineStates:
-        return [(machine.name, machine.serving) for machine in self._world.machines()]
+        return [(machine.name, machine.serving) for machine in self._simulation.machines()]
 
 
 def _longest_standstill(parameters: Parameters) -> timedelta:
     """Return how long a run can stand still and yet go on: all its timers, one after the other."""
-    soak = max((pool.soak for pool in parse_canary(parameters.canary).values()), default=timedelta(0))
-    stable = max((check.stable_seconds for check in decode_checks(parameters.checks)), default=0)
+    canary_pools = parse_canary(parameters.canary).values()
+    soak = max((pool.soak for pool in canary_pools), default=timedelta(0))
+    checks = decode_checks(parameters.checks)
+    stable_seconds = max((check.stable_seconds for check in checks), default=0)
     timeout = max(parameters.control_plane_timeout, parameters.workers_timeout, parameters.repair_after)
     remediation = parameters.max_remediations * (parameters.stuck_after + timeout)
-    return soak + timedelta(seconds=stable) + timeout + remediation + STANDSTILL_MARGIN
+    return soak + timedelta(seconds=stable_seconds) + timeout + remediation + STANDSTILL_MARGIN

@@ -39,6 +39,15 @@ from workflows.rehearse.rounds import Process, SimulatedRounds, node_parameters
 from workflows.rehearse.surroundings import Surroundings
 from workflows.rehearse.watchdog import RunHeld, Watchdog
 
+# The positions of the step groups in a scope's template, after the preflight. Argo puts them into node names.
+_SUPERVISE_INDEX = 1
+_WAIT_INDEX = 2
+_CONTINUE_INDEX = 3
+
+# As in a hook's template, the delay before a retry doubles up to a limit.
+_FIRST_BACKOFF_SECONDS = 5
+_MAX_BACKOFF_SECONDS = 60
+
 
 class _SharedNodes(dict[str, Object]):
     """A Workflow's nodes, which the steps only read. Copying them for each request would dominate the time."""
@@ -85,9 +94,9 @@ class SimulatedWorkflow(SimulatedRounds):
         name = self.parameters.workflow_name
         if name and self.cluster.find("Workflow", name) is None:
             self.cluster.put_workflow(name, self.parameters.workflow_uid)
-            record = self.cluster.find("Workflow", name)
-            assert isinstance(record, StoredObject)
-            record.body["status"]["nodes"] = self.nodes
+            stored_workflow = self.cluster.find("Workflow", name)
+            assert isinstance(stored_workflow, StoredObject)
+            stored_workflow.body["status"]["nodes"] = self.nodes
 
     def _run_steps(self) -> Result:
         """Run the preflight, and then roll out each scope. Stop at the first step that ends the run."""
@@ -97,7 +106,8 @@ class SimulatedWorkflow(SimulatedRounds):
             return result
 
         summaries = []
-        for step_index, scope in enumerate(filter(self.parameters.covers, SCOPES), start=1):
+        scopes = filter(self.parameters.covers, SCOPES)
+        for step_index, scope in enumerate(scopes, start=1):  # the preflight has index 0
             result = self._roll_out_scope(scope.value, step_index)
             if not _may_continue(result):
                 return result
@@ -115,7 +125,9 @@ class SimulatedWorkflow(SimulatedRounds):
             wait_result = self._wait(group, result.suspension, result.resume_in)
             if wait_result and not _may_continue(wait_result):
                 return wait_result
-            group = self._add_node(group, CONTINUE_STEP, kind="Steps", template=f"roll-{scope}", step_index=3)
+            group = self._add_node(
+                group, CONTINUE_STEP, kind="Steps", template=f"roll-{scope}", step_index=_CONTINUE_INDEX
+            )
             result = self._run_preflight(group)
             if _may_continue(result):
                 result = self._supervise(group, scope)
@@ -123,11 +135,11 @@ class SimulatedWorkflow(SimulatedRounds):
 
     def _supervise(self, group: Object, scope: str) -> Result:
         """Run the step that supervises one scope, with its rounds beside it."""
-        step = self._add_node(group, "supervise", kind="Retry", template=scope, step_index=1)
+        step = self._add_node(group, "supervise", kind="Retry", template=scope, step_index=_SUPERVISE_INDEX)
         # Without hooks, rounds only show the machines in the Argo UI.
         rounds = self._start_rounds(group, step, scope) if self.parameters.hooks else None
 
-        pod = self._add_node(group, "supervise(0)", kind="Pod", template=scope, step_index=1)
+        pod = self._add_node(group, "supervise(0)", kind="Pod", template=scope, step_index=_SUPERVISE_INDEX)
         if self.parameters.enforce:  # watch mode has no wait without a timeout
             self._watchdog.watch(pod)
         result = self._run_pod(pod)
@@ -138,21 +150,23 @@ class SimulatedWorkflow(SimulatedRounds):
 
     def _run_pod(self, pod: Object) -> Result:
         """Run one step with its own log and its own history of checks, as in a pod."""
-        verb = pod["templateName"]
-        self._journal = TranscriptJournal(self._journal.start, self.lines, verb)
+        step_name = pod["templateName"]
+        self._journal = TranscriptJournal(self._journal.start, self.lines, step_name)
         checks = start_checks(self._surroundings, self.parameters, pod)
         workloads = start_workload_reads(self._surroundings, self.parameters, pod)
         environment = Environment(
             self.cluster, self.cluster, self._journal, self._talos, readings=checks.readings, workloads=workloads
         )
-        result = run_step(verb, environment, self.parameters)
+        result = run_step(step_name, environment, self.parameters)
 
         outputs = {"summary": result.sentence, "decision": str(result.decision or "")}
         if result.suspension:
             outputs[SUSPEND_OUTPUT] = str(result.resume_in or INDEFINITE)
         if self._journal.cancelled_approval:
             outputs[RELEASED_OUTPUT] = self._journal.cancelled_approval
-        message = f"main: Error (exit code {int(result.exit)}): {result.sentence}" if result.exit else ""
+        message = ""
+        if result.exit:  # Argo's wording for a failed container
+            message = f"main: Error (exit code {int(result.exit)}): {result.sentence}"
         self._end_node(pod, ok=result.exit == Exit.DONE, outputs=node_parameters(outputs), message=message)
         return result
 
@@ -164,11 +178,13 @@ class SimulatedWorkflow(SimulatedRounds):
         """
         self._watchdog.count_suspension(wait)
 
-        # A wait with an end time is for a maintenance window. Any other wait is for an approval.
-        duration = resume_in if wait.until else self._surroundings.approves_after
-        ends_at = math.inf if duration is None else self.cluster.engine.seconds + duration.total_seconds()
-        group = self._add_node(parent, WAIT_STEP, kind="Steps", template=WAITING_TEMPLATE, step_index=2)
-        approval = None if wait.until else self._request_approval(group, wait, ends_at)
+        is_for_window = wait.until is not None  # a wait without an end time is for an approval
+        duration = resume_in if is_for_window else self._surroundings.approves_after
+        ends_at = math.inf
+        if duration is not None:
+            ends_at = self.cluster.engine.seconds + duration.total_seconds()
+        group = self._add_node(parent, WAIT_STEP, kind="Steps", template=WAITING_TEMPLATE, step_index=_WAIT_INDEX)
+        approval = None if is_for_window else self._request_approval(group, wait, ends_at)
 
         # If nobody approves, only a fault can still change something.
         wake_at = self._surroundings.last_fault_second() if duration is None else ends_at
@@ -178,7 +194,7 @@ class SimulatedWorkflow(SimulatedRounds):
             result = self._run_wait_step_until(group, ends_at)
         elif duration is None:
             raise RunHeld(wait.finding)
-        elif wait.until:
+        elif is_for_window:
             self._log("suspended", "the wait has ended")
 
         if approval:
@@ -207,6 +223,8 @@ class SimulatedWorkflow(SimulatedRounds):
             return self._run_wait_step(group)
         with suppress(RunHeld):
             return self._run_wait_step(group)
+
+        # The watchdog has ended the step, but the window or the approval is still to come.
         self._skip_to(ends_at)
         try:
             return self._run_wait_step(group)
@@ -236,11 +254,13 @@ class SimulatedWorkflow(SimulatedRounds):
         journal = OutputJournal()
         run_step(CONCLUDE_STEP, Environment(self.cluster, self.cluster, journal), self.parameters)
         if call := journal.values.get(CALL_PARAMETER):
-            for seconds in self._run_hooks({"name": f"{name}.onExit", "id": ""}, Phase.AFTER_ROLLOUT, call):
+            exit_handler_node = {"name": f"{name}.onExit", "id": ""}
+            for seconds in self._run_hooks(exit_handler_node, Phase.AFTER_ROLLOUT, call):
                 self.cluster.advance(seconds)
 
         metadata = {"name": name, "namespace": self.parameters.workflow_namespace}
-        return add_after_rollout_failure({"metadata": metadata, "status": {"nodes": self.nodes}}, result)
+        workflow = {"metadata": metadata, "status": {"nodes": self.nodes}}
+        return add_after_rollout_failure(workflow, result)
 
     def _order_hooks(self, phase: Phase, names: list[str]) -> list[str]:
         return self._surroundings.order_hooks(phase, names)
@@ -249,15 +269,16 @@ class SimulatedWorkflow(SimulatedRounds):
         self, group: Object, step_index: int, phase: Phase, name: str, values: dict[str, str]
     ) -> Process[str | None]:
         """Try the hook until it succeeds or has no retry left. Return its result, or None if it fails."""
-        for number in range(self._surroundings.hook_retries(phase, name) + 1):
-            if number:
-                yield min(5 * 2 ** (number - 1), 60)  # the back-off of a hook's template
+        for retry in range(self._surroundings.hook_retries(phase, name) + 1):
+            if retry > 0:
+                yield min(_FIRST_BACKOFF_SECONDS * 2 ** (retry - 1), _MAX_BACKOFF_SECONDS)
             template = phase.template_of(name)
-            pod = self._add_node(group, f"{name}({number})", kind="Pod", template=template, step_index=step_index)
+            pod = self._add_node(group, f"{name}({retry})", kind="Pod", template=template, step_index=step_index)
             yield self.latency
             attempt = self._surroundings.call_hook(phase, name, values)
             self._end_node(pod, ok=not attempt.failure, message=attempt.failure)
-            self._log(phase.value, f"hook {name} {'failed' if attempt.failure else 'succeeded'} (simulated)")
+            outcome = "failed" if attempt.failure else "succeeded"
+            self._log(phase.value, f"hook {name} {outcome} (simulated)")
             if not attempt.failure:
                 return attempt.result
         return None

@@ -8,6 +8,7 @@ ambiguous YAML, or a Flux variable of unknown value.
 
 import os
 from collections.abc import Iterator
+from typing import NamedTuple
 
 from workflows.manifests.kustomize import FILE_NAMES
 from workflows.plan.accounting.fields import plain_at, walk_leaves
@@ -46,14 +47,24 @@ _SUPPORTED_KEYS = {
     "sortOptions",
     "buildMetadata",
     "validators",
+    # These only add objects.
     "generators",
     "helmCharts",
     "helmGlobals",
     "helmChartInflationGenerator",
 }
-"""The kustomization keys that leave each built object as kustomize would. The last ones only add objects."""
+"""The kustomization keys that leave each built object as kustomize would."""
 _VALUE_COPYING_KEYS = ("replacements", *UNSUPPORTED_KEYS)
 _IMAGE_KEYS = {"images", "imageTags"}
+
+
+class _BuildFailure(NamedTuple):
+    blind_spot: BlindSpot
+    only_file: str | None = None
+    """The file whose objects are affected. None if all objects of the applier are."""
+
+    def affects(self, built_object: Object) -> bool:
+        return self.only_file is None or built_object.path == self.only_file
 
 
 def find_blind_spots(commits: GitRange, change: ApplierChange) -> Iterator[tuple[AppliedObject, BlindSpot]]:
@@ -65,35 +76,37 @@ def find_blind_spots(commits: GitRange, change: ApplierChange) -> Iterator[tuple
         return
 
     for tree, applier in change.versions:
-        for only_file, blind_spot in _build_failures(commits, change, tree, applier):
-            for _, owner in change.versions:  # a failure in one commit hides the difference from the other too
-                for item in owner.objects:
-                    if only_file is None or item.path == only_file:
-                        yield (owner, item), blind_spot
+        for failure in _build_failures(commits, change, tree, applier):
+            # A failure in one commit hides the difference from the other too.
+            for _, applier_version in change.versions:
+                for built_object in applier_version.objects:
+                    if failure.affects(built_object):
+                        yield (applier_version, built_object), failure.blind_spot
 
         for find_objects in (_rewritten_objects, _generated_objects, _ambiguous_objects):
-            for item, blind_spot in find_objects(commits, change, tree, applier):
-                yield (applier, item), blind_spot
+            for built_object, blind_spot in find_objects(commits, change, tree, applier):
+                yield (applier, built_object), blind_spot
 
     yield from _objects_with_unknown_variables(change)
 
 
 def copies_values(tree: Tree, build: Build) -> bool:
     """Return whether kustomize may copy values between the build's objects, for example with `replacements`."""
-    return any(any(map(content.at, _VALUE_COPYING_KEYS)) for _, content in read_kustomizations(tree, build))
+    for _, kustomization in read_kustomizations(tree, build):
+        if any(kustomization.at(key) for key in _VALUE_COPYING_KEYS):
+            return True
+    return False
 
 
 def read_kustomizations(tree: Tree, build: Build) -> Iterator[tuple[str, YamlNode]]:
     """Yield the folder and the parsed content of each kustomization in the build."""
     for folder in sorted(build.folders):
-        if content := tree.sources.kustomization(folder):
-            yield folder, content
+        if kustomization := tree.sources.kustomization(folder):
+            yield folder, kustomization
 
 
-def _build_failures(
-    commits: GitRange, change: ApplierChange, tree: Tree, applier: Applier
-) -> Iterator[tuple[str | None, BlindSpot]]:
-    """Yield why the build fails in one commit, with the only file that this affects, or None if it affects all.
+def _build_failures(commits: GitRange, change: ApplierChange, tree: Tree, applier: Applier) -> Iterator[_BuildFailure]:
+    """Yield the reasons why the applier's build fails in one commit.
 
     A build that fails applies nothing, so its fix also applies every change since it broke.
     """
@@ -103,12 +116,18 @@ def _build_failures(
     for path in sorted(tree.sources.problems.keys() & relevant_files):
         only_file = path if is_plain_folder else None
         parse_error = tree.sources.problems[path][0]
-        yield only_file, BlindSpot(name=path, location=parse_error.place, text="cannot be parsed", files=files)
+        blind_spot = BlindSpot(name=path, location=parse_error.place, text="cannot be parsed", files=files)
+        yield _BuildFailure(blind_spot, only_file)
 
-    errors = [problem for problem in applier.problems if problem.level is Severity.ERROR and problem.rule != "unread"]
+    # The rule `unread` reports a limit of this tool, which does not make the real build fail.
+    build_problems = [problem for problem in applier.problems if problem.rule != "unread"]
+    errors = [problem for problem in build_problems if problem.level is Severity.ERROR]
     if errors:
-        text = "does not build" if tree is commits.after else "did not build before, so earlier changes may be pending"
-        yield None, BlindSpot(name=applier.label, location=errors[0].place, text=text, files=files)
+        text = "does not build"
+        if tree is not commits.after:
+            text = "did not build before, so earlier changes may be pending"
+        blind_spot = BlindSpot(name=applier.label, location=errors[0].place, text=text, files=files)
+        yield _BuildFailure(blind_spot)
 
 
 def _rewritten_objects(
@@ -127,7 +146,9 @@ def _rewritten_objects(
                 text=text,
                 files=change.changed_files | change.upstream_files,
             )
-            yield from ((item, blind_spot) for item in build.objects if may_rewrite(tree.sources, build, item))
+            for built_object in build.objects:
+                if may_rewrite(tree.sources, build, built_object):
+                    yield built_object, blind_spot
 
         yield from _objects_under_unsupported_keys(commits, change, tree, applier, build)
 
@@ -153,31 +174,34 @@ def _objects_under_unsupported_keys(
     files = changed_settings | change.upstream_files
     blind_spot = BlindSpot(name=applier.label, location=change.location, text=text, files=files)
     rewrites_only_images = keys <= _IMAGE_KEYS
-    for item in build.objects:
-        if not rewrites_only_images or _has_containers(item):
-            yield item, blind_spot
+    for built_object in build.objects:
+        if not rewrites_only_images or _has_containers(built_object):
+            yield built_object, blind_spot
 
 
 def _unsupported_keys(tree: Tree, build: Build) -> set[str]:
     """Return the kustomization keys that the built-in build does not implement, apart from those that copy values."""
     keys = set()
-    for _, content in read_kustomizations(tree, build):
-        keys |= content.entries().keys() - _SUPPORTED_KEYS - set(_VALUE_COPYING_KEYS)
-        if any(entry.at("fields") for entry in content.items("labels")):  # it can write to any field
+    for _, kustomization in read_kustomizations(tree, build):
+        for key in kustomization.entries():
+            if key not in _SUPPORTED_KEYS and key not in _VALUE_COPYING_KEYS:
+                keys.add(key)
+        if any(entry.at("fields") for entry in kustomization.items("labels")):  # it can write to any field
             keys.add("labels")
     return keys
 
 
 def _files_under_keys(tree: Tree, build: Build, keys: set[str]) -> Iterator[str]:
     """Yield every value of these keys as a path, because any of them may name a file."""
-    for folder, content in read_kustomizations(tree, build):
+    for folder, kustomization in read_kustomizations(tree, build):
         for key in keys:
-            for _, value in walk_leaves(content.at(key) or YamlNode("", content.place)):
+            setting = kustomization.at(key) or YamlNode("", kustomization.place)
+            for _, value in walk_leaves(setting):
                 yield os.path.normpath(f"{folder}/{value}")
 
 
-def _has_containers(item: Object) -> bool:
-    return any("containers" in path or "initContainers" in path for path, _ in walk_leaves(item.root))
+def _has_containers(built_object: Object) -> bool:
+    return any("containers" in path or "initContainers" in path for path, _ in walk_leaves(built_object.root))
 
 
 def _generated_objects(
@@ -201,16 +225,16 @@ def _generated_objects(
                 text=f"the files of the generated {kind} {name} are not read",
                 files=files,
             )
-            for item in build.objects:
-                if item.kind == kind and name in item.name:  # it may have got a prefix or a suffix
-                    yield item, blind_spot
+            for built_object in build.objects:
+                if built_object.kind == kind and name in built_object.name:  # it may have got a prefix or a suffix
+                    yield built_object, blind_spot
 
 
 def _generator_entries(tree: Tree, build: Build) -> Iterator[tuple[str, str, YamlNode]]:
     """Yield the folder, the generated kind and the YAML of each `configMapGenerator` or `secretGenerator` entry."""
-    for folder, content in read_kustomizations(tree, build):
+    for folder, kustomization in read_kustomizations(tree, build):
         for key, kind in generators.GENERATED_KINDS.items():
-            for entry in content.items(key):
+            for entry in kustomization.items(key):
                 yield folder, kind, entry
 
 
@@ -222,6 +246,8 @@ def _unread_inputs(commits: GitRange, tree: Tree, folder: str, kind: str, entry:
     paths = [os.path.normpath(f"{folder}/{file}") for _, _, file in generators.list_source_files(entry)]
     if kind != "Secret":
         return commits.filter_changed(path for path in paths if not tree.sources.text(path))
+
+    # An edit of the entry itself, such as another file name, also changes the Secret.
     if paths and _has_generator_entry_changed(commits, folder, entry):
         paths.append(entry.place.path)
     return commits.filter_changed(paths)
@@ -230,9 +256,11 @@ def _unread_inputs(commits: GitRange, tree: Tree, folder: str, kind: str, entry:
 def _has_generator_entry_changed(commits: GitRange, folder: str, entry: YamlNode) -> bool:
     """Return whether one of the two commits lacks this exact `secretGenerator` entry."""
     for tree in commits.trees:
-        content = tree.sources.kustomization(folder)
-        entries = content.items("secretGenerator") if content is not None else ()
-        if entry.to_python() not in [other.to_python() for other in entries]:
+        kustomization = tree.sources.kustomization(folder)
+        if kustomization is None:
+            return True
+        entries = [other.to_python() for other in kustomization.items("secretGenerator")]
+        if entry.to_python() not in entries:
             return True
     return False
 
@@ -254,9 +282,9 @@ def _ambiguous_objects(
         )
         # A plain manifest affects only its own objects, whereas a patch can affect all of them.
         affects_all_objects = path not in change.changed_manifests
-        for item in applier.objects:
-            if affects_all_objects or path in commits.filter_changed([item.path]):
-                yield item, blind_spot
+        for built_object in applier.objects:
+            if affects_all_objects or path in commits.filter_changed([built_object.path]):
+                yield built_object, blind_spot
 
 
 def _objects_with_unknown_variables(change: ApplierChange) -> Iterator[tuple[AppliedObject, BlindSpot]]:
@@ -274,17 +302,20 @@ def _objects_with_unknown_variables(change: ApplierChange) -> Iterator[tuple[App
     if knows_all_values and not is_post_build_changed:
         return
 
-    old_uses = {before.object_key(item): uses for item, uses in find_variable_uses(before)}
-    for item, uses in find_variable_uses(after):
+    old_uses = {before.object_key(built_object): uses for built_object, uses in find_variable_uses(before)}
+    for built_object, uses in find_variable_uses(after):
         if knows_all_values:  # only values are substituted here, but Flux substitutes keys too
-            may_differ = any("${" in str(path) for path, _ in walk_leaves(item.root))
+            may_differ = any("${" in str(path) for path, _ in walk_leaves(built_object.root))
         else:
-            has_use_changed = uses != old_uses.get(after.object_key(item), uses)
+            key = after.object_key(built_object)
+            has_use_changed = key in old_uses and uses != old_uses[key]
             may_differ = has_use_changed or (bool(uses) and is_post_build_changed)
         if may_differ:
             text = "its variables, or their use, have changed, and not all their values are known"
-            files = change.shared_inputs | (change.changed_files & {item.path})
-            yield (after, item), BlindSpot(name=after.label, location=change.location, text=text, files=files)
+            changed_manifest = change.changed_files & {built_object.path}
+            files = change.shared_inputs | changed_manifest
+            blind_spot = BlindSpot(name=after.label, location=change.location, text=text, files=files)
+            yield (after, built_object), blind_spot
 
 
 def _knows_all_values(applier: Applier) -> bool:
@@ -292,13 +323,14 @@ def _knows_all_values(applier: Applier) -> bool:
     return all(source and source.kind == "ConfigMap" for _, source in value_references(applier))
 
 
-def _post_build(kustomization: Object) -> str:
-    return repr(plain_at(kustomization.root, "spec", "postBuild"))
+def _post_build(manifest: Object) -> str:
+    """Return the variable settings of a Flux Kustomization as text, for comparison."""
+    return repr(plain_at(manifest.root, "spec", "postBuild"))
 
 
 def find_variable_uses(applier: Applier) -> Iterator[tuple[Object, list[str]]]:
     """Yield each object of a Flux Kustomization with its fields that have a variable, before the substitution."""
     for build in applier.builds:
-        for item, unfilled in zip(build.objects, build.unsubstituted_objects, strict=False):
-            fields = map(repr, walk_leaves(unfilled.root))
-            yield item, sorted(field for field in fields if "${" in field)
+        for built_object, unsubstituted in zip(build.objects, build.unsubstituted_objects, strict=False):
+            fields = map(repr, walk_leaves(unsubstituted.root))
+            yield built_object, sorted(field for field in fields if "${" in field)

@@ -30,8 +30,11 @@ _MACHINE_HINTS_IN_CONTENT = re.compile(
     r"\b(capi|capm3|kubeadm\w*|metal3|ironic|sidero|tinkerbell|kamaji|k0smotron|turtles|bmc|clusterclass)\b"
     # Keys in Helm values, such as `controlPlane:` or `nodePools:`
     r"|\b(control_?plane\w*|(machine|node|worker)_?(pool|group|template|count)s?|machines|workers|talos\w*)[\"']?:"
-    # `kubernetesVersion`, `version: v1.33.1`, or `kind: Namespace`
-    r"|(kubernetes|k8s)[\W_]{0,8}version|\bversion\W+v1\.(2[5-9]|[34]\d)\.\d|kind\W+Namespace\b",
+    # `kubernetesVersion`, or both words with a few separators, as in `k8s: {version`
+    r"|(kubernetes|k8s)[\W_]{0,8}version"
+    # A version that looks like a Kubernetes release, from v1.25 to v1.49
+    r"|\bversion\W+v1\.(2[5-9]|[34]\d)\.\d"
+    r"|kind\W+Namespace\b",
     re.IGNORECASE,
 )
 """Matches provider names, typical values of a cluster's chart, and a Namespace manifest, which may contain pools."""
@@ -59,23 +62,25 @@ class ChartClassifier:
         """Return whether only charts of the applier are unrendered, and nothing about them points to Cluster API."""
         if not self._tree_has_pools or not self._are_only_charts_unrendered(applier):
             return False
-        if any(role_of(item) not in (Role.APPLICATION, Role.DATA) for item in applier.objects):
+        if any(role_of(resource) not in (Role.APPLICATION, Role.DATA) for resource in applier.objects):
             return False
-        if self._is_near_machines(applier) or any(map(_MACHINE_HINTS_IN_NAME.search, self._chart_names(applier))):
+        if self._is_near_machines(applier):
+            return False
+        if any(_MACHINE_HINTS_IN_NAME.search(name) for name in self._chart_names(applier)):
             return False
 
         texts = *self._chart_texts(applier, changed_files), *self._surrounding_texts(applier)
         return not any(map(_has_machine_hint, texts))
 
-    def is_harmless_add_on(self, item: Object) -> bool:
+    def is_harmless_add_on(self, resource: Object) -> bool:
         """Judge a HelmChartProxy by its chart alone: its kind, namespace and selector always point to Cluster API."""
-        if not is_add_on(item) or not self._tree_has_pools:
+        if not is_add_on(resource) or not self._tree_has_pools:
             return False
-        if _MACHINE_HINTS_IN_NAME.search(item.root.text("spec", "chartName")):
+        if _MACHINE_HINTS_IN_NAME.search(resource.root.text("spec", "chartName")):
             return False
 
         keys = "chartName", "repoURL", "namespace", "valuesTemplate"
-        return not any(_has_machine_hint(item.root.text("spec", key)) for key in keys)
+        return not any(_has_machine_hint(resource.root.text("spec", key)) for key in keys)
 
     def _are_only_charts_unrendered(self, applier: Applier) -> bool:
         """Return whether the applier has a chart, and everything but its charts and their values was rendered."""
@@ -83,11 +88,10 @@ class ChartClassifier:
             # Nothing applies this release, so its sources were not read and only its manifest can tell.
             return applier.manifest.root.text("spec", "chart", "spec", "sourceRef", "kind") == "HelmRepository"
 
-        unrendered_parts = [
-            part
-            for part in self._tree.external_sources
-            if applier.manifest and part.owner.root.place == applier.manifest.root.place
-        ]
+        unrendered_parts = []
+        for part in self._tree.external_sources:
+            if applier.manifest and part.owner.root.place == applier.manifest.root.place:
+                unrendered_parts.append(part)
         if not all(part.is_chart or part.is_values for part in unrendered_parts):
             return False
         # Any other reason for an incomplete rendering means an ApplicationSet that could not be resolved.
@@ -98,85 +102,100 @@ class ChartClassifier:
         has_chart = any(part.is_chart for part in unrendered_parts)
         for build in applier.builds:
             # A generator is a program, which may make any object.
-            has_generator = any(content.at("generators") for _, content in read_kustomizations(self._tree, build))
+            kustomizations = read_kustomizations(self._tree, build)
+            has_generator = any(kustomization.at("generators") for _, kustomization in kustomizations)
             if build.by_plugin or build.has_remote_source or has_generator:
                 return False
             has_chart |= build.is_chart
-        return has_chart or any(self._inflated_charts(applier))
+        return has_chart or any(self._kustomize_charts(applier))
 
     def _kustomizations(self, applier: Applier) -> Iterator[YamlNode]:
         for build in applier.builds:
-            yield from (content for _, content in read_kustomizations(self._tree, build))
+            yield from (kustomization for _, kustomization in read_kustomizations(self._tree, build))
 
-    def _inflated_charts(self, applier: Applier) -> Iterator[YamlNode]:
+    def _kustomize_charts(self, applier: Applier) -> Iterator[YamlNode]:
         """Yield the kustomization entries that add objects which were not rendered, such as those of `helmCharts`."""
-        for content in self._kustomizations(applier):
+        for kustomization in self._kustomizations(applier):
             for key in HELM_CHART_KEYS:
-                yield from content.items(key)
+                yield from kustomization.items(key)
+
+    def _target_namespaces(self, applier: Applier) -> set[str]:
+        """Return the namespaces into which the applier may install a chart."""
+        namespaces = {kustomization.text("namespace") for kustomization in self._kustomizations(applier)}
+        namespaces.update(chart.text("namespace") for chart in self._kustomize_charts(applier))
+        namespaces.add(applier.namespace)
+        namespaces.discard("")
+        return namespaces or {"default"}
 
     def _is_near_machines(self, applier: Applier) -> bool:
         """Return whether the applier shares a namespace, a folder or its name with a cluster or a provider."""
-        namespaces = {
-            node.text("namespace") for node in (*self._kustomizations(applier), *self._inflated_charts(applier))
-        }
-        namespaces.add(applier.namespace)
-        namespaces.discard("")
-        if not namespaces:
-            namespaces = {"default"}
+        namespaces = self._target_namespaces(applier)
 
         if applier.manifest:
             namespaces.add(applier.manifest.namespace)
             if applier.manifest.name in self._cluster_names:
                 return True
             folder = os.path.dirname(applier.manifest.path)
-            if any(os.path.dirname(item.path) == folder for _, item in self._machine_objects):
+            if any(os.path.dirname(resource.path) == folder for _, resource in self._machine_objects):
                 return True
 
         for namespace in namespaces:
-            has_variable = "{" in namespace  # it could resolve to any namespace
-            if has_variable or namespace in self._machine_namespaces or PROVIDER_NAMESPACES.fullmatch(namespace):
+            if "{" in namespace:  # a variable could resolve to any namespace
+                return True
+            if namespace in self._machine_namespaces or PROVIDER_NAMESPACES.fullmatch(namespace):
                 return True
         return False
 
     def _chart_names(self, applier: Applier) -> Iterator[str]:
         """Yield the names of the release, of its charts and of their dependencies."""
-        yield from (chart.text("name") or chart.text("chartName") for chart in self._inflated_charts(applier))
+        for entry in self._kustomize_charts(applier):
+            yield entry.text("name") or entry.text("chartName")
         if applier.manifest:
             yield applier.manifest.name
-            yield from (str(value) for path, value in walk_leaves(applier.manifest.root) if path[-1] == "chart")
-            for source in find_referenced_objects(self._tree, applier.manifest):
-                # With these two kinds, the chart is named by the source and not by the release.
-                if source.kind in ("OCIRepository", "HelmChart"):
-                    yield source.root.text("spec", "chart") or os.path.basename(source.root.text("spec", "url"))
+            yield from self._charts_of_release(applier.manifest)
 
         _, text_by_path = read_applier_inputs(self._tree, applier)
         for path in text_by_path:
             if os.path.basename(path) in ("Chart.yaml", "requirements.yaml"):
                 for chart in self._tree.sources.documents(path) or ():
-                    yield from (part.text("name") for part in (chart, *chart.items("dependencies")))
+                    yield chart.text("name")
+                    for dependency in chart.items("dependencies"):
+                        yield dependency.text("name")
+
+    def _charts_of_release(self, release: Object) -> Iterator[str]:
+        """Yield the names of the charts that a HelmRelease or an Application installs."""
+        yield from _values_of_keys(release, "chart")
+        for source in find_referenced_objects(self._tree, release):
+            # With these two kinds, the chart is named by the source and not by the release.
+            if source.kind in ("OCIRepository", "HelmChart"):
+                name_in_url = os.path.basename(source.root.text("spec", "url"))
+                yield source.root.text("spec", "chart") or name_in_url
 
     def _chart_texts(self, applier: Applier, changed_files: Paths) -> Iterator[str]:
         """Yield the release, what it refers to, and the path and text of each file of its chart and values."""
         tree = self._tree
-        inputs, texts = read_applier_inputs(tree, applier)
-        paths = {*texts, *changed_files}
+        inputs, text_by_path = read_applier_inputs(tree, applier)
+        paths = {*text_by_path, *changed_files}
         if applier.manifest:
-            spec, referenced_objects, values = inputs
-            yield repr([applier.manifest.plain.get("metadata"), spec, *referenced_objects]).replace("\\n", " ")
-            texts |= values
+            spec, referenced_objects, values_by_path = inputs
+            metadata = applier.manifest.plain.get("metadata")
+            release_text = repr([metadata, spec, *referenced_objects])
+            # The `n` of an escaped line break would become part of the next word.
+            yield release_text.replace("\\n", " ")
+            text_by_path |= values_by_path
             paths.add(applier.manifest.path)
 
         # Some changed files, such as the inputs of a generated Secret, appear in no object.
         for path in changed_files - self._manifest_paths:
-            texts[path] = tree.sources.text(path)
+            text_by_path[path] = tree.sources.text(path)
 
         yield from (os.path.relpath(path, tree.folder) for path in paths)
-        for path, text in texts.items():
-            content = text or ""
+        for path, text in text_by_path.items():
+            file_text = text or ""
             if os.path.basename(path) in FILE_NAMES:
                 # The line `kind: Kustomization` of a kustomization.yaml would be mistaken for a Flux object.
-                content = content.replace("Kustomization", "")
-            yield content
+                file_text = file_text.replace("Kustomization", "")
+            yield file_text
 
     def _surrounding_texts(self, applier: Applier) -> Iterator[str]:
         """Yield the names of the release's parent and its dependencies, and the text of nearby values files."""
@@ -184,13 +203,17 @@ class ChartClassifier:
         if release is None:
             return
 
-        for parent, item in self._tree.index_visible_objects(applier, name_of).get(release.name, ()):
-            if item.root.place != release.root.place:
+        for parent, namesake in self._tree.index_visible_objects(applier, name_of).get(release.name, ()):
+            if namesake.root.place != release.root.place:
                 continue
             if parent.manifest:
                 yield parent.manifest.name
-                yield from (entry.text("name") for entry in parent.manifest.root.items("spec", "dependsOn"))
-            for path in paths_below(os.path.dirname(release.path) or ".", sorted(parent.files - self._manifest_paths)):
+                for dependency in parent.manifest.root.items("spec", "dependsOn"):
+                    yield dependency.text("name")
+
+            release_folder = os.path.dirname(release.path) or "."
+            non_manifests = sorted(parent.files - self._manifest_paths)
+            for path in paths_below(release_folder, non_manifests):
                 # A kustomize configuration in this folder may name the kind HelmRelease, which is no hint.
                 yield APPLIER_KIND_PATTERN.sub("", self._tree.sources.text(path) or "")
 
@@ -198,34 +221,36 @@ class ChartClassifier:
     def _cluster_names(self) -> set[str]:
         """Return the clusters that a config file names, or to which Flux deploys with Cluster API's kubeconfig."""
         names = set(self._tree.cluster_entries)
-        for _, item in self._tree.applied_objects:
-            names.add(item.root.text("spec", "kubeConfig", "secretRef", "name").removesuffix("-kubeconfig"))
+        for _, resource in self._tree.applied_objects:
+            secret_name = resource.root.text("spec", "kubeConfig", "secretRef", "name")
+            names.add(secret_name.removesuffix("-kubeconfig"))
         return names
 
     @cached_property
     def _manifest_paths(self) -> set[str]:
-        return {item.path for item in self._tree.raw_objects}
+        return {resource.path for resource in self._tree.raw_objects}
 
     @cached_property
     def _machine_objects(self) -> list[AppliedObject]:
-        return [(applier, item) for applier, item in self._tree.applied_objects if role_of(item) is Role.MACHINE]
+        return [
+            (applier, resource) for applier, resource in self._tree.applied_objects if role_of(resource) is Role.MACHINE
+        ]
 
     @cached_property
     def _tree_has_pools(self) -> bool:
         """Whether the tree applies a pool. If it applies none, any unrendered chart may be the source of the pools."""
-        applied = [item for applier, item in self._machine_objects if applier.is_deployed]
-        return any(item.is_pool or item.root.at(*TOPOLOGY_PATH) for item in applied)
+        deployed_objects = [resource for applier, resource in self._machine_objects if applier.is_deployed]
+        return any(resource.is_pool or resource.root.at(*TOPOLOGY_PATH) for resource in deployed_objects)
 
     @cached_property
     def _machine_namespaces(self) -> set[str]:
         """Return the namespaces of the configured clusters, of Cluster API objects and hosts, and of their inputs."""
         namespaces = {entry.namespace for entry in find_cluster_entries(self._tree.documents)}
-        for applier, item in self._machine_objects:
-            namespaces.add(item.namespace or applier.namespace or "default")
-            if item.kind in ("Cluster", "ExtensionConfig"):  # a chart may bring its class, or its server
-                namespaces |= {
-                    str(value) for path, value in walk_leaves(item.root) if path[-1] in ("namespace", "classNamespace")
-                }
+        for applier, resource in self._machine_objects:
+            namespaces.add(resource.namespace or applier.namespace or "default")
+            # A chart may install the class of a Cluster, or the server of an ExtensionConfig.
+            if resource.kind in ("Cluster", "ExtensionConfig"):
+                namespaces.update(_values_of_keys(resource, "namespace", "classNamespace"))
             for build in applier.builds:
                 # The pool takes variables from an object that the repository lacks. A chart in the applier's
                 # namespace could create that object.
@@ -234,5 +259,13 @@ class ChartClassifier:
         return namespaces
 
 
+def _values_of_keys(resource: Object, *keys: str) -> Iterator[str]:
+    """Yield the values that these keys have at any depth of the object."""
+    for path, value in walk_leaves(resource.root):
+        if path[-1] in keys:
+            yield str(value)
+
+
 def _has_machine_hint(text: str) -> bool:
-    return any(pattern.search(text) for pattern in (MACHINE_KEYWORDS, _MACHINE_HINTS_IN_CONTENT, APPLIER_KIND_PATTERN))
+    patterns = MACHINE_KEYWORDS, _MACHINE_HINTS_IN_CONTENT, APPLIER_KIND_PATTERN
+    return any(pattern.search(text) for pattern in patterns)

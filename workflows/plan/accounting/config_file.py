@@ -8,7 +8,7 @@ next export does, perhaps in an unrelated pull request. So each changed setting 
 
 import os
 from collections.abc import Iterator
-from typing import Any
+from typing import Any, NamedTuple
 
 from workflows.plan.accounting.fields import has_same_content, plain_at, walk_leaves
 from workflows.plan.accounting.model import Doubt, FileAccount, FileStatus, GitRange
@@ -19,14 +19,23 @@ from workflows.verify.rules.references import BOOTSTRAP_REF_PATH, list_reference
 from workflows.verify.tree import Tree
 from workflows.yamls.located import SourceLocation, YamlNode
 
-PoolSettings = dict[tuple[str, str, str], Any]
-"""The settings that shape machines, by namespace, pool and the part of the pool's manifest that shows them."""
+
+class _SettingKey(NamedTuple):
+    namespace: str
+    pool: str
+    setting: str
+    """The name that a message gives the setting, such as "version" or "machine template"."""
+
+
+PoolSettings = dict[_SettingKey, Any]
+"""The value of each setting that shapes the machines of a pool."""
 
 
 def account_for_config_files(commits: GitRange) -> Iterator[FileAccount | Doubt | VerifyFinding]:
     """Yield a status for each changed input of `export`, and a doubt or warning if the export is out of date."""
     documents = *commits.after.documents, *commits.before.documents
-    for path in sorted({document.place.path for document in documents if _is_config(document)}):
+    config_paths = {document.place.path for document in documents if _is_config(document)}
+    for path in sorted(config_paths):
         yield from _account_for_config(commits, path)
 
 
@@ -60,8 +69,8 @@ def _config_in(tree: Tree, path: str) -> YamlNode:
     return documents[0] if documents else YamlNode({}, SourceLocation(path, 1))
 
 
-def _unexported_setting(commits: GitRange, config: YamlNode, old_config: YamlNode) -> str:
-    """Name the first setting of machines that has changed while its manifest has not. Empty if there is none."""
+def _unexported_setting(commits: GitRange, config: YamlNode, old_config: YamlNode) -> str | None:
+    """Name the first setting of machines that has changed while its manifest has not, if any."""
     configured = _configured_values(commits.after, config)
     configured_before = _configured_values(commits.before, old_config)
     exported = _exported_values(commits.after)
@@ -71,9 +80,8 @@ def _unexported_setting(commits: GitRange, config: YamlNode, old_config: YamlNod
         is_setting_changed = configured.get(key) != configured_before.get(key)
         is_manifest_changed = exported.get(key) != exported_before.get(key)
         if is_setting_changed and not is_manifest_changed:
-            _, pool, part = key
-            return f"the {part} of {pool}"
-    return ""
+            return f"the {key.setting} of {key.pool}"
+    return None
 
 
 def _is_config(document: YamlNode) -> bool:
@@ -82,19 +90,21 @@ def _is_config(document: YamlNode) -> bool:
     A chart's values can have a `clusters` list too. So a file that is not named `rollout.yaml` counts only if one of
     its clusters has `infrastructure.machines`.
     """
-    has_default_name = os.path.basename(document.place.path) == CONFIG_FILE
     if document.at("kind"):  # a Kubernetes manifest
         return False
-    return any(has_default_name or entry.at("infrastructure", "machines") for entry in document.items("clusters"))
+    clusters = document.items("clusters")
+    if os.path.basename(document.place.path) == CONFIG_FILE:
+        return bool(clusters)
+    return any(cluster.at("infrastructure", "machines") for cluster in clusters)
 
 
 def _referenced_files(config: YamlNode) -> Iterator[str]:
     """Yield the files of its patches and of its Python hooks."""
-    for path, value in walk_leaves(config):
+    for field_path, value in walk_leaves(config):
         if not isinstance(value, str):
             continue
         hook_file, _, _function = value.partition(":")  # a hook is written as `hooks.py:drain`
-        if path[-1] == "file":
+        if field_path[-1] == "file":
             yield _resolve_path(config, value)
         elif hook_file.endswith(".py"):
             yield _resolve_path(config, hook_file)
@@ -111,20 +121,20 @@ def _configured_values(tree: Tree, config: YamlNode) -> PoolSettings:
         if not cluster.at("overlay"):  # its pools are not exported
             continue
         namespace = cluster.text("namespace") or "default"
-        for pool in filter(None, (cluster.at("controlPlane"), *cluster.items("workers"))):
-            for part, value in _configured_parts(tree, config, cluster, pool).items():
-                values[namespace, pool.text("name"), part] = value
+        pools = [cluster.at("controlPlane"), *cluster.items("workers")]
+        for pool in filter(None, pools):
+            for setting, value in _configured_pool_settings(tree, config, cluster, pool).items():
+                values[_SettingKey(namespace, pool.text("name"), setting)] = value
     return values
 
 
-def _configured_parts(tree: Tree, config: YamlNode, cluster: YamlNode, pool: YamlNode) -> dict[str, Any]:
-    """Return one pool's settings with the defaults filled in, under the same keys as `_exported_parts`."""
-    settings = {key: node.to_python() for key, node in (config.entries("defaults") | pool.entries()).items()}
+def _configured_pool_settings(tree: Tree, config: YamlNode, cluster: YamlNode, pool: YamlNode) -> dict[str, Any]:
+    """Return one pool's settings with the defaults filled in, under the same keys as `_exported_pool_settings`."""
+    nodes = config.entries("defaults") | pool.entries()
+    settings = {key: node.to_python() for key, node in nodes.items()}
 
-    patches = []
-    for entry in (*config.items("defaults", "strategicPatches"), *pool.items("strategicPatches")):
-        text = tree.sources.text(_resolve_path(config, entry.text("file"))) if entry.at("file") else None
-        patches.append(repr(entry.to_python()) if text is None else (text, entry.text("keepBom")))
+    patch_entries = *config.items("defaults", "strategicPatches"), *pool.items("strategicPatches")
+    patches = [_comparable_patch(tree, config, entry) for entry in patch_entries]
     return {
         "cluster": cluster.text("name"),
         "version": settings.get("version"),
@@ -134,17 +144,27 @@ def _configured_parts(tree: Tree, config: YamlNode, cluster: YamlNode, pool: Yam
     }
 
 
+def _comparable_patch(tree: Tree, config: YamlNode, entry: YamlNode) -> object:
+    """Return a value that changes with a patch's content, but not if its file is only renamed."""
+    if entry.at("file"):
+        text = tree.sources.text(_resolve_path(config, entry.text("file")))
+        if text is not None:
+            return text, entry.text("keepBom")
+    return repr(entry.to_python())
+
+
 def _exported_values(tree: Tree) -> PoolSettings:
     """Return the settings of each pool according to the manifests that `export` has generated."""
     values: PoolSettings = {}
-    for item in tree.raw_objects:
-        if item.is_pool and is_generated(tree.sources, item.path):
-            for part, value in _exported_parts(item).items():
-                values[item.namespace, item.name, part] = value
+    for manifest in tree.raw_objects:
+        if manifest.is_pool and is_generated(tree.sources, manifest.path):
+            for setting, value in _exported_pool_settings(manifest).items():
+                values[_SettingKey(manifest.namespace, manifest.name, setting)] = value
     return values
 
 
-def _exported_parts(pool: Object) -> dict[str, Any]:
+def _exported_pool_settings(pool: Object) -> dict[str, Any]:
+    """Return, for each setting, the fields of the pool's manifest that `export` derives from it."""
     references = list(list_references(pool))
     clusters = [reference.name for reference in references if reference.kind == "Cluster"]
     templates = [str(reference) for reference in references if reference.kind.endswith("MachineTemplate")]

@@ -50,14 +50,14 @@ class ConsumerTracer:
 
         `applied` is the version of the changed object in this commit.
         """
-        _, item = applied
-        if item.kind == "Namespace":
+        _, changed_object = applied
+        if changed_object.kind == "Namespace":
             yield from self._follow_namespace(difference)
-        elif item.group == steering.IMAGE_AUTOMATION_GROUP:
-            for target in steering.find_image_targets(self._tree, item):
+        elif changed_object.group == steering.IMAGE_AUTOMATION_GROUP:
+            for target in steering.find_image_targets(self._tree, changed_object):
                 yield _possible_difference(difference, target)
-        elif role_of(item) is Role.SOURCE:
-            yield from self._follow_source(difference, item)
+        elif role_of(changed_object) is Role.SOURCE:
+            yield from self._follow_source(difference, changed_object)
         else:
             yield from self._follow_data(difference, applied)
 
@@ -67,31 +67,36 @@ class ConsumerTracer:
         A workload such as the cluster autoscaler can rewrite pools. A Job can also act on machines with a script
         from one ConfigMap and parameters from another, so a change of any of its parts counts.
         """
-        _, item = applied
+        _, changed_object = applied
         workloads = []
-        if role_of(item) is Role.DATA:
-            workloads = _filter_same_namespace(applied, look_up(self._index.workloads_by_mention, known_names(item)))
-        elif is_workload(item):
+        if role_of(changed_object) is Role.DATA:
+            candidates = look_up(self._index.workloads_by_mention, known_names(changed_object))
+            workloads = _filter_same_namespace(applied, candidates)
+        elif is_workload(changed_object):
             workloads = [applied]
 
         for workload in workloads:
             for target in steering.find_workload_targets(self._tree, workload):
                 yield _possible_difference(difference, target)
-            if workload is applied and mentions_machines(item):  # the caller has already reported this workload
-                continue
+            if workload is applied and mentions_machines(changed_object):
+                continue  # the caller has already reported this workload
             part = self._find_part_mentioning_machines(workload)
             if part:
                 text = f"{difference.verb}, and is used with {part}, which names Cluster API or a host"
                 _, manifest = workload
-                yield replace(doubt_about(difference, text.replace(HASH_SUFFIX, "")), affected_object=manifest)
+                doubt = doubt_about(difference, _without_hash_suffix(text))
+                yield replace(doubt, affected_object=manifest)
 
     def _find_part_mentioning_machines(self, workload: AppliedObject) -> Object | None:
         """Return the workload, or one of its ConfigMaps or Secrets, if it mentions Cluster API or a host."""
         _, manifest = workload
-        data = _filter_same_namespace(workload, look_up(self._index.data_by_name, mentioned_names(manifest)))
-        for _, part in (workload, *data):
+        candidates = look_up(self._index.data_by_name, mentioned_names(manifest))
+        data_objects = _filter_same_namespace(workload, candidates)
+        for _, part in (workload, *data_objects):
             # This tool and Argo CD's health checks name Cluster API, but replace no machine for a commit.
-            if role_of(part) is not Role.ORCHESTRATOR and part.name != ARGO_CD_CONFIG_MAP and mentions_machines(part):
+            if role_of(part) is Role.ORCHESTRATOR or part.name == ARGO_CD_CONFIG_MAP:
+                continue
+            if mentions_machines(part):
                 return part
         return None
 
@@ -100,18 +105,20 @@ class ConsumerTracer:
 
         The rule `teardown` judges the Clusters and pools of a Namespace that is removed.
         """
-        name = difference.item.name
+        namespace = difference.item.name
         doubt = doubt_about(difference, "is removed, and may take its objects along")
-        for applier, item in self._tree.applied_objects:
-            if namespace_of((applier, item)) == name and (item.is_host or role_of(item) is Role.UNKNOWN):
-                yield replace(doubt, affected_object=item, is_always_reported=item.is_host)
+        for applier, resource in self._tree.applied_objects:
+            if namespace_of((applier, resource)) != namespace:
+                continue
+            if resource.is_host or role_of(resource) is Role.UNKNOWN:
+                yield replace(doubt, affected_object=resource, is_always_reported=resource.is_host)
 
         for applier in self._tree.appliers:
             if applier.manifest is None:
                 continue
             # An applier that is deleted may prune its objects in any namespace.
-            loses_machines = applier.manifest.namespace == name and applies_machines(applier)
-            is_inside = name in (applier.namespace, applier.manifest.namespace)
+            loses_machines = applier.manifest.namespace == namespace and applies_machines(applier)
+            is_inside = namespace in (applier.namespace, applier.manifest.namespace)
             if loses_machines or (is_inside and unrendered_reason(self._tree, applier)):
                 yield replace(
                     doubt,
@@ -125,7 +132,8 @@ class ConsumerTracer:
         is_visible_edit = difference.is_edit and not difference.blind_spot
         if is_visible_edit:
             harmless_fields = (*TIMING_FIELDS, "apiVersion")
-            if all(is_under(path, harmless_fields) for path in significant_edits(*difference.versions)):
+            edited_fields = significant_edits(*difference.versions)
+            if all(is_under(path, harmless_fields) for path in edited_fields):
                 return
 
         is_used = False
@@ -134,35 +142,32 @@ class ConsumerTracer:
                 is_used = True
                 doubt = self._applier_doubt(difference, applier, "and plan does not fetch it")
                 yield replace(doubt, is_always_reported=applies_machines(applier))
-        for owner, item in self._index.objects_by_mention.get(source.name, ()):
-            if role_of(item) in (Role.SOURCE, Role.UNKNOWN):  # such as a HelmChart, which passes the change on
+        for owner, consumer in self._index.objects_by_mention.get(source.name, ()):
+            if role_of(consumer) in (Role.SOURCE, Role.UNKNOWN):  # such as a HelmChart, which passes the change on
                 is_used = True
-                if item.key != source.key:
-                    yield _possible_difference(difference, (owner, item))
+                if consumer.key != source.key:
+                    yield _possible_difference(difference, (owner, consumer))
 
         if is_visible_edit and not is_used:
             yield doubt_about(difference, "has changed, and nothing in this tree shows what uses it")
 
     def _follow_data(self, difference: Difference, applied: AppliedObject) -> Effects:
         """Yield the effects of a changed ConfigMap or Secret on Argo CD, on appliers and on other objects."""
-        _, item = applied
+        _, changed_object = applied
         keys = changed_data_keys(difference)
-        changes_argo_cd_settings = item.name == ARGO_CD_CONFIG_MAP and not _are_health_checks(keys)
-        if item.label(_ARGO_CD_LABEL) or changes_argo_cd_settings:
-            doubt = doubt_about(difference, f"{difference.verb}, and may change what Argo CD applies")
-            applications = [
-                (self._tree, applier) for applier in self._tree.appliers if applier.engine is Engine.ARGO_CD
-            ]
-            yield replace(doubt, appliers=applications)
+        changes_argo_cd_settings = changed_object.name == ARGO_CD_CONFIG_MAP and not _are_health_checks(keys)
+        if changed_object.label(_ARGO_CD_LABEL) or changes_argo_cd_settings:
+            yield self._argo_cd_doubt(difference)
 
         if keys == set():  # no value differs, whereas None means that any may
             return
-        names = known_names(item)
-        for applier in dict.fromkeys(look_up(self._index.appliers_by_mention, names)):
+        names = known_names(changed_object)
+        unique_appliers = dict.fromkeys(look_up(self._index.appliers_by_mention, names))
+        for applier in unique_appliers:
             yield from self._follow_into_applier(difference, applied, applier, keys)
         for consumer in look_up(self._index.objects_by_mention, names):
             _, consumer_object = consumer
-            if consumer_object is not item and affects_consumer(difference, applied, consumer):
+            if consumer_object is not changed_object and affects_consumer(difference, applied, consumer):
                 yield _possible_difference(difference, consumer)
 
         if keys:  # Flux may substitute them through a Kustomization that is not in this tree
@@ -179,7 +184,7 @@ class ConsumerTracer:
 
         `keys` are the object's changed keys, or None if any key may have changed.
         """
-        owner, item = applied
+        owner, changed_object = applied
         if self._has_local_namesake(applier, applied):
             return
         if reason := unrendered_reason(self._tree, applier):
@@ -189,18 +194,28 @@ class ConsumerTracer:
         are_roots_known = bool(owner.root_folder and applier.root_folder)
         is_in_other_cluster = are_roots_known and owner.root_folder != applier.root_folder
         for entry, source in value_references(applier):
-            if entry.text("name") not in known_names(item):
+            if entry.text("name") not in known_names(changed_object):
                 continue
             if source and is_in_other_cluster:  # the applier's management cluster has its own object of that name
                 continue
-            is_rendered = not difference.blind_spot and is_rendered_with(source, item)
+            is_rendered = not difference.blind_spot and is_rendered_with(source, changed_object)
             if not has_chart(applier):
-                for user in find_variable_users(applier, keys, is_substituted=is_rendered):
-                    yield _possible_difference(difference, (applier, user))
+                for consumer in find_variable_users(applier, keys, is_substituted=is_rendered):
+                    yield _possible_difference(difference, (applier, consumer))
             elif not is_rendered:
                 yield self._applier_doubt(difference, applier, "and the chart was not rendered with it")
 
+    def _argo_cd_doubt(self, difference: Difference) -> Doubt:
+        """Return the doubt about a change of Argo CD's own settings, which concerns every Application."""
+        applications = []
+        for applier in self._tree.appliers:
+            if applier.engine is Engine.ARGO_CD:
+                applications.append((self._tree, applier))
+        doubt = doubt_about(difference, f"{difference.verb}, and may change what Argo CD applies")
+        return replace(doubt, appliers=applications)
+
     def _applier_doubt(self, difference: Difference, applier: Applier, reason: str) -> Doubt:
+        """Return a doubt such as "its ConfigMap versions has changed, <reason>"."""
         assert applier.manifest
         text = f"its {_describe_cause(difference)}, {reason}"
         return Doubt(
@@ -217,17 +232,19 @@ class ConsumerTracer:
         If the applier's namespace has none, a controller may copy the changed object there.
         """
         assert applier.manifest
-        _, item = applied
+        _, changed_object = applied
         if may_be_same_namespace(namespace_of(applied), applier.manifest.namespace):
             return False
-        for owner, namesake in self._tree.index_visible_objects(applier, name_of).get(item.name, ()):
-            if namesake.kind == item.kind and namespace_of((owner, namesake)) == applier.manifest.namespace:
+        objects_by_name = self._tree.index_visible_objects(applier, name_of)
+        for owner, namesake in objects_by_name.get(changed_object.name, ()):
+            if namesake.kind == changed_object.kind and namespace_of((owner, namesake)) == applier.manifest.namespace:
                 return True
         return False
 
 
 def _filter_same_namespace(applied: AppliedObject, candidates: Iterable[AppliedObject]) -> list[AppliedObject]:
-    return [other for other in candidates if may_be_same_namespace(namespace_of(applied), namespace_of(other))]
+    namespace = namespace_of(applied)
+    return [other for other in candidates if may_be_same_namespace(namespace, namespace_of(other))]
 
 
 def _are_health_checks(keys: set[str] | None) -> bool:
@@ -236,12 +253,22 @@ def _are_health_checks(keys: set[str] | None) -> bool:
 
 def _describe_cause(difference: Difference) -> str:
     verb = "may have changed" if difference.blind_spot else difference.verb
-    return f"{difference.item} {verb}".replace(HASH_SUFFIX, "")
+    return _without_hash_suffix(f"{difference.item} {verb}")
+
+
+def _without_hash_suffix(text: str) -> str:
+    """Remove the placeholder for the hash that kustomize appends to a generated name."""
+    return text.replace(HASH_SUFFIX, "")
 
 
 def _possible_difference(difference: Difference, consumer: AppliedObject) -> Difference:
     """Return a difference that says that `consumer` may change although its manifest does not."""
-    name = str(difference.item).replace(HASH_SUFFIX, "")
-    text = f"{difference.verb}, and plan does not evaluate what that does to its users"
-    blind_spot = difference.blind_spot or BlindSpot(name, difference.item.place(), text, difference.files)
+    blind_spot = difference.blind_spot
+    if blind_spot is None:
+        blind_spot = BlindSpot(
+            name=_without_hash_suffix(str(difference.item)),
+            location=difference.item.place(),
+            text=f"{difference.verb}, and plan does not evaluate what that does to its users",
+            files=difference.files,
+        )
     return Difference(after=consumer, before=consumer, files=difference.files, blind_spot=blind_spot)

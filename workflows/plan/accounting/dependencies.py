@@ -11,23 +11,33 @@ from workflows.plan.accounting.fields import diff_leaves, has_same_content, walk
 from workflows.plan.accounting.kinds import Role, role_of
 from workflows.plan.accounting.model import Difference
 from workflows.verify.appliers.model import Applier
+from workflows.verify.edits.values import FieldPath
 from workflows.verify.kustomize.generators import HASH_SUFFIX
 from workflows.verify.objects import Object
 from workflows.verify.rules.references import list_secret_names
 from workflows.verify.tree import AppliedObject
 from workflows.yamls.located import YamlNode
 
+_VARIABLE_NAME = re.compile(r"\$\{#?(\w+)")
+"""Captures the name in `${NAME}`, `${NAME:=default}` or `${#NAME}`."""
 _DATA_FIELDS = ("data", "stringData", "binaryData")
 _NON_DATA_REFERENCES = {"metadata", "selector", "clusterName", "serverClassRef", "serverRef", "environmentRef"}
 """The fields of machine objects that name no ConfigMap or Secret."""
 
 
 def find_variable_users(applier: Applier, keys: set[str] | None, *, is_substituted: bool) -> list[Object]:
-    """Return the objects in which the variables may change something that the build does not show."""
+    """Return the objects in which the variables may change something that the build does not show.
+
+    `keys` are the changed variables, or None if any may have changed.
+    `is_substituted` says whether the build has filled in their values.
+    """
     if not is_substituted:
-        return [item for item, fields in find_variable_uses(applier) if uses_variables(str(fields), keys)]
+        uses = find_variable_uses(applier)
+        return [user for user, fields in uses if uses_variables(str(fields), keys)]
+    if not keys:
+        return []
     # The build already shows the new values. That leaves the variables that it did not substitute, such as in a key.
-    return [item for item in applier.objects if keys and uses_variables(repr(item.root.to_python()), keys)]
+    return [user for user in applier.objects if uses_variables(repr(user.root.to_python()), keys)]
 
 
 def changed_data_keys(difference: Difference) -> set[str] | None:
@@ -36,7 +46,11 @@ def changed_data_keys(difference: Difference) -> set[str] | None:
         return None
     if difference.is_edit:
         new, old = difference.versions
-        return {str(path[1]) for path in diff_leaves(new.root, old.root) if path[0] in _DATA_FIELDS and len(path) > 1}
+        # The path of a value is (field, key), such as ("data", "VERSION").
+        data_paths = [path for path in diff_leaves(new.root, old.root) if path[0] in _DATA_FIELDS]
+        return {str(path[1]) for path in data_paths if len(path) > 1}
+
+    # The object is added or removed, so all its keys count.
     keys: set[str] = set()
     for field in _DATA_FIELDS:
         keys.update(difference.item.root.entries(field))
@@ -45,7 +59,10 @@ def changed_data_keys(difference: Difference) -> set[str] | None:
 
 def uses_variables(text: str, keys: set[str] | None) -> bool:
     """Return whether the text has a `${NAME}` variable for one of `keys`. If `keys` is None, any variable counts."""
-    return any(keys is None or name in keys for name in re.findall(r"\$\{#?(\w+)", text))
+    names = _VARIABLE_NAME.findall(text)
+    if keys is None:
+        return bool(names)
+    return any(name in keys for name in names)
 
 
 def refers_to_source(applier: Applier, source: Object) -> bool:
@@ -58,45 +75,59 @@ def refers_to_source(applier: Applier, source: Object) -> bool:
     return False
 
 
-def is_rendered_with(source: Object | None, item: Object) -> bool:
-    """Return whether `source`, from which the build took its values, is a ConfigMap with the same data as `item`."""
-    if source is None or source.kind != item.kind or item.kind != "ConfigMap":  # a build reads no Secret
+def is_rendered_with(source: Object | None, changed_object: Object) -> bool:
+    """Return whether `source`, from which the build took its values, is a ConfigMap with the changed object's data."""
+    if source is None or source.kind != changed_object.kind:
         return False
-    absent = YamlNode(None, item.root.place)
-    return has_same_content(source.root.at("data") or absent, item.root.at("data") or absent)
+    if source.kind != "ConfigMap":  # a build reads no Secret
+        return False
+    absent = YamlNode(None, changed_object.root.place)
+    return has_same_content(source.root.at("data") or absent, changed_object.root.at("data") or absent)
 
 
 def affects_consumer(difference: Difference, applied: AppliedObject, consumer: AppliedObject) -> bool:
     """Return whether the change affects `consumer`, an object that mentions the changed object's name."""
-    _, item = applied
-    _, user = consumer
-    role = role_of(user)
+    _, changed_object = applied
+    _, consumer_object = consumer
+    role = role_of(consumer_object)
     if role is Role.DATA:  # an ExternalSecret depends on its store
-        return item.kind.endswith("Store")
+        return changed_object.kind.endswith("Store")
+    if role is Role.SOURCE:  # new credentials do not change the content of a Flux source
+        return False
     if role is not Role.MACHINE:
-        return role is not Role.SOURCE  # new credentials do not change the content of a Flux source
+        return True
 
     # A generated name changes with the content, and kustomize may then rewrite the consumer's reference to it.
-    if item.name.endswith(HASH_SUFFIX):
+    if changed_object.name.endswith(HASH_SUFFIX):
         return True
     if difference.before is None:  # the object is new, so no existing machine has used it
         return False
     # An edited bootstrap Secret reaches only the machines that are created later.
-    if difference.after and item.name in list_secret_names(user):
+    if difference.after and changed_object.name in list_secret_names(consumer_object):
         return False
-    return item.name not in _names_of_other_kinds(user)
+    return changed_object.name not in _names_of_other_kinds(consumer_object)
 
 
-def _names_of_other_kinds(item: Object) -> set[str]:
+def _names_of_other_kinds(consumer: Object) -> set[str]:
     """Return the strings that an object has only as a label, or as the name of its cluster or of another kind."""
     other_names = set()
     possible_references = set()
-    for path, value in walk_leaves(item.root):
+    for path, value in walk_leaves(consumer.root):
         if not isinstance(value, str) or path[0] == "metadata":
             continue
-        kind = item.root.text(*path[:-1], "kind") if len(path) > 1 else ""
-        if kind in ("", "ConfigMap", "Secret") and _NON_DATA_REFERENCES.isdisjoint(path):
+        if _may_refer_to_data(consumer, path):
             possible_references.add(value)
         else:
             other_names.add(value)
     return other_names - possible_references
+
+
+def _may_refer_to_data(consumer: Object, path: FieldPath) -> bool:
+    """Return whether the field at this path may hold the name of a ConfigMap or a Secret."""
+    if any(key in _NON_DATA_REFERENCES for key in path):
+        return False
+    parent_path = path[:-1]
+    if not parent_path:  # the `kind` beside a top-level field is the object's own
+        return True
+    referenced_kind = consumer.root.text(*parent_path, "kind")
+    return not referenced_kind or referenced_kind in ("ConfigMap", "Secret")

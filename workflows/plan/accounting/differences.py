@@ -23,34 +23,38 @@ AppliedId = tuple[int, int]
 
 
 class _CauseIndex:
-    """Why an object may differ. Each method takes the object's versions in one commit or in both."""
+    """Looks up the changed files and the blind spot that may make an object differ.
+
+    Each method takes both versions of the object, or its only one if it is added or removed.
+    """
 
     def __init__(
         self, commits: GitRange, applier_changes: list[ApplierChange], blind_appliers: dict[ApplierChange, BlindSpot]
     ) -> None:
         self._commits = commits
-        self._blind_appliers = blind_appliers
-        self._changes: dict[Applier, ApplierChange] = {}
-        self._blind_objects: dict[AppliedId, BlindSpot] = {}
+        self._blind_spots_by_applier = blind_appliers
+        self._change_by_applier: dict[Applier, ApplierChange] = {}
+        self._blind_spots_by_object: dict[AppliedId, BlindSpot] = {}
         for change in applier_changes:
             for _, applier in change.versions:
-                self._changes[applier] = change
+                self._change_by_applier[applier] = change
             for applied, blind_spot in find_blind_spots(commits, change):
-                self._blind_objects.setdefault(_identity(applied), blind_spot)
+                self._blind_spots_by_object.setdefault(_identity(applied), blind_spot)
 
     def files(self, *versions: AppliedObject) -> Paths:
         """Return the changed files that may affect the object: its own, and its applier's patches and settings."""
-        files = self._commits.filter_changed(item.path for _, item in versions)
+        files = self._commits.filter_changed(resource.path for _, resource in versions)
         for applier, _ in versions:
-            files |= self._changes[applier].shared_inputs
+            files |= self._change_by_applier[applier].shared_inputs
         return files
 
     def blind_spot(self, *versions: AppliedObject) -> BlindSpot | None:
         """Return why the object may differ in more than its manifests show, or None."""
         for applied in versions:
             applier, _ = applied
-            blind_spot = self._blind_objects.get(_identity(applied)) or self._blind_appliers.get(self._changes[applier])
-            if blind_spot:
+            if blind_spot := self._blind_spots_by_object.get(_identity(applied)):
+                return blind_spot
+            if blind_spot := self._blind_spots_by_applier.get(self._change_by_applier[applier]):
                 return blind_spot
         return None
 
@@ -87,20 +91,20 @@ def _compare_pair(
     pair: ObjectChange, causes: _CauseIndex, later_appliers: dict[tuple[str, str], Applier]
 ) -> Iterator[Difference]:
     """Yield a difference if an object that exists in both commits has changed, or may have."""
-    (applier, item), (old_applier, old) = pair
+    (new_applier, new_object), (old_applier, old_object) = pair
     blind_spot = causes.blind_spot(*pair)
-    if not blind_spot and tracking_key(applier) != tracking_key(old_applier):
+    if not blind_spot and tracking_key(new_applier) != tracking_key(old_applier):
         blind_spot = _handover_risk(pair, later_appliers, causes.files(*pair))
     if blind_spot:
         files = causes.files(*pair) | blind_spot.files
         yield Difference(after=pair.after, before=pair.before, files=files, blind_spot=blind_spot)
-    elif not has_same_content(item.root, old.root):
+    elif not has_same_content(new_object.root, old_object.root):
         yield Difference(after=pair.after, before=pair.before, files=causes.files(*pair))
 
 
 def _identity(applied: AppliedObject) -> AppliedId:
-    applier, item = applied
-    return id(applier), id(item)
+    applier, resource = applied
+    return id(applier), id(resource)
 
 
 def _handover_risk(
@@ -110,14 +114,14 @@ def _handover_risk(
 
     `later_appliers` are the appliers of the later commit, by the name under which Argo CD or Flux tracks their objects.
     """
-    (applier, item), (old_applier, old) = pair
-    old_owner_now = later_appliers.get(tracking_key(old_applier))
+    (new_applier, new_object), (old_applier, old_object) = pair
+    old_applier_now = later_appliers.get(tracking_key(old_applier))
 
     if old_applier.manifest:
-        later_manifest = old_owner_now.manifest if old_owner_now else None
-        if predict_pruning(old, old_applier.manifest, later_manifest) is PruneOutcome.KEPT:
+        later_manifest = old_applier_now.manifest if old_applier_now else None
+        if predict_pruning(old_object, old_applier.manifest, later_manifest) is PruneOutcome.KEPT:
             return None
-        if old_owner_now:
+        if old_applier_now:
             text = "no longer applies some objects, and may delete them"
         else:
             text = "is removed or renamed, and may delete everything that it applied"
@@ -125,18 +129,18 @@ def _handover_risk(
             name=old_applier.label, location=old_applier.manifest.place(), text=text, files=files, may_delete=True
         )
 
-    if applier.manifest:
-        text = f"{applier.label} begins to apply it, and what is in the cluster is unknown"
-    elif old_owner_now and old_applier.label.startswith("kustomization "):
+    if new_applier.manifest:
+        text = f"{new_applier.label} begins to apply it, and what is in the cluster is unknown"
+    elif old_applier_now and old_applier.label.startswith("kustomization "):
         # The old kustomization still exists, but no longer lists the object.
         text = f"leaves the {old_applier.label}, and may be pruned"
     else:  # without a known applier, a renamed folder is only a move
         return None
-    return BlindSpot(name=str(item), location=item.place(), text=text, files=files, may_delete=True)
+    return BlindSpot(name=str(new_object), location=new_object.place(), text=text, files=files, may_delete=True)
 
 
 def _encrypted_differences(commits: GitRange, change: ApplierChange) -> Iterator[Difference]:
-    """Yield the differences of the objects that ksops decrypts, which no build contains."""
+    """Yield the differences of the objects that the kustomize plugin ksops decrypts. No build contains them."""
     after = _encrypted_objects(commits.after, change.after)
     before = _encrypted_objects(commits.before, change.before)
     for difference in diff_raw_objects(commits, after, before):
@@ -150,7 +154,7 @@ def _encrypted_objects(tree: Tree, applier: Applier | None) -> list[AppliedObjec
     objects = []
     for generator in applier.generators:
         for _, path in encrypted_files(generator):
-            objects += [(applier, item) for item in tree.sources.objects(path)]
+            objects += [(applier, resource) for resource in tree.sources.objects(path)]
     return objects
 
 
@@ -158,12 +162,15 @@ def diff_raw_objects(
     commits: GitRange, after: list[AppliedObject], before: list[AppliedObject]
 ) -> Iterator[Difference]:
     """Yield the differences between two lists of objects that no build has changed."""
-    new_by_key = {item.key: (applier, item) for applier, item in after}
-    old_by_key = {item.key: (applier, item) for applier, item in before}
+    new_by_key = {resource.key: (applier, resource) for applier, resource in after}
+    old_by_key = {resource.key: (applier, resource) for applier, resource in before}
     for key in new_by_key | old_by_key:
         new = new_by_key.get(key)
         old = old_by_key.get(key)
-        if new and old and has_same_content(new[1].root, old[1].root):
-            continue
-        paths = [item.path for _, item in filter(None, (new, old))]
+        versions = [resource for _, resource in filter(None, (new, old))]
+        if new and old:
+            new_object, old_object = versions
+            if has_same_content(new_object.root, old_object.root):
+                continue
+        paths = [version.path for version in versions]
         yield Difference(after=new, before=old, files=commits.filter_changed(paths))

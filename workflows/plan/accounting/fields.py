@@ -73,29 +73,38 @@ def diff_leaves(new: YamlNode, old: YamlNode) -> dict[FieldPath, tuple[Any, Any]
     """Return the new and old value of each leaf that differs. A null differs from an absent field, as in Helm."""
     after = dict(walk_leaves(new))
     before = dict(walk_leaves(old))
-    # `repr` tells 1 from true.
-    unchanged = {path for path in after.keys() & before.keys() if repr(after[path]) == repr(before[path])}
-    return {path: (after.get(path), before.get(path)) for path in after | before if path not in unchanged}
+    edits = {}
+    for path in after | before:
+        is_in_both = path in after and path in before
+        if is_in_both and repr(after[path]) == repr(before[path]):  # `repr` tells 1 from true
+            continue
+        edits[path] = after.get(path), before.get(path)
+    return edits
 
 
-def significant_edits(item: Object, old: Object) -> dict[FieldPath, tuple[Any, Any]]:
+def significant_edits(new: Object, old: Object) -> dict[FieldPath, tuple[Any, Any]]:
     """Return the edits without those that no controller acts on, such as a label of the user's own."""
-    return {path: values for path, values in diff_leaves(item.root, old.root).items() if not is_inert(path, values)}
+    edits = diff_leaves(new.root, old.root)
+    return {path: values for path, values in edits.items() if not is_inert(path, values)}
 
 
 def is_inert(path: FieldPath, values: tuple[Any, Any]) -> bool:
     """Return whether an edit of this leaf can be ignored. `values` are its new and its old value."""
     if is_label_or_annotation(path):
         return not _is_directive(str(path[-1]), values)
-    is_metadata_field = path[0] == "metadata" and len(path) < 3
-    return path[0] in _UNAPPLIED_FIELDS or (is_metadata_field and path[-1] != "namespace")
+    if path[0] in _UNAPPLIED_FIELDS:
+        return True
+    # This covers `metadata.creationTimestamp`, but not an entry of `metadata.finalizers`.
+    is_direct_metadata_field = path[0] == "metadata" and len(path) <= 2
+    return is_direct_metadata_field and path[-1] != "namespace"
 
 
 def is_label_or_annotation(path: FieldPath) -> bool:
     """Return whether the path leads to a label or annotation, including those in a pool's machine template."""
     parent_keys = path[-3:-1]
-    is_helm_value = "values" in path[:2]
-    return parent_keys in (("metadata", "labels"), ("metadata", "annotations")) and not is_helm_value
+    if "values" in path[:2]:  # a chart can do anything with a HelmRelease's `spec.values`
+        return False
+    return parent_keys in (("metadata", "labels"), ("metadata", "annotations"))
 
 
 def _is_directive(key: str, values: tuple[Any, Any]) -> bool:
@@ -111,13 +120,18 @@ def _is_directive(key: str, values: tuple[Any, Any]) -> bool:
 
 
 def _parse_sync_options(annotation: object) -> set[str]:
-    return {option.strip() for option in str(annotation or "").split(",")} - {""}
+    if not annotation:
+        return set()
+    options = [option.strip() for option in str(annotation).split(",")]
+    return {option for option in options if option}
 
 
 def is_under(path: FieldPath, fields: Iterable[str]) -> bool:
     """Return whether the path is, or is below, one of these dotted fields. A `*` stands for one key or index."""
     for field in fields:
-        keys = field.split(".")
-        if len(path) >= len(keys) and all(key in ("*", step) for key, step in zip(keys, path, strict=False)):
+        patterns = field.split(".")
+        if len(path) < len(patterns):
+            continue
+        if all(pattern in ("*", path_key) for pattern, path_key in zip(patterns, path, strict=False)):
             return True
     return False

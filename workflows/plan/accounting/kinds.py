@@ -34,19 +34,20 @@ class Role(Enum):
 
 MACHINE_DOMAINS = (CLUSTER.group, "metal3.io", "sidero.dev", "tinkerbell.org")
 _KUBECTL_PATTERN = r"\bkubectl\W.{0,80}\b(machines?|clusters?|servers?|bmh|md|kcp)\b"
+"""Matches `kubectl` with a machine resource or its short name within 80 characters, about one command line."""
 _KEYWORD_PATTERN = r"machinedeployment|baremetalhost|clusterctl|talosctl|\bcluster-?api\b"
-MACHINE_KEYWORDS = re.compile(
-    "|".join((*map(re.escape, MACHINE_DOMAINS), _KEYWORD_PATTERN, _KUBECTL_PATTERN)), re.IGNORECASE
-)
+_DOMAIN_PATTERN = "|".join(re.escape(domain) for domain in MACHINE_DOMAINS)
+MACHINE_KEYWORDS = re.compile(f"{_DOMAIN_PATTERN}|{_KEYWORD_PATTERN}|{_KUBECTL_PATTERN}", re.IGNORECASE)
 """Matches text that suggests access to machines, such as `kubectl delete machine` in the script of a Job."""
 PROVIDER_NAMESPACES = re.compile(
     r"(baremetal-operator|capi|capi-[\w-]+|capm3|cabpt|cacppt|caph|capt|sidero|tink)-system"
 )
 """The default namespaces of Cluster API and its bare-metal providers, which are mostly installed outside the tree."""
 
+_CORE_GROUP = ""
 _DATA_KINDS = {
-    ("", "ConfigMap"),
-    ("", "Secret"),
+    (_CORE_GROUP, "ConfigMap"),
+    (_CORE_GROUP, "Secret"),
     ("bitnami.com", "SealedSecret"),
     ("external-secrets.io", "ExternalSecret"),
     ("external-secrets.io", "SecretStore"),
@@ -106,54 +107,58 @@ _APPLICATION_GROUPS = {
 _ADMISSION_GROUP = "admissionregistration.k8s.io"
 
 
-def role_of(item: Object) -> Role:
+def role_of(resource: Object) -> Role:
     """Classify the object by its API group and kind."""
-    kind = item.group, item.kind
-    if is_in_domains(item.group, MACHINE_DOMAINS):
+    group_and_kind = resource.group, resource.kind
+    if is_in_domains(resource.group, MACHINE_DOMAINS):
         return Role.MACHINE
-    if kind in APPLIER_KINDS:
+    if group_and_kind in APPLIER_KINDS:
         return Role.APPLIER
-    if item.group == FLUX_SOURCE_GROUP:
+    if resource.group == FLUX_SOURCE_GROUP:
         return Role.SOURCE
-    if not item.group and item.version != "v1":  # such as a transformer of kustomize, or a document of Talos
+    if not resource.group and resource.version != "v1":  # such as a transformer of kustomize, or a document of Talos
         return Role.UNKNOWN
-    if _belongs_to_orchestrator(item):
+    if _belongs_to_orchestrator(resource):
         return Role.ORCHESTRATOR
-    if kind in _DATA_KINDS:
+    if group_and_kind in _DATA_KINDS:
         return Role.DATA
-    return Role.APPLICATION if _is_application_kind(item) else Role.UNKNOWN
+    return Role.APPLICATION if _is_application_kind(resource) else Role.UNKNOWN
 
 
-def _belongs_to_orchestrator(item: Object) -> bool:
-    if item.is_a(ROLLOUT_PERMIT):
+def _belongs_to_orchestrator(resource: Object) -> bool:
+    if resource.is_a(ROLLOUT_PERMIT):
         return True
-    if TOOL_NAME not in item.name:
+    if TOOL_NAME not in resource.name:
         return False
     # The name alone does not make an unknown kind harmless.
-    return _is_application_kind(item) or item.group == ARGO_GROUP or (item.group, item.kind) == ("", "ConfigMap")
+    is_config_map = resource.group == _CORE_GROUP and resource.kind == "ConfigMap"
+    return _is_application_kind(resource) or resource.group == ARGO_GROUP or is_config_map
 
 
-def _is_application_kind(item: Object) -> bool:
-    if not item.group:
-        return item.kind in _CORE_APPLICATION_KINDS
-    if item.group == _ADMISSION_GROUP:  # a mutating webhook or policy can rewrite a pool
-        return item.kind.startswith("Validating")
-    return item.group in _APPLICATION_GROUPS or (item.group, item.kind) == (ARGO_GROUP, "AppProject")
+def _is_application_kind(resource: Object) -> bool:
+    if resource.group == _CORE_GROUP:
+        return resource.kind in _CORE_APPLICATION_KINDS
+    if resource.group == _ADMISSION_GROUP:  # a mutating webhook or policy can rewrite a pool
+        return resource.kind.startswith("Validating")
+    if resource.group == ARGO_GROUP:
+        return resource.kind == "AppProject"
+    return resource.group in _APPLICATION_GROUPS
 
 
-def is_add_on(item: Object) -> bool:
-    return (item.group, item.kind) == (f"addons.{CLUSTER.group}", "HelmChartProxy")
+def is_add_on(resource: Object) -> bool:
+    """Return whether the object makes Cluster API install a Helm chart in workload clusters."""
+    return (resource.group, resource.kind) == (f"addons.{CLUSTER.group}", "HelmChartProxy")
 
 
 def is_in_domains(name: str, domains: tuple[str, ...]) -> bool:
     """Return whether an API group, or the prefix of a label or annotation, is one of the domains or below one."""
-    return f".{name}".endswith(tuple(f".{domain}" for domain in domains))
+    return any(name == domain or name.endswith(f".{domain}") for domain in domains)
 
 
-def mentions_machines(item: Object) -> bool:
+def mentions_machines(resource: Object) -> bool:
     """Return whether an object that is otherwise harmless may act on machines, as a provider or a Job can."""
-    if item.group in _PASSIVE_GROUPS:
+    if resource.group in _PASSIVE_GROUPS:
         return False
-    if PROVIDER_NAMESPACES.fullmatch(item.namespace):
+    if PROVIDER_NAMESPACES.fullmatch(resource.namespace):
         return True
-    return bool(MACHINE_KEYWORDS.search(json.dumps(item.root.to_python())))
+    return bool(MACHINE_KEYWORDS.search(json.dumps(resource.root.to_python())))

@@ -50,6 +50,7 @@ _TOOL_CONFIG_FILES = (
     ".gitleaks*",
 )
 _TOOL_CONFIG_FOLDERS = (".vscode", ".idea", ".devcontainer", ".renovate", "issue_template")
+_MANIFEST_SUFFIXES = (*YAML_SUFFIXES, JSON_SUFFIX)
 
 
 def account_for_loose_file(
@@ -63,7 +64,8 @@ def account_for_loose_file(
     if _matches_any(name, _DOCUMENTATION_FILES):
         yield FileAccount(path, FileStatus.UNRELATED, "documentation")
         return
-    if _matches_any(name, _TOOL_CONFIG_FILES) or any(folder in _TOOL_CONFIG_FOLDERS for folder in folders):
+    is_in_tool_folder = any(folder in _TOOL_CONFIG_FOLDERS for folder in folders)
+    if _matches_any(name, _TOOL_CONFIG_FILES) or is_in_tool_folder:
         yield FileAccount(path, FileStatus.UNRELATED, "settings of a tool that applies nothing")
         return
 
@@ -75,15 +77,22 @@ def account_for_loose_file(
         yield FileAccount(path, FileStatus.UNRELATED, "empty")
     elif not is_within(os.path.abspath(path), os.path.abspath(commits.after.folder)):
         yield _file_doubt(path, "has changed outside this folder; run plan in the root of the repository")
-    elif name.endswith((*YAML_SUFFIXES, JSON_SUFFIX)) and _is_manifest(commits, path):  # somebody may apply it by hand
+    elif name.endswith(_MANIFEST_SUFFIXES) and _is_manifest(commits, path):
+        # Somebody may apply the manifest by hand.
         yield FileAccount(path, FileStatus.UNRELATED, "its objects are the same")  # unless a difference follows
         yield from _manifest_differences(commits, path)
     elif not is_program(commits.changed_files[path]):
         yield _file_doubt(path, "has changed, and nothing in this tree shows what reads it")
-    elif new_text != old_text and strip_action_versions(new_text) == strip_action_versions(old_text):
+    elif _differs_only_in_action_versions(new_text, old_text):
         yield FileAccount(path, FileStatus.UNRELATED, "only the versions of CI actions have changed")
     else:
         yield _account_for_program(path, get_deploy_programs().get(path))
+
+
+def _differs_only_in_action_versions(new_text: str, old_text: str) -> bool:
+    if new_text == old_text:
+        return False
+    return strip_action_versions(new_text) == strip_action_versions(old_text)
 
 
 def _is_manifest(commits: GitRange, path: str) -> bool:
@@ -95,13 +104,17 @@ def _is_manifest(commits: GitRange, path: str) -> bool:
 
 def _manifest_differences(commits: GitRange, path: str) -> Iterator[Difference]:
     placeholder_applier = Applier(label=path, engine=Engine.UNKNOWN, builds=[], is_deployed=False)
-    after = [(placeholder_applier, item) for item in commits.after.sources.objects(path)]
-    before = [(placeholder_applier, item) for item in commits.before.sources.objects(path)]
+    after = [(placeholder_applier, resource) for resource in commits.after.sources.objects(path)]
+    before = [(placeholder_applier, resource) for resource in commits.before.sources.objects(path)]
     return diff_raw_objects(commits, after, before)
 
 
 def _account_for_program(path: str, deployer: str | None) -> FileAccount | Doubt:
-    """Classify a changed script. `deployer` is the linked program that names a deployment tool, if there is one."""
+    """Classify a changed script.
+
+    `deployer` is the program that names a deployment tool: the script itself, a caller or a callee.
+    It is None if the script takes no part in a deployment.
+    """
     if deployer is None:
         return FileAccount(path, FileStatus.UNRELATED, "a program that names no tool that applies manifests")
     if deployer == path:

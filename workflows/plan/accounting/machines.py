@@ -36,6 +36,8 @@ _UNDERSTOOD_FIELDS = {
     (CLUSTER.group, "MachineDrainRule"): ("spec",),
 }
 """The fields that are understood, by (group, kind). Those of pools, templates and Clusters are found otherwise."""
+_MAX_KEYS_IN_MESSAGE = 8
+"""A message names a deeply nested field by only the start of its path."""
 _SAFE_TO_ADD_KINDS = re.compile("(Template|Machine|Cluster|Class|Identity|Environment|Pool|Rule)$")
 """The endings of the kinds that do nothing until another object refers to them, or that only add machines."""
 
@@ -53,7 +55,9 @@ class MachineChanges:
     def find_doubts(self, difference: Difference) -> Iterator[Doubt]:
         """Yield a doubt if the predictions do not cover this change of a Cluster API object or a host."""
         tree = self.after if difference.after else self.before
-        cluster_key = cluster_key_of(tree, difference.applied) if has_machines(difference.item) else ANY_CLUSTER
+        cluster_key = ANY_CLUSTER
+        if has_machines(difference.item):
+            cluster_key = cluster_key_of(tree, difference.applied)
         if not any(applier.is_deployed for applier, _ in difference.applied_versions):
             # The user can silence this doubt, for example by listing a folder of examples as `unrelated`.
             text = f"{difference.verb}, but nothing in this tree applies it; applying it may replace machines"
@@ -86,51 +90,52 @@ class MachineChanges:
         if difference.after and self._existed_before(difference.after):
             return doubt_about(difference, "is defined a second time, and the last one applied wins")
 
-        item = difference.item
-        is_understood = self._is_safe_to_add(item) if difference.after else _is_safe_to_remove(item)
+        resource = difference.item
+        is_understood = self._is_safe_to_add(resource) if difference.after else _is_safe_to_remove(resource)
         if is_understood:
             return None
         return doubt_about(difference, f"{difference.verb}, and plan does not evaluate that")
 
     def _existed_before(self, added: AppliedObject) -> bool:
         """Return whether the earlier commit already applied an object of this kind and name to the same namespace."""
-        applier, item = added
-        for namesake in self.before.index_visible_objects(applier, name_of).get(item.name, ()):
+        applier, new = added
+        for namesake in self.before.index_visible_objects(applier, name_of).get(new.name, ()):
             old_applier, old = namesake
-            if (old.group, old.kind) != (item.group, item.kind):
+            if (old.group, old.kind) != (new.group, new.kind):
                 continue
             may_share_namespace = may_be_same_namespace(namespace_of(namesake), namespace_of(added))
             if is_same_cluster(applier, old_applier) and may_share_namespace:
                 return True
         return False
 
-    def _is_safe_to_add(self, item: Object) -> bool:
+    def _is_safe_to_add(self, resource: Object) -> bool:
         """Return whether creating this object leaves all existing machines alone."""
-        if item.is_a(MACHINE_HEALTH_CHECK):  # it may find the machines of an existing cluster unhealthy
-            return declared_cluster_name(item) in self._new_clusters
-        if has_machines(item) or item.is_host:
+        if resource.is_a(MACHINE_HEALTH_CHECK):  # it may find the machines of an existing cluster unhealthy
+            return declared_cluster_name(resource) in self._new_clusters
+        if has_machines(resource) or resource.is_host:
             return True
-        return bool(_SAFE_TO_ADD_KINDS.search(item.kind)) or item.group == BOOTSTRAP_GROUP
+        return bool(_SAFE_TO_ADD_KINDS.search(resource.kind)) or resource.group == BOOTSTRAP_GROUP
 
     def _doubt_about_edit(self, difference: Difference, cluster_key: ClusterKey) -> Doubt | None:
         """Return the doubt about the first field that is not understood."""
-        item, old = difference.versions
-        rolling_pools = {(change.pool.kind, change.pool.name) for change in self.rollouts.get(cluster_key, ())}
-        if (item.kind, item.name) in rolling_pools:  # no other field can do more than replace its machines
+        new, old = difference.versions
+        rollouts = self.rollouts.get(cluster_key, ())
+        rolling_pools = {(rollout.pool.kind, rollout.pool.name) for rollout in rollouts}
+        if (new.kind, new.name) in rolling_pools:  # no other field can do more than replace its machines
             return None
 
-        has_pools = item.is_a(CLUSTER) or item.is_a(CLUSTER_CLASS)
-        edits = topology.diff_topology(item, old) if has_pools else significant_edits(item, old)
+        has_pools = new.is_a(CLUSTER) or new.is_a(CLUSTER_CLASS)
+        edits = topology.diff_topology(new, old) if has_pools else significant_edits(new, old)
         for path, values in edits.items():
             if reason := self._why_unknown(difference, path, values):
-                return doubt_about(difference, reason, item.place(*path))
+                return doubt_about(difference, reason, new.place(*path))
         return None
 
-    def _why_unknown(self, difference: Difference, path: FieldPath, values: tuple[object, object]) -> str:
-        """Return why the effect of one edited field is unknown. Empty if it is understood."""
-        item, old = difference.versions
+    def _why_unknown(self, difference: Difference, path: FieldPath, values: tuple[object, object]) -> str | None:
+        """Return why the effect of one edited field is unknown, or None if it is understood."""
+        new, old = difference.versions
         new_value, old_value = values
-        name = str(path[-1]) if is_label_or_annotation(path) else format_field_path(path[:8])
+        name = _format_field_name(path)
 
         is_replica_count = path[-1] == "replicas"
         if is_replica_count and old_value is None and topology.is_sized_outside_git(old, path):
@@ -140,64 +145,74 @@ class MachineChanges:
 
         # A value such as `${VERSION}` is unknown. For a template that does not matter, because only the fact that it
         # was edited decides the effect.
-        if any(map(has_placeholder, values)) and not _is_template(item):
+        if any(map(has_placeholder, values)) and not _is_template(new):
             return f"{name} has changed, and its value is filled in later"
         if path[0] == "metadata" and path[-1] == "namespace":
             reason = "may move to another namespace, which deletes it in the old one"
-            return reason if _changes_namespace(difference) else ""
-        if is_replica_count and not all(value is None or type(value) is int for value in values):
+            return reason if _changes_namespace(difference) else None
+        if is_replica_count and not all(map(_is_absent_or_integer, values)):
             return f"{name} has changed, and is not written as a whole number"
-        if is_label_or_annotation(path) and not _is_for_future_machines(item, path):
+        if is_label_or_annotation(path) and not _is_metadata_understood(new, path):
             return f"{name} has changed, and plan does not evaluate that label or annotation"
 
         if path == ("apiVersion",) or self._is_understood(difference, path):
-            return ""
-        return f"{name} has changed, and plan does not evaluate that{self._unused_note(item)}"
+            return None
+        return f"{name} has changed, and plan does not evaluate that{self._unused_note(new)}"
 
     def _is_understood(self, difference: Difference, path: FieldPath) -> bool:
         """Return whether an edit of this field is harmless, or has an effect that another module predicts."""
-        item, old = difference.versions
-        if has_machines(item) and path == ("spec", "replicas"):
+        new, old = difference.versions
+        if has_machines(new) and path == ("spec", "replicas"):
             return True
-        if item.is_pool:
-            schemas = get_spec_schema(item.kind, item.version), get_spec_schema(old.kind, old.version)
+        if new.is_pool:
+            schemas = get_spec_schema(new.kind, new.version), get_spec_schema(old.kind, old.version)
             return path[0] == "spec" and any(has_field(schema, path[1:]) for schema in schemas)
-        if item.is_a(CLUSTER):
-            is_reference = path[:2] in (("spec", "controlPlaneRef"), ("spec", "infrastructureRef"))
-            if is_reference and _group_of(item, str(path[1])) != _group_of(old, str(path[1])):
-                return False  # the same kind and name in another API group is another object
-            return is_under(path, topology.KNOWN_CLUSTER_FIELDS)
-        if item.is_a(CLUSTER_CLASS):
-            return id(item) in self._templates_in_use and is_under(path, topology.KNOWN_CLASS_FIELDS)
+        if new.is_a(CLUSTER):
+            return _is_cluster_edit_understood(new, old, path)
+        if new.is_a(CLUSTER_CLASS):
+            return self._is_in_use(new) and is_under(path, topology.KNOWN_CLASS_FIELDS)
+        if _is_template(new):
+            return self._is_template_edit_understood(new, old)
+        return is_under(path, _UNDERSTOOD_FIELDS.get((new.group, new.kind), ()))
 
-        if item.is_machine_template and self._templates_in_use.get(id(item)) and find_forbidden_edits(item, old):
-            return False  # a provider without a webhook admits the edit, and the ClusterClass then rolls it out
-        if _is_template(item):
-            # A template that nothing here uses may belong to a ClusterClass in another repository, which would roll
-            # out the edit. That is ruled out only if the edit is rejected, or leaves the template's content the same.
-            return (
-                id(item) in self._templates_in_use
-                or bool(find_forbidden_edits(item, old))
-                or not find_template_edits(item, old)
-            )
-        return is_under(path, _UNDERSTOOD_FIELDS.get((item.group, item.kind), ()))
+    def _is_template_edit_understood(self, new: Object, old: Object) -> bool:
+        if new.is_machine_template and self._is_used_by_topology(new):
+            # A provider without a webhook admits a forbidden edit, and the ClusterClass then rolls it out.
+            return not find_forbidden_edits(new, old)
+        if self._is_in_use(new):
+            return True
 
-    def _unused_note(self, item: Object) -> str:
-        is_unused = (_is_template(item) or item.is_a(CLUSTER_CLASS)) and id(item) not in self._templates_in_use
-        return ", because no pool of this tree uses it" if is_unused else ""
+        # A template that nothing here uses may belong to a ClusterClass in another repository, which would roll
+        # out the edit. That is ruled out only if the edit is rejected, or leaves the template's content the same.
+        if find_forbidden_edits(new, old):
+            return True
+        return not find_template_edits(new, old)
+
+    def _unused_note(self, resource: Object) -> str:
+        """Return the clause to append to a doubt about an unused template or ClusterClass."""
+        is_template_or_class = _is_template(resource) or resource.is_a(CLUSTER_CLASS)
+        if is_template_or_class and not self._is_in_use(resource):
+            return ", because no pool of this tree uses it"
+        return ""
+
+    def _is_in_use(self, template_or_class: Object) -> bool:
+        return id(template_or_class) in self._templates_in_use
+
+    def _is_used_by_topology(self, template: Object) -> bool:
+        return self._templates_in_use.get(id(template), False)
 
     @cached_property
     def _templates_in_use(self) -> dict[int, bool]:
         """Map the `id` of each template and ClusterClass in use to whether a Cluster's topology uses it."""
         used_by_topology: dict[int, bool] = {}
-        for applier, item in self.after.applied_objects:
+        for applier, resource in self.after.applied_objects:
             if not applier.is_deployed:
                 continue
-            if item.is_pool:
-                for _, template in resolve_references(self.after, applier, item):
+            if resource.is_pool:
+                for _, template in resolve_references(self.after, applier, resource):
                     used_by_topology.setdefault(id(template), False)
-            elif item.is_a(CLUSTER):
-                for part in topology.find_class_objects(self.after, applier, item):
+            elif resource.is_a(CLUSTER):
+                for part in topology.find_class_objects(self.after, applier, resource):
                     used_by_topology[id(part)] = True
         return used_by_topology
 
@@ -213,34 +228,58 @@ class MachineChanges:
         return _cluster_names(self.after) - _cluster_names(self.before)
 
 
-def _group_of(cluster: Object, reference: str) -> str:
-    group = cluster.root.text("spec", reference, "apiGroup")
-    return group or cluster.root.text("spec", reference, "apiVersion").partition("/")[0]
+def _format_field_name(path: FieldPath) -> str:
+    if is_label_or_annotation(path):
+        return str(path[-1])
+    return format_field_path(path[:_MAX_KEYS_IN_MESSAGE])
+
+
+def _is_absent_or_integer(value: object) -> bool:
+    return value is None or type(value) is int  # `isinstance` would accept a boolean
+
+
+def _is_cluster_edit_understood(new: Object, old: Object, path: FieldPath) -> bool:
+    for reference in ("controlPlaneRef", "infrastructureRef"):
+        is_edited = path[:2] == ("spec", reference)
+        if is_edited and _referenced_group(new, reference) != _referenced_group(old, reference):
+            return False  # the same kind and name in another API group is another object
+    return is_under(path, topology.KNOWN_CLUSTER_FIELDS)
+
+
+def _referenced_group(cluster: Object, reference: str) -> str:
+    """Return a reference's API group, which v1beta2 gives as `apiGroup` and v1beta1 in `apiVersion`."""
+    if group := cluster.root.text("spec", reference, "apiGroup"):
+        return group
+    return cluster.root.text("spec", reference, "apiVersion").partition("/")[0]
 
 
 def _cluster_names(tree: Tree) -> set[str]:
-    return {item.name for _, item in tree.applied_objects if item.is_a(CLUSTER)}
+    return {resource.name for _, resource in tree.applied_objects if resource.is_a(CLUSTER)}
 
 
 def _changes_namespace(difference: Difference) -> bool:
     """Return whether adding or removing `metadata.namespace` changes the namespace that the object ends up in."""
-    return len({namespace_of(applied) or "default" for applied in difference.applied_versions}) > 1
+    namespaces = {namespace_of(applied) or "default" for applied in difference.applied_versions}
+    return len(namespaces) > 1
 
 
-def _is_template(item: Object) -> bool:
+def _is_template(resource: Object) -> bool:
     """Return whether this is a template of machines, whose edits the rules `immutable` and `no-effect` judge."""
-    configures_machines = item.group == BOOTSTRAP_GROUP or item.kind.endswith(("ControlPlaneTemplate", "DataTemplate"))
-    return item.is_machine_template or (configures_machines and item.kind.endswith("Template"))
+    if resource.is_machine_template:
+        return True
+    if resource.group == BOOTSTRAP_GROUP:
+        return resource.kind.endswith("Template")
+    return resource.kind.endswith(("ControlPlaneTemplate", "DataTemplate"))
 
 
-def _is_for_future_machines(item: Object, path: FieldPath) -> bool:
+def _is_metadata_understood(resource: Object, path: FieldPath) -> bool:
     """Return whether a label or annotation is meant for future machines, or is judged by `find_controller_doubts`."""
     if path[0] != "spec":
         return False
-    requests_remediation = item.is_pool and str(path[-1]).endswith("/remediate-machine")
-    return _is_template(item) or requests_remediation
+    requests_remediation = resource.is_pool and str(path[-1]).endswith("/remediate-machine")
+    return _is_template(resource) or requests_remediation
 
 
-def _is_safe_to_remove(item: Object) -> bool:
+def _is_safe_to_remove(resource: Object) -> bool:
     """Return whether removing the object is understood. The rule `missing-template` covers templates in use."""
-    return _is_template(item) or item.is_a(MACHINE_HEALTH_CHECK) or item.kind == "MachineDrainRule"
+    return _is_template(resource) or resource.is_a(MACHINE_HEALTH_CHECK) or resource.kind == "MachineDrainRule"

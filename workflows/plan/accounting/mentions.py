@@ -30,10 +30,10 @@ class MentionIndex:
     ) -> dict[str, list[AppliedObject]]:
         """List each object that passes `is_wanted` under every name that `names_of` returns for it."""
         index: dict[str, list[AppliedObject]] = {}
-        for applier, item in self._tree.applied_objects:
-            if is_wanted(item):
-                for name in names_of(item):
-                    index.setdefault(name, []).append((applier, item))
+        for applier, resource in self._tree.applied_objects:
+            if is_wanted(resource):
+                for name in names_of(resource):
+                    index.setdefault(name, []).append((applier, resource))
         return index
 
     @cached_property
@@ -48,7 +48,7 @@ class MentionIndex:
     @cached_property
     def data_by_name(self) -> dict[str, list[AppliedObject]]:
         """The ConfigMaps, the Secrets and the objects that generate Secrets, by each of their own names."""
-        return self._index_objects(lambda item: role_of(item) is Role.DATA, known_names)
+        return self._index_objects(lambda resource: role_of(resource) is Role.DATA, known_names)
 
     @cached_property
     def appliers_by_mention(self) -> dict[str, list[Applier]]:
@@ -63,21 +63,21 @@ class MentionIndex:
     @cached_property
     def all_mentions(self) -> set[str]:
         names = set()
-        for _, item in self._tree.applied_objects:
-            names |= mentioned_names(item)
+        for _, resource in self._tree.applied_objects:
+            names |= mentioned_names(resource)
         return names
 
     @cached_property
     def objects_with_variables(self) -> list[tuple[AppliedObject, str]]:
         """Return the objects that have a variable but no known Flux Kustomization, each with its text."""
-        unfilled = []
-        for applier, item in self._tree.applied_objects:
-            if applier.flux_manifest or role_of(item) is Role.APPLICATION:
+        unsubstituted = []
+        for applier, resource in self._tree.applied_objects:
+            if applier.flux_manifest or role_of(resource) is Role.APPLICATION:
                 continue
-            text = repr(item.root.to_python())
+            text = repr(resource.root.to_python())
             if "${" in text:
-                unfilled.append(((applier, item), text))
-        return unfilled
+                unsubstituted.append(((applier, resource), text))
+        return unsubstituted
 
     @cached_property
     def has_unrendered_manifests(self) -> bool:
@@ -88,20 +88,25 @@ class MentionIndex:
         for applier in self._tree.appliers:
             if any(build.has_remote_source for build in applier.builds):
                 return True
-        return any(not part.is_chart for part in self._tree.external_sources) or may_have_unread_appliers(self._tree)
+        if any(not source.is_chart for source in self._tree.external_sources):
+            return True
+        return may_have_unread_appliers(self._tree)
 
 
-def is_workload(item: Object) -> bool:
+def is_workload(resource: Object) -> bool:
     """Return whether the object runs the pods of an application, as a Deployment or a Job does."""
-    return (item.group in ("apps", "batch") or item.kind == "Pod") and role_of(item) is Role.APPLICATION
+    runs_pods = resource.group in ("apps", "batch") or resource.kind == "Pod"
+    return runs_pods and role_of(resource) is Role.APPLICATION
 
 
-def _can_propagate_change(item: Object) -> bool:
+def _can_propagate_change(resource: Object) -> bool:
     """Return whether a change of something that the object refers to could affect machines through the object."""
-    if item.kind in ("ConfigMap", "Secret"):  # they refer to nothing
+    if resource.kind in ("ConfigMap", "Secret"):  # they refer to nothing
         return False
     # Other appliers have their own index. An ApplicationSet may read a ConfigMap that its Applications do not name.
-    return role_of(item) in (Role.MACHINE, Role.SOURCE, Role.DATA, Role.UNKNOWN) or item.kind == "ApplicationSet"
+    if resource.kind == "ApplicationSet":
+        return True
+    return role_of(resource) in (Role.MACHINE, Role.SOURCE, Role.DATA, Role.UNKNOWN)
 
 
 def look_up(index: dict[str, list[T]], names: set[str]) -> Iterator[T]:
@@ -110,19 +115,20 @@ def look_up(index: dict[str, list[T]], names: set[str]) -> Iterator[T]:
         yield from index.get(name, ())
 
 
-def mentioned_names(item: Object) -> set[str]:
+def mentioned_names(resource: Object) -> set[str]:
     """Return the strings by which an object may name another one."""
     return {
         value
-        for path, value in walk_leaves(item.root)
+        for path, value in walk_leaves(resource.root)
         if isinstance(value, str) and path[0] not in ("metadata", "kind")
     }
 
 
-def known_names(item: Object) -> set[str]:
+def known_names(resource: Object) -> set[str]:
     """Return the object's name, those that it had before kustomize renamed it, and that of the Secret that it makes."""
-    names = {item.name, item.name.removesuffix(HASH_SUFFIX)}
-    names.update(name for _, name in item.former_names)
-    names.add(item.root.text("spec", "target", "name"))  # of an ExternalSecret
-    names.add(item.root.text("spec", "template", "metadata", "name"))  # of a SealedSecret
-    return names - {""}
+    names = {resource.name, resource.name.removesuffix(HASH_SUFFIX)}
+    names.update(name for _, name in resource.former_names)
+    names.add(resource.root.text("spec", "target", "name"))  # of an ExternalSecret
+    names.add(resource.root.text("spec", "template", "metadata", "name"))  # of a SealedSecret
+    names.discard("")  # the text of a field that the object lacks
+    return names

@@ -42,9 +42,13 @@ class GitRange:
 
     def filter_changed(self, paths: Iterable[str]) -> Paths:
         """Return those of the paths that have changed, with symlinks resolved."""
-        return frozenset(
-            self.aliases.get(path, path) for path in paths if path in self.changed_files or path in self.aliases
-        )
+        changed_paths = set()
+        for path in paths:
+            if path in self.aliases:
+                changed_paths.add(self.aliases[path])
+            elif path in self.changed_files:
+                changed_paths.add(path)
+        return frozenset(changed_paths)
 
     @property
     def trees(self) -> tuple[Tree, Tree]:
@@ -94,12 +98,14 @@ class Difference:
 
     @property
     def item(self) -> Object:
-        _, item = self.applied
-        return item
+        """The latest version of the object."""
+        _, resource = self.applied
+        return resource
 
     @property
     def versions(self) -> list[Object]:
-        return [item for _, item in self.applied_versions]
+        """The new and the old object for an edit. Otherwise only the added or removed one."""
+        return [resource for _, resource in self.applied_versions]
 
     @property
     def is_edit(self) -> bool:
@@ -136,28 +142,31 @@ class Doubt:
     def needs_helm(self) -> bool:
         """Return whether it is about a chart that `--helm` would render."""
         for tree, applier in self.appliers:
-            if not tree.charts.renders and any(build.is_chart and not build.by_plugin for build in applier.builds):
+            if tree.charts.renders:
+                continue
+            if any(build.is_chart and not build.by_plugin for build in applier.builds):
                 return True
         return False
 
 
 def namespace_of(applied: AppliedObject) -> str:
-    applier, item = applied
-    return item.namespace or applier.namespace
+    applier, resource = applied
+    return resource.namespace or applier.namespace
 
 
 def doubt_about(difference: Difference, text: str, at: SourceLocation | None = None) -> Doubt:
     """Return the doubt about an object. If the difference has a blind spot, the doubt describes that instead."""
-    item = difference.item
+    resource = difference.item
     if blind_spot := difference.blind_spot:
         return Doubt(
             name=blind_spot.name,
             location=blind_spot.location,
             text=blind_spot.text,
             files=blind_spot.files,
-            affected_object=item,
+            affected_object=resource,
         )
-    return Doubt(name=str(item), location=at or item.place(), text=text, files=difference.files)
+    location = at or resource.place()
+    return Doubt(name=str(resource), location=location, text=text, files=difference.files)
 
 
 class FileStatus(StrEnum):

@@ -15,7 +15,6 @@ from workflows.plan.accounting.kinds import MACHINE_KEYWORDS
 from workflows.plan.accounting.model import GitRange
 from workflows.plan.accounting.readers import variable_sources
 from workflows.verify.files import path_prefixes
-from workflows.verify.objects import group_pairs
 from workflows.verify.tree import Tree
 
 _PROGRAM_FILES = ("*.sh", "*.bash", "makefile", "justfile", "taskfile.y*ml", ".gitlab-ci.yml", "dockerfile")
@@ -55,19 +54,23 @@ def find_deploy_programs(commits: GitRange) -> dict[str, str]:
 
     In the example above, both the CI workflow and `deploy.sh` map to `deploy.sh`.
     """
-    names = _candidate_files(commits)
-    inputs = _machine_inputs(commits.before, names)
-    scripts_by_word = group_pairs((_invocation_word(name), path) for path, name in names.items())
+    repo_names = _candidate_files(commits)
+    machine_inputs = _machine_inputs(commits.before, repo_names)
+    scripts_by_word: dict[str, list[str]] = {}
+    for path, name in repo_names.items():
+        if word := _invocation_word(name):
+            scripts_by_word.setdefault(word, []).append(path)
 
     deployers: dict[str, str] = {}
     callees: dict[str, list[str]] = {}
     callers: dict[str, list[str]] = {}
-    queue = [path for path, name in names.items() if is_program(name)]
+    queue = [path for path, name in repo_names.items() if is_program(name)]
     for path in queue:  # grows by the scripts that these run
         if path in callees:
             continue
         text = "\n".join(tree.sources.text(path) or "" for tree in commits.trees)
-        if _DEPLOY_TOOLS.search(text) or MACHINE_KEYWORDS.search(text) or _mentions_any_path(text, inputs):
+        names_tool = _DEPLOY_TOOLS.search(text) or MACHINE_KEYWORDS.search(text)
+        if names_tool or _mentions_any_path(text, machine_inputs):
             deployers[path] = path
 
         callees[path] = list(_mentioned_scripts(text, scripts_by_word))
@@ -91,43 +94,47 @@ def _candidate_files(commits: GitRange) -> dict[str, str]:
 
 
 def _mentioned_scripts(text: str, scripts_by_word: dict[str, list[str]]) -> Iterator[str]:
+    """Yield the scripts that a program may run. `bin/deploy.sh` mentions both `/deploy.sh` and `deploy.sh`."""
     words = set(_WORD.findall(text.lower()))
     words |= {word.removeprefix("/") for word in words}
     for word in sorted(words):
         yield from scripts_by_word.get(word, ())
 
 
-def _machine_inputs(tree: Tree, names: dict[str, str]) -> set[str]:
+def _machine_inputs(tree: Tree, repo_names: dict[str, str]) -> set[str]:
     """Return the names of the files from which pools and hosts are built, and of their folders."""
     paths = set()
     for applier in filter(applies_machines, tree.appliers):
         paths |= applier.files
         paths |= {source.path for source in variable_sources(applier)}
 
-    inputs: set[str] = set()
-    for path in paths & names.keys():
-        inputs.update(path_prefixes(names[path]))
-    return inputs - {"."}
+    machine_inputs: set[str] = set()
+    for path in paths & repo_names.keys():
+        machine_inputs.update(path_prefixes(repo_names[path]))
+    return machine_inputs - {"."}
 
 
-def _mentions_any_path(text: str, inputs: set[str]) -> bool:
+def _mentions_any_path(text: str, machine_inputs: set[str]) -> bool:
     """Return whether a program mentions one of these paths. If so, it may rewrite or apply it with any tool."""
     without_roots = re.sub(r"\$\w+|\.+/", " ", text)  # as in $ROOT/lab and ../lab
-    return not inputs.isdisjoint(_PATH.findall(without_roots))
+    return not machine_inputs.isdisjoint(_PATH.findall(without_roots))
 
 
-def _invocation_word(name: str) -> str:
-    """Return the word by which a program runs or includes this file. Empty if it is no script.
+def _invocation_word(name: str) -> str | None:
+    """Return the word by which a program runs or includes this file, or None if it is no script.
 
     That is `make` for a Makefile, and `deploy.sh` for `scripts/deploy.sh`. A name without a suffix could be an
     ordinary word, so it counts only after a slash: `/deploy` for `bin/deploy`.
     """
     folder, file_name = os.path.split(name.lower())
-    if file_name in ("action.yml", "action.yaml"):
+    if file_name in ("action.yml", "action.yaml"):  # a local CI action is used by its folder
         return f"/{os.path.basename(folder)}"
-    if not is_program(name) and os.path.splitext(file_name)[1] not in _SCRIPT_SUFFIXES:
-        return ""
-    return _RUNNERS.get(file_name) or (file_name if "." in file_name else f"/{file_name}")
+    _, suffix = os.path.splitext(file_name)
+    if not is_program(name) and suffix not in _SCRIPT_SUFFIXES:
+        return None
+    if file_name in _RUNNERS:
+        return _RUNNERS[file_name]
+    return file_name if "." in file_name else f"/{file_name}"
 
 
 def _mark_reachable(deployers: dict[str, str], links: dict[str, list[str]]) -> None:

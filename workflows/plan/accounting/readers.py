@@ -1,8 +1,8 @@
 """Find the changed files that each applier reads, and pair the appliers of the two commits.
 
-An `ApplierChange` joins its two versions. A file can affect it directly, as a manifest or a patch of its build. A file
-can also affect it from upstream, as when a parent Kustomization patches the applier's own manifest or the ConfigMap
-with its variables.
+An `ApplierChange` joins the two versions of an applier. A file can affect the applier directly, as a manifest or a
+patch of its build. A file can also affect it from upstream, as when a parent Kustomization patches the applier's own
+manifest or the ConfigMap with its variables.
 """
 
 import os
@@ -66,18 +66,25 @@ class ApplierChange:
     def location(self) -> SourceLocation:
         """The place at which to report the change: the applier's manifest, or else its first changed file."""
         manifest = self.applier.manifest
-        return manifest.place() if manifest else SourceLocation(min(self.changed_files, default=self.applier.folder), 1)
+        if manifest:
+            return manifest.place()
+        path = min(self.changed_files, default=self.applier.folder)
+        return SourceLocation(path, 1)
 
 
 def find_applier_changes(commits: GitRange) -> list[ApplierChange]:
     """Pair every applier of the two commits with its changed files. Appliers without any are included."""
-    inputs = _ChangedFileIndex(commits)
+    file_index = _ChangedFileIndex(commits)
     changes = []
     for after, before in _pair_appliers(commits.after.appliers, commits.before.appliers):
-        versions = [(tree, applier) for tree, applier in ((commits.after, after), (commits.before, before)) if applier]
+        versions: list[TreeApplier] = []
+        if after:
+            versions.append((commits.after, after))
+        if before:
+            versions.append((commits.before, before))
         files: Paths = frozenset()
         for tree, applier in versions:
-            files |= inputs.read_by(tree, applier)
+            files |= file_index.read_by(tree, applier)
 
         manifests: Paths = frozenset()
         if files:  # most appliers read no changed file, and a tree may have thousands
@@ -97,9 +104,8 @@ def _pair_appliers(after: list[Applier], before: list[Applier]) -> Iterator[tupl
     """
     new_by_identity = _by_identity(after)
     old_by_identity = _by_identity(before)
-    unpaired = group_pairs(
-        (tracking_key(applier), applier) for key, applier in old_by_identity.items() if key not in new_by_identity
-    )
+    only_in_old = [applier for key, applier in old_by_identity.items() if key not in new_by_identity]
+    unpaired = group_pairs((tracking_key(applier), applier) for applier in only_in_old)
     for key, applier in new_by_identity.items():
         namesakes = unpaired.get(tracking_key(applier))
         if key not in old_by_identity and namesakes:
@@ -134,14 +140,20 @@ def value_references(applier: Applier) -> Iterator[tuple[YamlNode, Object | None
 
 
 def tracking_key(applier: Applier) -> tuple[str, str]:
-    """Return the name under which Argo CD or Flux tracks the applier's objects."""
-    return applier.label, applier.manifest.namespace if applier.manifest else ""
+    """Return the label and namespace under which Argo CD or Flux tracks the applier's objects."""
+    namespace = applier.manifest.namespace if applier.manifest else ""
+    return applier.label, namespace
 
 
 def _manifest_files(applier: Applier) -> Iterator[str]:
+    """Yield the files in which the applier's objects are written out, as opposed to generated."""
     for build in applier.builds:
-        if not (build.is_chart or build.by_plugin):
-            yield from (item.path for item in build.objects if os.path.basename(item.path) not in FILE_NAMES)
+        if build.is_chart or build.by_plugin:
+            continue
+        for resource in build.objects:
+            is_kustomization = os.path.basename(resource.path) in FILE_NAMES
+            if not is_kustomization:
+                yield resource.path
 
 
 class _ChangedFileIndex:
@@ -155,9 +167,13 @@ class _ChangedFileIndex:
             for prefix in path_prefixes(path):
                 self._by_prefix.setdefault(prefix, []).append(path)
 
-        self._by_chart = {}
+        self._by_tree_and_chart = {}
         for tree in commits.trees:
-            self._by_chart[id(tree)] = group_pairs((tree.charts.find_chart(path), path) for path in self._paths)
+            charts_and_paths = [(tree.charts.find_chart(path), path) for path in self._paths]
+            self._by_tree_and_chart[id(tree)] = group_pairs(charts_and_paths)
+
+    def _changed_in_chart(self, tree: Tree, chart_folder: str) -> list[str]:
+        return self._by_tree_and_chart[id(tree)].get(chart_folder, [])
 
     def read_by(self, tree: Tree, applier: Applier) -> Paths:
         """Return the changed files that the applier reads in this tree."""
@@ -168,14 +184,16 @@ class _ChangedFileIndex:
             paths += self._values_of_remote_charts(applier.manifest)
         elif has_chart(applier):  # this applier is a placeholder for all the charts that no release uses
             for chart in tree.charts.folders - tree.charts.used:
-                paths += self._by_chart[id(tree)].get(chart, ())
+                paths += self._changed_in_chart(tree, chart)
         return self._commits.filter_changed(paths)
 
     def _build_inputs(self, tree: Tree, build: Build) -> Iterator[str]:
         """Yield the paths that a chart, a plugin or a kustomization reads. Some of them may be unchanged."""
         if build.is_chart:
-            crds = os.path.normpath(f"{build.folder}/crds")  # applied, but not rendered
-            yield from set(self._by_chart[id(tree)].get(build.folder, ())) - set(self._by_prefix.get(crds, ()))
+            crd_folder = os.path.normpath(f"{build.folder}/crds")  # applied, but not rendered
+            chart_files = set(self._changed_in_chart(tree, build.folder))
+            crd_files = set(self._by_prefix.get(crd_folder, ()))
+            yield from chart_files - crd_files
             yield from build.values_files
         elif build.by_plugin:
             yield from paths_below(build.folder, self._paths)
@@ -183,7 +201,9 @@ class _ChangedFileIndex:
         else:
             for path in self._commits.filter_changed(build.files):
                 # Of a plain folder, only manifests are applied. Any other file there has another purpose.
-                if build.folders or path in tree.sources.problems or has_only_objects(tree, path):
+                is_kustomize_build = bool(build.folders)
+                is_unparsable = path in tree.sources.problems
+                if is_kustomize_build or is_unparsable or has_only_objects(tree, path):
                     yield path
 
         unrecorded = list(_unrecorded_files(tree, build))
@@ -197,27 +217,31 @@ class _ChangedFileIndex:
         for source in application.root.items("spec", "sources"):
             for entry in source.items("helm", "valueFiles"):
                 if entry.text().startswith("$"):  # `$values/PATH` starts at the root of another source
-                    pattern = os.path.normpath(entry.text().partition("/")[2])
-                    for path, name in self._commits.changed_files.items():
-                        if fnmatchcase(name, pattern):
-                            yield path
+                    _, _, pattern = entry.text().partition("/")
+                    yield from self._changed_files_matching(os.path.normpath(pattern))
+
+    def _changed_files_matching(self, pattern: str) -> Iterator[str]:
+        for path, path_in_repository in self._commits.changed_files.items():
+            if fnmatchcase(path_in_repository, pattern):
+                yield path
 
 
 def has_only_objects(tree: Tree, path: str) -> bool:
     """Return whether the file parses, and each of its YAML documents has a Kubernetes object."""
-    return all(map(objects_in, tree.sources.documents(path) or ())) and path not in tree.sources.problems
+    documents = tree.sources.documents(path) or ()
+    return all(map(objects_in, documents)) and path not in tree.sources.problems
 
 
 def _unrecorded_files(tree: Tree, build: Build) -> Iterator[str]:
     """Yield the files that the build's kustomizations name, but that the built-in build does not open."""
     for folder in build.folders:
-        content = tree.sources.kustomization(folder)
-        if content is None:
+        kustomization = tree.sources.kustomization(folder)
+        if kustomization is None:
             continue
         for key in _KEYS_WITH_FILES:
-            for entry in content.items(key):
-                name = (entry.at("path") or entry).text()
-                if name:
+            for entry in kustomization.items(key):
+                file_node = entry.at("path") or entry  # `- path: FILE`, or just `- FILE`
+                if name := file_node.text():
                     yield os.path.normpath(f"{folder}/{name}")
 
 
@@ -230,18 +254,19 @@ def _add_upstream_files(commits: GitRange, changes: list[ApplierChange]) -> None
     if not changed_inputs:
         return
 
-    parents = group_pairs(_applied_inputs(changes))
+    parents_by_place = group_pairs(_applied_inputs(changes))
     has_grown = True
     while has_grown:  # an applier's parent may have changed through its own parent
         has_grown = False
         for change, places in changed_inputs.items():
             files = commits.filter_changed(place.path for place in places)
             for place in places:
-                for parent in parents.get(place, ()):
+                for parent in parents_by_place.get(place, ()):
                     # Do not use `parent.shared_inputs`: it would cache a value that is still growing.
                     files |= parent.changed_files - parent.changed_manifests
                     files |= parent.upstream_files
-            has_grown |= files != change.upstream_files
+            if files != change.upstream_files:
+                has_grown = True
             change.upstream_files = files
 
 
@@ -249,9 +274,9 @@ def _applied_inputs(changes: list[ApplierChange]) -> Iterator[tuple[SourceLocati
     """Yield the place of each object that can be an input of an applier, with the applier that deploys it."""
     for change in changes:
         for _, applier in change.versions:
-            for item in applier.objects:
-                if item.kind == "ConfigMap" or (item.group, item.kind) in APPLIER_KINDS:
-                    yield item.root.place, change
+            for resource in applier.objects:
+                if resource.kind == "ConfigMap" or (resource.group, resource.kind) in APPLIER_KINDS:
+                    yield resource.root.place, change
 
 
 def _changed_inputs(change: ApplierChange) -> set[SourceLocation]:

@@ -48,50 +48,61 @@ _IN_PLACE_FIELDS = (
 """The pool fields that Cluster API applies without replacing a machine."""
 _POOL_FIELDS = (*_IN_PLACE_FIELDS, "replicas", "variables", "version", "class", "failureDomain", "rollout.after")
 _REFERENCE_FIELDS = ("ref", "templateRef", "template")
+_CONTROL_PLANE_FIELDS = (*_IN_PLACE_FIELDS, "replicas", "variables", "rollout")
+_CONTROL_PLANE_CLASS_FIELDS = (*_IN_PLACE_FIELDS, *_REFERENCE_FIELDS, "machineInfrastructure")
+_WORKER_CLASS_FIELDS = (*_IN_PLACE_FIELDS, "template", "bootstrap", "infrastructure", "failureDomain")
+_POOL_INPUT_PREFIX = "pool "
+"""Starts the name of an input that belongs to one worker pool, as in "pool gpu"."""
+_SIZE_OR_METADATA_VARIABLE = re.compile(r"builtin\.[\w.]*\b(replicas|metadata)")
+"""Matches a variable such as `builtin.controlPlane.replicas` in a patch of a ClusterClass."""
+
+
+def _fields_under(parent: str, names: tuple[str, ...]) -> list[str]:
+    return [f"{parent}.{name}" for name in names]
+
 
 KNOWN_CLUSTER_FIELDS = (
-    *(f"spec.{name}" for name in ("paused", "availabilityGates", "controlPlaneRef")),
-    *(f"spec.infrastructureRef.{name}" for name in ("apiVersion", "apiGroup", "namespace")),
-    *(f"spec.topology.{name}" for name in ("version", "variables", "class", "classRef", "classNamespace")),
-    *(f"spec.topology.controlPlane.{name}" for name in (*_IN_PLACE_FIELDS, "replicas", "variables", "rollout")),
-    *(f"spec.topology.workers.machineDeployments.*.{name}" for name in _POOL_FIELDS),
+    *_fields_under("spec", ("paused", "availabilityGates", "controlPlaneRef")),
+    *_fields_under("spec.infrastructureRef", ("apiVersion", "apiGroup", "namespace")),
+    *_fields_under("spec.topology", ("version", "variables", "class", "classRef", "classNamespace")),
+    *_fields_under("spec.topology.controlPlane", _CONTROL_PLANE_FIELDS),
+    *_fields_under("spec.topology.workers.machineDeployments.*", _POOL_FIELDS),
     "spec.topology.workers.machinePools.*.replicas",
 )
 """The fields of a Cluster whose change replaces no machine, or is reported by another part of `plan`."""
 KNOWN_CLASS_FIELDS = (
-    *(f"spec.{name}" for name in ("patches", "variables", "availabilityGates")),
-    *(f"spec.controlPlane.{name}" for name in (*_IN_PLACE_FIELDS, *_REFERENCE_FIELDS, "machineInfrastructure")),
-    *(
-        f"spec.workers.machineDeployments.*.{name}"
-        for name in (*_IN_PLACE_FIELDS, "template", "bootstrap", "infrastructure", "failureDomain")
-    ),
+    *_fields_under("spec", ("patches", "variables", "availabilityGates")),
+    *_fields_under("spec.controlPlane", _CONTROL_PLANE_CLASS_FIELDS),
+    *_fields_under("spec.workers.machineDeployments.*", _WORKER_CLASS_FIELDS),
 )
 """The fields of a ClusterClass whose change replaces no machine, or is reported by another part of `plan`."""
 
 
-def diff_topology(item: Object, old: Object) -> dict[FieldPath, tuple[Any, Any]]:
+def diff_topology(new: Object, old: Object) -> dict[FieldPath, tuple[Any, Any]]:
     """Return the new and old value of each changed field of a Cluster or a ClusterClass.
 
     Pools are matched by name, so reordering them is no change. Pools that only one version has are left out.
     """
-    workers = (*topology.TOPOLOGY_PATH, "workers") if item.is_a(CLUSTER) else ("spec", "workers")
-    root, old_root = item.root, old.root
+    workers_path: tuple[str, ...] = ("spec", "workers")
+    if new.is_a(CLUSTER):
+        workers_path = (*topology.TOPOLOGY_PATH, "workers")
+    new_root, old_root = new.root, old.root
     for field in ("machineDeployments", "machinePools"):
-        path = (*workers, field)
-        root = _replace_at(root, path, _shared_pools(item, old, path))
-        old_root = _replace_at(old_root, path, _shared_pools(old, item, path))
+        path = (*workers_path, field)
+        new_root = _replace_at(new_root, path, _shared_pools(new, old, path))
+        old_root = _replace_at(old_root, path, _shared_pools(old, new, path))
 
     changed_leaves = {}
-    for leaf, values in fields.significant_edits(Object(root), Object(old_root)).items():
+    for leaf, values in fields.significant_edits(Object(new_root), Object(old_root)).items():
         if any(value not in (None, {}) for value in values):  # an empty mapping is the same as none
             changed_leaves[leaf] = values
     return changed_leaves
 
 
-def _shared_pools(item: Object, other: Object, path: tuple[str, ...]) -> dict[str, YamlNode]:
-    """Return the pools of `item` that `other` has too, by name."""
-    names = {_pool_name(pool) for pool in other.root.items(*path)}
-    return {_pool_name(pool): pool for pool in item.root.items(*path) if _pool_name(pool) in names}
+def _shared_pools(version: Object, other_version: Object, path: tuple[str, ...]) -> dict[str, YamlNode]:
+    """Return the pools of `version` that `other_version` has too, by name."""
+    names = {_pool_name(pool) for pool in other_version.root.items(*path)}
+    return {_pool_name(pool): pool for pool in version.root.items(*path) if _pool_name(pool) in names}
 
 
 def _pool_name(pool: YamlNode) -> str:
@@ -102,8 +113,11 @@ def _replace_at(node: YamlNode, path: tuple[str, ...], content: dict[str, YamlNo
     """Return a copy of the node that has `content` at the path."""
     if not path:
         return YamlNode(content, node.place)
-    child = node.at(path[0]) or YamlNode({}, node.place)
-    return YamlNode(node.entries() | {path[0]: _replace_at(child, path[1:], content)}, node.place)
+    key, remaining_path = path[0], path[1:]
+    child = node.at(key) or YamlNode({}, node.place)
+    entries = dict(node.entries())
+    entries[key] = _replace_at(child, remaining_path, content)
+    return YamlNode(entries, node.place)
 
 
 def is_sized_outside_git(old: Object, path: FieldPath) -> bool:
@@ -119,8 +133,8 @@ def find_class_objects(tree: Tree, applier: Applier, cluster: Object) -> Iterato
     yield cluster_class
 
     used_classes = {pool.text("class") for pool in topology.list_worker_pools(cluster)}
-    for (pool_class, _), reference in class_template_refs(cluster_class).items():
-        if pool_class and pool_class not in used_classes:  # a template without a pool class is always used
+    for (worker_class, _), reference in class_template_refs(cluster_class).items():
+        if worker_class and worker_class not in used_classes:  # a template without a worker class is always used
             continue
         if template := topology.find_target(tree, applier, reference):
             yield template
@@ -129,30 +143,31 @@ def find_class_objects(tree: Tree, applier: Applier, cluster: Object) -> Iterato
 def find_class_doubts(after: Tree, before: Tree) -> Iterator[tuple[Doubt, list[Object]]]:
     """Yield a doubt for each Cluster with an input that may start a rollout, and the objects that have its inputs."""
     for pair in pair_with_earlier(after, before):
-        applier, item = pair.after
-        if not item.is_a(CLUSTER):
+        applier, cluster = pair.after
+        if not cluster.is_a(CLUSTER):
             continue
 
         new_inputs = _rollout_inputs(TopologyCluster(after, *pair.after))
         old_inputs = _rollout_inputs(TopologyCluster(before, *pair.before))
-        changed = [key for key in new_inputs | old_inputs if _has_input_changed(key, new_inputs, old_inputs)]
-        if changed:
-            text = f"{changed[0]} has changed, and plan does not evaluate that"
-            cluster = cluster_key_of(after, pair.after)
+        changed_inputs = [key for key in new_inputs | old_inputs if _has_input_changed(key, new_inputs, old_inputs)]
+        if changed_inputs:
+            text = f"{changed_inputs[0]} has changed, and plan does not evaluate that"
+            cluster_key = cluster_key_of(after, pair.after)
             doubt = Doubt(
-                name=str(item),
-                location=item.place("spec"),
+                name=str(cluster),
+                location=cluster.place("spec"),
                 text=text,
                 files=frozenset(),
-                cluster=cluster,
+                cluster=cluster_key,
                 is_always_reported=True,
             )
-            yield doubt, [item, *find_class_objects(after, applier, item)]
+            yield doubt, [cluster, *find_class_objects(after, applier, cluster)]
 
 
 def _has_input_changed(key: str, new_inputs: dict[str, Any], old_inputs: dict[str, Any]) -> bool:
     """Return whether an input has changed. A pool that is added or removed does not count as a changed input."""
-    if key.startswith("pool ") and not (key in new_inputs and key in old_inputs):
+    is_in_both = key in new_inputs and key in old_inputs
+    if key.startswith(_POOL_INPUT_PREFIX) and not is_in_both:
         return False
     return bool(new_inputs.get(key) != old_inputs.get(key))
 
@@ -175,17 +190,30 @@ def _topology_inputs(revision: TopologyCluster, spec: YamlNode) -> dict[str, Any
     # `find_replaced_pools` predicts an upgrade only if it can reconstruct the control plane from the class.
     if not any(topology.derive_control_plane(revision.tree, revision.applier, revision.cluster)):
         inputs["topology.version"] = spec.text("version")
+
+    inputs |= _worker_pool_inputs(spec, is_class_in_tree=cluster_class is not None)
+    if cluster_class is None:
+        # v1beta2 has `classRef`, and v1beta1 has `class`.
+        inputs["its ClusterClass"] = spec.text("classRef", "name") or spec.text("class")
+    else:
+        inputs |= _class_inputs(revision, spec, cluster_class)
+    return inputs
+
+
+def _worker_pool_inputs(spec: YamlNode, *, is_class_in_tree: bool) -> dict[str, Any]:
+    """Return one input for each worker pool in `spec.topology`, with its unevaluated fields."""
+    inputs: dict[str, Any] = {}
     for field in ("machineDeployments", "machinePools"):
         keys = ["variables", "version"]
         # A MachineDeployment's change of class is predicted elsewhere, provided that the ClusterClass is in the tree.
-        if field == "machinePools" or cluster_class is None:
+        if field == "machinePools" or not is_class_in_tree:
             keys.append("class")
         for pool in spec.items("workers", field):
-            upgrade_delays = pool.entries("metadata", "annotations").keys() & _UPGRADE_DELAY_ANNOTATIONS
-            inputs[f"pool {pool.text('name')}"] = [upgrade_delays, *(plain_at(pool, key) for key in keys)]
-    if cluster_class is None:
-        return inputs | {"its ClusterClass": spec.text("classRef", "name") or spec.text("class")}
-    return inputs | _class_inputs(revision, spec, cluster_class)
+            annotations = pool.entries("metadata", "annotations")
+            upgrade_delays = annotations.keys() & _UPGRADE_DELAY_ANNOTATIONS
+            values = [plain_at(pool, key) for key in keys]
+            inputs[_POOL_INPUT_PREFIX + pool.text("name")] = [upgrade_delays, *values]
+    return inputs
 
 
 def _class_inputs(revision: TopologyCluster, spec: YamlNode, cluster_class: Object) -> dict[str, Any]:
@@ -194,17 +222,18 @@ def _class_inputs(revision: TopologyCluster, spec: YamlNode, cluster_class: Obje
     unevaluated = [plain_at(cluster_class.root, "spec", *path) for path in paths]
     inputs: dict[str, Any] = {"its ClusterClass": unevaluated}
 
-    # A patch can copy these into a template, so that a harmless edit of the Cluster starts a rollout.
-    if re.search(r"builtin\.[\w.]*\b(replicas|metadata)", repr(unevaluated)):
+    # A patch can copy a size or a label into a template, so that a harmless edit of the Cluster starts a rollout.
+    if _SIZE_OR_METADATA_VARIABLE.search(repr(unevaluated)):
         inputs["a size or a label that its ClusterClass uses"] = [
             plain_at(revision.cluster.root, "metadata"),
             spec.to_python(),
         ]
 
     inputs["an inline template of its class"] = class_inline_templates(cluster_class)
-    for (pool_class, part), reference in class_template_refs(cluster_class).items():
-        if not pool_class and part != "infrastructure":
+    for (worker_class, role), reference in class_template_refs(cluster_class).items():
+        is_for_control_plane = not worker_class and role != "infrastructure"
+        if is_for_control_plane:
             template = topology.find_target(revision.tree, revision.applier, reference)
             content = plain_at(template.root, "spec") if template else reference.name
-            inputs[f"the {part} template of its class"] = content
+            inputs[f"the {role} template of its class"] = content
     return inputs
