@@ -165,6 +165,7 @@ POOL = {"apiVersion": "g.io/v1", "kind": "Pool"}
         (None, {"name": "y", "namespace": "b", "labels": {"a": 1}}, ("Pool", {"name": "x", "labels": {"a": "1"}})),
         ({"allowNameChange": True}, {"name": "y"}, ("Pool", {"name": "y"})),
         ({"allowKindChange": True}, {"name": "y"}, ("Other", {"name": "x"})),
+        ({"allowNameChange": False, "allowKindChange": False}, {"name": "y"}, ("Pool", {"name": "x"})),
     ],
 )
 def test_merge_patch_changes_a_name_or_kind_only_with_allow_name_change_or_allow_kind_change(

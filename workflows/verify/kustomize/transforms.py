@@ -145,8 +145,8 @@ def _find_patch_target(resources: list[Object], patch: Object) -> Object:
 
 def _apply_merge_patch(resource: Object, patch: YamlNode, options: YamlNode | None) -> Object | None:
     """Return the patched object, or None if the patch deletes it."""
-    may_rename = _has_option(options, "allowNameChange")
-    may_change_kind = _has_option(options, "allowKindChange")
+    may_rename = _is_enabled(options, "allowNameChange")
+    may_change_kind = _is_enabled(options, "allowKindChange")
     changes = _without_identity(patch, keep_name=may_rename, keep_kind=may_change_kind)
 
     root = strategic_merge(resource.root, changes)
@@ -159,8 +159,9 @@ def _apply_merge_patch(resource: Object, patch: YamlNode, options: YamlNode | No
     return Object(root, resource.former_names)
 
 
-def _has_option(options: YamlNode | None, name: str) -> bool:
-    return options is not None and options.at(name) is not None
+def _is_enabled(options: YamlNode | None, name: str) -> bool:
+    option = options.at(name) if options else None
+    return option is not None and option.value is True
 
 
 def _without_identity(patch: YamlNode, *, keep_name: bool, keep_kind: bool) -> YamlNode:
