@@ -370,7 +370,7 @@ CHECKS = (
         name="notify",
         expected="somebody is notified about each cluster; the Secrets of notify and backstopPing have a URL",
         inspect_command="kubectl get secrets -A",
-        evaluate=around.check_receivers,
+        evaluate=around.receivers,
         is_prerequisite=True,
     ),
     DoctorCheck(

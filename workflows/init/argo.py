@@ -10,7 +10,7 @@ from workflows.doctor.controllers import CONTROLLER_IMAGE, ArgoController, confi
 from workflows.doctor.kinds import CONFIG_MAP
 from workflows.holding.deployments import find_container
 from workflows.init import event_bus
-from workflows.init.found import ArgoSettings
+from workflows.init.found import Runs
 from workflows.init.management import DEFAULT_NAMESPACE, has_argo, is_namespace_missing
 
 
@@ -26,7 +26,7 @@ class _Instance(NamedTuple):
         return not self.watched_namespace or self.watched_namespace == namespace
 
 
-def detect_settings(client: Client, deployments: list[Object], namespace: str | None) -> ArgoSettings:
+def detect_settings(client: Client, deployments: list[Object], namespace: str | None) -> Runs:
     """Return the namespace, instance ID and EventBus that runs should use. `namespace` overrides the detected one."""
     candidates = _read_instances(client, deployments)
     if namespace is not None:
@@ -47,7 +47,7 @@ def detect_settings(client: Client, deployments: list[Object], namespace: str | 
     bus, bus_note = event_bus.choose_event_bus(client, deployments, namespace)
     if bus_note:
         notes.append(bus_note)
-    return ArgoSettings(namespace, instance_id=instance.instance_id or None, bus=bus, notes=tuple(notes))
+    return Runs(namespace, instance_id=instance.instance_id or None, bus=bus, notes=tuple(notes))
 
 
 def _choose_namespace(client: Client, instance: _Instance) -> str:

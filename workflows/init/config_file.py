@@ -12,7 +12,7 @@ from guards.kube.ports import Object
 from workflows.doctor import collect, prerequisites
 from workflows.doctor.checks import sync_period
 from workflows.init import argo, found, management, register, storage, text
-from workflows.init.found import ArgoSettings, Cluster
+from workflows.init.found import Cluster, Runs
 from workflows.init.text import SCHEMA_FILE
 from workflows.site import Image, schema
 from workflows.terminal.console import print_message
@@ -34,7 +34,7 @@ class Draft:
 class CreatedConfig:
     """What was written into the file."""
 
-    argo: ArgoSettings
+    argo: Runs
     clusters: list[Cluster]
     has_bundle: bool = False
     """Whether the export will include overlay/install, which one `kubectl apply -k` installs."""
@@ -44,8 +44,8 @@ class CreatedConfig:
 
 def create_offline(draft: Draft, cluster: Cluster, runs_namespace: str) -> CreatedConfig:
     """Write the file for one cluster with default Argo settings, without contacting the management cluster."""
-    argo_settings = ArgoSettings(runs_namespace)
-    content = text.render_config(argo_settings, [cluster], draft.image, bundle=False, pull_secrets=draft.pull_secrets)
+    argo_settings = Runs(runs_namespace)
+    content = text.site(argo_settings, [cluster], draft.image, bundle=False, pull_secrets=draft.pull_secrets)
     write_config(draft.path, content)
     return CreatedConfig(argo_settings, [cluster])
 
@@ -62,7 +62,7 @@ def create_from_cluster(
     gated_providers = [cluster.provider for cluster in clusters if cluster.enforce]
     period = sync_period.detect_sync_period(controllers, gated_providers)
 
-    content = text.render_config(
+    content = text.site(
         argo_settings, clusters, draft.image, bundle=bundle, sync_period=period, pull_secrets=draft.pull_secrets
     )
     crd_installer = partial(register.install_permit_crd, client) if install_crd else None

@@ -60,7 +60,7 @@ class Cluster:
 
 
 @dataclass(frozen=True, slots=True)
-class ArgoSettings:
+class Runs:
     """The detected Argo settings: the runs' namespace, the instance ID and the EventBus."""
 
     namespace: str

@@ -10,7 +10,7 @@ from guards.probes.hosts import INVENTORY_READERS
 from guards.shared.durations import format_duration
 from workflows.connect.detect import format_storage_entry
 from workflows.init import talosctl
-from workflows.init.found import ArgoSettings, Cluster
+from workflows.init.found import Cluster, Runs
 from workflows.site import EventBus, Image
 
 SCHEMA_FILE = "rollout.schema.json"
@@ -82,8 +82,8 @@ hosts:
 """
 
 
-def render_config(  # noqa: PLR0913 - a parameter is a part of the file
-    argo: ArgoSettings,
+def site(  # noqa: PLR0913 - a parameter is a part of the file
+    argo: Runs,
     clusters: Sequence[Cluster],
     image: Image,
     *,

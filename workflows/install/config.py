@@ -74,7 +74,7 @@ def prepare_new(client: Client, controllers: list[Object], flags: InstallFlags) 
 
     # The bundle needs the RolloutPermit CRD, which `install` creates if it applies the manifests.
     bundle = flags.applies_manifests or register.is_crd_established(client)
-    content = text.render_config(
+    content = text.site(
         argo_settings, clusters, step_image, bundle=bundle, sync_period=period, pull_secrets=flags.pull_secrets
     )
 

@@ -13,7 +13,7 @@ from guards.kube.access import INFRA_GROUP, infrastructure_kind
 from tests.support.hosts.permissions import granted, site
 from workflows import export
 from workflows.init import text
-from workflows.init.found import ArgoSettings, Cluster
+from workflows.init.found import Cluster, Runs
 from workflows.manifests import rbac
 from workflows.site import Image, Site
 
@@ -55,5 +55,5 @@ def test_kustomize_build_of_the_install_overlay_includes_the_cluster_role_for_th
 @pytest.mark.parametrize(("kind", "enabled"), [("MetalMachine", True), ("Metal3Machine", True), ("DevMachine", False)])
 def test_init_enables_hosts_precondition_only_for_bare_metal_providers(kind: str, enabled: bool) -> None:
     cluster = Cluster("default", "homelab", (infrastructure_kind(kind, INFRA_GROUP, "v1"),))
-    written = text.render_config(ArgoSettings("argo"), [cluster], Image(tag="test"), bundle=False)
+    written = text.site(Runs("argo"), [cluster], Image(tag="test"), bundle=False)
     assert Site.model_validate(yaml.safe_load(written)).preconditions.hosts is enabled

@@ -60,7 +60,7 @@ def _report_missing_argo_cd(facts: DoctorFacts) -> ResultRow:
     return warning_row(f"{ARGO_CD_CONFIG_MAP} not found. {advice}")
 
 
-def check_receivers(facts: DoctorFacts) -> Iterator[ResultRow]:
+def receivers(facts: DoctorFacts) -> Iterator[ResultRow]:
     """Check that each cluster has a receiver of notifications, and that the receivers' Secrets hold a URL."""
     site = facts.site
     for name in site.notify_secrets:
