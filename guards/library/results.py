@@ -52,7 +52,7 @@ class Finding:
     text: str
     """The cause, for people. Its wording can change between releases."""
     remedies: tuple[Remedy, ...] = ()
-    """What an operator can do: what finishes a revert, and then the least destructive first."""
+    """What an operator can do, the least destructive first. A run that completes a revert precedes them all."""
 
 
 @dataclass(frozen=True)

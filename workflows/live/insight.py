@@ -83,7 +83,7 @@ class Insight(BaseModel):
     commands: tuple[str, ...] = ()
     """Commands to run next."""
     remedies: Remedies = ()
-    """What an operator can do: what finishes a revert, and then the least destructive first."""
+    """What an operator can do, the least destructive first. A run that completes a revert precedes them all."""
     headline: str = Field(default="", exclude=True)
     """The first line of `explain` if this notice is the worst. The default is the beginning of `what`."""
     avoid: tuple[str, ...] = Field(default=(), exclude=True)

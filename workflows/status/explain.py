@@ -46,7 +46,7 @@ class Advice(Document):
 
     headline: str
     remedies: Remedies
-    """What an operator can do: what finishes a revert, and then the least destructive first."""
+    """What an operator can do, the least destructive first. A run that completes a revert precedes them all."""
     avoid: tuple[str, ...]
     details: tuple[str, ...]
     hook_log: HookLog | None = None
