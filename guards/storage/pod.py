@@ -177,7 +177,7 @@ class StepPod:
 
 
 def _require_read_only_account(reader: Client, accounts: Accounts) -> None:
-    """Raise Refused if the account that is meant only for reading has more permissions."""
+    """Raise Refused if the account for reading may delete Nodes or pods, or list Secrets, across the cluster."""
     try:
         require_read_only(reader, f"the kubeconfig in Secret {KUBECONFIGS_SECRET}")
     except UnusableCredential as error:

@@ -100,7 +100,7 @@ def drop_machine_details(run_state: RunState) -> RunState:
     return replace(
         run_state,
         forgetful=True,  # tells the next pod that details are missing
-        # Drop the history of each machine, and the time at which it was last confirmed.
+        # Drop the history of each machine, and the time of the last poll that found no outage.
         unavailable=frozenset(),
         good_at=None,
         milestones={},

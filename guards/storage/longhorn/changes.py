@@ -162,6 +162,7 @@ def _escape_pointer(key: str) -> str:
 def _unused_name(node: Node, old_uuid: str) -> str:
     """Return a disk name that the Node does not use, made from the UUID of the recorded disk."""
     name = f"disk-{old_uuid[:_UUID_PREFIX_LENGTH]}"
+    # A disk that survived a move is already named after its own UUID.
     while any(disk.name == name for disk in node.disks):
         name += "-new"
     return name
