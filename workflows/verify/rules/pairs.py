@@ -52,8 +52,7 @@ def _find_workers(tree: Tree, applier: Applier, control_plane: Object) -> list[A
     """Return the MachineDeployments of a control plane's cluster, including any whose cluster is unknown."""
     cluster = cluster_of_control_plane(tree, applier, control_plane)
     pools_by_cluster = tree.index_visible_objects(applier, _worker_cluster_key)
-    all_clusters = pools_by_cluster.keys() - {SKIPPED_KEY}
-    cluster_names = (cluster, _UNKNOWN_CLUSTER) if cluster else all_clusters
+    cluster_names = (cluster, _UNKNOWN_CLUSTER) if cluster else pools_by_cluster.keys() - {SKIPPED_KEY}
 
     workers = []
     for name in cluster_names:
