@@ -163,8 +163,9 @@ async def _connect(new_connection: Callable[[], Connection], verify: IdentityChe
         await with_timeout(connection.limits.machine, _open_and_verify(connection, verify))
     except BaseException as error:
         await connection.__aexit__(None, None, None)
-        is_interruption = not isinstance(error, Exception)  # such as a cancellation or Ctrl-C
-        if is_interruption or isinstance(error, NotConnected):
+        if not isinstance(error, Exception):
+            raise  # a cancellation or Ctrl-C
+        if isinstance(error, NotConnected):
             raise
         raise NotConnected(classify_failure(error, connection).text) from error
     return connection

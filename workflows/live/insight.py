@@ -9,7 +9,7 @@ and prints `details` in place of `what`. For example, the notice about a failed 
     details:  Run prod-x7k2p failed at 2026-01-05 09:30 UTC
               CAUSE
 
-A remedy *finishes a revert* if it replaces a machine that still has the spec of a commit which has been reverted.
+A run *completes a revert* if it replaces a machine that still has the spec of a commit which has been reverted.
 """
 
 from collections.abc import Iterable
