@@ -728,3 +728,13 @@ def test_replacements_pass_over_one_that_waits_only_for_workloads(others, is_vio
 def test_budget_ignores_an_override_for_the_current_set_of_any_pool() -> None:
     reverted = override(MACHINE_SET, "w-new", generation=1, floor=2)
     assert violated(OTHER_POOL, x=OLD, overrides=[reverted]) == set()
+
+
+def test_quorum_counts_an_override_that_follows_an_expired_one() -> None:
+    expired = override(MACHINE, "cp-2", expires_at=after(-600))
+    assert "quorum" in violated(CP_1, cp=OLD, overrides=[expired, override(MACHINE, "cp-3")])
+
+
+def test_quorum_counts_a_new_permit_that_follows_a_used_one() -> None:
+    permits = [permit("cp-2", granted_at=after(-200)), permit("cp-2", granted_at=after(-10))]
+    assert "quorum" in violated(CP_1, cp=OLD, updated={"cp-2": 100}, permits=permits)

@@ -123,3 +123,11 @@ def test_each_way_to_delete_a_machine_without_a_permit_has_a_remedy():
     circumstances = RemovalCircumstances(remediation_deletes=True, health_checks=("workers",))
     warnings = find_contradictions(StorageEntry(StorageKind.ROOK, Disks.WIPED), circumstances)
     assert [len(warning.remedies) for warning in warnings] == [1, 1]
+
+
+def test_remedies_are_to_correct_the_entry_or_to_disable_the_cleaning(probed):
+    poll = probed(KEPT, "Metal3Machine", modes=("metadata", "metadata"))
+    (outcome,) = [outcome for outcome in poll.snapshot.probed.outcomes[Probe.STORAGE] if outcome.machine]
+    correct_entry, disable_cleaning = outcome.remedies
+    assert "set disks: wiped" in correct_entry.text
+    assert "automatedCleaningMode: disabled" in disable_cleaning.text

@@ -354,3 +354,10 @@ def test_without_the_right_to_list_ceph_clusters_the_pods_decide_for_an_earlier_
         world.add("pods", name, "rook-ceph", {"labels": {"app": f"rook-ceph-{name}"}})
     (question,) = questions(world)
     assert holds_rollout(question, VolumePolicy(local_volumes=True), ["workers/w"]) == is_held
+
+
+@pytest.mark.parametrize("is_enabled", [True, False])
+def test_question_holds_only_if_the_precondition_for_volumes_is_on(world, is_enabled):
+    world.claim("data", csi(LONGHORN))
+    (question,) = questions(world)
+    assert holds_rollout(question, VolumePolicy(local_volumes=is_enabled), ["workers/w"]) is is_enabled

@@ -559,3 +559,12 @@ def test_accepting_fewer_disks_gives_up_a_safeguard_but_no_data():
 
 def test_connect_is_offered_for_the_clusters_namespace():
     World(errors=[Forbidden("denied")] * 3).before().refuses("--cluster-namespace default")
+
+
+def test_record_of_another_machine_in_an_unknown_version_discards_nothing():
+    world = World().before()
+    (valid,) = json.loads(retried(world))
+    unknown = json.dumps(json.loads(valid) | {"version": 2, "record": {"disks": ["d"]}})
+    world.nodes = {"host": node("new")}
+    world.after(successor="w-5", **{OTHER_RECORDS_INPUT: json.dumps([unknown, valid])})
+    assert sorted(world.discarded) == ["a", "b", "c"]

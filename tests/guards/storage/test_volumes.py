@@ -139,3 +139,7 @@ def test_volume_that_no_pod_mounts_is_placed_by_a_field() -> None:
     world = World()
     world.claim("data", CSI | on("w3", "metadata.name", "matchFields"))
     assert nodes_of(world) == ["w3"]
+
+
+def test_volume_without_a_claim_reference_has_no_claim() -> None:
+    assert read_volume({"metadata": {"name": "spare", "uid": "uid-spare"}, "spec": LOCAL}).claim == ""

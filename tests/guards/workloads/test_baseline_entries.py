@@ -177,3 +177,8 @@ def test_daemonset_owes_one_pod_unless_it_selects_a_changing_value(expression, r
 def test_needs_of_both_replica_sets_of_an_update_are_recorded(first, second):
     objects = app("Deployment", up(OLD), version=2, **first) + app("Deployment", up(OLD), **second)[1:]
     assert recorded_needs(objects) == ["disk=ssd", GPU]
+
+
+def test_job_without_needs_does_not_hide_another_workload():
+    objects = app("Job", up(OLD), name="a", restartPolicy="Never") + app("Deployment", up(OLD), name="b")
+    assert [workload.name for workload in baseline(objects).workloads] == ["b"]

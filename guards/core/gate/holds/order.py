@@ -80,7 +80,7 @@ def control_plane_run_holds(poll: Poll) -> Iterator[Finding]:
     """Ask for another run if the control plane needs permits, and this run covers only the workers."""
     for pool in poll.snapshot.pools_of(Scope.CONTROL_PLANE):
         if poll.parameters.covers(pool.scope):
-            continue
+            continue  # this run grants its permits
         if predict_removals(poll, pool) and not is_gate_open(poll.snapshot, pool):
             run = _new_run_remedy(commands.submit(poll, scope=Scope.ALL))
             yield Finding("new-run", f"{pool} must roll first", remedies=(run,))

@@ -95,3 +95,11 @@ def test_end_of_a_maintenance_removes_every_mark():
     remedy = commands.end_maintenance(make_poll(), machine("w-1", skips_remediation=True, paused=True))
     marks = "cluster.x-k8s.io/skip-remediation- cluster.x-k8s.io/paused-"
     assert remedy.command == f"{KUBECTL} annotate machines.cluster.x-k8s.io w-1 {marks}"
+
+
+def test_finalizers_are_removed_with_a_merge_patch():
+    target = Reference("infrastructure.cluster.x-k8s.io", "MetalMachine", "w-1")
+    assert commands.drop_finalizers(make_poll(), target) == (
+        f"{KUBECTL} patch metalmachine.infrastructure.cluster.x-k8s.io w-1 --type merge "
+        """-p '{"metadata":{"finalizers":null}}'"""
+    )

@@ -8,6 +8,7 @@ from dataclasses import replace
 import pytest
 
 from guards.core.gate.holds import find_holds
+from guards.core.gate.holds.budget import unexpected_availability_loss
 from guards.core.gate.holds.order import template_changed
 from guards.core.gate.holds.request import Request
 from guards.core.gate.machines.removals import predict_removals
@@ -27,6 +28,7 @@ from tests.support.gate.polls import (
     record,
     sets,
     with_gate,
+    with_machine,
 )
 
 SUBMIT = "capi-rollout submit --cluster homelab --cluster-namespace default"
@@ -393,3 +395,12 @@ def test_run_of_the_workers_offers_a_whole_run_if_the_control_plane_changed_too(
     pool = pool_of(poll, "w")
     (hold,) = template_changed(Request(poll, pool, predict_removals(poll, pool)[0]))
     assert "--scope workers" not in hold.remedies[0].command
+
+
+def test_scale_down_does_not_ask_to_mark_a_worker_of_another_machine_set():
+    poll = make_poll(w="new new new off")
+    poll = with_gate(poll, replace(poll.snapshot.gate, held_pools=HeldPools(("w",))))
+    pool = pool_of(poll, "w")
+    (removal,) = predict_removals(poll, pool)
+    poll = with_machine(poll, "w-4", machine_set="uid-w-old")
+    assert [hold.rule for hold in unexpected_availability_loss(Request(poll, pool, removal))] == ["budget"]

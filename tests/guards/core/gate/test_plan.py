@@ -242,3 +242,9 @@ def test_control_plane_step_of_a_repair_run_takes_only_an_empty_worker_and_only_
     poll = make_poll(repair=True, **state)
     workers = plan(poll)[-1]
     assert is_in_step(poll, CP, workers.pool, workers.removals[0]) is expected
+
+
+def test_turn_without_a_hold_does_not_end_the_run():
+    (turn,) = plan(make_poll(w=OLD))
+    assert turn.hold is None
+    assert not turn.ends_run

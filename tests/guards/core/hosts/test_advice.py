@@ -140,3 +140,17 @@ def test_returned_member_leaves_etcd_and_the_cluster_before_its_reboot() -> None
 def test_host_without_an_address_gets_no_command() -> None:
     (remedy,) = advice.host_remedies(poll_with(host(RETURNED, addresses=())))
     assert remedy.commands == ()
+
+
+@pytest.mark.parametrize("numbers", [(0, 7), (7, 0)])
+def test_awaited_host_and_spare_host_are_both_reported_in_either_order(numbers) -> None:
+    poll = poll_with(*(host(RETURNED, number) for number in numbers))
+    (wait,) = advice.host_waits(poll)
+    (finding,) = advice.spare_host_findings(poll)
+    assert "s-0" in wait.reason
+    assert "s-7" in finding.text
+
+
+def test_spare_host_does_not_hide_a_host_with_a_last_copy() -> None:
+    (finding,) = advice.last_copy_host_findings(poll_with(host(number=7), host(), **FAILED))
+    assert says(finding.text, "s-0", "must not be rebooted")

@@ -36,3 +36,9 @@ def test_peer_is_excused_only_if_it_left_healthy_with_a_permit(facts, its_host, 
     hosts = {"s-0": host(serving=("cp-1", "w-1")), "s-1": host(number=1, machine="cp-1", **its_host)}
     serving = without_permitted_peers(poll_with(**facts), hosts)["s-0"].serving
     assert serving == (("w-1",) if excused else ("cp-1", "w-1"))
+
+
+def test_permitted_peer_is_excused_behind_a_machine_that_stays() -> None:
+    poll = poll_with(cp="new deleting new", permits=[permit("cp-2")])
+    hosts = {"s-0": host(serving=("cp-1", "cp-2"))}
+    assert without_permitted_peers(poll, hosts)["s-0"].serving == ("cp-1",)

@@ -53,3 +53,7 @@ def test_talosconfig_that_expires_within_ten_minutes_is_unusable(left: timedelta
 
 def test_refusal_of_an_admin_names_the_flag() -> None:
     assert why_not("os:admin").endswith(" --allow-talos-admin")
+
+
+def test_unusable_credential_comes_with_the_command_that_issues_another() -> None:
+    assert "talosctl config new --roles os:operator" in why_not("os:reader")

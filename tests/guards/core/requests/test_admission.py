@@ -150,3 +150,9 @@ def test_a_persons_request_is_recorded_and_the_backstop_never_widens_it():
     record = record_admitted_run(polled(scope=CP), NONE, submission())
     assert record == recorded(None, scope=CP)
     assert record_admitted_run(polled(scope=CP), record, submission(Origin.BACKSTOP, "new")).request.asked_scope is CP
+
+
+@pytest.mark.parametrize(("created", "is_declined"), [(-3601, True), (-3600, False)])
+def test_stop_declines_only_a_run_that_was_created_before_it(created, is_declined):
+    stopped = replace(OLDER, stopped_at=after(-3600))
+    assert bool(verdict(record=stopped, run=replace(EVENT, created_at=after(created)))) is is_declined

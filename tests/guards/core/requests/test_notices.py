@@ -102,3 +102,21 @@ def test_the_advice_for_waiting_work(case):
         build_poll(poll.run_state, poll.snapshot, poll.parameters), recorded(ending), LeaseState()
     )
     assert_golden("requests", case, notice.findings[0])
+
+
+@pytest.mark.parametrize(("minutes", "is_stalled"), [(39, False), (40, True)])
+def test_first_run_of_a_cluster_has_forty_minutes_to_begin(minutes, is_stalled):
+    run = UnfinishedRun("active", "active", False, False, after(-60 * minutes))
+    assert bool(stalled_run_notice(polled(), [run], LeaseState())) is is_stalled
+
+
+def test_unused_permit_does_not_hide_an_unfinished_replacement():
+    unused = replace(polls.record("cp", departed="", departed_at=None, gone_at=None), name="cp-1")
+    records = [unused, polls.record("w")]
+    poll = polls.make_poll(
+        cp=polls.OLD, w="old old", permits=[polls.permit("cp-1")], records=records, canary=polls.SOAK
+    )
+    poll = build_poll(poll.run_state, poll.snapshot, poll.parameters)
+    notice = waiting_work_notice(poll, recorded(Ending.STOPPED), LeaseState())
+    assert "w-0 waits for" in notice.findings[0].text
+    assert "cp-1 waits for" not in notice.findings[0].text

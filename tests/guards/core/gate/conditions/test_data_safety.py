@@ -6,6 +6,7 @@ from typing import Any
 import pytest
 
 from guards.core.gate.conditions.data_safety import (
+    check_waits_for_machines,
     earlier_hook_waits,
     find_blocking_replacements,
     health_check_waits,
@@ -299,3 +300,22 @@ def test_retry_defers_only_the_checks_that_fail(named: str, awaited: list[str]) 
     successor, checks = ready("w-1", 900, outdated=OUTDATED), {CEPH: FAILING, check("slow"): passing(10)}
     poll = make_poll(successor, W_2, W_3, records=[succeeded("w-0", "w-1")], checks=checks, repairMachines=named)
     assert [each.about for each in health_check_waits(poll, WORKER_POOL, removal(successor))] == awaited
+
+
+def test_deferred_check_does_not_hide_another_failing_check() -> None:
+    poll = make_poll(checks={CEPH: FAILING, check("database"): FAILING})
+    (wait,) = check_waits_for_machines(poll, WORKER_POOL, [W_2], broken=False, deferred=[CEPH])
+    assert "database" in wait.reason
+
+
+def test_scale_up_restarts_no_check_period_while_another_worker_pool_rolls() -> None:
+    rolling = replace(create_pin(WORKER_POOL), name="other-workers", idle=False)
+    run_state = {"started_at": ago(900) - AHEAD, "pinned": {"uid-other-workers": rolling}}
+    poll = make_poll(ready("w-1", 15, created_at=ago(60)), checks={CEPH: passing(900)}, run_state=run_state)
+    assert list(health_check_waits(poll, CP_POOL, removal(CP_2))) == []
+
+
+def test_passing_check_does_not_hide_a_failing_one() -> None:
+    poll = make_poll(checks={CEPH: passing(900), check("database"): FAILING})
+    (wait,) = health_check_waits(poll, WORKER_POOL, removal(W_2))
+    assert "database" in wait.reason

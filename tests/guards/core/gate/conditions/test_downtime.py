@@ -47,3 +47,19 @@ def test_repair_waits_until_every_broken_machine_has_been_seen_down_for_five_min
 def test_removal_of_a_healthy_machine_does_not_rely_on_another_one_being_broken():
     poll = make_poll(BROKEN, W_2, W_3, run_state={"downtimes": seen(60)})
     assert list(downtime_waits(poll, WORKER_POOL, removal(W_2))) == []
+
+
+def test_first_poll_of_a_pod_adds_no_downtime():
+    poll = make_poll(BROKEN, W_2, W_3, run_state={"downtimes": seen(60), "looked_at": None})
+    assert record_downtimes(poll).downtimes == seen(60)
+
+
+def test_machine_that_is_being_deleted_has_no_downtime():
+    poll = make_poll(failed("w-1", 900, deleting_since=ago(5)), W_2, W_3, run_state={"downtimes": seen(60)})
+    assert record_downtimes(poll).downtimes == {}
+
+
+def test_wait_says_how_long_the_machine_must_be_seen_down():
+    poll = make_poll(BROKEN, W_2, W_3, run_state={"downtimes": seen(60)})
+    (wait,) = downtime_waits(poll, WORKER_POOL, removal(BROKEN, loss=Loss.BROKEN))
+    assert "for 5m" in wait.seen

@@ -257,3 +257,10 @@ def test_machine_that_leaves_after_its_round_keeps_the_results_of_its_hooks():
     ended = {"rounds": (), "preparations": {"w-1": Preparation(7, "prepare", ago(60), ago(60))}}
     poll = make_poll(run_state=in_round("w-1", ran(BEFORE, prepare="receipt")) | ended, **hooks())
     assert build_departure(poll, "w-1").prepared == {"prepare": "receipt"}
+
+
+@pytest.mark.parametrize(("called_for", "is_missing"), [("w-1", False), ("w-2", True)])
+def test_hook_counts_only_for_the_machine_that_it_was_called_for(called_for, is_missing):
+    run = replace(ran(BEFORE, prepare="receipt"), machine=called_for)
+    poll = make_poll(run_state=in_round("w-1", run), **hooks())
+    assert (BEFORE in find_missing_hooks(poll, WORKERS_KEY, "w-1")) is is_missing

@@ -6,7 +6,7 @@ from guards.core.gate import commands
 from guards.core.gate.conditions.maintenance import maintenance_holds
 from guards.core.gate.machines.removals import predict_removals
 from guards.core.gate.plan import plan
-from tests.support.gate.polls import OLD, machine_of, make_poll, pool_of, with_machine
+from tests.support.gate.polls import OLD, machine_of, make_poll, pool_of, record, with_machine
 
 MARKED, PAUSED, RESUMED = {"skips_remediation": True}, {"paused": True}, {"shows_pause": True}
 BROKEN = "old+broken old old"
@@ -75,3 +75,9 @@ def test_marked_rival_can_be_outranked(workers, command, name):
     (hold,) = holds_of(poll)
     assert "could remove w-3" in hold.text
     assert hold.remedies[-1].commands == (command(poll, name),)
+
+
+@pytest.mark.parametrize(("named", "rules"), [("w-1", ["maintenance"]), ("", [])])
+def test_mark_in_another_pool_holds_only_the_retry_of_a_named_successor(named, rules):
+    poll = make_poll(w="old+marked old old", records=[record("w", "w-1")], repairMachines=named)
+    assert [hold.rule for hold in holds_of(with_machine(poll, "cp-1", **MARKED))] == rules

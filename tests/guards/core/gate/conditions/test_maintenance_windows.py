@@ -115,7 +115,7 @@ def test_remedies_for_too_short_windows_are_to_lengthen_them_or_to_discard_the_m
     (finding,) = window_holds(*workers("13:00 5m"))
     lengthen, discard = finding.remedies
     assert (lengthen, discard.loss) == (LENGTHEN_WINDOWS_REMEDY, Risk.SAFEGUARDS)
-    assert discard.command.startswith("kubectl -n default annotate lease ")
+    assert discard.command.startswith("kubectl -n default annotate lease capi-rollout-homelab ")
 
 
 def test_unknown_time_zone_is_reported_by_name():
@@ -137,3 +137,9 @@ def test_forecast_of_the_earliest_start(windows, checks, start):
 def test_window_that_is_too_short_is_named_with_its_length():
     (finding,) = window_holds(*workers("13:00 7m"))
     assert finding.text.endswith(" 7m")
+
+
+def test_wait_names_the_windows_and_the_time_that_a_replacement_needs():
+    (wait,) = waits("13:00 1h", CHECKS)
+    assert "13:00 1h" in wait.seen
+    assert "a replacement needs 10m" in wait.seen

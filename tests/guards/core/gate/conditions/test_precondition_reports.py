@@ -102,3 +102,8 @@ def test_wait_for_a_precondition_is_told_from_other_waits():
 def test_host_problem_holds_only_a_machine_that_was_in_service(state, held):
     poll = probed(outcome("host-power", machine="w-1"), w=f"old+{state} old old")
     assert bool(before_next_worker(precondition_waits, poll)) is held
+
+
+def test_probe_without_a_result_is_reported_behind_a_per_machine_probe():
+    unmet = unmet_preconditions(make_poll(w=OLD, preconditions="storage,hosts"))
+    assert [(result.rule, result.status) for result in unmet] == [("host-match", Status.UNKNOWN)]

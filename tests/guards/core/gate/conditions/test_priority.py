@@ -2,7 +2,7 @@
 
 import pytest
 
-from guards.core.gate.conditions.priority import removal_queue, skips_the_queue
+from guards.core.gate.conditions.priority import queued_repairs, removal_queue, skips_the_queue
 from guards.core.gate.machines.removals import predict_removals
 from tests.support.gate.polls import OLD, cases, make_poll, pool_of, record, sets
 
@@ -25,3 +25,8 @@ def test_broken_successor_skips_windows_and_approvals_unless_it_is_retried_by_na
     poll = make_poll(w=BROKEN, records=[record("w", "w-1")], repairMachines=named)
     (removal,) = predict_removals(poll, pool_of(poll, "w"))
     assert skips_the_queue(poll, removal) is skips
+
+
+def test_broken_machine_is_queued_for_repair_behind_healthy_ones():
+    poll = make_poll(w="old old old+broken")
+    assert [machine.name for machine in queued_repairs(poll, pool_of(poll, "w"))] == ["w-3"]

@@ -188,6 +188,7 @@ def test_last_copy_that_has_come_back_waits_for_five_minutes():
     assert wait.rule == "recovery"
     assert "w-1" in wait.reason
     assert wait.until == after(298)
+    assert "last copy" in wait.seen
 
 
 @pytest.mark.parametrize("workers", [OLD, BROKEN, "old+marked old+just-ready old"])

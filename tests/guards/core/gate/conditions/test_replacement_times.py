@@ -85,3 +85,13 @@ def test_only_the_last_three_replacements_are_kept():
 def test_pools_are_timed_side_by_side():
     poll = make_poll(w="deleting old old", x="deleting old old")
     assert set(record_replacement_times(poll).replacing_since) == {"uid-w", "uid-x"}
+
+
+def test_pool_with_an_open_gate_does_not_stop_the_timing_of_another():
+    poll = make_poll(w="deleting old old", x="deleting old old", overrides=[override("MachineDeployment", "w")])
+    assert list(record_replacement_times(poll).replacing_since) == ["uid-x"]
+
+
+def test_replacements_in_two_pools_are_both_timed():
+    poll = make_poll(w="deleting old old", x="deleting old old")
+    assert set(record_replacement_times(poll).replacing_since) == {"uid-w", "uid-x"}

@@ -110,6 +110,7 @@ REFILLS = {
     "still-deleting": ({"w": "old+broken old old+deleting"}, True),
     "just-vacated": (vacated(59), True),
     "unfilled-for-a-minute": (vacated(60), False),
+    "just-vacated-after-another-pool": ({"records": [record("cp"), record("w", gone_at=after(-59))]}, True),
     "vacated-in-another-pool": (vacated(59, "cp"), False),
     "filled": ({"w": "old+broken old old old+deleting"}, False),
     "new-machine-would-go-first": (vacated(59) | {"w": "old old"}, False),

@@ -66,4 +66,12 @@ def test_answer_for_an_unguarded_volume_is_installed_before_the_next_run():
     (wait,) = waits(with_volumes(replace(volume(), rule="unguarded-volume")))
     rerun = wait.remedies[-1]
     assert rerun.purpose is Purpose.RERUN
+    assert rerun.command == "capi-rollout submit --cluster homelab --cluster-namespace default"
+    assert rerun.loss is Risk.NOTHING
     assert rerun.first[-1] == Step("apply rollout.yaml (under GitOps, add --no-apply and sync)", "capi-rollout install")
+
+
+def test_machine_without_a_node_is_skipped_and_hides_no_volume_of_another():
+    poll = with_volumes(volume("w-1"), volume("w-2"), w="old+nodeless old old")
+    machines = [machine_of(poll, "w-1"), machine_of(poll, "w-2")]
+    assert data_loss_outcomes(poll, pool_of(poll, "w"), machines) == [volume("w-2")]

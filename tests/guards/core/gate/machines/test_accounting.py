@@ -234,3 +234,8 @@ def test_in_place_update_of_a_control_plane_machine_is_reported_if_it_has_no_per
 def test_pool_is_not_held_if_any_part_of_the_gate_is_missing(gap):
     poll = polls.make_poll(**gap)
     assert not is_pool_held(poll.snapshot, polls.pool_of(poll, "w"))
+
+
+def test_unpermitted_update_is_found_behind_machines_that_are_not_updating():
+    poll = make_poll(cp="old old updating")
+    assert [machine.name for machine in attribution.find_unpermitted_updates(poll.snapshot)] == ["cp-3"]
