@@ -1,4 +1,12 @@
-"""The records in the RolloutPermit that track machine replacements. Their timestamps use the API server's clock."""
+"""The records in the RolloutPermit that track machine replacements. Their timestamps use the API server's clock.
+
+A normal replacement fills its record in this order:
+
+1. The old Machine gets its permit (`opened_at`). The inputs of its `afterMachine` hooks are saved in `permitted`.
+2. Its removal begins (`departed_at`), and those inputs move to `pending`. Later it is gone (`gone_at`).
+3. The new Machine appears (`successor`) and becomes available (`available_at`).
+4. The hooks, the soak time and the checks pass. Once any `baseline` works again, the record is deleted.
+"""
 
 from collections.abc import Mapping
 from dataclasses import dataclass, field

@@ -2,6 +2,13 @@
 
 A drill is a Workflow that shows whether a run could work, without removing a machine. It runs in a pod so that it has a
 run's network, Secrets and permissions. Each thing that it tries becomes one row of a table (`rows`).
+
+`Drill.run` produces the rows in this order: the cluster, the preconditions, the checks from `build_evaluators`, and the
+notification. A row is "good", "bad", or "unknown" if it was not tried, and its `next` is the command to suggest. Hooks
+need pods of their own, so this step only prepares the inputs of their *trials*, which a later step starts.
+
+A *probe* evaluates a group of preconditions that need more than the snapshot, such as whether the images exist. Its
+*outcomes* list only what is wrong, skipped or worth a warning, so a probe without outcomes has passed.
 """
 
 from collections.abc import Callable, Iterator, Mapping, Sequence

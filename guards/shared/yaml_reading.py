@@ -5,37 +5,23 @@ The nodes are built from libyaml's parser events, which is twice as fast as usin
 
 All uses of an alias share one value. If each use got its own copy, nine lines of nested aliases would be enough to hang
 the parser.
+
+The parser turns `a: [1]` into the events mapping start, scalar, sequence start, scalar, sequence end and mapping end.
+`parse_documents` hands this stream to one `_DocumentBuilder` per document. Its methods call each other recursively, and
+each consumes exactly the events of its own node. `yaml_scalars` decides which type an unquoted value has.
 """
 
 import re
 from collections.abc import Iterator
-from functools import lru_cache
 from typing import Any, NamedTuple
 
 import yaml
 
 from guards.shared.located import SourceLocation, YamlNode
+from guards.shared.yaml_scalars import parse_plain_scalar
 
 _LOADER: Any = getattr(yaml, "CSafeLoader", yaml.SafeLoader)
 _CORE_TAG_PREFIX = "tag:yaml.org,2002:"
-_CONSTANTS: dict[str, Any] = {
-    **dict.fromkeys(("", "~", "null", "Null", "NULL"), None),
-    **dict.fromkeys(("yes", "Yes", "YES", "on", "On", "ON", "true", "True", "TRUE"), True),
-    **dict.fromkeys(("no", "No", "NO", "off", "Off", "OFF", "false", "False", "FALSE"), False),
-}
-_OCTAL = re.compile(r"[-+]?0\d+")
-_INTEGER = re.compile(r"[-+]?(?:0b[01_]+|0x[\da-fA-F_]+|0o[0-7_]+|[\d][\d_]*)")
-_FLOAT = re.compile(
-    r"""
-    [-+]?
-    (?: \d[\d_]*\.[\d_]* (?:[eE][-+]?\d+)?   # 1.5 or 1.5e3
-      | \.\d[\d_]* (?:[eE][-+]?\d+)?         # .5 or .5e3
-      | \d[\d_]* [eE][-+]?\d+                # 1e3
-    )
-    """,
-    re.VERBOSE,
-)
-_INFINITY_OR_NAN = re.compile(r"([-+]?)\.(?:inf|Inf|INF)|\.(?:nan|NaN|NAN)")
 _TYPES_BY_TAG: dict[str, tuple[type, ...]] = {
     "int": (int,),
     "float": (float, int),
@@ -46,11 +32,6 @@ _TYPES_BY_TAG: dict[str, tuple[type, ...]] = {
 _MAX_QUOTED_CHARS = 40
 """How much of an invalid value an error message quotes."""
 
-MAX_NUMBER_CHARS = 400
-"""The maximum length of a YAML number, in characters. A longer one is parsed as a string, as in Kubernetes.
-
-The limit also avoids integers of over 4,300 digits, which Python refuses to print.
-"""
 MAX_ALIASED_VALUES = 100_000
 """The maximum number of values that one document's aliases may expand to. Typical files have a few hundred."""
 MAX_YAML_VALUES = 3_000_000
@@ -290,28 +271,3 @@ def _scalar_value(event: Any) -> Any:
 def _scalar_text(event: Any) -> Any:
     """Return a scalar's text with NUL replaced by a visible symbol, since paths and arguments cannot contain NUL."""
     return event.value.replace("\0", "\N{SYMBOL FOR NULL}")
-
-
-@lru_cache(4096)
-def parse_plain_scalar(text: str) -> Any:
-    """Return the typed value of an unquoted scalar. Dates and base-60 numbers stay strings, as in Kubernetes."""
-    if text in _CONSTANTS:
-        return _CONSTANTS[text]
-    if text[0] not in "+-.0123456789" or len(text) > MAX_NUMBER_CHARS:
-        return text
-    if _INTEGER.fullmatch(text):
-        return _parse_integer(text)
-    if _FLOAT.fullmatch(text):
-        return float(text.replace("_", ""))
-    if _INFINITY_OR_NAN.fullmatch(text):
-        return float(text.replace(".", "", 1))  # YAML's `.inf` is Python's `inf`
-    return text
-
-
-def _parse_integer(text: str) -> Any:
-    """Parse an integer, where a leading zero means octal. Return the text itself if it is invalid, such as `09`."""
-    digits = text.replace("_", "")
-    try:
-        return int(digits, 8 if _OCTAL.fullmatch(digits) else 0)
-    except ValueError:
-        return text

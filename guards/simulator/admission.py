@@ -8,6 +8,19 @@ object, so the policy *has no clock* for it and cannot check an expiry. `delete=
 
 A run *probes* the gate by writing `status.probe`. The policy always denies that write, and describes itself in the
 denial.
+
+Each gated write has its own method:
+
+- `admits_leaving` and `admits_delete`: a provider annotates or deletes a control-plane Machine. The permit names that
+  Machine.
+- `admits_replicas`: Cluster API scales a MachineSet down. The permit names the MachineSet and a `floor`. With three
+  replicas, a floor of two lets one worker go.
+- `admits_switch_to`: Cluster API starts to roll a pool out to another MachineSet.
+- `check_status`: the RolloutPermit's own status is written.
+
+The methods for removals first decide whether the write needs a permit. If so, `_admits` looks for an *entry*, a permit
+or an override, that covers it. `_apply_binding` has the last word. A `record` here is the simulator's form of a
+Kubernetes object, not the record of a replacement.
 """
 
 from collections.abc import Callable

@@ -3,6 +3,10 @@
 Each machine is queried at its own address without forwarding, so a response always describes the machine that sent it.
 If a query is lost, the machine counts as unresponsive. A reboot request is sent exactly once. asyncio is confined to
 this package.
+
+A reboot takes three calls. `ask` returns each machine's status. `connect` takes one of those answers and opens a
+channel, but only if the same machine still has that address and has not booted since. `OpenChannel.reboot` then sends
+the request over that verified connection.
 """
 
 import asyncio

@@ -5,6 +5,15 @@ mutex would let two runs work on one cluster. These rules catch such mistakes; t
 
 Each `_check_*` function compares a part of the generated WorkflowTemplate (`old`) with the same part after `customize`
 (`new`). It yields a phrase for each change that is refused, such as "changes the entrypoint".
+
+`find_unsafe_changes` checks the metadata, then the fields of the spec, and then `spec.templates`, of which there are
+three kinds:
+
+- The entrypoint lists the run's steps. The user may insert steps, but not beside a generated one or after the last.
+- Any other generated template may change how its pod is placed and equipped, but not what it runs. The phrases call
+  such a template a "step", and the WorkflowTemplate "the template".
+- An added template needs a name that is not reserved, and its own ServiceAccount if it runs a pod. It may call only
+  other added templates.
 """
 
 import re

@@ -2,6 +2,18 @@
 
 Hera's inline constructor pastes parameters into the source and parses them as JSON: `1.10` becomes 1.1, and a quote
 ends the literal. This program decodes them from one environment variable instead.
+
+For `def silence(node, minutes)` and `with: {minutes: "30"}`, the program is that definition followed by the call
+`silence(node=values["node"], minutes='30')`. A *value*, such as `node`, comes from the run. A *constant*, such as
+`minutes`, comes from `with` in the config file.
+
+`build_hook_program` works in this order:
+
+1. It copies the function's source from its file (`_read_definition`).
+2. It refuses a function that would break in the pod, because it uses other names of its module (`_find_external_names`)
+   or cannot take strings by keyword (`_require_text_keywords`).
+3. It appends the call (`_EPILOGUE`, `_format_arguments`).
+4. It respells the characters that Argo or Kubernetes would alter (`_escape_source`).
 """
 
 import ast

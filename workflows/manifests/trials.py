@@ -3,6 +3,14 @@
 A *trial* starts a hook's pod, normally without the hook's command (see `trial_pods`). The template `trials` runs two
 things in parallel: `try`, a DAG with one task for each trial, and `verdict`, a pod that watches the tasks and explains
 their failures. The input `call` names the trials that apply to the run's cluster.
+
+The templates are built once for all clusters, so `try` has a task for every hook that can be tried. At run time, `call`
+maps the name of each selected trial to its input values, as base64-encoded JSON, and Argo skips the other tasks.
+
+A trial's *method* says how far it goes. Most only start the pod, which already reveals a missing image or Secret. With
+CALLED, the hook really runs with the input `dry_run`; only a drill, the Workflow that tests a setup without removing a
+machine, does that. With STORAGE, a built-in storage step runs with a read-only account. A hook that cannot be tried has
+no task, but `verdict` is still told about it.
 """
 
 from collections.abc import Iterator

@@ -3,6 +3,12 @@
 Hera only builds the requests. This module sends them, because Hera sets no timeout and follows redirects, which could
 create a Workflow twice. It also parses the responses, because Hera rejects any that do not match its models, even after
 creating a Workflow.
+
+`ArgoServer._call` takes each request through three steps:
+
+1. `_capture_request` calls Hera with a fake HTTP session, which raises the finished request as an exception.
+2. `_send` sends that request once, on the real session.
+3. The response becomes a plain object or a KubeError, so that callers can treat Argo Server like the Kubernetes API.
 """
 
 import copy

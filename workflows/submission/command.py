@@ -1,4 +1,11 @@
-"""The `submit` command."""
+"""The `submit` command.
+
+Every form of the command goes through `_submit`, once per cluster. That builds the Workflow and sends it nowhere
+(`--dry-run client`), to Argo Server, or to the Kubernetes API. It is a context manager because the connection must stay
+open while the caller prints the Workflow and waits for the run.
+
+A *target* is one cluster with the parameters of its run. The imports inside functions keep the CLI's start fast.
+"""
 
 from collections.abc import Callable, Iterator
 from contextlib import closing, contextmanager

@@ -6,7 +6,7 @@ from guards.shared.yaml_reading import (
     ValueQuota,
     YamlLimitExceeded,
     parse_documents,
-    parse_plain_scalar,
 )
+from guards.shared.yaml_scalars import parse_plain_scalar
 
 __all__ = ["MAX_YAML_DEPTH", "InvalidYaml", "ValueQuota", "YamlLimitExceeded", "parse_documents", "parse_plain_scalar"]

@@ -3,6 +3,9 @@
 A Machine's deletion ends only when the infrastructure provider has removed its finalizer from the infrastructure
 object, such as a MetalMachine. The operator can either fix what blocks the provider (`investigation_remedy`), or
 abandon the host and remove the finalizer by hand (`abandon_host_remedies`).
+
+A `Teardown` describes the deletion in progress. It names the infrastructure object, and has the providerID from which
+the host's own object, a Server or a BareMetalHost, is found.
 """
 
 import shlex
@@ -42,10 +45,10 @@ def abandon_host_remedies(poll: Poll, machine: Machine, teardown: Teardown) -> I
     """
     steps = [Step(f"if the host of {machine.name} is lost, check that its data exists elsewhere")]
     if machine.scope is Scope.CONTROL_PLANE:
-        peers = exclude_deleting(poll.snapshot.machines_of(Scope.CONTROL_PLANE))
-        if not peers:
+        other_members = exclude_deleting(poll.snapshot.machines_of(Scope.CONTROL_PLANE))
+        if not other_members:
             return  # its disks have the only copy of etcd's data
-        steps.append(_etcd_removal_step(poll, machine, peers))
+        steps.append(_etcd_removal_step(poll, machine, other_members))
 
     steps.append(_provider_advice(poll, machine, teardown).retire)
     steps.append(Step("power the host off and disconnect its power, so that it cannot rejoin with its old data"))
@@ -57,13 +60,13 @@ def abandon_host_remedies(poll: Poll, machine: Machine, teardown: Teardown) -> I
     yield Remedy(text, drop_finalizers, commands.removal_risk(machine), tuple(steps))
 
 
-def _etcd_removal_step(poll: Poll, machine: Machine, peers: list[Machine]) -> Step:
+def _etcd_removal_step(poll: Poll, machine: Machine, other_members: list[Machine]) -> Step:
     text = (
         f"check that the other etcd members are healthy and do not list {machine.node or machine.name}, and remove "
         "that member if they do"
     )
     if any(pool.provider.startswith("talos") for pool in poll.snapshot.pools_of(Scope.CONTROL_PLANE)):
-        return Step(text, commands.talosctl(peers, "etcd members"))
+        return Step(text, commands.talosctl(other_members, "etcd members"))
     return Step(text)
 
 

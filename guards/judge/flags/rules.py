@@ -63,6 +63,8 @@ def _make_finding(component: Component, setting: Setting, description: str) -> R
         f"{component.name} {format_minor(component.version)} does not start with {description}; "
         f"remove it from {setting.field} in git"
     )
+    # The version is uncertain if the image's tag does not show it. `setting.part` is the object that holds the setting.
+    # It is uncertain if the machine may not get it as written, as with a template that a ClusterClass may patch.
     if not (component.certain and setting.part.certain):
         level = RuleLevel.WARNING
         text = f"if a new machine gets this version and this setting, {text}"

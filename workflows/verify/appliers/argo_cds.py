@@ -3,6 +3,14 @@
 Each argocd-cm ConfigMap counts as one instance. Settings can also be in a patch of that ConfigMap, in Helm values or in
 the Argo CD operator's resource. Such settings are assigned to the instance whose files are nearest to them in the
 repository.
+
+A rule that depends on a setting, such as `kustomize.buildOptions`, first calls `find_instances` for its object, and
+then `settings` for each instance. With several instances, the first step is a guess. It prefers, in this order, one in
+the cluster that holds the Application, one in its namespace, one with nearby files, and one that is deployed. Other
+things being equal, apps/north.yaml thus belongs to the instance in argocd/north, and not to that in argocd/south.
+
+A *shared* document is one that may configure any instance. If there are several instances, the files from which one of
+them is built are not shared.
 """
 
 import os

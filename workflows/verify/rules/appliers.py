@@ -4,6 +4,9 @@ They report content that `verify` cannot read, and objects that are applied neve
 kustomization whose `namespace:` overrides an object that deliberately names another namespace.
 
 An object's *applier* is the Argo CD Application, Flux object or plain folder that applies it.
+
+`applier.manifest` is that Application or Flux object, and None for a folder. Each `check_*` function is an independent
+rule. An object `is_checked_kind` if `verify` has rules for its kind, as it has for pools and machine templates.
 """
 
 import os
@@ -118,6 +121,7 @@ def check_unlisted_manifests(tree: Tree) -> Iterator[VerifyFinding]:
 
         nearest_folder = next(folder for folder in folders_above(path, tree.folder) if folder in tree.kustomize_folders)
         for item in objects_in(document):
+            # An unlisted Application matters too, if it would have applied a pool that nothing else applies.
             is_relevant = item.is_checked_kind or _would_apply_any(item, orphan_paths)
             if is_relevant and not is_component(tree.sources, nearest_folder):
                 text = f"is in no kustomization, expected in `resources` of {nearest_folder}: it is never applied"
@@ -190,6 +194,8 @@ def _destination(applier: Applier) -> str:
 
     Each folder that nothing refers to gets its own key, since it may be meant for a different cluster.
     """
+    # `guess_id` sets apart an Application that was guessed from a partly resolved ApplicationSet. Otherwise it is
+    # empty.
     return applier.label if applier.manifest is None else applier.destination + applier.guess_id
 
 

@@ -5,6 +5,10 @@ A Secret that sops has encrypted needs one of two setups. Flux decrypts it if th
 plugin ksops, and Argo CD must run kustomize with plugins enabled.
 
 An object's *applier* is the Argo CD Application, Flux object or plain folder that applies it.
+
+`applier.manifest` is that Application or Flux object, and None for a folder. A folder `has_external_flux` if Flux
+applies it through an object outside this repository. Its decryption settings are then unknown, and are not reported as
+missing.
 """
 
 from collections.abc import Iterator

@@ -2,6 +2,14 @@
 
 The class's templates are read too. The Cluster's settings override the class's. A `rollout` block or a health check is
 overridden as a whole, not field by field. Source: computeMachineDeployment in Cluster API's topology controller.
+
+Git has no MachineDeployment or control plane for such a Cluster: Cluster API creates them from `spec.topology`. So that
+the usual rules can check them, each `derive_*` function builds stand-ins with only the relevant fields. For example,
+the pool `gpu` of the Cluster `lab` becomes a MachineDeployment `lab-gpu` with replicas and a strategy.
+`explain_unverified` says what could not be derived.
+
+Every value keeps its `place`, the file and line where the user would correct it. `YamlNode(None, place)` stands for a
+field that is known to be unset, so that its default applies. A plain None means that no value was found.
 """
 
 from collections.abc import Iterator

@@ -2,6 +2,11 @@
 
 A machine counts as broken by the age of a timestamp. If a clock was stepped while no run was active, a machine that is
 only rebooting looks as if it had been down for hours.
+
+So `record_downtimes` adds up, from poll to poll, how long each machine was actually seen down, and `downtime_waits`
+delays its removal until that is long enough. This applies to a *broken* machine, whose Node has been down for
+`repairAfter`, and to a *degraded* one, which is unavailable but may still run workloads. A removal that loses no data
+(`Loss.NOTHING`) does not wait.
 """
 
 from collections.abc import Iterator

@@ -2,6 +2,9 @@
 
 There are two limits: `argo.deadline` for the whole run, and the step's timeout since the rollout last made progress.
 Deliberate waits, such as a soak time or an approval, count towards neither.
+
+The deadline is tested first. The step's timeout is put off while a controller that is backing off may still use its
+permit, and while the step is in a deliberate wait, which `run_state.waiting_since` marks.
 """
 
 from dataclasses import replace
@@ -41,6 +44,8 @@ def timeout_causes(poll: Poll, scope: Scope, remaining: list[str]) -> tuple[Find
     progress, limit = progress_and_timeout(poll, scope)
     if poll.now - progress.at < limit or controller_may_retry(poll) or poll.run_state.waiting_since:
         return ()
+    # If the API server's clock was set back, a machine's Ready timestamp lies in the future. The rollout then only
+    # seems stalled until the clock has caught up.
     if is_catching_up(poll, limit):
         return ()
 

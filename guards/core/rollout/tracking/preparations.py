@@ -9,6 +9,15 @@ A machine normally gets its permit right after its `beforeMachine` hooks. If som
 
 Time is "excused", and not added to `held`, while the hooks run, while the machine is free to leave, and during the
 `stableFor` period that the hooks have restarted.
+
+Two functions share the timekeeping. `with_preparations` looks ahead: it sets `counts_from` to now if the machine is
+held, and to `EXCUSED_PERIOD` from now if it is excused. At the next poll, `note_preparation_delays` adds whatever time
+has passed beyond `counts_from`. So a machine that is excused at 10:00 gains nothing at a poll at 10:01, but gains three
+minutes if the next poll comes only at 10:05.
+
+An *obstacle* is a hold or a wait that keeps the machine from its permit. Its `blame_key` is empty if no hook could have
+caused it. A preparation is *exhausted* if it is stale again after the last allowed repeat of the hooks. Once nothing
+else holds the machine, a person must then decide how to go on.
 """
 
 from collections.abc import Iterator
@@ -189,6 +198,8 @@ def _with_stable_for(poll: Poll, preparation: Preparation, obstacles: list[Wait]
     if hooks_are_recent and any(blame_key(wait) or _is_stable_for_wait(wait) for wait in obstacles):
         preparation = replace(preparation, disturbed=True, stable_at=None)
 
+    # While the check still fails, nobody knows when its period will end. So the end is recorded only once no obstacle
+    # is left that a hook could have caused.
     needs_estimate = preparation.disturbed and preparation.stable_at is None
     if needs_estimate and not any(map(blame_key, obstacles)):
         ends = (wait.until for wait in obstacles if _is_stable_for_wait(wait) and wait.until)
