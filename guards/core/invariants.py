@@ -6,6 +6,23 @@ holds, which are stricter. So a violation is a bug in the holds, and never a rea
 Each `_check_*` function states its rule in its docstring, and returns how it is violated or "" if it holds. A
 permit "takes" the available machines that it would remove. Its "cost" is the number of replicas that are then left
 without an available machine, so taking a surplus machine costs nothing.
+
+A permit names either a control-plane Machine, or a MachineSet and a *floor*: the replica count down to which it may be
+scaled. The MachineSet picks the machines itself, so all that it could pick are *at risk*. For example, a pool of 3
+replicas has 3 old machines and 1 new one, all available. A permit with floor 2 for the old MachineSet takes 1 machine
+and costs 0. If the new machine were not available yet, it would cost 1.
+
+The checks assume the worst case, in which every *usable* permit is used. That includes the new permit, those revoked so
+recently that a write may still arrive, and *overrides*, with which an operator allows a removal by hand.
+
+`find_permit_violations` is the only entry point. It checks these invariants in order:
+
+- target, always: the permit's Machine or MachineSet exists.
+- quorum, for the control plane: all its other machines stay available.
+- cost, always: the permit costs at most 1, and in a repair run takes nothing.
+- budget, if the permit has a cost: not too many replicas are missing.
+- order, if it has a cost among the workers: the control plane is done.
+- replacement, if it takes a machine, except in a retry: not too many replacements are open.
 """
 
 from collections.abc import Sequence
@@ -134,7 +151,17 @@ def _check_order(snapshot: Snapshot, usable: Sequence[Permit], *, is_retry: bool
 def _check_replacements(
     snapshot: Snapshot, parameters: Parameters, pool: Pool, usable: Sequence[Permit], records: Sequence[Replacement]
 ) -> str:
-    """Where data is guarded, an available machine goes only if fewer replacements are open than the budget allows."""
+    """Where data is guarded, an available machine goes only if fewer replacements are open than the budget allows.
+
+    A pool is *guarded* if it has a soak time, a check or a machine hook. Suppose that a successor is Ready, but the
+    check "Ceph is healthy" still fails. No replica is missing, so `_check_budget` passes, yet another removal could
+    lose data.
+
+    The count adds up the replacements whose machine has departed, the upcoming removals in `pool` (including that of
+    the new permit), and the upcoming removals in other pools. The first and the last count only if their own pool or
+    `pool` is guarded. An upcoming removal can show as a permit, as a record or as both, so the larger of the two counts
+    is used.
+    """
     is_guarded = _has_data_safeguards(parameters, pool_key(pool.scope, pool.name))
     open_count = 0
     for record in records:

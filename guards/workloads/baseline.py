@@ -2,6 +2,12 @@
 
 Pods do not survive a drain, so the baseline lists their owners. For each owner it records how many pods are
 Ready, and which of the Node's labels and resources they need.
+
+What is expected afterwards depends on the owner, and `Workload.ready` holds the number of pods:
+
+- A Job, or another owner whose pod is not recreated, needs only the Node's labels and resources.
+- A DaemonSet needs one pod on the successor, unless it selects only the old Node.
+- Any other owner needs as many working pods as it has now. `Workload.broken` counts those that already do not work.
 """
 
 from dataclasses import replace

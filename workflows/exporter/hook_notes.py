@@ -3,23 +3,21 @@
 A mistake that is sure to fail the hook stops the export instead (`manifests.hook_template`). A hook's *values* are the
 inputs that a run gives it, such as `machine`. The value `prepared` passes the result of a `beforeMachine` hook to an
 `afterMachine` hook.
+
+The checks read the hook's exported Argo template. If the hook is a Python function, that template has a generated
+script around it, and `function` is the syntax tree of the user's part. For any other hook, `function` is None.
 """
 
 import ast
 import re
 from collections.abc import Iterator
-from pathlib import Path
 
 from guards.shared.hooks import HOOK_INPUTS, Phase
 from workflows.exporter.hook_account_notes import account_warnings
-from workflows.exporter.hook_expressions import calls_with_arguments, leading_text, trace_origins
+from workflows.exporter.hook_image_notes import missing_module_warnings, missing_program_warnings
 from workflows.exporter.hook_status_notes import status_warnings
-from workflows.manifests import step_image
 from workflows.manifests.hook_imports import (
-    CUSTOM_IMAGE_ADVICE,
     UNDEFINED_NAME_ADVICE,
-    ImportNeed,
-    find_imports,
     find_undefined_names,
     parse_script,
 )
@@ -31,12 +29,6 @@ from workflows.site import Site
 from workflows.site.hook_levels import find_hook_phases, merge_phase_hooks, pools_without_prepared
 from workflows.site.hooks import Hook
 
-_OFFICIAL_PYTHON_IMAGE = re.compile(r"(docker\.io/)?(library/)?python([:@].*)?")
-_UNAVAILABLE_PROGRAMS = re.compile(
-    r"\s*(argo|aws|ceph|clusterctl|curl|etcdctl|flux|git|helm|jq|kubectl|ssh|talosctl|wget)(\s|$)"
-)
-"""Commands that start a program which hooks often want, and which the step image lacks."""
-_STARTS_A_PROCESS = re.compile(r"run|call|check_call|check_output|[Pp]open|system")
 _MAY_PRINT = re.compile(r"print|stdout|subprocess|\bos\.|importlib")
 """Matches code that may write to standard output, itself or through a program or module that it runs."""
 
@@ -55,8 +47,8 @@ def _hook_warnings(site: Site, phase: Phase, hook: Hook, templates: dict[str, Ma
     template = templates[phase.template_of(hook.name)]
     function = _find_user_function(template)
 
-    yield from _missing_module_warnings(site, hook, template)
-    yield from _missing_program_warnings(site, template)
+    yield from missing_module_warnings(site, hook, template)
+    yield from missing_program_warnings(site, template)
     yield from _empty_value_warnings(site, phase, hook, function)
     for name in find_undefined_names(template):
         yield f"it uses {name}, which is not defined. Next: {UNDEFINED_NAME_ADVICE}"
@@ -80,68 +72,6 @@ def _find_user_function(template: Manifest) -> ast.FunctionDef | None:
     if not any(function.name == "_run_hook" for function in functions):
         return None  # the user wrote the whole script
     return next((function for function in functions if function.name != "_run_hook"), None)
-
-
-def _missing_module_warnings(site: Site, hook: Hook, template: Manifest) -> Iterator[str]:
-    """Warn about each import that the hook's image may not be able to satisfy."""
-    folder = site.hook_files.folder
-    if isinstance(hook.python, str):
-        file = hook.python.rpartition(":")[0]  # the setting is FILE:FUNCTION
-        folder = (folder / file).parent
-
-    image = template.get("script", {}).get("image", "")
-    for imported in find_imports(template):
-        if imported.need is ImportNeed.OPTIONAL:
-            continue
-        if image == site.image.reference:
-            cause = _why_not_in_step_image(imported.module)
-        else:
-            cause = _why_not_in_other_image(imported.module, image, folder)
-        if cause:
-            yield f"it imports {imported.module}, {cause}. Next: {CUSTOM_IMAGE_ADVICE}"
-
-
-def _why_not_in_step_image(module: str) -> str:
-    """Return a clause that says why the step image may lack the module, or "" if it has the module."""
-    package = module.partition(".")[0]
-    if package in step_image.BUILD_DEPENDENT_MODULES:
-        return "which only some builds of the step image have"
-    if not step_image.may_have_module(module):
-        return "which the step image lacks"
-    return ""
-
-
-def _why_not_in_other_image(module: str, image: str, hook_folder: Path) -> str:
-    """Return a clause that says why the hook's own image may lack the module, or "" if no reason is known."""
-    package = module.partition(".")[0]  # empty for a relative import
-    if step_image.is_standard_module(module) or package in step_image.BUILD_DEPENDENT_MODULES:
-        return ""
-    if not package or _is_local_package(package, hook_folder):
-        return "but no file beside the hook is exported"
-    if _OFFICIAL_PYTHON_IMAGE.fullmatch(image):
-        return f"which {image} may lack"
-    return ""
-
-
-def _is_local_package(package: str, folder: Path) -> bool:
-    return (folder / f"{package}.py").exists() or any((folder / package).glob("*.py"))
-
-
-def _missing_program_warnings(site: Site, template: Manifest) -> Iterator[str]:
-    """Warn about a call such as `subprocess.run(["kubectl", ...])` in a hook that uses the step image."""
-    script = parse_script(template)
-    if not script or template["script"].get("image") != site.image.reference:
-        return
-
-    for call in calls_with_arguments(script):
-        function_name = ast.unparse(call.func).rpartition(".")[2]
-        if not _STARTS_A_PROCESS.fullmatch(function_name):
-            continue
-        for command in trace_origins(call.args[0], script):
-            if isinstance(command, ast.List | ast.Tuple) and command.elts:
-                command = command.elts[0]  # the executable, without its arguments
-            if match := _UNAVAILABLE_PROGRAMS.match(leading_text(command)):
-                yield f"it runs {match[1]}, which the step image lacks. Next: {CUSTOM_IMAGE_ADVICE}"
 
 
 def _used_values(hook: Hook, function: ast.FunctionDef | None) -> list[str]:

@@ -3,6 +3,17 @@
 A hook is Python code, a container, a reference to an installed template, or a built-in storage step. Its *values* are
 the inputs that a run gives it, such as `machine`. The value `prepared` passes the result of a `beforeMachine` hook to
 an `afterMachine` hook. A hook that is certain to fail is rejected here, so that it cannot fail in mid-rollout.
+
+`build_hook_template` takes a user's hook through three steps:
+
+1. Build the template for its kind. The `loader` imports a Python hook's file, and is None if the user's files may not
+   be imported. Python hooks are then left as placeholders, and step 3 is skipped.
+2. Unless the hook is a reference, add the pod's settings: kubeconfig, ServiceAccount, timeout and retries.
+3. Check that the hook will get every input that it requires. For example, `successor` is always empty in
+   `beforeMachine`. Each `_require_*` function raises `UserCodeError` with a cause and advice.
+
+Three attributes of a hook name inputs. `hook.values` lists all the values that it may use, `hook.inputs` lists those
+that are passed to a referenced template, and `hook.with_` holds the user's own constants from the config key `with`.
 """
 
 import re

@@ -2,11 +2,16 @@
 
 The metrics come from Argo's controller, the API server (rollouts that the gate blocks) and kube-state-metrics (Leases
 and Machines). kube-state-metrics reports Machines only if it is configured for Cluster API.
+
+The alerts infer what a run is doing from the renewal times of two Leases. An active run keeps renewing its Cluster's
+Lease. The time in the *attention Lease* says since when a run has been waiting for a failing check or for a person.
+
+Every site gets the general alerts. Enforce mode adds one alert for a run that needs attention, and one per cluster for
+a rollout that the gate holds while no run is active.
 """
 
 import json
 from collections.abc import Iterator
-from typing import NamedTuple
 
 from guards.kube.capi.control_planes.kubeadm import KUBEADM
 from guards.parameters import Scope
@@ -19,24 +24,16 @@ from guards.shared.naming import (
 )
 from guards.shared.suspension import WAIT_STEP
 from workflows.manifests.admission.policy import submit_command
+from workflows.manifests.dashboard import build_dashboard
 from workflows.manifests.metadata import Manifest, build_manifest, build_metadata
 from workflows.manifests.metrics import (
-    DURATION_METRIC,
-    MACHINES_DOWN_METRIC,
-    MACHINES_METRIC,
-    REMEDIATIONS_METRIC,
     RUNS_METRIC,
 )
+from workflows.manifests.monitoring_queries import ARGO_PREFIX, LEASE_AGE, MACHINES_IN_TRANSITION, NAME
 from workflows.manifests.sizes import MAX_OBJECT_BYTES, name_batches, split_by_size
 from workflows.site import Cluster, Site
 
-NAME = "capi-rollout"
 MONITORING_OBJECT_NAME = f"{NAME}-monitoring"
-ARGO_PREFIX = "argo_workflows_"
-MACHINES_IN_TRANSITION = 'capi_machine_status_phase{phase=~"Pending|Provisioning|Provisioned|Deleting"} == 1'
-"""PromQL for the Machines that are being provisioned or deleted."""
-LEASE_AGE = f'time() - kube_lease_renew_time{{lease=~"{lease_name(".+")}"}}'
-"""PromQL for the seconds since a run last renewed its Cluster's Lease, which it does every 15 s."""
 _ACTIVE_LEASE_SECONDS = 300
 """The alerts count a run as active if it has renewed its Lease within this time."""
 EXPIRY_METRIC = "capi_machine_status_certificatesexpirydate"
@@ -69,7 +66,7 @@ def build(site: Site) -> Iterator[Manifest]:
         metadata = build_metadata(name, site.argo.namespace)
         yield build_manifest("monitoring.coreos.com/v1", "PrometheusRule", metadata, spec=spec)
 
-    dashboard = {f"{NAME}.json": json.dumps(_dashboard(), indent=1) + "\n"}
+    dashboard = {f"{NAME}.json": json.dumps(build_dashboard(), indent=1) + "\n"}
     metadata = build_metadata(MONITORING_OBJECT_NAME, site.argo.namespace)
     metadata["labels"]["grafana_dashboard"] = "1"  # Grafana's sidecar loads the ConfigMaps with this label
     yield build_manifest("v1", "ConfigMap", metadata, data=dashboard)
@@ -248,64 +245,4 @@ def _alert(name: str, expression: str, pending_for: str, summary: str, next_comm
         "for": pending_for,
         "labels": {"severity": "warning"},
         "annotations": {"summary": summary, "description": f"Next: {next_command}"},
-    }
-
-
-class _Panel(NamedTuple):
-    title: str
-    query: str
-    legend: str
-    unit: str = ""
-    """A Grafana unit, such as `s`. Empty for a plain number."""
-
-
-PANELS = (
-    _Panel(
-        "Machines that come or go",
-        query=f"count by (cluster_name, phase) ({MACHINES_IN_TRANSITION})",
-        legend="{{cluster_name}} {{phase}}",
-    ),
-    _Panel("Since a run has looked", query=LEASE_AGE, legend="{{lease}}", unit="s"),
-    _Panel(
-        "Runs by exit code",
-        query=f"sum by (cluster, exit_code) ({ARGO_PREFIX}{RUNS_METRIC})",
-        legend="{{cluster}} exit {{exit_code}}",
-    ),
-    _Panel(
-        "Time for one machine",
-        query=f"{ARGO_PREFIX}{DURATION_METRIC} / ({ARGO_PREFIX}{MACHINES_METRIC} > 0)",
-        legend="{{cluster}}",
-        unit="s",
-    ),
-    _Panel("Most machines down at once", query=f"{ARGO_PREFIX}{MACHINES_DOWN_METRIC}", legend="{{cluster}}"),
-    _Panel("Reboots and deletes", query=f"{ARGO_PREFIX}{REMEDIATIONS_METRIC}", legend="{{cluster}}"),
-)
-
-
-def _dashboard() -> Manifest:
-    source = {"name": "source", "label": "Prometheus", "type": "datasource", "query": "prometheus"}
-    return {
-        "uid": NAME,
-        "title": "CAPI rollouts",
-        "schemaVersion": 39,
-        "time": {"from": "now-24h", "to": "now"},
-        "templating": {"list": [source]},
-        "panels": [_render_panel(number, panel) for number, panel in enumerate(PANELS)],
-    }
-
-
-def _render_panel(number: int, panel: _Panel) -> Manifest:
-    """Return a Grafana time series panel, positioned by `number` in a two-column grid."""
-    row, column = divmod(number, 2)
-    width = 12  # half of Grafana's grid
-    height = 8
-    source = {"type": "prometheus", "uid": "$source"}  # without braces, which Flux would substitute
-    return {
-        "id": number + 1,
-        "type": "timeseries",
-        "title": panel.title,
-        "datasource": source,
-        "gridPos": {"x": width * column, "y": height * row, "w": width, "h": height},
-        "fieldConfig": {"defaults": {"unit": panel.unit, "min": 0}, "overrides": []},
-        "targets": [{"refId": "A", "datasource": source, "expr": panel.query, "legendFormat": panel.legend}],
     }

@@ -12,7 +12,7 @@ from guards.shared import sentences
 from guards.shared.remedies import Purpose, Risk
 from guards.shared.text import printable, split_clauses
 from workflows.live.hook_log import HookLog, format_hook_log
-from workflows.status.explain import OTHERWISE_HEADING, format_section, remedy_lines, revert_lines
+from workflows.status.advice_text import OTHERWISE_HEADING, format_section, remedy_lines, revert_lines
 
 MAX_LINE_LENGTH = 2_000
 """The most characters of one line about a cause."""

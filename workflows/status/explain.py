@@ -1,19 +1,19 @@
-"""The text of `explain`: the worst problem in one sentence, what to do, what not to do, and the details.
+"""Decide what `explain` says: the worst problem in one sentence, what to do, what not to do, and the details.
 
-`build_advice` merges the notices of `status` into one document, and `render_advice` lays that out as text. Remedies are
-grouped by what they can lose, from nothing to etcd's quorum. Only a remedy that finishes a revert, by replacing a
-machine that still has the reverted spec, comes before the harmless ones.
+`build_advice` merges the notices of `status` into one document, which `advice_text` lays out. A *problem* is a notice
+that is an error or a warning. The first case that applies shapes the advice:
+
+1. There is an error about etcd's quorum. Only its remedies are offered, and *brakes*, which stop further removals.
+2. Copies of some data are missing. That becomes the headline, and its remedies join those of the other notices.
+3. Otherwise the headline is the worst problem or, if there is none, the state of the rollout.
 """
 
 from collections.abc import Iterable, Iterator, Sequence
-from itertools import takewhile
-from typing import NamedTuple
 
-from guards.shared import sentences
-from guards.shared.remedies import Purpose, Remedy, Risk, sort_by_risk
+from guards.shared.remedies import Purpose, Remedy, sort_by_risk
 from guards.shared.text import printable, split_clauses
 from workflows.live.base_document import Document
-from workflows.live.hook_log import HookLog, format_hook_log
+from workflows.live.hook_log import HookLog
 from workflows.live.insight import Insight, Level, Remedies
 from workflows.live.insights import collect_notices
 from workflows.live.situation import Situation
@@ -23,22 +23,12 @@ MAX_HEADLINE_LENGTH = 110
 """The maximum number of characters in the first line."""
 MAX_DETAIL_LENGTH = 200
 """The maximum number of characters in a line of details. `status` shows whole messages."""
-COMMAND_INDENT = "      "
-"""The indentation of a command."""
-_MAX_SENTENCE_LENGTH = 1000
+MAX_SENTENCE_LENGTH = 1000
 """The maximum number of characters in a sentence before it is shortened or broken into lines."""
 _RULE_TAG_WIDTH = 25
 """The characters that a line of details keeps free for a rule's ID, such as ` [budget]`."""
 _UNREACHABLE_RULE = "G4"
 """The ID of the rule about a workload cluster that Cluster API cannot reach."""
-OTHERWISE_HEADING = "Otherwise:"
-"""The heading of the remedies that lose nothing, if they follow one that finishes a revert."""
-_HEADING_BY_RISK = {
-    Risk.NOTHING: "What to do:",
-    Risk.SAFEGUARDS: "If you accept skipping a safeguard:",
-    Risk.DATA: "Last resort, which can lose data:",
-    Risk.QUORUM: "Last resort, which can lose data or etcd's quorum:",
-}
 
 
 class Advice(Document):
@@ -51,14 +41,6 @@ class Advice(Document):
     details: tuple[str, ...]
     hook_log: HookLog | None = None
     """The end of the log of the hook at which the last run failed."""
-
-
-class Explanation(NamedTuple):
-    """The output of `explain` as text."""
-
-    text: str
-    commands: tuple[str, ...]
-    """The commands in `text`, in order."""
 
 
 def build_advice(
@@ -104,7 +86,7 @@ def build_advice(
     for problem in quorum_errors or problems:
         actions_to_avoid += problem.avoid
     return Advice(
-        headline=_as_sentence(headline),
+        headline=as_sentence(headline),
         remedies=_deduplicate_remedies(remedies),
         avoid=tuple(dict.fromkeys(actions_to_avoid)),
         details=tuple(dict.fromkeys(_without_headline(details, headline))),
@@ -141,47 +123,10 @@ def _without_headline(details: Iterable[str], headline: str) -> list[str]:
     return [line for line in details if _normalize(line) != _normalize(headline)]
 
 
-def explain_situation(situation: Situation) -> Explanation:
-    return render_advice(build_advice(situation))
-
-
-def render_advice(document: Advice) -> Explanation:
-    """Lay the advice out as text, with one section for each level of risk."""
-    lines = [document.headline, *format_hook_log(document.hook_log)]
-    revert_remedies = list(takewhile(lambda remedy: remedy.finishes_a_revert, document.remedies))
-    other_remedies = document.remedies[len(revert_remedies) :]
-    lines += revert_lines(revert_remedies)
-
-    headings = dict(_HEADING_BY_RISK)
-    if revert_remedies:
-        headings[Risk.NOTHING] = OTHERWISE_HEADING
-    for risk, heading in headings.items():
-        remedies = [remedy for remedy in other_remedies if remedy.loss is risk]
-        lines += format_section(heading, remedy_lines(remedies))
-        if risk is Risk.NOTHING:
-            lines += format_section("What not to do:", (f"  - {line}" for line in document.avoid))
-    detail_lines = [f"  - {printable(line.rstrip('.'), MAX_DETAIL_LENGTH)}" for line in document.details]
-    lines += format_section("Details:", detail_lines)
-
-    commands: list[str] = []
-    for remedy in document.remedies:
-        commands += remedy.commands
-    return Explanation("\n".join(lines), tuple(commands))
-
-
-def revert_lines(remedies: Iterable[Remedy]) -> list[str]:
-    """Return the remedies that finish a revert, each below a heading that says what it can lose."""
-    lines = []
-    for remedy in remedies:
-        heading = sentences.revert_introduction(remedy).capitalize()
-        lines += format_section(f"{heading}:", remedy_lines([remedy]))
-    return lines
-
-
 def _headline(worst: Insight) -> str:
     """Return as much of the first clause of the notice's headline as fits."""
     clauses = split_clauses(worst.headline or worst.what)
-    text = printable(clauses[0], _MAX_SENTENCE_LENGTH)
+    text = printable(clauses[0], MAX_SENTENCE_LENGTH)
 
     # Drop one trailing phrase at a time, and never leave a parenthesis open.
     while len(text) > MAX_HEADLINE_LENGTH:
@@ -218,38 +163,6 @@ def _remedy_key(remedy: Remedy) -> object:
     return remedy
 
 
-def remedy_lines(remedies: Sequence[Remedy]) -> Iterator[str]:
-    """Yield a bullet for each remedy, with its further steps and its commands indented below."""
-    for position, remedy in enumerate(remedies):
-        bullet = "  - "
-        prefix = "then " if position > 0 and remedy.purpose is Purpose.RERUN else ""
-        for text, commands in sentences.group_instructions(remedy):
-            yield from _instruction_lines(bullet, prefix + text, commands)
-            bullet = "    "
-            prefix = ""
-
-
-def _instruction_lines(bullet: str, text: str, commands: Sequence[str]) -> Iterator[str]:
-    instruction = printable(_as_sentence(text).removesuffix("."), _MAX_SENTENCE_LENGTH)
-    if commands:
-        instruction += ":"
-    first, *rest = _break_at_commas(instruction)
-    yield bullet + first
-    for line in rest:
-        yield f"    {line}"
-    for command in commands:
-        yield COMMAND_INDENT + printable(command, sentences.UNLIMITED)
-
-
-def _break_at_commas(text: str) -> Iterator[str]:
-    """Yield the text in lines of at most `MAX_DETAIL_LENGTH` characters, as far as it has commas to break after."""
-    while len(text) > MAX_DETAIL_LENGTH and ", " in text[:MAX_DETAIL_LENGTH]:
-        end = text.rindex(", ", 0, MAX_DETAIL_LENGTH) + 1
-        yield text[:end]
-        text = text[end + 1 :]
-    yield text
-
-
 def _details_of(notice: Insight) -> list[str]:
     """Return a notice's lines for the "Details" section, tagged once with its rule, as in `[budget]`.
 
@@ -271,17 +184,11 @@ def _details_of(notice: Insight) -> list[str]:
     return lines
 
 
-def format_section(title: str, lines: Iterable[str]) -> list[str]:
-    """Return the lines below a blank line and a title, or nothing if there are no lines."""
-    body = list(lines)
-    return ["", title, *body] if body else []
-
-
 def _normalize(text: str) -> str:
     return text.rstrip(".").lower()
 
 
-def _as_sentence(text: str) -> str:
+def as_sentence(text: str) -> str:
     """Add a full stop, and a capital letter unless the text begins with a name."""
     first_word = text.split(" ", 1)[0].rstrip(",")
     is_name = not first_word.isalpha() or first_word == "etcd"  # such as lab-cp-1

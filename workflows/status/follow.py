@@ -11,12 +11,13 @@ from guards.kube.errors import NotFound
 from guards.runner.follower import unknown_outcome
 from guards.shared.durations import format_duration
 from guards.shared.text import printable
-from workflows.live.document import Status, build_status
+from workflows.live.document import Status
 from workflows.live.gate_status import ReplacementStatus
 from workflows.live.polling import SituationReader
 from workflows.live.progress import Phase
 from workflows.live.screen import describe_activity
 from workflows.live.situation import Situation
+from workflows.live.status_builder import build_status
 
 MAX_POLL_INTERVAL = timedelta(seconds=10)
 """Longest time between two polls. A watch event triggers one earlier."""

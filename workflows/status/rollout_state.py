@@ -26,7 +26,6 @@ from guards.parameters import Scope
 from guards.shared.remedies import Remedy, inspection_remedy, safe_remedy
 from guards.shared.rules import look_up_rule
 from guards.shared.text import printable, split_clauses
-from workflows.live.document import build_time_left
 from workflows.live.gate import exempt_deployments
 from workflows.live.hosts import describe_machine_state
 from workflows.live.insight import Insight
@@ -35,6 +34,7 @@ from workflows.live.replacements import describe_replacement, known_open_replace
 from workflows.live.run import Run
 from workflows.live.screen import format_rough_duration
 from workflows.live.situation import Situation
+from workflows.live.status_builder import build_time_left
 
 _MAX_MACHINE_GROUPS = 5
 """How many groups of machines with the same state are described. The other machines are only named."""

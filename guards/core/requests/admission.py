@@ -7,6 +7,16 @@ triggered run. A run that the backstop (the periodic resync) has created is admi
 The "request record" remembers between runs who asked for the last rollout, how it ended, and which generation has been
 handled. It is updated whether the run is admitted or declined. The parameter `tcp_generation` is the generation of the
 control plane whose event triggered the run.
+
+Preflight asks `decline_unrequested_run`, and stores the answer with `record_declined_run` or `record_admitted_run`.
+Later, `refuse_outdated_backstop_run` checks that no commit has come since. A run is declined in one of two ways:
+
+- It is *superseded*, and ends successfully, if something else has taken its place. For example, the run for generation
+  7 has failed, and the event for generation 7 is delivered again.
+- It is *refused*, and fails with the command to start a run, if a person must decide. For example, generation 8 has had
+  no run, but an operator stopped the rollout after that change.
+
+In this module, `record` is always the request record, and `pool` is always the control plane.
 """
 
 from dataclasses import replace
@@ -189,6 +199,7 @@ def record_admitted_run(poll: Poll, record: RequestRecord, run: Submission) -> R
     asked_scope = parameters.scope
     runs_without_progress = 0
     if run.origin is Origin.BACKSTOP:
+        # The backstop's run may cover only a part of the scope that a person or the trigger began with. Keep that one.
         asked_scope = record.request.asked_scope if record.request else Scope.ALL
         runs_without_progress = count_runs_without_progress(snapshot, record)
 

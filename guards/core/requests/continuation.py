@@ -7,6 +7,10 @@ The backstop is a periodic Workflow that looks for rollouts which lack a run. It
 - With `backstop: all`, there is a new change that triggers no run, such as a commit to the workers alone.
 
 The backstop never continues after a stop, a failure or a repair run. Each of its executions is called a "pass".
+
+`record` is the Cluster's `RequestRecord`, which its Lease keeps between runs. `record.request` says what the last run
+was asked to do, and `record.ending` how it ended. A pass calls `record_backstop_pass` first. If work is waiting, it
+asks `arguments_of_next_run`, and creates that run under the name from `next_run_name`.
 """
 
 from dataclasses import replace

@@ -3,6 +3,14 @@
 An *Argo node* is an entry of `status.nodes`, and has nothing to do with a Kubernetes Node. A step can be *executed*
 several times in one run, for example again after a suspension. Each execution has a node of type Retry, and below it a
 node of type Pod for each *attempt*.
+
+`read_steps` gets from the raw status to the results in three stages:
+
+1. `nodes_by_id` unpacks the nodes, which Argo stores as a flat mapping.
+2. `list_executions` groups and orders them by their names. A name is a path, such as `run[1].workers[0].preflight`, in
+   which each number is a position in a list of steps.
+3. Each execution becomes a `StepResult`, and replaces the results that it makes obsolete. For example, of `preflight`,
+   `workers`, `wait` and `workers` again, only `preflight` and the second `workers` remain.
 """
 
 import base64

@@ -10,6 +10,11 @@ names the Steps node that contains it:
           smoke-test(0)       the pod of its first attempt
 
 A *hook phase* (`Phase`) is when hooks run, such as `afterMachine`. An Argo node's `phase` is its state, such as Failed.
+
+The *supervising step* is `control-plane` or `workers`. `read_rounds_state` gives it everything in one value, including
+the hooks' results from `read_hook_runs`. A failure is traced down the tree above: from the group to the hook that has
+used up its retries, and on to that hook's last failed pod. The cause is Argo's message for the pod, unless the pod has
+written a *refusal*: an output in which a built-in storage step states its cause and remedies as JSON.
 """
 
 import json

@@ -3,6 +3,17 @@
 Each Cluster's Lease has a `RequestRecord`, which says what the last run was asked to do and how it ended. If the
 waiting work has been asked for, the backstop starts a run. Otherwise it notifies a person, as it also does about
 credentials that expire soon. One visit to all Clusters is a *pass*.
+
+`ClusterPass._visit` skips a Cluster that is absent, being created or being deleted. Otherwise it takes these steps:
+
+1. If the last run ended without recording how, fill that in (`with_missed_ending`).
+2. If a run is unfinished, leave the work to it, and notify only if it has stalled.
+3. Otherwise store since when work has been waiting, and then start a run or notify. The backstop does not take the
+   Lease, so a run or a stop can change the record meanwhile. In that case, this pass does neither.
+4. Announce the credentials that expire soon.
+
+A `PassReport` is a line for the step's log. A `Notice` is a message for the Cluster's notification receiver, and is
+sent only when it is due, so that it is not repeated in every pass. `self.cluster` is the management cluster's API.
 """
 
 from collections.abc import Callable, Iterable, Iterator, Mapping

@@ -16,11 +16,11 @@ from guards.simulator import faults
 from guards.simulator.scenarios import WORKERS
 from guards.simulator.simulation import RUN_NAMESPACE
 from tests.support.status.world import RUN, parameters, put, reader, run, supervised, world
-from workflows.live.document import build_status
 from workflows.live.insights import collect_notices
 from workflows.live.polling import SituationReader
 from workflows.live.run import read_run
-from workflows.status.explain import explain_situation
+from workflows.live.status_builder import build_status
+from workflows.status.advice_text import explain_situation
 
 
 def test_cli_fills_in_the_empty_parameters_of_a_run_from_the_config_file() -> None:

@@ -5,12 +5,12 @@ from pathlib import Path
 import pytest
 
 from tests.support.status.world import reader, world
-from workflows.live.document import build_status
+from workflows.live.status_builder import build_status
 from workflows.rehearse.blueprint import blueprint_from_site
 from workflows.rehearse.own import Settings, commit_play
 from workflows.rehearse.play import perform
 from workflows.site import load
-from workflows.status.explain import explain_situation
+from workflows.status.advice_text import explain_situation
 
 
 @pytest.mark.parametrize(("rule", "cause"), [("quorum-hold", "1 healthy members of 2"), ("unserved-hook", "provider")])

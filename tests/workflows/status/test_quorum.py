@@ -11,7 +11,7 @@ from guards.core.run_state import RunState
 from tests.support.core import builders
 from tests.support.core.builders import CLUSTER, CP, NOON, WORKERS, after, deleting, pool, snapshot, stale, starting
 from workflows.live.situation import Situation
-from workflows.status.explain import explain_situation
+from workflows.status.advice_text import explain_situation
 
 NO_ETCD = "EtcdMemberHealthy: Failed to connect to etcd: failed to get etcd status: context deadline exceeded"
 

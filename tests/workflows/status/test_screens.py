@@ -18,11 +18,11 @@ from guards.simulator.scenarios import CONTROL_PLANE, WORKERS, upgrade_all_pools
 from tests.support.status.ended import ended
 from tests.support.status.screens import SCHEMA, watched
 from tests.support.status.world import RUN, node, put, reader, run, supervised, world
-from workflows.live.document import build_status, sort_versions
 from workflows.live.insight import cluster_command
 from workflows.live.screen import render_status
 from workflows.live.situation import Situation
-from workflows.status.explain import explain_situation
+from workflows.live.status_builder import build_status, sort_versions
+from workflows.status.advice_text import explain_situation
 
 GOLDEN = Path(__file__).parent / "golden"
 UPDATE = os.environ.get("UPDATE_GOLDEN") == "1"

@@ -203,7 +203,11 @@ def _finish_simulation(
     recorder: MomentRecorder,
     unsimulated: list[str],
 ) -> SimulatedRun:
-    """Follow the machines beyond the end of the run, and return the result."""
+    """Follow the machines beyond the end of the run, and return the result.
+
+    A run that would wait forever, as for an approval that nobody gives, has the outcome `held`. It has not ended, so it
+    has no exit code, and its exit handler does not run.
+    """
     duration = surroundings.world.now() - recorder.moments[0].at
     unused_faults = surroundings.faults.describe_unused()
 

@@ -15,7 +15,7 @@ from dataclasses import dataclass, replace
 from functools import cached_property
 from typing import NamedTuple
 
-from workflows.verify.appliers import applicationsets, argocd, flux
+from workflows.verify.appliers import applicationsets, argocd, flux, helm_releases
 from workflows.verify.appliers.context import RenderContext
 from workflows.verify.appliers.model import Applier, ExternalSource
 from workflows.verify.appliers.sites import RootApplier, assign_management_clusters
@@ -245,4 +245,4 @@ def _render_appliers(use: ApplierUse, context: RenderContext) -> Iterator[Applie
     elif flux.is_kustomization(manifest):
         yield flux.render_kustomization(manifest, use.siblings, context)
     else:
-        yield flux.render_helm_release(manifest, use.siblings, context)
+        yield helm_releases.render_helm_release(manifest, use.siblings, context)

@@ -1,4 +1,13 @@
-"""Read Flux Kustomizations, including the kustomization that Flux edits or generates, and HelmReleases."""
+"""Work out which objects a Flux Kustomization applies, without a cluster.
+
+A *Kustomization* is Flux's object, which names a source (such as a GitRepository) and a path in it. A lowercase
+*kustomization* is the file kustomization.yaml at that path. `render_kustomization` takes these steps:
+
+1. Decide whether the source is the repository being verified. Any other is only recorded, with a command to inspect it.
+2. Generate a kustomization if the folder has none.
+3. Build the folder with the Kustomization's own settings, such as `patches`, added as an *overlay*.
+4. Add `commonMetadata`, and substitute variables such as `${CLUSTER_NAME}`.
+"""
 
 import os
 from dataclasses import replace
@@ -12,7 +21,6 @@ from workflows.verify.appliers.ignored import is_ignored
 from workflows.verify.appliers.model import Applier, Engine, ExternalSource
 from workflows.verify.appliers.places import normalize_repo_url
 from workflows.verify.appliers.substitution import Variables
-from workflows.verify.charts import Release, serialize_values
 from workflows.verify.files import YAML_SUFFIXES, path_prefixes
 from workflows.verify.findings import build_and_verify_command, make_error, make_warning
 from workflows.verify.kustomize import transforms
@@ -32,7 +40,7 @@ KUSTOMIZE_KEYS = {
 """Maps a Flux Kustomization's spec keys to the kustomization.yaml keys that Flux writes them to."""
 
 
-class _SourceRef(NamedTuple):
+class SourceRef(NamedTuple):
     """A reference to a Flux source, such as the GitRepository flux-system."""
 
     kind: str
@@ -54,11 +62,11 @@ def render_kustomization(manifest: Object, siblings: list[Object], context: Rend
     namespace = manifest.root.text("spec", "targetNamespace")
     label = f"Kustomization {manifest.name}"
     return Applier(
-        label, Engine.FLUX, builds, manifest=manifest, namespace=namespace, destination=_kubeconfig_name(manifest)
+        label, Engine.FLUX, builds, manifest=manifest, namespace=namespace, destination=kubeconfig_name(manifest)
     )
 
 
-def _kubeconfig_name(manifest: Object) -> str:
+def kubeconfig_name(manifest: Object) -> str:
     """Return the name of the kubeconfig Secret or ConfigMap, which identifies the target cluster. Empty if none."""
     config = manifest.root.at("spec", "kubeConfig")
     if config is None:
@@ -67,8 +75,8 @@ def _kubeconfig_name(manifest: Object) -> str:
     return f"{manifest.namespace}/{name}" if name and manifest.namespace else name
 
 
-def _source_ref(manifest: Object) -> _SourceRef:
-    return _SourceRef(
+def _source_ref(manifest: Object) -> SourceRef:
+    return SourceRef(
         kind=manifest.root.text("spec", "sourceRef", "kind"), name=manifest.root.text("spec", "sourceRef", "name")
     )
 
@@ -127,7 +135,7 @@ def _differs_from_bootstrap_url(url: str, context: RenderContext) -> bool:
     return bool(bootstrap_urls) and normalize_repo_url(url) not in bootstrap_urls
 
 
-def _has_local_path(other: Object, source: _SourceRef, context: RenderContext) -> bool:
+def _has_local_path(other: Object, source: SourceRef, context: RenderContext) -> bool:
     """Return whether `other` is a Flux Kustomization that uses `source` and whose path exists in this repository."""
     path = os.path.normpath(other.root.text("spec", "path") or ".")
     uses_source = is_kustomization(other) and _source_ref(other) == source
@@ -227,75 +235,6 @@ def _report_variable_problems(manifest: Object, build: Build, variables: Variabl
         build.problems.append(make_warning("unread", manifest, place, text, next=command))
 
 
-def render_helm_release(manifest: Object, siblings: list[Object], context: RenderContext) -> Applier:
-    """Render a Flux HelmRelease, and return it together with the objects that it would deploy.
-
-    A chart from outside this repository is not rendered, and is only recorded in `context.external_sources`.
-    """
-    namespace = manifest.root.text("spec", "targetNamespace") or manifest.namespace
-    chart = manifest.root.at("spec", "chart", "spec") or manifest.root.at("spec", "chartRef") or manifest.root
-    folder = _find_chart_folder(chart, context)
-
-    label = f"HelmRelease {manifest.name}"
-    applier = Applier(
-        label, Engine.HELM, builds=[], manifest=manifest, namespace=namespace, destination=_kubeconfig_name(manifest)
-    )
-    if folder is None or folder not in context.charts.folders:
-        description = f"chart {chart.text('chart') or chart.text('name')}"
-        context.external_sources.append(
-            ExternalSource(manifest, description, chart, _verify_command(manifest), is_chart=True)
-        )
-        return applier
-
-    context.charts.used.add(folder)
-    build = context.charts.build(folder, _helm_release(manifest, namespace, chart, siblings, context))
-    values_from = manifest.root.items("spec", "valuesFrom")
-    build.value_sources = [(entry, context.find_values_source(entry, manifest, siblings)) for entry in values_from]
-
-    for entry in manifest.root.items("spec", "postRenderers"):
-        if kustomize := entry.at("kustomize"):
-            build = context.flux_builder.apply_transformers(build, kustomize)
-    applier.builds = [build]
-    return applier
-
-
-def _find_chart_folder(chart: YamlNode, context: RenderContext) -> str | None:
-    """Return the local folder that a HelmRelease's chart reference names, or None if it is not in this repository."""
-    source = _SourceRef(chart.text("sourceRef", "kind"), chart.text("sourceRef", "name"))
-    if source.kind != "GitRepository":
-        return None
-    if not context.is_this_repository(context.source_urls.get(source, "")):
-        return None
-    return context.repo_paths.find_folder(chart.text("chart") or ".")
-
-
-def _helm_release(
-    manifest: Object, namespace: str, chart: YamlNode, siblings: list[Object], context: RenderContext
-) -> Release:
-    """Return the Helm release with its values. Unlike in Argo CD, values files are relative to the repository root."""
-    files = [(entry, context.repo_paths.find_file(str(entry.value))) for entry in chart.items("valuesFiles")]
-    optional = chart.text("ignoreMissingValuesFiles") == "True"
-    texts = context.read_values_files(manifest, files, _verify_command(manifest), optional=optional)
-
-    for entry in manifest.root.items("spec", "valuesFrom"):
-        source = context.find_values_source(entry, manifest, siblings)
-        if entry.text("kind") == "ConfigMap" and source is not None and not entry.text("targetPath"):
-            texts.append(source.root.text("data", entry.text("valuesKey") or "values.yaml"))
-        else:
-            description = f"values of {entry.text('kind')} {entry.text('name')}"
-            context.external_sources.append(
-                ExternalSource(manifest, description, entry, _verify_command(manifest), is_values=True)
-            )
-    if values := manifest.root.at("spec", "values"):
-        texts.append(serialize_values(values))
-
-    target_namespace = manifest.root.text("spec", "targetNamespace")
-    default_name = f"{target_namespace}-{manifest.name}" if target_namespace else manifest.name
-    name = manifest.root.text("spec", "releaseName") or default_name
-    paths = tuple(path for _, path in files if path)
-    return Release(name, namespace, values=tuple(filter(None, texts)), node=chart, files=paths)
-
-
 def _inspect_command(manifest: Object, kind: str, url: str) -> str:
     """Return a shell command with which the user can inspect a Flux source outside this repository.
 
@@ -312,9 +251,3 @@ def _inspect_command(manifest: Object, kind: str, url: str) -> str:
 def _build_command(manifest: Object, folder: str) -> str:
     name = shell.name_or_placeholder(manifest.name, "KUSTOMIZATION")
     return f"flux build kustomization {name} --path {shell.quote_path(folder)}"
-
-
-def _verify_command(manifest: Object) -> str:
-    namespace = shell.name_or_placeholder(manifest.namespace, "NAMESPACE")
-    name = shell.name_or_placeholder(manifest.name, "RELEASE")
-    return build_and_verify_command(f"helm -n {namespace} get manifest {name}")

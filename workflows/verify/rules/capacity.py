@@ -14,7 +14,6 @@ from guards.shared.labels import HOST_OPERATORS, meets_host_requirement
 from workflows.verify.edits.values import has_placeholder
 from workflows.verify.objects import MACHINE_KIND_BY_HOST, Object, may_be_same_namespace
 from workflows.verify.rules import topology
-from workflows.verify.rules.losses import is_same_cluster
 from workflows.verify.rules.references import (
     NO_WORKER_CLASS,
     TEMPLATE_SPEC_PATH,
@@ -22,6 +21,7 @@ from workflows.verify.rules.references import (
     class_template_refs,
     list_references,
 )
+from workflows.verify.rules.removed_objects import is_same_cluster
 from workflows.verify.tree import AppliedObject, Tree
 
 _MAX_REPLICA_DIGITS = 9

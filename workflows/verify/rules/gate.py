@@ -4,7 +4,9 @@ A gate can be installed and still miss a pool, for example if it was exported fo
 module gathers the evidence: the config file, the policy and its binding, and the provider's controllers.
 `workflows.holding` then decides for each pool whether the gate has such a *gap*.
 
-An object's *applier* is the Argo CD Application, Flux object or plain folder that applies it.
+`find_gaps` takes one manifest through `_find_pools`, `_collect_evidence` and `_find_controllers`. A gap is a *fault* if
+it contradicts the configuration, and only faults are reported. A repository can serve several management clusters, so
+an object counts as evidence only if its `owner`, the applier that applies it, has the same destination as the pool's.
 """
 
 from collections.abc import Iterator
@@ -121,7 +123,12 @@ def _describe_control_plane(kind: str, name: str, version: str) -> GatedPool:
 
 
 def _collect_evidence(tree: Tree, applier: Applier, manifest: Object) -> GateEvidence | None:
-    """Return what the tree shows of the gate of the object's cluster, or None if there is no gate to check."""
+    """Return what the tree shows of the gate of the object's cluster, or None if there is no gate to check.
+
+    There are up to three sources. The cluster's entry in the config file names the intended provider. The exported run
+    parameters name the provider and the exempt pools. The policy shows which removals it matches. The last two are
+    found through the policy's binding, so without a binding only the config file is evidence.
+    """
     binding = _find_binding(tree, applier, manifest)
     entry = _find_config_entry(tree, applier, manifest)
 

@@ -19,9 +19,9 @@ from workflows.verify.findings import VerifyFinding, make_error, make_warning
 from workflows.verify.objects import Object, group_pairs
 from workflows.verify.rules.capacity import compute_demands, find_pools_and_hosts
 from workflows.verify.rules.changes import git_diff_command, pair_with_earlier
-from workflows.verify.rules.losses import find_removed_objects
 from workflows.verify.rules.pruned import PRUNING_UNKNOWN_CLAUSE
 from workflows.verify.rules.references import TEMPLATE_SPEC_PATH, resolve_references
+from workflows.verify.rules.removed_objects import find_removed_objects
 from workflows.verify.rules.teardown import RULE, format_keep_annotations
 from workflows.verify.tree import AppliedObject, Tree
 

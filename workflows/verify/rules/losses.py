@@ -5,11 +5,14 @@ with the policies that protect it. If Argo CD or Flux then prunes the object, al
 
 The Clusters and pools that existed before the change, and that could be lost in this way, are called residents here.
 
-An object's *applier* is the Argo CD Application, Flux object or plain folder that applies it.
+`find_teardowns` compares `before` with `tree`, the repository after the change. For each removed object it asks which
+residents would go with it, and then whether its applier would really delete it. For example, removing the Namespace
+`prod` takes every resident in `prod` along, but is no teardown if its Flux Kustomization never prunes.
+
+`is_same_cluster` compares the destinations of two appliers, which here are management clusters.
 """
 
-from collections import Counter
-from collections.abc import Callable, Iterator
+from collections.abc import Iterator
 from dataclasses import dataclass
 
 from guards.kube.access import (
@@ -19,7 +22,6 @@ from guards.kube.access import (
     MACHINE_DEPLOYMENT,
     MACHINE_SET,
     ROLLOUT_PERMIT,
-    SIDERO_GROUP,
     pluralize_kind,
 )
 from guards.shared.naming import GATE_DISABLED, GATE_LABEL, permit_name
@@ -27,15 +29,13 @@ from guards.shared.strict import SCALE_DOWN_STEP_LABEL
 from workflows.manifests.admission import deletion, namespaces, protection
 from workflows.verify.appliers.model import Applier
 from workflows.verify.appliers.pruning import PruneOutcome, predict_pruning
-from workflows.verify.objects import Object, group_pairs, may_be_same_namespace
+from workflows.verify.objects import Object, may_be_same_namespace
 from workflows.verify.rules import topology
 from workflows.verify.rules.pairs import find_cluster_name
-from workflows.verify.rules.pruned import find_broken_appliers, has_machines
+from workflows.verify.rules.pruned import has_machines
 from workflows.verify.rules.references import list_references
+from workflows.verify.rules.removed_objects import CRD_KIND, NAMESPACE_KIND, find_removed_objects, is_same_cluster
 from workflows.verify.tree import AppliedObject, Tree, name_of
-
-NAMESPACE_KIND = ("", "Namespace")
-CRD_KIND = ("apiextensions.k8s.io", "CustomResourceDefinition")
 
 
 @dataclass(frozen=True, slots=True)
@@ -97,81 +97,10 @@ def _predict_deletion(applier: Applier, item: Object, new_manifest: Object | Non
     return PruneOutcome.KEPT if is_owned else predict_pruning(item, applier.manifest, new_manifest)
 
 
-def find_removed_objects(
-    tree: Tree, before: Tree, is_relevant: Callable[[Object], bool]
-) -> Iterator[tuple[Applier, Object, Object | None]]:
-    """Yield (old applier, object, the applier's new manifest) for each object that its applier no longer applies.
-
-    An object that moves to another applier counts too, because the old applier prunes it unless the new one happens to
-    sync first.
-    """
-    appliers_by_name = group_pairs((_applier_name(applier), applier) for applier in tree.appliers)
-    old_counts = Counter(_applier_name(applier) for applier in before.appliers)
-    broken = find_broken_appliers(tree)
-    owners = group_pairs(
-        (_identity(applier, item), applier) for applier, item in tree.applied_objects if is_relevant(item)
-    )
-
-    for applier, item in before.applied_objects:
-        if not is_relevant(item):
-            continue
-        if applier.is_deployed is not tree.checks_deployed:
-            continue  # the rules run twice: for the deployed manifests, and for the others
-        if applier.identity in broken:
-            continue  # a failed build prunes nothing
-
-        name = _applier_name(applier)
-        new_appliers = _find_new_versions(applier, appliers_by_name.get(name, []), old_count=old_counts[name])
-        new_owners = owners.get(_identity(applier, item), [])
-        if applier.manifest:
-            is_still_applied = any(owner in new_appliers for owner in new_owners)
-        else:
-            is_still_applied = any(is_same_cluster(applier, owner) for owner in new_owners)
-        if not is_still_applied and item.path not in tree.sources.problems:
-            new_manifest = new_appliers[0].manifest if new_appliers else None
-            yield applier, item, new_manifest
-
-
-def _applier_name(applier: Applier) -> tuple[str, str]:
-    return applier.label, applier.instance_id
-
-
-def _find_new_versions(old: Applier, same_name: list[Applier], *, old_count: int) -> list[Applier]:
-    """Return what an applier has become after the change. The result is empty if it was removed.
-
-    `same_name` are the appliers that now have its name, and `old_count` is how many had that name before.
-    """
-    unmoved = [candidate for candidate in same_name if candidate.identity == old.identity]
-    if not unmoved and len(same_name) >= old_count:
-        return same_name  # no applier of this name was removed, so its manifest has only moved
-    return unmoved
-
-
 def _can_tear_down(item: Object) -> bool:
     group_kind = item.group, item.kind
     is_capi_crd = group_kind == CRD_KIND and item.name.endswith(f".{CAPI_GROUP}")
     return is_capi_crd or group_kind == NAMESPACE_KIND or item.is_a(CLUSTER) or item.is_control_plane
-
-
-def _identity(applier: Applier, item: Object) -> tuple[str, ...]:
-    is_cluster_scoped = (item.group, item.kind) in (NAMESPACE_KIND, CRD_KIND, (SIDERO_GROUP, "Server"))
-    return (item.kind, item.name) if is_cluster_scoped else applier.object_key(item)
-
-
-def is_same_cluster(applier: Applier, other: Applier) -> bool:
-    """Return whether two appliers send their objects to the same cluster.
-
-    A folder without an applier is taken to be applied where Argo CD or Flux runs.
-    """
-    if applier.destination == other.destination:
-        return True
-    if applier.manifest and other.manifest:
-        return False
-    return _applies_locally(applier) and _applies_locally(other)
-
-
-def _applies_locally(applier: Applier) -> bool:
-    return applier.destination == applier.controller_cluster
 
 
 def _is_in_namespace(applier: Applier, namespace: Object, resident: AppliedObject) -> bool:

@@ -2,6 +2,10 @@
 
 For example, a broken image never boots, so a MachineHealthCheck deletes each new machine and Cluster API creates
 another. If each of those machines counted as progress, the run would never time out.
+
+`note_attempts` counts each pool's new machines, `count_lost_machines` derives how many of them have failed, and
+`is_replacement_loop` judges that number. A *milestone* is the highest lifecycle stage (`rank`) that a machine has
+reached.
 """
 
 from dataclasses import replace

@@ -1,0 +1,110 @@
+"""Lay out the advice of `explain` as text: the headline, the remedies with their commands, and the details.
+
+Remedies are grouped by what they can lose, from nothing to etcd's quorum. "What not to do" follows the harmless ones.
+Only a remedy that finishes a revert, by replacing a machine that still has the reverted spec, comes before those.
+"""
+
+from collections.abc import Iterable, Iterator, Sequence
+from itertools import takewhile
+from typing import NamedTuple
+
+from guards.shared import sentences
+from guards.shared.remedies import Purpose, Remedy, Risk
+from guards.shared.text import printable
+from workflows.live.hook_log import format_hook_log
+from workflows.live.situation import Situation
+from workflows.status.explain import MAX_DETAIL_LENGTH, MAX_SENTENCE_LENGTH, Advice, as_sentence, build_advice
+
+COMMAND_INDENT = "      "
+"""The indentation of a command."""
+OTHERWISE_HEADING = "Otherwise:"
+"""The heading of the remedies that lose nothing, if they follow one that finishes a revert."""
+_HEADING_BY_RISK = {
+    Risk.NOTHING: "What to do:",
+    Risk.SAFEGUARDS: "If you accept skipping a safeguard:",
+    Risk.DATA: "Last resort, which can lose data:",
+    Risk.QUORUM: "Last resort, which can lose data or etcd's quorum:",
+}
+
+
+class Explanation(NamedTuple):
+    """The output of `explain` as text."""
+
+    text: str
+    commands: tuple[str, ...]
+    """The commands in `text`, in order."""
+
+
+def explain_situation(situation: Situation) -> Explanation:
+    return render_advice(build_advice(situation))
+
+
+def render_advice(document: Advice) -> Explanation:
+    """Lay the advice out as text, with one section for each level of risk."""
+    lines = [document.headline, *format_hook_log(document.hook_log)]
+    revert_remedies = list(takewhile(lambda remedy: remedy.finishes_a_revert, document.remedies))
+    other_remedies = document.remedies[len(revert_remedies) :]
+    lines += revert_lines(revert_remedies)
+
+    headings = dict(_HEADING_BY_RISK)
+    if revert_remedies:
+        headings[Risk.NOTHING] = OTHERWISE_HEADING
+    for risk, heading in headings.items():
+        remedies = [remedy for remedy in other_remedies if remedy.loss is risk]
+        lines += format_section(heading, remedy_lines(remedies))
+        if risk is Risk.NOTHING:
+            lines += format_section("What not to do:", (f"  - {line}" for line in document.avoid))
+    detail_lines = [f"  - {printable(line.rstrip('.'), MAX_DETAIL_LENGTH)}" for line in document.details]
+    lines += format_section("Details:", detail_lines)
+
+    commands: list[str] = []
+    for remedy in document.remedies:
+        commands += remedy.commands
+    return Explanation("\n".join(lines), tuple(commands))
+
+
+def revert_lines(remedies: Iterable[Remedy]) -> list[str]:
+    """Return the remedies that finish a revert, each below a heading that says what it can lose."""
+    lines = []
+    for remedy in remedies:
+        heading = sentences.revert_introduction(remedy).capitalize()
+        lines += format_section(f"{heading}:", remedy_lines([remedy]))
+    return lines
+
+
+def remedy_lines(remedies: Sequence[Remedy]) -> Iterator[str]:
+    """Yield a bullet for each remedy, with its further steps and its commands indented below."""
+    for position, remedy in enumerate(remedies):
+        bullet = "  - "
+        prefix = "then " if position > 0 and remedy.purpose is Purpose.RERUN else ""
+        for text, commands in sentences.group_instructions(remedy):
+            yield from _instruction_lines(bullet, prefix + text, commands)
+            bullet = "    "
+            prefix = ""
+
+
+def _instruction_lines(bullet: str, text: str, commands: Sequence[str]) -> Iterator[str]:
+    instruction = printable(as_sentence(text).removesuffix("."), MAX_SENTENCE_LENGTH)
+    if commands:
+        instruction += ":"
+    first, *rest = _break_at_commas(instruction)
+    yield bullet + first
+    for line in rest:
+        yield f"    {line}"
+    for command in commands:
+        yield COMMAND_INDENT + printable(command, sentences.UNLIMITED)
+
+
+def _break_at_commas(text: str) -> Iterator[str]:
+    """Yield the text in lines of at most `MAX_DETAIL_LENGTH` characters, as far as it has commas to break after."""
+    while len(text) > MAX_DETAIL_LENGTH and ", " in text[:MAX_DETAIL_LENGTH]:
+        end = text.rindex(", ", 0, MAX_DETAIL_LENGTH) + 1
+        yield text[:end]
+        text = text[end + 1 :]
+    yield text
+
+
+def format_section(title: str, lines: Iterable[str]) -> list[str]:
+    """Return the lines below a blank line and a title, or nothing if there are no lines."""
+    body = list(lines)
+    return ["", title, *body] if body else []

@@ -1,0 +1,92 @@
+"""Work out which objects a Flux HelmRelease deploys, without a cluster.
+
+Only a chart in this repository can be rendered. Its values are collected in this order: the chart's `valuesFiles`, the
+ConfigMaps under `valuesFrom`, and the inline `values`. The `postRenderers` then patch the result. A chart or values
+that `verify` cannot read, such as those in a Secret, are recorded as an `ExternalSource`.
+
+`siblings` are the objects that are deployed alongside the HelmRelease. They are searched for its ConfigMaps.
+"""
+
+from workflows.verify import shell
+from workflows.verify.appliers.context import RenderContext
+from workflows.verify.appliers.flux import SourceRef, kubeconfig_name
+from workflows.verify.appliers.model import Applier, Engine, ExternalSource
+from workflows.verify.charts import Release, serialize_values
+from workflows.verify.findings import build_and_verify_command
+from workflows.verify.objects import Object
+from workflows.yamls.located import YamlNode
+
+
+def render_helm_release(manifest: Object, siblings: list[Object], context: RenderContext) -> Applier:
+    """Render a Flux HelmRelease, and return it together with the objects that it would deploy.
+
+    A chart from outside this repository is not rendered, and is only recorded in `context.external_sources`.
+    """
+    namespace = manifest.root.text("spec", "targetNamespace") or manifest.namespace
+    chart = manifest.root.at("spec", "chart", "spec") or manifest.root.at("spec", "chartRef") or manifest.root
+    folder = _find_chart_folder(chart, context)
+
+    label = f"HelmRelease {manifest.name}"
+    applier = Applier(
+        label, Engine.HELM, builds=[], manifest=manifest, namespace=namespace, destination=kubeconfig_name(manifest)
+    )
+    if folder is None or folder not in context.charts.folders:
+        description = f"chart {chart.text('chart') or chart.text('name')}"
+        context.external_sources.append(
+            ExternalSource(manifest, description, chart, _verify_command(manifest), is_chart=True)
+        )
+        return applier
+
+    context.charts.used.add(folder)
+    build = context.charts.build(folder, _helm_release(manifest, namespace, chart, siblings, context))
+    values_from = manifest.root.items("spec", "valuesFrom")
+    build.value_sources = [(entry, context.find_values_source(entry, manifest, siblings)) for entry in values_from]
+
+    for entry in manifest.root.items("spec", "postRenderers"):
+        if kustomize := entry.at("kustomize"):
+            build = context.flux_builder.apply_transformers(build, kustomize)
+    applier.builds = [build]
+    return applier
+
+
+def _find_chart_folder(chart: YamlNode, context: RenderContext) -> str | None:
+    """Return the local folder that a HelmRelease's chart reference names, or None if it is not in this repository."""
+    source = SourceRef(chart.text("sourceRef", "kind"), chart.text("sourceRef", "name"))
+    if source.kind != "GitRepository":
+        return None
+    if not context.is_this_repository(context.source_urls.get(source, "")):
+        return None
+    return context.repo_paths.find_folder(chart.text("chart") or ".")
+
+
+def _helm_release(
+    manifest: Object, namespace: str, chart: YamlNode, siblings: list[Object], context: RenderContext
+) -> Release:
+    """Return the Helm release with its values. Unlike in Argo CD, values files are relative to the repository root."""
+    files = [(entry, context.repo_paths.find_file(str(entry.value))) for entry in chart.items("valuesFiles")]
+    optional = chart.text("ignoreMissingValuesFiles") == "True"
+    texts = context.read_values_files(manifest, files, _verify_command(manifest), optional=optional)
+
+    for entry in manifest.root.items("spec", "valuesFrom"):
+        source = context.find_values_source(entry, manifest, siblings)
+        if entry.text("kind") == "ConfigMap" and source is not None and not entry.text("targetPath"):
+            texts.append(source.root.text("data", entry.text("valuesKey") or "values.yaml"))
+        else:
+            description = f"values of {entry.text('kind')} {entry.text('name')}"
+            context.external_sources.append(
+                ExternalSource(manifest, description, entry, _verify_command(manifest), is_values=True)
+            )
+    if values := manifest.root.at("spec", "values"):
+        texts.append(serialize_values(values))
+
+    target_namespace = manifest.root.text("spec", "targetNamespace")
+    default_name = f"{target_namespace}-{manifest.name}" if target_namespace else manifest.name
+    name = manifest.root.text("spec", "releaseName") or default_name
+    paths = tuple(path for _, path in files if path)
+    return Release(name, namespace, values=tuple(filter(None, texts)), node=chart, files=paths)
+
+
+def _verify_command(manifest: Object) -> str:
+    namespace = shell.name_or_placeholder(manifest.namespace, "NAMESPACE")
+    name = shell.name_or_placeholder(manifest.name, "RELEASE")
+    return build_and_verify_command(f"helm -n {namespace} get manifest {name}")

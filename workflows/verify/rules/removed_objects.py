@@ -1,0 +1,93 @@
+"""Find the objects that an applier applied before a change, and no longer applies after it.
+
+`before` is the repository before the change, and `tree` is the repository after it. Each old applier is first matched
+with what it has become, by name, so that moving an Application's manifest does not look like removing all its objects.
+An object is removed unless that new applier is among its *owners*, the appliers that apply it now.
+
+A plain folder has no `manifest`. Its objects count as applied as long as anything sends them to the same cluster.
+"""
+
+from collections import Counter
+from collections.abc import Callable, Iterator
+
+from guards.kube.access import (
+    SIDERO_GROUP,
+)
+from workflows.verify.appliers.model import Applier
+from workflows.verify.objects import Object, group_pairs
+from workflows.verify.rules.pruned import find_broken_appliers
+from workflows.verify.tree import Tree
+
+NAMESPACE_KIND = ("", "Namespace")
+CRD_KIND = ("apiextensions.k8s.io", "CustomResourceDefinition")
+
+
+def find_removed_objects(
+    tree: Tree, before: Tree, is_relevant: Callable[[Object], bool]
+) -> Iterator[tuple[Applier, Object, Object | None]]:
+    """Yield (old applier, object, the applier's new manifest) for each object that its applier no longer applies.
+
+    An object that moves to another applier counts too, because the old applier prunes it unless the new one happens to
+    sync first.
+    """
+    appliers_by_name = group_pairs((_applier_name(applier), applier) for applier in tree.appliers)
+    old_counts = Counter(_applier_name(applier) for applier in before.appliers)
+    broken = find_broken_appliers(tree)
+    owners = group_pairs(
+        (_object_identity(applier, item), applier) for applier, item in tree.applied_objects if is_relevant(item)
+    )
+
+    for applier, item in before.applied_objects:
+        if not is_relevant(item):
+            continue
+        if applier.is_deployed is not tree.checks_deployed:
+            continue  # the rules run twice: for the deployed manifests, and for the others
+        if applier.identity in broken:
+            continue  # a failed build prunes nothing
+
+        name = _applier_name(applier)
+        new_appliers = _find_new_versions(applier, appliers_by_name.get(name, []), old_count=old_counts[name])
+        new_owners = owners.get(_object_identity(applier, item), [])
+        if applier.manifest:
+            is_still_applied = any(owner in new_appliers for owner in new_owners)
+        else:
+            is_still_applied = any(is_same_cluster(applier, owner) for owner in new_owners)
+        if not is_still_applied and item.path not in tree.sources.problems:
+            new_manifest = new_appliers[0].manifest if new_appliers else None
+            yield applier, item, new_manifest
+
+
+def _applier_name(applier: Applier) -> tuple[str, str]:
+    return applier.label, applier.instance_id
+
+
+def _find_new_versions(old: Applier, same_name: list[Applier], *, old_count: int) -> list[Applier]:
+    """Return what an applier has become after the change. The result is empty if it was removed.
+
+    `same_name` are the appliers that now have its name, and `old_count` is how many had that name before.
+    """
+    unmoved = [candidate for candidate in same_name if candidate.identity == old.identity]
+    if not unmoved and len(same_name) >= old_count:
+        return same_name  # no applier of this name was removed, so its manifest has only moved
+    return unmoved
+
+
+def _object_identity(applier: Applier, item: Object) -> tuple[str, ...]:
+    is_cluster_scoped = (item.group, item.kind) in (NAMESPACE_KIND, CRD_KIND, (SIDERO_GROUP, "Server"))
+    return (item.kind, item.name) if is_cluster_scoped else applier.object_key(item)
+
+
+def is_same_cluster(applier: Applier, other: Applier) -> bool:
+    """Return whether two appliers send their objects to the same cluster.
+
+    A folder without an applier is taken to be applied where Argo CD or Flux runs.
+    """
+    if applier.destination == other.destination:
+        return True
+    if applier.manifest and other.manifest:
+        return False
+    return _applies_locally(applier) and _applies_locally(other)
+
+
+def _applies_locally(applier: Applier) -> bool:
+    return applier.destination == applier.controller_cluster
