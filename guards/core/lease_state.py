@@ -1,6 +1,19 @@
 """The state stored in the Cluster's Lease: all remediation actions, the last run's result and this run's progress.
 
 The values are immutable. `guards.kube.lease.lock` stores them in the Lease's annotations.
+
+A pod can die at any time, and a later run must know what an earlier one did. So `LeaseState` keeps three things:
+
+- `outcome`, the last run's result (`with_run_result`). If a control-plane run fails and a workers-only run follows, the
+  failure is kept beside the newer result (`find_uncovered_failure`).
+- `progress`, the run state from which the run's next pod continues. A new run inherits only a part (`with_history`).
+- `acts`, the remediation actions: reboots and deletes of stuck machines. `maxRemediations` is their budget.
+
+An action is stored before it is sent, so that a crash cannot make a run repeat it:
+
+1. `with_action` adds it as `INTENDED`. If the run then does not send it after all, `without_action` takes it back.
+2. `with_action_state` records the response, such as `SENT`, and later the observed effect, such as `PROVEN`.
+3. `prune_actions` drops it once its machine is gone and it no longer counts against the budget.
 """
 
 from collections.abc import Collection, Mapping
@@ -216,7 +229,9 @@ def _inherit_from_earlier_run(run_state: RunState, earlier: RunState) -> RunStat
     return replace(
         run_state,
         replacement_times={**earlier.replacement_times, **run_state.replacement_times},
+        # Pools with an unfinished soak time or health checks. This is unrelated to unconfirmed actions.
         unconfirmed=run_state.unconfirmed.union(earlier.unconfirmed),
+        # Hooks that are suspected of making a check fail.
         blamed={**earlier.blamed, **run_state.blamed},
         last_copies=run_state.last_copies.union(earlier.last_copies),
     )

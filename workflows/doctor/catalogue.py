@@ -36,6 +36,7 @@ from workflows.doctor.checks import (
     pod_security,
     programs,
     protection,
+    provider_gaps,
     providers,
     referenced,
     runs,
@@ -101,10 +102,10 @@ def _check_template(facts: DoctorFacts) -> Iterator[ResultRow]:
 
 def _check_gate_provider(facts: DoctorFacts) -> Iterator[ResultRow]:
     """Check that the gate holds each enforced cluster's provider, and warn of old providers in watch mode."""
-    watch_mode_rows = list(providers.check_watch_mode_providers(facts))
+    watch_mode_rows = list(provider_gaps.check_watch_mode_providers(facts))
     # Without an enforced cluster this check says "not needed", which would contradict a warning.
     if facts.site.enforced or not watch_mode_rows:
-        check_enforced = gate.for_enforced_clusters(providers.check_provider_is_gated)
+        check_enforced = gate.for_enforced_clusters(provider_gaps.check_provider_is_gated)
         yield from check_enforced(facts)
     yield from watch_mode_rows
 

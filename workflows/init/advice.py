@@ -14,7 +14,7 @@ from guards.kube.fields import describe_object, get_annotation, get_dict, get_la
 from guards.kube.ports import Object
 from guards.parameters import Role, Scope
 from guards.shared.naming import CLUSTER_LABEL
-from workflows.doctor.checks.providers import report_controllers
+from workflows.doctor.checks.provider_gaps import report_controllers
 from workflows.doctor.rows import Severity
 from workflows.holding.deployments import read_controller, read_service_account
 from workflows.holding.gaps import GatedPool, GateEvidence, collect_annotation_keys, find_gap

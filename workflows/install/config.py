@@ -14,7 +14,7 @@ from guards.kube.ports import Object
 from guards.shared.durations import parse_duration
 from workflows.doctor.checks import sync_period
 from workflows.doctor.checks.gate import check_namespace_label
-from workflows.doctor.checks.providers import find_control_plane_gap
+from workflows.doctor.checks.provider_gaps import find_control_plane_gap
 from workflows.doctor.collect import collect_stored_objects
 from workflows.doctor.facts import DoctorFacts
 from workflows.init import argo, config_file, found, image, register, text

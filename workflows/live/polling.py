@@ -2,6 +2,15 @@
 
 A command creates one `SituationReader`. Each call of its `poll` returns a `Situation`, from which the output is
 derived. The reader evaluates the same rules as a run, but stores nothing in the cluster.
+
+One poll has three stages:
+
+1. Read the snapshot, the Cluster's Workflows and the Lease. If the user may not list the Workflows or read the Lease,
+   the poll goes on without them, and `Situation.read_errors` says so.
+2. In enforce mode, complete the snapshot: test the admission policy with a dry run, mark the pools that it does not
+   match (gaps), and add the heartbeats, which are the Leases of the workload cluster's Nodes.
+3. Reconstruct the run state (`_advance`). The CLI may start in the middle of a rollout, so it takes from the Lease what
+   the active run remembers, such as since when it has been waiting.
 """
 
 from collections.abc import Sequence
@@ -134,6 +143,7 @@ class SituationReader:
 
         renewed_at = holder.renewed_at if holder else None
         run_state = self._run_state or initial_run_state(snapshot, lease_state, renewed_at, run)
+        # To pin is to record a pool's spec or template, against which the rules detect later changes.
         run_state = with_pinned_pools(run_state, snapshot, parameters, is_first_poll=self._run_state is None)
         run_state = with_pinned_templates(run_state, snapshot, lease_state, run)
         run_state_with_timers = with_timers(run_state, lease_state, run)
@@ -179,7 +189,7 @@ class SituationReader:
         self, snapshot: Snapshot, holder: LeaseHolder | None, ended_at: datetime | None
     ) -> tuple[Snapshot, PolicyTestResult | None]:
         """Test the admission policy. If it is down, the returned snapshot marks the gate as missing."""
-        if snapshot.gate is None:
+        if snapshot.gate is None:  # watch mode has no policy to test
             return snapshot, None
         if snapshot.gate.missing:
             return snapshot, PolicyTestResult(Liveness.DOWN, snapshot.gate.missing)

@@ -19,7 +19,7 @@ from guards.kube.argo.run_status import is_suspended, stops_after_machine
 from guards.kube.argo.submissions import read_origin
 from guards.kube.fields import creation_time, get_annotation, get_label, get_list, get_str, get_time, require_str
 from guards.kube.ports import Object
-from guards.runner.follower import REPORT_TEMPLATE, read_run_result
+from guards.runner.run_result import REPORT_TEMPLATE, read_run_result
 from guards.shared.naming import BACKSTOP_SUBMITTER, SUBMITTED_BY
 from guards.shared.semaphore import QUEUE_TEMPLATE, QUEUE_TEMPLATES
 from guards.shared.stages import CONCLUDE_STEP

@@ -13,6 +13,12 @@ round's fields joined into one string, or `none` if no round follows. It is empt
 after a failure.
 
 All templates pass on two more inputs: `scope`, and `id`, which identifies the sequence that a round belongs to.
+
+Within a round, one template splits that string into fields, and calls the machine's template. Its steps are:
+
+1. the `beforeRollout` and `beforeMachine` hooks, if any are due;
+2. the pod `replace`, which waits until `afterMachine` hooks are due or the following round begins;
+3. if those hooks are due, the hooks and then the pod `available`, which waits for the following round.
 """
 
 from string import ascii_lowercase

@@ -8,8 +8,8 @@ from workflows.live.insight import Insight, Level
 from workflows.live.screen import LEVEL_MARKS
 from workflows.plan.model import Commits, Plan, PoolPlan, PoolRemoval
 from workflows.plan.repeats import collapse_repeated_notices, truncate_reasons
-from workflows.plan.screen import (
-    MAX_TEXT_CHARACTERS,
+from workflows.plan.screen import MAX_TEXT_CHARACTERS, plans_of
+from workflows.plan.summaries import (
     describe_pool_rollout,
     describe_removal,
     format_estimate,
@@ -17,7 +17,6 @@ from workflows.plan.screen import (
     format_title,
     format_versions,
     headline_without_plans,
-    plans_of,
 )
 
 MARKUP_CHARACTERS = re.compile(r"([\\`*_\[\]<>|~])")

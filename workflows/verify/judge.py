@@ -1,4 +1,17 @@
-"""Load a GitOps repository and evaluate every `verify` rule against it and against its changes since a commit."""
+"""Load a GitOps repository and evaluate every `verify` rule against it and against its changes since a commit.
+
+`verify_folder` proceeds in this order:
+
+1. Load the working directory as a tree, without the excluded files.
+2. Run `OBJECT_RULES` and `FILE_RULES`, and check that the config file loads.
+3. If anything differs from the `--since` commit, load that commit as a second tree, and run `CHANGE_RULES`. If the
+   commit is missing, the report says so, and still has the other findings.
+4. Keep the findings for the files that the user named, if any, sort them and remove duplicates.
+
+Object and change rules run in two *passes*: first for the appliers that the repository deploys, and then for the
+undeployed rest, such as a folder of samples. Errors of the second pass become warnings. `Tree.checked_appliers` holds
+the appliers of the current pass.
+"""
 
 import os
 from collections.abc import Callable, Iterable, Iterator

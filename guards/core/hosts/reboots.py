@@ -4,6 +4,13 @@ The reboot cannot be undone, so the run must be sure what it reboots. Before the
 installation on the host, and it later sends the request only if that same installation answers.
 
 Each `why_*` function tests one requirement. It returns the reason against the reboot, or "" if there is none.
+
+A host is *freed* when its Machine is gone. Sidero, which represents it as a Server, wipes it at its next network boot.
+But Sidero cannot power-cycle a host without a BMC, so that host keeps running its old installation.
+
+For each of `hosts_to_contact`, `HostKeeper` first calls `find_old_installation` and `has_booted_again`. It then tests
+`why_reboots_exhausted`, `why_manual_reboot`, `why_etcd_needs_host`, `why_host_must_stay_up`, `why_cluster_stopped` and
+`why_not_released`, in that order. It repeats the last two just before it sends the request.
 """
 
 from collections.abc import Collection, Iterable

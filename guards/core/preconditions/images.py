@@ -1,6 +1,13 @@
 """Work out the URLs at which to check that a machine image exists, and interpret the HTTP responses.
 
 A misspelt image would otherwise show only after the old machine was wiped. `guards.probes.images` sends the requests.
+
+`image_from_url` or `image_from_reference` lists an image's URLs, `interpret_http_status` judges each response, and
+`merge_problems` gives the result if no URL has the image. A problem has one of three statuses:
+
+- `FAILED`: the image is missing or invalid, as with HTTP 404.
+- `UNKNOWN`: the lookup proved nothing, as with a timeout.
+- `SKIPPED`: the URL cannot be checked, as when it needs credentials.
 """
 
 import re

@@ -20,7 +20,8 @@ from guards.kube.api.calls import Body, RequestSender
 from guards.kube.api.clock import ServerClock, monotonic_seconds
 from guards.kube.api.discovery import Discovery
 from guards.kube.api.endpoint import Connection
-from guards.kube.api.lists import ContinueTokenExpired, Pager, VersionTracker, read_pages
+from guards.kube.api.lists import ContinueTokenExpired, Pager, read_pages
+from guards.kube.api.resource_versions import VersionTracker
 from guards.kube.api.reviews import AccessReviewer
 from guards.kube.api.transport import Limits, Response
 from guards.kube.api.watch import ChangedKinds, Watcher, WatchTarget, start_watchers

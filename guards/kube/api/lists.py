@@ -1,18 +1,16 @@
 """Read paginated lists: the result is complete and consistent, or an error. Partial lists are never merged.
 
 A run counts the machines that are down, so a list that is incomplete or out of date could make a removal look safe.
-`read_pages` verifies that all pages belong to one state of the cluster, and `VersionTracker` that this state is not
-older than one seen before. `Pager` keeps the pages small enough for the pod's memory.
+`read_pages` verifies that all pages belong to one state of the cluster, and `resource_versions` that this state is
+not older than one seen before. `Pager` keeps the pages small enough for the pod's memory.
 """
 
-import threading
-from collections import defaultdict
 from collections.abc import Callable
 from typing import Any, TypeVar
 
 from guards.kube.api.answers import require_metadata
 from guards.kube.api.transport import Limits, Response, TooLarge
-from guards.kube.errors import Unreachable, VersionRegressed
+from guards.kube.errors import Unreachable
 from guards.kube.ports import Object
 
 T = TypeVar("T")
@@ -22,11 +20,6 @@ MAX_PAGES = 400
 """The page count at which a list fails, so that a server which keeps sending continue tokens cannot hang a run."""
 MAX_LIST_ATTEMPTS = 3
 """The maximum number of times that a paginated list is started if its continue token keeps expiring."""
-MAX_LAG_SECONDS = 300.0
-"""How long, in seconds, the API server may return outdated resourceVersions and still count as merely lagging.
-
-After that, etcd is assumed to have been restored from a backup.
-"""
 
 
 class ContinueTokenExpired(Exception):
@@ -73,81 +66,6 @@ class Pager:
         ideal_count = self._objects_per_page * page_bytes // (2 * max(last_page_bytes, 1))
         upper_bound = min(2 * self._objects_per_page, self._max_objects_per_page)
         self._objects_per_page = max(1, min(ideal_count, upper_bound))
-
-
-class VersionTracker:
-    """Tracks the highest resourceVersion of each collection, to detect responses with an older state.
-
-    Old responses may come from a lagging API server. If they persist, the server was restored from a backup, and what
-    the run knows about its objects is invalid.
-    """
-
-    def __init__(self, monotonic: Callable[[], float]) -> None:
-        self._monotonic = monotonic
-        self._collection_versions: defaultdict[str, int] = defaultdict(int)
-        """The highest resourceVersion seen of each collection."""
-        self._behind_since: dict[str, float] = {}
-        """For each collection whose lists are currently stale, the time of the first stale response."""
-        self._object_versions: defaultdict[str, int] = defaultdict(int)
-        """The highest resourceVersion seen of each object, by UID."""
-        self._first_regression = ""
-        self._lock = threading.Lock()
-
-    @property
-    def first_regression(self) -> str:
-        """Describe the first time that a list's resourceVersion went backwards. Empty if that has never happened.
-
-        The description is kept even if later lists are current again.
-        """
-        with self._lock:
-            return self._first_regression
-
-    def record_object(self, uid: object, version: object, action: str) -> None:
-        """Record an object's resourceVersion, and whether it is lower than one seen before.
-
-        `action` names the request in the resulting message.
-        """
-        if not isinstance(uid, str) or not isinstance(version, str) or not version.isdecimal():
-            return  # not a valid API object, which its parser will report
-        with self._lock:
-            newest = self._object_versions[uid]
-            self._object_versions[uid] = max(newest, int(version))
-            if int(version) < newest:
-                self._record_regression(f"{action}: resourceVersion {version}, but {newest} was seen before")
-
-    def _record_regression(self, message: str) -> None:
-        if not self._first_regression:
-            self._first_regression = message
-
-    def newest_version(self, collection: str) -> int | None:
-        with self._lock:
-            return self._collection_versions.get(collection)
-
-    def record_list(self, collection: str, version: int, action: str) -> None:
-        """Record a list's resourceVersion. Raise Unreachable if an earlier list of the same objects was newer.
-
-        If the server has returned such stale lists for `MAX_LAG_SECONDS`, etcd may have been restored from a backup.
-        In that case, raise `VersionRegressed` instead.
-        """
-        with self._lock:
-            newest = self._collection_versions[collection]
-            if version >= newest:
-                self._collection_versions[collection] = version
-                self._behind_since.pop(collection, None)
-                return
-
-            now = self._monotonic()
-            behind_since = self._behind_since.setdefault(collection, now)
-            lag = now - behind_since
-            stale = f"{action}: stale list: resourceVersion {version}, but {newest} was seen before"
-            self._record_regression(stale)
-
-        if lag >= MAX_LAG_SECONDS:
-            raise VersionRegressed(
-                f"{stale}, for {lag:.0f}s: was etcd restored from a backup? This run's state may be out of "
-                "date. Next: compare the cluster with git, then start a new run"
-            )
-        raise Unreachable(stale)
 
 
 def read_pages(

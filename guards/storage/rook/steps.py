@@ -4,6 +4,12 @@
   and waits until Rook has created as many new ones.
 - With kept disks, the step before the machine sets `noout`, so that Ceph does not move their data. The step after it
   waits for the same OSDs to return, and clears the flag.
+
+An OSD is the Ceph daemon for one disk, and the toolbox runs `ceph` commands.
+
+The step before the machine calls `record` and `prepare`. The step after it calls `discard` for wiped disks or
+`await_return` for kept ones, then `capacity`, `prompt` if OSDs stay missing, and finally `release`. These functions
+only read: the step applies the actions that they return.
 """
 
 from dataclasses import asdict, replace

@@ -3,6 +3,7 @@
 from tests.meta.seeded.bug import Bug
 
 CALLS, LISTS, POOLS = "guards/kube/api/calls.py", "guards/kube/api/lists.py", "guards/kube/api/sockets.py"
+VERSIONS = "guards/kube/api/resource_versions.py"
 ACCOUNT, KUBECONFIG = "guards/kube/api/service_account.py", "guards/kube/api/kubeconfig.py"
 TRANSPORT, CLIENT, ANSWERS = "guards/kube/api/transport.py", "guards/kube/api/client.py", "guards/kube/api/answers.py"
 MAIN = "guards/__main__.py"
@@ -37,10 +38,10 @@ BUGS = (
         EDGE + "writes.py::test_429_on_write_is_reported_as_not_applied_and_not_retried"),
     Bug("e-any-2xx", ANSWERS, 'if (body.get("apiVersion"), body.get("kind")) != (api_version, kind):', "if False:",
         EDGE + "lists.py::test_malformed_list_response_raises_unreachable_without_retry"),
-    Bug("e-older-state", LISTS, "if version >= newest:", "if True:", EDGE + "lists.py::test_client_raises_if_a_list_response_has_an_older_resource_version_than_the_previous_one"),
-    Bug("e-stale-for-ever", LISTS, "if lag >= MAX_LAG_SECONDS:", "if False:",
+    Bug("e-older-state", VERSIONS, "if version >= newest:", "if True:", EDGE + "lists.py::test_client_raises_if_a_list_response_has_an_older_resource_version_than_the_previous_one"),
+    Bug("e-stale-for-ever", VERSIONS, "if lag >= MAX_LAG_SECONDS:", "if False:",
         EDGE + "lists.py::test_etcd_restore_is_suspected_if_lists_return_an_older_resource_version_for_five_minutes"),
-    Bug("e-lag-adds-up", LISTS, "                self._behind_since.pop(collection, None)\n", "",
+    Bug("e-lag-adds-up", VERSIONS, "                self._behind_since.pop(collection, None)\n", "",
         EDGE + "lists.py::test_api_server_that_lags_repeatedly_but_briefly_is_not_mistaken_for_an_etcd_restore"),
     Bug("e-one-version-for-all", CLIENT, 'self._versions.record_list(_collection_key(kind, namespace),',
         'self._versions.record_list("",', EDGE + "lists.py::test_lower_resource_version_in_a_list_of_another_kind_is_not_mistaken_for_a_stale_list"),

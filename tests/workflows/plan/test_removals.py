@@ -26,7 +26,8 @@ from tests.support.verify.trees import CLUSTER, newer
 from workflows.plan.ahead import preview_run
 from workflows.plan.document import Commits, Plan, build_live_plan, of_files
 from workflows.plan.range_analysis import RangeAnalysis
-from workflows.plan.screen import format_headline, format_names
+from workflows.plan.screen import format_names
+from workflows.plan.summaries import format_headline
 
 POOLS = {"homelab-cp": 3, "homelab-storage": 3, "homelab-workers": 4}
 RKE2 = CLUSTER.replace("TalosControlPlane", "RKE2ControlPlane")

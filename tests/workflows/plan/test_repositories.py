@@ -15,7 +15,7 @@ from tests.support.verify.trees import CLUSTER, application, committed, flux, ne
 from tests.workflows.plan.test_files import errors, why
 from workflows.plan.document import of_files
 from workflows.plan.files import analyze_git_range
-from workflows.plan.screen import format_headline
+from workflows.plan.summaries import format_headline
 
 pytestmark = pytest.mark.thorough
 

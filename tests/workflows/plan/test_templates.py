@@ -14,7 +14,7 @@ from tests.support.verify.trees import CLUSTER, flux, newer, written
 from tests.workflows.plan.test_files import errors
 from workflows import template
 from workflows.plan.document import of_files
-from workflows.plan.screen import format_headline
+from workflows.plan.summaries import format_headline
 from workflows.site import load
 
 pytestmark = pytest.mark.thorough

@@ -12,7 +12,7 @@ from tests.support.verify.pruning import ARGO, FLUX, RENAMED
 from tests.support.verify.trees import CLUSTER, newer, report
 from tests.workflows.plan.rendered import parts
 from workflows.plan.document import Commits, of_files
-from workflows.plan.screen import describe_pool_rollout, format_headline
+from workflows.plan.summaries import describe_pool_rollout, format_headline
 from workflows.verify.edits.values import with_value
 
 pytestmark = pytest.mark.thorough

@@ -31,7 +31,7 @@ from guards.shared.naming import (
 )
 from workflows.doctor.checks.exempt import check_policy_exemptions
 from workflows.doctor.checks.installed import APPLY_MANAGEMENT_OVERLAY
-from workflows.doctor.checks.providers import find_control_plane_gap
+from workflows.doctor.checks.provider_gaps import find_control_plane_gap
 from workflows.doctor.facts import DoctorFacts
 from workflows.doctor.kinds import ALL_NAMESPACES, BINDING, NAMESPACE, POLICY
 from workflows.doctor.rows import ResultRow, failure_row, good, warning_row

@@ -1,40 +1,27 @@
-"""Checks that each cluster's control-plane provider is the configured one and can be gated.
+"""Checks that each cluster's control-plane provider is the configured one, and that talosctl suits the providers.
 
-Providers remove a machine with different requests, and the admission policy is generated for one of them. With the
-wrong provider, release or ServiceAccount, the policy is active but never matches. That is called a gap. An adapter
-describes one supported provider.
+`provider_gaps` checks whether the gate can hold that provider.
 """
 
 from collections.abc import Iterator
-from dataclasses import replace
 
 from guards.judge.talos import releases
 from guards.judge.talos.releases import PROVIDER_IMAGE
-from guards.kube.access import CLUSTER, MACHINE
+from guards.kube.access import CLUSTER
 from guards.kube.capi.control_planes import registry
-from guards.kube.capi.control_planes.adapter import Adapter, AnnotationGate, DeleteGate
+from guards.kube.capi.control_planes.adapter import Adapter
 from guards.kube.capi.control_planes.served import request_first_served
 from guards.kube.capi.control_planes.talos import Talos
 from guards.kube.errors import NotServed
 from guards.kube.fields import get_label, get_str
 from guards.kube.ports import Object
-from guards.parameters import Scope
-from guards.shared.naming import CLUSTER_LABEL, policy_name
+from guards.shared.naming import CLUSTER_LABEL
 from guards.talos.versions import parse_minor_version
-from workflows.doctor.checks.installed import APPLY_MANAGEMENT_OVERLAY
 from workflows.doctor.checks.programs import find_deployments
 from workflows.doctor.facts import DoctorFacts
-from workflows.doctor.kinds import ALL_NAMESPACES, DEPLOYMENT, POLICY, SERVICE_ACCOUNT
-from workflows.doctor.rows import ResultRow, Severity, failure_row, good, warning_row
-from workflows.holding.deployments import (
-    ProviderController,
-    find_container,
-    find_provider_deployments,
-    format_version,
-    read_controller,
-)
-from workflows.holding.gaps import EXPORT_HINT, Gap, GatedPool, GateEvidence, collect_annotation_keys, find_gap
-from workflows.holding.policy import GatePolicy, read_policy
+from workflows.doctor.rows import ResultRow, failure_row, good, warning_row
+from workflows.holding.deployments import find_container
+from workflows.holding.gaps import EXPORT_HINT
 from workflows.site import Cluster
 
 _LIST_DEPLOYMENTS = "kubectl get deployments -A -o wide"
@@ -82,6 +69,7 @@ def _check_control_plane(facts: DoctorFacts, cluster: Cluster, live_cluster: Obj
     matches = [pool for pool in control_planes if get_str(pool, "metadata", "name") == name]
     if not matches:
         return failure_row(f"Cluster {cluster_name} has no {message}")
+    # Some kinds of control plane name their Cluster in a label. The others use an owner reference.
     if adapter.labelled and get_label(matches[0], CLUSTER_LABEL) != cluster.name:
         return failure_row(f"Cluster {cluster_name} has no {kind} with the label {CLUSTER_LABEL}")
     return good(f"{cluster_name}, {message}")
@@ -135,135 +123,3 @@ def _check_talosctl(facts: DoctorFacts, tag: str) -> ResultRow:
         return good(message)
     fix = f"upgrade the provider, or set preconditions.talosctl.tag to a {provider_release} release {EXPORT_HINT}"
     return warning_row(f"{message}, and may refuse a patch that talosctl accepts", fix)
-
-
-def find_control_plane_gap(facts: DoctorFacts, cluster: Cluster, *, applied: bool) -> Gap | None:
-    """Return why the gate cannot hold the control plane, or None if it can. Raises KubeError.
-
-    This always examines the policy that `export` would write. If `applied` is true, it also examines the policy that is
-    installed in the cluster.
-    """
-    adapter = find_live_adapter(facts, cluster)
-    live_cluster = facts.get(CLUSTER, cluster.namespace, cluster.name)
-    pool = _control_plane_pool(live_cluster or {}, adapter)
-    evidence = GateEvidence(configured_providers=(facts.site.provider_of(cluster),), exempt=cluster.exempt.keys)
-    if live_cluster is None:
-        return find_gap(pool, replace(evidence, inactive_reason="the Cluster does not exist"))
-
-    # Look for a gap in the config file first, because reading the Machines or Deployments may raise an error.
-    gap = find_gap(pool, evidence)
-    if gap or adapter is None:
-        return gap
-
-    # Then compare the running provider with the policy that `export` would write.
-    evidence = _add_provider_evidence(evidence, facts, cluster, adapter)
-    if not applied:
-        return find_gap(pool, evidence)
-
-    policy = facts.get(POLICY, ALL_NAMESPACES, policy_name(cluster.namespace))
-    gap = find_gap(pool, evidence)
-    if gap or not policy:
-        return gap
-
-    # The exported policy would hold the pool, but the applied one may differ from it.
-    applied_policy = read_policy(policy, cluster.name)
-    return find_gap(pool, replace(evidence, policy=applied_policy))
-
-
-def _control_plane_pool(live_cluster: Object, adapter: Adapter | None) -> GatedPool:
-    kind = get_str(live_cluster, "spec", "controlPlaneRef", "kind") or "its control plane"
-    name = get_str(live_cluster, "spec", "controlPlaneRef", "name")
-    providers = (adapter.provider,) if adapter else ()
-    return GatedPool(kind, name, Scope.CONTROL_PLANE, providers)
-
-
-def _add_provider_evidence(
-    evidence: GateEvidence, facts: DoctorFacts, cluster: Cluster, adapter: Adapter
-) -> GateEvidence:
-    """Add what the Machines and the provider's Deployments show, and the policy that `export` would write."""
-    in_namespace = facts.list_objects(MACHINE, cluster.namespace)
-    machines = [machine for machine in in_namespace if get_label(machine, CLUSTER_LABEL) == cluster.name]
-    evidence = replace(
-        evidence, annotations=collect_annotation_keys(machines), controllers=_find_controllers(facts, cluster, adapter)
-    )
-    account = facts.site.service_account_of(cluster)
-    if not account or not isinstance(adapter.gate, DeleteGate):
-        return evidence
-
-    # A gate on DELETE requests recognizes the provider by its ServiceAccount. Without a controller
-    # to compare that account with, at least check that it exists.
-    is_missing = False
-    if not evidence.controllers:
-        namespace, name = account.split("/")
-        is_missing = facts.get(SERVICE_ACCOUNT, namespace, name) is None
-    exported_policy = GatePolicy(account=account, hook=adapter.gate.hook)
-    return replace(evidence, policy=exported_policy, is_account_missing=is_missing)
-
-
-def check_provider_is_gated(facts: DoctorFacts, cluster: Cluster) -> Iterator[ResultRow]:
-    """Check that the applied policy holds the cluster's control plane."""
-    cluster_name = f"{cluster.namespace}/{cluster.name}"
-    adapter = facts.site.adapter_of(cluster)
-    if cluster.exempt.control_plane:
-        yield good(f"{cluster_name}: not needed, its control plane is exempt")
-    elif gap := find_control_plane_gap(facts, cluster, applied=True):
-        mark = Severity.BAD if gap.is_fault else Severity.UNKNOWN
-        yield ResultRow(mark, str(gap), next_command=gap.fix, upgrade=gap.upgrade).for_cluster(cluster_name)
-    elif adapter:
-        controllers = _find_controllers(facts, cluster, adapter)
-        rows = [*report_controllers(adapter, controllers), *_check_policy_account(facts, cluster)]
-        yield from (row.for_cluster(cluster_name) for row in rows)
-
-
-def _check_policy_account(facts: DoctorFacts, cluster: Cluster) -> Iterator[ResultRow]:
-    """Fail if the installed policy gates another ServiceAccount than the one configured for the provider."""
-    account = facts.site.service_account_of(cluster)
-    policy = facts.get(POLICY, ALL_NAMESPACES, policy_name(cluster.namespace))
-    if not account or not policy:
-        return
-    if read_policy(policy, cluster.name).account != account:
-        yield failure_row(
-            f"the applied policy does not hold ServiceAccount {account}",
-            f"capi-rollout export && {APPLY_MANAGEMENT_OVERLAY}",
-        )
-
-
-def check_watch_mode_providers(facts: DoctorFacts) -> Iterator[ResultRow]:
-    """Warn about each cluster in watch mode whose provider is too old to be gated."""
-    for cluster in facts.site.clusters:
-        adapter = facts.site.adapter_of(cluster)
-        if adapter is None or facts.site.enforces(cluster):
-            continue
-        if not isinstance(adapter.gate, AnnotationGate):
-            continue  # only a gate on annotations depends on the provider's version
-
-        pool = GatedPool(adapter.kind.name, name="", scope=Scope.CONTROL_PLANE, providers=(adapter.provider,))
-        controllers = _find_controllers(facts, cluster, adapter)
-        gap = find_gap(pool, GateEvidence(controllers=controllers))
-        if gap and gap.upgrade:
-            row = ResultRow(Severity.UNKNOWN, f"{pool} {gap.cause}", next_command=gap.fix, upgrade=gap.upgrade)
-            yield row.for_cluster(f"{cluster.namespace}/{cluster.name}")
-
-
-def _find_controllers(facts: DoctorFacts, cluster: Cluster, adapter: Adapter) -> tuple[ProviderController, ...]:
-    deployments = find_provider_deployments(adapter, facts.list_objects(DEPLOYMENT, ALL_NAMESPACES), cluster.namespace)
-    return tuple(read_controller(deployment, adapter) for deployment in deployments)
-
-
-def report_controllers(adapter: Adapter, controllers: tuple[ProviderController, ...]) -> Iterator[ResultRow]:
-    """Yield a row for each controller of a provider that has no known gap.
-
-    A gate on DELETE requests depends on the controller's ServiceAccount, and any other gate on its version. The row is
-    a pass if that value is known, and a warning otherwise.
-    """
-    if not controllers:
-        yield warning_row(f"no Deployment runs {adapter.image}; it may not be gated")
-    for controller in controllers:
-        if isinstance(adapter.gate, DeleteGate) and controller.service_account:
-            yield good(f"{controller.name} runs as {controller.service_account}")
-        elif isinstance(adapter.gate, DeleteGate):
-            yield warning_row(f"{controller.name} authenticates with --kubeconfig, so it may not be gated")
-        elif controller.version:
-            yield good(f"{adapter.kind} provider {format_version(controller.version)}")
-        else:
-            yield warning_row(f"the image of {controller.name} has no version; it may not be gated")

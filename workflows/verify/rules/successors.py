@@ -2,6 +2,16 @@
 
 The rules are those of `guards.judge`, which a run evaluates too. This module evaluates them for the pools of a
 repository, and traces each problem back to the manifest that caused it.
+
+A `Successor` holds the objects from which that machine would be built. Each problem names the one to correct as its
+`part`. A part is `certain` if the machine is sure to get it as written. A Sidero Server, which is a bare-metal host
+with Talos patches of its own, is not certain if the pool may get another.
+
+Suppose that the control plane and the workers may both be given a Server whose patch applies only to a control-plane
+configuration. The workers may never get it, so their finding is only a warning. If the patch works for no pool, it
+stays an error. `check_successors` therefore first records the usable Servers of all pools, and then reports.
+
+`check_version_steps` is a separate rule, because it compares the tree with an earlier commit.
 """
 
 import time
