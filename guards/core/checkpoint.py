@@ -1,4 +1,16 @@
-"""Extract the part of the RunState that is persisted in the Lease, and restore it in the next pod."""
+"""Extract the part of the RunState that is persisted in the Lease, and restore it in the next pod.
+
+A run outlives its pods in two ways. After a *restart*, the new pod continues with all that `extract_persisted_state`
+has saved. A *suspension* of the Workflow, as for an approval, is planned and may last days, so `state_for_suspension`
+keeps much less. In both cases, the next pod begins with `restore_run_state`.
+
+Each field of RunState declares in its metadata how it is treated:
+
+    persisted      it is saved in the Lease
+    whole_run      it also outlasts a suspension
+    volatile       it changes at every poll, so it is saved only along with another change
+    server_time    its timestamps use the API server's clock, and not the pod's
+"""
 
 from collections.abc import Mapping
 from dataclasses import fields, is_dataclass, replace
@@ -84,6 +96,8 @@ def restore_run_state(run_state: RunState, renewed_at: datetime, now: datetime) 
     A change of the API server's clock can make that gap negative or very long. The saved timestamps are shifted so that
     it counts as between zero and `MAX_RESTART_GAP`. Such a gap also resets the measured ages of objects, and how long
     machines have been unreachable.
+
+    For example, after a gap of an hour, the timestamps move 55 minutes forward, so each timer advances by 5 minutes.
     """
     if run_state.suspended_until is not None:  # the gap was planned, so it counts in full
         return replace(run_state, suspended_until=None)

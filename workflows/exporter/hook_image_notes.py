@@ -14,10 +14,10 @@ from workflows.exporter.hook_expressions import calls_with_arguments, leading_te
 from workflows.manifests import step_image
 from workflows.manifests.hook_imports import (
     CUSTOM_IMAGE_ADVICE,
-    ImportNeed,
     find_imports,
     parse_script,
 )
+from workflows.manifests.import_needs import ImportNeed
 from workflows.manifests.metadata import Manifest
 from workflows.site import Site
 from workflows.site.hooks import Hook

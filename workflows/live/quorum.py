@@ -3,6 +3,9 @@
 etcd needs a majority of its members. Each control-plane Machine that has joined counts as a member, and its conditions
 tell whether it is down. Losing quorum also takes down the API server from which those conditions come. So an
 unreachable cluster counts as a sign too, if a member was already missing and no other could be spared.
+
+For example, one of three members is being replaced, and the other two were last seen healthy. If the API now goes away,
+one of those two has probably failed, although no condition can show it.
 """
 
 from collections.abc import Iterator

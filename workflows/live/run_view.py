@@ -3,6 +3,13 @@
 The rules depend on what a run remembers, such as how long it has waited. A run also pins each pool: it saves the spec
 that the pool had at the start, to detect later changes. The CLI may start in the middle of a rollout, so it takes this
 state from the Lease where possible, and otherwise from the current snapshot.
+
+At each poll, the CLI calls `merge_run_parameters`, and then builds the run state in this order:
+
+1. `initial_run_state`, at the first poll only. Later polls continue from the CLI's own previous state.
+2. `with_pinned_pools`, so that a pool that is added or resized does not end the watching.
+3. `with_pinned_templates`, which puts the run's own templates back into those pins.
+4. `with_timers`, so that the run's waits do not count against a timeout.
 """
 
 from dataclasses import replace
@@ -40,7 +47,8 @@ def initial_run_state(
         return with_history(RunState(started_at=snapshot.taken_at), lease_state)
 
     run_state = restore_run_state(stored, renewed_at, snapshot.taken_at)
-    if snapshot.gate is None:  # watch mode
+    is_watch_mode = snapshot.gate is None
+    if is_watch_mode:
         return run_state
 
     # After a long gap between polls, a resumed step measures anew how long each machine has been stable. The CLI may
@@ -83,7 +91,8 @@ def with_pinned_templates(
 
     If no run has started, the pools' current templates are used.
     """
-    if snapshot.gate is None:
+    is_watch_mode = snapshot.gate is None
+    if is_watch_mode:
         return run_state
 
     templates = {pool.uid: pool.template for pool in snapshot.pools}
@@ -101,6 +110,9 @@ def with_pinned_templates(
 
 def with_timers(run_state: RunState, lease_state: LeaseState, run: Run | None) -> RunState:
     """Return the run state with the times since which the active run has been waiting, from the Lease.
+
+    `waiting_since` is the start of the current wait, and `held_since` the start of one that may need an operator.
+    `waited` is the total length of the finished waits, so it changes when a wait ends.
 
     This also copies `damage`: the machines that have been unavailable since a repair run began.
     """

@@ -3,47 +3,31 @@
 A missing module would fail the hook in the middle of a rollout, so `export` looks for it in the syntax tree. Each
 import gets an `ImportNeed` from its place in the code: an import in a branch is needed only sometimes, and one under
 `try ... except ImportError: pass` is optional. Only a certain failure stops the export.
+
+A `template` is the hook's Argo template, which has the program in `script.source`. Only the hook's function is
+exported, so the program must import everything that the function uses.
 """
 
 import ast
 import builtins
 import re
 import symtable
-from collections.abc import Callable, Iterator
+from collections.abc import Iterator
 from dataclasses import dataclass
-from enum import IntEnum
 
 from workflows.manifests import step_image
 from workflows.manifests.hook_source import UserCodeError
+from workflows.manifests.import_needs import HOOK_WRAPPER, ImportNeed, collect_needs
 from workflows.manifests.metadata import Manifest
 
 CUSTOM_IMAGE_ADVICE = "name an image that has it with @script(image=...)"
 UNDEFINED_NAME_ADVICE = "add the import inside the function, or correct the name"
 
-_HOOK_WRAPPER = "_run_hook"
-"""The function that `hook_source` appends to the user's function in order to call it."""
-_IMPORT_ERRORS = {"ImportError", "ModuleNotFoundError", "Exception", "BaseException"}
-"""The exception classes that catch a failed import."""
-_IMPORT_GUARD = re.compile(r"TYPE_CHECKING|find_spec")
-"""Matches the condition of an `if` whose body never runs, or runs only if a module exists."""
-_LOOPS = (ast.For, ast.While, ast.ListComp, ast.SetComp, ast.DictComp, ast.GeneratorExp)
-_BRANCHES = (ast.If, ast.IfExp, ast.BoolOp, ast.Match, ast.ExceptHandler, ast.Lambda, *_LOOPS)
-"""The syntax nodes whose children may not be executed."""
 _CODE_CHANGES_PATH = re.compile(r"sys\.(path|modules|meta_path)\b|from sys import .*\bpath\b|addsitedir|\bpip3?\b")
 """Matches code that may install modules, or change where Python looks for them."""
 _DEFINES_NAMES_DYNAMICALLY = re.compile(r"import \*|\b(globals|vars|exec|builtins|__builtins__|NameError)\b")
 _POD_CHANGES_PATH = re.compile(r"PYTHON(PATH|HOME|USERBASE)|envFrom|/opt/capi-rollout|(site|dist)-packages")
 """Matches a pod's variables and mount paths that may add modules to those of its image."""
-
-
-class ImportNeed(IntEnum):
-    """How much a program depends on an import."""
-
-    OPTIONAL = 0
-    """It goes on without the module."""
-    SOMETIMES = 1
-    """It imports the module in a branch, or may provide the module itself."""
-    ALWAYS = 2
 
 
 @dataclass(frozen=True, slots=True)
@@ -73,7 +57,7 @@ def find_imports(template: Manifest) -> list[Import]:
     if (program := parse_script(template)) is None:
         return []
     highest_need = ImportNeed.SOMETIMES if _may_add_modules(template, program) else ImportNeed.ALWAYS
-    needs = _collect_needs(program, highest_need, _imported_modules)
+    needs = collect_needs(program, highest_need, _imported_modules)
     return [Import(module, need) for module, need in needs.items()]
 
 
@@ -100,8 +84,8 @@ def find_undefined_names(template: Manifest) -> dict[str, ImportNeed]:
     def find_undefined(node: ast.AST) -> list[str]:
         return [node.id] if isinstance(node, ast.Name) and node.id in undefined else []
 
-    user_code = [statement for statement in program.body if getattr(statement, "name", "") != _HOOK_WRAPPER]
-    return _collect_needs(ast.Module(user_code, []), ImportNeed.ALWAYS, find_undefined)
+    user_code = [statement for statement in program.body if getattr(statement, "name", "") != HOOK_WRAPPER]
+    return collect_needs(ast.Module(user_code, []), ImportNeed.ALWAYS, find_undefined)
 
 
 def require_importable(template: Manifest, *, in_step_image: bool) -> None:
@@ -144,22 +128,6 @@ def _global_symbols(scope: symtable.SymbolTable) -> Iterator[symtable.Symbol]:
         yield from _global_symbols(child)
 
 
-def _collect_needs(
-    node: ast.AST, need: ImportNeed, find_names: Callable[[ast.AST], list[str]]
-) -> dict[str, ImportNeed]:
-    """Return how much the code depends on each name that `find_names` sees in it.
-
-    `need` is the need of `node` itself, which nothing inside it can exceed. A name that occurs several times gets its
-    highest need.
-    """
-    needs = dict.fromkeys(find_names(node), need)
-    for child in ast.iter_child_nodes(node):
-        highest_need = min(need, _need_of_child(node, child))
-        for name, child_need in _collect_needs(child, highest_need, find_names).items():
-            needs[name] = max(child_need, needs.get(name, child_need))
-    return needs
-
-
 def _imported_modules(node: ast.AST) -> list[str]:
     """Return the modules that one node imports, as a statement or as a call such as `import_module("yaml")`."""
     match node:
@@ -182,67 +150,3 @@ def _literal_module_names(call: ast.Call) -> list[str]:
     arguments += [keyword.value for keyword in call.keywords if keyword.arg == "name"]
     literals = [argument.value for argument in arguments if isinstance(argument, ast.Constant)]
     return [name for name in literals if isinstance(name, str) and not name.startswith(".")]
-
-
-def _need_of_child(parent: ast.AST, child: ast.AST) -> ImportNeed:
-    """Return how much the code of `parent` depends on an import in `child`."""
-    match parent:
-        case ast.If(test, body) if child in body and _IMPORT_GUARD.search(ast.unparse(test)):
-            return ImportNeed.OPTIONAL
-        case ast.Try(body, handlers) | ast.TryStar(body, handlers) if child in body:
-            for handler in handlers:
-                if _catches_import_errors(handler):
-                    return _need_if_caught(handler)
-            return ImportNeed.ALWAYS
-        case ast.With(items) if any(map(_suppresses_import_errors, items)):
-            return ImportNeed.OPTIONAL
-
-    if isinstance(child, ast.FunctionDef | ast.AsyncFunctionDef):
-        return ImportNeed.ALWAYS if _calls_directly(parent, child.name) else ImportNeed.SOMETIMES
-    return ImportNeed.SOMETIMES if isinstance(parent, _BRANCHES) else ImportNeed.ALWAYS
-
-
-def _catches_import_errors(handler: ast.ExceptHandler) -> bool:
-    if handler.type is None:  # a bare `except:`
-        return True
-    return bool(_names_in(handler.type) & _IMPORT_ERRORS)
-
-
-def _suppresses_import_errors(item: ast.withitem) -> bool:
-    names = _names_in(item)
-    return "suppress" in names and bool(names & _IMPORT_ERRORS)
-
-
-def _calls_directly(block: ast.AST, function_name: str) -> bool:
-    """Return whether a statement of the block itself, and so one without a further condition, calls the function."""
-    for statement in ast.iter_child_nodes(block):
-        if not isinstance(statement, ast.Expr | ast.Assign | ast.Return):
-            continue
-        if isinstance(statement.value, ast.Call) and function_name in _called_functions(statement.value):
-            return True
-    return False
-
-
-def _called_functions(call: ast.Call) -> set[str]:
-    """Return the function that a call certainly runs. A generated program passes the hook to `_run_hook`."""
-    name = ast.unparse(call.func)
-    return _names_in(call) if name == _HOOK_WRAPPER else {name}
-
-
-def _need_if_caught(handler: ast.ExceptHandler) -> ImportNeed:
-    """Return the need for an import whose failure is caught. It is optional unless the handler raises or exits."""
-    raises = any(isinstance(node, ast.Raise) for node in ast.walk(handler))
-    if raises or "exit" in _names_in(handler):
-        return ImportNeed.SOMETIMES
-    return ImportNeed.OPTIONAL
-
-
-def _names_in(node: ast.AST) -> set[str]:
-    """Return all variable and attribute names below a node."""
-    names = set()
-    for descendant in ast.walk(node):
-        if isinstance(descendant, ast.Name):
-            names.add(descendant.id)
-        elif isinstance(descendant, ast.Attribute):
-            names.add(descendant.attr)
-    return names

@@ -16,7 +16,16 @@ from workflows.plan.enforced import read_run_parameters
 from workflows.plan.focus import split_by_cluster
 from workflows.verify.findings import VerifyFinding
 from workflows.verify.judge import Rule
-from workflows.verify.rules import appliers, health, health_checks, hosts, pools, references, successors, waves
+from workflows.verify.rules import (
+    appliers,
+    health,
+    health_checks,
+    host_templates,
+    pools,
+    references,
+    successors,
+    waves,
+)
 from workflows.verify.rules.gate import is_gated
 from workflows.verify.tree import Tree
 
@@ -26,7 +35,7 @@ ROLLOUT_RULES: tuple[Rule, ...] = (
     waves.check_apply_order,
     health_checks.check_startup_timeouts,
     references.check_references,
-    hosts.check_server_refs,
+    host_templates.check_server_refs,
     successors.check_successors,
 )
 STRATEGY_RULE_IDS = ("strategy", "max-surge", "max-unavailable", "control-plane-size")

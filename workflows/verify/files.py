@@ -1,6 +1,10 @@
 """File access for verify. Paths are working-tree paths, relative to the current directory.
 
 The tree is untrusted: symlinks out of it are not followed, devices are not read, and all reads are bounded.
+
+`verify` compares the files on disk with those of a commit, so it reads both through one protocol, `FileReader`.
+`Worktree` implements it for the disk, and the module `commits` for a commit. `FilteredFiles` wraps either one, to apply
+the user's exclusions and to limit the number of files.
 """
 
 import os
@@ -94,7 +98,17 @@ class Worktree:
             raise UnreadableFile(error.strerror) from error
 
     def _resolve_within_tree(self, path: str) -> str:
-        """Return the real path, and raise if a symlink leads to a file outside the tree."""
+        """Return the real path, and raise if a symlink leads to a file outside the tree.
+
+        The *boundary* is the tree's top or, if that is unknown, the folder that was listed last. If the real path is
+        outside the boundary, the first case that fits applies:
+
+        1. The top is unknown, and the path is no symlink and is written as outside, like `../base/a.yaml`. It is
+           allowed, because it may still belong to the repository.
+        2. It is a folder. It is allowed, because `read_text` returns no content for a folder.
+        3. It is a symlink, which is reported as unreadable.
+        4. Any other file counts as missing.
+        """
         real_path = self._folders.resolve_parent(path)
         is_link = os.path.islink(real_path)
         if is_link:

@@ -3,6 +3,18 @@
 A permit only allows a removal, and the controller still chooses the machine. If it would choose a healthy one, the
 operator must "mark" the failed machine with the `delete-machine` annotation. If a control-plane provider removes
 nothing while etcd is unhealthy, the operator must delete the Machine.
+
+This module only gives advice, through three entry points:
+
+- `find_blocked_repairs` finds the machines that need a mark or a delete. The run also uses it to tell whether it needs
+  an operator. It includes *passed-over* members: unavailable control-plane machines whose permit the provider has left
+  unused for long.
+- `manual_repair_findings` adds the machines that are `leaving`: the provider has begun to remove their etcd member, but
+  has not deleted them.
+- `suggest_overrides` offers the last resort, which lets one removal through the gate without a run.
+
+A `Turn` is the gate's plan for one pool: its pending removals, and what holds them. `Machine.goes_first` says that a
+machine is marked.
 """
 
 from collections.abc import Iterator
@@ -48,7 +60,12 @@ def find_blocked_repairs(poll: Poll) -> Iterator[Finding]:
 
 
 def _pool_repair_findings(poll: Poll, turn: Turn) -> Iterator[Finding]:
-    """Yield advice for each failed machine of one pool that its controller will not remove unaided."""
+    """Yield advice for each failed machine of one pool that its controller will not remove unaided.
+
+    Suppose that w-1 and w-2 are outdated, and w-2 is down. If their MachineSet would remove the healthy w-1 first, a
+    permit would leave both out of service, so the advice is to mark w-2. A mark is of no use if the failed machine
+    keeps its provider from removing anything, so that case is tested first.
+    """
     pool = turn.pool
     next_to_go_uids: set[str] = set()
     for removal in turn.removals:

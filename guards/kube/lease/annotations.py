@@ -1,6 +1,7 @@
 """Serialize the LeaseState to Lease annotations and back.
 
-Unreadable data raises Malformed, and never counts as empty.
+A cluster's Lease is both the lock of its runs and their memory, which outlasts any pod. Unreadable data raises
+Malformed, and does not count as empty: a run that had forgotten a reboot could repeat it. The exception is `pace`.
 
 Each annotation holds JSON:
 
@@ -11,6 +12,13 @@ Each annotation holds JSON:
     pace           how long replacements have taken, for estimates
     last-copies    the machines that may have the last copy of some data
     request        what the last run was asked to do
+
+`encode_lease_state` and `parse_lease_state` handle the first six. `budget` and `intent` together make up
+`LeaseState.acts`. In `progress`, the RunState is under the key `memory`, beside the run and the step that saved it.
+`request` is no part of the LeaseState, and has its own pair: `request_annotation` and `parse_request_record`.
+
+The run state grows with the cluster, but annotations are limited in size. If the state does not fit, the run state
+loses its per-machine details. `pace` is added last, and only if there is still room.
 """
 
 import json

@@ -6,6 +6,15 @@ consumer if one of its strings equals the changed object's name.
 
 A consumer that `plan` has rendered becomes a new `Difference`, which the caller follows in turn. An Application or Flux
 object whose output is unknown becomes a `Doubt`.
+
+A `Difference` is an object that is added, removed or edited, or that may be. Its *blind spot*, if it has one, says why
+the object may change in more than its manifests show. Its `verb` words the change for messages. An `AppliedObject` is
+the pair of an applier and one of its objects.
+
+The caller has one tracer for each end of the git range. It asks each one whose tree has the changed object:
+
+1. `trace_workloads`: is the object part of a program, such as a Job, that may act on machines?
+2. `trace_dependents`: which appliers and objects take input from it, or are deleted with it?
 """
 
 from collections.abc import Iterable, Iterator
@@ -152,7 +161,16 @@ class ConsumerTracer:
             yield doubt_about(difference, "has changed, and nothing in this tree shows what uses it")
 
     def _follow_data(self, difference: Difference, applied: AppliedObject) -> Effects:
-        """Yield the effects of a changed ConfigMap or Secret on Argo CD, on appliers and on other objects."""
+        """Yield the effects of a changed ConfigMap or Secret on Argo CD, on appliers and on other objects.
+
+        These cases add up:
+
+        1. The object configures Argo CD, so any Application may change.
+        2. An applier names it, for example as a source of variables or Helm values.
+        3. Another object names it.
+        4. A manifest has a variable with the name of a changed key.
+        5. Nothing names it, but the tree has unrendered manifests that might.
+        """
         _, changed_object = applied
         keys = changed_data_keys(difference)
         changes_argo_cd_settings = changed_object.name == ARGO_CD_CONFIG_MAP and not _are_health_checks(keys)
@@ -183,6 +201,11 @@ class ConsumerTracer:
         """Yield the effects on an applier that takes Flux variables or Helm values from the changed object.
 
         `keys` are the object's changed keys, or None if any key may have changed.
+
+        Suppose that a HelmRelease takes its values from a changed ConfigMap. If `plan` has rendered the chart with that
+        ConfigMap, the rendered objects already show the change, and nothing is yielded. If it has not, any object of
+        the chart may change, which is a doubt. Flux variables are easier to trace, so for an applier without a chart,
+        only the objects that use them are yielded.
         """
         owner, changed_object = applied
         if self._has_local_namesake(applier, applied):

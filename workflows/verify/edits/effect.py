@@ -3,6 +3,13 @@
 Not every edit starts a rollout. A controller compares only certain fields with its machines, such as the version and
 the template references, and it first normalizes them. Each edit that matters becomes a `Consequence`. Throughout this
 module, `new` and `old` are the two manifests, and their `adapter` is set only for a supported control plane.
+
+The adapter knows where that kind of control plane keeps each field. So a pool without one is a MachineDeployment. A
+manifest's `version` is its API version, such as v1beta2, whereas `pool_version` returns the Kubernetes version.
+
+`predict_consequences` first collects what applies to every pool: the compared fields, `rollout.after`, the end of a
+pause, and the remediation annotation. A control plane also embeds its kubeadm or Talos configuration, which is compared
+last. A MachineDeployment only refers to a template for that.
 """
 
 from collections.abc import Iterator
@@ -194,6 +201,12 @@ def _kubeadm_effects(new: Object, old: Object, root: FieldPath) -> Iterator[Cons
 
     The first machine ran `kubeadm init`, so it is compared by `initConfiguration`. The other machines joined, and are
     compared by `joinConfiguration`.
+
+    The old manifest stands in for the configuration of the existing machines. The first case that fits applies:
+
+    1. The joined machines differ from the new configuration, so they are replaced.
+    2. Only the first machine differs. An earlier rollout may have removed it, so the effect is `MAY_REPLACE`.
+    3. No machine differs for the controller. Edits of fields that are not updated in place are then `NOT_APPLIED`.
     """
     config = stored_kubeadm_config(new, old)
     old_config = stored_kubeadm_config(old)

@@ -47,6 +47,9 @@ def check_template_edits(tree: Tree, before: Tree, since: str) -> Iterator[Verif
 
     The provider's webhook rejects such a change; without a webhook, old and new machines would differ silently. A new
     name replaces machines, so it is advised only if the content is known to differ.
+
+    An edit is *forbidden* if it is outside the template's mutable fields. It is an error if the values certainly
+    differ, such as two image URLs. If they may only be written differently, such as `60s` and `1m`, it is a warning.
     """
     for (_, item), (_, old) in pair_with_earlier(tree, before):
         paths = find_forbidden_edits(item, old)

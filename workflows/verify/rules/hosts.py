@@ -1,10 +1,19 @@
-"""Detect a commit that removes or powers off a host that is in use, or ends the reservation of a pool's hosts.
+"""Detect a commit that removes or powers off a host that is in use, or relabels one that a pool needs.
 
 A host is the object for a physical server, such as a BareMetalHost. If it is removed, its Node is not drained first,
 and the gate cannot stop it.
 
 Git rarely shows which hosts have a machine, so that is also inferred by counting: if the other hosts are too few for
 the pools, a removed host must be in use.
+
+For example, git has three hosts and a control plane of three machines, and a commit deletes one host.
+`find_host_losses` finds that host by comparing `tree` with `before`, the tree of the commit `since`. Its *evidence of
+use* is that two hosts cannot hold three machines. `report_host_loss` then goes by what happens to the live object:
+
+- `DELETED`: it is pruned. This is an error if there is evidence of use, and else a warning. A host that is powered off
+  gets the same outcome, because its machine is lost just the same.
+- `ON_REQUEST`: it is pruned once a person asks Argo CD to. This is a warning.
+- `KEPT`: it leaves git, but stays in the cluster. This is a warning too.
 """
 
 from collections.abc import Iterator
@@ -14,15 +23,14 @@ from typing import NamedTuple
 from guards.core.wording import format_count, join_truncated
 from workflows.verify.appliers.model import Applier
 from workflows.verify.appliers.pruning import PruneOutcome, predict_pruning
-from workflows.verify.edits.effect import Effect
 from workflows.verify.findings import VerifyFinding, make_error, make_warning
 from workflows.verify.objects import Object, group_pairs
 from workflows.verify.rules.capacity import compute_demands, find_pools_and_hosts
 from workflows.verify.rules.changes import git_diff_command, pair_with_earlier
 from workflows.verify.rules.pruned import PRUNING_UNKNOWN_CLAUSE
-from workflows.verify.rules.references import TEMPLATE_SPEC_PATH, resolve_references
+from workflows.verify.rules.references import TEMPLATE_SPEC_PATH
 from workflows.verify.rules.removed_objects import find_removed_objects
-from workflows.verify.rules.teardown import RULE, format_keep_annotations
+from workflows.verify.rules.teardown import RULE
 from workflows.verify.tree import AppliedObject, Tree
 
 _IN_USE_FIELDS = ("consumerRef", "image", "customDeploy", "externallyProvisioned")
@@ -113,7 +121,11 @@ def _powered_off_hosts(tree: Tree, before: Tree) -> Iterator[_LostHost]:
 
 
 def _find_evidence_of_use(before: Tree, lost_hosts: list[AppliedObject]) -> str:
-    """Return how the earlier commit shows that one of these hosts, which are of one kind, has a machine."""
+    """Return how the earlier commit shows that one of these hosts, which are of one kind, has a machine.
+
+    A host's own fields or a template's `serverRef` can show it directly. Otherwise the hosts are counted for each
+    *demand*: a set of hosts, with the pools that can run nowhere else. The result is empty if there is no evidence.
+    """
     if not lost_hosts:
         return ""
 
@@ -161,55 +173,3 @@ def _relabelling_warnings(tree: Tree, before: Tree, since: str) -> Iterator[Veri
 
 def _labels(host: Object) -> dict[str, str]:
     return {key: node.text() for key, node in host.root.entries("metadata", "labels").items()}
-
-
-def check_node_reuse(tree: Tree, before: Tree, since: str) -> Iterator[VerifyFinding]:
-    """Yield a warning for each template with `nodeReuse` that is pruned while its machines are being replaced.
-
-    Metal3 reads that field from a machine's own template when it releases the host.
-    """
-    pools_by_template: dict[int, list[str]] = {}
-    for pair in pair_with_earlier(tree, before):
-        if pair.paths_with_effect(Effect.REPLACES, Effect.MAY_REPLACE):
-            _, pool = pair.after
-            for _, template in resolve_references(before, *pair.before):
-                if _reuses_nodes(template):
-                    pools_by_template.setdefault(id(template), []).append(pool.name)
-    if not pools_by_template:
-        return
-
-    for applier, template, new_manifest in find_removed_objects(tree, before, _reuses_nodes):
-        if id(template) not in pools_by_template:
-            continue
-        outcome = predict_pruning(template, applier.manifest, new_manifest)
-        if outcome is not PruneOutcome.KEPT:
-            annotations = format_keep_annotations(applier)
-            pool_names = join_truncated(pools_by_template[id(template)])
-            text = (
-                f"is no longer applied, but nodeReuse needs it until the rollout of {pool_names} has "
-                "ended: once it is pruned, no host is reserved for its pool. Keep it, or give it the annotation "
-                f"{annotations} in an earlier commit"
-            )
-            command = git_diff_command(since, template.place())
-            yield make_warning("reference", template, template.place(), text, next=command)
-
-
-def _reuses_nodes(item: Object) -> bool:
-    return item.kind == "Metal3MachineTemplate" and item.root.text("spec", "nodeReuse") == "True"
-
-
-def check_server_refs(tree: Tree) -> Iterator[VerifyFinding]:
-    """Warn about each Sidero template that names its Server in `serverRef`.
-
-    Sidero binds such a Server without wiping it. If a rollout has just freed that Server, it still holds the old
-    machine's data, and the repository cannot show whether this is the case.
-    """
-    for _, template in tree.checked_objects:
-        server = template.root.text(*TEMPLATE_SPEC_PATH, "serverRef", "name")
-        if template.kind == "MetalMachineTemplate" and server:
-            text = (
-                f"names Server {server} in serverRef, so Sidero would bind it to a successor without a wipe, and "
-                "preconditions.hosts holds such a rollout. With the next upgrade, change to a template of a new name "
-                "whose serverClassRef selects only this Server (docs/hosts.md#templates-with-serverref)"
-            )
-            yield make_warning("reference", template, template.place(*TEMPLATE_SPEC_PATH, "serverRef"), text)

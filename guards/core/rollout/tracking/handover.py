@@ -3,6 +3,10 @@
 The provider does not wait for the new machine to be Ready, but only for a Node and an etcd member. Two machines are
 then unavailable in a healthy rollout, so the budget tolerates this pair for a limited time. The run remembers both
 machines, so that a later commit or revert does not change which ones are tolerated.
+
+For example, cp-4 has replaced cp-1 and joined etcd, but is not Ready yet when the provider deletes cp-2. The `Handover`
+then has cp-4 as `starting`, and cp-2 as `deleting`. `note_handover` records it in the run state, and the budget's rule
+then asks `tolerated_starting_machine`. The tolerance lasts for `handoverGrace`, from the start of the deletion.
 """
 
 from dataclasses import replace
@@ -20,7 +24,12 @@ _ALREADY_GONE = ""
 
 
 def note_handover(poll: Poll) -> RunState:
-    """Record the start or the end of a handover. Call this after `note_last_known_state`."""
+    """Record the start or the end of a handover. Call this after `note_last_known_state`.
+
+    A handover that is over is forgotten first. During an outage of the workload cluster's API, the conditions do not
+    show which machine is down, so a new handover is inferred from the Machines that exist. Failing that, it takes
+    exactly one deleting and one starting machine. A handover that is recorded for the same deletion keeps its start.
+    """
     if Scope.CONTROL_PLANE not in poll.scopes and not poll.snapshot.pools_of(Scope.CONTROL_PLANE):
         return poll.run_state
 
