@@ -6,6 +6,14 @@ The "trigger" starts a run when the control plane's spec changes. The "backstop"
 no run.
 
 Field names and enum values are stored: never rename one. Timestamps use the API server's clock.
+
+The record is immutable, and each `with_*` function returns a changed copy. For example:
+
+1. A commit raises the control plane's `metadata.generation` to 7, and the trigger starts a run. `with_request` records
+   the run, and `with_generation` marks 7 as handled, so that a repeated event does not begin the rollout again.
+2. The run loses its pod, and `with_ending` records LOST_POD. The backstop may continue with a new run, which replaces
+   the request. It would not if a person had stopped the run, which `with_stop` records.
+3. Once nothing is left to do, the backstop clears the request by passing None to `with_request`.
 """
 
 import hashlib

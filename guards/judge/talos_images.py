@@ -3,6 +3,13 @@
 Talos runs the installer, the kubelet, etcd and the control plane from container images. A patch can name each image,
 as in `machine.kubelet.image`. Otherwise, a Kubernetes component gets a default image that is tagged with the pool's
 version. Registry mirrors in the same configuration change where the machine looks for them.
+
+The input is a `Successor`: the objects that shape a pool's next machine. `_find_images` applies their patches, and
+returns a `RequiredImage` for each component. Its `part` and `node` are the object and the YAML value that a user would
+edit to get another image. It is `certain` unless the machine may work without pulling it.
+
+If the effect of a patch cannot be predicted, neither can the images. `require_images` then raises an error, while
+`images_by_component` and the functions that select from it return nothing.
 """
 
 import re
@@ -121,8 +128,9 @@ def _find_images(successor: Successor) -> dict[str, RequiredImage]:
             node = _image_node(rendering, component)
             patch = rendering.find_source_patch(node)
             source_object = patch.part if patch else config
-            if not successor.capabilities.live and not is_literal_image(source_object, reference):
-                continue  # the reference in git may not be the one that is applied
+            is_already_applied = successor.capabilities.live
+            if not is_already_applied and not is_literal_image(source_object, reference):
+                continue  # such as `kubelet:${VERSION}` in git, which Flux completes when it applies the object
             images[name] = RequiredImage(
                 role=f"{name} image",
                 part=source_object,

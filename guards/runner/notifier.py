@@ -8,6 +8,10 @@ receiver's URL is a secret.
 
 The records are in `RunState.told`, which maps the ID of each attempted message to whether its delivery was confirmed.
 If a pod dies between the two records, the next pod finds an unconfirmed ID, and sends the message again as a repeat.
+
+A step calls `Notifier.send_for_poll` as it polls. When it ends, it calls `flush_before_suspension` if the Workflow is
+about to be suspended, or `send_result` if the run is over. The exit handler, `report`, has no Notifier. It calls
+`send_final_notification`, which covers a result that the step did not deliver.
 """
 
 from collections.abc import Iterable, Mapping

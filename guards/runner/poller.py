@@ -1,4 +1,13 @@
-"""Read snapshots of the cluster, and retry through outages of the management cluster's API."""
+"""Read snapshots of the cluster, and retry through outages of the management cluster's API.
+
+A step's loop alternates between `Poller.poll`, which returns a snapshot, and `Poller.wait`, which sleeps until a watch
+reports a change or the period is over. A snapshot is put together in this order:
+
+1. The `observer` reads Cluster API's objects. It can reuse its lists of the kinds that have not changed.
+2. The `prober`, if there is one, adds the results of the preconditions, such as "the new template exists". It reuses
+   recent results too, unless `fresh` is set, as is needed before a permit.
+3. The readings of the workloads, the host's boot and the heartbeats are added.
+"""
 
 from collections.abc import Callable
 from dataclasses import dataclass, field, replace
@@ -126,7 +135,12 @@ class Poller:
         return snapshot
 
     def _read_with_preconditions(self, prober: Prober, kinds: frozenset[Kind], *, fresh: bool) -> Snapshot:
-        """Read the cluster and probe its preconditions. After slow probes, read it again for current lists."""
+        """Read the cluster and probe its preconditions. After slow probes, read it again for current lists.
+
+        Suppose that looking up an image takes 20 seconds. The list of Machines is then 20 seconds old, and a permit
+        needs a recent one. So the objects are read a second time, and the probes' results are carried over to that
+        snapshot. They count as current there only if no pool, machine or replacement has changed in between.
+        """
         snapshot = self.observer.poll(kinds)
         began_at = self.clock.now()
         snapshot = prober.with_results(snapshot, fresh=fresh)

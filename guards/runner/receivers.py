@@ -1,4 +1,15 @@
-"""Format a notification as the HTTP request for each receiver type, with the necessary escaping. Sends nothing."""
+"""Format a notification as the HTTP request for each receiver type, with the necessary escaping. Sends nothing.
+
+`build_request` picks the receiver's function from `REQUEST_BUILDERS`, and adds the headers for the login and the
+signature. The generic webhook gets the message's fields as JSON. All other receivers get a title and a text for people.
+`_format_text` builds that text from the message's `cause` (what has happened) and its `advice` (the remedies):
+
+    CAUSE
+    Instruction of the first remedy:
+    COMMAND
+
+Those receivers differ in how the text is escaped, how a command is marked as code, and how long the text may be.
+"""
 
 import base64
 import hashlib

@@ -1,7 +1,19 @@
 """The simulated Machine lifecycle up to deletion: creation, provisioning, boot, join, Ready and reboot.
 
-Each stage schedules the next, with the duration from the machine's plan.
-`update_machine_status` writes the status, as the Machine controller does.
+Each stage schedules the next. A machine's `plan` has the seconds that each stage takes, and a test makes a machine hang
+by setting one of them to NEVER. After `create_machine`, the stages are, with the plan's fields in brackets:
+
+    provision        [notice] _start_bootstrap [bootstrap] _finish_bootstrap
+    power_on         [notice + bootstrap + provision] _start_kernel [boot] _register_node
+    _register_node   [settle] _finish_boot, and in parallel [ready] _become_ready
+    reboot           [reboot] _return_from_reboot, which resumes at or after _register_node
+
+`provision` also claims a server, and `power_on` is called once the machine has been given one.
+
+The stages change what is true of the machine, such as `machine.node`. A run sees only what Cluster API reports, such as
+`machine.conditions` and `machine.node_seen`. `update_machine_status` derives the report from the truth, as the Machine
+controller does. The two differ while that controller is paused, lags, or cannot reach the workload cluster.
+`world.touch` gives an object a new resourceVersion, and queues a watch event.
 """
 
 from collections.abc import Callable

@@ -1,4 +1,17 @@
-"""The simulator's implementation of the ManagementCluster and Clock interfaces of guards.kube.ports."""
+"""The simulator's implementation of the ManagementCluster and Clock interfaces of guards.kube.ports.
+
+The production steps run against a `Simulation` as they would against an API server. Its base class `World` has the
+state and the controllers, and keeps each Kubernetes object as a Python *record*, which `find` and `all` look up. This
+module adds the API on top. A request such as `get` takes three steps:
+
+1. `_admit_request` fails if the API is unreachable, the kind is not served, or RBAC forbids the request.
+2. `_get_record` finds the record.
+3. `_render_at_version` turns the record into the JSON of the served API version. A `StoredObject`, such as a Lease, is
+   a record that no simulated controller manages, and keeps the body that a client has written.
+
+Watches have no stream of events. Each change of a record adds its kind to the set `changed`, and `wait` returns once
+that set contains a watched kind.
+"""
 
 from collections.abc import Callable, Iterable, Mapping
 from dataclasses import replace

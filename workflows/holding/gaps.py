@@ -1,12 +1,23 @@
 """The reasons for which the admission policy lets a pool's machines go without a permit.
 
-A probe proves only that the policy is in effect. The policy must also match the request with which a controller starts
-a removal, and for a control plane that request depends on the provider:
+A rejected dry run proves only that the policy is in effect. It must also match the request with which a controller
+starts a removal, and for a control plane that request depends on the provider:
 
 - An annotation gate rejects the `etcd-leaving` annotation, which the provider writes before it removes an etcd member.
 - A delete gate rejects the DELETE of a Machine that has the provider's pre-terminate hook annotation.
 
 A pool whose removals the policy does not match is a gap. It is a fault unless it is intended, as for an exempt pool.
+
+A command collects what it knows in a `GateEvidence`, and calls `find_gap` for each pool. Only the first gap is
+returned, so the generators below are not run past their first result. The causes are tried in this order:
+
+1. The pool is meant to go without permits.
+2. The policy is not in effect, or leaves out the cluster or the pool.
+3. For a control plane: `controlPlaneProvider` names the wrong provider, or the kind is not supported.
+4. The provider cannot be gated, or the policy was exported for another one.
+5. The provider's release, ServiceAccount or annotations do not fit its type of gate.
+
+In this module, `hook` is the key of the pre-terminate annotation, and has nothing to do with a user's hooks.
 """
 
 from collections.abc import Iterable, Iterator, Mapping
@@ -129,7 +140,11 @@ def _control_plane_gaps(pool: GatedPool, evidence: GateEvidence) -> Iterator[Gap
 
 
 def _gaps_under_every_provider(pool: GatedPool, providers: Iterable[str], evidence: GateEvidence) -> list[Gap]:
-    """Return the first gap under each provider that may run the pool, or none if one of them would have no gap."""
+    """Return the first gap under each provider that may run the pool, or none if one of them would have no gap.
+
+    A TalosControlPlane in git can fit several forks of the Talos provider. If no setting says which one is installed,
+    a gap is proven only if the pool has one under each of them.
+    """
     gaps = []
     for provider in providers:
         adapter = registry.adapter_for_provider(provider)

@@ -1,15 +1,19 @@
 """The notices that explain why a rollout stands still.
 
 - `deadlock_notices`: a rule holds the next machine, and nothing in progress could end that hold.
-- `failed_run_notices`: the last run has failed, and the cause still applies.
 - `refusal_notices`: preflight, the first step of a run, would refuse to start.
 - `pending_work_notices`: work is pending, but no run is active.
+
+Each takes a `Situation`: the cluster's state, its Lease and its runs, as the CLI has just read them. Without an active
+run, they predict what a new one would do by applying the run's own rules to that state. `plan(poll)` returns a *turn*
+for each pool that has machines to remove: the removals that are `allowed` now, and the `hold` or `waits` on the others.
+
+The notice about the last run's failure is in `failed_run`.
 """
 
 from collections.abc import Iterable, Iterator
 
 from guards.core.explain.remedies import suggest_remedies
-from guards.core.gate.commands import DOCTOR_COMMAND
 from guards.core.gate.conditions.hooks import find_successor
 from guards.core.gate.conditions.records import needs_run_to_complete
 from guards.core.gate.plan import Turn, plan
@@ -19,23 +23,19 @@ from guards.core.rollout.rules.deadlock import STEP_IS_IDLE
 from guards.core.rollout.rules.outlook import has_work_left, scope_for_next_run
 from guards.core.rollout.rules.requirements import check_configuration
 from guards.core.rollout.rules.waiting import maintenance_waits
-from guards.core.verdict import Decision, Finding
+from guards.core.verdict import Finding
 from guards.core.wording import join_truncated
-from guards.exits import Exit
-from guards.shared.remedies import Purpose, Remedy, Risk, inspection_remedy, safe_remedy, suggest_rerun
+from guards.shared.remedies import Remedy, inspection_remedy, suggest_rerun
 from guards.shared.rules import look_up_rule
-from guards.shared.text import printable
 from workflows.live.gate import Admission, admission_state, is_gated
 from workflows.live.insight import Insight, Level, cluster_command, notice_from_finding, subject_and_cause
-from workflows.live.last_failure import RunFailure, can_submit, last_failure
+from workflows.live.last_failure import can_submit
 from workflows.live.left_open import open_replacement_notice
 from workflows.live.next_run import cli_command, predict_refusals, submit_command, unacknowledged_failures
 from workflows.live.replacements import known_open_replacements
 from workflows.live.situation import Situation
 
 DO_NOT_SUBMIT_YET = "Do not submit an ordinary run before the cause is fixed: it would be refused."
-_MAX_CAUSES_SHOWN = 3
-_MAX_CAUSE_LENGTH = 500
 _MAX_NAMES_IN_HEADLINE = 2
 
 
@@ -67,7 +67,7 @@ def deadlock_notices(situation: Situation) -> Iterator[Insight]:
     if not offered_remedies:
         offered_remedies.append(inspection_remedy("look for the cause", cluster_command("status", poll.snapshot)))
 
-    headline_suffix = _unavailable_clause(poll) or " and needs an operator"
+    headline_suffix = unavailable_clause(poll) or " and needs an operator"
     yield Insight(
         level=Level.WARNING,
         rule="deadlock",
@@ -87,7 +87,7 @@ def _would_deadlock(situation: Situation) -> bool:
         if pool.changed_at and poll.snapshot.server_time - pool.changed_at < STEP_IS_IDLE.period:
             return False  # its controller may not have reacted yet
 
-    if not _awaits_a_run(situation) or _can_progress(poll):
+    if not _awaits_a_run(situation) or can_progress(poll):
         return False
     if any(maintenance_waits(poll, scope) for scope in poll.scopes):
         return False
@@ -95,69 +95,12 @@ def _would_deadlock(situation: Situation) -> bool:
     return would_be_idle and not predict_refusals(situation)
 
 
-def _can_progress(poll: Poll) -> bool:
+def can_progress(poll: Poll) -> bool:
     """Return whether a run would permit a removal, at once or after a wait."""
     return any(turn.allowed or turn.waits for turn in plan(poll))
 
 
-def failed_run_notices(situation: Situation) -> Iterator[Insight]:
-    """Yield why the last run was refused or failed, while that still applies."""
-    failure = last_failure(situation)
-    if failure is None:
-        return
-
-    was_stopped = failure.result.is_stop and "hook" not in failure.rules
-    verb = "was stopped" if was_stopped else _failure_verb(failure)
-    is_harmless = was_stopped or failure.exit is Exit.INTERRUPTED
-    causes = tuple(printable(cause, _MAX_CAUSE_LENGTH) for cause in failure.causes[:_MAX_CAUSES_SHOWN])
-    rule = _rule_to_cite(situation, failure)
-
-    if was_stopped and len(failure.result.causes) == 1:  # `stop_notices` reports the details of a stop
-        yield Insight(level=Level.INFO, rule=rule, what=f"Run {failure.run} was stopped")
-        return
-
-    needs_attention = has_work_left(situation.poll) and not is_harmless
-    yield Insight(
-        level=Level.WARNING if needs_attention else Level.INFO,
-        rule=rule,
-        what=f"Run {failure.run} {verb}: {'; '.join(causes)}",
-        impact=_failure_impact(situation, failure),
-        commands=(_diagnosis_command(situation, failure),),
-        headline=f"The last run {verb}{_headline_suffix(situation.poll, failure)}",
-        details=(f"Run {failure.run} {verb} at {failure.failed_at:%Y-%m-%d %H:%M} UTC", *causes),
-        remedies=() if is_harmless else _failure_remedies(situation, failure),
-        avoid=(DO_NOT_SUBMIT_YET,) if failure.needs_commit else (),
-    )
-
-
-def _rule_to_cite(situation: Situation, failure: RunFailure) -> str:
-    """Return the rule that refused the run, or `last-run` if none did or the obstacle is a missing --acknowledge."""
-    if not failure.rules:
-        return "last-run"
-    if failure.needs_commit or not unacknowledged_failures(situation):
-        return failure.rules[0]
-    return "last-run"
-
-
-def _failure_verb(failure: RunFailure) -> str:
-    if failure.exit is Exit.INTERRUPTED:
-        return "was interrupted"
-    return "was refused" if failure.result.label == Decision.REFUSED else "failed"
-
-
-def _headline_suffix(poll: Poll, failure: RunFailure) -> str:
-    """Return what follows "The last run failed" in the headline."""
-    if "hook" in failure.rules:
-        return ": a hook did not succeed"
-    for rule in failure.rules:
-        if headline := look_up_rule(rule).headline:
-            return f": {headline[0].lower()}{headline[1:]}"
-    if clause := _unavailable_clause(poll):
-        return clause
-    return ", and the rollout is unfinished" if has_work_left(poll) else ""
-
-
-def _unavailable_clause(poll: Poll) -> str:
+def unavailable_clause(poll: Poll) -> str:
     """Return the end of a headline that names the unavailable machines, or "" if there is none."""
     staying = [machine for machine in poll.snapshot.machines if machine.deleting_since is None]
     down = [machine.name for machine in staying if not is_available(machine)]
@@ -165,50 +108,6 @@ def _unavailable_clause(poll: Poll) -> str:
         return ""
     verb = "is" if len(down) == 1 else "are"
     return f", and {join_truncated(down, _MAX_NAMES_IN_HEADLINE)} {verb} not available"
-
-
-def _failure_impact(situation: Situation, failure: RunFailure) -> str:
-    if failure.needs_commit:
-        return "Correct or revert the change in git. Until then, preflight refuses every run."
-    if unacknowledged_failures(situation):
-        return "The next run needs --acknowledge."
-    return "The specs have not changed since."
-
-
-def _diagnosis_command(situation: Situation, failure: RunFailure) -> str:
-    """Return the command that shows more about this kind of failure."""
-    if failure.needs_commit:
-        return cli_command("plan", situation)
-    if failure.exit in (Exit.FORBIDDEN, Exit.CONTRACT):
-        return DOCTOR_COMMAND
-    if situation.run:
-        return f"argo logs -n {situation.namespace} {failure.run}"
-    return cli_command("runs", situation)  # without the Workflow, there are no logs
-
-
-def _failure_remedies(situation: Situation, failure: RunFailure) -> tuple[Remedy, ...]:
-    """Return the remedies for a failed run.
-
-    Those for the machines' current state come first, followed by those that the run stored when it failed. A run of an
-    earlier release has stored none.
-    """
-    stored_remedies = failure.applicable_remedies(situation.poll)
-    command = _diagnosis_command(situation, failure)
-    if not can_submit(situation):
-        stored_remedies = tuple(remedy for remedy in stored_remedies if remedy.purpose is not Purpose.RERUN)
-    if failure.needs_commit:
-        if not stored_remedies:
-            stored_remedies = (safe_remedy("correct or revert the change in git, and sync it"),)
-        verification = Remedy("check that a run can start", command, Risk.NOTHING, purpose=Purpose.RERUN)
-        return (*stored_remedies, verification)
-    # Repairing machines does not help after a failed hook, or after an error such as a missing permission.
-    if "hook" in failure.rules or failure.exit not in (Exit.REFUSED, Exit.TIMED_OUT):
-        return stored_remedies or (inspection_remedy("find the cause and fix it", command),)
-
-    current_remedies = list(suggest_remedies(situation.poll))
-    if _can_progress(situation.poll):  # another run could make progress, so a risky remedy is not justified
-        current_remedies = [remedy for remedy in current_remedies if remedy.loss is Risk.NOTHING]
-    return (*current_remedies, *stored_remedies)
 
 
 def refusal_notices(situation: Situation) -> Iterator[Insight]:
@@ -304,7 +203,8 @@ def _start_remedies(situation: Situation) -> tuple[Remedy, ...]:
         successor = find_successor(situation.poll, record)
         # The operator may expect a newer commit to replace a successor on which a hook has failed. The run does not
         # do that, so the remedy says so.
-        if successor and successor.outdated and record.pending:
+        has_pending_hooks = bool(record.pending)
+        if successor and successor.outdated and has_pending_hooks:
             text += f", which keeps {successor.name} until the afterMachine hooks have succeeded on it"
             break
     command = submit_command(situation, scope_for_next_run(situation.poll))
@@ -318,7 +218,7 @@ def _awaits_a_run(situation: Situation) -> bool:
         return False
     for record in known_open_replacements(situation):
         if not record.departed_at:
-            continue
+            continue  # its permit is unused, so no machine has left
         # Without the WorkflowTemplate, any pool may have a soak time, a check or a hook.
         if needs_run_to_complete(poll, record) or not situation.mode.has_template:
             return True

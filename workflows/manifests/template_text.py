@@ -87,6 +87,9 @@ class _Writer:
 
     An anchor is named OWNER-KEY, such as `preflight-inputs`. The argument `owner` is the `name` of the nearest
     enclosing mapping that has one.
+
+    Whether an entry needs an anchor is known only when its repetition turns up. The methods therefore return mutable
+    `_Line` objects: `_write_entry` remembers the line of each first occurrence, and adds the anchor to it later.
     """
 
     def __init__(self) -> None:
@@ -136,7 +139,15 @@ class _Writer:
         return lines
 
     def _write_value(self, line: _Line, value: Any, indent: str, owner: str) -> list[_Line]:
-        """Put the value, or its start, on `line`. Return that line and those below it."""
+        """Put the value, or its start, on `line`. Return that line and those below it.
+
+        A value takes the first of these styles that suits it:
+
+        1. A literal block (`|`), for a text of several lines such as a script.
+        2. The rest of the line, for a scalar, or for a collection that fits there in flow style: `[a, b]`, `{a: b}`.
+        3. Flow style over several lines, for a long list of short items.
+        4. Block style, in which each entry or item starts a line and is written by these same rules.
+        """
         if isinstance(value, str) and _can_be_literal_block(value):
             line.value = "|" if value.endswith("\n") else "|-"
             return [line, *_indent_lines(value.splitlines(), f"{indent}  ")]

@@ -3,6 +3,14 @@
 With a typo in a template's name, Cluster API can delete an old machine and then fail to create its successor. A
 template may also be applied from another repository, though. So its absence is an error only if this repository
 normally holds the pool's templates, and otherwise a warning.
+
+For example, a commit changes a pool's reference from `workers-v1` to `workers-v2`, which no file defines. `workers-v1`
+is then the *predecessor* of the missing template. The first of these cases decides:
+
+1. The name contains a variable, or the applier of the pool or of the predecessor was not read completely: a warning.
+2. This repository applied the predecessor: an error.
+3. The pool's applier has another template of that kind in that namespace: an error.
+4. Otherwise: a warning.
 """
 
 from collections.abc import Collection, Iterator, Mapping

@@ -9,6 +9,13 @@ parameter `step` is the node of the supervising step.
 In a real run, the rounds and the supervising step run in parallel. A simulation has one thread, which the supervising
 step occupies. The rounds are therefore generators that yield whenever they would sleep, and the simulator resumes them
 while the step waits for its next poll.
+
+The subclass calls `_start_rounds` before the supervising step, and `_await_rounds` after it. In between:
+
+    _run_rounds               loops over the machines
+      _run_machine_round      runs one round
+        _run_hooks            runs a *call*: the names and inputs of one phase's hooks, encoded as one string
+        _run_round_pod        runs a pod, which follows the supervising step's progress in the Lease
 """
 
 import json
@@ -152,8 +159,7 @@ class SimulatedRounds(ABC):
     def _run_rounds(self, rounds: Object, step: Object, inputs: dict[str, str]) -> Process[None]:
         """Run one round after another, until a pod reports that there are no more.
 
-        A successful round names its successor. At the start and after a failed round, a separate pod finds the next
-        round.
+        A successful round names the next one. At the start and after a failed round, a separate pod finds it.
         """
         next_round = _UNKNOWN_ROUND
         for position in count(1):
@@ -176,7 +182,13 @@ class SimulatedRounds(ABC):
     def _run_machine_round(
         self, parent: Object, step: Object, fields: dict[str, str], inputs: dict[str, str]
     ) -> Process[str]:
-        """Run a machine's hooks and pods. Return the following round, or `_UNKNOWN_ROUND` if one of them fails."""
+        """Run a machine's hooks and pods. Return the following round, or `_UNKNOWN_ROUND` if one of them fails.
+
+        `fields` describes this round, with its number and the calls of its before hooks. `inputs` go to every pod.
+
+        Normally the before hooks run, the pod for REPLACE outputs the call of the after hooks, those run, and the pod
+        for AVAILABLE outputs the following round. If the first pod already outputs that round, the second is skipped.
+        """
         node = self._add_node(parent, MACHINE_TEMPLATE, kind="Steps", template=MACHINE_TEMPLATE, step_index=0, **fields)
         # The outputs of each pod name the hooks to call next. They are empty after a failure.
         outputs = fields

@@ -2,6 +2,17 @@
 
 This module plays Argo's part. It records a *node* in the Workflow's status for each step, because the steps read those
 nodes. A run that would wait forever is ended by the watchdog, and counts as *held*.
+
+`SimulatedWorkflow.run` goes through these steps:
+
+    _run_preflight              decides whether there is anything to roll out
+    _roll_out_scope             for the control plane, and then for the workers
+      _supervise                runs until the scope is done, fails, or asks for a *suspension*
+      _wait                     spends the suspension, after which the preflight and _supervise run again
+    _run_after_rollout_hooks
+
+A suspension lasts until a maintenance window opens or a person approves. `Surroundings` plays that person, the hooks
+and the sources of the checks. The base class runs the rounds, and has `_add_node` and `_end_node`.
 """
 
 import math
@@ -218,7 +229,12 @@ class SimulatedWorkflow(SimulatedRounds):
         return node
 
     def _run_wait_step_until(self, group: Object, ends_at: float) -> Result | None:
-        """Run the `wait` step. If all its timers expire without a decision, skip to the end of the wait."""
+        """Run the `wait` step. If all its timers expire without a decision, skip to the end of the wait.
+
+        Suppose that a machine goes down on Monday, and the window opens on Saturday. If the step just keeps polling,
+        the watchdog raises RunHeld. That is premature, because Saturday may change the outcome, so the clock jumps
+        there and the step runs once more. If nobody will approve, `ends_at` is infinite and the first RunHeld is final.
+        """
         if ends_at == math.inf:
             return self._run_wait_step(group)
         with suppress(RunHeld):

@@ -1,4 +1,9 @@
-"""Find the flags and feature gates that a new machine's Kubernetes components are given."""
+"""Find the flags and feature gates that a new machine's Kubernetes components are given.
+
+The input is a `Successor`: the objects that shape a pool's next machine. With kubeadm, the flags are fields of the
+bootstrap configuration. With Talos, patches set them, as in `cluster.apiServer.extraArgs`. They are therefore read from
+the *rendering*, the configuration after all patches, and each is traced back to the patch that has set it.
+"""
 
 from collections.abc import Iterator
 from dataclasses import dataclass

@@ -3,6 +3,17 @@
 A Talos configuration has a *main document*, with the sections `machine` and `cluster`. Newer versions move settings
 from there into further YAML documents, each with a `kind`. Each check is named after the fault that it reports.
 A rendering's `contract` is the Talos version that the configuration is generated for.
+
+The checks are independent of each other, and the module `rules` lists them. Each takes the same two arguments:
+
+- `successor` has the objects that shape a pool's next machine. If they come from git, a value can be a *placeholder*
+  such as `${ROLE}`, which is replaced on the way to the cluster and cannot be judged. `capabilities.live` says that the
+  objects have been applied, so that every value is final.
+- `rendering` is the configuration after all patches, with one of its `steps` for each patch. A patch's `part` is the
+  object that contains it. If the effect of a patch could not be predicted, `is_exact` is False, and the checks that
+  need the exact result report nothing.
+
+A `node` is a YAML value with its file and line, to which the finding points.
 """
 
 import posixpath
@@ -146,7 +157,15 @@ def conflicting_documents(successor: Successor, rendering: Rendering) -> Iterato
 def _report_conflict(
     successor: Successor, rendering: Rendering, field: str, node: YamlNode, kind: str
 ) -> Iterator[RuleFinding]:
-    """Report a field of the main document beside the document `kind`. The fix depends on what has set the field."""
+    """Report a field of the main document beside the document `kind`. The fix depends on what has set the field.
+
+    The hostname shows all three cases:
+
+    - No patch has set the field. For Talos 1.11 the provider generates `stableHostname`, and a user's patch adds a
+      HostnameConfig. The finding points to that document, because the field is in none of the user's files.
+    - `hostname.source` has made the provider set the field. With `talosVersion` v1.12 it uses the document instead.
+    - A user's patch sets `machine.network.hostname`, and the setting has to move into the document.
+    """
     document = rendering.documents[kind, UNNAMED]
     patch = rendering.find_source_patch(node)
     if patch is None:  # the bootstrap provider has generated the field

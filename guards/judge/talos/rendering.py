@@ -7,6 +7,17 @@ Sources: reconcileGenerate and genConfigs of the bootstrap provider, and the met
 A `Rendering` imitates this without talosctl. It starts from the few generated values that the rules need, and keeps the
 documents before and after each patch, so that a faulty value can be traced to the patch that set it. *Contract* is
 Talos' term for the version that a configuration is generated for.
+
+The input is a `Successor`: the objects that shape a pool's next machine, as far as the command could read them. Its
+`capabilities` are the command's tools, such as talosctl. `render_config` applies, in this order:
+
+1. the generated values and the Cluster's subnets, or with `generateType: none` the configuration in the field `data`;
+2. the pool's `configPatches` and `strategicPatches`, with the provider's hostname before or after them;
+3. the patches of the ServerClass;
+4. the patches of the Server, if a particular one is assumed. `render_per_server` tries each that the pool may get.
+
+The provider sets the subnets and the hostname in code. They are modelled as *implied* patches, so that a conflict with
+them can be traced like any other.
 """
 
 import json
@@ -37,9 +48,11 @@ class Patch:
     """One patch of a configuration, with the object that contains it and its place in that object."""
 
     part: ConfigObject
+    """The object that contains the patch: the pool's Talos configuration, a ServerClass or a Server."""
     name: str
     """Such as `strategicPatches[1]`."""
     node: YamlNode
+    """The YAML value in that object, for its file and line."""
     text: str
     """What talosctl is given. It can contain secrets."""
     documents: tuple[YamlNode, ...] = ()
@@ -79,6 +92,7 @@ class Rendering:
     is_exact: bool = True
     """False if a patch could not be followed, so that `documents` may be wrong."""
     server: ConfigObject | None = None
+    """The Server whose patches `render_per_server` has added."""
 
     @property
     def main(self) -> YamlNode:

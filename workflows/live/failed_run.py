@@ -1,0 +1,134 @@
+"""The notice that says why the last run did not succeed, and what to do about it.
+
+The input is a `Situation`: the cluster's state, its Lease and its runs, as the CLI has just read them. In the
+`RunFailure` of the last run, `rules` has the IDs of the rules that refused the run. It is empty after any other ending,
+such as a timeout. `needs_commit` says that one of those rules can be satisfied only by a change in git.
+
+The advice depends on the first of these cases that applies:
+
+1. The run was stopped or interrupted. The notice is only information, and has no remedies.
+2. The failure needs a commit: correct the change, and check with `plan` that a run can start.
+3. A hook has failed, or the run had an error such as a missing permission: follow the remedies that the run stored.
+4. The run was refused or timed out: the remedies for the machines' current state precede the stored ones.
+"""
+
+from collections.abc import Iterator
+
+from guards.core.explain.remedies import suggest_remedies
+from guards.core.gate.commands import DOCTOR_COMMAND
+from guards.core.poll import Poll
+from guards.core.rollout.rules.outlook import has_work_left
+from guards.core.verdict import Decision
+from guards.exits import Exit
+from guards.shared.remedies import Purpose, Remedy, Risk, inspection_remedy, safe_remedy
+from guards.shared.rules import look_up_rule
+from guards.shared.text import printable
+from workflows.live.idle import DO_NOT_SUBMIT_YET, can_progress, unavailable_clause
+from workflows.live.insight import Insight, Level
+from workflows.live.last_failure import RunFailure, can_submit, last_failure
+from workflows.live.next_run import cli_command, unacknowledged_failures
+from workflows.live.situation import Situation
+
+_MAX_CAUSES_SHOWN = 3
+_MAX_CAUSE_LENGTH = 500
+
+
+def failed_run_notices(situation: Situation) -> Iterator[Insight]:
+    """Yield why the last run was refused or failed, while that still applies."""
+    failure = last_failure(situation)
+    if failure is None:
+        return
+
+    was_stopped = failure.result.is_stop and "hook" not in failure.rules
+    verb = "was stopped" if was_stopped else _failure_verb(failure)
+    is_harmless = was_stopped or failure.exit is Exit.INTERRUPTED
+    causes = tuple(printable(cause, _MAX_CAUSE_LENGTH) for cause in failure.causes[:_MAX_CAUSES_SHOWN])
+    rule = _rule_to_cite(situation, failure)
+
+    if was_stopped and len(failure.result.causes) == 1:  # `stop_notices` reports the details of a stop
+        yield Insight(level=Level.INFO, rule=rule, what=f"Run {failure.run} was stopped")
+        return
+
+    needs_attention = has_work_left(situation.poll) and not is_harmless
+    yield Insight(
+        level=Level.WARNING if needs_attention else Level.INFO,
+        rule=rule,
+        what=f"Run {failure.run} {verb}: {'; '.join(causes)}",
+        impact=_failure_impact(situation, failure),
+        commands=(_diagnosis_command(situation, failure),),
+        headline=f"The last run {verb}{_headline_suffix(situation.poll, failure)}",
+        details=(f"Run {failure.run} {verb} at {failure.failed_at:%Y-%m-%d %H:%M} UTC", *causes),
+        remedies=() if is_harmless else _failure_remedies(situation, failure),
+        avoid=(DO_NOT_SUBMIT_YET,) if failure.needs_commit else (),
+    )
+
+
+def _rule_to_cite(situation: Situation, failure: RunFailure) -> str:
+    """Return the rule that refused the run, or `last-run` if none did or the obstacle is a missing --acknowledge."""
+    if not failure.rules:
+        return "last-run"
+    if failure.needs_commit or not unacknowledged_failures(situation):
+        return failure.rules[0]
+    return "last-run"
+
+
+def _failure_verb(failure: RunFailure) -> str:
+    if failure.exit is Exit.INTERRUPTED:
+        return "was interrupted"
+    return "was refused" if failure.result.label == Decision.REFUSED else "failed"
+
+
+def _headline_suffix(poll: Poll, failure: RunFailure) -> str:
+    """Return what follows "The last run failed" in the headline."""
+    if "hook" in failure.rules:
+        return ": a hook did not succeed"
+    for rule in failure.rules:
+        if headline := look_up_rule(rule).headline:
+            return f": {headline[0].lower()}{headline[1:]}"
+    if clause := unavailable_clause(poll):
+        return clause
+    return ", and the rollout is unfinished" if has_work_left(poll) else ""
+
+
+def _failure_impact(situation: Situation, failure: RunFailure) -> str:
+    if failure.needs_commit:
+        return "Correct or revert the change in git. Until then, preflight refuses every run."
+    if unacknowledged_failures(situation):
+        return "The next run needs --acknowledge."
+    return "The specs have not changed since."
+
+
+def _diagnosis_command(situation: Situation, failure: RunFailure) -> str:
+    """Return the command that shows more about this kind of failure."""
+    if failure.needs_commit:
+        return cli_command("plan", situation)
+    if failure.exit in (Exit.FORBIDDEN, Exit.CONTRACT):
+        return DOCTOR_COMMAND
+    if situation.run:
+        return f"argo logs -n {situation.namespace} {failure.run}"
+    return cli_command("runs", situation)  # without the Workflow, there are no logs
+
+
+def _failure_remedies(situation: Situation, failure: RunFailure) -> tuple[Remedy, ...]:
+    """Return the remedies for a failed run.
+
+    Those for the machines' current state come first, followed by those that the run stored when it failed. A run of an
+    earlier release has stored none.
+    """
+    stored_remedies = failure.applicable_remedies(situation.poll)
+    command = _diagnosis_command(situation, failure)
+    if not can_submit(situation):
+        stored_remedies = tuple(remedy for remedy in stored_remedies if remedy.purpose is not Purpose.RERUN)
+    if failure.needs_commit:
+        if not stored_remedies:
+            stored_remedies = (safe_remedy("correct or revert the change in git, and sync it"),)
+        verification = Remedy("check that a run can start", command, Risk.NOTHING, purpose=Purpose.RERUN)
+        return (*stored_remedies, verification)
+    # Repairing machines does not help after a failed hook, or after an error such as a missing permission.
+    if "hook" in failure.rules or failure.exit not in (Exit.REFUSED, Exit.TIMED_OUT):
+        return stored_remedies or (inspection_remedy("find the cause and fix it", command),)
+
+    current_remedies = list(suggest_remedies(situation.poll))
+    if can_progress(situation.poll):  # another run could make progress, so a risky remedy is not justified
+        current_remedies = [remedy for remedy in current_remedies if remedy.loss is Risk.NOTHING]
+    return (*current_remedies, *stored_remedies)
