@@ -4,6 +4,15 @@ Precedence: flag, file, environment, default.
 
 A *verb* is the subcommand that selects a step. A parameter that a run leaves empty gets the cluster's setting from
 `rollout.yaml`, which arrives in the parameter `siteValues` (see `guards.shared.site_values`).
+
+`read_command` is the entry point. It merges the sources into `texts`, the unparsed values by parameter name, and
+validates them with the verb's pydantic model. A `ParameterSpec` gives the spellings of one parameter: its `name` is
+`clusterName`, its `field` is `cluster_name`, its `flag` is `--cluster-name`, and its `env` is
+`CAPI_ROLLOUT_CLUSTER_NAME`.
+
+The WorkflowTemplate and this image can come from different releases. The template therefore sends a *contract*: the
+version of the verbs, parameters and outputs that it expects. A template with rounds sends `ENFORCING_CONTRACT`, so that
+an image too old to run them refuses the run. This image accepts both versions.
 """
 
 import argparse
@@ -144,6 +153,9 @@ def read_submit_parameters(texts: Mapping[str, str]) -> SubmitParameters:
     """Parse the inputs of a rollout step, in which Argo has evaluated any expressions. Raise BadInput.
 
     `cluster` is NAME or NAMESPACE/NAME, and must be one of `clusters`. An empty run parameter keeps its default.
+
+    This serves the verb `submit`, with which a user's own Workflow starts a run. The run's parameters are gathered
+    under `arguments`, and the remaining inputs configure the submitting step itself.
     """
     inputs = dict(texts)
     requested_cluster = inputs.pop("cluster", "")

@@ -5,6 +5,20 @@ once, and verify its effect.
 
 A `RemediationOrder` is the decision for one machine, and its `step` says whether to reboot or to delete it. An `act` is
 the `RemediationRecord` of that action in the Lease.
+
+The step's loop calls `after_poll` with each verdict. If `decide_remediation` returns an order, `_attempt` carries it
+out:
+
+1. `_open_channel` connects to the machine, if it is to be rebooted.
+2. `_fresh_evidence` reads the *evidence* again: the snapshot, and the machines' answers through the Talos API.
+3. `_confirm_order` repeats the decision on that evidence.
+4. `_require_authority` checks that this run may still act.
+5. `_record_intent` stores the act as INTENDED. If the pod dies now, the next one knows that a request may be out.
+6. `_require_still_safe` checks the invariants, and that steps 3 to 5 have not left the evidence too old.
+7. `_send` sends the request. The act becomes SENT, REFUSED or UNKNOWN.
+
+If a step raises `ActionWithheld`, nothing is sent, and the next poll decides afresh. After a request, later polls look
+for its effect, such as a new boot time (`_update_pending_action`). No other action starts meanwhile.
 """
 
 from collections.abc import Callable, Collection, Iterable, Iterator

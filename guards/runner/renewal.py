@@ -6,6 +6,10 @@ permit shortly before then, after it has listed the MachineSets and MachineDeplo
 The RolloutPermit's `currentSets` *ties* a MachineDeployment to its up-to-date MachineSet: the admission policy keeps it
 from switching to another one, so that a permit cannot be used for a newer spec that nobody has checked. The tie is
 written before the permit, and has an expiry of its own.
+
+Before a poll, the step's loop asks for `kinds_to_relist`. After it, the gatekeeper passes the stored permits to
+`track`, writes `renewed_permits`, and polls again within `poll_within`. Each write takes the tie's expiry from
+`tied_until`, and ends with another call of `track`.
 """
 
 from collections.abc import Iterable, Mapping

@@ -8,6 +8,17 @@ With `parameters.chained`, the last pod of one round also waits for the next rou
 releases have a loop instead, with one pod for each stage.
 
 The pod learns how far the replacement has come by reading the Cluster's Lease. It never writes to the Lease.
+
+The stages are ordered by `Stage.rank`. Hooks run in two of them: PREPARE, before the removal, and FINISH, after it. For
+example, chained pods follow a machine with an `afterMachine` hook like this:
+
+1. A pod without `parameters.stage` waits for the first round, and outputs its details (`_wait_for_next_round`).
+2. The next pod waits until the round reaches FINISH (`_follow_round`). It outputs the *call*, a string with the names
+   and inputs of the hooks, and Argo runs them.
+3. The last pod waits until the round has finished, and outputs the next round, or `NO_ROUND` if the step ends first.
+
+`parameters.sequence` identifies the series of rounds that this pod belongs to. A *node* here is an entry in the
+Workflow's status, not a Kubernetes Node.
 """
 
 from collections.abc import Iterator
@@ -84,7 +95,7 @@ def run_round(cluster: ManagementCluster, clock: Clock, journal: Journal, parame
         if parameters.stage:
             result = _follow_round(observations, clock, journal, parameters)
         else:
-            last_number = latest_round_number(_read_nodes(cluster, parameters))
+            last_number = latest_round_number(_read_workflow_nodes(cluster, parameters))
             result = _wait_for_next_round(observations, last_number, journal, parameters)
     except KubeError as error:
         result = Result(error.exit, str(error))
@@ -97,7 +108,7 @@ def _wait_for_next_round(
     """Wait until a round after the number `last_number` begins, then write its details as Argo output parameters."""
     for observation in observations:
         for round_ in observation.rounds:
-            if round_.number > last_number and not _is_dropped(round_, observation):
+            if round_.number > last_number and not _ended_before_removal(round_, observation):
                 _write_outputs(round_, journal, parameters)
                 return Result(Exit.DONE, f"{round_.machine} is next")
         if observation.has_step_ended:
@@ -128,7 +139,7 @@ def _write_outputs(round_: Round, journal: Journal, parameters: RoundParameters)
         journal.write_outputs(values)
 
 
-def _is_dropped(round_: Round, observation: Observation) -> bool:
+def _ended_before_removal(round_: Round, observation: Observation) -> bool:
     """Return whether the round ended in its PREPARE stage. Starting it would run hooks for a machine that stays."""
     has_ended = bool(round_.abandoned) or observation.has_step_ended
     return has_ended and round_.stage.rank <= Stage.PREPARE.rank
@@ -245,7 +256,7 @@ def _read_run_state(lease: Object, parameters: RoundParameters) -> RunState | No
 
 def _step_phase(cluster: ManagementCluster, parameters: RoundParameters) -> str:
     """Return the final Argo phase of the supervising step, or "" if it is running or will be retried."""
-    nodes = _read_nodes(cluster, parameters)
+    nodes = _read_workflow_nodes(cluster, parameters)
     supervisor = find_supervisor_node(nodes, parameters.sequence, parameters.scope)
     if not supervisor:
         return ""
@@ -257,5 +268,5 @@ def _step_phase(cluster: ManagementCluster, parameters: RoundParameters) -> str:
     return "Failed" if has_failed_permanently(step) else ""
 
 
-def _read_nodes(cluster: ManagementCluster, parameters: RoundParameters) -> Object:
+def _read_workflow_nodes(cluster: ManagementCluster, parameters: RoundParameters) -> Object:
     return nodes_by_id(cluster.get(WORKFLOW, parameters.workflow_namespace, parameters.workflow_name))

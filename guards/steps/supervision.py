@@ -2,6 +2,18 @@
 
 This module sets each step up: it checks permissions, resumes from the Lease, and creates the step's collaborators. The
 polling loops are in `guards.runner.loop` and `guards.runner.standby`.
+
+One run can use many pods: one for each step, and another after each retry or suspension. They pass the run state on
+through the Cluster's Lease, and a *session* is one pod's access to that Lease. The run is *under way* once one of its
+pods has supervised the rollout.
+
+`_run_scope` sets up `control-plane` and `workers` in this order:
+
+1. It logs whether the step grants permits and remediates.
+2. `_start_or_early_result` reads the cluster and the Lease, and may end the step. For example, if the previous pod
+   stored its result and then died, Argo's retry only repeats that result.
+3. `_open_session` takes over the history in the Lease and, if the run is under way, the Lease itself.
+4. It creates the Remediator and the Notifier, if they are configured, and enters the loop.
 """
 
 from dataclasses import dataclass

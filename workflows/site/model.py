@@ -1,4 +1,13 @@
-"""`Site`, the validated model of the config file `rollout.yaml`, and loading it. Its keys are in `keys.py`."""
+"""`Site`, the validated model of the config file `rollout.yaml`, and loading it. Its keys are in `keys.py`.
+
+`load` reads the YAML, expands its shorthands, and validates it as a `SiteFile`, which is a Site with the extra key
+`defaults`. It then attaches what only a file can tell, such as where each patch was written. A Python program can also
+build or change a Site, so `as_site` accepts either a Site or a path.
+
+Many keys can be set at three *levels*: at the top, for a cluster, or for a pool. Three methods return a cluster's run
+parameters: `asked_parameters` has what the user wrote under `parameters`, `own_parameters` has the values derived for
+this cluster, and `parameters_of` lays those over the top-level defaults.
+"""
 
 import json
 import os

@@ -1,6 +1,13 @@
 """Query the git program for a commit's files and for changes since that commit.
 
 A checkout's git configuration is untrusted: no program that it names is run, and nothing is fetched.
+
+`verify` and `plan` read an earlier commit without checking it out. On a `Repository`, `resolve_commit` and
+`find_merge_base` select the commit, `tree` lists its files, and `content` reads one of them. `content` keeps a git
+process running, so call `close` at the end. Other methods describe the working directory, such as what git ignores.
+
+CI often has an incomplete clone: a *shallow* one lacks old commits, and a *partial* one lacks file contents. These
+cases, like other failures of git, raise `NoCommit`, where possible with a command that the user can run to fix it.
 """
 
 import os

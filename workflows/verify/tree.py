@@ -1,4 +1,16 @@
-"""The model of a GitOps repository: its files, the objects built from them, and what applies those objects."""
+"""The model of a GitOps repository: its files, the objects built from them, and what applies those objects.
+
+`workflows.verify.loading` builds a `Tree`, which offers three views of the objects. Suppose that a base folder defines
+one MachineDeployment, and two overlays patch it:
+
+- `raw_objects` has it as written in the base.
+- `applied_objects` has each overlay's patched result, paired with that overlay's applier.
+- `checked_objects` has those of the applied objects that the rules are to report on now.
+
+An applier is *deployed* if Argo CD or Flux applies it. `verify` checks the deployed appliers and the others in separate
+passes, each on a copy from `select_appliers`. That way, a template in an unused folder cannot satisfy a reference from
+a deployed pool.
+"""
 
 import json
 import os

@@ -1,5 +1,9 @@
 """Maintain `RunState.freed_hosts`: record a host while its Machine exists, and follow it until it is wiped.
 
+Sidero, the bare-metal provider, represents each host as a Server. It must wipe a freed host before the successor can
+use it, and does so at the next network boot. If the host has no BMC (remote power control), a person or the run must
+reboot it. That reboot destroys the data, so the run collects the facts here that it needs to decide on it.
+
 A host passes through these stages (`HostStage`):
 
 1. IN_USE: its Machine is about to get a permit (`with_next_hosts`), or has begun to leave (`with_departures`).
@@ -9,6 +13,15 @@ A host passes through these stages (`HostStage`):
 5. WIPING: Sidero's agent is erasing its disks.
 
 The host is forgotten once its Server is clean or bound again, or turns out to have a BMC.
+
+A poll calls the functions in this order. None of them changes its arguments or the cluster.
+
+- `build_poll` calls `record_awaited_hosts` and then `with_departures`, which moves hosts from IN_USE to LEFT.
+- `HostKeeper.track_hosts` calls `with_next_hosts` and then, if it has read the Servers, `with_servers`, which moves
+  hosts to RELEASED or WIPING.
+
+A host is *vacated* from stage 2 on. Its *installation* is the ID of the Talos installation that ran on it before the
+permit. Its *peers* are the cluster's other Machines, which may have the other copies of its data.
 """
 
 from collections.abc import Mapping
@@ -83,7 +96,7 @@ def record_awaited_hosts(poll: Poll) -> RunState:
 
 
 def with_departures(poll: Poll) -> Poll:
-    """Return the poll with the host of each departing Machine recorded, and those of vanished Machines marked."""
+    """Return the poll with the host of each departing Machine recorded, and those of vanished Machines as LEFT."""
     if not poll.parameters.enforce:
         return poll
 
@@ -102,7 +115,10 @@ def with_departures(poll: Poll) -> Poll:
 
 
 def _update_from_machines(poll: Poll, hosts: Mapping[str, FreedHost]) -> dict[str, FreedHost]:
-    """Return the hosts that are still to be tracked, updated with what has become of their Machines."""
+    """Return the hosts that are still to be tracked, updated with what has become of their Machines.
+
+    `host.permitted` is None until the Machine begins to leave. It is decided once, at the first poll that sees this.
+    """
     machines = {machine.name: machine for machine in poll.snapshot.machines}
     occupied = {machine.server for machine in poll.snapshot.machines}
     tracked = {}
@@ -166,6 +182,8 @@ def with_next_hosts(poll: Poll) -> Poll:
 
     An installation is recorded only while its Machine is in service. Later, the successor could be the one that
     answers, at the same address and with the same UUID.
+
+    The entries of Machines in service are selected anew at each poll, so one that is no longer next loses its entry.
     """
     staying_names = {machine.name for machine in poll.snapshot.machines if not is_departing(machine)}
     recorded_hosts = poll.run_state.freed_hosts

@@ -2,6 +2,12 @@
 
 The decision has three steps: find the stuck machine, choose between reboot and delete, and check that no rule
 forbids the action. If any data is missing, old or ambiguous, the run waits and takes no action.
+
+A machine is *stuck* once it has been down for `stuckAfter` without progress. Its *milestone* is the furthest stage of
+its lifecycle that it has reached. Its *peers* are the other machines that must be healthy before it is touched. The
+*budget* in this module is `maxRemediations`, which limits the number of actions, not of machines that are down.
+
+The Remediator queries the machines that `list_talos_targets` names, and passes their answers to `decide_remediation`.
 """
 
 from collections.abc import Iterator
@@ -106,6 +112,14 @@ def decide_remediation(poll: Poll, lease_state: LeaseState, scope: Scope, answer
     """Decide whether to reboot or delete a stuck machine, given a poll and the machines' Talos API responses.
 
     The caller must first update the run state with this poll and these responses.
+
+    The first case that applies decides:
+
+    1. An earlier action is not confirmed yet, or no machine is stuck: wait.
+    2. No action is left for this machine, so `choose_escalation_step` returns a Finding: give up (`exhausted`).
+    3. The budget is used up: give up, unless the machine may still be booting and so may come up unaided.
+    4. A safety rule objects, or the budget is used up while the machine boots: wait.
+    5. Otherwise, order the action.
     """
     pending = find_unconfirmed_action(lease_state)
     if pending is not None:

@@ -2,6 +2,14 @@
 
 There are no retries or redirects here. Read timeouts do not limit a server that sends one byte at a time, so a timer
 shuts the socket down at the deadline. A DNS lookup cannot be interrupted, so it is abandoned.
+
+Up to three threads take part in a request:
+
+- The caller's thread runs `_exchange`. If urllib3 needs a new connection, it calls back `_dial` for the socket, and
+  then `_keep_duplicate`.
+- A helper thread runs `_connect`, while `_dial` waits for its result.
+- At the deadline, the timer's thread runs `_abort`. That wakes the caller, whether it is waiting in `_dial` or reading
+  from the socket, and `_exchange` raises `ConnectionFailed`.
 """
 
 import json

@@ -2,6 +2,17 @@
 
 A watch event only marks a kind for relisting. Machines are listed at every poll and all kinds every five minutes, so a
 stalled watch only delays the reaction by minutes.
+
+`Observer.poll` works in this order:
+
+1. `_invalidate_cache` drops the kinds that must be listed again.
+2. In enforce mode, `read_gate` reads the RolloutPermit.
+3. `_read_scopes` reads the Cluster, its control plane, the Machines, the worker pools and the MachineHealthChecks. Each
+   pool or Machine is parsed into a *row*, which holds the fields of that one object.
+4. `assemble_snapshot` joins the rows into pools with their machines.
+
+A control-plane machine's *origins* are the infrastructure template and the bootstrap config that it was made from. They
+are read only if the adapter needs them to tell whether the machine is outdated.
 """
 
 from collections.abc import Callable, Collection, Iterable, Mapping
@@ -131,7 +142,7 @@ class Observer:
         return replace(
             snapshot,
             whole=is_full_relist,
-            restored=self.cluster.went_back(),
+            restored=self.cluster.went_back(),  # a resourceVersion went backwards, as after a restore from a backup
             gate=gate,
             readings=self.readings(),
         )

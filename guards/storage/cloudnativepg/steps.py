@@ -2,6 +2,11 @@
 
 This module implements `guards.storage.steps.StorageSystem`, which documents when each function is called. Destroying a
 wiped PostgreSQL instance makes the operator clone a new one from the primary. `rules` decides whether that is safe.
+
+A *Cluster* here is a PostgreSQL cluster, an *instance* is one of its servers, and the *operator* is CloudNativePG's
+controller. Before a machine is removed, `record` lists its instances. If the disks are kept, `await_return` waits for
+them. If they are wiped, `discard` is called until it returns no more actions: first it deletes an instance's Jobs,
+claims and pod, and in a later call its volumes. Any doubt about the primary raises `Refused` instead.
 """
 
 from collections.abc import Collection, Iterator

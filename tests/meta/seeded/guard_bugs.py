@@ -8,7 +8,7 @@ DONE = "guards/core/rollout/tracking/completion.py"
 T = "tests/guards/core/rollout/test_"
 
 BUGS = (
-    Bug("g4-for-ever", "guards/core/rollout/decide.py", "poll.now - since >= WORKLOAD_OUTAGE_LIMIT",
+    Bug("g4-for-ever", "guards/core/rollout/visibility.py", "poll.now - since >= WORKLOAD_OUTAGE_LIMIT",
         "False",
         "tests/guards/core/rollout/test_sight.py::test_workload_api_outage_of_ten_minutes_fails_the_run_with_code_4_under_rule_g4"),
     Bug("g4-done-in-the-dark", DONE, "if not is_unreachable(poll.snapshot):",

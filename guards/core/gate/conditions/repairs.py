@@ -8,12 +8,22 @@ A machine that may hold a last copy "needs a name": it goes only if the operator
 
 The first argument of a `Finding` is its rule. With `order` and `repair-after`, the run only has to wait. With `repair`
 and `delete-machine`, an operator must act.
+
+A `Removal` is a proposed permit with the machines that it is expected to take. A worker's permit only lowers a
+MachineSet's replicas, and the controller picks the Machine. The holds therefore compare three lists:
+
+- `repair_candidates`: the unavailable machines that the run could repair with this permit.
+- `choose_machines_to_repair`: those of them that should go next.
+- `removal_candidates`: the machines that the controller could pick.
+
+For example, w-1 and w-2 are down together, and the operator names w-1. If the controller could pick w-2 instead, the
+permit is withheld until the operator gives w-1 the `delete-machine` annotation.
 """
 
 from collections.abc import Iterator
 
-from guards.core.gate import commands
 from guards.core.gate.conditions.data_safety import machines_with_data
+from guards.core.gate.conditions.last_copy_rules import describe_last_copy
 from guards.core.gate.conditions.priority import removal_queue
 from guards.core.gate.machines.accounting import find_permitted_set
 from guards.core.gate.machines.damage import (
@@ -25,23 +35,23 @@ from guards.core.gate.machines.damage import (
     repair_candidates,
     why_possibly_not_empty,
 )
-from guards.core.gate.machines.health import is_broken, ready_condition_age
 from guards.core.gate.machines.order import count_deleted_first, exclude_deleting
-from guards.core.gate.machines.recovery import RECOVERY_PERIOD, has_recovered, remaining_recovery_time
 from guards.core.gate.machines.removals import Loss, Removal, classify_loss, holds_no_data, removal_candidates
 from guards.core.gate.machines.requests import predict_scale_downs
-from guards.core.gate.machines.retried import is_named_retry
 from guards.core.gate.machines.versions import waits_for_control_plane
 from guards.core.model import Machine, Pool
 from guards.core.poll import Poll, is_available, may_be_starting
-from guards.core.verdict import Finding, Wait
+from guards.core.verdict import Finding
 from guards.core.wording import join_machine_names, names_with_verb
 from guards.parameters import Scope
-from guards.shared.durations import format_duration
 
 
 def repair_holds(poll: Poll, pool: Pool, removal: Removal) -> Iterator[Finding]:
-    """Yield why a repair run withholds this permit."""
+    """Yield why a repair run withholds this permit.
+
+    It asks, in this order: Is another machine still leaving or starting? Would Cluster API replace this worker at all?
+    Would several machines with data go at once? Could the wrong machine go? Must another repair come first?
+    """
     if not removal.machines:
         return
     yield from _check_one_at_a_time(poll, pool)
@@ -57,42 +67,6 @@ def repair_holds(poll: Poll, pool: Pool, removal: Removal) -> Iterator[Finding]:
     yield from _check_deletion_order(poll, pool, removal)
     if pool.scope is Scope.WORKERS and removal.loss is not Loss.NOTHING:
         yield from _check_repair_order(poll)
-
-
-def last_copy_holds(poll: Poll, pool: Pool, removal: Removal) -> Iterator[Finding]:
-    """Keep an ordinary run from removing a machine that is down and may hold a last copy, unless it is retried.
-
-    The run ends once the machine has been down for `repairAfter`.
-    """
-    protected_names = last_copy_names(poll)
-    if poll.parameters.repair or not protected_names or is_named_retry(poll, pool, removal):
-        return
-
-    for machine in removal_candidates(poll, pool, removal):
-        if machine.name not in protected_names or is_available(machine):
-            continue
-        remedies = commands.repair_remedy(poll, machine), commands.see_explain(poll)
-        if is_broken(machine, poll) or ready_condition_age(machine, poll) >= poll.parameters.repair_after:
-            yield Finding("repair", describe_last_copy(machine), remedies=remedies)
-        else:
-            text = f"{describe_last_copy(machine)}, and it may still come back"
-            yield Finding("repair-after", text, remedies=remedies)
-
-
-def recovery_waits(poll: Poll, pool: Pool, removal: Removal) -> Iterator[Wait]:
-    """Delay the removal of a machine that may hold a last copy and has only just become available again."""
-    for machine in recorded_last_copies(poll):
-        is_recovering = is_available(machine) and not has_recovered(poll, machine)
-        if is_recovering and machine in removal_candidates(poll, pool, removal):
-            time_left = remaining_recovery_time(poll, machine)
-            reason = f"{machine.name} is back, and must stay Ready for {format_duration(RECOVERY_PERIOD)}"
-            until = poll.snapshot.server_time + time_left if time_left else None
-            yield Wait("recovery", reason, seen="it may hold the last copy of some data", until=until)
-
-
-def describe_last_copy(machine: Machine) -> str:
-    """Return the message that explains why this machine may hold a last copy."""
-    return f"{machine.name} may hold the last copy of some data, because another machine was wiped or down with it"
 
 
 def _check_one_at_a_time(poll: Poll, pool: Pool) -> Iterator[Finding]:
@@ -139,7 +113,11 @@ def _is_first_boot(poll: Poll, machine: Machine) -> bool:
 
 
 def find_scale_down_blockers(poll: Poll, pool: Pool, removal: Removal) -> list[Machine]:
-    """Return the unavailable machines that keep the controller from requesting this removal. Empty if it does."""
+    """Return the unavailable machines that keep the controller from requesting this removal. Empty if it does.
+
+    Unavailable machines in the pool's other MachineSets, such as a successor that never started, can make the
+    controller stop scaling down the outdated one. A permit would then go unused.
+    """
     machine_set = find_permitted_set(pool, removal.permit)
     if machine_set is None or not machine_set.outdated:
         return []
@@ -172,10 +150,10 @@ def _check_deletion_order(poll: Poll, pool: Pool, removal: Removal) -> Iterator[
         yield Finding("repair-after", f"{join_machine_names(too_recent)} may still come back")
         return
 
-    yield from _check_alternatives(poll, pool, removal, chosen=chosen, down=down)
+    yield from _check_controller_choice(poll, pool, removal, chosen=chosen, down=down)
 
 
-def _check_alternatives(
+def _check_controller_choice(
     poll: Poll, pool: Pool, removal: Removal, *, chosen: list[Machine], down: list[Machine]
 ) -> Iterator[Finding]:
     """Yield a hold if the controller could use the permit for a machine that is not in `chosen`.
@@ -205,7 +183,11 @@ def _awaits_only_repair_after(poll: Poll, machine: Machine, down: list[Machine])
 
 
 def _may_come_back(poll: Poll, machine: Machine) -> bool:
-    """Return whether an unavailable machine has not been down for long enough to be repaired."""
+    """Return whether an unavailable machine has not been down for long enough to be repaired.
+
+    `Loss` ranks removals by their impact. A machine that may only be rebooting ranks above DEGRADED, like a healthy
+    one.
+    """
     return classify_loss(poll, machine) > Loss.DEGRADED
 
 

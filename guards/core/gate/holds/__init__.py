@@ -7,10 +7,11 @@ machine's disks must consider all the candidates.
 
 from collections.abc import Iterator, Mapping
 
+from guards.core.gate.conditions.last_copy_rules import last_copy_holds
 from guards.core.gate.conditions.maintenance import maintenance_holds
 from guards.core.gate.conditions.preconditions import precondition_holds
 from guards.core.gate.conditions.priority import skips_the_queue
-from guards.core.gate.conditions.repairs import last_copy_holds, repair_holds
+from guards.core.gate.conditions.repairs import repair_holds
 from guards.core.gate.conditions.retries import retry_holds
 from guards.core.gate.conditions.successors import successor_holds, unfilled_replica_holds
 from guards.core.gate.conditions.windows import window_holds

@@ -5,6 +5,13 @@ machines that were down when it began, and fails if another one goes down (`repa
 run would wait for a person, a repair run ends and prints the remedies (`why_operator_is_needed`).
 
 A `Turn` is one pool's entry in the gate's plan: its pending removals, and the hold or the waits that delay them.
+
+For example, w-1 and w-2 are down, and the operator names only w-1. If w-3 fails too, the run ends at once. Otherwise it
+replaces w-1, and then ends at the hold that protects w-2's data. A run that meets no such obstacle succeeds, and
+`describe_next_step` says how to continue the rollout.
+
+`look_up_rule` tells how a hold can end: by itself (`awaits_controllers`), not during this run (`ends_run`), or through
+an operator, for whom only an ordinary run waits (`ends_repair_run`).
 """
 
 from collections.abc import Iterator
@@ -96,7 +103,17 @@ def removes_empty_workers(poll: Poll, step: Scope) -> bool:
 
 
 def why_operator_is_needed(poll: Poll) -> Finding | None:
-    """Return why the repair run can do nothing more by itself, or None. It first completes the current machine."""
+    """Return why the repair run can do nothing more by itself, or None. It first completes the current machine.
+
+    The first case that applies decides:
+
+    1. A permit can be granted or used: continue.
+    2. A deadlock has been detected: end.
+    3. Some pool only needs time, as for a soak time or `repairAfter`: continue.
+    4. A deletion is stuck: end. This precedes case 5, which would take the deletion for work in progress.
+    5. Machines or hooks are still at work: continue.
+    6. Otherwise, end at the first obstacle that needs an operator, if there is one.
+    """
     if permits_to_grant(poll, Scope.WORKERS) or usable_permits(poll):
         return None
     for wait in poll.run_state.waits:
@@ -158,11 +175,15 @@ def _needs_intervention(poll: Poll, wait: Wait) -> bool:
     may_be_rebuilding = any(timestamp_age(arrival, poll) < poll.parameters.repair_after for arrival in arrivals)
     if is_failing_check(wait):
         return bool(down_machines_with_data(poll)) and not may_be_rebuilding
-    return wait.urgent
+    return wait.urgent  # such a wait pages an operator
 
 
 def _with_remedies(poll: Poll, cause: Finding) -> Finding:
-    """Return the cause with all remedies. Repeating this run is suggested only for after the cause has been fixed."""
+    """Return the cause with all remedies. Repeating this run is suggested only for after the cause has been fixed.
+
+    The general remedies for the cluster come first, then those of the cause. A general remedy that only submits this
+    same run again is dropped, because that run would stop at the same obstacle.
+    """
     repeat_command = commands.submit_named_machines(poll)
     suggestions = []
     for remedy in suggest_remedies(poll):

@@ -5,11 +5,10 @@ Each case lists all findings, by their rule and by what they must name.
 
 import pytest
 
+from guards.core.gate.conditions.last_copy_rules import last_copy_holds, recovery_waits
 from guards.core.gate.conditions.repairs import (
     choose_machines_to_repair,
     find_scale_down_blockers,
-    last_copy_holds,
-    recovery_waits,
     repair_holds,
     why_name_is_required,
 )
