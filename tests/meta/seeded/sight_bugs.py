@@ -16,7 +16,7 @@ S = "tests/guards/core/remediation/test_silence_that_counts.py::"
 
 BUGS = (
     # outages
-    Bug("o-ends-in-full-sight", DECIDE, " and is_unreachable(poll.snapshot):", ":",
+    Bug("o-ends-in-full-sight", "guards/core/rollout/visibility.py", " and is_unreachable(poll.snapshot):", ":",
         OUT + "test_step_survives_an_overlong_outage_if_the_workload_api_is_back_by_its_next_poll"),
     # clocks
     # handover pairs
