@@ -3,12 +3,17 @@
 Kubernetes has no field for this. A volume counts as node-local if its node affinity selects a single Node, unless its
 driver is known to keep data elsewhere. A `local` or `hostPath` volume without such an affinity is attributed to the
 Nodes whose pods mount it.
+
+This matters because the data of such a volume is lost when its machine is wiped. `read_local_volumes` lists the volumes
+that are bound to a claim, drops those that end with their pod anyway, and locates the rest with `nodes_by_volume`.
+
+Only the functions that take a `reader` send requests. `read_node` and `read_volume` parse one manifest, and are passed
+to `reader.list`, which applies them to each item.
 """
 
-from collections.abc import Callable, Collection, Iterable, Mapping, Set
+from collections.abc import Callable, Collection, Set
 from dataclasses import dataclass
-from itertools import chain
-from typing import NamedTuple, TypeVar
+from typing import TypeVar
 
 from guards.kube.access import ANY_LABELS, CLAIM, CLUSTER_WIDE, Kind
 from guards.kube.api.client import Client
@@ -20,12 +25,11 @@ from guards.kube.fields import (
     get_metadata_map,
     get_owner,
     get_str,
-    get_str_list,
     is_deleting,
     require_str,
 )
 from guards.kube.ports import Object
-from guards.shared.labels import meets_expression
+from guards.storage.affinity import AffinityTerm, Node, find_pinned_nodes, index_by_label, parse_affinity_term
 from guards.storage.external import EXTERNAL_DRIVERS
 
 NODE = Kind("Node", "", "nodes", ("v1",))
@@ -44,35 +48,6 @@ _REPLICA_COUNTS = ("numberOfReplicas", "repl", "replicaCount", "replicaNumber", 
 _UNBOUND_PHASES = ("Available", "Released", "Failed")
 
 
-class Requirement(NamedTuple):
-    """A requirement of a node selector, such as `kubernetes.io/hostname In (a, b)`."""
-
-    key: str
-    operator: str
-    values: tuple[str, ...]
-
-
-@dataclass(frozen=True, slots=True)
-class Node:
-    name: str
-    labels: Mapping[str, str]
-    ready: bool
-    addresses: tuple[str, ...] = ()
-
-
-@dataclass(frozen=True, slots=True)
-class AffinityTerm:
-    """A term of a node affinity. An empty one selects no Node."""
-
-    labels: tuple[Requirement, ...]
-    fields: tuple[Requirement, ...]
-
-    def selects(self, node: Node) -> bool:
-        met = [_is_met(requirement, node.labels) for requirement in self.labels]
-        met += [_is_met(requirement, {"metadata.name": node.name}) for requirement in self.fields]
-        return bool(met) and all(met)
-
-
 @dataclass(frozen=True, slots=True)
 class VolumeSource:
     """What serves a volume."""
@@ -88,7 +63,7 @@ class VolumeSource:
     secret_namespace: str = ""
     """The namespace of the Secret with which a Node mounts it."""
     has_one_replica: bool = False
-    """Whether its attributes say so. They are immutable, so it may have got more replicas since."""
+    """Whether the volume was created with one replica. Its attributes are immutable, so it may have more by now."""
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
@@ -98,6 +73,7 @@ class Volume:
     name: str
     uid: str
     version: str
+    """Its `metadata.resourceVersion`."""
     deleting: bool
     claim: str
     """The claim that has or had it, as `NAMESPACE/NAME`. Empty if there is none."""
@@ -149,9 +125,9 @@ def read_ephemeral_claims(reader: Client) -> set[str]:
 
 def nodes_by_volume(reader: Client, volumes: Collection[Volume], nodes: Collection[Node]) -> dict[str, set[str]]:
     """Return the Nodes that have each volume, by its name. A volume that is not node-local has none."""
-    by_label = _index_by_label(nodes)
+    by_label = index_by_label(nodes)
     affinities = {volume.terms for volume in volumes}
-    pinned = {terms: _find_pinned_nodes(terms, nodes, by_label) for terms in affinities}
+    pinned = {terms: find_pinned_nodes(terms, nodes, by_label) for terms in affinities}
     volume_nodes: dict[str, set[str]] = {}
     for volume in volumes:
         if volume.source.driver in EXTERNAL_DRIVERS:
@@ -163,16 +139,6 @@ def nodes_by_volume(reader: Client, volumes: Collection[Volume], nodes: Collecti
     # A `local` or `hostPath` volume that no affinity pins is on whichever Node mounts it.
     unpinned_paths = [volume for volume in volumes if volume.is_path and not volume_nodes[volume.name]]
     return volume_nodes | _read_mounting_nodes(reader, unpinned_paths)
-
-
-def _index_by_label(nodes: Iterable[Node]) -> dict[tuple[str, str], list[Node]]:
-    """Group the Nodes by each (key, value) that an affinity can select: their labels, and their name field."""
-    by_label: dict[tuple[str, str], list[Node]] = {}
-    for node in nodes:
-        for label in node.labels.items():
-            by_label.setdefault(label, []).append(node)
-        by_label.setdefault(("metadata.name", node.name), []).append(node)
-    return by_label
 
 
 def _read_mounting_nodes(reader: Client, volumes: Collection[Volume]) -> dict[str, set[str]]:
@@ -197,62 +163,6 @@ def list_pods_in(reader: Client, namespaces: Set[str], read: Callable[[Object], 
     for namespace in sorted(namespaces):
         pods += reader.list(POD, namespace, ANY_LABELS, read)
     return pods
-
-
-def _find_pinned_nodes(
-    terms: tuple[AffinityTerm, ...], nodes: Collection[Node], by_label: Mapping[tuple[str, str], list[Node]]
-) -> set[str]:
-    """Return the name of the only Node that an affinity selects. Empty if it selects several.
-
-    If no Node matches, return the names that the affinity spells out: a machine outlives its deleted Node.
-    """
-    selected: set[str] = set()
-    for term in terms:
-        for node in _candidate_nodes(term, nodes, by_label):
-            if term.selects(node):
-                selected.add(node.name)
-            if len(selected) > 1:
-                return set()
-    return selected or _literal_node_names(terms)
-
-
-def _literal_node_names(terms: tuple[AffinityTerm, ...]) -> set[str]:
-    """Return the value of each `In` requirement that has only one value, which may be the name of a deleted Node."""
-    names = set()
-    for term in terms:
-        for _, operator, values in (*term.labels, *term.fields):
-            if operator == "In" and len(values) == 1:
-                names.add(values[0])
-    return names
-
-
-def _candidate_nodes(
-    term: AffinityTerm, nodes: Collection[Node], by_label: Mapping[tuple[str, str], list[Node]]
-) -> Iterable[Node]:
-    """Return the Nodes that meet the term's narrowest `In`, so that not every volume is compared with every Node."""
-    narrowest: Iterable[Node] = nodes
-    fewest = len(nodes)
-    for key, operator, values in (*term.fields, *term.labels):
-        if operator != "In":
-            continue
-        groups = [by_label.get((key, value), []) for value in values]
-        count = sum(map(len, groups))
-        if count < fewest:
-            narrowest = chain.from_iterable(groups)
-            fewest = count
-    return narrowest
-
-
-def _is_met(requirement: Requirement, actual: Mapping[str, str]) -> bool:
-    """Return whether a Node's labels or fields meet one requirement of a node selector."""
-    key, operator, values = requirement
-    if operator not in ("Gt", "Lt"):
-        return meets_expression(actual.get(key), operator, values)
-    try:
-        difference = int(actual[key]) - int(values[0])
-    except (LookupError, ValueError):
-        return False  # a label that is missing or is not a number is neither greater nor less
-    return difference > 0 if operator == "Gt" else difference < 0
 
 
 def is_ready(manifest: Object) -> bool:
@@ -298,22 +208,6 @@ def _parse_claim_reference(volume: Object) -> str:
         return ""
     namespace = get_str(volume, "spec", "claimRef", "namespace")
     return f"{namespace}/{name}"
-
-
-def parse_affinity_term(term: Object) -> AffinityTerm:
-    return AffinityTerm(_parse_requirements(term, "matchExpressions"), _parse_requirements(term, "matchFields"))
-
-
-def _parse_requirements(term: Object, key: str) -> tuple[Requirement, ...]:
-    return tuple(_parse_requirement(requirement) for requirement in get_list(term, key))
-
-
-def _parse_requirement(manifest: Object) -> Requirement:
-    return Requirement(
-        key=get_str(manifest, "key"),
-        operator=get_str(manifest, "operator"),
-        values=get_str_list(manifest, "values"),
-    )
 
 
 def _parse_source(volume: Object) -> VolumeSource:

@@ -7,9 +7,9 @@ and its pod stays Pending. Such a claim is "stranded".
 from dataclasses import dataclass
 
 from guards.core.workloads import Baseline
+from guards.storage.affinity import AffinityTerm
 from guards.storage.unguarded.decision import BoundVolume, VolumePolicy, may_be_lost
 from guards.storage.unguarded.drivers import CephLocations, DataLocation, identify_backend
-from guards.storage.volumes import AffinityTerm
 from guards.workloads.needs import NodeCapabilities
 from guards.workloads.pods import Pod
 from guards.workloads.view import WorkloadView

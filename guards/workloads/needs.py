@@ -6,7 +6,7 @@ from dataclasses import dataclass
 
 from guards.kube.fields import get_dict, get_list, get_metadata_map, get_str, get_str_dict, require_str
 from guards.kube.ports import Object
-from guards.storage.volumes import AffinityTerm, Node, parse_affinity_term
+from guards.storage.affinity import AffinityTerm, Node, parse_affinity_term
 
 HOSTNAME_LABEL = "kubernetes.io/hostname"
 _VOLATILE_KEY = re.compile(r"version|uuid|serial|instance-id|hash$|^extensions\.talos\.dev/", re.IGNORECASE)

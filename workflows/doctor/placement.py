@@ -5,7 +5,8 @@ from typing import NamedTuple
 
 from guards.kube.fields import get_bool, get_dict, get_label, get_list, get_str, get_str_dict
 from guards.kube.ports import Object
-from guards.storage.volumes import is_ready, parse_affinity_term, read_node
+from guards.storage.affinity import parse_affinity_term
+from guards.storage.volumes import is_ready, read_node
 
 REQUIRED_AFFINITY = "requiredDuringSchedulingIgnoredDuringExecution"
 

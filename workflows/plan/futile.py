@@ -2,6 +2,14 @@
 
 For example, editing a bootstrap template in place replaces no machine, because only new machines read it. Conversely,
 renaming a template without editing it replaces every machine with an identical one.
+
+`find_ineffective_edits` compares the trees before and after the commits. A *pair* is one object in both trees, each
+time with its applier, and `rollouts` has the pools whose machines the commits replace. It looks at, in this order:
+
+1. Each pool. One that rolls out may be paused, or may roll out for a mere rename. One that does not is *idle*, and may
+   have changed in a field that its controller ignores.
+2. The edited *inputs* of the idle pools: the templates, Secrets and Sidero objects from which a new machine is made.
+3. The new templates, in case the author forgot to point a pool at them.
 """
 
 from collections.abc import Iterable, Iterator, Mapping, Sequence

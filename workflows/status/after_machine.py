@@ -3,6 +3,11 @@
 The request is an annotation on the run's Workflow. If no run has begun, as after a plain `stop`, a new run is started
 with the annotation already set. The image of an earlier release would ignore the annotation and replace every machine,
 so the command refuses unless the Lease shows that the image supports it.
+
+The evidence for that support is `Situation.request_record`, in which a run notes the rollout that it was asked for.
+That *recorded request* is not the request to stop. If a run has recorded one, its image is recent enough.
+
+`stop` calls `may_have_machine_to_finish` first, and `stop_after_machine` only if the answer is yes.
 """
 
 from guards.core.request_record import fingerprint, is_request_of_run

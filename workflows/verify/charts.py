@@ -1,21 +1,29 @@
-"""Helm charts in the tree. They are rendered with `helm template`, and only on request."""
+"""Helm charts in the tree. They are rendered with `helm template`, and only on request.
 
-import json
+While a tree is loaded, `Charts` is used in this order:
+
+1. `find_chart` tells which files belong to a chart, so that they are not taken for plain manifests.
+2. `build` renders a chart with the values of an Application or HelmRelease. The caller adds the chart to `used`.
+3. `build_unused` renders the charts that nothing refers to, with their default values.
+
+Without `--helm`, or if helm fails, the result is a *partial* build, which has a finding in place of the chart's
+objects. The finding's rule is `unread` if the chart may well be correct, and `build` if a release of it is broken.
+"""
+
 import os
 import re
 import subprocess
 import tempfile
-from collections.abc import Iterable, Iterator
-from contextlib import suppress
-from dataclasses import dataclass
+from collections.abc import Iterable
 
 from guards.core.wording import join_truncated
 from workflows.verify import shell
-from workflows.verify.files import FileReader, UnreadableFile, Worktree, is_within, path_prefixes
+from workflows.verify.chart_inputs import Release, find_external_input
+from workflows.verify.files import FileReader, Worktree, is_within, path_prefixes
 from workflows.verify.findings import VerifyFinding, build_and_verify_command, make_error, make_warning
 from workflows.verify.kustomize.build import Build
 from workflows.verify.objects import objects_in
-from workflows.yamls.located import SourceLocation, YamlNode, to_node
+from workflows.yamls.located import SourceLocation, to_node
 from workflows.yamls.reading import InvalidYaml, parse_documents
 
 HELM_TIMEOUT_SECONDS = 120
@@ -26,37 +34,12 @@ MISSING_DEPENDENCY_ERROR = "missing in charts/ directory"
 NOT_VERIFIED_HINT = "objects are not verified; `--helm` does it with helm on PATH"
 _CHART_ENTRY = re.compile(r"templates|charts|crds|files|ci|tests|Chart\.yaml|values.*")
 """Names of files and folders that belong to a chart, by Helm's rules or by convention."""
-_CLUSTER_LOOKUP = re.compile(r"\blookup\s+[\"$.(]|\.Capabilities\b|\.Release\.(IsUpgrade|IsInstall|Revision)\b")
-"""Matches the template expressions that read the cluster or the release's history."""
-_VARYING_CALL = re.compile(r"(?<![\w.$])(now|ago|date|dateInZone|htmlDate|randInt|shuffle)\b")
-"""Matches the template functions whose result depends on the time or on chance.
-
-Two renderings in a row may agree, as with today's date, although the deployed chart differs. Functions that return
-random text are not listed, because their output differs in every rendering.
-"""
-_NOT_CODE = re.compile(r'^[-\s]*/\*.*|"[^"]*"', re.DOTALL)
-"""A comment or a string in a template action."""
 _SOURCE_COMMENT = re.compile(r"^# Source: [^/\n]+/(.*)$", re.MULTILINE)
 """Matches helm's comment above each manifest, and captures the template's path within the chart."""
 
 
 class RenderError(Exception):
     """Raised if helm produces no output that can be verified. The message gives the reason."""
-
-
-@dataclass(frozen=True, slots=True)
-class Release:
-    """One Helm release of a chart. `values` holds YAML texts, of which later ones take precedence."""
-
-    name: str
-    namespace: str
-    values: tuple[str, ...]
-    node: YamlNode
-    """The YAML node that declares the release."""
-    set_arguments: tuple[str, ...] = ()
-    """`key=value` arguments for `--set`."""
-    files: tuple[str, ...] = ()
-    """The files from which `values` were read."""
 
 
 class Charts:
@@ -174,7 +157,7 @@ class Charts:
                 )
             except subprocess.TimeoutExpired as error:
                 raise RenderError(f"it takes longer than {HELM_TIMEOUT_SECONDS} s") from error
-            external_input = _find_external_input(folder, release)
+            external_input = find_external_input(folder, release)
 
         if process.returncode:
             raise RenderError(_helm_error_message(process.stderr, process.returncode))
@@ -222,34 +205,6 @@ def _write_release_options(release: Release, scratch: str) -> list[str]:
     return options
 
 
-def _find_external_input(folder: str, release: Release | None) -> str:
-    """Name what can make the chart render differently when it is deployed. Empty if nothing can.
-
-    The result completes the sentence "the output of the chart depends on ...".
-    """
-    texts = list(_templates_and_values(folder))
-    if release:  # `tpl` renders a value as a template
-        texts += [*release.values, *release.set_arguments]
-    for text in texts:
-        for after_braces in text.split("{{")[1:]:
-            if _CLUSTER_LOOKUP.search(after_braces):
-                return "the cluster"
-            action = after_braces.partition("}}")[0]
-            if _VARYING_CALL.search(_NOT_CODE.sub("", action)):
-                return "the time or on chance"
-    return ""
-
-
-def _templates_and_values(folder: str) -> Iterator[str]:
-    """Yield the text of the templates and default values of a chart on disk, and of its unpacked subcharts."""
-    for parent, _, names in os.walk(folder):
-        has_templates = "templates" in os.path.relpath(parent, folder).split(os.sep)
-        for name in names:
-            if has_templates or name == "values.yaml":
-                with suppress(UnreadableFile):
-                    yield Worktree().read_text(f"{parent}/{name}") or ""
-
-
 def _render_failure(folder: str, release: Release | None, place: SourceLocation, error: str) -> VerifyFinding:
     """Return the finding for a Helm chart that failed to render.
 
@@ -264,11 +219,6 @@ def _render_failure(folder: str, release: Release | None, place: SourceLocation,
         text = f"the chart {folder} cannot be rendered with its own values, its objects are not verified: {error}"
         return make_warning("unread", place.path, place, text, next=template)
     return make_error("build", place.path, place, f"the chart {folder} cannot be rendered: {error}", next=template)
-
-
-def serialize_values(values: YamlNode) -> str:
-    """Serialize Helm values as JSON, which is valid YAML."""
-    return json.dumps(values.to_python())
 
 
 def _add_rendered_objects(build: Build, folder: str, text: str, place: SourceLocation) -> None:

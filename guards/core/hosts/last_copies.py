@@ -3,6 +3,14 @@
 The checks allowed the removal because other machines had copies of the data. If one of those machines fails between the
 permit and the reboot, the freed host may have the only copy left. Each reason to suspect this is a `DataRisk`, and
 withholds the reboot. A user can accept a risk that has a name with the waiver `last-copy/NAME`.
+
+A host is *freed* when its Machine is deleted, and Sidero wipes it at its next network boot. Its *peers* are the
+cluster's other Machines. Risks have three sources:
+
+- The peers are compared with their state at the permit, when the run noted which were Ready (`host.serving`) and which
+  were down (`host.down_before`). `data_risks` reports those that have failed or disappeared since.
+- The configured storage systems are asked for their copies. `data_risks` adds their last answer, `host.storage_risks`.
+- A peer may have died so recently that its Node is still Ready. `heartbeat_risks` goes by the kubelets' heartbeats.
 """
 
 from collections.abc import Iterable
@@ -114,7 +122,8 @@ def needs_storage_read(poll: Poll, host: FreedHost) -> bool:
     if not host.node or not is_needed_for_successor(poll, host):
         return False
     if host.stage is HostStage.REBOOTED:
-        return bool(host.obstacle)
+        return bool(host.obstacle)  # the latest attempt sent no reboot request
+    # The old data is intact if the host awaits its reboot, or has booted its old installation again.
     return host.stage in (HostStage.RELEASED, HostStage.RETURNED)
 
 

@@ -21,9 +21,10 @@ from guards.kube.fields import (
     require_str,
 )
 from guards.kube.ports import Object
+from guards.storage.affinity import Node
 from guards.storage.cloudnativepg.model import Cluster, Instance, InstanceObject, Pod, PostgresState
 from guards.storage.cloudnativepg.profile import GROUP, HIBERNATION
-from guards.storage.volumes import POD, Node, is_ready
+from guards.storage.volumes import POD, is_ready
 
 CLUSTER = Kind("Cluster", GROUP, "clusters", ("v1",))
 JOB = Kind("Job", "batch", "jobs", ("v1",))

@@ -15,6 +15,7 @@ from guards.kube.access import ANY_LABELS, CLUSTER_WIDE
 from guards.kube.api.client import Client
 from guards.kube.errors import Forbidden, NotServed
 from guards.kube.fields import get_bool, get_str
+from guards.storage.affinity import Node
 from guards.storage.rook.objects import CEPH_CLUSTER, MONITOR_SELECTOR, OSD_SELECTOR
 from guards.storage.rook.operator import OPERATOR_SELECTOR
 from guards.storage.unguarded.decision import BoundVolume, UnguardedVolumes, VolumePolicy, classify_volumes
@@ -26,7 +27,6 @@ from guards.storage.volumes import (
     POD,
     VOLUME,
     LocalVolume,
-    Node,
     nodes_by_volume,
     read_ephemeral_claims,
     read_local_volumes,

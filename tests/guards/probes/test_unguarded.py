@@ -9,10 +9,10 @@ from guards.shared.check_specs import Check, PrometheusCheck, encode_checks
 from guards.shared.storage import Disks, StorageEntry, StorageKind, encode_storage
 from guards.shared.volumes import Data, VolumeDeclaration, encode_volumes
 from guards.shared.workload_access import LOCAL_VOLUME_ACCESS
+from guards.storage.affinity import AffinityTerm
 from guards.storage.unguarded.advice import question_remedies
 from guards.storage.unguarded.decision import VolumePolicy, holds_rollout
 from guards.storage.unguarded.reading import read_unguarded
-from guards.storage.volumes import AffinityTerm
 from tests.guards.probes.test_volumes import HOLDS, IN_PLACE, NEVER_READY, NODES, evaluated, held, prober
 from tests.support.gate.objections import against
 from tests.support.gate.polls import OLD, cases, machine_of, make_poll

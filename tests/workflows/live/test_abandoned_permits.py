@@ -9,7 +9,7 @@ from guards.shared.naming import HOLD_ANNOTATION
 from tests.support.core.builders import after
 from tests.support.gate.polls import make_poll, permit
 from workflows.live.gate import admitted_permits
-from workflows.live.gate_insights import abandoned_permit_notices
+from workflows.live.permit_insights import abandoned_permit_notices
 
 
 @pytest.mark.parametrize(("provider", "usable"), [("talos", False), ("talos-community", True), ("kubeadm", True)])

@@ -12,7 +12,8 @@ from tests.support.verify.trees import written
 from workflows.terminal.helm import find_helm
 from workflows.terminal.problem import CommandError
 from workflows.verify import charts
-from workflows.verify.charts import Charts, Release
+from workflows.verify.chart_inputs import Release
+from workflows.verify.charts import Charts
 from workflows.verify.findings import VerifyFinding
 from workflows.verify.kustomize.build import Build
 from workflows.yamls.located import SourceLocation, YamlNode

@@ -14,7 +14,7 @@ from workflows.manifests.kustomize import FILE_NAMES
 from workflows.verify import shell
 from workflows.verify.appliers.context import DEFAULT_REVISIONS, RenderContext
 from workflows.verify.appliers.model import Applier, Engine, ExternalSource
-from workflows.verify.charts import Release, serialize_values
+from workflows.verify.chart_inputs import Release, serialize_values
 from workflows.verify.files import paths_below
 from workflows.verify.findings import Severity, VerifyFinding, build_and_verify_command, make_error
 from workflows.verify.kustomize.build import Build, Overlay

@@ -1,4 +1,13 @@
-"""The state that `verify` shares while it renders Argo CD Applications and Flux Kustomizations."""
+"""The state that `verify` shares while it renders Argo CD Applications and Flux Kustomizations.
+
+verify/loading.py creates one `RenderContext` for a tree, and passes it to the code that renders each applier. That code
+works offline, so the context answers from the checkout what Argo CD or Flux would look up in a cluster or in git.
+
+Take a Flux Kustomization with the path `./clusters/lab` and a reference to a GitRepository, its *source*. `source_urls`
+has the URL of that source, and `is_this_repository` tells whether it means this checkout. `pinned_sources` tells
+whether Flux may see another revision. `list_manifests` lists the folder's files, and `find_values_source` finds the
+ConfigMaps with their variables. What cannot be read here is collected in `external_sources`, which the tree keeps.
+"""
 
 import os
 from collections.abc import Iterator
@@ -37,6 +46,7 @@ class RenderContext:
     """What the readers of Argo CD and Flux objects know about the repository, and what they could not read."""
 
     sources: Sources
+    """The reader of the repository's files. It is unrelated to the sources of Flux and Argo CD."""
     paths: list[str]
     """The paths of the files that may contain manifests. Files that belong to a Helm chart are excluded."""
     files: list[str]

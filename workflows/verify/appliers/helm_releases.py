@@ -11,7 +11,7 @@ from workflows.verify import shell
 from workflows.verify.appliers.context import RenderContext
 from workflows.verify.appliers.flux import SourceRef, kubeconfig_name
 from workflows.verify.appliers.model import Applier, Engine, ExternalSource
-from workflows.verify.charts import Release, serialize_values
+from workflows.verify.chart_inputs import Release, serialize_values
 from workflows.verify.findings import build_and_verify_command
 from workflows.verify.objects import Object
 from workflows.yamls.located import YamlNode

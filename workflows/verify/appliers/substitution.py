@@ -2,6 +2,14 @@
 
 This follows fluxcd/pkg/envsubst, which differs from a shell: an empty value takes the default with any operator, `$$`
 is a literal dollar, and an invalid variable fails the whole Kustomization.
+
+A caller creates `Variables` for a Kustomization, passes each object to `substitute`, and then reads the problems from
+the attributes. A source of variables is *unreadable* if it is a Secret, or is not in the repository. If no readable
+source defines ZONE, the result depends on whether an unreadable one might:
+
+                    all sources are readable    a source is unreadable
+    ${ZONE}         "", and ZONE is `unset`     left as it is; ZONE is uncertain, and the object is `unresolved`
+    ${ZONE:=lab}    "lab"                       "lab"; ZONE is uncertain
 """
 
 import re

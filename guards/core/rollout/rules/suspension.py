@@ -2,6 +2,16 @@
 
 A run is suspended for an approval, or for a wait with a known end, such as a soak time. It is also suspended if it has
 been blocked for long, for example by a failing check, so that another cluster can use its `maxConcurrentClusters` slot.
+
+`step` is the scope that the current step supervises. `find_suspending_wait` tries these cases in order:
+
+1. The pod stays if anything other than a wait is pending, such as a replacement, a usable permit or a hook.
+2. If the first wait is one that only an operator ends, such as an approval, the run is suspended without an end time.
+3. The pod stays if the run has used up MAX_SUSPENSIONS.
+4. The pod stays for a check until the run has been held for WAIT_OVERDUE_AFTER, at which an operator is alerted.
+5. A wait with a known end suspends the run until then, unless an approval is pending too.
+6. A run that has been blocked for long gives up its slot (`slot_releasing_wait`). For example, after a check has failed
+   for eight hours, the run is suspended for two more.
 """
 
 from dataclasses import replace

@@ -2,6 +2,24 @@
 
 The decision is based on the Machines, MachineSets and TalosConfigs themselves. A pool's status counters are not used,
 because they can lag behind a change of its spec.
+
+A pool is finished when no reason is left to call it unfinished, so the decision and the status message share their
+code. Each of these functions builds on the one before:
+
+1. `_why_pool_is_unfinished` lists the reasons of one pool, such as "2 machines of 3" and "1 outdated (worker-a)".
+2. `describe_unfinished` joins them into one entry for each pool. It needs only a snapshot.
+3. `describe_work_left` gives the answer for one run. A repair run may end although outdated machines remain.
+4. `done_since` confirms that no work has been left for several polls in a row.
+
+`is_outdated` asks a narrower question. A pool whose last successor is still booting is unfinished, but not outdated.
+
+A `Pool` brings five kinds of text about what its Machines do not show. All but the last keep it unfinished:
+
+- `unfinished`: leftovers of the rollout, such as an old MachineSet that still has a replica.
+- `unknown`: why the machines cannot be compared with the spec, such as a missing permission.
+- `pending`: an upgrade that the topology controller, which applies a ClusterClass, has not passed on to the pool yet.
+- `held_up`: the failing health conditions for which the control-plane provider waits.
+- `blocked`: the controller's own account of why it cannot create or remove a Machine.
 """
 
 from collections.abc import Iterable, Iterator, Sequence
@@ -130,6 +148,7 @@ def _repairs_left(poll: Poll, scopes: Iterable[Scope]) -> list[str]:
         is_changing = any(machine in machines for machine in changing_machines)
         if pool.uid in queued or lacks_machines or is_changing:
             details = ", ".join(_unfinished_reasons(snapshot, pool))
+            # Without details, the machines look finished, but the repair does not count as over yet.
             reasons.append(f"{pool}: {details or 'stability'}")
     return reasons
 
