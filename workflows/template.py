@@ -5,6 +5,9 @@ comment above it names the function that does the work. `build_drill_template` d
 
 A *drill* tests a site's checks and hooks without replacing a machine. A *trial* starts the pod of one hook, or of the
 talosctl sidecar, to see whether it can run.
+
+Two kinds of condition appear below. A Python `if` is decided at export, and leaves out what the site never needs. A
+step's `when` is an expression that Argo evaluates in each run, from the parameters and the results of earlier steps.
 """
 
 import os
@@ -144,6 +147,8 @@ def build_run_template(site: Site, hook_templates: list[Manifest]) -> Manifest:
             if may_suspend_or_queue:
                 may_roll_workers = all_of(may_roll_workers, STILL_ROLLING)
 
+            # Preflight reports whether this run is in enforce mode (1) or watch mode (0). A scope's template restarts
+            # after a wait, such as for an approval, and RESTARTED_INPUT tells it that this is its first start.
             scope_arguments = None
             if site.enforced:
                 is_enforced = expression_tag(step_output("preflight", ENFORCED_OUTPUT, default="1"))

@@ -109,6 +109,7 @@ def estimate_heartbeats(leases: Iterable[NodeLease], now: datetime) -> Heartbeat
     """Return what a run would probably see, from a single read. It trusts clocks, so no permit may depend on it."""
     beats = {}
     for lease in leases:
+        # Date the renewal later by the tolerance, so that a small clock difference cannot make it look overdue.
         seen_at = now + SKEW_TOLERANCE
         if lease.age is not None:
             seen_at -= lease.age

@@ -2,6 +2,13 @@
 
 `os_images` and `talos_images` find the images, and the caller supplies the function that looks them up. An offline
 command has no such function, so it reports only the addresses that cannot be valid.
+
+There are three independent rules: `os_image`, `installer_image` and `kubernetes_image`. Each gets a `Successor`, which
+describes the machine that a pool would create next. Its `capabilities` say what the calling command can do, and whether
+the objects are `live`, that is, applied to a cluster, so that no placeholder in them will be replaced any more.
+
+Each rule passes a `RequiredImage` per image to `_check_images`. Its `part` is the object that names the image, and its
+`node` is the YAML value in that object, which gives a finding its file and line.
 """
 
 from collections.abc import Iterable, Iterator
@@ -153,6 +160,8 @@ def _make_finding(required: RequiredImage, problem: ImageProblem) -> RuleFinding
         fix = "correct the version in git, or wait until it is published"
 
     # An image that the machine may never pull must not hold a run.
+    # `required.certain` is false if the machine may work without the image. `part.certain` is false if the machine may
+    # not get the object as it is written, as with a template that a ClusterClass may patch.
     is_surely_pulled = required.certain and required.part.certain
     if not is_surely_pulled and level in (RuleLevel.ERROR, RuleLevel.UNKNOWN):
         level = RuleLevel.WARNING

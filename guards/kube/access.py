@@ -2,6 +2,12 @@
 
 The client, the simulator, the exported RBAC and each step's permission check all read it, so an access that is not
 listed here cannot happen.
+
+The first half defines a `Kind` for each resource. The second half, from `RbacRule` on, says who may do what with them.
+Rights are needed in two places: `cluster_rules` and `backstop_rules` apply in each namespace that has Clusters, while
+`RUN_RULES` and the like apply in the namespace of the Workflows.
+
+A *drill* tests a site's checks and hooks without replacing a machine. A *trial* starts a pod to see whether it can run.
 """
 
 import re

@@ -6,6 +6,18 @@ is never truncated, because an operator might run the incomplete command.
 A finding with two remedies reads like this:
 
     SUBJECT: CAUSE; next: INSTRUCTION: COMMAND; or as a last resort, INSTRUCTION: COMMAND [RULE]
+
+Three functions build such a line, each adding to the one before:
+
+    format_with_remedies   CAUSE; next: REMEDIES
+    format_findings        SUBJECT: CAUSE; next: REMEDIES [RULE]
+    format_failure         LABEL: SUBJECT: CAUSE; next: REMEDIES [RULE]
+
+Three others keep the commands out of the line:
+
+    format_with_rule       SUBJECT: CAUSE [RULE]
+    format_with_fix        CAUSE; INSTRUCTION, or INSTRUCTION
+    separate_commands      SUBJECT: CAUSE; next: INSTRUCTION: the command below
 """
 
 import sys

@@ -1,4 +1,14 @@
-"""What steps do first: check their permissions, poll once, and read the Lease and their own Workflow."""
+"""What steps do first: check their permissions, poll once, and read the Lease and their own Workflow.
+
+Preflight, the supervising steps and the `wait` step each call the functions that they need, in this order:
+
+1. `new_poller` creates the object that reads the cluster and retries failed requests.
+2. `first_poll` checks the step's permissions, and takes the first snapshot.
+3. `has_lease` and `peek_lease` look at the Cluster's Lease, which is both the runs' lock and their saved state.
+4. `stored_result` tells a pod that Argo has retried whether its predecessor had already ended the run.
+
+`read_workflow_state` needs only the poller. `environment.cluster` is the client of the management cluster.
+"""
 
 from collections.abc import Iterable
 from contextlib import suppress

@@ -2,6 +2,18 @@
 
 There are three kinds of regression: a DaemonSet has no working pod on the new Node, a workload has fewer Ready
 pods than before, or the new Node lacks a label or resource that a workload needs.
+
+A `Workload` is an entry of the baseline, and so describes the past: `ready` is how many Ready pods it must have again,
+and `broken` is how many did not work even then. A `Controller` is the DaemonSet, Deployment or StatefulSet as it is
+now, read through the `WorkloadView`. A pod's `needs` are the labels and resources that it requires of a Node.
+
+`find_regressions` takes each workload through these steps (`_check_workload`):
+
+1. Find its controller. If that is gone or served only the old Node, look for new ones that may have taken its place.
+2. Check that the successor has the labels and resources that the controller still needs.
+3. Check its pods: the one on the successor for a DaemonSet, and otherwise how many work in the whole cluster.
+
+Any other kind of owner, such as a Job, is judged without a `Controller` (`_check_other_owner`).
 """
 
 from collections.abc import Iterable, Iterator
@@ -87,8 +99,8 @@ def _is_for_old_node_only(context: _Context, workload: Workload, controller: Con
 
 def _find_renamed_controllers(context: _Context, workload: Workload) -> list[Controller]:
     """Return the controllers that may have taken the workload's place: new ones of its kind and namespace."""
-    peers = context.view.controllers(workload.kind, workload.namespace)
-    return [peer for peer in peers if peer.created_at and peer.created_at >= context.baseline.read_at]
+    controllers = context.view.controllers(workload.kind, workload.namespace)
+    return [other for other in controllers if other.created_at and other.created_at >= context.baseline.read_at]
 
 
 def _check_daemon_set(context: _Context, workload: Workload, daemon_set: Controller) -> Iterator[Regression]:
@@ -125,6 +137,7 @@ def _lacks_a_waived_label(context: _Context, label: str) -> bool:
 def _check_replicas(context: _Context, workload: Workload, controller: Controller) -> Iterator[Regression]:
     """Yield a regression if a Deployment or StatefulSet has fewer working pods than in the baseline."""
     # After a scale-down, the pods that were broken already may be among those that remain.
+    # If 4 of 5 pods worked and `replicas` is now 3, the broken pod may be one of the 3, so only 2 must work.
     healthy_replicas = max(controller.replicas - workload.broken, 1)
     expected = min(workload.ready, controller.replicas, healthy_replicas)
 

@@ -3,6 +3,16 @@
 The input consists of *rows*, each of which holds the parsed fields of one API object. This module assigns each Machine
 to its pool by following the owner references, such as Machine -> MachineSet -> MachineDeployment. Owners are matched by
 UID, because a recreated object can have the same name. It then determines which machines are outdated.
+
+`assemble_snapshot` works in three steps, and the file has the same order:
+
+1. `_index_owners` decides what is outdated. Workers are judged by MachineSet. Control-plane machines are judged one by
+   one, by the provider's adapter. Its input for each Machine is the row's `member`, and its answer is an `Assessment`.
+2. A `Pool` is built for the control plane and for each MachineDeployment. A `PoolRow` holds either, or a MachineSet.
+3. A `Machine` is built from each `MachineRow`. One whose owners lead to no pool is kept, with the reason in `foreign`.
+
+A Cluster has a *topology* if a ClusterClass manages it. A new Kubernetes version is then set on the Cluster, and is
+`pending` for a pool until Cluster API passes it on. `guards.core.model` describes each field of the result.
 """
 
 from collections.abc import Iterator, Mapping

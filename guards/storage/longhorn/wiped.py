@@ -8,6 +8,13 @@ has three stages, and each call returns the changes of the first unfinished one:
 3. The wiped disks are registered as new ones, or the old Longhorn Node is deleted if its name is gone.
 
 Inheriting comes first, because only then can a disk that survived show its UUID under a new Node name.
+
+The storage step `discard` calls `plan_next_changes` with a fresh `state` of Longhorn's objects, and with `old`, the
+Longhorn Node as it was recorded before the machine's removal. `Refused` means that it is not safe to go on yet.
+
+A *Longhorn Node* is Longhorn's own object for the Kubernetes Node of the same name, and can outlast it. Its status is
+written by the *manager*, Longhorn's pod on that Node. It is *live* if it is Ready and its status is current, and *gone*
+if both Longhorn and Kubernetes say that the Kubernetes Node was deleted. A disk is *dead* if it is wiped or gone.
 """
 
 from collections.abc import Iterable

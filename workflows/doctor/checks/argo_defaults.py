@@ -3,6 +3,13 @@
 Argo merges the `workflowDefaults` of its controller's ConfigMap into every Workflow, so settings that were meant for
 other Workflows also reach the runs. A setting that is known to break runs fails the check. One that only may is a
 warning.
+
+`check_defaults` reports, in order: the defaults that an old WorkflowTemplate still inherits, the ConfigMap's top-level
+settings, its `workflowDefaults`, and the controller's environment variables. `Severity.BAD` is a failure, and
+`Severity.UNKNOWN` is a warning.
+
+Throughout, `spec` is `workflowDefaults.spec`, and `template` is our WorkflowTemplate as it is applied, or empty if it
+is not. The *report* is a run's exit handler, which reads the steps' results from the Workflow and sets the outcome.
 """
 
 from collections.abc import Iterator

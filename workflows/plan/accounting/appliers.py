@@ -12,8 +12,9 @@ from dataclasses import replace
 
 from workflows.plan.accounting.builds import copies_values
 from workflows.plan.accounting.fields import is_under, plain_at, significant_edits, walk_leaves
+from workflows.plan.accounting.file_index import has_chart
 from workflows.plan.accounting.model import BlindSpot, Difference, Doubt, GitRange, Paths, TreeApplier, doubt_about
-from workflows.plan.accounting.readers import ApplierChange, has_chart
+from workflows.plan.accounting.readers import ApplierChange
 from workflows.verify.appliers.model import Applier, Engine
 from workflows.verify.edits.values import FieldPath, format_field_path
 from workflows.verify.kustomize.build import Build

@@ -31,10 +31,11 @@ from workflows.plan.accounting.dependencies import (
     uses_variables,
 )
 from workflows.plan.accounting.fields import is_under, significant_edits
+from workflows.plan.accounting.file_index import has_chart
 from workflows.plan.accounting.kinds import Role, mentions_machines, role_of
 from workflows.plan.accounting.mentions import MentionIndex, is_workload, known_names, look_up, mentioned_names
 from workflows.plan.accounting.model import BlindSpot, Difference, Doubt, doubt_about, namespace_of
-from workflows.plan.accounting.readers import has_chart, value_references
+from workflows.plan.accounting.readers import value_references
 from workflows.verify.appliers.argo_cds import ARGO_CD_CONFIG_MAP
 from workflows.verify.appliers.model import Applier, Engine
 from workflows.verify.kustomize.generators import HASH_SUFFIX

@@ -10,9 +10,9 @@ from collections.abc import Callable, Iterator, Mapping
 from fnmatch import fnmatchcase
 
 from workflows.plan.accounting.differences import diff_raw_objects
+from workflows.plan.accounting.file_index import has_only_objects
 from workflows.plan.accounting.model import Difference, Doubt, FileAccount, FileStatus, GitRange
 from workflows.plan.accounting.programs import is_program, strip_action_versions
-from workflows.plan.accounting.readers import has_only_objects
 from workflows.verify import settings
 from workflows.verify.appliers.model import Applier, Engine
 from workflows.verify.files import JSON_SUFFIX, YAML_SUFFIXES, UnreadableFile, is_within

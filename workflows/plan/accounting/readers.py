@@ -3,33 +3,37 @@
 An `ApplierChange` joins the two versions of an applier. A file can affect the applier directly, as a manifest or a
 patch of its build. A file can also affect it from upstream, as when a parent Kustomization patches the applier's own
 manifest or the ConfigMap with its variables.
+
+An applier's *own manifest* is the Application, Kustomization or HelmRelease that defines it, and its *parent* is the
+applier that deploys that manifest or its variables. A *place* is the file and line at which an object is written.
+
+`find_applier_changes` works in three steps:
+
+1. `_pair_appliers` matches each applier of the later commit (`after`) with its earlier version (`before`).
+2. `ChangedFileIndex` finds the changed files that either version reads.
+3. `_add_upstream_files` passes changed files down from parents. Suppose a commit edits only patch.yaml, with which the
+   Kustomization `root` sets a variable of the Kustomization `prod`. `prod` reads no changed file, but its own manifest
+   now differs, so patch.yaml becomes one of its upstream files.
 """
 
 import os
 from collections import Counter
 from collections.abc import Iterator
 from dataclasses import dataclass, field
-from fnmatch import fnmatchcase
 from functools import cached_property
 
 from workflows.manifests.kustomize import FILE_NAMES
 from workflows.plan.accounting.fields import has_same_content
+from workflows.plan.accounting.file_index import ChangedFileIndex
 from workflows.plan.accounting.model import GitRange, Paths, TreeApplier
 from workflows.verify.appliers.model import Applier
-from workflows.verify.files import path_prefixes, paths_below
-from workflows.verify.inputs import find_chart_inputs
-from workflows.verify.kustomize.build import Build
-from workflows.verify.objects import APPLIER_KINDS, Object, group_pairs, objects_in
-from workflows.verify.tree import Tree
+from workflows.verify.objects import APPLIER_KINDS, Object, group_pairs
 from workflows.yamls.located import SourceLocation, YamlNode
-
-_KEYS_WITH_FILES = ("replacements", "transformers", "validators", "generators")
-"""The kustomization keys whose files a build does not record, because it does not follow them."""
 
 
 @dataclass(eq=False)
 class ApplierChange:
-    """An applier before and after the range."""
+    """An applier before and after the commits that `plan` examines."""
 
     after: Applier | None
     before: Applier | None
@@ -74,7 +78,7 @@ class ApplierChange:
 
 def find_applier_changes(commits: GitRange) -> list[ApplierChange]:
     """Pair every applier of the two commits with its changed files. Appliers without any are included."""
-    file_index = _ChangedFileIndex(commits)
+    file_index = ChangedFileIndex(commits)
     changes = []
     for after, before in _pair_appliers(commits.after.appliers, commits.before.appliers):
         versions: list[TreeApplier] = []
@@ -129,10 +133,6 @@ def _by_identity(appliers: list[Applier]) -> dict[object, Applier]:
     return by_identity
 
 
-def has_chart(applier: Applier) -> bool:
-    return any(build.is_chart for build in applier.builds)
-
-
 def value_references(applier: Applier) -> Iterator[tuple[YamlNode, Object | None]]:
     """Yield each `substituteFrom` or `valuesFrom` entry, with its object if the tree has it."""
     for build in applier.builds:
@@ -154,95 +154,6 @@ def _manifest_files(applier: Applier) -> Iterator[str]:
             is_kustomization = os.path.basename(resource.path) in FILE_NAMES
             if not is_kustomization:
                 yield resource.path
-
-
-class _ChangedFileIndex:
-    """An index of the changed files, for finding those that an applier reads."""
-
-    def __init__(self, commits: GitRange) -> None:
-        self._commits = commits
-        self._paths = [*commits.changed_files, *commits.aliases]
-        self._by_prefix: dict[str, list[str]] = {}
-        for path in self._paths:
-            for prefix in path_prefixes(path):
-                self._by_prefix.setdefault(prefix, []).append(path)
-
-        self._by_tree_and_chart = {}
-        for tree in commits.trees:
-            charts_and_paths = [(tree.charts.find_chart(path), path) for path in self._paths]
-            self._by_tree_and_chart[id(tree)] = group_pairs(charts_and_paths)
-
-    def _changed_in_chart(self, tree: Tree, chart_folder: str) -> list[str]:
-        return self._by_tree_and_chart[id(tree)].get(chart_folder, [])
-
-    def read_by(self, tree: Tree, applier: Applier) -> Paths:
-        """Return the changed files that the applier reads in this tree."""
-        paths: list[str] = []
-        for build in applier.builds:
-            paths += self._build_inputs(tree, build)
-        if applier.manifest:
-            paths += self._values_of_remote_charts(applier.manifest)
-        elif has_chart(applier):  # this applier is a placeholder for all the charts that no release uses
-            for chart in tree.charts.folders - tree.charts.used:
-                paths += self._changed_in_chart(tree, chart)
-        return self._commits.filter_changed(paths)
-
-    def _build_inputs(self, tree: Tree, build: Build) -> Iterator[str]:
-        """Yield the paths that a chart, a plugin or a kustomization reads. Some of them may be unchanged."""
-        if build.is_chart:
-            crd_folder = os.path.normpath(f"{build.folder}/crds")  # applied, but not rendered
-            chart_files = set(self._changed_in_chart(tree, build.folder))
-            crd_files = set(self._by_prefix.get(crd_folder, ()))
-            yield from chart_files - crd_files
-            yield from build.values_files
-        elif build.by_plugin:
-            yield from paths_below(build.folder, self._paths)
-            yield from build.files
-        else:
-            for path in self._commits.filter_changed(build.files):
-                # Of a plain folder, only manifests are applied. Any other file there has another purpose.
-                is_kustomize_build = bool(build.folders)
-                is_unparsable = path in tree.sources.problems
-                if is_kustomize_build or is_unparsable or has_only_objects(tree, path):
-                    yield path
-
-        unrecorded = list(_unrecorded_files(tree, build))
-        if build.is_partial:
-            unrecorded += find_chart_inputs(tree, build)
-        for path in unrecorded:
-            yield from self._by_prefix.get(path, ())
-
-    def _values_of_remote_charts(self, application: Object) -> Iterator[str]:
-        """Yield the changed values files that a multi-source Application passes to a chart."""
-        for source in application.root.items("spec", "sources"):
-            for entry in source.items("helm", "valueFiles"):
-                if entry.text().startswith("$"):  # `$values/PATH` starts at the root of another source
-                    _, _, pattern = entry.text().partition("/")
-                    yield from self._changed_files_matching(os.path.normpath(pattern))
-
-    def _changed_files_matching(self, pattern: str) -> Iterator[str]:
-        for path, path_in_repository in self._commits.changed_files.items():
-            if fnmatchcase(path_in_repository, pattern):
-                yield path
-
-
-def has_only_objects(tree: Tree, path: str) -> bool:
-    """Return whether the file parses, and each of its YAML documents has a Kubernetes object."""
-    documents = tree.sources.documents(path) or ()
-    return all(map(objects_in, documents)) and path not in tree.sources.problems
-
-
-def _unrecorded_files(tree: Tree, build: Build) -> Iterator[str]:
-    """Yield the files that the build's kustomizations name, but that the built-in build does not open."""
-    for folder in build.folders:
-        kustomization = tree.sources.kustomization(folder)
-        if kustomization is None:
-            continue
-        for key in _KEYS_WITH_FILES:
-            for entry in kustomization.items(key):
-                file_node = entry.at("path") or entry  # `- path: FILE`, or just `- FILE`
-                if name := file_node.text():
-                    yield os.path.normpath(f"{folder}/{name}")
 
 
 def _add_upstream_files(commits: GitRange, changes: list[ApplierChange]) -> None:

@@ -3,6 +3,13 @@
 The operator marks its Machine with Cluster API's `skip-remediation` or `paused` annotation. The run then withholds
 every permit that could remove the machine, or that relies on it staying up. A marked machine that is down still counts
 against the budget.
+
+Here, *marked* always refers to these two annotations. A third one, `delete-machine` (`goes_first`), tells Cluster API
+which machine to remove next. Suppose that w-1 is next, and w-2 of the same MachineSet is marked. If the operator
+switches w-2 off, the MachineSet may use the permit for w-2 instead. So w-1 is held, unless it alone goes first.
+
+A *retry* replaces a faulty successor once more, at the operator's request. `Loss` ranks what a removal takes away, from
+nothing, through a broken and a degraded machine, up to a healthy one.
 """
 
 from collections.abc import Iterable, Iterator, Sequence

@@ -2,6 +2,14 @@
 
 It holds a machine until the earlier successors are available. From then on, their soak times, checks and hooks hold it
 (`waits`).
+
+For example, a check waits for Ceph to recover after each machine. Wiping w-2 before that check has passed for w-1 could
+destroy a second copy of the same data. A pool with such a *data safeguard* is called *guarded*. The limit is the
+budget, or one if there are per-machine hooks or this is a repair run.
+
+A `Request` is one removal that asks for a permit. Its `allowed_ahead` lists the removals that get theirs earlier in the
+same poll. `open_replacement` checks three ways to exceed the limit, in this order: by this removal alone, together with
+the replacements that have a record, and together with those that have none yet.
 """
 
 from collections.abc import Iterator

@@ -68,8 +68,9 @@ def _progress_filter(poll: Poll, scope: Scope) -> Callable[[Milestone], bool]:
     autoscaler does. Counting such events would keep a stalled rollout from ever timing out.
     """
     pools = poll.snapshot.pools_of(scope)
-    lost_by_pool = {pool.name: count_lost_machines(poll, pool) for pool in pools}
+    failed_successor_counts = {pool.name: count_lost_machines(poll, pool) for pool in pools}
     rolling = [pool for pool in pools if is_replacing(poll, pool)]
+    # While a rolling pool has a backlog (outdated machines, or too few Ready ones), only the rolling pools count.
     uninvolved_pools = set()
     if any(count_backlog(poll, pool) for pool in rolling):
         uninvolved_pools = {pool.name for pool in pools if pool not in rolling}
@@ -77,7 +78,7 @@ def _progress_filter(poll: Poll, scope: Scope) -> Callable[[Milestone], bool]:
     def is_progress(milestone: Milestone) -> bool:
         if milestone.pool in uninvolved_pools:
             return False
-        return not is_replacement_loop(milestone, lost_by_pool.get(milestone.pool, 0))
+        return not is_replacement_loop(milestone, failed_successor_counts.get(milestone.pool, 0))
 
     return is_progress
 

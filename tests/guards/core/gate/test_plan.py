@@ -5,7 +5,8 @@ import pytest
 from guards.core.gate.plan import Turn, all_holds, current_set_names, is_in_step, permits_to_grant, plan
 from guards.core.outcomes import Outcome, ProbeResults, Status
 from guards.core.replacements import Departure
-from guards.core.rollout.rules.outlook import find_dead_end, has_permits_or_hooks_left, has_repairs
+from guards.core.rollout.rules.dead_ends import find_dead_end
+from guards.core.rollout.rules.outlook import has_permits_or_hooks_left, has_repairs
 from guards.core.run_state import WorkflowState
 from guards.core.verdict import Finding
 from guards.shared.preconditions import Probe

@@ -20,7 +20,7 @@ from guards.core.lease_state import Action, LeaseState
 from guards.core.outcomes import Outcome, ProbeResults, Status
 from guards.core.poll import Poll
 from guards.core.rollout.preflight import preflight
-from guards.core.rollout.rules.outlook import find_dead_end
+from guards.core.rollout.rules.dead_ends import find_dead_end
 from guards.parameters import Scope
 from guards.shared.preconditions import Probe
 from tests.support.gate.objections import against

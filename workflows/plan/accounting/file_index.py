@@ -1,0 +1,120 @@
+"""Find which of the files that differ between two commits are read by an applier.
+
+`ChangedFileIndex` is built once for the two commits (a `GitRange`), and `read_by` is then called for each applier of
+each commit. What an applier reads depends on the kind of each of its builds:
+
+- A chart reads its values files, and its own folder except `crds`.
+- A plugin is assumed to read everything below its folder.
+- A kustomization or a plain folder reads the files that were recorded in `build.files` when it was rendered.
+
+That record can be incomplete: a kustomization may name a transformer or a chart that the rendering does not open. Such
+inputs are added here. A changed file is also found under its *aliases*, the paths that reach it through a symlink.
+"""
+
+import os
+from collections.abc import Iterator
+from fnmatch import fnmatchcase
+
+from workflows.plan.accounting.model import GitRange, Paths
+from workflows.verify.appliers.model import Applier
+from workflows.verify.files import path_prefixes, paths_below
+from workflows.verify.inputs import find_chart_inputs
+from workflows.verify.kustomize.build import Build
+from workflows.verify.objects import Object, group_pairs, objects_in
+from workflows.verify.tree import Tree
+
+_KEYS_WITH_FILES = ("replacements", "transformers", "validators", "generators")
+"""The kustomization keys whose files a build does not record, because it does not follow them."""
+
+
+def has_chart(applier: Applier) -> bool:
+    return any(build.is_chart for build in applier.builds)
+
+
+class ChangedFileIndex:
+    """An index of the changed files, for finding those that an applier reads."""
+
+    def __init__(self, commits: GitRange) -> None:
+        self._commits = commits
+        self._paths = [*commits.changed_files, *commits.aliases]
+        self._by_prefix: dict[str, list[str]] = {}
+        for path in self._paths:
+            for prefix in path_prefixes(path):
+                self._by_prefix.setdefault(prefix, []).append(path)
+
+        self._by_tree_and_chart = {}
+        for tree in commits.trees:
+            charts_and_paths = [(tree.charts.find_chart(path), path) for path in self._paths]
+            self._by_tree_and_chart[id(tree)] = group_pairs(charts_and_paths)
+
+    def _changed_in_chart(self, tree: Tree, chart_folder: str) -> list[str]:
+        return self._by_tree_and_chart[id(tree)].get(chart_folder, [])
+
+    def read_by(self, tree: Tree, applier: Applier) -> Paths:
+        """Return the changed files that the applier reads in this tree."""
+        paths: list[str] = []
+        for build in applier.builds:
+            paths += self._build_inputs(tree, build)
+        if applier.manifest:
+            paths += self._values_of_remote_charts(applier.manifest)
+        elif has_chart(applier):  # this applier is a placeholder for all the charts that no release uses
+            for chart in tree.charts.folders - tree.charts.used:
+                paths += self._changed_in_chart(tree, chart)
+        return self._commits.filter_changed(paths)
+
+    def _build_inputs(self, tree: Tree, build: Build) -> Iterator[str]:
+        """Yield the paths that a chart, a plugin or a kustomization reads. Some of them may be unchanged."""
+        if build.is_chart:
+            crd_folder = os.path.normpath(f"{build.folder}/crds")  # applied, but not rendered
+            chart_files = set(self._changed_in_chart(tree, build.folder))
+            crd_files = set(self._by_prefix.get(crd_folder, ()))
+            yield from chart_files - crd_files
+            yield from build.values_files
+        elif build.by_plugin:
+            yield from paths_below(build.folder, self._paths)
+            yield from build.files
+        else:
+            for path in self._commits.filter_changed(build.files):
+                # Of a plain folder, only manifests are applied. Any other file there has another purpose.
+                is_kustomize_build = bool(build.folders)
+                is_unparsable = path in tree.sources.problems
+                if is_kustomize_build or is_unparsable or has_only_objects(tree, path):
+                    yield path
+
+        unrecorded = list(_unrecorded_files(tree, build))
+        if build.is_partial:
+            unrecorded += find_chart_inputs(tree, build)
+        for path in unrecorded:
+            yield from self._by_prefix.get(path, ())
+
+    def _values_of_remote_charts(self, application: Object) -> Iterator[str]:
+        """Yield the changed values files that a multi-source Application passes to a chart."""
+        for source in application.root.items("spec", "sources"):
+            for entry in source.items("helm", "valueFiles"):
+                if entry.text().startswith("$"):  # `$values/PATH` starts at the root of another source
+                    _, _, pattern = entry.text().partition("/")
+                    yield from self._changed_files_matching(os.path.normpath(pattern))
+
+    def _changed_files_matching(self, pattern: str) -> Iterator[str]:
+        for path, path_in_repository in self._commits.changed_files.items():
+            if fnmatchcase(path_in_repository, pattern):
+                yield path
+
+
+def has_only_objects(tree: Tree, path: str) -> bool:
+    """Return whether the file parses, and each of its YAML documents has a Kubernetes object."""
+    documents = tree.sources.documents(path) or ()
+    return all(map(objects_in, documents)) and path not in tree.sources.problems
+
+
+def _unrecorded_files(tree: Tree, build: Build) -> Iterator[str]:
+    """Yield the files that the build's kustomizations name, but that the built-in build does not open."""
+    for folder in build.folders:
+        kustomization = tree.sources.kustomization(folder)
+        if kustomization is None:
+            continue
+        for key in _KEYS_WITH_FILES:
+            for entry in kustomization.items(key):
+                file_node = entry.at("path") or entry  # `- path: FILE`, or just `- FILE`
+                if name := file_node.text():
+                    yield os.path.normpath(f"{folder}/{name}")
