@@ -5,6 +5,12 @@ word that might come from a value in the user's patches is masked. For example, 
 
     talosctl prints    invalid value "hunter2" for port
     the user sees      a setting is invalid (invalid value * for port)
+
+`describe_rejection` tries three cases in order:
+
+1. An unknown key. talosctl prints an excerpt of the YAML, which `_first_unknown_key` reduces to the key's path.
+2. An error that matches a pattern in `_CAUSES`, which has its fixed text.
+3. Any other error. `_masked_error` hides its *private* words: those that may come from a value in a patch.
 """
 
 import json

@@ -1,4 +1,13 @@
-"""Validate Talos config patches offline: `talosctl` applies them to a throwaway machine configuration."""
+"""Validate Talos config patches offline: `talosctl` applies them to a throwaway machine configuration.
+
+    with talosctl_session() as talosctl:
+        rejection = talosctl.find_rejection(BaseConfig("worker", "v1.9"), patches)
+
+This generates the base configuration (`talosctl gen config`), applies the patches (`machineconfig patch`), and checks
+the result (`validate`). There are three outcomes: None if it is valid, a `Rejection` if it is not, and the exception
+`TalosctlUnavailable` if talosctl gives no verdict. A rejection's message can quote secrets, so show it only through
+`causes.describe_rejection`.
+"""
 
 import os
 import re
@@ -86,6 +95,7 @@ class Talosctl:
         if not message:
             return None
 
+        # If talosctl rejects even its own unpatched configuration, its error says nothing about the patches.
         generated_config = replace(base, data="")
         if self._validation_error(generated_config, patches=()):
             raise TalosctlUnavailable(

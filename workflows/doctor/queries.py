@@ -1,4 +1,11 @@
-"""The requests that `doctor` sends to the management cluster. No I/O."""
+"""The requests that `doctor` sends to the management cluster. No I/O.
+
+`collect` sends them in this order, because some depend on earlier responses:
+
+1. It reads the Clusters, which name the kinds of their control planes.
+2. It sends `list_requests` and `control_plane_requests`.
+3. It reads single objects: `object_keys`, and the `controller_config_maps` that the listed Deployments name.
+"""
 
 from collections.abc import Iterable, Iterator
 from contextlib import suppress

@@ -2,6 +2,19 @@
 
 Files without the generated header are not overwritten. For a kustomization that the user maintains, report which
 entries must be added and which entries name missing files.
+
+The *overlay* is the folder `overlay/`, which receives the manifests. The optional *bundle* is a kustomization in it
+that installs the orchestrator with one `kubectl apply -k`. `export_to` works in four steps, so that a conflict is found
+before any file is written:
+
+1. Validate the Talos patches, and render every file in memory.
+2. Compare the result with the disk. Each file to create, update or delete becomes a `Change`.
+3. Write the changes, unless `check` is set.
+4. Collect the notes, and the edits that the user's own kustomizations need.
+
+A Python program can change the site before it exports it, for example to add a hook. The config file lacks that hook,
+so a later `capi-rollout export` would drop it. A program's export is therefore marked with `PROGRAM_EXPORT_NOTICE`, and
+the CLI refuses to overwrite it with other content.
 """
 
 import os

@@ -1,4 +1,17 @@
-"""The parts that users put into their own Workflows: a rollout as a step, a cluster's mutex, and pod settings."""
+"""The parts that users put into their own Workflows: a rollout as a step, a cluster's mutex, and pod settings.
+
+These functions run while the user's program builds its Workflow with Hera, and contact no cluster:
+
+    with Workflow(name="upgrade", entrypoint="main", **pod_settings(site)):
+        with Steps(name="main"):
+            rollout(site, "prod/lab")
+
+When Argo later reaches the step, its pod submits a run as a separate Workflow, and waits for the result. That run needs
+the cluster's mutex, so the step must not be inside a block that holds `mutex(site, "prod/lab")`.
+
+The helpers report such mistakes while the Workflow is built. A cluster or a parameter can also be an *expression*, such
+as `{{item}}`. Only Argo knows its value, so the step's pod validates it. A cluster's *key* is `NAMESPACE/NAME`.
+"""
 
 import os
 import re

@@ -7,12 +7,14 @@ Its `TrialMethod` depends on the hook:
 - STARTED: any other command is replaced by a program that exits at once.
 - CALLED: as the one exception, a drill does run a hook that has `drill: true`.
 - OPAQUE: the template cannot be rewritten safely, so it gets no trial.
+
+`build_trial_template` copies the template without its retries, locks and outputs. For IMPORTS and STARTED, it then
+replaces the command of every container, including sidecars (`_disable_user_code`), and removes the inputs that nothing
+reads any more (`_drop_unused_values`). Drills are described in docs/hooks.md#drills.
 """
 
-import ast
 import json
 import re
-from collections.abc import Iterator
 from copy import deepcopy
 
 from guards.kube.access import SECRET
@@ -20,6 +22,7 @@ from guards.shared.trials import TrialMethod
 from workflows.manifests.hook_needs import find_pod_dependencies
 from workflows.manifests.metadata import Manifest
 from workflows.manifests.pod_security import restricted_container_context
+from workflows.manifests.script_imports import find_required_modules
 from workflows.site import Site
 
 _DROPPED_KEYS = ("name", "retryStrategy", "memoize", "synchronization", "metrics", "outputs")
@@ -31,11 +34,6 @@ _RUN_ONLY_VARIABLES = re.compile(r"\{\{[^}]*\b(retries|lastRetry|workflow\.(stat
 """Argo variables that a trial lacks. Argo would reject the whole WorkflowTemplate."""
 _INPUT_TAG = re.compile(r"\{\{ *inputs\.parameters\.([-\w]+) *\}\}|\{\{ *(?:=|inputs)")
 """Matches a tag that may read inputs. The group is NAME for `{{inputs.parameters.NAME}}`, and otherwise empty."""
-_PYTHON_COMMAND = re.compile(r"([^ ]*/)?python[\d.]*( -[BIOsSuE]+)*")
-"""Matches an interpreter whose flags take no argument, such as `/usr/bin/python3.11 -u`."""
-_INSTALLS_MODULES = re.compile(r"sys\.path|addsitedir|\bpip\b")
-_IMPORT_GUARD = re.compile(r"TYPE_CHECKING|version_info|platform|suppress|find_spec")
-"""Matches an `if` or `with` clause that makes the imports below it optional."""
 
 _VOLUME = "capi-rollout-trial"
 _NO_OP_PATH = "/var/run/capi-rollout-trial/nothing"
@@ -111,7 +109,7 @@ def _build_trial(site: Site, hook: Manifest, calls_hook: bool) -> tuple[TrialMet
 def _disable_user_code(site: Site, trial: Manifest) -> TrialMethod:
     """Change the template in place so that no container runs the user's code, and return the trial's method."""
     no_op_containers = [*trial.get("initContainers", []), *trial.get("sidecars", [])]
-    modules = _required_modules(trial)
+    modules = find_required_modules(trial)
     if modules is not None:
         trial["script"] = _build_import_check(trial["script"], modules)
     elif "containerSet" in trial:
@@ -201,46 +199,3 @@ def _replace_commands(site: Site, trial: Manifest, containers: list[Manifest]) -
     }
     trial["initContainers"] = [installer, *trial.get("initContainers", [])]
     trial["volumes"] = [*trial.get("volumes", []), {"name": _VOLUME, "emptyDir": {}}]
-
-
-def _required_modules(template: Manifest) -> list[str] | None:
-    """Return the modules that a Python script needs.
-
-    Return None if the template is not a plain Python script, or if the pod may install further modules when it
-    runs.
-    """
-    script = template.get("script", {})
-    command = " ".join(script.get("command", []))
-    if not _PYTHON_COMMAND.fullmatch(command) or script.get("args"):
-        return None
-
-    source = script.get("source", "")
-    if "initContainers" in template or _INSTALLS_MODULES.search(source):
-        return None
-    try:
-        return sorted(set(_unguarded_imports(ast.parse(source))))
-    except (SyntaxError, ValueError):
-        return None
-
-
-def _unguarded_imports(node: ast.AST) -> Iterator[str]:
-    """Yield the imported modules, except those whose absence the code expects."""
-    match node:
-        case ast.Import():
-            yield from (alias.name for alias in node.names)
-        case ast.ImportFrom(level=0, module=str(module)):
-            for alias in node.names:
-                yield module if alias.name == "*" else f"{module}.{alias.name}"
-        case ast.Try() if any(map(_catches_import_errors, node.handlers)):
-            pass
-        case ast.If() if _IMPORT_GUARD.search(ast.unparse(node.test)):
-            pass
-        case ast.With() if any(_IMPORT_GUARD.search(ast.unparse(item)) for item in node.items):
-            pass
-        case _:
-            for child in ast.iter_child_nodes(node):
-                yield from _unguarded_imports(child)
-
-
-def _catches_import_errors(handler: ast.ExceptHandler) -> bool:
-    return handler.type is None or bool(re.search("Import|NotFound|Exception", ast.unparse(handler.type)))

@@ -2,6 +2,12 @@
 
 Only pauses that the `brake` command set are undone. To recognize them, `brake` writes the user's name into the value of
 the paused annotation, which Cluster API ignores. The name is lost if the annotation is removed or overwritten.
+
+`brake` calls `pause_pools`. Pausing a pool does not stop what it has already handed to a MachineSet or a Machine, so
+these objects get the annotation too. If one object cannot be paused, the others still are.
+
+`release` calls `read_pauses`, asks the user, and then calls `lift_pause` for each pause that `brake` has set. Somebody
+may have replaced a pause in the meantime, so `lift_pause` compares the author again.
 """
 
 import time

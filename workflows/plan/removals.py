@@ -4,6 +4,13 @@ A commit can scale a pool down, drop it from the applied manifests, or tear its 
 
 Whether a dropped pool loses its machines depends on its pruner: the Argo CD Application or Flux object that applied
 it. With pruning on, the pool may be deleted. Otherwise it stays in the cluster, although git no longer has it.
+
+`find_pool_reductions` compares the trees `before` and `after` the commits, and describes each case as a
+`PoolReduction`. If several cases apply to one pool, the last in this list wins:
+
+1. `_scale_downs`: the manifest stays, but has fewer replicas, or its Cluster's `spec.topology` no longer has the pool.
+2. `_dropped_pools`: the manifest of the pool or of its Cluster is no longer applied.
+3. `_torn_down_pools`: a *teardown*, in which the pool goes with something else, such as its Namespace or its CRD.
 """
 
 from collections.abc import Iterator, Mapping
@@ -63,30 +70,30 @@ PoolsByKey = dict[tuple[str, str], _DeclaredPool]
 
 def find_pool_reductions(after: Tree, before: Tree) -> dict[ClusterKey, list[PoolReduction]]:
     """Return the pools that are scaled down or dropped between two git trees, by cluster, control plane first."""
-    clusters = _pools_by_cluster(before)
-    deletions = [*_dropped_pools(after, before, clusters), *_torn_down_pools(after, before, clusters)]
+    pools_by_cluster = _pools_by_cluster(before)
+    deletions = [*_dropped_pools(after, before, pools_by_cluster), *_torn_down_pools(after, before, pools_by_cluster)]
     by_cluster = group_pairs([*_scale_downs(after, before), *deletions])
-    for cluster_key, removals in by_cluster.items():
+    for cluster_key, reductions in by_cluster.items():
         # A pool can be both scaled down and deleted. The deletions were listed last, so they win.
-        by_pool = {(removal.kind, removal.name): removal for removal in removals}
-        by_cluster[cluster_key] = sorted(by_pool.values(), key=lambda removal: (removal.scope, removal.name))
+        by_pool = {(reduction.kind, reduction.name): reduction for reduction in reductions}
+        by_cluster[cluster_key] = sorted(by_pool.values(), key=lambda reduction: (reduction.scope, reduction.name))
     return by_cluster
 
 
-def deleted_pool_notices(removals: Mapping[ClusterKey, list[PoolReduction]]) -> Iterator[Insight]:
+def deleted_pool_notices(reductions: Mapping[ClusterKey, list[PoolReduction]]) -> Iterator[Insight]:
     """Yield an error for the pools that are deleted as a whole."""
-    for cluster_key in sorted(removals):
+    for cluster_key in sorted(reductions):
         by_reason: dict[str, list[PoolReduction]] = {}
-        for removal in removals[cluster_key]:
-            if removal.is_teardown:
+        for reduction in reductions[cluster_key]:
+            if reduction.is_teardown:
                 continue  # the rule `teardown` reports it
-            may_have_machines = removal.machine_count != 0  # None stands for an unknown number
-            is_whole_pool = removal.deletes_pool and removal.kind != MACHINE_KIND
+            may_have_machines = reduction.machine_count != 0  # None stands for an unknown number
+            is_whole_pool = reduction.deletes_pool and reduction.kind != MACHINE_KIND
             if is_whole_pool and may_have_machines:
-                by_reason.setdefault(removal.reason, []).append(removal)
+                by_reason.setdefault(reduction.reason, []).append(reduction)
 
         for deleted_pools in by_reason.values():
-            pools = join_truncated(f"{removal.kind} {removal.name}" for removal in deleted_pools)
+            pools = join_truncated(f"{reduction.kind} {reduction.name}" for reduction in deleted_pools)
             yield Insight(
                 level=Level.ERROR,
                 rule=teardown.RULE,
@@ -95,10 +102,10 @@ def deleted_pool_notices(removals: Mapping[ClusterKey, list[PoolReduction]]) -> 
             )
 
 
-def advice_to_keep_pool(removal: PoolReduction) -> str:
-    if removal.drops_cluster:
+def advice_to_keep_pool(reduction: PoolReduction) -> str:
+    if reduction.drops_cluster:
         return "Restore the Cluster under its old name, or delete it yourself in order to tear it down"
-    if removal.scope is Scope.CONTROL_PLANE:
+    if reduction.scope is Scope.CONTROL_PLANE:
         return "Restore the control plane under its old name, because it cannot be renamed"
     return "Keep the pool, or scale it to 0 in steps first"
 
@@ -110,9 +117,9 @@ def _scale_downs(after: Tree, before: Tree) -> Iterator[tuple[ClusterKey, PoolRe
             continue
         new_pools = _declared_pools(new)
         for key, old_pool in _declared_pools(old).items():
-            if removal := _scale_down(new, new_pools.get(key), old_pool):
+            if reduction := _scale_down(new, new_pools.get(key), old_pool):
                 cluster_key = cluster_key_of(after, (applier, new))
-                yield cluster_key, replace(removal, from_topology=new.is_a(CLUSTER))
+                yield cluster_key, replace(reduction, from_topology=new.is_a(CLUSTER))
 
 
 def _scale_down(manifest: Object, new: _DeclaredPool | None, old: _DeclaredPool) -> PoolReduction | None:
@@ -129,7 +136,7 @@ def _scale_down(manifest: Object, new: _DeclaredPool | None, old: _DeclaredPool)
 
 
 def _dropped_pools(
-    after: Tree, before: Tree, clusters: dict[ClusterKey, PoolsByKey]
+    after: Tree, before: Tree, pools_by_cluster: dict[ClusterKey, PoolsByKey]
 ) -> Iterator[tuple[ClusterKey, PoolReduction]]:
     """Yield each pool whose manifest the commits stop deploying, which may delete its machines.
 
@@ -147,14 +154,14 @@ def _dropped_pools(
         is_cluster = manifest.is_a(CLUSTER)
         if pruned.is_deleted_automatically(applier, manifest, pruner):
             reason = _why_deleted(applier, manifest, pruner)
-            pools = clusters[cluster_key] if is_cluster else _declared_pools(manifest)
-            removals = [pool.deletion(reason) for pool in pools.values()]
+            pools = pools_by_cluster[cluster_key] if is_cluster else _declared_pools(manifest)
+            reductions = [pool.deletion(reason) for pool in pools.values()]
         else:
             reason = _why_kept(applier, manifest, pruner)
             pools = _declared_pools(manifest)
-            removals = [pool.reduction(remaining=None, reason=reason) for pool in pools.values()]
-        for removal in removals:
-            yield cluster_key, replace(removal, drops_cluster=is_cluster)
+            reductions = [pool.reduction(remaining=None, reason=reason) for pool in pools.values()]
+        for reduction in reductions:
+            yield cluster_key, replace(reduction, drops_cluster=is_cluster)
 
 
 def _why_deleted(applier: Applier, manifest: Object, pruner: Object | None) -> str:
@@ -173,7 +180,7 @@ def _why_kept(applier: Applier, manifest: Object, pruner: Object | None) -> str:
 
 
 def _torn_down_pools(
-    after: Tree, before: Tree, clusters: dict[ClusterKey, PoolsByKey]
+    after: Tree, before: Tree, pools_by_cluster: dict[ClusterKey, PoolsByKey]
 ) -> Iterator[tuple[ClusterKey, PoolReduction]]:
     """Yield each pool that goes with its Namespace or one of its CRDs, or together with its protection."""
     for cause in find_teardowns(after, before):
@@ -184,18 +191,18 @@ def _torn_down_pools(
             if not pruned.has_machines(manifest):
                 continue
             cluster_key = cluster_key_of(before, (applier, manifest))
-            pools = clusters[cluster_key] if manifest.is_a(CLUSTER) else _declared_pools(manifest)
+            pools = pools_by_cluster[cluster_key] if manifest.is_a(CLUSTER) else _declared_pools(manifest)
             for pool in pools.values():
                 yield cluster_key, replace(pool.deletion(reason), is_teardown=True)
 
 
 def _pools_by_cluster(tree: Tree) -> dict[ClusterKey, PoolsByKey]:
-    clusters: dict[ClusterKey, PoolsByKey] = {}
+    pools_by_cluster: dict[ClusterKey, PoolsByKey] = {}
     for applier, manifest in tree.checked_objects:
         if pruned.has_machines(manifest):
             cluster_key = cluster_key_of(tree, (applier, manifest))
-            clusters.setdefault(cluster_key, {}).update(_declared_pools(manifest))
-    return clusters
+            pools_by_cluster.setdefault(cluster_key, {}).update(_declared_pools(manifest))
+    return pools_by_cluster
 
 
 def _declared_pools(manifest: Object) -> PoolsByKey:

@@ -2,6 +2,14 @@
 
 A folder that no Argo CD or Flux object refers to may be applied by hand, or may only be a sample. This module decides
 which to assume.
+
+`_find_appliers` works in three steps:
+
+1. Build every *root* (a kustomization that no other one includes) and every folder of plain files, as if a person
+   applied them. These are the *entry points*.
+2. Follow the Argo CD and Flux objects in the entry points to what they apply.
+3. Classify the folders and charts that step 2 has not reached. For example, if an Application deploys the pools in
+   `clusters/prod`, then `samples/` counts as not deployed. In a repository without Argo CD or Flux, both are deployed.
 """
 
 import os
@@ -30,6 +38,9 @@ NO_LOAD_RESTRICTIONS = "LoadRestrictionsNone"
 
 def load_tree(sources: Sources, folder: str, top: str | None, remotes: set[str], helm: str | None) -> Tree:
     """Load the GitOps repository in `folder`, including the files outside that folder that its kustomizations use.
+
+    `top` is the local path of the git repository's root, if known, and `remotes` are its URLs. They serve to find the
+    local folder that an Application's source refers to.
 
     Raises YamlLimitExceeded if the repository exceeds a size limit.
     """

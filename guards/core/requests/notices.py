@@ -3,6 +3,16 @@
 A run that polls sends its own notifications, and the backstop covers the time in which none does. Each execution of the
 backstop, a "pass", can produce a `Notice`. The request record stores when its topic was last sent, so a notice is
 repeated daily or weekly instead of at every pass.
+
+A pass asks for `stalled_run_notice` if the Cluster has a queued or running Workflow. If it has none, and the backstop
+does not start one for the remaining work, it asks for `waiting_work_notice`. That notice has one of three topics, each
+with its own reminders:
+
+- `RECOVERED_TOPIC`: what ended the last run is over. All machines are available again, or the hold annotation is gone.
+- `ENDED_TOPIC`: the last run ended early, for the reason in `record.ending`.
+- `HELD_TOPIC`: a change waits that no run has announced.
+
+In this module, `record` is the request record in the Cluster's Lease, and not the record of a replacement.
 """
 
 from dataclasses import dataclass, replace

@@ -8,6 +8,18 @@ happens to its replicas when the Node goes:
 - `Evacuate`: Piraeus delays the Machine's deletion until LINSTOR has moved them to other Nodes.
 
 A *pool* here is a storage pool on a Node.
+
+`find_setup_holds` first checks each Node, and then each replica that has a disk. What it asks depends on the policy:
+
+- `Retain`: would a wipe destroy a pool that nothing builds again (`_check_retain_policy`)?
+- `Delete`: would the successor get the same pools (`_check_new_registration`), and would balancing replace each replica
+  (`_check_rebuild`)?
+- `Evacuate`: can the evacuation start (`_check_node`), would the successor get the same pools, and does another Node
+  have room for each replica (`_check_evacuation`)?
+
+The argument `disks` says whether a replacement wipes or keeps a machine's data disks. `volume.disks` is something else:
+the volume's replicas that have a disk. Those of them that have all the data and will keep it are `volume.copies`.
+`state.from_metrics` means that LINSTOR's API needs a client certificate, so its metrics were read instead.
 """
 
 from collections import Counter, defaultdict
@@ -78,7 +90,7 @@ def find_warnings(state: LinstorState, disks: Disks, *, has_snapshots: bool) -> 
 
 
 def _check_node(node: Node, disks: Disks) -> Iterator[NodeHold]:
-    """Yield the obstacles that follow from a node's satellite and pools, whichever volumes it has."""
+    """Yield the holds that follow from a node's satellite and pools, whichever volumes it has."""
     if _deletion_policy(node) == "Evacuate":  # Piraeus hooks the Machine even if the satellite has no pool
         yield _talos_control_plane_hold(node, disks)
         if not node.is_live:
@@ -133,7 +145,7 @@ def _check_retain_policy(node: Node, disks: Disks) -> Iterator[NodeHold]:
 
 
 def _check_new_registration(node: Node, satellite: Satellite, disks: Disks) -> Iterator[NodeHold]:
-    """Yield the obstacles for a node whose successor registers with LINSTOR as a new node.
+    """Yield the holds for a node whose successor registers with LINSTOR as a new node.
 
     With `Delete` and `Evacuate`, LINSTOR forgets the node, and the successor gets only what Piraeus sets up.
     """

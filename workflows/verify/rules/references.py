@@ -1,4 +1,15 @@
-"""Find the references between Cluster API objects, and check that their targets exist."""
+"""Find the references between Cluster API objects, and check that their targets exist.
+
+A MachineDeployment, for example, refers to a bootstrap template, an infrastructure template and its Cluster.
+`list_references` reads such references from a manifest, and `resolve_references` looks up their targets.
+
+`check_references` is the rule that reports a reference without a target. The target may be managed outside this
+repository, so the severity depends on the first of these cases that applies:
+
+1. The tree has the target, but does not apply it: a warning.
+2. The tree has other objects of that kind, or it is a bootstrap or control-plane kind: an error.
+3. The tree has nothing of that kind: a warning, with a command that looks for the target in the cluster.
+"""
 
 from collections.abc import Iterator
 from dataclasses import dataclass, replace
@@ -52,7 +63,7 @@ def list_references(referrer: Object) -> Iterator[TemplateReference]:
         yield from _read_reference(referrer, *spec, "bootstrap", "configRef")
         yield from _read_reference(referrer, *spec, "infrastructureRef")
         yield from _cluster_references(referrer)
-    elif referrer.adapter:
+    elif referrer.adapter:  # only a supported control plane has one
         yield from _read_reference(referrer, *referrer.adapter.infrastructure_path)
         yield from _cluster_references(referrer)
     elif referrer.is_a(CLUSTER):

@@ -1,6 +1,15 @@
 """The holds that keep the number of unavailable machines within `maxConcurrentUnavailable`.
 
 They count the worst case, in which every permit that can still be used has been used (`machines.accounting`).
+
+Each hold gets a `Request` for one removal from one pool, and yields its objections, the most important first:
+
+- `budget` looks across pools. The pool's *peers* are the other pools that share its budget: those of its scope, or all
+  of them with `budgetScope: cluster`.
+- `one_machine_per_pool` looks inside the pool. Even with a budget of 2, two healthy workers of a pool go in turn.
+- `unexpected_availability_loss` covers a removal that should need no budget, such as that of a surplus machine.
+
+A machine is *stable* once it has been available for long enough to be relied on.
 """
 
 from collections.abc import Collection, Iterator

@@ -2,6 +2,13 @@
 
 The machine order is predicted from `selectMachineForScaleDown` in the Talos provider, and machineset_deletion_order.go
 in Cluster API.
+
+`sort_by_deletion_order` has three cases. If a control plane's adapter has predicted the order (`pool.removal_order`),
+that applies. Any other control plane follows the Talos provider. Workers are sorted by a priority, which among healthy
+ones depends on the pool's policy (`pool.deletion_order`, such as `Oldest`).
+
+A machine `goes_first` if an operator has marked it for deletion. A MachineSet `moves` if its Machines are updated in
+place instead of being deleted.
 """
 
 import math

@@ -4,6 +4,10 @@ Preflight asks this when it finds no outdated machine. With evidence of scaling,
 preflight waits for the missing machines, because one poll often cannot tell the two cases apart.
 
 A "pin" is a pool's generation and replicas as a run has recorded them. The Lease keeps those of the last run.
+
+A replica is "unfilled" if a scale-up has added it, and it has not had a Ready machine yet. For example, the last run
+pinned 3 filled replicas, and the only edit since then asks for 5. With 3 machines available, the scale-up explains the
+shortfall. With only 2, it does not.
 """
 
 from guards.core.lease_state import LeaseState

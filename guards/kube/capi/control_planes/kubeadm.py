@@ -1,5 +1,14 @@
 """The adapter for KubeadmControlPlane (KCP), for Cluster API 1.9 and later.
 
+`read` parses the KCP object alone into a `ControlPlaneState`. `assess` then gets that state together with the control
+plane's Machines, its *members*, and answers four questions:
+
+- Which members will KCP replace (`_why_outdated`)?
+- Could that list be incomplete, for example because KCP has not seen the latest spec (`_reasons_for_uncertainty`)?
+- In which order will they go (`_removal_order`)? KCP chooses, so this module repeats its logic: first a group of
+  candidates, then the failure domain with the most candidates, then the oldest candidate in that domain.
+- Which members can etcd spare (`_is_expendable`)?
+
 Sources: controlplane/kubeadm in Cluster API 1.14 (scale.go, preflight.go, control_plane.go), and util/failuredomains.
 """
 
@@ -205,7 +214,7 @@ KUBEADM = Kubeadm(
     kind=Kind("KubeadmControlPlane", CONTROL_PLANE_GROUP, "kubeadmcontrolplanes", ("v1beta2",)),
     bootstrap=Kind("KubeadmConfig", BOOTSTRAP_GROUP, "kubeadmconfigs", _BOOTSTRAP_VERSIONS),
     bootstrap_template=Kind("KubeadmConfigTemplate", BOOTSTRAP_GROUP, "kubeadmconfigtemplates", _BOOTSTRAP_VERSIONS),
-    compares_origins=False,
+    compares_origins=False,  # the UpToDate condition shows which Machines are outdated
     strategy_path=("spec", "rollout", "strategy"),
     infrastructure_path=("spec", "machineTemplate", "spec", "infrastructureRef"),
     rollout_after_path=("spec", "rollout", "after"),
@@ -215,10 +224,10 @@ KUBEADM = Kubeadm(
         hook="pre-terminate.delete.hook.machine.cluster.x-k8s.io/kcp-cleanup",
         service_account="capi-kubeadm-control-plane-system/capi-kubeadm-control-plane-manager",
     ),
-    remediable=False,
-    remediates_itself=True,
-    event="kcp",
-    labelled=False,
+    remediable=False,  # a run does not reboot or delete its stuck machines
+    remediates_itself=True,  # KCP deletes the Machines that fail a MachineHealthCheck
+    event="kcp",  # the prefix of its event names in the EventSource
+    labelled=False,  # the Sensor does not read the Cluster's name from a label
 )
 KUBEADM_V1BETA1 = replace(
     KUBEADM,

@@ -1,0 +1,143 @@
+"""Work out the round that each machine should have at this poll. `agenda` moves the actual rounds towards these.
+
+A machine that has not left yet gets its round from the gate's plan (`rounds_for_removals`). The plan has a `Turn` for
+each pool, which lists the pool's next removals, those that are allowed now, and their waits. The stage is:
+
+    PREPARE    if the removal waits only for its before hooks
+    REPLACE    if the removal is allowed
+
+A machine that has left gets its round from its replacement's record (`rounds_for_replacements`). `record.pending` lists
+the departures whose `afterMachine` hooks have yet to succeed. The stage is:
+
+    REPLACE    until these hooks are due or, without hooks, until the successor is available
+    FINISH     while the hooks are due
+    AVAILABLE  after the hooks, if the successor is not available yet
+    SOAK       during the soak time
+    CHECK      from then until the replacement is complete
+
+The argument `step` says which step is supervising: that of the control plane, or that of the workers.
+"""
+
+from collections.abc import Iterator
+
+from guards.core.gate.conditions.data_safety import machines_with_data
+from guards.core.gate.conditions.hooks import (
+    are_after_hooks_due,
+    find_open_round,
+)
+from guards.core.gate.conditions.records import awaits_control_plane, open_replacements
+from guards.core.gate.conditions.soak import replacement_soak_waits
+from guards.core.gate.machines.removals import Removal
+from guards.core.gate.machines.roster import pool_key_of
+from guards.core.gate.plan import Turn, is_in_step, plan
+from guards.core.poll import Poll
+from guards.core.replacements import Replacement
+from guards.core.rollout.hook_calls import encode_after_call, encode_before_calls
+from guards.core.rollout.rules.waiting import replacements_to_await
+from guards.core.rollout.tracking.completion import describe_work_left
+from guards.core.rollout.tracking.preparations import is_removable_now
+from guards.core.rounds import Round
+from guards.parameters import Scope
+from guards.shared.hooks import Phase
+from guards.shared.stages import Stage
+
+UNNUMBERED = 0
+"""The number of a desired round until `agenda.with_rounds` adds it to the run state."""
+
+
+def rounds_for_replacements(poll: Poll, step: Scope) -> Iterator[Round]:
+    """Yield the desired rounds of the machines that have left, and whose replacements are still open.
+
+    Exempt pools get no rounds. No round is started if the supervising step is about to end, because the round would
+    fail when it does. The run's next step takes over that replacement.
+    """
+    is_ending = not (describe_work_left(poll, poll.scopes_up_to(step)) or replacements_to_await(poll, step))
+    running = [round_ for round_ in poll.run_state.rounds if not round_.finished]
+    for record in open_replacements(poll):
+        if record.departed_at is None or record.pool in poll.parameters.exempt:
+            continue
+        if awaits_control_plane(poll, record):
+            continue
+        machines_with_rounds = [round_.machine for round_ in running if round_.record == record.name]
+        if is_ending and not machines_with_rounds:
+            continue
+
+        machines_with_hooks = [departure.machine for departure in record.pending]
+        machines = machines_with_rounds + machines_with_hooks
+        if not machines:
+            machines = [_machine_to_show(poll, record)]
+        for machine in dict.fromkeys(machines):
+            yield _round_after_departure(poll, record, machine)
+
+
+def _round_after_departure(poll: Poll, record: Replacement, machine: str) -> Round:
+    """Return the desired round of a machine that has left. It calls the `afterMachine` hooks once they are due."""
+    pending = {departure.machine: departure for departure in record.pending}
+    calls = {}
+    if machine not in pending:
+        stage = _stage_without_hooks(poll, record, machine)
+    elif are_after_hooks_due(poll, record):
+        stage = Stage.FINISH
+        calls[Phase.AFTER_MACHINE] = encode_after_call(poll, record, pending[machine])
+    else:
+        stage = Stage.REPLACE
+    return Round(UNNUMBERED, machine=machine, pool=record.pool, stage=stage, record=record.name, calls=calls)
+
+
+def _machine_to_show(poll: Poll, record: Replacement) -> str:
+    """Return the name for a replacement's round: the last removed machine if it has a round, else the record's."""
+    return record.departed if find_open_round(poll, record.departed) else record.name
+
+
+def _stage_without_hooks(poll: Poll, record: Replacement, machine: str) -> Stage:
+    """Return the stage of a round whose machine has left, and has no `afterMachine` hooks pending."""
+    if record.available_at is None or record.pending:
+        current = find_open_round(poll, machine)
+        if current and current.stage is Stage.FINISH:
+            return Stage.AVAILABLE  # its hooks are done, so the round moves on to waiting for the successor
+        return Stage.REPLACE
+    return Stage.SOAK if any(replacement_soak_waits(poll, record)) else Stage.CHECK
+
+
+def rounds_for_removals(poll: Poll, step: Scope) -> Iterator[Round]:
+    """Yield the rounds of the upcoming removals.
+
+    The `beforeMachine` hooks run for one machine at a time. They wait until any `afterMachine` hooks that are due have
+    finished. They do not start if the machine can already be removed, or if they have been repeated too often.
+    """
+    may_prepare = not any(are_after_hooks_due(poll, record) for record in open_replacements(poll))
+    for turn, removal in _removals_of_step(poll, step):
+        pool_key = pool_key_of(turn.pool)
+        wait_rules = {wait.rule for wait in turn.waits if wait.before == removal.key}
+        awaits_only_hooks = wait_rules == {"hook"}
+        for machine in machines_with_data(removal):
+            if removal in turn.allowed:
+                yield Round(UNNUMBERED, machine=machine.name, pool=pool_key, stage=Stage.REPLACE)
+                continue
+
+            if not may_prepare or not awaits_only_hooks:
+                continue
+            calls = encode_before_calls(poll, pool_key, machine.name)
+            if not calls:
+                continue
+
+            may_prepare = False  # one machine at a time
+            preparation = poll.run_state.preparations.get(machine.name)
+            is_exhausted = preparation is not None and preparation.is_exhausted
+            if not is_exhausted and not is_removable_now(poll, machine.name):
+                yield Round(UNNUMBERED, machine=machine.name, pool=pool_key, stage=Stage.PREPARE, calls=calls)
+
+
+def _removals_of_step(poll: Poll, step: Scope) -> list[tuple[Turn, Removal]]:
+    """Return the removals for which this step runs the hooks, those of unavailable machines first."""
+    repairs = []
+    other_removals = []
+    for turn in plan(poll):
+        for removal in turn.removals:
+            if not is_in_step(poll, step, turn.pool, removal):
+                continue
+            if removal.takes_only_unavailable:
+                repairs.append((turn, removal))
+            else:
+                other_removals.append((turn, removal))
+    return repairs + other_removals
