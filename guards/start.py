@@ -1,6 +1,10 @@
 """Step startup: parse the command line, then set up the API client, Talos client and notification receiver.
 
 A *verb* is the subcommand that selects a step. The verbs that supervise a rollout are named after the two `SCOPES`.
+
+`start` reads the command, connects to the management cluster, runs the verb, and corrects the pod's progress in Argo.
+Most verbs outside a run's main sequence, such as the backstop's, are recognized by the class of their parameters. The
+run's own steps go through `run_step`, with an `Environment` that has only the clients and monitors that they need.
 """
 
 import os

@@ -1,4 +1,12 @@
-"""The result types of rules and steps: findings, waits, verdicts and final results."""
+"""The result types of rules and steps: findings, waits, verdicts and final results.
+
+They build on each other. At each poll, the rules report `Finding`s (something is wrong) and `Wait`s (a deliberate
+delay). These are combined into the poll's `Verdict`: poll again, or end the step. A step ends with one `Result`, which
+is written to its log and its Argo outputs.
+
+The message of a `Result` has three forms. `sentence` is the stored one, which may or may not end in the commands that
+pause the rollout. `reason` never has those commands, and `text` always has them.
+"""
 
 import dataclasses
 import json

@@ -8,6 +8,9 @@ attempt that may be followed by another one therefore stores a shorter history. 
 the end, so the journal builds a full and a short version of both outputs.
 
 An output failure never changes the result: the write is skipped, and the exit code still reports the result.
+
+While it polls, a step calls `log_new_lines`, `log_line` and `record_events`. Lines are printed at once, but the history
+stays in memory until `finish` writes it together with the result.
 """
 
 import math

@@ -3,6 +3,10 @@
 Those rules also check files in git, so they take no Kubernetes objects. They take a `Successor`, a description of the
 machine that the pool would create next, in which each contributing object is a `ConfigObject`. A value from a file
 carries its line number, and a value from the cluster has `NO_LOCATION` instead.
+
+A *probe* is a group of preconditions that the user can enable, such as `images`. It calls `read_successor`, and then
+`evaluate_rules` with its own rules. `check_templates` is an example. The `Capabilities` are the tools that the probe
+lends to the rules, such as talosctl or a way to look up images. A rule that lacks its tool reports "not checked".
 """
 
 from collections.abc import Iterable, Iterator

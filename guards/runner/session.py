@@ -6,6 +6,11 @@ ends with `finish` or `suspend`.
 
 In a `LeaseState`, `progress` is the stored run state, and `acts` are the reboots and deletes of stuck machines. G4,
 which two log lines mention, is an exception to the budget (see docs/rules.md).
+
+Its `outcome` tells the next run how this one ended, and `paces` are the durations of each pool's last replacements.
+
+A session never gives up the Lease, because the run's next step needs it. The Workflow's exit handler does that, with
+`release_lease`.
 """
 
 from collections.abc import Mapping
@@ -136,7 +141,7 @@ class LeaseSession:
         is_under_way = is_run_under_way(lease_state, self.parameters.workflow_uid)
         if lease_state.progress is None or not is_under_way:
             return with_history(new_state, lease_state)
-        if self.lock.renewed_at is None:
+        if self.lock.renewed_at is None:  # it is unknown when an earlier pod last renewed the Lease
             return RunState(started_at=first_snapshot.taken_at, forgetful=True)
 
         run_state = restore_run_state(lease_state.progress, self.lock.renewed_at, first_snapshot.taken_at)
@@ -226,7 +231,7 @@ class LeaseSession:
             progress_run=self.parameters.workflow_uid,
             progress_step=str(self.step),
             progress=extract_persisted_state(poll.run_state),
-            outcome=self._outcome(poll, None),
+            outcome=self._outcome(poll, result=None),
             paces=updated_paces(self.lock.lease_state.paces, poll),
             last_copies=poll.run_state.last_copies | self._inherited_last_copies,
         )
@@ -269,6 +274,8 @@ class LeaseSession:
         try:
             workflow = self._fetch_workflow()
             self.argo_deadline = read_active_deadline(workflow)
+            # Only a run's first pod may start afresh. If a later pod finds the Lease deleted or taken over, it cannot
+            # know what has happened meanwhile.
             pod_count = count_attempts(workflow, [str(scope) for scope in SCOPES])
             reason = self.lock.acquire(first_pod=pod_count <= 1)
         except KubeError as error:

@@ -3,6 +3,9 @@
 A remedy should suggest only a run that can make progress. For example, if two workers are down, an ordinary run is
 refused, but a run of the control plane alone may work. `simulate_next_run` builds the poll that such a run would see,
 and `would_get_permit` evaluates the real holds on it, so the advice always agrees with the gate.
+
+The module also tells whether it is too early for advice about a new machine. `is_starting` is the strict test, for a
+machine that is known to have no data yet. `may_come_up` also accepts one that no run has seen Ready.
 """
 
 from collections.abc import Iterator

@@ -2,6 +2,10 @@
 
 A run tolerates some states for a while, such as a stale status, because later polls will show whether they last. These
 functions have no earlier or later poll, so they report a failure wherever a run would wait.
+
+There are three questions: would a run start (`preflight_now`), is the budget met (`check_budget_now`), and is the
+cluster *settled*, with nothing left to roll out or wait for (`why_unsettled`)? Rule IDs such as G4 are explained in
+docs/rules.md.
 """
 
 from dataclasses import replace

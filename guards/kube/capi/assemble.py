@@ -26,11 +26,12 @@ from guards.kube.capi.conditions import MISSING_CONDITION
 from guards.kube.capi.control_planes import registry
 from guards.kube.capi.control_planes.adapter import Adapter, Assessment, ControlPlane, MachineEvent
 from guards.kube.capi.control_planes.kubeadm import KUBEADM
+from guards.kube.capi.fingerprints import Fingerprints
 from guards.kube.capi.health_checks import HealthCheckRow, match_health_checks
 from guards.kube.capi.machine_health import Health
 from guards.kube.capi.machines import MachineRow
 from guards.kube.capi.rows import PoolRow
-from guards.kube.capi.templates import Fingerprints, describe_revert_values, template_fingerprint
+from guards.kube.capi.templates import describe_revert_values, template_fingerprint
 from guards.parameters import Role, Scope
 from guards.shared.values import Reference
 

@@ -12,14 +12,9 @@ from guards.kube.capi.causes import flatten_message, scaling_cause
 from guards.kube.capi.conditions import CONDITIONS_PATH, LEGACY_CONDITIONS_PATH, get_condition
 from guards.kube.capi.control_planes import registry
 from guards.kube.capi.control_planes.adapter import ControlPlaneState
+from guards.kube.capi.fingerprints import Fingerprints, talos_fingerprints
 from guards.kube.capi.references import parse_reference
-from guards.kube.capi.templates import (
-    Fingerprints,
-    MachineTemplate,
-    parse_machine_template,
-    read_source_template,
-    talos_fingerprints,
-)
+from guards.kube.capi.templates import MachineTemplate, parse_machine_template, read_source_template
 from guards.kube.capi.topology import read_topology, topology_name
 from guards.kube.capi.updates import read_move_sources
 from guards.kube.errors import Malformed

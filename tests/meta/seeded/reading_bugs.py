@@ -11,6 +11,7 @@ TEMPLATES, REFERENCES, SETS = (
 )
 ASSEMBLE, MACHINES, ROWS = "guards/kube/capi/assemble.py", "guards/kube/capi/machines.py", "guards/kube/capi/rows.py"
 UPDATES = "guards/kube/capi/updates.py"
+FINGERPRINTS = "guards/kube/capi/fingerprints.py"
 LISTINGS, KINDS, OBSERVE = (
     "guards/kube/capi/listings.py",
     "guards/kube/capi/infrastructure.py",
@@ -31,10 +32,10 @@ FOLLOWED = "tests/guards/kube/capi/test_observe.py::test_"
 OLDER = "tests/guards/kube/api/test_lists.py::test_"
 
 BUGS = (
-    Bug("raw-values-typed", TEMPLATES, '_normalize_patches(value) if key == "configPatches" else ', "", EQUAL + "talos_configs_are_compared_like_the_talos_provider_compares_them"),
-    Bug("absent-value-untold", TEMPLATES, '_canonical(entry.get("value"))', '_canonical(entry.get("value", ""))', EQUAL + "talos_configs_are_compared_like_the_talos_provider_compares_them"),
-    Bug("typed-empty-a-value", TEMPLATES, "for key, entry in fields.items() if not _is_empty(entry)}", "for key, entry in fields.items()}", EQUAL + "talos_configs_are_compared_like_the_talos_provider_compares_them"),
-    Bug("empty-list-untold", TEMPLATES, "if value == [] or (", "if (",
+    Bug("raw-values-typed", FINGERPRINTS, 'if name == "configPatches":', "if False:", EQUAL + "talos_configs_are_compared_like_the_talos_provider_compares_them"),
+    Bug("absent-value-untold", FINGERPRINTS, '_canonical_json(patch.get("value"))', '_canonical_json(patch.get("value", ""))', EQUAL + "talos_configs_are_compared_like_the_talos_provider_compares_them"),
+    Bug("typed-empty-a-value", FINGERPRINTS, "for key, entry in fields.items() if not _is_empty(entry)}", "for key, entry in fields.items()}", EQUAL + "talos_configs_are_compared_like_the_talos_provider_compares_them"),
+    Bug("empty-list-untold", FINGERPRINTS, "if value == [] or (", "if (",
         "tests/guards/kube/capi/test_templates.py::test_empty_list_in_a_talos_config_does_not_count_as_a_change_from_a_missing_list"),
     Bug("empty-list-known", ASSEMBLE, "(*rows.unknown_reasons, *assessment.unknown)", "rows.unknown_reasons",
         "tests/guards/kube/capi/test_assemble.py::test_empty_talos_patch_list_makes_it_unknown_whether_the_control_plane_is_up_to_date"),

@@ -13,7 +13,7 @@ BUGS = (
     Bug("owner-by-kind-only", "guards/kube/capi/assemble.py",
         "machine.owner == (control_plane.kind, control_plane.uid)", 'machine.owner[0] == "TalosControlPlane"',
         "tests/guards/kube/capi/test_assemble.py::test_machine_with_control_plane_label_but_no_matching_owner_is_orphaned"),
-    Bug("secret-leaves-the-edge", "guards/kube/capi/templates.py", "= _hash(normalized)",
+    Bug("secret-leaves-the-edge", "guards/kube/capi/fingerprints.py", "= hash_json(normalized)",
         "= str(normalized)", "tests/guards/kube/capi/test_rows.py::test_parsed_talos_config_contains_no_secret_values"),
     Bug("no-decision-is-good", OUTCOME, "step.decision in _NOTHING_TO_DO:", 'step.decision != "roll":',
         "tests/guards/kube/argo/test_outcome.py::test_no_run_result_can_be_derived_if_the_preflight_step_wrote_an_invalid_decision"),

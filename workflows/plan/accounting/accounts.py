@@ -6,6 +6,15 @@ then differ too. A file is reported as unread if such a chain ends in a doubt.
 
 A file's account is its status with the reason, as `plan --files` prints it. A blind spot is a changed field of an
 applier that `plan` does not evaluate, so that any of the applier's objects may differ.
+
+`Accounting` works in four stages:
+
+1. `_trace_files` gives each file a default account, and finds the objects that differ between the two commits.
+2. `_trace_difference` examines each such object according to its `Role`, and may find further differences. This tool's
+   own objects (`Role.ORCHESTRATOR`) are skipped, because they can delay a replacement but not cause one.
+3. `_record_doubt` keeps or dismisses each doubt as it arises.
+4. `file_accounts` settles each file's status: UNREAD if it leads to a doubt that was kept, UNRELATED if it concerns no
+   machines, and UNDERSTOOD if its effect is known.
 """
 
 from collections.abc import Iterable, Iterator

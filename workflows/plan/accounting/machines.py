@@ -3,12 +3,23 @@
 Other modules of `plan` predict rollouts, scale-downs and lost hosts. If they report nothing about an edit, it may be
 harmless, or they may not know the field. This module tells those cases apart with lists of known fields. Any other edit
 becomes a `Doubt`, so that `plan` says "cannot tell" instead of "no machine is replaced".
+
+A `Difference` is one object that is added, edited or removed. It is *understood* if it is harmless, or if another
+module predicts its effect. `MachineChanges.find_doubts` is the only entry point, and the first matching case decides:
+
+1. Nothing applies the object: a doubt.
+2. Its loss is already reported, as that of a deleted pool is: understood.
+3. It may differ because of a *blind spot*, a change that `plan` cannot evaluate: a doubt.
+4. It is edited: understood if it is a pool that rolls out anyway, or if no edited field is in doubt. For example,
+   `replicas: 4` is understood, but `replicas: ${COUNT}` is not.
+5. It is added or removed: understood if that is safe for its kind, and it does not duplicate an existing object.
 """
 
 import re
 from collections.abc import Iterator, Sequence
 from dataclasses import dataclass, replace
 from functools import cached_property
+from typing import Literal
 
 from guards.kube.access import BOOTSTRAP_GROUP, CLUSTER, MACHINE_HEALTH_CHECK, SIDERO_GROUP
 from workflows.plan.accounting import topology
@@ -127,11 +138,13 @@ class MachineChanges:
         has_pools = new.is_a(CLUSTER) or new.is_a(CLUSTER_CLASS)
         edits = topology.diff_topology(new, old) if has_pools else significant_edits(new, old)
         for path, values in edits.items():
-            if reason := self._why_unknown(difference, path, values):
+            if reason := self._why_field_is_in_doubt(difference, path, values):
                 return doubt_about(difference, reason, new.place(*path))
         return None
 
-    def _why_unknown(self, difference: Difference, path: FieldPath, values: tuple[object, object]) -> str | None:
+    def _why_field_is_in_doubt(
+        self, difference: Difference, path: FieldPath, values: tuple[object, object]
+    ) -> str | None:
         """Return why the effect of one edited field is unknown, or None if it is understood."""
         new, old = difference.versions
         new_value, old_value = values
@@ -155,11 +168,11 @@ class MachineChanges:
         if is_label_or_annotation(path) and not _is_metadata_understood(new, path):
             return f"{name} has changed, and plan does not evaluate that label or annotation"
 
-        if path == ("apiVersion",) or self._is_understood(difference, path):
+        if path == ("apiVersion",) or self._is_known_field(difference, path):
             return None
         return f"{name} has changed, and plan does not evaluate that{self._unused_note(new)}"
 
-    def _is_understood(self, difference: Difference, path: FieldPath) -> bool:
+    def _is_known_field(self, difference: Difference, path: FieldPath) -> bool:
         """Return whether an edit of this field is harmless, or has an effect that another module predicts."""
         new, old = difference.versions
         if has_machines(new) and path == ("spec", "replicas"):
@@ -196,25 +209,25 @@ class MachineChanges:
         return ""
 
     def _is_in_use(self, template_or_class: Object) -> bool:
-        return id(template_or_class) in self._templates_in_use
+        return id(template_or_class) in self._template_users
 
     def _is_used_by_topology(self, template: Object) -> bool:
-        return self._templates_in_use.get(id(template), False)
+        return self._template_users.get(id(template)) == "topology"
 
     @cached_property
-    def _templates_in_use(self) -> dict[int, bool]:
-        """Map the `id` of each template and ClusterClass in use to whether a Cluster's topology uses it."""
-        used_by_topology: dict[int, bool] = {}
+    def _template_users(self) -> dict[int, Literal["pool", "topology"]]:
+        """Map the `id` of each template and ClusterClass in use to its user. A Cluster's topology outranks a pool."""
+        users: dict[int, Literal["pool", "topology"]] = {}
         for applier, resource in self.after.applied_objects:
             if not applier.is_deployed:
                 continue
             if resource.is_pool:
                 for _, template in resolve_references(self.after, applier, resource):
-                    used_by_topology.setdefault(id(template), False)
+                    users.setdefault(id(template), "pool")
             elif resource.is_a(CLUSTER):
                 for part in topology.find_class_objects(self.after, applier, resource):
-                    used_by_topology[id(part)] = True
-        return used_by_topology
+                    users[id(part)] = "topology"
+        return users
 
     @cached_property
     def _lost_host_ids(self) -> set[int]:

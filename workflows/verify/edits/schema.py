@@ -1,4 +1,12 @@
-"""Check a spec against the schema of its CRD, and apply the schema's defaults. No message quotes a value."""
+"""Check a spec against the schema of its CRD, and apply the schema's defaults. No message quotes a value.
+
+`verify` has no API server to ask, so the schemas are bundled in `schemas.json`. The installed provider may be newer
+than they are, which is why an `Objection` can be uncertain.
+
+`validate_spec` walks a spec and its schema together. It checks each value's type, size and format, in that order, and
+descends only into a value that passes. A placeholder such as `${REPLICAS}` is skipped, because its value is unknown.
+Null fields are left to `check_null_fields`, because their effect depends on how the object is applied.
+"""
 
 import json
 import re

@@ -2,6 +2,17 @@
 
 Such a description is a `Successor`. Its *parts* are `ConfigObject`s: the specs of the pool, of its templates, and of
 the Sidero Servers that the machine may be given. A rule blames a part, and `owner_of` leads back to that manifest.
+
+Call `successors` for every manifest first, and then `unused_successors`, so that templates without a pool are checked
+too. A pool is defined by a MachineDeployment, a control plane, or the topology of a Cluster with a ClusterClass. All
+three lead to `_make_successor`, which follows the references. With Sidero, for example:
+
+    MachineDeployment -> TalosConfigTemplate
+                      -> MetalMachineTemplate -> ServerClass -> Servers
+
+A part is `certain` if the machine is sure to get it as it is written. That is not so for a Server that the pool may not
+be given, or for a template that a ClusterClass may patch. The `applier` that is passed along is the pool's, and
+determines which objects a reference can resolve to.
 """
 
 from collections.abc import Iterable, Iterator
@@ -128,7 +139,7 @@ class SuccessorReader:
 
         cluster_class = topology.find_cluster_class(self.tree, applier, cluster)
         templates = class_template_refs(cluster_class) if cluster_class else {}
-        is_exact = not any(topology.explain_unverified(self.tree, applier, cluster))
+        is_certain = not any(topology.explain_unverified(self.tree, applier, cluster))
         version_path = (*topology.TOPOLOGY_PATH, "version")
 
         for pool_class, roles in _list_template_roles(cluster):
@@ -136,9 +147,9 @@ class SuccessorReader:
             references = [templates[key] for key in keys if key in templates]
             is_control_plane = pool_class == NO_WORKER_CLASS
             successor = self._make_successor(
-                applier, cluster, version_path, references, is_control_plane=is_control_plane, is_exact=is_exact
+                applier, cluster, version_path, references, is_control_plane=is_control_plane, is_certain=is_certain
             )
-            if not is_exact:
+            if not is_certain:
                 successor = replace(successor, infrastructure=None)
             yield successor
 
@@ -150,20 +161,20 @@ class SuccessorReader:
         references: Iterable[TemplateReference],
         *,
         is_control_plane: bool,
-        is_exact: bool = True,
+        is_certain: bool = True,
     ) -> Successor:
         """Assemble a pool's next machine from the templates that it refers to.
 
-        `is_exact` is false if the templates may differ in the cluster, as when a ClusterClass patches them.
+        `is_certain` is false if the templates may differ in the cluster, as when a ClusterClass patches them.
         """
         pool_part = self._make_part(manifest, _node_at(manifest, "spec"))
 
         infrastructure = bootstrap = _Template()
         for reference in references:
             if reference.kind.endswith("MachineTemplate"):
-                infrastructure = self._read_infrastructure(applier, reference, is_exact=is_exact)
+                infrastructure = self._read_infrastructure(applier, reference, is_certain=is_certain)
             elif reference.kind != CLUSTER.name:
-                bootstrap = self._read_bootstrap(applier, reference, is_exact=is_exact)
+                bootstrap = self._read_bootstrap(applier, reference, is_certain=is_certain)
 
         cluster = self._find_cluster(applier, manifest)
         server_class = self._find_server_class(applier, infrastructure.part)
@@ -189,19 +200,19 @@ class SuccessorReader:
             capabilities=self.capabilities,
         )
 
-    def _read_infrastructure(self, applier: Applier, reference: TemplateReference, *, is_exact: bool) -> _Template:
+    def _read_infrastructure(self, applier: Applier, reference: TemplateReference, *, is_certain: bool) -> _Template:
         manifest = topology.find_target(self.tree, applier, reference)
         if manifest is None:
             return _Template(reference.kind)
         spec = _node_at(manifest, *TEMPLATE_SPEC_PATH)
-        return _Template(reference.kind, self._make_part(manifest, spec, certain=is_exact))
+        return _Template(reference.kind, self._make_part(manifest, spec, certain=is_certain))
 
-    def _read_bootstrap(self, applier: Applier, reference: TemplateReference, *, is_exact: bool) -> _Template:
+    def _read_bootstrap(self, applier: Applier, reference: TemplateReference, *, is_certain: bool) -> _Template:
         if manifest := topology.find_target(self.tree, applier, reference):
             if specs := find_talos_configs(manifest):
-                return _Template("TalosConfig", self._make_part(manifest, specs[0], certain=is_exact))
+                return _Template("TalosConfig", self._make_part(manifest, specs[0], certain=is_certain))
             if spec := kubeadm_inputs.find_kubeadm_config(manifest):
-                return _Template("KubeadmConfig", self._make_part(manifest, spec, certain=is_exact))
+                return _Template("KubeadmConfig", self._make_part(manifest, spec, certain=is_certain))
         return _Template(reference.kind.removesuffix("Template"))
 
     def _read_servers(

@@ -7,8 +7,10 @@ fallbacks keep a run from failing for that:
 - A machine with a stale status keeps its last Ready value for up to a minute (`counts_as_ready`).
 - During an outage of the API, a machine that was last seen available does not count as down (`is_explained_by_outage`).
 
-The `note_*` functions keep what the fallbacks need in these fields of the run state:
+At each poll, `advance` calls `note_stale`, `note_outage` and `note_last_known_state`, in that order. They keep what the
+fallbacks need in these fields of the run state:
 
+- `stale_since`: the time at which each machine's status was first seen to be stale.
 - `outage_since`: the start of the current outage.
 - `good_at`: the time of the last poll without an outage.
 - `sight`: the series of polls that have reached the cluster again.
@@ -114,7 +116,7 @@ def _was_handed_over(machine: Machine, run_state: RunState) -> bool:
     """
     if run_state.handover is None or run_state.handover.starting != machine.uid:
         return False
-    if run_state.handover.inferred:
+    if run_state.handover.inferred:  # the outage hid the handover, so the run has only assumed it
         return is_hidden(machine) or machine.uid not in run_state.was_ready
 
     reported_at = machine.ready_since
@@ -150,7 +152,7 @@ def _was_starting(machine: Machine, run_state: RunState) -> bool:
     """Return whether the workload API has just recovered from an outage that began while this machine was starting.
 
     The machine may be Ready by now although its status does not show it, and Cluster API may already be replacing
-    another.
+    another. Its milestone is the furthest stage of its life that the run has seen.
     """
     milestone = run_state.milestones.get(machine.uid)
     is_starting = not machine.outdated and milestone is not None and not milestone.was_ready

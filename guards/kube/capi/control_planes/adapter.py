@@ -12,7 +12,7 @@ from datetime import datetime, timedelta
 
 from guards.kube.access import TALOS_CONFIG, Kind, pluralize_kind
 from guards.kube.capi.conditions import Condition
-from guards.kube.capi.templates import Fingerprints
+from guards.kube.capi.fingerprints import Fingerprints
 from guards.kube.ports import Object
 from guards.shared.values import Deletion, Reference
 

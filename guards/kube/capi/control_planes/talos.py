@@ -14,8 +14,8 @@ from guards.kube.capi.control_planes.adapter import (
     ControlPlaneMachine,
     ControlPlaneState,
 )
+from guards.kube.capi.fingerprints import find_empty_field_mismatches, talos_differences, talos_fingerprints
 from guards.kube.capi.references import describe_mismatch, parse_reference
-from guards.kube.capi.templates import find_empty_field_mismatches, talos_differences, talos_fingerprints
 from guards.kube.fields import get_dict, require_str
 from guards.kube.ports import Object
 from guards.shared.text import printable

@@ -10,6 +10,7 @@ import pytest
 
 from guards.core.model import Strategy
 from guards.kube.capi.control_planes.adapter import ControlPlaneState
+from guards.kube.capi.fingerprints import talos_fingerprints
 from guards.kube.capi.rows import (
     PoolRow,
     parse_cluster,
@@ -19,7 +20,7 @@ from guards.kube.capi.rows import (
     parse_machine_set,
     parse_talos_config,
 )
-from guards.kube.capi.templates import parse_machine_template, talos_fingerprints
+from guards.kube.capi.templates import parse_machine_template
 from guards.kube.errors import Malformed
 from guards.kube.fields import Owner
 from guards.shared.values import Reference

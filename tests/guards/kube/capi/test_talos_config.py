@@ -4,7 +4,7 @@ from typing import Any
 
 import pytest
 
-from guards.kube.capi.templates import find_empty_field_mismatches, talos_differences, talos_fingerprints
+from guards.kube.capi.fingerprints import find_empty_field_mismatches, talos_differences, talos_fingerprints
 
 OVERLAY = {"name": "rpi", "options": {}}
 

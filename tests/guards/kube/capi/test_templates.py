@@ -8,14 +8,8 @@ import pytest
 from hypothesis import example, given
 from hypothesis import strategies as st
 
-from guards.kube.capi.templates import (
-    find_empty_field_mismatches,
-    parse_machine_template,
-    read_source_template,
-    talos_differences,
-    talos_fingerprints,
-    template_differences,
-)
+from guards.kube.capi.fingerprints import find_empty_field_mismatches, talos_differences, talos_fingerprints
+from guards.kube.capi.templates import parse_machine_template, read_source_template, template_differences
 from tests.support.kube.wire import BOOTSTRAP, INFRASTRUCTURE, deployment, infrastructure_machine
 from workflows.verify.edits.effect import Effect, predict_consequences
 from workflows.verify.objects import Object

@@ -6,15 +6,14 @@ from typing import Any
 import pytest
 
 from guards.core.gate.conditions.data_safety import (
-    check_waits_for_machines,
     earlier_hook_waits,
     find_blocking_replacements,
-    health_check_waits,
     machines_with_data,
     preparation_waits,
     soak_waits,
 )
 from guards.core.gate.conditions.priority import skips_the_queue
+from guards.core.gate.conditions.removal_checks import check_waits_for_machines, health_check_waits
 from guards.core.gate.conditions.upgrade_cycle import count_blocked_replicas, count_stranded_replicas
 from guards.core.gate.machines.removals import Loss
 from guards.core.model import Machine, Ready

@@ -2,7 +2,7 @@
 
 import pytest
 
-from guards.core.gate.conditions.data_safety import health_check_waits
+from guards.core.gate.conditions.removal_checks import health_check_waits
 from guards.core.gate.conditions.retries import retry_holds
 from guards.core.gate.machines.removals import predict_removals
 from guards.core.gate.machines.retried import is_named_retry, is_retried
