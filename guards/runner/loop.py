@@ -1,4 +1,10 @@
-"""The main loop of a step: poll, decide, log and wait until a verdict ends the step."""
+"""The main loop of a step: poll, decide, log and wait until a verdict ends the step.
+
+`decide` only computes a *verdict*, which says what to do at this poll and has an `exit` code if the step is over. The
+effects belong to other objects: the `Poller` reads the cluster, the `Session` keeps the run state, the `Gatekeeper`
+writes permits, the `HostKeeper` reboots freed hosts, and the `Remediator` acts on stuck machines. Watch mode has no
+gatekeeper and no host keeper, so the phases skip their parts.
+"""
 
 from collections.abc import Callable
 from dataclasses import replace

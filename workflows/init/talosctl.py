@@ -6,7 +6,7 @@ Runs validate a new Talos configuration with talosctl, which must be new enough 
 import re
 from collections.abc import Iterable
 
-from guards.judge.talos_versions import KUBERNETES_RANGE_BY_TALOS
+from guards.judge.talos_version_sources import KUBERNETES_RANGE_BY_TALOS
 from guards.kube.capi.control_planes.adapter import Adapter
 from guards.kube.fields import get_str
 from guards.kube.ports import Object

@@ -1,4 +1,14 @@
-"""Parsing of the orchestrator's Workflows into the run details that the CLI shows."""
+"""Parsing of the orchestrator's Workflows into the run details that the CLI shows.
+
+`read_run` is the entry point. A *node* here is Argo's record of a step or a pod in the Workflow's status, and never a
+Kubernetes Node. An active run can stand still in several ways, which `Run` keeps apart:
+
+- Another Workflow holds its mutex (`mutex_holder`).
+- Other clusters use up `maxConcurrentClusters` (`queued_since`).
+- A pod cannot start, for example because its image cannot be pulled (`blocked_reason`, `cannot_start`).
+- The run has suspended itself until an approval, a window or a check lets it continue (`suspension`).
+- Somebody has suspended the Workflow (`suspended_in_argo`).
+"""
 
 import re
 from collections.abc import Iterator, Mapping

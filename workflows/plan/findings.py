@@ -3,6 +3,14 @@
 A repository may have many old problems, and the plan of a pull request should not list them all. A finding is shown if
 the range introduces it, or if it stands in the way of a rollout that the range starts. The others are only counted. A
 `Candidate` is a finding together with that decision.
+
+`collect_findings` gets the `Accounting`, which has the trees at both ends of the range, the objects that differ, and
+the doubts. It gathers candidates in this order:
+
+1. Problems of the repository as a whole (`_tree_candidates`).
+2. Findings of the rules that compare both commits (`_change_candidates`).
+3. Findings about the pools that roll out (`verify_rollouts`).
+4. Any other finding that the earlier commit did not have (`_new_candidates`).
 """
 
 from collections.abc import Hashable, Iterator, Mapping, Sequence
@@ -92,6 +100,7 @@ def _tree_candidates(accounting: Accounting, rollouts: ChangesByCluster) -> Iter
 
 def _rolling_appliers(tree: Tree, rollouts: ChangesByCluster) -> set[Applier]:
     """Return the appliers of the pools that roll out, and of their Clusters."""
+    # A Cluster's `realm` is the destination of its applier. Two destinations may use the same names.
     names = set()
     for cluster_key, changes in rollouts.items():
         names.add((cluster_key.realm, cluster_key.cluster))

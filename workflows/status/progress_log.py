@@ -2,6 +2,10 @@
 
 A CI log cannot be redrawn, so it gets one line when a machine leaves and one when its successor is up to date. Notices
 come and go during every healthy rollout. Each is therefore printed only once, after it has lasted for a grace period.
+
+The caller passes each poll's `Status` to `ProgressLog.new_entries`. A *wait* here is a notice or a running drain. If
+it ends within its grace period, it is never printed. Once printed, it is remembered until it has been absent for
+`NOTICE_GRACE`, and only after that can it be printed again.
 """
 
 from collections.abc import Iterator

@@ -5,6 +5,21 @@ A host is "freed" when its Machine is deleted. Without a BMC, it must be reboote
 It needs an operator if no run may reboot it, if its reboot or wipe has not worked, or if it may hold a last copy. If a
 new Machine is waiting for the host, the run reports an urgent wait. Otherwise the host is "spare", and the run normally
 only logs a note.
+
+The advice depends on the host's `stage`, which it has had `since` a recorded time:
+
+    IN_USE    Its Machine still exists. At every later stage, the host is "vacated".
+    LEFT      Its Machine is gone, but no run has seen Sidero release the Server.
+    RELEASED  Sidero will wipe it at its next network boot, so from now on a reboot destroys its data.
+    REBOOTED  A run has recorded a reboot request.
+    WIPING    The reboot has worked, and Sidero's agent is erasing the disks.
+    RETURNED  The reboot has gone wrong, and started the old installation again.
+
+A host has an `obstacle` if the run's latest attempt to reboot it sent no request. Its text says why.
+
+`_describe_problem` decides whether a host needs an operator, and `_build_remedies` what they can do. The public
+functions do not depend on a call order. Each selects the hosts for one output: the run's waits, its log, its
+notifications, its final message, or a list of remedies.
 """
 
 import shlex
@@ -74,7 +89,9 @@ def last_copy_host_findings(poll: Poll) -> Iterator[Finding]:
     reboots_by_hand = any(waiver.startswith("host-power") for waiver in poll.parameters.waive)
     for host in poll.run_state.freed_hosts.values():
         if host.stage in (HostStage.IN_USE, HostStage.LEFT):  # its Server is yet to be read
-            awaits_reboot = bool(host.installation) or reboots_by_hand
+            # A run reboots only a host whose Talos installation it has identified before the permit.
+            is_identified = bool(host.installation)
+            awaits_reboot = is_identified or reboots_by_hand
         else:
             awaits_reboot = host.stage is HostStage.RELEASED
         if not awaits_reboot or not is_needed_for_successor(poll, host):
@@ -213,7 +230,7 @@ def _manual_reboot_remedy(poll: Poll, host: FreedHost, *earlier_steps: Step) -> 
     if host.scope is Scope.CONTROL_PLANE and host.obstacle:
         loss = Risk.QUORUM
         conditions.append("etcd has its quorum without it")
-    if host.marked:
+    if host.marked:  # its Machine was marked for maintenance
         conditions.append("the work on the host is done")
     if host.stage is HostStage.LEFT:
         conditions.append("its Server has no BMC and is not in use")

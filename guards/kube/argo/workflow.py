@@ -9,6 +9,13 @@ the causes and the remedies. It looks for a failure in this order:
 4. in the steps that the user has added to the WorkflowTemplate.
 
 A failure of the `afterRollout` hooks is added to any result.
+
+A *node* is Argo's record of a pod, of its retries or of a group of steps. The exit handler can start before Argo has
+stored the last nodes. `derive_run_result` then returns None, and `wait_for_run_result` reads the Workflow again.
+
+A step that has failed leaves its exit code in its node's message (`parse_failure_message`). One that has succeeded
+leaves a summary, and may leave a *decision*, such as that a newer run has superseded this one
+(`result_from_finished_steps`). Stopping a run also makes its nodes fail, and `spec.shutdown` tells that case apart.
 """
 
 import re

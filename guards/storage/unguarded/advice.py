@@ -4,6 +4,16 @@ A `Question` is a group of volumes of which rollout.yaml does not say how they s
 the answer, so each remedy pairs a line with the condition under which it is right, for example:
 
     if the data is outside the machines, add `- {driver: "nfs", data: external}` to the cluster's `volumes`
+
+A *line* belongs under `volumes`, and selects volumes by driver or StorageClass. An *entry* belongs under `storage`,
+and names a storage system such as Rook. The `policy` has the lines (`declarations`) and entries that exist already.
+
+A question's `volumes` are those that nothing accounts for. The proposed line may match others too, so `selected` has
+all that it would decide. A question without volumes is about a storage system itself. A volume is *node-local* if it
+is tied to a known Node, and *unplaced* if its data is on a machine that cannot be identified.
+
+`describe_question` and `question_remedies` write the finding for a whole group. `describe_local_volume` and
+`local_volume_remedies` write the one for a single node-local volume, which holds only its own machine.
 """
 
 import json

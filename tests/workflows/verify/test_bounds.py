@@ -18,7 +18,7 @@ from tests.support.verify.trees import CLUSTER, KUSTOMIZED, application, flux, r
 from tests.workflows.verify.test_appliers import set_of
 from workflows.cli import app
 from workflows.verify import deadline, files
-from workflows.verify.appliers import argocd, arrivals, parameters
+from workflows.verify.appliers import argocd_directories, arrivals, parameters
 from workflows.verify.deadline import limit_resources
 from workflows.verify.kustomize import generators, operations
 
@@ -67,7 +67,7 @@ MANY: dict[str, tuple[object, str, int, dict[str, str], str]] = {
     ),
     "objects": (generators, "MAX_OBJECTS", 3, KUSTOMIZED, "3 objects in one build"),
     "braces": (
-        argocd,
+        argocd_directories,
         "MAX_GLOB_EXPANSIONS",
         7,
         {"lab/all.yaml": CLUSTER, "by.yaml": BRACES},

@@ -4,6 +4,19 @@ Comparing its rendered objects at both commits can miss a change in two ways:
 
 - It may apply objects that `plan` has never seen, as after a version bump of a remote chart. The result is a `Doubt`.
 - Its objects are known, but a field that `plan` does not evaluate may alter them. The result is a `BlindSpot`.
+
+`assess_applier` gets an `ApplierChange`, whose `versions` are the applier at each of the two commits that has it. The
+applier's `manifest` is its own object, such as the Application. `changed_files` are the changed files that it reads,
+and `changed_manifests` are the plain manifests among them, as opposed to patches or values. `upstream_files` may have
+changed the applier's own manifest or its variables. The first case that applies decides:
+
+1. Nothing has changed, or only a timing field such as `spec.interval`: there is nothing to report.
+2. A part of the applier is not rendered, and the change can reach that part: a doubt.
+3. An Application that applies hosts is removed, which may delete them: a doubt.
+4. A field that rendering ignores has changed: a doubt if it selects the source or the applier has a chart, and
+   otherwise a blind spot.
+
+`find_manifest_doubts` starts from a changed manifest instead, and so covers one from which no applier was rendered.
 """
 
 import os
@@ -239,10 +252,12 @@ def _why_chart_is_stale(commits: GitRange, change: ApplierChange) -> str:
         folders |= {build.folder for build in applier.builds if build.is_chart}
     if not folders:
         return ""
+    # An alias is a path that reaches a changed file through a symlink.
     if any(commits.after.charts.find_chart(alias) in folders for alias in commits.aliases):
         return "the chart has a symlink to it"
 
-    # Earlier commits may have changed the machines without raising the version.
+    # Suppose that an earlier commit edited a machine template without raising the chart's version, so Flux ignored it.
+    # If this range only raises the version, both renderings have the edit, and yet Flux applies it only now.
     may_have_pending_edits = _upgrades_only_on_new_version(change.applier) and applies_machines(change.applier)
     for path in sorted(change.changed_files):
         if os.path.basename(path) not in _CHART_METADATA_FILES:

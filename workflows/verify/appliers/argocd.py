@@ -1,31 +1,36 @@
-"""Read Argo CD Applications. Each source is a kustomization, a Helm chart or a folder of plain files."""
+"""Read Argo CD Applications. Each source is a kustomization, a Helm chart or a folder of plain files.
+
+`verify` has only the files of one repository, and must find the objects that Argo CD would apply from them.
+`render_application` takes each source through these steps:
+
+1. Find its folder in this tree. A remote chart or another repository has none, and is only noted as *external*.
+2. Merge the folder's `.argocd-source` files into the source's options.
+3. Detect the source's type, and render the folder with those options.
+4. If the source names a plugin, report that the real output may differ.
+
+All Applications share one `RenderContext`. It has the parsed files (`sources`) and the renderers for kustomizations
+(`builder`) and for `charts`, and it collects the external sources. Some problems are errors only if the folder has an
+object of a kind that `verify` checks (`is_checked_kind`), such as a machine template.
+"""
 
 import os
 import re
-from collections.abc import Iterator
 from dataclasses import replace
-from fnmatch import fnmatchcase
-from itertools import product
-from math import prod
-from typing import NamedTuple
 
-from guards.core.wording import join_truncated
-from workflows.manifests.kustomize import FILE_NAMES
-from workflows.verify import shell
+from workflows.verify.appliers.argocd_directories import BRACED_LIST, build_directory
+from workflows.verify.appliers.argocd_unread import (
+    format_manifests_command,
+    format_verify_command,
+    unread_feature_errors,
+)
 from workflows.verify.appliers.context import DEFAULT_REVISIONS, RenderContext
 from workflows.verify.appliers.model import Applier, Engine, ExternalSource
 from workflows.verify.chart_inputs import Release, serialize_values
-from workflows.verify.files import paths_below
-from workflows.verify.findings import Severity, VerifyFinding, build_and_verify_command, make_error
+from workflows.verify.findings import make_error
 from workflows.verify.kustomize.build import Build, Overlay
-from workflows.verify.kustomize.generators import add_unique_objects
-from workflows.verify.kustomize.transforms import Identity
 from workflows.verify.objects import Object
 from workflows.yamls.located import YamlNode
-from workflows.yamls.reading import YamlLimitExceeded
 
-SKIP_FILE_MARKER = "+argocd:skip-file-rendering"
-"""The comment marker that makes Argo CD skip a file."""
 IN_CLUSTER_DESTINATIONS = ("https://kubernetes.default.svc", "in-cluster")
 """Destinations that mean the cluster in which Argo CD runs. An empty destination means the same."""
 KUSTOMIZE_OVERRIDE_KEYS = (
@@ -42,19 +47,6 @@ KUSTOMIZE_OVERRIDE_KEYS = (
 
 `images` is omitted because it does not affect machines.
 """
-MAX_GLOB_EXPANSIONS = 1_000
-"""The maximum number of patterns that the braces in one pattern may expand to."""
-_BRACES = re.compile(r"(\{[^{}]*\})")
-
-
-class _FileSelection(NamedTuple):
-    """The settings with which a directory source selects its files."""
-
-    folder: str
-    recurse: str
-    """The text "True" if subfolders are read too."""
-    include: str
-    exclude: str
 
 
 def render_application(app: Object, context: RenderContext, instance_id: str = "") -> Applier:
@@ -118,7 +110,7 @@ def _build_source(app: Object, source: YamlNode, spec: YamlNode, context: Render
     path = source.text("path")
     if chart := source.at("chart"):
         context.external_sources.append(
-            ExternalSource(app, f"chart {chart.value}", chart, _verify_command(app), is_chart=True)
+            ExternalSource(app, f"chart {chart.value}", chart, format_verify_command(app), is_chart=True)
         )
         return None
     if not path:
@@ -133,7 +125,7 @@ def _build_source(app: Object, source: YamlNode, spec: YamlNode, context: Render
     folder = context.repo_paths.find_folder(path) if context.is_this_repository(url) else None
     if folder is None:
         description = f"{path} of {url or 'another repository'}"
-        context.external_sources.append(ExternalSource(app, description, path_node, _verify_command(app)))
+        context.external_sources.append(ExternalSource(app, description, path_node, format_verify_command(app)))
         return None
 
     source = _apply_override_files(app, source, folder, context)
@@ -145,10 +137,10 @@ def _build_source(app: Object, source: YamlNode, spec: YamlNode, context: Render
     # The plugin is not run. That is an error if the folder has objects to check, and else only an unread source.
     plugin_name = plugin.text("name") or "that Argo CD finds"
     text = f"the plugin {plugin_name} may change what is in {folder}"
-    problems = build.problems + _unread_findings(build, app, plugin, text)
+    problems = build.problems + unread_feature_errors(build, app, plugin, text)
     if not any(item.is_checked_kind for item in build.objects):
         description = f"what a plugin makes of {path}"
-        context.external_sources.append(ExternalSource(app, description, plugin, _verify_command(app)))
+        context.external_sources.append(ExternalSource(app, description, plugin, format_verify_command(app)))
     return replace(build, problems=problems, by_plugin=True)
 
 
@@ -179,9 +171,9 @@ def _render_source(app: Object, source: YamlNode, spec: YamlNode, folder: str, c
         return context.charts.build(folder, _helm_release(app, source, spec, folder, context))
     if source_type == "kustomize" and context.has_kustomization(folder):
         overrides = _kustomize_overrides(source, folder, context)
-        return context.builder.build(folder, overrides, command=_manifests_command(app))
+        return context.builder.build(folder, overrides, command=format_manifests_command(app))
 
-    build = _build_directory(app, source, folder, context)
+    build = build_directory(app, source, folder, context)
     if source_type == "kustomize" and any(item.is_checked_kind for item in build.objects):
         text = f"{folder} has no kustomization.yaml, and these options are for one"
         build.problems.append(make_error("build", app, source.value[source_type].place, text))
@@ -210,95 +202,12 @@ def _kustomize_overrides(source: YamlNode, folder: str, context: RenderContext) 
     return overlay or None
 
 
-def _build_directory(app: Object, source: YamlNode, folder: str, context: RenderContext) -> Build:
-    """Build a directory source from plain files. For a duplicate object, Argo CD applies the last one and warns."""
-    selection = _FileSelection(
-        folder,
-        recurse=source.text("directory", "recurse"),
-        include=source.text("directory", "include"),
-        exclude=source.text("directory", "exclude"),
-    )
-    if selection not in context.directory_builds:
-        context.directory_builds[selection] = _read_files(selection, context)
-    cached = context.directory_builds[selection]
-    build = replace(cached, problems=list(cached.problems))
-
-    if jsonnet := source.at("directory", "jsonnet"):
-        build.is_partial = True
-        text = f"what the Jsonnet files of {folder} make is not known here"
-        build.problems += _unread_findings(build, app, jsonnet, text)
-    for path in _selected_files(selection, context.jsonnet_files):
-        context.external_sources.append(ExternalSource(app, f"what {path} makes", source, _verify_command(app)))
-
-    if not source.at("plugin"):
-        for path in sorted(build.files):
-            build.problems += _invalid_manifest_errors(path, context)
-    return build
-
-
-def _invalid_manifest_errors(path: str, context: RenderContext) -> Iterator[VerifyFinding]:
-    """Yield errors for a file that looks like a manifest but is invalid.
-
-    Argo CD fails on such a file. That includes a file with template syntax, because Argo CD does not render plain
-    files.
-    """
-    errors = [replace(problem, level=Severity.ERROR) for problem in context.sources.problems.get(path, [])]
-    for document in context.sources.documents(path) or []:
-        missing_keys = [key for key in ("apiVersion", "kind") if not document.text(key)]
-        if missing_keys and document.at("metadata"):
-            text = f"has no {missing_keys[0]}, must have one: Argo CD applies this file"
-            errors.append(make_error("build", path, document.place, text))
-    if errors and (context.sources.is_manifest(path) or os.path.basename(path) in FILE_NAMES):
-        yield from errors
-
-
-def _selected_files(selection: _FileSelection, paths: list[str]) -> Iterator[str]:
-    """Yield the paths that a directory source selects with its folder, `recurse`, `include` and `exclude`."""
-    folder, recurse, include, exclude = selection
-    for path in paths_below(folder, paths):
-        relative_path = os.path.relpath(path, folder)
-        if "/" in relative_path and recurse != "True":
-            continue
-        if _matches_glob(include or "*", relative_path) and not _matches_glob(exclude, relative_path):
-            yield path
-
-
-def _read_files(selection: _FileSelection, context: RenderContext) -> Build:
-    """Read the objects of a directory source, and report those that are defined twice."""
-    folder = selection.folder
-    paths = set()
-    objects = []
-    for path in _selected_files(selection, context.list_manifests(folder)):
-        if SKIP_FILE_MARKER not in str(context.sources.text(path)):
-            paths.add(path)
-            objects += context.sources.objects(path)
-
-    by_identity: dict[Identity, Object] = {}
-    problems = []
-    for duplicate, text in add_unique_objects(by_identity, objects):
-        problems.append(make_error("twice", duplicate, duplicate.root.place, f"is in {folder} twice: {text}"))
-    return Build(folder, list(by_identity.values()), problems=problems, files=paths)
-
-
-def _matches_glob(pattern: str, path: str) -> bool:
-    """Return whether the path matches an Argo CD glob, in which `*` also matches `/` and `{a,b}` matches either."""
-    # "*.{yaml,yml}" gives [["*."], ["yaml", "yml"], [""]].
-    parts = []
-    for part in _BRACES.split(pattern):
-        alternatives = part[1:-1].split(",") if part.startswith("{") else [part]
-        parts.append(alternatives)
-
-    if prod(map(len, parts)) > MAX_GLOB_EXPANSIONS:
-        raise YamlLimitExceeded(f"{MAX_GLOB_EXPANSIONS:,} choices in one pattern")
-    return any(fnmatchcase(path, "".join(choice)) for choice in product(*parts))
-
-
 def _helm_release(app: Object, source: YamlNode, spec: YamlNode, folder: str, context: RenderContext) -> Release:
     """Return the release that Argo CD renders for a Helm source. Inline values override those from files."""
     entries = source.items("helm", "valueFiles")
     files = [(entry, _resolve_values_file(str(entry.value), folder, spec, context)) for entry in entries]
     optional = source.text("helm", "ignoreMissingValueFiles") == "True"
-    texts = context.read_values_files(app, files, _verify_command(app), optional=optional)
+    texts = context.read_values_files(app, files, format_verify_command(app), optional=optional)
     values = source.at("helm", "valuesObject")
     texts.append(serialize_values(values) if values else source.text("helm", "values"))
 
@@ -312,7 +221,7 @@ def _helm_release(app: Object, source: YamlNode, spec: YamlNode, folder: str, co
 def _format_set_argument(parameter: YamlNode) -> str:
     """Return a Helm parameter as `name=value`, with commas escaped as Argo CD does, except in a `{a,b}` list."""
     value = parameter.text("value")
-    if not _BRACES.fullmatch(value):
+    if not BRACED_LIST.fullmatch(value):
         value = re.sub(r"(?<!\\),", r"\\,", value)
     return f"{parameter.text('name')}={value}"
 
@@ -330,20 +239,3 @@ def _resolve_values_file(name: str, folder: str, spec: YamlNode, context: Render
         if not any(context.is_this_repository(url) for url in urls):
             return None
     return context.repo_paths.find_file(path)
-
-
-def _verify_command(app: Object) -> str:
-    return build_and_verify_command(_manifests_command(app))
-
-
-def _manifests_command(app: Object) -> str:
-    return f"argocd app manifests {shell.name_or_placeholder(app.name, 'APPLICATION')}"
-
-
-def _unread_findings(build: Build, app: Object, node: YamlNode, text: str) -> list[VerifyFinding]:
-    """Return an error about a feature that `verify` cannot evaluate, if the build has objects that it checks."""
-    affected = [str(item) for item in build.objects if item.is_checked_kind]
-    if not affected:
-        return []
-    message = f"{text} ({join_truncated(affected)}), and verify does not follow it"
-    return [make_error("unread", app, node.place, message, next=_verify_command(app))]

@@ -2,6 +2,16 @@
 
 No path of the tree reaches kustomize. Each kustomization is written anew from the keys listed here, and each file that
 it names is copied beside it under a generated name. So it cannot name a URL, a plugin or a file outside the copy.
+
+The copy is for the fallback of `Builder`, this project's own implementation of `kustomize build`. For example:
+
+    prod/kustomization.yaml  resources: [../base]    ->  k0/kustomization.yaml  resources: [../k1]
+    base/kustomization.yaml  resources: [pool.yaml]  ->  k1/kustomization.yaml  resources: [f0]
+    base/pool.yaml                                   ->  k1/f0
+
+`PrivateCopy.add_kustomization` is the entry point. It runs a `_KustomizationRewriter`, which calls it again for each
+base. The rewriter describes the allowed keys with nested `Rewrite` functions: each takes a YAML value, copies any
+files that the value names, and returns what to write in its place. The copy is only collected in memory here.
 """
 
 import json

@@ -1,4 +1,13 @@
-"""Read and validate the files that a kustomization refers to."""
+"""Read and validate the files that a kustomization refers to.
+
+`verify` builds kustomizations without kustomize, so it must also reject the files that kustomize would reject. The
+methods share three arguments: the kustomization's `folder`, the `entry` in it that names a file or holds a patch, and
+the `build` in progress.
+
+A bad entry raises nothing. Its problem is added to `build`, so that one pass finds all problems. An *error* is
+something on which kustomize would fail, such as a missing patch. Something *unsupported*, such as a URL, may be valid
+but cannot be followed offline.
+"""
 
 import json
 import os

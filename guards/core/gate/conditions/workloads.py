@@ -41,6 +41,7 @@ def workload_waits(poll: Poll, pool: Pool, removal: Removal) -> Iterator[Wait]:
         successor = find_successor(poll, record)
         if successor is None:
             continue
+        # A `checked` record has passed its hooks, soak time and checks, so its successor has been available before.
         if not is_available(successor) and not record.checked:
             continue  # a successor that is still starting counts against the budget instead
         if record.pending:

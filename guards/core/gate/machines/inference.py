@@ -3,6 +3,15 @@
 A run normally notices a removal by comparing the pool's machines with a stored list (the roster). The first run has no
 such list, but may begin in the middle of a rollout. It creates records from what the Machines show now, so that the
 latest successor still gets its soak time and checks.
+
+`infer_replacements` creates a record in three cases:
+
+1. A machine is departing, so its replacement has begun.
+2. A machine looks like a successor, and is either the newest one or not in service yet. Its predecessor is unknown,
+   so the record gets the successor's name.
+3. The pool is rolling out, and a replica has no machine with a host. The record gets a name such as `web-replica-1`.
+
+For example, a healthy pool of three with one outdated and two up-to-date machines gets one record, for the newest.
 """
 
 from collections.abc import Iterator

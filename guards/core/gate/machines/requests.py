@@ -3,6 +3,10 @@
 A repair run needs that, because it permits one machine at a time and must not wait for a request that never comes. If
 another version of Cluster API asks for more, the permit stays unused.
 Source: machinedeployment_rollout_rollingupdate.go in Cluster API 1.14, with maxSurge 0 and maxUnavailable 1.
+
+A *request* is the controller's attempt to lower the replicas of a MachineSet. For example, take a pool of three
+outdated machines, of which one is down. Two must stay available, and the controller assumes that a scale-down takes
+an available machine, so its regular passes lower nothing. Its rule for a stuck rollout then asks for one removal.
 """
 
 from dataclasses import dataclass

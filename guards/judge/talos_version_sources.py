@@ -1,0 +1,177 @@
+"""Find the Talos versions of a pool's next machine (`Successor`), for the rules in `talos_versions`.
+
+Up to four Talos versions matter for a new machine:
+
+- The *declared* version is `talosVersion` in the TalosConfig.
+- The *target* version is the one for which the bootstrap provider generates the configuration.
+- The *boot* version is the one that Sidero starts from the network, and that reads the configuration first.
+- The *running* version is the one that ends up on the disk.
+
+They can all differ. With `talosVersion: v1.12` and a provider built on Talos 1.11, the target is 1.11. The host may
+still boot a 1.10 initrd, and then run a 1.12 installer that a patch names.
+
+A version is *certain* only if its source can be trusted. A custom image may have version numbers of its own. And the
+object that names the image (its `part`) is not `certain` itself if it is a Server that the pool may not be given, or
+a template that a ClusterClass may patch. A function returns None if the objects do not reveal the version.
+"""
+
+import re
+from dataclasses import dataclass
+
+from guards.core.preconditions.images import redact_url
+from guards.judge.os_images import RequiredImage, find_image_versions
+from guards.judge.successor import ConfigObject, Successor
+from guards.judge.talos.releases import format_minor
+from guards.judge.talos.rendering import is_generated
+from guards.judge.talos.reporting import is_metal
+from guards.judge.talos_images import find_installer_image, image_tag
+from guards.judge.versions import MIN_KUBERNETES_IN_NAMES
+from guards.shared.located import YamlNode
+from guards.talos.versions import MinorVersion, parse_minor_version
+
+KUBERNETES_RANGE_BY_TALOS: dict[MinorVersion, tuple[MinorVersion, MinorVersion]] = {
+    (1, 2): ((1, 23), (1, 25)),
+    (1, 3): ((1, 24), (1, 26)),
+    (1, 4): ((1, 25), (1, 27)),
+    (1, 5): ((1, 26), (1, 28)),
+    (1, 6): ((1, 24), (1, 29)),
+    (1, 7): ((1, 25), (1, 30)),
+    (1, 8): ((1, 26), (1, 31)),
+    (1, 9): ((1, 27), (1, 32)),
+    (1, 10): ((1, 28), (1, 33)),
+    (1, 11): ((1, 29), (1, 34)),
+    (1, 12): ((1, 30), (1, 35)),
+    (1, 13): ((1, 31), (1, 36)),
+    (1, 14): ((1, 32), (1, 37)),
+}
+"""The oldest and newest supported Kubernetes version for each Talos minor version.
+
+Source: talos/pkg/machinery/compatibility. A test compares this table with that source up to Talos v1.13.9.
+"""
+_TALOS_RELEASE_TAG = re.compile(r"v1\.\d+\.\d")
+_OFFICIAL_INSTALLER = re.compile(r"/installer:|installer[\w-]*/[0-9a-f]{64}:")
+"""Talos' own installers and their mirrors. Any other image may have versions of its own."""
+_BOOT_FILE = re.compile(r"(/talos/releases/download|/image/[0-9a-f]{64})?[-/_]v(1\.\d\d?)\.\d")
+"""The version in the URL of an initrd. The first group matches the addresses of Talos' releases and Image Factory."""
+
+
+@dataclass(frozen=True, slots=True)
+class TalosVersion:
+    """One of a new machine's four Talos versions, and how it is known."""
+
+    version: MinorVersion
+    source: str
+    """The version and its origin for a message, such as `the installer of Talos v1.12.3`."""
+    certain: bool
+    """False if the version is only a guess, so that a mismatch is a warning."""
+
+
+def find_talos_version_node(successor: Successor) -> YamlNode | None:
+    """Return the value of `talosVersion`, if it is set and has an effect."""
+    config = successor.talos_config
+    if config is None or not is_generated(config):
+        return None
+    node = config.spec.at("talosVersion")
+    if node is None or node.value == "":
+        return None
+    return node
+
+
+def find_declared_talos(successor: Successor) -> TalosVersion | None:
+    node = find_talos_version_node(successor)
+    if node is None:
+        return None
+    version = parse_minor_version(node.text())
+    if version is None:
+        return None
+    return TalosVersion(version, f"talosVersion {format_minor(version)}{_format_location(node)}", certain=True)
+
+
+def find_target_talos(successor: Successor) -> TalosVersion | None:
+    """Return the Talos that the provider generates the configuration for.
+
+    This is `talosVersion`. If that is unset or too new for the provider, it is the Talos that the provider is built on.
+    """
+    declared = find_declared_talos(successor)
+    provider = successor.provider_talos
+    if provider is None:
+        return declared
+    is_unset = find_talos_version_node(successor) is None
+    is_too_new = declared is not None and declared.version > provider
+    if is_unset or is_too_new:
+        return TalosVersion(provider, f"the bootstrap provider's Talos {format_minor(provider)}", certain=True)
+    return declared
+
+
+def find_running_talos(successor: Successor) -> TalosVersion | None:
+    """Return the Talos that ends up on the disk.
+
+    The first source that applies decides: `imageFactory`, the OS image of a machine that runs no installer, the
+    installer that a patch names, and the boot version.
+    """
+    config = successor.talos_config
+    if config is None:
+        return None
+    installer = find_installer_image(successor)
+    declared = find_declared_talos(successor)
+    if config.spec.entries("imageFactory") and declared:
+        source = f"the installer that imageFactory builds for {declared.source}"
+        return TalosVersion(declared.version, source, certain=config.certain and installer is None)
+
+    # The machines of other providers usually boot an installed Talos, and then never run the installer.
+    runs_installer = is_metal(successor) or not successor.infrastructure_kind
+    if successor.infrastructure and not runs_installer:
+        talos = _talos_of_os_image(successor.infrastructure)
+        if talos:
+            return talos
+    if installer is None:
+        return find_boot_talos(successor)  # it installs its own version
+    return _talos_of_installer(installer, runs_installer=runs_installer)
+
+
+def _talos_of_os_image(template: ConfigObject) -> TalosVersion | None:
+    """Guess the Talos version from an OS image's name, ignoring numbers that may be a Kubernetes version."""
+    for name in find_image_versions(template):
+        for numbers in name.versions:
+            if min(KUBERNETES_RANGE_BY_TALOS) <= numbers < MIN_KUBERNETES_IN_NAMES:
+                version = (numbers[0], numbers[1])
+                source = f"Talos {format_minor(version)}, after which {name.field} of {template} is named"
+                return TalosVersion(version, source, certain=False)
+    return None
+
+
+def _talos_of_installer(installer: RequiredImage, *, runs_installer: bool) -> TalosVersion | None:
+    """Return the Talos version in the installer's tag. It is certain only if the machine runs the installer."""
+    tag = image_tag(installer.image)
+    version = parse_minor_version(tag)
+    if version is None or not _TALOS_RELEASE_TAG.match(tag):
+        return None
+    is_official = bool(_OFFICIAL_INSTALLER.search(installer.image.label))
+    certain = runs_installer and installer.part.certain and is_official
+    return TalosVersion(version, f"the installer of Talos {tag}{_format_location(installer.node)}", certain)
+
+
+def find_boot_talos(successor: Successor) -> TalosVersion | None:
+    """Return the Talos of Sidero's Environment, which reads the configuration before any installer runs."""
+    environment = successor.environments.get(successor.environment_name)
+    if environment is None:
+        return None
+    match = _BOOT_FILE.search(redact_url(environment.spec.text("initrd", "url")))
+    if match is None:
+        return None
+    official_path, number = match.groups()
+    version = parse_minor_version(number)
+    if version is None:
+        return None
+
+    # A Server that is not at hand may name another Environment.
+    if successor.server:
+        is_server_known = successor.server.certain
+    else:
+        is_server_known = any(server.certain for server in successor.servers or ())
+    source = f"Talos {format_minor(version)} of {environment}"
+    return TalosVersion(version, source, certain=is_server_known and bool(official_path))
+
+
+def _format_location(node: YamlNode) -> str:
+    return f" ({node.place.path}:{node.place.line})" if node.place.path else ""
