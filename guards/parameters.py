@@ -2,6 +2,14 @@
 
 `KNOBS` lists them all. It is the source of the WorkflowTemplate's arguments, the flags of `python -m guards` and
 `capi-rollout submit`, the environment variable names and the table in docs/cli.md.
+
+One field gives all the spellings: `poll_interval` is `pollInterval` in the Workflow, `--poll-interval` as a flag, and
+`CAPI_ROLLOUT_POLL_INTERVAL` in the environment. Argo passes every value as text, such as "30s" or "false", which is
+called *workflow syntax* here.
+
+`Parameters` is the model for the steps of a run. Four *verbs*, or subcommands of `python -m guards`, have smaller
+models of their own: `backstop`, `round`, `verdict` and `submit`. The end of the module derives a `ParameterSpec` from
+each field of these models.
 """
 
 import re

@@ -3,6 +3,10 @@
 A *trial* starts a hook's pod before any machine is removed. This pod runs beside the trials instead of after them,
 because a trial's pod may never be scheduled. Argo enforces the timeout of such a pod only when something else in the
 Workflow changes, and the end of this pod provides that change.
+
+Trials take place in a real run with `tryHooks`, and in a *drill*: a Workflow that tests the preconditions, checks and
+hooks without replacing a machine. Each test becomes a *row* of the result table. A *node* here is a step in the
+Workflow's status, not a Kubernetes Node.
 """
 
 import shlex

@@ -1,6 +1,16 @@
 """The conditions that Cluster API's Machine controller (v1.14) writes, with its reasons and messages.
 
 Source: cluster-api v1.14, core/reconcilers/machine/machine_controller_status.go.
+
+`lifecycle` updates a simulated Machine's conditions in three steps:
+
+1. It gets NodeReady and NodeHealthy from `node_conditions`. While the workload cluster is unreachable, it uses
+   `last_node_conditions` for a grace period, and `connection_down_conditions` after that.
+2. `machine_conditions` adds the other conditions. Ready summarizes them, and Available follows from Ready.
+3. `apply_transitions` gives each condition the time at which its status last changed.
+
+`machine.deleted` is the deletionTimestamp of a Machine that still exists. `machine.deleting` is the stage that its
+deletion has reached, such as DrainingNode, and is empty until the controller notices the deletion.
 """
 
 from datetime import datetime, timedelta

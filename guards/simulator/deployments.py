@@ -3,17 +3,30 @@
 A deletion counts until the object is gone, and a new machine must be available before the next old one is deleted. With
 maxSurge 0 and maxUnavailable 1, the sequence is: delete, wait, create, wait, repeat.
 
-Source: core/reconcilers/machinedeployment/machinedeployment_rollout_rollingupdate.go and machineset_preflight.go.
+Source: core/reconcilers/machinedeployment/machinedeployment_rollout_rollingupdate.go.
+
+A MachineDeployment (`pool`) has one MachineSet for each template that it has had. The *current* set has its present
+template. `reconcile_deployment` takes four steps:
+
+1. `ensure_current_set` creates the current set, or reuses an old one after a rollback.
+2. `_rolling_update` moves replicas from the old sets to the current one.
+3. `_reconcile_machines` deletes or creates each set's Machines to match its replicas.
+4. `_write_status` updates the MachineDeployment's counters.
+
+The gate (`world.admission`) can reject the writes of steps 1 and 2, which is how it holds a worker. The controller then
+backs off: it skips those steps until `pool.retry_at`, or until its objects differ from `pool.watched_state`, which
+describes them at the last attempt. `world.touch` gives a changed object a new resourceVersion.
 """
 
 import hashlib
 from enum import IntEnum, auto
 
-from guards.shared.naming import DELETE_MACHINE, SKIP_CHECKS, STABLE_CONTROL_PLANE
+from guards.shared.naming import DELETE_MACHINE
 from guards.simulator.admission import DESIRED_REPLICAS_ANNOTATION
 from guards.simulator.back_off import back_off
 from guards.simulator.deletion import delete_machine
 from guards.simulator.lifecycle import create_machine, provision
+from guards.simulator.machine_set_preflight import find_preflight_failure
 from guards.simulator.records import MachineRecord, MachineSetRecord, PoolRecord
 from guards.simulator.rolling_update import ReplicaCounts, planned_replicas
 from guards.simulator.state import ClusterState
@@ -38,6 +51,7 @@ def reconcile_deployment(world: ClusterState, pool: PoolRecord) -> None:
         pool.watched_state = None  # so that resuming the pool ends its back-off
     else:
         current = ensure_current_set(world, pool)
+        # Unlike a paused Cluster or the pause annotation above, `spec.paused` stops only the rolling update.
         if current and not pool.paused and pool.strategy == "RollingUpdate":
             _rolling_update(world, pool, current)
     for machine_set in machine_sets_of(world, pool):
@@ -181,7 +195,7 @@ def _reconcile_machines(world: ClusterState, machine_set: MachineSetRecord) -> N
         delete_machine(world, machine)
 
     missing = machine_set.replicas - len(machines)
-    failure = _preflight_failure(world, machine_set) if missing > 0 else None
+    failure = find_preflight_failure(world, machine_set) if missing > 0 else None
     if failure:
         world.engine.after(PREFLIGHT_RETRY_SECONDS, lambda: world.schedule_reconcile(machine_set.deployment))
     else:
@@ -220,48 +234,6 @@ def _deletion_priority(machine: MachineRecord) -> _DeletionPriority:
     if not machine.node_seen or machine.conditions["NodeHealthy"].status == "False":
         return _DeletionPriority.UNHEALTHY
     return _DeletionPriority.HEALTHY
-
-
-def may_join_during_upgrade(pool: PoolRecord) -> bool:
-    """Return whether the MachineDeployment's annotation, which its MachineSets inherit, skips ControlPlaneIsStable."""
-    return STABLE_CONTROL_PLANE in pool.annotations.get(SKIP_CHECKS, "").split(",")
-
-
-def _preflight_failure(world: ClusterState, machine_set: MachineSetRecord) -> str | None:
-    """Return the message of the failing MachineSet preflight check, or None if Machines may be created.
-
-    The checks fail while the control plane is upgrading or is on a lower minor version. kubeadm needs the same one.
-    """
-    control_plane = world.control_plane
-    control_plane_version = control_plane.template.version
-    running_version = control_plane.status.get("version", control_plane_version)
-    upgrading = running_version != control_plane_version
-    if upgrading and not may_join_during_upgrade(machine_set.deployment):
-        return (
-            f"{control_plane.kind} {world.namespace}/{control_plane.name} is upgrading "
-            '("ControlPlaneIsStable" preflight check failed)'
-        )
-
-    set_version = machine_set.template.version
-    # Cluster API prints the versions without their leading "v".
-    versions = f"MachineSet version ({set_version[1:]}) and ControlPlane version ({control_plane_version[1:]})"
-    if _minor(set_version) > _minor(control_plane_version):
-        return (
-            f"{versions} do not conform to the "
-            "kubernetes version skew policy as MachineSet version is higher than ControlPlane version "
-            '("KubernetesVersionSkew" preflight check failed)'
-        )
-    if machine_set.deployment.bootstrap == "KubeadmConfig" and _minor(set_version) != _minor(control_plane_version):
-        return (
-            f"{versions} do not conform to kubeadm "
-            "version skew policy as kubeadm only supports joining with the same major+minor version as the control "
-            'plane ("KubeadmVersionSkew" preflight check failed)'
-        )
-    return None
-
-
-def _minor(version: str) -> int:
-    return int(version.split(".")[1])
 
 
 def _write_status(world: ClusterState, pool: PoolRecord) -> None:

@@ -6,6 +6,14 @@
 - After the rollout, it releases whatever is still prepared.
 
 A function that cannot proceed yet raises Refused, and is retried until the deadline.
+
+A *system* is a storage system such as Rook or Longhorn. A *record* here is its own description of what it keeps on a
+Node, such as a list of Ceph OSDs, and not the entry in the RolloutPermit. Each phase is a separate call of a hook, so
+the run stores the receipt, which contains the record, and passes it to the call after the machine.
+
+One replacement can have several receipts. Suppose that w-1 is replaced by w-4, which does not work and is replaced by
+w-5. The receipt of w-4 is marked as `retried`. With wiped disks, the copies of both w-1 and w-4 are discarded, and w-5
+must provide the capacity of w-1.
 """
 
 from collections.abc import Callable, Iterable
@@ -47,6 +55,7 @@ class StepSequence:
 
     phase: Phase
     call: StepContext
+    """The inputs of this call: the `entry` under `storage`, the hook's `values`, API clients, and the log."""
     system: StorageSystem
     profile: Profile
     monotonic: Callable[[], float]
@@ -193,7 +202,8 @@ class StepSequence:
 
     def _release(self, record: StorageRecord | None, deadline: float) -> None:
         """Undo the preparation for this record, or for all machines if `record` is None."""
-        if self.profile.steps[self.phase].changes:
+        has_write_access = self.profile.steps[self.phase].changes
+        if has_write_access:
             self._retry(lambda: self._apply_actions(self.system.release, record), deadline)
 
     def _release_after_refusal(self, refusal: Refused, record: StorageRecord | None) -> Refused:

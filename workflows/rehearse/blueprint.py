@@ -1,6 +1,10 @@
 """The description of a cluster that the `rehearse` command simulates: its pools, machine timings and run parameters.
 
 It contains no machine names, addresses or Secrets, so the `--snapshot` file can be shared.
+
+A blueprint comes from a live cluster (`live`), from the config file (`site_blueprint`) or from a snapshot file. The
+first two describe the pools, and then call `with_run_parameters` to add the run's settings. `create_simulation` turns
+the result into a simulated cluster.
 """
 
 import re
@@ -11,7 +15,7 @@ from typing import Annotated, Any
 from pydantic import Field, PlainSerializer, PlainValidator
 
 from guards.core.rollout.rules.strategy import resolve_machine_count
-from guards.parameters import DEFAULT_REMEDIATIONS, Scope
+from guards.parameters import Scope
 from guards.shared.canary import pool_key
 from guards.shared.check_specs import decode_checks
 from guards.shared.durations import format_duration, parse_duration
@@ -21,7 +25,6 @@ from guards.simulator.simulation import Simulation
 from guards.simulator.state import SIDEROLABS
 from guards.simulator.timing import METAL
 from guards.simulator.world import START_TIME
-from workflows.site import Cluster, Site
 from workflows.site.forms import OBJECT_NAME, ConfigSection, Provider, Version
 from workflows.site.run_values import CONFIGURABLE_PARAMETERS, RunValues
 
@@ -96,7 +99,7 @@ class Blueprint(ConfigSection):
     def with_run_parameters(self, values: Mapping[str, str]) -> "Blueprint":
         """Return a copy to which these run parameters, such as `enforce` or `exempt`, are applied."""
         exempt_keys = values.get("exempt", "").split(",")
-        exempt_names = [unique_pool_name(_pool_name_in(key), self.control_plane) for key in exempt_keys]
+        exempt_names = [unique_pool_name(pool_name_in(key), self.control_plane) for key in exempt_keys]
         update: dict[str, Any] = {
             "parameters": {name: values[name] for name in CONFIGURABLE_PARAMETERS if values.get(name)},
             "workers": tuple(_with_exemption(pool, pool.name in exempt_names) for pool in self.workers),
@@ -199,7 +202,7 @@ def _configure_pool(simulation: Simulation, pool: Pool) -> None:
             simulation.servers.add(pool.name)
 
 
-def _pool_name_in(key: str) -> str:
+def pool_name_in(key: str) -> str:
     """Return `gpu` for the key `workers/gpu`."""
     _, _, name = key.partition("/")
     return name
@@ -211,62 +214,6 @@ def _with_exemption(pool: Pool, exempt: bool) -> Pool:
 
 def _seconds(duration: timedelta | None) -> float | None:
     return duration.total_seconds() if duration else None
-
-
-def blueprint_from_site(site: Site, cluster: Cluster) -> tuple[Blueprint, tuple[str, ...]]:
-    """Return the blueprint of a cluster in the config file, and the pool sizes that had to be assumed."""
-    configured = cluster.control_plane
-    if configured:
-        control_plane = Pool(name=configured.name, replicas=configured.replicas or DEFAULT_POOL_SIZE)
-        version = version_or_default(configured.version or "")
-    else:
-        control_plane = Pool(name=f"{cluster.name}-cp")
-        version = INITIAL_TEMPLATE.version
-
-    workers = []
-    for name, size in worker_sizes(cluster).items():
-        workers.append(Pool(name=unique_pool_name(name, control_plane), replicas=size or DEFAULT_POOL_SIZE))
-
-    blueprint = Blueprint(
-        cluster=cluster.name,
-        namespace=cluster.namespace,
-        version=version,
-        control_plane=control_plane,
-        workers=tuple(workers),
-    )
-    values = default_run_parameters(site, cluster.namespace, cluster.name)
-    return blueprint.with_run_parameters(values), _assumed_sizes(cluster)
-
-
-def _assumed_sizes(cluster: Cluster) -> tuple[str, ...]:
-    """Return a phrase, such as "3 workers", for each pool whose size the config file does not give."""
-    assumed = []
-    if not (cluster.control_plane and cluster.control_plane.replicas):
-        assumed.append(f"{DEFAULT_POOL_SIZE} control-plane machines")
-    sizes = worker_sizes(cluster)
-    if cluster.workers or len(sizes) > 1:
-        assumed += [f"{DEFAULT_POOL_SIZE} machines in {name}" for name, size in sizes.items() if not size]
-    else:
-        assumed.append(f"{DEFAULT_POOL_SIZE} workers")
-    return tuple(assumed)
-
-
-def worker_sizes(cluster: Cluster) -> dict[str, int | None]:
-    """Return the size, if known, of each worker pool that the config file names. If it names none, one is assumed."""
-    sizes: dict[str, int | None] = dict.fromkeys(cluster.worker_order or ())
-    sizes |= {pool.name: pool.replicas for pool in cluster.workers}
-    if not sizes:
-        sizes[f"{cluster.name}-workers"] = None
-    for key in cluster.exempt.keys:
-        if key != Scope.CONTROL_PLANE:
-            sizes.setdefault(_pool_name_in(key), None)
-    return sizes
-
-
-def default_run_parameters(site: Site, namespace: str, cluster: str) -> dict[str, str]:
-    """Return this cluster's default run parameters from the config file."""
-    defaults = {"maxRemediations": DEFAULT_REMEDIATIONS} if site.remediation.enabled else {}
-    return defaults | site.parameters_of(namespace, cluster)
 
 
 def unique_pool_name(name: str, control_plane: Pool) -> str:

@@ -9,7 +9,7 @@ from guards.flags import BadInput
 from guards.kube.access import CLUSTER
 from guards.shared.resources import CLUSTERS
 from guards.shared.text import did_you_mean
-from workflows.rehearse import blueprint, live, snapshots
+from workflows.rehearse import live, site_blueprint, snapshots
 from workflows.rehearse.blueprint import Blueprint
 from workflows.rehearse.own import EXAMPLE_CLUSTER
 from workflows.site import Site
@@ -104,7 +104,7 @@ class ClusterSource:
         print_message(f"no readable WorkflowTemplate in namespace {target.namespace}; using {origin}")
         if site is None:
             return {}
-        return blueprint.default_run_parameters(site, selection.cluster_namespace, selection.cluster_name)
+        return site_blueprint.default_run_parameters(site, selection.cluster_namespace, selection.cluster_name)
 
     def _load_site_if_any(self) -> Site | None:
         if self.options.site:
@@ -127,7 +127,7 @@ class ClusterSource:
             message = f"{path} has no cluster {key}{hint} {FROM_CLUSTER_HINT}, or correct --cluster"
             raise CommandError(Exit.USAGE, message)
 
-        cluster_blueprint, assumed_sizes = blueprint.blueprint_from_site(site, cluster)
+        cluster_blueprint, assumed_sizes = site_blueprint.blueprint_from_site(site, cluster)
         if assumed_sizes:
             sizes = ", ".join(assumed_sizes)
             print_message(f"{path} does not list the pools of {cluster.name}; assuming {sizes}. {FROM_CLUSTER_HINT}")

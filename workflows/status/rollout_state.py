@@ -2,6 +2,12 @@
 
 Most of its output comes from notices about problems. This module supplies the rest: the headline when nothing
 is wrong, such as "The rollout is in progress: lab-cp-2 is booting", and the details about machines and deadlines.
+
+`explain` takes the headline from `describe_rollout`, the details from `machine_lines` and `progress_lines`, and the
+advice from `inspection_remedies`. Each reads a `Situation`: one poll by the CLI, with the cluster's runs and what they
+have stored in its Lease.
+
+A machine is *in transition* if it is neither done nor merely outdated, for example while it boots or is being deleted.
 """
 
 from collections.abc import Iterator, Sequence
@@ -45,7 +51,11 @@ _MAX_MUTEX_HOLDER_LENGTH = 320
 
 
 def describe_rollout(situation: Situation, notices: Sequence[Insight]) -> str:
-    """Return one sentence on what the rollout is doing while nothing is wrong."""
+    """Return one sentence on what the rollout is doing while nothing is wrong.
+
+    The first of these that exists is described: a run that is not working yet or any more, a machine in transition,
+    a wait, a controller's back-off, or other unfinished work.
+    """
     run = situation.active_run
     if run and (state := _why_not_supervising(run)):
         return state
@@ -98,7 +108,7 @@ def _current_waits(situation: Situation) -> Iterator[Wait]:
     for turn in plan(situation.scoped_poll):
         yield from turn.waits
     for wait in situation.poll.run_state.waits:
-        if not wait.before:
+        if not wait.before:  # such as the soak time after the last machine
             yield wait
 
 

@@ -3,6 +3,13 @@
 LINSTOR knows where the replicas are, and Kubernetes knows which claims use them and which Nodes are Ready. This module
 joins both into the model of `state`, which also explains LINSTOR's terms. A *row* is an object of LINSTOR's API, and a
 *PV* is a PersistentVolume.
+
+LINSTOR calls a volume a *definition*, and each of its replicas a *resource*, which has the definition's name. A *group*
+sets the number of replicas, a *satellite* is the agent on a node, and a *pool* here is a node's storage pool. A
+replica's *peers* are the nodes to which it is connected.
+
+`read_state` is the only entry point. It reads the objects of Kubernetes and a `Listing` of all rows, builds the nodes,
+and then builds each volume with its replicas on those nodes.
 """
 
 from collections import defaultdict
@@ -65,6 +72,8 @@ def read_state(client: Client, namespace: str) -> LinstorState:
     persistent_volumes = [volume for volume in parsed_volumes if volume]
     satellites = dict(client.list(SATELLITE, CLUSTER_WIDE, ANY_LABELS, _parse_satellite))
 
+    # With `apiTLS`, LINSTOR's API needs a client certificate, which the API server's proxy cannot present. Its metrics
+    # stay on plain HTTP, so the rows are rebuilt from those, without flags, connections or settings.
     from_metrics = any(satellite.api_tls for satellite in satellites.values())
     if from_metrics:
         class_names = {pv.resource: pv.storage_class for pv in persistent_volumes}

@@ -37,9 +37,13 @@ def _is_up(machine: Machine) -> bool:
 
 
 def with_peers(poll: Poll, host: FreedHost) -> FreedHost:
-    """Return the host with the names of the Machines that are serving now, and of those that are down."""
+    """Return the host with the names of the Machines that are serving now, and of those that are down.
+
+    `serving` is None if there are too many names to store.
+    """
     serving = tuple(serving_machine_names(poll))
-    is_worth_storing = bool(host.installation) or len(serving) <= MAX_STORED_PEERS
+    may_be_rebooted = bool(host.installation)  # a run reboots only a host whose Talos installation it has identified
+    is_worth_storing = may_be_rebooted or len(serving) <= MAX_STORED_PEERS
     return replace(
         host,
         down_before=tuple(down_machine_names(poll)),

@@ -3,6 +3,15 @@
 Cluster API drains a Node before it deletes the Machine, and retries a refused eviction. A budget that allows no
 eviction right now is normal while pods restart. This module reports the cases that waiting cannot fix, such as a budget
 that requires all of its pods, or a pod that two budgets select. "Budget" here always means a PodDisruptionBudget.
+
+`guards.probes.disruption_budgets` reads the workload cluster, and calls three functions in this order:
+
+1. `namespaces_to_inspect` decides from the budgets alone whose pods must be listed.
+2. `find_drain_obstacles` matches those pods with the budgets, and returns the Nodes that each obstacle blocks.
+3. `budget_outcomes` reports the machines on those Nodes as unmet preconditions.
+
+For example, take `minAvailable: 2` and two healthy pods. If a third pod is restarting, the drain only has to wait. If
+there is no third pod, neither of the two can ever be evicted, and both of their Nodes are blocked.
 """
 
 from collections.abc import Iterable, Iterator, Mapping, Sequence
@@ -148,6 +157,7 @@ def find_drain_obstacles(budgets: Sequence[DisruptionBudget], pods: Sequence[Pod
             overlap = _overlap_obstacle(budget, overlapping[0])
             blocked_nodes.setdefault(overlap, set()).add(pod.node)
         elif refusal and (pod.ready or not budget.evicts_unhealthy):
+            # With AlwaysAllow, a pod that is not Ready is evicted regardless of its budget. Any other is stuck.
             blocked_nodes.setdefault(refusal, set()).add(pod.node)
     return blocked_nodes
 

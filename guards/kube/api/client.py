@@ -2,6 +2,18 @@
 
 This module defines the requests and their expected responses. `guards.kube.api.calls` sends, limits and retries each
 call.
+
+The methods without a docstring are described in `guards.kube.ports`. A step uses them in a loop: it reads with `get`
+and `list`, and then sleeps in `wait`. Watches supply no objects; their events only end that sleep early. The client
+delegates to these helpers:
+
+- `Discovery` finds the API version at which the server serves a kind.
+- `VersionTracker` notices a response that is older than an earlier one, as from a lagging API server or after a restore
+  from a backup. `went_back` reports that.
+- `ChangedKinds` collects the watch events for `wait`.
+- `read_limiter` counts the reads without delaying them. `wait` takes the pause, between two polls.
+
+An `action` describes a request at the start of an error message, as in `get machines default/cp-1`.
 """
 
 import builtins
@@ -83,6 +95,7 @@ class Client:
         action = f"get {kind.resource} {_qualified_name(namespace, name)}"
         path = _path(kind, version, namespace, name)
         response = self._calls.read(path, action, allowed_statuses=frozenset({HTTPStatus.NOT_FOUND}))
+        # A 404 proves that the object is gone only if it names the object. Any other 404 is about the kind.
         if response.status == HTTPStatus.NOT_FOUND and answers.missing_object_name(response) != name:
             self._raise_not_served(kind, action)
 

@@ -3,6 +3,12 @@
 Rook runs a *prepare job* on each Node, which turns empty disks into OSDs and finds existing ones. Each OSD then gets a
 Deployment that is *pinned* to the Node's hostname. A replacement stays open until as many OSDs run as were recorded on
 the old machine, and most of this module builds the advice for when they do not.
+
+An *OSD* is the Ceph daemon that stores data on one disk. It is *purged* once it has been removed from Ceph's list of
+OSDs, the `OsdMap`. The storage step has two uses for this module after a machine's replacement:
+
+- If the disks were kept, the recorded OSDs must return. `missing_osds_refusal` explains why some have not.
+- `measure_capacity` counts the OSDs that run, which are new ones if the disks were wiped.
 """
 
 from collections.abc import Iterator, Mapping, Sequence

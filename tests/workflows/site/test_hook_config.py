@@ -11,7 +11,7 @@ from tests.support.export.hooked import DRAIN, MINE, NOTIFY, named, written
 from workflows import Hook, Site, SiteError, export
 from workflows.exporter.overlay import render_overlay
 from workflows.manifests import hooks, metadata, rbac
-from workflows.rehearse.blueprint import blueprint_from_site
+from workflows.rehearse.site_blueprint import blueprint_from_site
 from workflows.site.clusters import Exempt
 from workflows.site.hooks import RESERVED_ACCOUNTS
 

@@ -1,4 +1,18 @@
-"""Detect unencrypted Secrets in git: in objects, patches, or files that a generator reads. Values are never printed."""
+"""Detect unencrypted Secrets in git: in objects, patches, or files that a generator reads. Values are never printed.
+
+A *generator* makes kustomize build a Secret from literals or files. `check_plaintext_secrets` searches in this order:
+
+1. The `secretGenerator` entries of kustomizations.
+2. The objects as they are written in files: Secrets, and generators such as KSOPS, which decrypts sops files.
+3. The objects as they are applied, because a patch may have added a value.
+4. The Secrets with literal values in Helm templates.
+
+One value can appear in several passes. They share `seen`, the locations already handled, so that it is reported once.
+
+Every value counts as secret unless it is known to be harmless, such as a placeholder or a certificate (`_is_secret`). A
+file that is readable in the working directory may still be encrypted when git commits it, so a finding also requires
+`tree.is_plaintext`.
+"""
 
 import base64
 import os
