@@ -2,6 +2,14 @@
 
 Leader election and membership changes need a quorum of voters, and follow etcd's strict reconfiguration check. Source:
 etcd v3.6, server/etcdserver/server.go, mayAddMember and mayRemoveMember.
+
+A new control-plane machine first joins as a *learner*, which has no vote (`join`), and later becomes a *voter*
+(`promote`). Its member ends in one of three ways: it leaves by itself (`leave`), a peer removes it (`remove`), or the
+provider finds it left over (`remove_unknown_members`).
+
+The simulation calls `poll` as it advances, which notes the first loss of quorum. `was_quorum_lost_by` then tells who is
+to blame. If one of three voters has crashed and a run reboots a second, that reboot (a *takedown*) has cost the quorum.
+If both have crashed, no client is at fault.
 """
 
 from collections.abc import Callable, Collection

@@ -1,4 +1,11 @@
-"""The simulated cluster's state: records, servers, etcd and time. It does not depend on the controllers that use it."""
+"""The simulated cluster's state: records, servers, etcd and time. It does not depend on the controllers that use it.
+
+In the simulator, a *record* is the mutable form of one Kubernetes object, which `wire` renders for API clients. A
+controller changes a record in place, and then calls `touch`, so that watchers see the change.
+
+No real time passes. The `engine` keeps the simulated time, and runs each scheduled action when it is due. A machine's
+*plan* says how long each step of its life cycle takes. All randomness comes from `seed`, so a simulation is repeatable.
+"""
 
 import hashlib
 import uuid

@@ -10,7 +10,8 @@ from guards.kube.access import (
 )
 from guards.kube.api.client import Client
 from guards.kube.errors import Invalid
-from guards.kube.permits import PolicyProblem, probe_enforcement, with_status
+from guards.kube.permits import with_status
+from guards.kube.policy_probe import PolicyProblem, probe_enforcement
 from guards.kube.ports import ManagementCluster
 from workflows.live.mode import Liveness, PolicyTestResult, check_policy
 from workflows.manifests.admission import protection

@@ -1,4 +1,16 @@
-"""Rendering of all exported files as text. The same config always produces the same bytes."""
+"""Rendering of all exported files as text. The same config always produces the same bytes.
+
+The files go into these folders below overlay/management:
+
+    argo-workflows/  the WorkflowTemplates
+    capi-rollout/    RBAC, the gate, settings, triggers and monitoring
+    argo-cd/         patches with health checks and sync windows
+    OVERLAY/         the pools of one cluster, if it sets `overlay`
+
+`render_overlay` returns the files that every `export` overwrites. They include the kustomizations of capi-rollout and
+argo-cd. The other kustomizations belong to the user: `export` writes them once, from `render_initial_kustomizations`.
+After that it finds them by `kustomization_paths`, and reports what they lack compared with `required_kustomizations`.
+"""
 
 from collections.abc import Iterable, Iterator
 from itertools import groupby

@@ -18,7 +18,8 @@ from guards.exits import Exit
 from guards.kube.access import ROLLOUT_PERMIT
 from guards.kube.errors import Conflict, Invalid
 from guards.kube.fields import get_label
-from guards.kube.permits import probe_enforcement, read_gate, with_status
+from guards.kube.permits import read_gate, with_status
+from guards.kube.policy_probe import probe_enforcement
 from guards.kube.ports import Clock, ManagementCluster
 from guards.parameters import Scope
 from guards.shared.durations import format_duration

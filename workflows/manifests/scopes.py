@@ -13,6 +13,18 @@ For the workers of a site with approvals, the templates call each other like thi
         rounds           in parallel with the supervisor: each machine's hooks
       waiting            only if the supervisor has asked for a wait
       roll-workers       starts over after the wait
+
+`build_scope_templates` builds only as much of this tree as the site needs:
+
+- If no cluster is in enforce mode, the supervisor alone.
+- If a run can neither queue for the semaphore nor wait, `supervise-workers` without its preflight.
+- Otherwise `roll-workers`. It has its last two steps only if a run can wait (`site.suspends`).
+
+So there are two kinds of condition here. A Python `if` decides at export which steps exist. A `when` is evaluated by
+Argo during a run, because clusters in both modes share the templates: the input `ENFORCED_OUTPUT` is 0 in watch mode.
+
+A repeated preflight or a wait can find that the rollout must not go on. Each template passes that up to its caller in
+the output `decision`.
 """
 
 from collections.abc import Sequence
@@ -123,6 +135,7 @@ def _build_scope_template(site: Site, supervisor: Script, shared: SharedTemplate
 
     name = f"roll-{supervisor.name}"
     supervision_step = QUEUE_TEMPLATE if site.max_concurrent_clusters else "roll"
+    # The latest step comes first: the decision after a restart overrules the one from before the wait.
     deciding_steps = [CONTINUE_STEP, WAIT_STEP, supervision_step] if shared.waiting else [supervision_step]
     decision = _decision_expression(*deciding_steps)
 
@@ -211,12 +224,12 @@ def _build_supervision_template(site: Site, supervisor: Script, shared: SharedTe
         decision = _decision_expression("preflight")
         may_roll = f"({decision}) == 'roll'"
         supervisor_condition = expression_tag(may_roll)
-        rounds_id = "{{steps.preflight.id}}"
+        round_sequence_id = "{{steps.preflight.id}}"
     else:
         decision = _decision_expression()
         may_roll = None
         supervisor_condition = None
-        rounds_id = str(supervisor.name)
+        round_sequence_id = str(supervisor.name)
 
     wait_request: dict[str, str] = {}
     if shared.waiting:
@@ -236,7 +249,7 @@ def _build_supervision_template(site: Site, supervisor: Script, shared: SharedTe
             Step(
                 name=ROUNDS_TEMPLATE,
                 template=shared.rounds,
-                arguments={"id": rounds_id, "scope": supervisor.name},
+                arguments={"id": round_sequence_id, "scope": supervisor.name},
                 when=expression_tag(all_of(f"inputs.parameters.{ENFORCED_OUTPUT} != '0'", may_roll)),
             )
     return supervision
@@ -253,7 +266,8 @@ def _build_wait_template(site: Site) -> Steps:
     It runs two steps in parallel: a pod that monitors the cluster, and a Suspend step that a person resumes to approve.
 
     If the approval is no longer needed, the pod sets a global output that changes the Suspend step's `duration` to
-    zero. It cannot resume that step directly, because pods may not modify the Workflow.
+    zero. It cannot resume that step directly, because pods may not modify the Workflow. The output must equal
+    this wait's `id`, the Argo ID of the step that asked for it, so that the release of one wait does not end the next.
     """
     release_output = file_output(RELEASED_OUTPUT, default="")
     release_output.global_name = RELEASED_OUTPUT

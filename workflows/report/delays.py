@@ -4,6 +4,11 @@ A hold during a replacement costs nothing, because the next machine could not ha
 
 So the replacements and the time in the queue are subtracted from the run's duration. Each remaining period is split by
 the hook that was running or the rule that the run had last reported, and the short parts are dropped.
+
+For example, one replacement ends at 10:20 and the next begins at 10:50. A hook ran until 10:25, and the run then
+reported `soak`. That gives two delays: 5 minutes for the hook, and 25 for the soak time.
+
+The replacements are read from the report's *slots*. A slot is the history of one replica: a machine and its successors.
 """
 
 from collections.abc import Iterable, Iterator, Sequence

@@ -1,4 +1,9 @@
-"""Rendering of a Report as terminal text."""
+"""Rendering of a Report as terminal text.
+
+A report has a line budget, so that it stays about one screen long. The essentials come first: the verdict, a hook's
+log, the advice, and a table with one row for each *slot*, which is an old machine together with its successors. If they
+are too long, the table is narrowed and the log is shortened. Notices, and then waits, fill the lines that are left.
+"""
 
 import sys
 from collections.abc import Iterable, Iterator, Sequence

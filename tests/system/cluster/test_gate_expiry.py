@@ -10,7 +10,8 @@ import pytest
 
 from guards.kube.api.client import Client
 from guards.kube.api.connect import connect
-from guards.kube.permits import Enforcement, probe_enforcement, read_gate
+from guards.kube.permits import read_gate
+from guards.kube.policy_probe import Enforcement, probe_enforcement
 from tests.support.admission.case import LATER, LEAVE, TOUCH, UPDATE, permit, scale
 from tests.system.cluster.admission import Answer, Gate, gated, path_of
 from tests.system.cluster.api import Object

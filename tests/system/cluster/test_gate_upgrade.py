@@ -18,7 +18,8 @@ import yaml
 from guards.core.gate.transitions import revoke_permits
 from guards.kube.api.client import Client
 from guards.kube.api.connect import connect
-from guards.kube.permits import probe_enforcement, probe_policy, read_gate, write_gate
+from guards.kube.permits import read_gate, write_gate
+from guards.kube.policy_probe import probe_enforcement, probe_policy
 from tests.support.admission.case import THEN, permit
 from tests.system.cluster.admission import GROUP, Gate, path_of, until
 from tests.system.cluster.api import Object

@@ -185,7 +185,7 @@ def test_policy_that_lags_behind_the_rollout_permit_is_down_only_if_no_run_is_wr
     lab.commit(FIRST)
     supervise(lab, 2)
     lab.person.advance(seconds)
-    monkeypatch.setattr("guards.kube.permits._send_probe", lambda *_: f"{GATE_LIVE_PREFIX}an-earlier-version.")
+    monkeypatch.setattr("guards.kube.policy_probe._send_probe", lambda *_: f"{GATE_LIVE_PREFIX}an-earlier-version.")
     assert lab.document("status")["gate"]["state"] == state
 
 

@@ -6,6 +6,7 @@ import pytest
 
 from workflows.verify.kustomize import generators, transforms
 from workflows.verify.kustomize.merge import KustomizeError, MissingTarget
+from workflows.verify.kustomize.patches import apply_patch
 from workflows.verify.objects import Object
 from workflows.yamls.located import SourceLocation, YamlNode, to_node
 from workflows.yamls.reading import parse_documents
@@ -173,7 +174,7 @@ def test_merge_patch_changes_a_name_or_kind_only_with_allow_name_change_or_allow
 ) -> None:
     patch = entry({"apiVersion": "v9", "kind": "Other", "metadata": metadata})
     things = [item("Pool", version="g.io/v1"), item("Third")]
-    found = transforms.apply_patch(things, entry({"kind": "Pool"}), patch, entry(options) if options else None)
+    found = apply_patch(things, entry({"kind": "Pool"}), patch, entry(options) if options else None)
     assert (found[0].kind, found[0].plain["metadata"]) == after
     assert (found[0].version, found[1]) == ("v1", things[1])
 
@@ -194,14 +195,14 @@ def test_merge_patch_changes_a_name_or_kind_only_with_allow_name_change_or_allow
 )
 def test_patch_without_a_target_raises_an_error_unless_it_names_an_existing_object(patch: Any, why: str) -> None:
     with pytest.raises(KustomizeError, match=why):
-        transforms.apply_patch([item("Pool", version="g.io/v1"), item("Third")], None, entry(patch))
+        apply_patch([item("Pool", version="g.io/v1"), item("Third")], None, entry(patch))
 
 
 def test_json_patch_changes_only_the_targeted_objects() -> None:
     """A JSON patch converts annotation values to strings, as a merge patch does."""
     things = [item("Pool"), item("Third")]
     patch = entry([{"op": "add", "path": "/metadata/annotations", "value": {"a": 5}}])
-    found = transforms.apply_patch(things, entry({"kind": "Pool"}), patch)
+    found = apply_patch(things, entry({"kind": "Pool"}), patch)
     assert found[0].plain["metadata"] == {"name": "x", "annotations": {"a": "5"}}
     assert found[1] is things[1]
 
@@ -213,7 +214,7 @@ def test_kustomize_patch_without_a_target_turns_numbers_into_strings_in_annotati
     patch = entry(
         {"apiVersion": "v1", "kind": "Pool", "metadata": {"name": "x", "annotations": {"a": 5}, "labels": {"b": 5}}}
     )
-    (found,) = transforms.apply_patch([item("Pool")], target and entry(target), patch)
+    (found,) = apply_patch([item("Pool")], target and entry(target), patch)
     assert found.plain["metadata"] == {"name": "x", "annotations": {"a": "5"}, "labels": labels}
 
 
@@ -223,10 +224,8 @@ def test_patch_is_rejected_as_ambiguous_if_two_objects_had_its_target_name_befor
     """
     things = [transforms.add_name_affixes(item("Pool"), prefix, "") for prefix in ("a-", "b-")]
     with pytest.raises(KustomizeError, match="2 objects are meant by Pool x"):
-        transforms.apply_patch(things, None, entry({"apiVersion": "v1", "kind": "Pool", "metadata": {"name": "x"}}))
-    found = transforms.apply_patch(
-        things, None, entry({"apiVersion": "v1", "kind": "Pool", "metadata": {"name": "b-x"}, "a": 1})
-    )
+        apply_patch(things, None, entry({"apiVersion": "v1", "kind": "Pool", "metadata": {"name": "x"}}))
+    found = apply_patch(things, None, entry({"apiVersion": "v1", "kind": "Pool", "metadata": {"name": "b-x"}, "a": 1}))
     assert [each.plain.get("a") for each in found] == [None, 1]
 
 

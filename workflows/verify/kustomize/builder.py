@@ -13,6 +13,7 @@ from workflows.verify.findings import Severity
 from workflows.verify.kustomize import fallback, generators, limits, transforms
 from workflows.verify.kustomize.build import Build, Overlay
 from workflows.verify.kustomize.merge import KustomizeError
+from workflows.verify.kustomize.patches import apply_patch
 from workflows.verify.kustomize.private_copy import PrivateCopy
 from workflows.verify.kustomize.reader import KustomizationReader, folder_contains
 from workflows.verify.objects import Object, objects_in
@@ -281,7 +282,7 @@ class Builder:
 
         for patch in documents:
             try:
-                build.objects = transforms.apply_patch(build.objects, target, patch, options, stringify=stringify)
+                build.objects = apply_patch(build.objects, target, patch, options, stringify=stringify)
             except KustomizeError as error:
                 build.add_kustomize_error(patch.place, error, "the patch does not fit: ")
 

@@ -4,6 +4,16 @@ A run may start at an unlucky moment: two workers are rebooting, a pool is scali
 unreachable. Too many machines then seem to be down, but that passes by itself, so preflight waits for a limited time.
 
 A cluster is "at rest" if it has nothing to roll out.
+
+The preflight step calls `wait_before_refusing` after each poll that would refuse the run. The first matching case wins:
+
+1. There is a problem that waiting cannot fix, such as an unsupported provider: refuse.
+2. Some machines are hidden, during an outage or early in the run: wait for their status.
+3. It is a repair run, which expects machines to be down: refuse.
+4. The cluster is at rest: wait if no machine has failed, and a pool may be scaling.
+5. The budget is exceeded: wait if a scale-up explains it, or if the machines may only be rebooting.
+
+In all other cases the refusal stands. `lease_state` is what earlier runs have saved, such as the sizes of the pools.
 """
 
 from datetime import datetime, timedelta
