@@ -5,6 +5,15 @@ that is the only way to learn of changes made while it was down.
 
 Duplicate events are harmless. The Workflow's name contains the control plane's UID and generation, so a second create
 fails with AlreadyExists.
+
+A change reaches a run in three steps. Here, an *event* is also the name that ties them together: there is one for each
+namespace and kind of control plane (`_list_watched_events`).
+
+1. The EventSource *watches* the control planes, and publishes each change on the EventBus (`_resource_watch`).
+2. A *dependency* of the Sensor subscribes to the event. Its Lua filter drops the changes that need no run
+   (`_build_dependency`).
+3. A *trigger* of the Sensor creates the Workflow. It holds a manifest with placeholders (`_build_trigger`), which its
+   *parameters* overwrite with values from the changed object (`_trigger_parameters`).
 """
 
 import os
@@ -63,6 +72,9 @@ return new.generation ~= old.metadata.generation
 """The Sensor's Lua filter, which passes an event only if the control plane has a new `metadata.generation`.
 
 Status updates do not change the generation. A deletion does, but must not start a run.
+
+An ADD event has no `oldBody`, and passes. A control plane is ignored until it belongs to a Cluster, so the update that
+links it to one passes too, although its generation is the same.
 """
 
 WORKFLOW_NAME_TEMPLATE = (

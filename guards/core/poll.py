@@ -1,4 +1,16 @@
-"""The input of every rule: one poll's snapshot, the run state and the parameters, plus basic machine predicates."""
+"""The input of every rule: one poll's snapshot, the run state and the parameters, plus basic machine predicates.
+
+The predicates answer three questions about a machine:
+
+- Does it work? `is_ready` looks only at its Ready condition. `may_serve` looks at everything else, and `is_available`
+  requires both. For example, a Ready machine that is being deleted is not available.
+- If it does not work, could it still be starting? See `is_young` and `may_be_starting`.
+- Is it being updated in place, instead of being replaced? `is_in_update` covers the update itself and the time just
+  after it (`is_settling_after_update`), in which the machine may still reboot.
+
+There are two clocks. `Poll.now` is the pod's, whereas the timestamps of Kubernetes objects are compared with the API
+server's, `Snapshot.server_time`. Use `timestamp_age` for those.
+"""
 
 from dataclasses import dataclass, replace
 from datetime import datetime, timedelta
@@ -148,6 +160,9 @@ def timestamp_age(instant: datetime, poll: Poll) -> timedelta:
     """Return the age of a timestamp from the API server, capped at the time since the server's clock last jumped.
 
     A timestamp in the future has age zero. A controller may write one after the server's clock has jumped backwards.
+
+    `ages_since` is the time of the last jump. Without the cap, setting the clock forward by an hour would make a
+    machine that has just been created look an hour old.
     """
     elapsed = poll.snapshot.server_time - instant
     if poll.run_state.ages_since is not None:
@@ -235,6 +250,9 @@ def may_serve(machine: Machine) -> bool:
     """Return whether the machine would count as available if it were Ready.
 
     It must belong to a pool, meet the required conditions, and not be in the middle of a removal or an in-place update.
+
+    `leaving` means that the provider has begun to remove its etcd member, and `foreign` that no pool owns it. `unmet`
+    lists the conditions of the parameter `requiredConditions` that are not True.
     """
     is_being_removed = machine.deleting_since is not None or machine.leaving
     if is_being_removed or machine.updating or machine.foreign:

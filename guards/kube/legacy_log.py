@@ -10,6 +10,11 @@ deleting or not Ready:
 Comparing consecutive lines shows what has happened. Here, w-1 was deleted, and then w-4 started and became Ready.
 
 The patterns describe what those releases wrote. Do not adapt them when a current log line is reworded.
+
+The hard part is that "notReady" covers both a successor that is starting and an old machine that has failed. So the log
+is read twice. `_MachineTracker.from_log` first collects every hint as to which machines are old and which are new.
+`_MachineTracker.read` then takes the lines in order. For each line of counts, `_read_known_states` settles the machines
+that are deleting or were named before, and `_infer_states` decides about the rest.
 """
 
 import re
@@ -160,6 +165,9 @@ class _MachineTracker:
 
         A machine that fails lowers the number of available machines, whereas a new one does not. So as many
         machines count as failed as are needed to explain the drop since the previous line.
+
+        In the module's example, w-4 appears while the count stays at 2/3, so it is starting. Had the count dropped to
+        1/3, w-4 would have been available before, and would count as failed.
         """
         scope = counts["scope"]
         unexplained_losses = 0

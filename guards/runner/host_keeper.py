@@ -8,6 +8,20 @@ The order of a reboot is what makes it safe. The connection to the old installat
 read, and the request goes over that same connection. A connection cannot outlive a boot, so the request cannot reach an
 installation that has started since. The risk of data loss is checked before the request is recorded, and again before
 it is sent.
+
+At each poll, the step's loop calls two methods. Both return a copy of the poll with `RunState.freed_hosts` updated.
+
+1. `track_hosts` records the hosts of the Machines that may get a permit next (`with_next_hosts`), while it is still
+   certain which installation is theirs. For the hosts whose Machine is gone (`vacated_hosts`), it reads Sidero's Server
+   objects, and advances each host's stage to match (`with_servers`).
+2. `reboot_due_hosts` follows once the rules have given their verdict. For each host that is due, `_try_reboot` looks
+   for the old installation, and `_reboot` sends the request.
+
+A host normally passes the stages IN_USE, LEFT (its Machine is gone), RELEASED (by Sidero), REBOOTED and WIPING, and is
+forgotten when its Server is clean. If it boots its old installation again, its stage is RETURNED.
+
+Each `why_` function returns a reason not to reboot, if there is one, and `_withhold_if` raises it as `Withheld`. This
+ends only the current attempt: the reason is logged, and kept as the host's *obstacle*.
 """
 
 from collections.abc import Callable
@@ -109,6 +123,7 @@ class HostKeeper:
 
     def _try_reboot(self, poll: Poll, host: FreedHost) -> Poll:
         """Reboot the host if that is safe. Return the poll with the host's new stage, or with the obstacle."""
+        # A new pod needs a few seconds to see a heartbeat of each kubelet, which is not worth reporting.
         if awaits_first_heartbeats(poll):
             return poll
         try:
@@ -161,7 +176,12 @@ class HostKeeper:
         return talos
 
     def _reboot(self, poll: Poll, host: FreedHost, talos: TalosHosts, installation: Installation) -> Poll:
-        """Check, record and send one reboot, in the order that the module's docstring explains."""
+        """Check, record and send one reboot, in the order that the module's docstring explains.
+
+        A failure after the request is recorded has one of two effects. If a risk of data loss has appeared or the run
+        has lost its authority, the poll keeps the host as it was, without the request. From the last read of the Server
+        on, the request counts in `host.reboots` even if it was never sent.
+        """
         if host.scope is Scope.CONTROL_PLANE:
             peer_answers = talos.ask(reboots.etcd_peers(poll, host))
             _withhold_if(reboots.why_etcd_needs_host(peer_answers))
@@ -239,7 +259,11 @@ class HostKeeper:
 
 
 def _why_wipe_risks_data(poll: Poll, host: FreedHost) -> str:
-    """Return why wiping the host now could lose data, or "" if it is safe."""
+    """Return why wiping the host now could lose data, or "" if it is safe.
+
+    The other machines (its peers) may have the remaining copies of the data. So even without a known risk, a missing
+    kubelet heartbeat is a reason: a dead machine's Node stays Ready for most of a minute.
+    """
     risks = data_risks(poll, host)
     return risks[0].text if risks else why_peers_may_be_dead(poll, host)
 

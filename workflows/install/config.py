@@ -15,6 +15,7 @@ from guards.shared.durations import parse_duration
 from workflows.doctor.checks import sync_period
 from workflows.doctor.checks.gate import check_namespace_label
 from workflows.doctor.checks.provider_gaps import find_control_plane_gap
+from workflows.doctor.checks.sync_period_patches import RECOMMENDED_PERIOD
 from workflows.doctor.collect import collect_stored_objects
 from workflows.doctor.facts import DoctorFacts
 from workflows.init import argo, config_file, found, image, register, text
@@ -70,7 +71,7 @@ def prepare_new(client: Client, controllers: list[Object], flags: InstallFlags) 
     period = sync_period.detect_sync_period(controllers, gated_providers)
     if period and flags.shortens_sync_period and gated_providers:
         # The file states the period that the controllers will have after the installation.
-        period = min(period, parse_duration(sync_period.RECOMMENDED_PERIOD))
+        period = min(period, parse_duration(RECOMMENDED_PERIOD))
 
     # The bundle needs the RolloutPermit CRD, which `install` creates if it applies the manifests.
     bundle = flags.applies_manifests or register.is_crd_established(client)

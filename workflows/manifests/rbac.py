@@ -2,6 +2,21 @@
 
 No rule uses a wildcard or grants access to Secrets. There is one Role per namespace that holds Clusters, one in the run
 namespace, and a ClusterRole only for preconditions that list cluster-scoped kinds.
+
+`list_bound_roles` decides who may do what, and `build` turns its result into manifests. A ServiceAccount is generated
+only if some Role is bound to it. The accounts are:
+
+- *runner*: the steps of a run that never reboot or delete a stuck machine.
+- *remediator*: the steps that may do so, if remediation is enabled.
+- *hook*: the user's hooks, unless they name an account of their own.
+- *drill*: the steps of `capi-rollout drill`, which only read the cluster.
+- *event source* and *sensor*: the pods of Argo Events, which watch the control planes and create runs.
+- *backstop*: the CronWorkflow that looks for rollouts without a run.
+- *submitter* and *guards*: a user's own Workflows, to start runs and to call the `guards` API. They exist only if
+  `serviceAccounts` in the config file lists them.
+
+A Role usually has the name of its account. If an account needs Roles both in the Clusters' namespaces and in the run
+namespace, the name of the latter ends in `-run`.
 """
 
 from collections.abc import Iterator, Sequence

@@ -10,6 +10,13 @@ In each pool, the search starts with the least effort and stops at the first lev
 3. `_attempts_with_a_permit` simulates each attempt, first without and then with `delete-machine` annotations.
 
 `named_machines` lists the machines that the operator has already named with `--machine`. They are preferred as targets.
+
+A pool's *surplus* is its number of machines minus its `replicas`. A positive surplus means that a scale-down is
+*pending*: `replicas` was lowered, but the machine has not left yet. An attempt's `replica_change` is what the operator
+would add to `replicas`, so -1 is a new scale-down, and the surplus undoes a pending one.
+
+Nothing here changes the cluster. `suggest_repair_runs`, the entry point, builds the poll that a repair run would see,
+and all other functions work on that simulated poll.
 """
 
 from collections.abc import Iterator, Sequence
@@ -128,6 +135,11 @@ def _target_variants(
 
     The machines without data ("empty") form one group of targets. The machines with data are either replaced, or
     removed by a scale-down.
+
+    Suppose that w-1 and w-2 are down, and both have data. If a scale-down is pending, a machine has to go anyway, so
+    the attempts are "remove w-1" and "remove w-2". Scaling down further is a last resort, tried only if a machine is
+    waiting for a host. If none is pending, one attempt replaces both machines, and the new scale-downs are offered
+    alongside it.
     """
     empty = tuple(machine for machine in down if holds_no_data(poll, machine))
     with_data = [machine for machine in down if machine not in empty]

@@ -3,6 +3,14 @@
 The official client takes current-context from the *last* file, so with two files it may use a different cluster than
 kubectl. The context is therefore selected here and passed by name. No other module imports that client: it is slow
 to load, and the step image has it only for hooks.
+
+Loading has two stages:
+
+1. `connect_with_kubeconfig` reads the files as plain YAML, and selects the context. It returns a `Connection`, whose
+   `overruled` lists the other current contexts that later files name.
+2. When `Connection.load` is called, `_load_configuration` has the official client obtain the credentials, which may run
+   a plugin. `_endpoint` and `_select_proxy` turn the result into an `Endpoint`: the URL, TLS settings, credentials and
+   proxy with which our own client sends requests.
 """
 
 import difflib

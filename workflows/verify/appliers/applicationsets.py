@@ -4,6 +4,17 @@ If a source path contains a template value that cannot be resolved offline, ever
 used.
 
 A value is unresolved if its `{{ }}` placeholder is still in the template after the known parameters are filled in.
+
+For example, a generator may list the clusters that are registered in Argo CD, which git does not show. For a template
+with the path `clusters/{{name}}`, `_generate_applications` then takes these steps:
+
+1. It fills in the values that are known, which leaves `{{name}}`.
+2. It *guesses* one Application for each folder that matches `clusters/*`.
+3. It drops the render options, such as `helm`, that still have a placeholder.
+4. It renders each Application like one that was written by hand.
+
+After step 3, the objects may differ from those that Argo CD applies, so `expand_application_set` reports the dropped
+options.
 """
 
 import json

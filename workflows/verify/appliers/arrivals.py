@@ -6,6 +6,17 @@ One file may be applied to several clusters, with different patches and ConfigMa
 and each use is an `ApplierUse` object.
 
 An object's *applier* is the Argo CD Application, Flux object or plain folder that applies it.
+
+For example, a user applies the Application `root` by hand. It deploys the folder `apps`, which holds the Application
+`prod`, and that deploys a Cluster. `find_gitops_appliers` proceeds as follows:
+
+1. It starts with a use for both Applications, because the files alone do not show which is top-level.
+2. `_walk_from_roots` renders both, and sees that `prod` is a child of `root`. So it walks only from `root`, and meets
+   `prod` in the form in which `root` applies it, with any patches.
+3. `_qualify_clusters` adds the management cluster to each destination.
+
+A destination is relative to the cluster on which the applier's controller runs. A cluster is therefore identified by
+the chain of destinations that leads to it, joined with spaces.
 """
 
 import json

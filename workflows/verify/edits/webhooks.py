@@ -3,16 +3,19 @@
 A rejected manifest is never applied, so its commit blocks the sync instead of starting a rollout. Each `_check_`
 function repeats some of the webhooks' rules offline, and yields an `Objection` for each violation. A value that is
 filled in later, such as `${VERSION}`, is not checked.
+
+`find_objections` first checks the new manifest on its own (`_check_object`), and then the rules about what an update
+may change. An objection has `is_certain=False` if the rejection depends on something that git does not show, such as
+the release of the installed provider.
 """
 
-import re
 from collections.abc import Iterator
-from typing import Any, NamedTuple
+from typing import Any
 
 from guards.kube.capi.rows import deployment_strategy_path
 from guards.shared.labels import meets_expression
 from guards.shared.naming import CLUSTER_LABEL, SKIP_CHECKS
-from workflows.verify.edits import kubeadm, schema
+from workflows.verify.edits import schema
 from workflows.verify.edits.kubeadm_webhooks import (
     check_kubeadm_config,
     check_kubeadm_control_plane,
@@ -25,68 +28,11 @@ from workflows.verify.edits.stored import (
     is_cluster_api_object,
     stored_kubeadm_config,
 )
-from workflows.verify.edits.values import FieldPath, dict_at, has_placeholder, list_at, value_at
+from workflows.verify.edits.string_formats import check_labels, check_strings
+from workflows.verify.edits.values import dict_at, has_placeholder, list_at, value_at
 from workflows.verify.objects import Object
 
 DEPLOYMENT_LABEL = "cluster.x-k8s.io/deployment-name"
-_DURATION = r"[-+]?(0|((\d+\.?\d*|\.\d+)(ns|us|µs|ms|s|m|h))+)"
-
-
-class _StringFormat(NamedTuple):
-    """A format that the API server requires of some string fields, although their schema does not state it."""
-
-    path_pattern: str
-    """Selects the fields by their dotted path."""
-    value_pattern: str
-    problem: str
-
-
-_STRING_FORMATS = (
-    _StringFormat(
-        path_pattern=(
-            r"(\.node\w+Timeout|\.retryPeriod|\.minHealthyPeriod|\.timeoutForControlPlane"
-            r"|discovery\.timeout|\.\d+\.ttl)$"
-        ),
-        value_pattern=_DURATION,
-        problem="must be a duration such as 10m",
-    ),
-    _StringFormat(
-        path_pattern=r"bootstrapTokens\.\d+\.token$",
-        value_pattern=r"[a-z0-9]{6}\.[a-z0-9]{16}",
-        problem="must be a bootstrap token",
-    ),
-    _StringFormat(
-        path_pattern=r"machineNaming(Strategy)?\.template$",
-        # Name characters and `{{ }}` expressions, of which one is `{{ .random }}`.
-        value_pattern=r"(?=.*\{\{ \.random \}\})([-.a-z0-9]|\{\{[^}]*\}\})*",
-        problem="must contain {{ .random }}, and give a valid name",
-    ),
-    _StringFormat(
-        path_pattern=r"^spec\.template\.spec\.version$",
-        # Only a text that starts like a version, with `v` and a digit, is checked here.
-        value_pattern=r"(?!v\d)(?s:.*)|v\d+\.\d+\.\d+([-+].+)?",
-        problem="must be of the form vX.Y.Z",
-    ),
-    _StringFormat(
-        path_pattern=r"dns\.imageTag$",
-        # Empty, or starting like a version.
-        value_pattern=r"|v?\d.*",
-        problem="must be a version of CoreDNS",
-    ),
-    _StringFormat(
-        path_pattern=r"(dns|etcd\.local)\.imageTag$",
-        value_pattern=r"[-\w.]*",
-        problem="must be an image tag",
-    ),
-    _StringFormat(
-        path_pattern=r"\.(maxUnavailable|maxInFlight)$",
-        value_pattern=r"-?\d+%",
-        problem="must be a whole number or a percentage",
-    ),
-)
-# Kubernetes allows 63 characters in a label's name and 253 in its prefix, including the first and the last one.
-_LABEL_NAME = r"[A-Za-z0-9]([-\w.]{0,61}[A-Za-z0-9])?"
-_LABEL_KEY = rf"([a-z0-9]([-.a-z0-9]{{0,251}}[a-z0-9])?/)?{_LABEL_NAME}"
 _SKIP_CHECKS_PATH = ("metadata", "annotations", SKIP_CHECKS)
 _PREFLIGHT_CHECKS = {
     "All",
@@ -124,8 +70,8 @@ def _check_object(manifest: Object, old: Object | None = None) -> Iterator[Objec
         return
 
     yield from schema.validate_spec(manifest.kind, manifest.version, spec)
-    yield from _check_strings(spec, ("spec",))
-    yield from _check_labels(spec)
+    yield from check_strings(spec, ("spec",))
+    yield from check_labels(spec)
     if manifest.kind != "MachineDeployment":  # its webhook rewrites the object, which drops null fields
         spec_schema = schema.get_spec_schema(manifest.kind, manifest.version)
         yield from schema.check_null_fields(spec_schema, value_at(manifest.plain, "spec"), ("spec",))
@@ -149,29 +95,6 @@ def _check_taints(spec: Any) -> Iterator[Objection]:
             if value_at(spec, *path):
                 gate = "MachineTaintPropagation, which is off by default before 1.15"
                 yield needs_feature_gate(("spec", *path), gate)
-
-
-def _check_strings(value: Any, path: FieldPath) -> Iterator[Objection]:
-    """Check every string at or below `path` against the entries of `_STRING_FORMATS` that match its path."""
-    if isinstance(value, str) and not has_placeholder(value):
-        path_text = ".".join(map(str, path))
-        for path_pattern, value_pattern, problem in _STRING_FORMATS:
-            if re.search(path_pattern, path_text) and not re.fullmatch(value_pattern, value):
-                yield Objection(path, problem)
-    elif path[-1] not in (*kubeadm.ARGUMENT_KEYS, "metadata", "value"):  # their keys are the user's
-        children: list[tuple[str | int, Any]] = [*dict_at(value).items(), *enumerate(list_at(value))]
-        for key, child in children:
-            yield from _check_strings(child, (*path, key))
-
-
-def _check_labels(spec: Any) -> Iterator[Objection]:
-    for path in (("template", "metadata", "labels"), ("machineTemplate", "metadata", "labels")):
-        for key, value in dict_at(spec, *path).items():
-            text = value if isinstance(value, str) else ""
-            is_valid_key = has_placeholder(key) or re.fullmatch(_LABEL_KEY, key, re.ASCII)
-            is_valid_value = has_placeholder(text) or re.fullmatch(f"({_LABEL_NAME})?", text, re.ASCII)
-            if not (is_valid_key and is_valid_value):
-                yield Objection(("spec", *path, key), "is not a valid label")
 
 
 def _check_machine_deployment(deployment: Object) -> Iterator[Objection]:

@@ -2,6 +2,17 @@
 
 Only custom resources are modelled, since the rules check nothing else. An unsupported feature produces a finding and is
 never ignored.
+
+`Builder.build` calls `build_without_fallback`, which creates an empty `Build` and hands it to `_apply_kustomization`.
+The private methods all modify the `build` that they are given: they add or transform its objects, note the files that
+they read, and record errors in it instead of raising them. One pass can therefore report several errors.
+
+A kustomization can be extended in three ways:
+
+- A *base* is a folder in `resources`. It gets a `Build` of its own, so its patches affect only its own objects.
+- A *component* works on the `Build` of the kustomization that lists it, so it can patch that one's objects.
+- An *overlay*, in this module, is not a folder. It holds the fields that an Argo CD Application or a Flux Kustomization
+  writes into the kustomization before the build, such as `patches`.
 """
 
 from collections.abc import Callable, Sequence

@@ -5,6 +5,12 @@ The inputs are a `Departure` in the replacement's record:
 1. When the machine gets its permit, the `Departure` is saved in `Replacement.permitted`.
 2. When the removal or in-place update begins, it moves to `Replacement.pending`.
 3. When the hooks have succeeded, it is dropped, and the soak time can begin.
+
+`with_pending_hooks` makes these transitions. It compares `record`, the replacement as of this poll, with `stored`, the
+version that an earlier poll wrote to the RolloutPermit.
+
+One replacement can have several departures. If w-1 leaves, and its successor w-4 fails and is removed too, the record
+keeps the name w-1, its field `departed` becomes w-4, and hooks may be pending for both.
 """
 
 from dataclasses import replace
