@@ -5,6 +5,14 @@ It then creates or deletes at most one Machine, once its preflight checks pass. 
 waits for a Machine to be Ready.
 
 Source: sidero-community/cluster-api-control-plane-provider-talos, controllers/{scale,preterminate,inplace}.go.
+
+A removal spans several reconciles. `_scale` deletes the Machine, whose deletion stops at the hook (an annotation). A
+later reconcile calls `_remove_member`. If etcd cannot be asked or refuses, the provider retries until
+`ETCD_CLEANUP_TIMEOUT`, and then lets the Machine go anyway. If the removal would cost the quorum, it waits without
+limit.
+
+`world` is the simulated cluster: `touch` records a write to an object, and `requeue` schedules another reconcile. A
+machine's `node_seen` is the name in its `status.nodeRef`, which is empty until Cluster API has seen the Node.
 """
 
 from datetime import datetime, timedelta

@@ -3,6 +3,16 @@
 Connecting creates ServiceAccounts in the workload cluster, tests their tokens, and stores a kubeconfig for each in the
 management cluster, where the pods of a run can mount it. With `store_only`, the accounts already exist, for example
 through GitOps, and only the kubeconfigs are written.
+
+`Connector.connect` works in this order:
+
+1. Read both clusters (`preview_changes`), and have the operator confirm any warnings.
+2. Create or update the accounts and their roles.
+3. Build a kubeconfig from each account's token, and test it.
+4. Write the kubeconfigs to the *store*, which is a set of Secrets in the runs' namespace.
+5. Delete the accounts that are no longer needed.
+
+In the public methods, `client` reaches the workload cluster. `workload.management` reaches the management cluster.
 """
 
 import re

@@ -1,6 +1,12 @@
 """The validation of the pools and their Talos patches that `export` does before writing.
 
 It is not part of `Site.load`, because `status`, `brake` and the other commands must work even with invalid patches.
+
+`check_patches` first checks how the patches are written: their size, unquoted values and byte order marks. It then
+describes each pool's next machine (`build_successor`), and lets the rules of `guards.judge` check its configuration.
+All checks add to one `_Findings`, so that the user sees the errors together.
+
+A pool is *exported* if its cluster has an `overlay`. The argument `only` limits the checks to the pool of that name.
 """
 
 import json

@@ -11,8 +11,8 @@ from guards.core.lease_state import with_history
 from guards.core.rollout.messages.forecast import deadline_warnings, workflow_size_warnings
 from guards.core.verdict import Finding
 from workflows.live.insight import Insight, Level
-from workflows.live.progress import estimate_time_left
 from workflows.live.situation import Situation
+from workflows.live.time_left import estimate_time_left
 
 
 def run_limit_notices(situation: Situation, deadline: timedelta | None = None) -> Iterator[Insight]:

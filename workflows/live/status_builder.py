@@ -29,7 +29,6 @@ from workflows.live.progress import (
     STEADY_PHASES,
     Delay,
     classify_delay,
-    estimate_time_left,
     machine_phase,
     phase_started_at,
     typical_phase_duration,
@@ -37,6 +36,7 @@ from workflows.live.progress import (
 from workflows.live.run import Run
 from workflows.live.safeguards import summarize_safeguards
 from workflows.live.situation import LeaseHolder, Situation
+from workflows.live.time_left import estimate_time_left
 
 MAX_SUMMARY_LENGTH = 300
 """The maximum length, in characters, of a run's status message in `status` and `runs`."""

@@ -26,13 +26,8 @@ from workflows.manifests.metadata import BACKSTOP_NAME, PART_OF_LABELS, Manifest
 from workflows.manifests.pinning import pin_workflow_defaults
 from workflows.manifests.settings import MAX_MOUNTED_SECRETS
 from workflows.manifests.sizes import MAX_OBJECT_BYTES, describe_exceeded_limit, name_batches, split_by_size
-from workflows.manifests.steps import (
-    backstop_volumes,
-    build_guards_script,
-    file_output,
-    shared_pod_settings,
-    summary_output,
-)
+from workflows.manifests.step_volumes import backstop_volumes
+from workflows.manifests.steps import build_guards_script, file_output, shared_pod_settings, summary_output
 from workflows.site import Cluster, Site
 from workflows.site.check_levels import collect_cluster_checks
 

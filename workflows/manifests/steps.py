@@ -2,9 +2,14 @@
 
 Argo writes `source`, a JSON list of names and values, to a file and passes its path to the command. No parameter is
 ever interpolated into a program or a command line.
+
+`build_step_template` chooses a step's inputs, Secrets and retries, and passes them to `build_guards_script`, which
+describes the container. A step returns its results as files in `OUTPUTS_FOLDER`, which `file_output` declares to Argo.
+
+The input `contract` is the version of the interface between the WorkflowTemplate and the image. A site with a cluster
+in enforce mode asks for a higher one, so that an image that cannot run rounds refuses the run.
 """
 
-from collections.abc import Iterable
 from typing import Any
 
 from hera.workflows import Artifact, EmptyDirVolume, NoneArchiveStrategy, Resources, RetryStrategy, SecretVolume, models
@@ -15,15 +20,19 @@ from hera.workflows.script import ScriptConstructor
 
 from guards.exits import RETRIED_IN_A_FAILED_POD
 from guards.parameters import CONTRACT, ENFORCING_CONTRACT, ENV_PREFIX, KNOBS, USER_PARAMETER_SPECS
-from guards.shared.check_specs import SECRETS_FOLDER
-from guards.shared.naming import HOSTS_FOLDER, NOTIFY_FOLDER, TALOS_FOLDER, settings_name
+from guards.shared.naming import settings_name
 from guards.shared.stages import MACHINE_WEIGHT
-from guards.shared.workload_access import KUBECONFIGS_SECRET
-from workflows.manifests import checks, settings
+from workflows.manifests import settings
 from workflows.manifests.isolated import Script, display_name_annotation
 from workflows.manifests.metadata import REMEDIATOR_ACCOUNT
 from workflows.manifests.pod_security import restricted_container_context, restricted_pod_context
 from workflows.manifests.run_defaults import format_site_values
+from workflows.manifests.step_volumes import (
+    build_check_volumes,
+    build_notification_volumes,
+    build_talos_volume,
+    build_tmp_volume,
+)
 from workflows.site import Site
 
 OUTPUTS_FOLDER = "/tmp/outputs"  # noqa: S108 - in the pod, an emptyDir
@@ -94,13 +103,13 @@ def build_step_template(  # noqa: PLR0913 - one switch for each kind of Secret
     Further keyword arguments go to Hera's Script.
     """
     remediates = may_remediate and site.remediation.enabled
-    volumes: list[EmptyDirVolume | SecretVolume] = [_tmp_volume()]
+    volumes: list[EmptyDirVolume | SecretVolume] = [build_tmp_volume()]
     if remediates:
-        volumes.append(_talos_volume(site))
+        volumes.append(build_talos_volume(site))
     if notifies:
-        volumes += _notification_volumes(site)
+        volumes += build_notification_volumes(site)
     if may_remediate or runs_checks or verb == "preflight":
-        volumes += _check_volumes(site, verb)
+        volumes += build_check_volumes(site, verb)
 
     return build_guards_script(
         site,
@@ -120,7 +129,7 @@ def build_guards_script(site: Site, verb: str, inputs: list[Parameter], **script
     `script_options` go to Hera's Script. They may replace the default `name` and `volumes`.
     """
     script_options.setdefault("name", verb)
-    script_options.setdefault("volumes", [_tmp_volume()])
+    script_options.setdefault("volumes", [build_tmp_volume()])
     return Script(
         constructor=_GuardsConstructor(),
         command=["python", "-m", "guards", verb],
@@ -163,14 +172,6 @@ def shared_pod_settings(site: Site) -> dict[str, Any]:
 def _brief_toleration(state: str) -> models.Toleration:
     key = f"node.kubernetes.io/{state}"
     return models.Toleration(key=key, operator="Exists", effect="NoExecute", toleration_seconds=30)
-
-
-def _tmp_volume() -> EmptyDirVolume:
-    """Return the in-memory /tmp volume.
-
-    A Talos key may pass through it and must never reach a disk. A step writes about 100 KiB at most.
-    """
-    return EmptyDirVolume(name="tmp", mount_path="/tmp", medium="Memory", size_limit=models.Quantity(root="16Mi"))  # noqa: S108 - in the pod
 
 
 def file_output(name: str, default: str) -> Parameter:
@@ -239,63 +240,3 @@ def _config_map_input(key: str, default: str) -> Parameter:
     name = settings_name("{{workflow.parameters.clusterNamespace}}", "{{workflow.parameters.clusterName}}")
     source = models.ValueFrom(config_map_key_ref=models.ConfigMapKeySelector(name=name, key=key), default=default)
     return Parameter(name=key, value_from=source)
-
-
-def _notification_volumes(site: Site) -> list[SecretVolume]:
-    """Return the volumes of the notification Secrets.
-
-    They are optional: the step reports a missing one and keeps running.
-    """
-    secrets = site.notify_secrets
-    if len(secrets) > settings.MAX_MOUNTED_SECRETS:
-        secrets = ("{{inputs.parameters.notifySecret}}",)  # only the Secret of the run's own cluster
-    return _secret_volumes("notify", NOTIFY_FOLDER, secrets)
-
-
-def _check_volumes(site: Site, verb: str) -> list[SecretVolume]:
-    """Return the pod volumes that mount the Secrets of the health checks and preconditions.
-
-    The volumes are optional, so the pod starts even if a Secret is missing. The affected check then fails and reports
-    why, and the run can still replace a broken machine.
-    """
-    names = checks.required_secrets(site, include_checks=verb != "preflight")
-    if site.enforced:
-        # Mounted even if no check uses it, so that runs can read Node heartbeats after `connect` without a new export.
-        names = sorted({*names, KUBECONFIGS_SECRET})
-    volumes = _secret_volumes("checks", SECRETS_FOLDER, names)
-    if site.hosts.reboot_freed:  # the `hosts` precondition asks the hosts who they are
-        volumes.append(_secret_volume("hosts", HOSTS_FOLDER, site.remediation.talos_secret))
-    return volumes
-
-
-def _talos_volume(site: Site) -> SecretVolume:
-    """Return the volume with the Talos credentials.
-
-    It is optional, because a cluster without one simply gets no remediation.
-    """
-    return _secret_volume("talos", TALOS_FOLDER, site.remediation.talos_secret)
-
-
-def backstop_volumes(
-    url_secrets: Iterable[str], kubeconfig_secrets: Iterable[str], talos_secrets: Iterable[str]
-) -> list[EmptyDirVolume | SecretVolume]:
-    """Return the volumes of a step of the backstop, given the names of its Secrets."""
-    return [
-        _tmp_volume(),
-        *_secret_volumes("notify", NOTIFY_FOLDER, url_secrets),
-        *_secret_volumes("checks", SECRETS_FOLDER, kubeconfig_secrets),
-        *_secret_volumes("talos", TALOS_FOLDER, talos_secrets),
-    ]
-
-
-def _secret_volumes(prefix: str, folder: str, secrets: Iterable[str]) -> list[SecretVolume]:
-    """Return a volume for each Secret, named PREFIX-1, PREFIX-2 and so on, and mounted at FOLDER/SECRET."""
-    return [
-        _secret_volume(f"{prefix}-{number}", f"{folder}/{name}", name) for number, name in enumerate(secrets, start=1)
-    ]
-
-
-def _secret_volume(name: str, path: str, secret: str) -> SecretVolume:
-    return SecretVolume(
-        name=name, mount_path=path, read_only=True, secret_name=secret, default_mode=0o440, optional=True
-    )

@@ -4,6 +4,14 @@ A report has these parts: the outcome (exit code and duration), the verdict (the
 log, advice, a table of machines, the waits that cost time, and notices.
 
 The parameter `everything` is the flag `--all`, which includes what a report omits by default.
+
+The last three parts each come from one list in the Report:
+
+- The table, from `slots`. A `Slot` is the history of one replica: a machine and those that replaced it. Each of its
+  `spans` is a period in one state. `select_slots` picks the rows, and `table_cells` words them.
+- The waits, from `delays`, which `group_delays` adds up by rule.
+- The notices, from `marks`. A `Mark` is an event on the run's timeline, and is `grave` if it is a failure that ended a
+  step. `select_notices` picks the important events.
 """
 
 from collections.abc import Iterator

@@ -7,6 +7,14 @@ So the operator must first make it request the successor's removal, with as many
 1. Revert or correct the change in git, which makes the successor outdated.
 2. Put the `delete-machine` annotation on the successor.
 3. If an older MachineSet would still go first, take the successor down.
+
+For example, a bad template has replaced w-1 with w-4, while w-2 and w-3 are still in the old MachineSet. After an exact
+revert only w-4 is outdated, so step 1 is enough. After a correction all three are outdated, and w-2 or w-3 would go
+first, so step 3 is needed too. `pool.sets` lists the MachineSets from the oldest to the newest.
+
+`suggest_retries` selects the successors, and `_build_retry` assembles the remedy for each. `_find_prerequisites`
+decides on steps 1 and 3, and `_marking_steps` on step 2. The remedy ends with stopping any active run and submitting
+the retry.
 """
 
 from collections.abc import Iterable
@@ -58,7 +66,7 @@ def suggest_retries(poll: Poll, records: Iterable[Replacement], *, active: bool 
         if not record.was_ready:
             continue  # the successor holds no data, so it goes without being named
         if not record.gone_at or successor.maintenance_marks:
-            continue
+            continue  # the old machine is not gone yet, or an operator has asked to leave the successor alone
 
         if any(describe_other_outages(poll, successor)):
             remedies += _missing_worker_remedies(poll)

@@ -3,6 +3,18 @@
 talosctl starts from a *base*, which it generates or takes from the TalosConfig's `data`, applies the patches and
 validates the result. A rejection is an error, unless it may be due to an outdated talosctl, or to values that only the
 real provider generates. `placeholders` explains why each patch has an original and a blanked text.
+
+The inputs are:
+
+- A `Successor`, which describes a pool's next machine. Its `capabilities` say what the calling command can do, such as
+  run talosctl.
+- A `Rendering`, which has that machine's patches in order. Its `contract` is the Talos version that the configuration
+  is generated for. A Sidero Server (a host) can add patches, so a pool can have several renderings.
+- Each patch's `part`, which is the object that contains it. An object is `certain` if the machine is sure to get it as
+  written. A patch `is_implied` if it stands for something that the provider sets itself.
+
+`validate_with_talosctl` first looks for a `_reason_to_skip`, and then gets the `_cached_verdict`. After a rejection,
+`_rejection_finding` decides how serious it is. After a pass, `_note_older_provider` says what may have been missed.
 """
 
 import json

@@ -5,6 +5,21 @@ reboot or delete.
 
 Runs also queue on an Argo mutex, which makes the queue visible. The mutex cannot replace the Lease: it exists only in
 the Argo controller's memory, and does not stop a leftover pod of an earlier run.
+
+A run consists of several pods. Each pod that needs the lock calls `acquire`, and then `write` to renew the Lease and
+store state. `confirm_unchanged` rereads the Lease before an action, and `release` frees it at the end of the run.
+`peek` and `is_ours` only read, and work without the lock.
+
+`acquire` tries these cases in order:
+
+1. There is no Lease. The run's first pod creates it. For a later pod it has been deleted, so the lock is lost.
+2. A later pod finds a Lease with neither holder nor state. Somebody has recreated it, so the lock is lost too. The
+   exception is a Lease that this run's preflight has created to record its request.
+3. This run is the holder. The pod continues where the previous one stopped.
+4. The stored state mentions this run, which is no longer the holder. The lock is lost.
+5. Another run is the holder. This one takes over once that run has ended, and the Lease has then stayed unchanged for
+   `LEASE_DURATION`.
+6. The Lease is free, and this run takes it.
 """
 
 from dataclasses import replace

@@ -3,6 +3,11 @@
 Argo Events starts one run for each `metadata.generation` of a control plane, but misses a change that happens while it
 is down. The run's name follows from the generation, so the backstop can tell that a run is missing, and cannot create
 it twice.
+
+The Clusters of rollout.yaml are assigned to the backstop's Argo steps, and `parameters.clusters` lists those of this
+step. `start_lost_runs` lists the control planes, `_check_control_plane` looks for the run of each, and
+`_act_on_decision` creates a missing one. The argument `cluster` is always the client of the management cluster, while
+`generation.cluster` is the name of a workload cluster.
 """
 
 from collections.abc import Iterator

@@ -3,6 +3,15 @@
 LINSTOR mirrors a volume between Nodes with DRBD. A *replica* is the volume's presence on one Node, with or without a
 disk, and a *copy* is a replica that is reported as UpToDate. A *pool* here is a storage pool on a Node. A Node is held
 unless each of its replicas with a disk has a copy elsewhere that is known to have the same data.
+
+`_has_the_data_of` decides whether a copy can stand in for a replica. It tries these cases in order:
+
+1. The two are connected: yes.
+2. The replica may have newer writes, because it is still running or there was a split brain: no.
+3. The copy is cut off from another replica that works: no.
+4. The replica has no data: yes.
+5. The copy's pool skips the first synchronization: only if the copy existed well before the replica's Node went down.
+6. Otherwise: yes.
 """
 
 from collections.abc import Iterable, Iterator

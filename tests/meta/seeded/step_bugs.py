@@ -34,7 +34,7 @@ BUGS = (
         "tests/workflows/submission/test_follow.py::test_submit_wait_reads_the_result_of_a_workflow_whose_status_argo_has_compressed"),
     Bug("broken-nodes-are-none", "guards/kube/argo/nodes.py", "raise Malformed(f\"status.compressedNodes", "return {}\n        raise Malformed(f\"status.compressedNodes",
         TIMELINE + "test_corrupt_compressed_nodes_field_in_the_workflow_status_raises_a_malformed_error"),
-    Bug("tmp-on-a-disk", "workflows/manifests/steps.py", 'medium="Memory", ', "",
+    Bug("tmp-on-a-disk", "workflows/manifests/step_volumes.py", 'medium="Memory", ', "",
         "tests/workflows/manifests/test_promises.py::test_tmp_is_a_writable_in_memory_volume"),
     Bug("a-no-is-asked-again", "guards/exits.py", "RETRIED_EXIT_CODES = (-1, Exit.UNREACHABLE,", "RETRIED_EXIT_CODES = (-1, Exit.REFUSED, Exit.UNREACHABLE,",
         "tests/workflows/manifests/test_template.py::test_step_is_not_retried_after_exit_code_for_success_or_permanent_failure"),

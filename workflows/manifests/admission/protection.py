@@ -3,6 +3,16 @@ more than the budget. `protect: strict` has its own limit for the pools whose sc
 
 There are two policies. The main one selects a cluster's objects by label. The scale subresource needs its own, because
 a Scale object has no labels. Both read the budget and the exempt pools from the RolloutPermit's metadata.
+
+For example, with a budget of one, a pool of five machines may be scaled to four. Scaling it to three is rejected until
+the fifth machine is gone, unless the pool is exempt or an operator has run `gate open`.
+
+The API server evaluates a policy's CEL in three parts, and the constants below follow that order: match conditions
+select the request, variables name facts about it, and rules admit or reject it. In CEL, `params` is the RolloutPermit,
+`oldObject` and `object` are the target before and after the request, and `a.?b.orValue(x)` reads an optional field.
+`policy_spec` and `scale_policy_spec` assemble the parts, and give each rule its rejection message.
+
+`namespace` is that of the Clusters. `run_namespace` is that of the runs, and appears only in suggested commands.
 """
 
 import json

@@ -3,6 +3,16 @@
 Cluster API generates the pools of such a Cluster from `spec.topology` and the class, so they have no manifests to
 compare. `plan` predicts the effect of a new version, size or worker template. It does not evaluate the class's patches
 and variables. Those fields are collected as named inputs at both commits, and an input that differs becomes a `Doubt`.
+
+So an edit is looked at in two ways:
+
+- `diff_topology` lists the changed fields of one object. `KNOWN_CLUSTER_FIELDS` and `KNOWN_CLASS_FIELDS` say which of
+  them are harmless or reported elsewhere.
+- `find_class_doubts` compares each Cluster's `_rollout_inputs`, which include parts of its class. For example, a new
+  variable of the pool `gpu` gives the doubt "pool gpu has changed, and plan does not evaluate that".
+
+A `revision` is a Cluster at one commit, with its tree and applier. A *worker class* is an entry under `spec.workers` of
+a ClusterClass, which a pool selects with its field `class`.
 """
 
 import re

@@ -3,6 +3,10 @@
 Cluster API creates no worker while the control plane changes its version. Suppose that a storage worker dies during the
 upgrade. The storage's health check fails until the worker is replaced, and the failing check holds the next
 control-plane machine. The upgrade then never finishes, so the worker is never replaced: it is "stranded".
+
+A stranded replica is either *blocked*, if its Machine is missing and Cluster API does not create one, or *lost*, if its
+outdated Machine still exists but is not expected to recover. Each remedy breaks the cycle at one point: repair the
+worker, revert the upgrade, let Cluster API create workers during the upgrade, or override the gate.
 """
 
 from collections.abc import Iterator

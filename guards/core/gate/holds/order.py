@@ -1,4 +1,11 @@
-"""The holds that keep the order: unavailable machines first, then the control plane, then the workers."""
+"""The holds that keep the order: unavailable machines first, then the control plane, then the workers.
+
+A `Request` asks whether one removal may get its permit now. A hold objects by yielding a finding. The removals are
+judged in the order of a queue, and `request.allowed_ahead` lists the earlier ones that get a permit at this poll.
+
+A finding of the rule `order` means that something else must finish first. One of the rule `new-run` means that waiting
+does not help, because the work belongs to another run.
+"""
 
 from collections.abc import Iterator
 

@@ -6,6 +6,20 @@ only if an operator names it with `--machine`.
 
 The "damage" of a repair run is the set of machines that were unavailable at its first poll. The run may replace these
 machines. If another machine with data fails later, the run waits for it.
+
+For example, w-1 and w-2 are down when a repair run begins. Both are its damage (`damaged_uids`), and each may hold a
+last copy (`last_copy_names`). If w-3 fails later, it may hold a last copy too, but it does not join the damage, which
+only shrinks. `record_damage` carries both sets over to the next poll.
+
+A machine becomes a possible last copy in one of three ways:
+
+1. It is down together with another machine that has data.
+2. It is down while the copies of a wiped machine may still be rebuilding (`_is_down_during_rebuild`).
+3. It was down during such a rebuild, and returned just before this run began (`_came_back_unseen`).
+
+A worker that has never been Ready normally has no data, and does not count. `why_possibly_not_empty` has the
+exceptions. From the damage follows what a repair run may remove (`repair_candidates`), and what it waits for
+(`machines_in_transition`).
 """
 
 from dataclasses import replace
@@ -153,6 +167,8 @@ def why_possibly_not_empty(poll: Poll, machine: Machine) -> str:
     if hosts_keep_disks(poll) and _pool_has_surplus(poll, machine):
         return f"scaling {machine.name} away gives up the data disks that its host has kept"
 
+    # A host can run a Node that Cluster API has not linked to its Machine, so that the Machine only looks empty. The
+    # kubelet still renews its Node Lease (a heartbeat), so look for a Lease whose Node belongs to no Machine.
     heartbeats = poll.snapshot.heartbeats
     has_host_without_node = machine.has_host and not machine.node
     if heartbeats and has_host_without_node and machine.name in empty_workers_for_repair(poll):

@@ -5,6 +5,14 @@ last jump. Durations between polls use the pod's monotonic clock and are unaffec
 
 Within a pod, a jump changes the offset between those two clocks. Between pods, it changes the time at which a host
 appears to have booted, which only a later pod on the same host can see.
+
+`note_clock` maintains these fields of the run state:
+
+- `server_ahead`: the offset at the pod's first poll or at the latest jump, with which later polls compare theirs.
+- `ages_since`: the time on the pod's clock from which ages count. Each jump moves it to the present.
+- `jumping_since`: when the current series of jumps began, or None while the clock is stable.
+- `calm`: the streak of polls since the latest jump. Once it is long enough, the series is over.
+- `clock`: what a later pod needs, namely the hosts' boot times and the latest jump.
 """
 
 from dataclasses import replace
