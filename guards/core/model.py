@@ -1,4 +1,17 @@
-"""The snapshot model: immutable facts about one Cluster at one instant, independent of API versions and rules."""
+"""The snapshot model: immutable facts about one Cluster at one instant, independent of API versions and rules.
+
+Start at `Snapshot`, near the end. It holds the other classes:
+
+    Snapshot
+      cluster: ClusterFacts      with a Topology, if the Cluster has a ClusterClass
+      pools: Pool                each with a Strategy and, for a MachineDeployment, its MachineSets
+      machines: Machine          each with a Teardown while it is deleting
+      health_checks: HealthCheck
+
+Many fields that sound like flags, such as `outdated`, `foreign` and `ungated`, hold reasons as text. They are empty if
+the state does not apply, so a rule can both test one and quote it. `Ready` is the status of any condition, not only of
+the Ready condition: TRUE, FALSE or UNKNOWN.
+"""
 
 from collections.abc import Callable, Iterable, Mapping
 from dataclasses import dataclass, field

@@ -5,6 +5,23 @@
   which the user can answer with one line of that file (see `guards.storage.unguarded`).
 
 A failed read of the workload cluster is returned as a string with the cause, and becomes an UNKNOWN outcome.
+
+A probe evaluates a precondition for one pool at a time. The volumes belong to the whole cluster, so the helpers are
+called through `context.read_once`, which shares one result among all pools. A FAILED outcome with a `machine` holds
+that machine, and one without it holds the pool. A SKIPPED outcome holds nothing, and is how a warning is reported.
+
+`local_volumes` reports, in this order:
+
+1. each question, as a failure or a warning;
+2. each remaining volume on a machine's own disk, as a `NodeHold`, which is a reason not to remove one Node;
+3. a warning for each claim whose data may be lost, but whose pod may then be unable to start.
+
+`last_copies` reports, in this order:
+
+1. the `NodeHold`s, which come from the storage systems and from *contradictions*: mismatches between a `storage` entry
+   and the way in which machines are really removed;
+2. what the systems could not check;
+3. the warnings about their setup, for the first pool only.
 """
 
 from collections.abc import Iterable, Iterator, Mapping
@@ -56,6 +73,9 @@ def _rule_for_failed_read(context: ProbeContext, pool: Pool, policy: VolumePolic
     """Return the rule under which to report that the volumes cannot be read.
 
     A waiver of `local-volume` would hide the failure. If other volumes must be checked too, their rule is used instead.
+
+    For example, the user has waived `local-volume`, and a question about a replicated storage system holds the pool.
+    Then one read times out. If that were reported as `local-volume`, it would be waived, and a machine could go.
     """
     was_held = context.process_cache.get(_was_held_key(pool))
     checks_other_volumes = policy.all_volumes or was_held
@@ -124,7 +144,7 @@ def last_copies(context: ProbeContext, pool: Pool) -> Iterator[Outcome]:
         yield _failed_read_outcome(context, pool, "last-copy", reports)
         return
 
-    yield from _hold_outcomes(context, pool, context.read_once(_last_copies_by_node))
+    yield from _hold_outcomes(context, pool, context.read_once(_storage_system_holds))
     for report in reports:
         for name, text in report.unchecked:
             fix = safe_remedy("to have it checked, connect the cluster again", connect_hint(context))
@@ -271,7 +291,7 @@ def _local_volume_holds(context: ProbeContext) -> Mapping[str | None, list[NodeH
     return _group_by_node(node_holds)
 
 
-def _last_copies_by_node(context: ProbeContext) -> Mapping[str | None, list[NodeHold]]:
+def _storage_system_holds(context: ProbeContext) -> Mapping[str | None, list[NodeHold]]:
     """Return all holds of the storage systems, by the name of the Node that they hold."""
     reports = _cached_reports(context)
 

@@ -1,4 +1,12 @@
-"""A simulated Talos API that implements guards.talos.ports from the simulator's state."""
+"""A simulated Talos API that implements guards.talos.ports from the simulator's state.
+
+A run uses it to reboot a stuck machine. It calls `ask` for the state of the machines and of etcd, then `connect` with
+one machine's answer, and then `reboot` on the channel that it gets.
+
+As on a real network, a request goes to an address. The *responder* is whichever machine has that address now, which
+need not be the intended one. A machine's `server` is its own address, and `world.virtual` maps each virtual IP to its
+holder. `apid`, named after Talos's API daemon, has the faults that were injected into a machine's answers.
+"""
 
 from collections.abc import Iterable
 from datetime import timedelta

@@ -5,6 +5,10 @@ A storage step is a built-in hook. Its pod is started with one of three verbs:
 - A phase, such as `beforeMachine`, does that phase's work (`sequence`).
 - TRIAL_ARGUMENT followed by a phase only tries the step, with the read-only account (`trial`).
 - ACCESS_ARGUMENT only verifies the accounts, so that a missing permission is found before the machine goes.
+
+There are two accounts in the workload cluster, each with a kubeconfig in a Secret. The *reader* is read-only, and the
+*writer* may change the storage system. The system's *profile* lists the permissions that they need (`reads` and
+`changes`), the phases that have a step, and which of those steps may use the writer.
 """
 
 import base64

@@ -1,35 +1,32 @@
-"""The notices about a replacement that the last run has left open, and the retries that they offer.
+"""The notice about a replacement that the last run has left open.
 
-If a run ends between a machine's removal and its successor's last hook or check, the replacement stays open. Usually
-the next run closes it. If the successor is faulty, the operator needs a retry: a run that replaces the successor again.
-After a bad commit has been reverted, a retry can be the only way to bring that machine back to the earlier spec, and is
-then said to finish the revert.
+If a run ends between a machine's removal and its successor's last hook or check, the replacement stays open. The first
+of these cases that applies decides the notice:
+
+1. A new Machine waits for a host, and the old machine's host may still need the reboot that lets Sidero wipe it.
+2. The pool has no soak time, check or hook, so the replacement needs no run.
+3. Only a run or `gate skip` can close it. The notice offers both, and a retry if the successor seems faulty.
+
+No run is active, so what the last run knew comes from `lease_state.progress`, the run state that it saved in the Lease.
 """
 
-from collections.abc import Iterator
-
-from guards.core.explain.retry_runs import NO_FAILING_CHECK, suggest_retries
 from guards.core.explain.skipping import find_stored_record, skip_or_close_remedies
 from guards.core.freed import FreedHost
-from guards.core.gate.conditions.checks import checks_for_pools, is_failing_check
 from guards.core.gate.conditions.comparisons import (
     REVERT_COMMIT_REMEDY,
     needs_workload_comparison,
     skip_workloads_remedy,
 )
-from guards.core.gate.conditions.hooks import find_successor
 from guards.core.gate.conditions.records import needs_run_to_complete
 from guards.core.hosts.tracking import can_read_servers, is_any_host_awaited
 from guards.core.replacements import Replacement
-from guards.core.verdict import Finding, Wait
-from guards.shared.hooks import Phase
-from guards.shared.remedies import Purpose, Remedy, drop_revert_priority
-from guards.shared.rules import PRECONDITION_RULES
+from guards.core.verdict import Wait
+from guards.shared.remedies import Purpose, Remedy
 from guards.shared.text import split_clauses
-from workflows.live.insight import Insight, Level, notice_from_finding
-from workflows.live.last_failure import can_submit, last_failure
+from workflows.live.insight import Insight, Level
 from workflows.live.quorum import lost_quorum_notices
-from workflows.live.replacements import describe_replacement, known_open_replacements
+from workflows.live.replacements import describe_replacement
+from workflows.live.retry_advice import retry_remedies
 from workflows.live.situation import Situation
 
 
@@ -101,7 +98,7 @@ def _awaiting_run_notice(situation: Situation, record: Replacement, submit_remed
         commands += close_remedy.commands
 
     # `unfinished_revert_notices` offers the other retries.
-    retries = [retry for retry in _retry_remedies(situation, record) if not retry.finishes_a_revert]
+    retries = [retry for retry in retry_remedies(situation, record) if not retry.finishes_a_revert]
     return Insight(
         level=Level.WARNING,
         rule="replacement",
@@ -120,89 +117,3 @@ def _last_workload_wait(situation: Situation, record: Replacement) -> Wait | Non
     if progress is None or not needs_workload_comparison(situation.poll, record):
         return None
     return next((wait for wait in progress.waits if wait.rule == "workload" and wait.key == record.name), None)
-
-
-def unfinished_revert_notices(situation: Situation) -> Iterator[Insight]:
-    """Warn of each successor that only a retry can take back to the earlier spec.
-
-    Yield nothing while a run is active, because the run offers the retry itself.
-    """
-    if situation.active_run:
-        return
-    for record in known_open_replacements(situation):
-        for retry in _retry_remedies(situation, record):
-            if retry.finishes_a_revert:
-                text = f"The revert is not finished until {record.successor} is replaced"
-                finding = Finding("retry", text, remedies=(retry,), key=record.name)
-                yield notice_from_finding(Level.WARNING, finding, details=())
-
-
-def _retry_remedies(situation: Situation, record: Replacement) -> tuple[Remedy, ...]:
-    """Return the retries to offer. They lead the advice only if nothing else is worth trying or fixing first."""
-    if not _may_need_a_retry(situation, record):
-        return ()
-    retries = suggest_retries(situation.poll, [record])
-
-    if _should_retry_first(situation, record, retries):
-        return retries
-    return tuple(drop_revert_priority(retry) for retry in retries)
-
-
-def _should_retry_first(situation: Situation, record: Replacement, retries: tuple[Remedy, ...]) -> bool:
-    """Return whether a retry could start now, and would achieve more than an ordinary run."""
-    # A wait for workloads does not keep a run from replacing the successor itself. So if the retry needs no step
-    # before its run, an ordinary run does the same.
-    needs_preparation = any(retry.first for retry in retries)
-    if record.awaits_only_workloads and not needs_preparation:
-        return False
-    if not can_submit(situation) or _has_unrelated_failure(situation):
-        return False
-    return not _successor_seemed_healthy(situation, record)
-
-
-def _has_unrelated_failure(situation: Situation) -> bool:
-    """Return whether the last run failed at a precondition, or at a hook other than `afterMachine`.
-
-    A retry would fail there too, so that must be fixed first.
-    """
-    failure = last_failure(situation)
-    if failure is None:
-        return False
-    for cause in failure.refusals:
-        is_other_hook = cause.rule == "hook" and cause.key != Phase.AFTER_MACHINE
-        if is_other_hook or cause.rule in PRECONDITION_RULES:
-            return True
-    return False
-
-
-def _successor_seemed_healthy(situation: Situation, record: Replacement) -> bool:
-    """Return whether the last run only waited for time to pass, so that an ordinary run can finish a revert."""
-    if record.pending:  # its afterMachine hooks have yet to succeed
-        return False
-    outcome = situation.lease_state.outcome
-    if outcome and any(cause.key == NO_FAILING_CHECK for cause in outcome.result.causes):
-        return True
-
-    progress = situation.lease_state.progress
-    if progress is None:
-        return False
-    has_timed_wait = any(wait.until for wait in progress.waits)
-    return has_timed_wait and not any(is_failing_check(wait) for wait in progress.waits)
-
-
-def _may_need_a_retry(situation: Situation, record: Replacement) -> bool:
-    """Return whether a hook or a check has failed on the successor, or a commit has outdated it before they passed."""
-    poll = situation.poll
-    successor = find_successor(poll, record)
-    checks = checks_for_pools(poll, [record.pool])
-    has_pending_hooks = bool(record.pending)
-    if successor and successor.outdated:
-        return has_pending_hooks or bool(checks) or needs_workload_comparison(poll, record)
-
-    for check in checks:
-        reading = poll.snapshot.readings.get(check)
-        if reading and reading.passing_since is None:
-            return True
-    failure = last_failure(situation)
-    has_hook_failed = failure is not None and "hook" in failure.rules
-    return has_pending_hooks and has_hook_failed

@@ -2,6 +2,11 @@
 
 `stop` ends a run at once, so a replacement may be left without its reboot, hooks or checks. The operator can then
 finish only that machine with `stop --after-machine`, or continue the whole rollout with `submit`.
+
+The stopped run's Workflow may be gone, so most facts come from the Lease. `request_record` describes the latest rollout
+that was requested, and whether a person stopped it. `lease_state.outcome` is how the last run ended, and
+`lease_state.progress` is its saved run state. An "earlier release" is a version of capi-rollout whose runs write an
+outcome but no request record, so the two can be about different runs.
 """
 
 from collections.abc import Iterator

@@ -1,4 +1,17 @@
-"""The `capi-rollout rehearse` command: it simulates a rollout, prints the result and sets the exit code."""
+"""The `capi-rollout rehearse` command: it simulates a rollout, prints the result and sets the exit code.
+
+The arguments select one of three forms:
+
+- Without a scenario, a cluster or a mode, it lists the scenarios.
+- With a *scenario*, which is a ready-made rollout such as `healthy`, it simulates that on the example cluster.
+- Otherwise it loads a *blueprint*, a description of the user's own pools and settings, and simulates an upgrade of
+  them. `--fault` injects a failure into that upgrade.
+
+Each simulation is first set up as a `PreparedRun`, and then performed. `--compare` does that once for each mode.
+
+The parameter `which` holds the shared options that select a cluster. `parameter_flags` adds the flags for run
+parameters, such as `--workers-timeout`, and their values arrive in `which.arguments`.
+"""
 
 from collections.abc import Iterator
 from contextlib import contextmanager

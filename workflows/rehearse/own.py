@@ -2,6 +2,11 @@
 
 The input is a `Blueprint`, which describes the cluster's pools. The result is a `PreparedRun`: a simulation in which
 the commit has just been applied, and the parameters of the run that `play.perform` then starts.
+
+`rehearse NAME` calls `prepare_example`, and a rehearsal of the user's own cluster calls `commit_play`. Except for a
+ready-made scenario, both go on to `_build_simulation`, which works out the run's parameters, raises the Kubernetes
+version of the chosen pools, and applies the injections. An `Injection` is a fault and the pool that it strikes, as in
+`--fault second-failure@workers`.
 """
 
 from collections.abc import Mapping, Sequence

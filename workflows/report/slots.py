@@ -8,6 +8,17 @@ A replica is one position in a pool, and a `Slot` is its finished timeline. A re
     READY -> DELETING (old machine) -> ABSENT -> STARTING (new machine) -> READY
 
 The replica is vacant while it is DELETING or ABSENT.
+
+The input is the run's event log. It has a limited size, and *overflows* when it has to drop events. `build_slots` works
+in four steps:
+
+1. It restores the Ready events that an overflow has lost, from the timestamps of the Machines that exist now.
+2. It applies the events in order. For example, "w-1 is DELETING" adds a replica, and "w-4 is STARTING" later fills it.
+3. It marks a replica as UNSEEN if it was not Ready at an overflow, and no later event shows its state.
+4. It turns each replica's changes into spans.
+
+An event's `at` is when a poll noticed the change. Its `created` and `ready` are the Machine's own timestamps, which can
+be earlier, and are used to correct the timeline.
 """
 
 from collections.abc import Iterable, Iterator, Sequence
@@ -56,7 +67,11 @@ class _Replica:
         return self.changes[-1].machine
 
     def record(self, at: datetime, state: MachineState, machine: str, waits_for: str = "") -> None:
-        """Append a change, unless it repeats the current state."""
+        """Append a change, unless it repeats the current state.
+
+        The timeline never goes backwards. If w-1 is ABSENT from 10:05 and w-4 is STARTING from 10:05 or earlier, the
+        new change is recorded at 10:05. The absence then has no duration, and is dropped unless nothing else names w-1.
+        """
         self.overflowed_at = None
         if self.changes and self.changes[-1].at >= at:
             at = self.changes[-1].at

@@ -5,6 +5,11 @@ A run never carries out these remedies. None of them removes an etcd hook or the
 Cluster API deletes a Machine in stages, and names the current stage in the Deleting condition. `_STAGES` has a function
 for each. A "hook" here is one of Cluster API's deletion hooks: an annotation with which a controller holds the
 deletion.
+
+A deletion can have two descriptions. The Machine's own is its `Teardown`: the stage, its start, and the objects that
+can block it. Some control-plane providers give a second, for example that they keep their hook to protect etcd's
+quorum. The provider's finding is preferred if it has remedies. Otherwise only its rule is used, with the text and the
+remedies of the Machine's stage.
 """
 
 from collections.abc import Callable, Iterator, Mapping

@@ -4,6 +4,17 @@ The reasons end up in logs and notifications. A bootstrap provider's error can q
 which contains secrets, so such messages are redacted first.
 
 In all functions, `version` is the API version at which the object was read.
+
+A new Machine needs bootstrap data, then infrastructure, then a Node, and must finally become Ready. There is a
+`*_cause` function for each of these stages, and the caller picks the one at which the Machine is stuck. `scaling_cause`
+and `control_plane_cause` read a pool instead, for the case that no Machine is even created.
+
+The message of a Machine's Ready condition is a *summary* of its other conditions, with one *entry* for each problem:
+
+    * InfrastructureReady: no host is available
+    * NodeHealthy: Waiting for a Node
+
+If one of those conditions has no message of its own, its entry in the summary is used.
 """
 
 import re
@@ -16,6 +27,7 @@ from guards.kube.capi.conditions import (
     Condition,
     get_condition,
 )
+from guards.kube.capi.redaction import redact_config
 from guards.kube.fields import get_list
 from guards.kube.ports import Object
 from guards.shared.text import printable
@@ -29,8 +41,6 @@ MAX_CAUSE_CHARS = 320
 The longest MachineSet preflight message (version skew) has about 230.
 """
 
-_MAX_REDACTION_INPUT_CHARS = 2 * MAX_CAUSE_CHARS
-"""How much of a line is searched for secrets. The rest is dropped, which bounds the work on a huge message."""
 _FLATTEN_INPUT_FACTOR = 8
 """How many times the output limit is read from a message, which shrinks when its whitespace is collapsed."""
 _PREAMBLE = ""
@@ -48,52 +58,6 @@ _SCALING_PREFIX = re.compile(
     r"( (is|would be) blocked( because)?)?:?"
 )
 """The start of a scaling message, such as `Scaling up from 2 to 3 replicas is blocked because:`. The cause follows."""
-
-_SENSITIVE_TEXT = re.compile(
-    r"""
-      [`"].*[`"] | [`"].* | (?<!\w)'.* | [{\[].*                    # quoted values, and dumps of structures
-    | (?<=://)\S+(?=@)                                              # credentials in a URL
-    # everything after a sensitive word that is followed by a colon or an equals sign:
-    | (?<=[:=])(?:(?<=password.)|(?<=passphrase.)|(?<=token.)|(?<=secret.)|(?<=key.)|(?<=auth.)).+
-    """,
-    re.VERBOSE | re.IGNORECASE,
-)
-"""The parts of an error that may be secret, including whatever follows a word such as `token=` or `password:`."""
-_LONG_WORD = re.compile(r"[\w+/=.-]{16,}")
-"""A word that is long enough to be a key or a token. It is redacted unless it looks like a field path."""
-_FIELD_NAME = re.compile(
-    r"""
-                                  # nothing, as before the leading slash of a JSON pointer
-    | - | \d{1,3}                 # the end of a list in a JSON patch, or a list index
-    | v1alpha1
-    | [A-Za-z][a-z]{1,15}         # a name in camel case, such as certSANs: its first word,
-      ([A-Z][a-z]{2,15}){0,4}     # further words,
-      ([A-Z]{2,4}s?)?             # and a final acronym
-    """,
-    re.VERBOSE,
-)
-"""One segment of a field path. The tight bounds make it unlikely that a random key passes for a name."""
-
-
-def redact_config(message: str) -> str:
-    """Return a bootstrap error message without the parts that may quote the Talos configuration.
-
-    These are the lines after the first, where Talos appends the rejected YAML, and the single values that decoders
-    quote.
-    """
-    first_line, _, other_lines = message.strip().partition("\n")
-    line = _SENSITIVE_TEXT.sub("…", first_line[:_MAX_REDACTION_INPUT_CHARS])
-    line = _LONG_WORD.sub(_redact_unless_field_path, line)
-    return f"{line} …" if other_lines else line
-
-
-def _redact_unless_field_path(match: re.Match[str]) -> str:
-    word = match[0]
-    return word if _is_field_path(word) else "…"
-
-
-def _is_field_path(word: str) -> bool:
-    return all(_FIELD_NAME.fullmatch(name) for name in re.split(r"[./]", word))
 
 
 def flatten_message(message: str, limit: int = MAX_CAUSE_CHARS) -> str:

@@ -1,4 +1,16 @@
-"""Parse a v1beta1 or v1beta2 Machine object into a MachineRow with the fields that the rules need."""
+"""Parse a v1beta1 or v1beta2 Machine object into a MachineRow with the fields that the rules need.
+
+A *row* has only what one object says about itself. `assemble_snapshot` later combines the rows of all objects, to find
+each Machine's pool and whether it is outdated. Most fields are inherited from `MachineFacts`, and are documented there.
+
+Cluster API has two formats of conditions: the *legacy* or old one of v1beta1, and the new one of v1beta2. An object can
+carry both at either API version, but in different fields. The argument `version` is the API version at which the
+Machine was read, and selects those fields from `CONDITIONS_PATH` and `LEGACY_CONDITIONS_PATH`. There are three cases:
+
+- The Machine has new conditions. They give its `health`.
+- It has only legacy ones, and was read at v1beta1. They give its `legacy_health`.
+- It has no conditions yet, or only legacy ones at v1beta2, as just after an upgrade of Cluster API. Both are None.
+"""
 
 import re
 from collections.abc import Iterator, Mapping

@@ -10,6 +10,22 @@ selects it by driver, by StorageClass or by both. The most specific line applies
 
 The remaining volumes are grouped into *questions*, each of which the user can answer with one more line. A question
 either holds the whole run or is a warning. Apart from that, a node-local volume can hold the machine that it is on.
+
+A volume's `backend` is what is known about its driver, such as whether it replicates data, and whether that data is on
+the cluster's machines (`place`). A volume that is tied to Nodes is *located* if one of them exists. It is *unplaced* if
+its data is on a single machine but nothing shows on which, as with a hostPath volume without node affinity.
+
+`classify_volumes` comes first, and takes each volume through these steps:
+
+1. It is skipped if its data is outside the cluster, or if it is node-local and a `storage` entry covers its claim.
+2. `_declaration_for` finds its line: by driver and StorageClass, else by StorageClass, else by driver.
+3. If it is node-local, it holds its machine unless that line allows the removal (`_releases_its_machine`).
+4. If it is still unaccounted for (`_needs_an_answer`), it joins the question of the volumes that need the same line.
+
+The caller then asks `holds_rollout` about each question.
+
+A line with a `check` is not always enough. With the last line above, a Mayastor volume that has one replica looks
+healthy until its machine is wiped. Such a volume needs a line for its StorageClass.
 """
 
 from collections.abc import Iterable, Mapping, Set

@@ -4,6 +4,17 @@
 files. An object can therefore look the same at both commits and still change in the cluster. Each such object is paired
 with a `BlindSpot`, which gives the reason: a failed build, an unsupported feature, an unread input of a generator,
 ambiguous YAML, or a Flux variable of unknown value.
+
+For example, a commit edits a file of a `secretGenerator`. Both builds show the same empty value in the Secret, so a
+comparison of the builds alone would report that nothing changes.
+
+`find_blind_spots` looks for the reasons in the order above. Its input is an `ApplierChange`, which describes one
+applier across the two commits:
+
+- `versions` has the applier at each commit, with that commit's tree. The helpers get one such pair at a time.
+- `changed_files` are the changed files that it reads, and `changed_manifests` are the plain manifests among them.
+- `is_edited` says that its own manifest, such as the Argo CD Application, is new, changed or gone.
+- `upstream_files` are the changed files that may have affected that manifest or its variables.
 """
 
 import os
@@ -11,9 +22,10 @@ from collections.abc import Iterator
 from typing import NamedTuple
 
 from workflows.manifests.kustomize import FILE_NAMES
-from workflows.plan.accounting.fields import plain_at, walk_leaves
+from workflows.plan.accounting.fields import walk_leaves
+from workflows.plan.accounting.flux_variables import find_variable_blind_spots
 from workflows.plan.accounting.model import BlindSpot, GitRange, Paths
-from workflows.plan.accounting.readers import ApplierChange, value_references
+from workflows.plan.accounting.readers import ApplierChange
 from workflows.verify.appliers.model import Applier
 from workflows.verify.findings import Severity
 from workflows.verify.kustomize import generators
@@ -87,7 +99,7 @@ def find_blind_spots(commits: GitRange, change: ApplierChange) -> Iterator[tuple
             for built_object, blind_spot in find_objects(commits, change, tree, applier):
                 yield (applier, built_object), blind_spot
 
-    yield from _objects_with_unknown_variables(change)
+    yield from find_variable_blind_spots(change)
 
 
 def copies_values(tree: Tree, build: Build) -> bool:
@@ -285,52 +297,3 @@ def _ambiguous_objects(
         for built_object in applier.objects:
             if affects_all_objects or path in commits.filter_changed([built_object.path]):
                 yield built_object, blind_spot
-
-
-def _objects_with_unknown_variables(change: ApplierChange) -> Iterator[tuple[AppliedObject, BlindSpot]]:
-    """Yield the objects in which Flux's variable substitution may now give another result.
-
-    A source of variables that is not read, such as a Secret, may set any variable. Even if the Secret stays the same,
-    an object changes when it starts to use another of those variables.
-    """
-    after, before = change.after, change.before
-    if not (after and after.manifest and before and before.manifest):
-        return
-
-    knows_all_values = _knows_all_values(after) and _knows_all_values(before)
-    is_post_build_changed = _post_build(after.manifest) != _post_build(before.manifest)
-    if knows_all_values and not is_post_build_changed:
-        return
-
-    old_uses = {before.object_key(built_object): uses for built_object, uses in find_variable_uses(before)}
-    for built_object, uses in find_variable_uses(after):
-        if knows_all_values:  # only values are substituted here, but Flux substitutes keys too
-            may_differ = any("${" in str(path) for path, _ in walk_leaves(built_object.root))
-        else:
-            key = after.object_key(built_object)
-            has_use_changed = key in old_uses and uses != old_uses[key]
-            may_differ = has_use_changed or (bool(uses) and is_post_build_changed)
-        if may_differ:
-            text = "its variables, or their use, have changed, and not all their values are known"
-            changed_manifest = change.changed_files & {built_object.path}
-            files = change.shared_inputs | changed_manifest
-            blind_spot = BlindSpot(name=after.label, location=change.location, text=text, files=files)
-            yield (after, built_object), blind_spot
-
-
-def _knows_all_values(applier: Applier) -> bool:
-    """Return whether all of the applier's variables come from ConfigMaps in this repository."""
-    return all(source and source.kind == "ConfigMap" for _, source in value_references(applier))
-
-
-def _post_build(manifest: Object) -> str:
-    """Return the variable settings of a Flux Kustomization as text, for comparison."""
-    return repr(plain_at(manifest.root, "spec", "postBuild"))
-
-
-def find_variable_uses(applier: Applier) -> Iterator[tuple[Object, list[str]]]:
-    """Yield each object of a Flux Kustomization with its fields that have a variable, before the substitution."""
-    for build in applier.builds:
-        for built_object, unsubstituted in zip(build.objects, build.unsubstituted_objects, strict=False):
-            fields = map(repr, walk_leaves(unsubstituted.root))
-            yield built_object, sorted(field for field in fields if "${" in field)

@@ -6,8 +6,8 @@ a ConfigMap of that name. An object that uses `${VERSION}` is not affected if on
 
 import re
 
-from workflows.plan.accounting.builds import find_variable_uses
 from workflows.plan.accounting.fields import diff_leaves, has_same_content, walk_leaves
+from workflows.plan.accounting.flux_variables import find_variable_uses
 from workflows.plan.accounting.kinds import Role, role_of
 from workflows.plan.accounting.model import Difference
 from workflows.verify.appliers.model import Applier

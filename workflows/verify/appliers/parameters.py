@@ -2,6 +2,13 @@
 
 List, git directory and git file generators are expanded, also within matrix and merge. A generator that queries an
 external system (a cluster, a git host) leaves its values unresolved.
+
+Argo CD creates one Application from the template for each *parameter set* that a generator produces. For example, the
+directory pattern `clusters/*` gives a set for `clusters/homelab`, in which `{{path.basename}}` is `homelab`. Callers
+get the sets from `evaluate_generator`, and apply each to the template with `fill_placeholders`.
+
+A result of `[]` means that there are no Applications. A result of `[{}]` means that the parameters are unknown: the one
+empty set fills nothing, so the template keeps its placeholders.
 """
 
 import os

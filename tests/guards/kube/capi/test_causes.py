@@ -8,8 +8,9 @@ import pytest
 
 from guards.core.rollout.tracking.completion import describe_machine_wait, describe_unfinished
 from guards.kube.capi.assemble import assemble_snapshot
-from guards.kube.capi.causes import MAX_CAUSE_CHARS, redact_config
+from guards.kube.capi.causes import MAX_CAUSE_CHARS
 from guards.kube.capi.machines import parse_machine
+from guards.kube.capi.redaction import redact_config
 from guards.kube.capi.rows import parse_control_plane, parse_deployment, parse_machine_set
 from guards.parameters import Scope
 from tests.guards.kube.capi.test_snapshot import BOTH, NOW, rows

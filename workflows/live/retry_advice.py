@@ -1,0 +1,116 @@
+"""Decide whether to offer a retry for an open replacement, and whether it is the first thing to try.
+
+A *retry* is a run that replaces a faulty successor again. For example, a bad commit makes a check fail on the first new
+machine, and the operator reverts the commit. That machine still has the bad spec, so its check keeps failing and its
+replacement stays open. The retry that takes it back to the earlier spec is said to *finish the revert*.
+
+`retry_remedies` first asks whether the successor seems faulty, and then whether anything else should be tried before a
+retry. If so, the retry loses its mark `finishes_a_revert`, and becomes one remedy among others in `left_open`. A retry
+that keeps the mark gets a warning of its own from `unfinished_revert_notices`.
+
+The evidence about the last run is in the Lease: `progress` is its saved run state, and `outcome` is how it ended.
+"""
+
+from collections.abc import Iterator
+
+from guards.core.explain.retry_runs import NO_FAILING_CHECK, suggest_retries
+from guards.core.gate.conditions.checks import checks_for_pools, is_failing_check
+from guards.core.gate.conditions.comparisons import (
+    needs_workload_comparison,
+)
+from guards.core.gate.conditions.hooks import find_successor
+from guards.core.replacements import Replacement
+from guards.core.verdict import Finding
+from guards.shared.hooks import Phase
+from guards.shared.remedies import Remedy, drop_revert_priority
+from guards.shared.rules import PRECONDITION_RULES
+from workflows.live.insight import Insight, Level, notice_from_finding
+from workflows.live.last_failure import can_submit, last_failure
+from workflows.live.replacements import known_open_replacements
+from workflows.live.situation import Situation
+
+
+def unfinished_revert_notices(situation: Situation) -> Iterator[Insight]:
+    """Warn of each successor that only a retry can take back to the earlier spec.
+
+    Yield nothing while a run is active, because the run offers the retry itself.
+    """
+    if situation.active_run:
+        return
+    for record in known_open_replacements(situation):
+        for retry in retry_remedies(situation, record):
+            if retry.finishes_a_revert:
+                text = f"The revert is not finished until {record.successor} is replaced"
+                finding = Finding("retry", text, remedies=(retry,), key=record.name)
+                yield notice_from_finding(Level.WARNING, finding, details=())
+
+
+def retry_remedies(situation: Situation, record: Replacement) -> tuple[Remedy, ...]:
+    """Return the retries to offer. They lead the advice only if nothing else is worth trying or fixing first."""
+    if not _may_need_a_retry(situation, record):
+        return ()
+    retries = suggest_retries(situation.poll, [record])
+
+    if _should_retry_first(situation, record, retries):
+        return retries
+    return tuple(drop_revert_priority(retry) for retry in retries)
+
+
+def _should_retry_first(situation: Situation, record: Replacement, retries: tuple[Remedy, ...]) -> bool:
+    """Return whether a retry could start now, and would achieve more than an ordinary run."""
+    # A wait for workloads does not keep a run from replacing the successor itself. So if the retry needs no step
+    # before its run, an ordinary run does the same.
+    needs_preparation = any(retry.first for retry in retries)
+    if record.awaits_only_workloads and not needs_preparation:
+        return False
+    if not can_submit(situation) or _has_unrelated_failure(situation):
+        return False
+    return not _successor_seemed_healthy(situation, record)
+
+
+def _has_unrelated_failure(situation: Situation) -> bool:
+    """Return whether the last run failed at a precondition, or at a hook other than `afterMachine`.
+
+    A retry would fail there too, so that must be fixed first.
+    """
+    failure = last_failure(situation)
+    if failure is None:
+        return False
+    for cause in failure.refusals:
+        is_other_hook = cause.rule == "hook" and cause.key != Phase.AFTER_MACHINE
+        if is_other_hook or cause.rule in PRECONDITION_RULES:
+            return True
+    return False
+
+
+def _successor_seemed_healthy(situation: Situation, record: Replacement) -> bool:
+    """Return whether the last run only waited for time to pass, so that an ordinary run can finish a revert."""
+    if record.pending:  # its afterMachine hooks have yet to succeed
+        return False
+    outcome = situation.lease_state.outcome
+    if outcome and any(cause.key == NO_FAILING_CHECK for cause in outcome.result.causes):
+        return True
+
+    progress = situation.lease_state.progress
+    if progress is None:
+        return False
+    has_timed_wait = any(wait.until for wait in progress.waits)
+    return has_timed_wait and not any(is_failing_check(wait) for wait in progress.waits)
+
+
+def _may_need_a_retry(situation: Situation, record: Replacement) -> bool:
+    """Return whether a hook or a check has failed on the successor, or a commit has outdated it before they passed."""
+    poll = situation.poll
+    successor = find_successor(poll, record)
+    checks = checks_for_pools(poll, [record.pool])
+    has_pending_hooks = bool(record.pending)
+    if successor and successor.outdated:
+        return has_pending_hooks or bool(checks) or needs_workload_comparison(poll, record)
+
+    for check in checks:
+        reading = poll.snapshot.readings.get(check)
+        if reading and reading.passing_since is None:
+            return True
+    failure = last_failure(situation)
+    has_hook_failed = failure is not None and "hook" in failure.rules
+    return has_pending_hooks and has_hook_failed

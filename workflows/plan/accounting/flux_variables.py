@@ -1,0 +1,66 @@
+"""Find the objects that Flux's variable substitution may change in a way that `plan` cannot see.
+
+After a build, Flux replaces each `${NAME}` with a value from the Kustomization's `spec.postBuild`, which can refer to
+ConfigMaps and Secrets. `plan` reads only the ConfigMaps of this repository. If a commit changes `${OLD}` to `${NEW}`
+and a Secret may define them, the effect is unknown. The object is then paired with a `BlindSpot`, which says why.
+
+An `ApplierChange` holds one applier `before` and `after` the commits. A *use* is a field that contains a variable.
+"""
+
+from collections.abc import Iterator
+
+from workflows.plan.accounting.fields import plain_at, walk_leaves
+from workflows.plan.accounting.model import BlindSpot
+from workflows.plan.accounting.readers import ApplierChange, value_references
+from workflows.verify.appliers.model import Applier
+from workflows.verify.objects import Object
+from workflows.verify.tree import AppliedObject
+
+
+def find_variable_blind_spots(change: ApplierChange) -> Iterator[tuple[AppliedObject, BlindSpot]]:
+    """Yield the objects in which Flux's variable substitution may now give another result.
+
+    A source of variables that is not read, such as a Secret, may set any variable. Even if the Secret stays the same,
+    an object changes when it starts to use another of those variables.
+    """
+    after, before = change.after, change.before
+    if not (after and after.manifest and before and before.manifest):
+        return
+
+    knows_all_values = _knows_all_values(after) and _knows_all_values(before)
+    is_post_build_changed = _post_build(after.manifest) != _post_build(before.manifest)
+    if knows_all_values and not is_post_build_changed:
+        return
+
+    old_uses = {before.object_key(built_object): uses for built_object, uses in find_variable_uses(before)}
+    for built_object, uses in find_variable_uses(after):
+        if knows_all_values:  # only values are substituted here, but Flux substitutes keys too
+            may_differ = any("${" in str(path) for path, _ in walk_leaves(built_object.root))
+        else:
+            key = after.object_key(built_object)
+            has_use_changed = key in old_uses and uses != old_uses[key]
+            may_differ = has_use_changed or (bool(uses) and is_post_build_changed)
+        if may_differ:
+            text = "its variables, or their use, have changed, and not all their values are known"
+            changed_manifest = change.changed_files & {built_object.path}
+            files = change.shared_inputs | changed_manifest
+            blind_spot = BlindSpot(name=after.label, location=change.location, text=text, files=files)
+            yield (after, built_object), blind_spot
+
+
+def _knows_all_values(applier: Applier) -> bool:
+    """Return whether all of the applier's variables come from ConfigMaps in this repository."""
+    return all(source and source.kind == "ConfigMap" for _, source in value_references(applier))
+
+
+def _post_build(manifest: Object) -> str:
+    """Return the variable settings of a Flux Kustomization as text, for comparison."""
+    return repr(plain_at(manifest.root, "spec", "postBuild"))
+
+
+def find_variable_uses(applier: Applier) -> Iterator[tuple[Object, list[str]]]:
+    """Yield each object of a Flux Kustomization with its fields that have a variable, before the substitution."""
+    for build in applier.builds:
+        for built_object, unsubstituted in zip(build.objects, build.unsubstituted_objects, strict=False):
+            fields = map(repr, walk_leaves(unsubstituted.root))
+            yield built_object, sorted(field for field in fields if "${" in field)
