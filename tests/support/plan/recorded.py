@@ -78,9 +78,9 @@ def planned(one):
     """Return what `plan --git` finds in a repository whose last commit is the edit."""
     earlier = _sources(one.lab)
     files = InMemory([one.after if each is one.before else each for each in objects(one.lab)])
-    later = Sources(files, earlier, lambda path: files.read_text(path) == earlier.files.text(path))
+    later = Sources(files, earlier, lambda path: files.read_text(path) == earlier.files.read_text(path))
     after, before = (load_tree(each, ".", None, set(), None) for each in (later, earlier))
-    changed = {path: path for path, text in files.texts.items() if text != earlier.files.text(path)}
+    changed = {path: path for path, text in files.texts.items() if text != earlier.files.read_text(path)}
     return analyze_range(GitRange(after, before, changed), "HEAD")
 
 
