@@ -2,5 +2,5 @@
 
 `polling` reads the cluster, its Lease and its runs into a `Situation`. Most other modules derive notices from it. A
 notice (class `Insight`) is one error, warning or note for the operator, with the commands to run. `insights` collects
-the notices, `document` builds the JSON output, and `screen` renders that as text.
+the notices, `status_builder` builds the JSON output, and `screen` renders that as text.
 """

@@ -4,8 +4,8 @@ Reading order:
 
 - `model`: the range, a difference between two objects, and a doubt.
 - `accounts`: follows each changed file to its objects, collects the doubts, and gives each file its status.
-- `readers`: which changed files each Application, Kustomization, HelmRelease or folder reads.
-- `appliers` and `builds`: what such an applier may do that its manifests do not show.
+- `readers` and `file_index`: which changed files each Application, Kustomization, HelmRelease or folder reads.
+- `appliers`, `builds` and `flux_variables`: what such an applier may do that its manifests do not show.
 - `differences`: the objects that differ.
 - `kinds`, `machines`, `controllers` and `topology`: which differences are understood.
 - `consumers`, `mentions` and `dependencies`: what depends on a ConfigMap, a Secret or a Flux source.
