@@ -59,7 +59,7 @@ from guards.runner.revocation import Withheld
 from guards.runner.session import LeaseSession
 from guards.shared.text import printable
 from guards.shared.values import Installation
-from guards.talos.ports import OutcomeUnknown, TalosError, TalosHosts
+from guards.talos.ports import Channel, OutcomeUnknown, TalosError, TalosHosts
 
 SERVER_POLL_INTERVAL = timedelta(seconds=10)
 """How often the Servers are read while a host is on its way back. A run may list them, but not watch them."""
@@ -111,15 +111,19 @@ class HostKeeper:
             next_poll_in = SERVER_POLL_INTERVAL
 
         if has_work and _is_due(self._reboots_tried_at, poll):
-            for host in hosts_with_storage:
-                self.session.renew_and_store(poll)  # the read can take most of the Lease's duration
-                poll = with_host(poll, self._with_storage_risks(poll, host))
-            for host in reboots.hosts_to_contact(poll):
-                poll = self._try_reboot(poll, host)
-            self._reboots_tried_at = self.clock.now()
+            poll = self._read_storage_and_reboot(poll, hosts_with_storage)
             if any(_have_risks_changed(poll, host) for host in hosts_with_storage):
                 next_poll_in = RISK_CHANGE_POLL_DELAY
         return poll, replace(verdict, poll_within=min(verdict.poll_within, next_poll_in))
+
+    def _read_storage_and_reboot(self, poll: Poll, hosts_with_storage: list[FreedHost]) -> Poll:
+        for host in hosts_with_storage:
+            self.session.renew_and_store(poll)  # the read can take most of the Lease's duration
+            poll = with_host(poll, self._with_storage_risks(poll, host))
+        for host in reboots.hosts_to_contact(poll):
+            poll = self._try_reboot(poll, host)
+        self._reboots_tried_at = self.clock.now()
+        return poll
 
     def _try_reboot(self, poll: Poll, host: FreedHost) -> Poll:
         """Reboot the host if that is safe. Return the poll with the host's new stage, or with the obstacle."""
@@ -204,21 +208,24 @@ class HostKeeper:
                 return self._note_obstacle(poll, host, obstacle)
             self._require_authority(poll)
 
-            host = recorded_host
-            try:
-                self._require_released(host)
-                if self.clock.now() - began_at > MAX_SNAPSHOT_AGE:
-                    raise Withheld("the API server answers too slowly for current checks")
-                channel.reboot(RebootMode.FORCE)  # the default mode bypasses the firmware, and so the network boot
-            except OutcomeUnknown:
-                result = f"{host} may be rebooting: it did not answer the request"
-            except (Withheld, TalosError, KubeError) as error:
-                host = replace(host, obstacle=printable(str(error), _MAX_OBSTACLE_LENGTH))
-                result = f"{host} is not rebooted: {host.obstacle}"
-            else:
-                result = f"rebooted {host}, which {host.machine} has left, so that Sidero wipes it"
+            host, result = self._send_request(channel, recorded_host, began_at)
         self.journal.log_line(self.clock.now(), Finding("freed-host", result))
         return with_host(poll, host)
+
+    def _send_request(self, channel: Channel, host: FreedHost, began_at: datetime) -> tuple[FreedHost, str]:
+        """Send the recorded request, unless the checks since `began_at` are stale. Return the host and a log line."""
+        try:
+            self._require_released(host)
+            if self.clock.now() - began_at > MAX_SNAPSHOT_AGE:
+                raise Withheld("the API server answers too slowly for current checks")
+            channel.reboot(RebootMode.FORCE)  # the default mode bypasses the firmware, and so the network boot
+        except OutcomeUnknown:
+            return host, f"{host} may be rebooting: it did not answer the request"
+        except (Withheld, TalosError, KubeError) as error:
+            host = replace(host, obstacle=printable(str(error), _MAX_OBSTACLE_LENGTH))
+            return host, f"{host} is not rebooted: {host.obstacle}"
+        else:
+            return host, f"rebooted {host}, which {host.machine} has left, so that Sidero wipes it"
 
     def _require_authority(self, poll: Poll) -> None:
         """Raise Withheld unless this run holds the Lease, its step still runs, and nothing on the Cluster stops it."""

@@ -114,7 +114,9 @@ class Remediator:
         if verdict.exit is not None or not self._has_work(down_machines):
             self._objections = ()
             return poll, verdict
+        return self._decide_and_act(poll, verdict, down_machines)
 
+    def _decide_and_act(self, poll: Poll, verdict: Verdict, down_machines: tuple[Machine, ...]) -> tuple[Poll, Verdict]:
         answers = self._query_machines(poll)
         run_state = record_silent_machines(poll.run_state, answers, down_machines, poll.now)
         poll = replace(poll, run_state=run_state)
@@ -183,8 +185,7 @@ class Remediator:
                 snapshot, answers = self._fresh_evidence(poll)
                 order, snapshot = self._confirm_order(order, poll.run_state, snapshot, answers)
                 fresh_poll = replace(poll, snapshot=snapshot)
-                pools = snapshot.pools_of(order.machine.scope)
-                pool = next(pool for pool in pools if pool.name == order.machine.pool)
+                pool = _pool_of(order.machine, snapshot)
 
                 self._require_authority(order, pool)
                 act = self._record_intent(order, fresh_poll, pool)
@@ -347,6 +348,10 @@ def credential_problem(talos: TalosMachines, now: datetime, parameters: Paramete
         return why_credential_unusable(talos.credential(), now, parameters)
     except (NoCredential, BadCredential) as error:
         return str(error)
+
+
+def _pool_of(machine: Machine, snapshot: Snapshot) -> Pool:
+    return next(pool for pool in snapshot.pools_of(machine.scope) if pool.name == machine.pool)
 
 
 def _is_same_action(order: RemediationOrder, other: RemediationOrder) -> bool:

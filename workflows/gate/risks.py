@@ -21,7 +21,7 @@ from guards.core.model import Pool, Ready
 from guards.core.permits import Permit
 from guards.core.poll import Poll
 from guards.core.remediation.quorum import quorum_size
-from guards.core.verdict import Finding
+from guards.core.verdict import Finding, Wait
 from guards.exits import Exit
 from guards.parameters import SCOPES, BudgetScope, Scope
 from guards.shared import sentences
@@ -65,26 +65,33 @@ def _blocking_findings(poll: Poll, pool: Pool, removal: Removal) -> Iterator[Fin
         for record in find_blocking_replacements(poll, pool, removal):
             yield Finding("replacement", f"{record} is open, and waits for {record.waiting_for}")
 
+    for wait in _stored_and_predicted_waits(poll, pool, removal):
+        if wait.rule != "deadlock":  # a deadlock is stored as a wait, but only reports that the rollout is stuck
+            yield replace(wait.finding, subject="")
+
+
+def _stored_and_predicted_waits(poll: Poll, pool: Pool, removal: Removal) -> list[Wait]:
     pool_waits = [wait for wait in poll.run_state.waits if wait.pool == pool.reference]
     waits = [wait for wait in pool_waits if wait.before == removal.key]
     is_permitted = any(permit.uid == removal.permit.uid for permit in outstanding_permits(poll.snapshot))
     if not is_permitted:
         known_rules = {wait.rule for wait in waits}  # what a run has stored is more exact than a prediction
         waits += [wait for wait in predict_waits(poll, pool, removal) if wait.rule not in known_rules]
-
-    for wait in waits:
-        if wait.rule != "deadlock":  # a deadlock is stored as a wait, but only reports that the rollout is stuck
-            yield replace(wait.finding, subject="")
+    return waits
 
 
 def budget_warnings(poll: Poll, pool: Pool, targets: tuple[Permit, ...]) -> Iterator[str]:
     """Warn if the override can exceed the budget. Without `targets`, the whole pool is opened."""
+    unavailable_count = _count_unavailable_after_override(poll, pool, targets)
+    budget = poll.parameters.max_concurrent_unavailable
+    if unavailable_count > budget:
+        cause = f"{unavailable_count} machines may be unavailable at once and the budget is {budget}"
+        yield f"{cause}; a run fails on that [budget]"
+
+
+def _count_unavailable_after_override(poll: Poll, pool: Pool, targets: tuple[Permit, ...]) -> int:
     scopes = SCOPES if poll.parameters.budget_scope is BudgetScope.CLUSTER else (pool.scope,)
-    open_pools = []
-    for turn in plan(poll):  # the pools that have yet to roll out
-        is_being_opened = turn.pool is pool and not targets
-        if is_being_opened or is_gate_open(poll.snapshot, turn.pool):
-            open_pools.append(turn.pool)
+    open_pools = _open_pools(poll, being_opened=None if targets else pool)
 
     unavailable_count = 0
     for peer in poll.pools:
@@ -93,11 +100,12 @@ def budget_warnings(poll: Poll, pool: Pool, targets: tuple[Permit, ...]) -> Iter
             if peer in open_pools:
                 down_count = max(down_count, 1)  # an open pool can take a machine at any time
             unavailable_count += down_count
+    return unavailable_count
 
-    budget = poll.parameters.max_concurrent_unavailable
-    if unavailable_count > budget:
-        cause = f"{unavailable_count} machines may be unavailable at once and the budget is {budget}"
-        yield f"{cause}; a run fails on that [budget]"
+
+def _open_pools(poll: Poll, being_opened: Pool | None) -> list[Pool]:
+    pending_pools = [turn.pool for turn in plan(poll)]
+    return [pool for pool in pending_pools if pool is being_opened or is_gate_open(poll.snapshot, pool)]
 
 
 def quorum_risks(poll: Poll, pool: Pool, targets: tuple[Permit, ...]) -> Iterator[str]:

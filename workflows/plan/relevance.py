@@ -15,7 +15,7 @@ Each problem of the later tree (`after`) becomes a `Candidate`, by the first cas
 
 import os
 from collections.abc import Collection, Iterator
-from dataclasses import replace
+from dataclasses import dataclass, replace
 
 from workflows.manifests.kustomize import FILE_NAMES
 from workflows.plan.accounting.accounts import Accounting
@@ -35,6 +35,16 @@ from workflows.verify.rules.pruned import has_machines
 from workflows.verify.tree import APPLIER_KIND_PATTERN, Tree
 
 
+@dataclass(frozen=True)
+class _Reach:
+    """The relevant appliers, and what the range changes in them."""
+
+    appliers: list[Applier]
+    labels_with_machine_changes: set[str]
+    labels_with_file_changes: set[str]
+    needs_suppliers: bool
+
+
 def classify_build_problems(
     accounting: Accounting, after: Tree, before: Tree, rolling_appliers: Collection[Applier]
 ) -> Iterator[Candidate]:
@@ -47,21 +57,10 @@ def classify_build_problems(
     if not problems:
         return
 
-    changes = [change for change in accounting.differences if role_of(change.item) is Role.MACHINE]
-    changed_paths = [change.item.path for change in changes if change.after]
-    unlisted_files = [path for path in changed_paths if path not in after.used_files]
-    relevance = find_relevant_appliers(after, before, unlisted_files)
-    appliers = [applier for applier in after.checked_appliers if applier.label in relevance.all_labels]
-
-    machine_change_labels = {applier.label for applier in rolling_appliers}
-    machine_change_labels |= {change.applier.label for change in changes}
-    machine_change_labels &= relevance.direct_labels
-
-    range_problems = set(_applier_problems(after, before, appliers, machine_change_labels, accounting.changed_appliers))
+    reach = _find_reach(accounting, after, before, rolling_appliers)
+    range_problems = set(_applier_problems(after, before, reach))
     range_problems.update(_relevant_parse_problems(after, before, accounting.commits.changed_files))
-    supplier_errors: set[VerifyFinding] = set()
-    if rolling_appliers or unlisted_files:
-        supplier_errors.update(_errors_of_suppliers(after, appliers))
+    supplier_errors = set(_errors_of_suppliers(after, reach.appliers)) if reach.needs_suppliers else set()
 
     for problem in problems:
         if problem in range_problems:
@@ -72,21 +71,35 @@ def classify_build_problems(
             yield Candidate(problem, is_relevant=False)
 
 
-def _applier_problems(
-    after: Tree, before: Tree, appliers: list[Applier], machine_change_labels: set[str], file_change_labels: set[str]
-) -> Iterator[VerifyFinding]:
-    """Yield the problems of these appliers that concern the range.
+def _find_reach(accounting: Accounting, after: Tree, before: Tree, rolling_appliers: Collection[Applier]) -> _Reach:
+    changes = [change for change in accounting.differences if role_of(change.item) is Role.MACHINE]
+    changed_paths = [change.item.path for change in changes if change.after]
+    unlisted_files = [path for path in changed_paths if path not in after.used_files]
+    relevance = find_relevant_appliers(after, before, unlisted_files)
+
+    rolling_labels = {applier.label for applier in rolling_appliers}
+    edited_labels = {change.applier.label for change in changes}
+    return _Reach(
+        appliers=[applier for applier in after.checked_appliers if applier.label in relevance.all_labels],
+        labels_with_machine_changes=(rolling_labels | edited_labels) & relevance.direct_labels,
+        labels_with_file_changes=accounting.changed_appliers,
+        needs_suppliers=bool(rolling_appliers or unlisted_files),
+    )
+
+
+def _applier_problems(after: Tree, before: Tree, reach: _Reach) -> Iterator[VerifyFinding]:
+    """Yield the problems of the relevant appliers that concern the range.
 
     An error counts if it is new, or if the range changes its applier. A warning counts only if the range changes the
-    applier's machines. The two sets hold labels of appliers.
+    applier's machines.
     """
     old_problems = {fingerprint(problem) for problem in check_build_errors(before)}
     # A source that could not be read before the range either, such as a remote base, is no news. It is matched by
     # its text, because its applier may have been renamed.
     old_unread_texts = {problem.text for problem in old_problems if problem.rule == "unread"}
-    for applier in appliers:
-        changes_machines = applier.label in machine_change_labels
-        is_changed = changes_machines or applier.label in file_change_labels
+    for applier in reach.appliers:
+        changes_machines = applier.label in reach.labels_with_machine_changes
+        is_changed = changes_machines or applier.label in reach.labels_with_file_changes
         for problem in _problems_of(after, applier):
             if problem.level is Severity.ERROR:
                 if is_changed or fingerprint(problem) not in old_problems:

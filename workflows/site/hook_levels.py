@@ -105,10 +105,10 @@ def _pool_hooks(site: SiteKeys, cluster: Cluster, pool: Pool) -> dict[Phase, lis
     """
     by_phase = {}
     for phase in Phase:
-        if names := _ordered_names(phase, pool.hooks):
+        if own_names := _ordered_names(phase, pool.hooks):
             before_storage, after_storage = _split_at_storage(phase, site.hooks, cluster.hooks, pool.hooks)
-            pool_before_storage = [name for name in before_storage if name in names]
-            by_phase[phase] = pool_before_storage + storage_step_names(site, cluster, phase) + after_storage
+            own_before_storage = [name for name in before_storage if name in own_names]
+            by_phase[phase] = own_before_storage + storage_step_names(site, cluster, phase) + after_storage
     return by_phase
 
 
@@ -151,14 +151,17 @@ def merge_phase_hooks(site: SiteKeys, phase: Phase) -> tuple[Hook, ...]:
     The list keeps the order in which each pool runs its hooks. Raise ValueError if the config lists hooks in
     contradictory orders.
     """
-    remaining: dict[str, Hook] = {}
+    hooks: dict[str, Hook] = {}
     for _, level in _all_hook_sections(site):
-        remaining.update({hook.name: hook for hook in level.of(phase)})
-    if not remaining:
+        hooks.update({hook.name: hook for hook in level.of(phase)})
+    if not hooks:
         return ()
+    return _sort_topologically(hooks, _consecutive_pairs(site, phase), phase)
 
-    pairs = _consecutive_pairs(site, phase)
-    # A topological sort that keeps the order of the file wherever the pairs leave a choice.
+
+def _sort_topologically(hooks: dict[str, Hook], pairs: set[tuple[str, str]], phase: Phase) -> tuple[Hook, ...]:
+    """Sort the hooks by the (earlier, later) pairs, and keep their order wherever the pairs leave a choice."""
+    remaining = dict(hooks)
     ordered = []
     while remaining:
         blocked = {later for earlier, later in pairs if earlier in remaining}
@@ -189,10 +192,10 @@ def require_valid_hooks(site: SiteKeys) -> None:
     They conflict if a name is listed twice or has two different definitions, or if clusters or pools list the hooks of
     one phase in contradictory orders.
     """
-    raise_mistakes(_find_conflicts(site))
+    raise_mistakes([*_find_definition_conflicts(site), *_find_order_conflicts(site)])
 
 
-def _find_conflicts(site: SiteKeys) -> Iterator[tuple[KeyPath, str]]:
+def _find_definition_conflicts(site: SiteKeys) -> Iterator[tuple[KeyPath, str]]:
     """Yield the path of each conflicting hook, with its error message."""
     first_definitions: dict[tuple[Phase, str], _Definition] = {}
     storage_names: set[str] = set()
@@ -215,6 +218,8 @@ def _find_conflicts(site: SiteKeys) -> Iterator[tuple[KeyPath, str]]:
                 cause = f"{hook.name} is defined differently at {_format_path(original.path)}"
                 yield hook_path, f"{cause}; hooks add up, so rename one of them"
 
+
+def _find_order_conflicts(site: SiteKeys) -> Iterator[tuple[KeyPath, str]]:
     for phase in Phase:
         try:
             merge_phase_hooks(site, phase)

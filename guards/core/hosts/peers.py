@@ -57,9 +57,19 @@ def without_permitted_peers(poll: Poll, hosts: Mapping[str, FreedHost]) -> dict[
     With a budget above one, a second machine may go before the first host is wiped, and that is not a failure. A peer
     that was removed because it was broken stays listed: its copies were lost before it got its permit.
     """
+    safely_removed = _safely_removed_names(poll, hosts)
+    updated = dict(hosts)
+    for server, host in hosts.items():
+        if host.serving:
+            still_expected = tuple(name for name in host.serving if name not in safely_removed)
+            updated[server] = replace(host, serving=still_expected)
+    return updated
+
+
+def _safely_removed_names(poll: Poll, hosts: Mapping[str, FreedHost]) -> set[str]:
     safely_removed = set()
     for host in hosts.values():
-        was_healthy_at_permit = host.machine in (host.serving or ())
+        was_healthy_at_permit = host.machine in (host.serving or ())  # the record covers the host's own Machine too
         if host.permitted and was_healthy_at_permit:
             safely_removed.add(host.machine)
 
@@ -70,10 +80,4 @@ def without_permitted_peers(poll: Poll, hosts: Mapping[str, FreedHost]) -> dict[
             continue
         if _is_up(machine) and has_permit(poll, machine):
             safely_removed.add(machine.name)
-
-    updated = dict(hosts)
-    for server, host in hosts.items():
-        if host.serving:
-            still_expected = tuple(name for name in host.serving if name not in safely_removed)
-            updated[server] = replace(host, serving=still_expected)
-    return updated
+    return safely_removed

@@ -25,17 +25,14 @@ def no_install_disk(successor: Successor) -> Iterator[RuleFinding]:
     config = successor.talos_config
     template = successor.infrastructure
     pool_rendering = render_config(successor)
-    if config is None or not pool_rendering.is_exact:
+    if config is None or not pool_rendering.is_exact:  # a patch that was not understood may set the disk
         return
     talos_version = pool_rendering.contract or TESTED_TALOS
     if talos_version > TESTED_TALOS:  # a newer Talos may take its disk from another setting
         return
 
-    is_pinned = False
-    may_select_servers = True  # assumed if the template could not be read
-    if template is not None:
-        is_pinned = bool(template.spec.text("serverRef", "name"))
-        may_select_servers = is_pinned or template.spec.at("serverClassRef") is not None
+    is_pinned = template is not None and bool(template.spec.text("serverRef", "name"))
+    may_select_servers = template is None or is_pinned or template.spec.at("serverClassRef") is not None
 
     if successor.infrastructure_kind == SIDERO_TEMPLATE and may_select_servers:
         yield from _check_sidero_servers(successor, config, pool_rendering, is_pinned=is_pinned)
@@ -53,15 +50,7 @@ def _check_sidero_servers(
 
     `is_pinned` says that the machine template names one Server in `serverRef`, so that no ServerClass is needed.
     """
-    known_server_count = 0
-    servers_without_disk = []
-    for rendering in render_per_server(successor):
-        if not rendering.server or not rendering.server.certain:
-            continue
-        known_server_count += 1
-        if rendering.is_exact and not _has_disk(rendering.documents):
-            servers_without_disk.append(rendering.server)
-
+    known_server_count, servers_without_disk = _survey_servers(successor)
     knows_class_patches = is_pinned or successor.server_class is not None
     has_all_patches = config.certain and knows_class_patches and known_server_count > 0
     if not has_all_patches:
@@ -76,6 +65,19 @@ def _check_sidero_servers(
         return
     for server in servers_without_disk:
         yield make_finding(RuleLevel.ERROR, server, server.spec, f"{_NO_DISK} for it, so {fix}")
+
+
+def _survey_servers(successor: Successor) -> tuple[int, list[ConfigObject]]:
+    """Return the number of Servers whose patches are known, and those of them that get no disk."""
+    known_server_count = 0
+    servers_without_disk = []
+    for rendering in render_per_server(successor):
+        if not rendering.server or not rendering.server.certain:
+            continue
+        known_server_count += 1
+        if rendering.is_exact and not _has_disk(rendering.documents):
+            servers_without_disk.append(rendering.server)
+    return known_server_count, servers_without_disk
 
 
 def _has_disk(documents: Documents) -> bool:

@@ -58,6 +58,21 @@ class UnreadableLease(Exception):
     exit = Exit.REFUSED
 
 
+class _TakeoverTimer:
+    """Counts down `LEASE_DURATION`, and starts again whenever the Lease changes."""
+
+    def __init__(self) -> None:
+        self._version = ""
+        self._unchanged_since = datetime.min
+
+    def observe(self, version: str, now: datetime) -> timedelta:
+        """Note the Lease's resourceVersion, and return the time left."""
+        if self._version != version:
+            self._version = version
+            self._unchanged_since = now
+        return self._unchanged_since + LEASE_DURATION - now
+
+
 class LeaseLock:
     """This run's lock on the Cluster's Lease.
 
@@ -79,10 +94,7 @@ class LeaseLock:
         self.previous_state = LeaseState()
         """The state that other runs had stored when this one last tried to take the Lease, even if it could not."""
         self._renewed_at: datetime | None = None
-        self._abandoned_version = ""
-        """The resourceVersion at which the Lease was last seen with a holder that has ended."""
-        self._unchanged_since = datetime.min
-        """When this pod first saw the Lease at `_abandoned_version`."""
+        self._takeover_timer = _TakeoverTimer()
 
     @property
     def is_held(self) -> bool:
@@ -169,14 +181,7 @@ class LeaseLock:
             raise LeaseLost(self.lost_reason or f"Lease {self._name} is not held")
 
         body = self._renewal_body(self._lease)
-        suspended_until = lease_state.progress.suspended_until if lease_state.progress else None
-        if suspended_until:
-            # An old renewTime fires the alert for an unattended rollout. A suspended run has no pod to renew the
-            # Lease, so renewTime is set ahead to the end of the suspension.
-            body["spec"]["renewTime"] = suspended_until.astimezone(UTC).strftime(_MICRO_TIME_FORMAT)
-
-        for key, value in encode_lease_state(lease_state).items():
-            _set_annotation(body, key, value)
+        _set_state(body, lease_state)
         try:
             self._lease = self._cluster.update(LEASE, self._namespace, body)
         except (Conflict, NotFound):
@@ -257,12 +262,7 @@ class LeaseLock:
 
         # A pod can outlive its Workflow, so the Lease must also go without a renewal for its whole duration.
         version = get_str(lease, "metadata", "resourceVersion")
-        now = self._clock.now()
-        if self._abandoned_version != version:
-            self._abandoned_version = version
-            self._unchanged_since = now
-
-        time_left = self._unchanged_since + LEASE_DURATION - now
+        time_left = self._takeover_timer.observe(version, self._clock.now())
         if time_left > timedelta(0):
             return f"Workflow {holder} has ended and left its Lease; it is taken over in {time_left.seconds}s"
         return None
@@ -343,6 +343,17 @@ def _has_holder_or_state(lease: Object) -> bool:
 def _is_new_for(lease: Object, run: Holder) -> bool:
     """Return whether the Lease is as this run's first preflight left it, so that no history can have been lost."""
     return not get_str(lease, "spec", "renewTime") and is_request_of_run(parse_request_record(lease), run.uid)
+
+
+def _set_state(body: Object, lease_state: LeaseState) -> None:
+    suspended_until = lease_state.progress.suspended_until if lease_state.progress else None
+    if suspended_until:
+        # An old renewTime fires the alert for an unattended rollout. A suspended run has no pod to renew the
+        # Lease, so renewTime is set ahead to the end of the suspension.
+        body["spec"]["renewTime"] = suspended_until.astimezone(UTC).strftime(_MICRO_TIME_FORMAT)
+
+    for key, value in encode_lease_state(lease_state).items():
+        _set_annotation(body, key, value)
 
 
 def _set_annotation(body: Object, key: str, value: str | None) -> None:

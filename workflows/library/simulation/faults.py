@@ -8,7 +8,7 @@ A test names the machines that exist at the start, the *original* ones. A fault 
 """
 
 import math
-from collections.abc import Collection, Iterable
+from collections.abc import Callable, Collection, Iterable
 from dataclasses import dataclass
 from datetime import timedelta
 from functools import partial
@@ -120,8 +120,7 @@ class FaultInjector:
     def _arm(self, fault: Fault) -> None:
         """Make the fault wait for its trigger, or schedule it at once if it has none."""
         if fault._kind == "never_boots":
-            has_successor = partial(self._is_host_reused, fault._target, previous=fault._target)
-            self._world.once(has_successor, partial(self._inject, fault))
+            self._on_next_occupant(fault._target, previous=fault._target, action=partial(self._inject, fault))
         elif fault._kind == "broken_daemon_set":
             self._world.once(self.workloads.has_new_node, partial(self._inject, fault))
         elif fault._after:
@@ -177,15 +176,20 @@ class FaultInjector:
         """Switch off the host of this original machine, now and whenever another Machine claims it."""
         machine = self._machine_on_host_of(original)
         if machine:
-            machine.reboot_count += 1  # cancels the remaining steps of its start
-            if machine.node:
-                faults.power_loss(self._world, machine.name)
-            else:
-                machine.booted_at = None
+            self._switch_off(machine)
 
         occupant = machine.name if machine else None
-        has_successor = partial(self._is_host_reused, original, previous=occupant)
-        self._world.once(has_successor, partial(self._keep_off, original))
+        self._on_next_occupant(original, previous=occupant, action=partial(self._keep_off, original))
+
+    def _switch_off(self, machine: MachineRecord) -> None:
+        machine.reboot_count += 1  # cancels the remaining steps of its start
+        if machine.node:
+            faults.power_loss(self._world, machine.name)
+        else:
+            machine.booted_at = None
+
+    def _on_next_occupant(self, original: str, previous: str | None, action: Callable[[], None]) -> None:
+        self._world.once(lambda: self._is_host_reused(original, previous), action)
 
     def _is_host_reused(self, original: str, previous: str | None) -> bool:
         """Return whether the host of the machine `original` now has a Machine other than `previous`."""

@@ -15,6 +15,7 @@ from workflows.plan.accounting.readers import ApplierChange, tracking_key
 from workflows.verify.appliers.model import Applier
 from workflows.verify.appliers.pruning import PruneOutcome, predict_pruning
 from workflows.verify.kustomize.generators import encrypted_files
+from workflows.verify.objects import Object
 from workflows.verify.rules.changes import pair_with_earlier
 from workflows.verify.tree import AppliedObject, ObjectChange, Tree
 
@@ -91,15 +92,16 @@ def _compare_pair(
     pair: ObjectChange, causes: _CauseIndex, later_appliers: dict[tuple[str, str], Applier]
 ) -> Iterator[Difference]:
     """Yield a difference if an object that exists in both commits has changed, or may have."""
-    (new_applier, new_object), (old_applier, old_object) = pair
-    blind_spot = causes.blind_spot(*pair)
+    new_applier, new_object = pair.after
+    old_applier, old_object = pair.before
+    blind_spot = causes.blind_spot(pair.after, pair.before)
     if not blind_spot and tracking_key(new_applier) != tracking_key(old_applier):
-        blind_spot = _handover_risk(pair, later_appliers, causes.files(*pair))
+        blind_spot = _handover_risk(pair, later_appliers, causes.files(pair.after, pair.before))
     if blind_spot:
-        files = causes.files(*pair) | blind_spot.files
+        files = causes.files(pair.after, pair.before) | blind_spot.files
         yield Difference(after=pair.after, before=pair.before, files=files, blind_spot=blind_spot)
     elif not has_same_content(new_object.root, old_object.root):
-        yield Difference(after=pair.after, before=pair.before, files=causes.files(*pair))
+        yield Difference(after=pair.after, before=pair.before, files=causes.files(pair.after, pair.before))
 
 
 def _identity(applied: AppliedObject) -> AppliedId:
@@ -114,20 +116,12 @@ def _handover_risk(
 
     `later_appliers` are the appliers of the later commit, by the name under which Argo CD or Flux tracks their objects.
     """
-    (new_applier, new_object), (old_applier, old_object) = pair
+    new_applier, new_object = pair.after
+    old_applier, _ = pair.before
     old_applier_now = later_appliers.get(tracking_key(old_applier))
 
     if old_applier.manifest:
-        later_manifest = old_applier_now.manifest if old_applier_now else None
-        if predict_pruning(old_object, old_applier.manifest, later_manifest) is PruneOutcome.KEPT:
-            return None
-        if old_applier_now:
-            text = "no longer applies some objects, and may delete them"
-        else:
-            text = "is removed or renamed, and may delete everything that it applied"
-        return BlindSpot(
-            name=old_applier.label, location=old_applier.manifest.place(), text=text, files=files, may_delete=True
-        )
+        return _pruning_risk(pair.before, old_applier.manifest, old_applier_now, files)
 
     if new_applier.manifest:
         text = f"{new_applier.label} begins to apply it, and what is in the cluster is unknown"
@@ -137,6 +131,21 @@ def _handover_risk(
     else:  # without a known applier, a renamed folder is only a move
         return None
     return BlindSpot(name=str(new_object), location=new_object.place(), text=text, files=files, may_delete=True)
+
+
+def _pruning_risk(
+    before: AppliedObject, old_manifest: Object, old_applier_now: Applier | None, files: Paths
+) -> BlindSpot | None:
+    """Describe how the Argo CD or Flux object `old_manifest` may delete what it applied. None if it keeps it."""
+    old_applier, old_object = before
+    later_manifest = old_applier_now.manifest if old_applier_now else None
+    if predict_pruning(old_object, old_manifest, later_manifest) is PruneOutcome.KEPT:
+        return None
+    if old_applier_now:
+        text = "no longer applies some objects, and may delete them"
+    else:
+        text = "is removed or renamed, and may delete everything that it applied"
+    return BlindSpot(name=old_applier.label, location=old_manifest.place(), text=text, files=files, may_delete=True)
 
 
 def _encrypted_differences(commits: GitRange, change: ApplierChange) -> Iterator[Difference]:
@@ -167,10 +176,14 @@ def diff_raw_objects(
     for key in new_by_key | old_by_key:
         new = new_by_key.get(key)
         old = old_by_key.get(key)
-        versions = [resource for _, resource in filter(None, (new, old))]
-        if new and old:
-            new_object, old_object = versions
-            if has_same_content(new_object.root, old_object.root):
-                continue
-        paths = [version.path for version in versions]
+        if new and old and _is_unchanged(new, old):
+            continue
+        versions = [version for version in (new, old) if version]
+        paths = [resource.path for _, resource in versions]
         yield Difference(after=new, before=old, files=commits.filter_changed(paths))
+
+
+def _is_unchanged(new: AppliedObject, old: AppliedObject) -> bool:
+    _, new_object = new
+    _, old_object = old
+    return has_same_content(new_object.root, old_object.root)

@@ -51,17 +51,26 @@ def defaulted_spec(manifest: Object) -> dict[str, Any]:
     spec = apply_schema_defaults(schema, dict_at(manifest.plain, "spec"), add_required=webhook_adds_required)
     spec = with_defaults(spec, _ADDED_BY_WEBHOOK.get((manifest.kind, manifest.version), {}))
 
+    spec = _with_version_prefix(manifest, spec)
+    spec = _with_rolling_update(manifest, spec)
+    return dict_at(spec)
+
+
+def _with_version_prefix(manifest: Object, spec: Any) -> Any:
     if path := _VERSION_PATHS.get(manifest.kind):
         version = value_at(spec, *path)
         if isinstance(version, str) and version[:1].isdecimal():
-            spec = with_value(spec, path, f"v{version}")
+            return with_value(spec, path, f"v{version}")
+    return spec
 
+
+def _with_rolling_update(manifest: Object, spec: Any) -> Any:
     if manifest.kind == "KubeadmControlPlane" and manifest.adapter:
         strategy_path = manifest.adapter.strategy_path[1:]  # without the leading "spec"
         if dict_at(spec, *strategy_path):
             # The webhook overwrites any other type.
-            spec = with_value(spec, (*strategy_path, "type"), "RollingUpdate")
-    return dict_at(spec)
+            return with_value(spec, (*strategy_path, "type"), "RollingUpdate")
+    return spec
 
 
 def stored_kubeadm_config(manifest: Object, old: Object | None = None) -> Any:
@@ -82,15 +91,20 @@ def comparable_spec(manifest: Object, old: Object | None = None) -> dict[str, An
     if manifest.kind in KUBEADM_CONFIG_PATHS:
         config = kubeadm.normalize_config(stored_kubeadm_config(manifest, old))
         spec = with_value(spec, KUBEADM_CONFIG_PATHS[manifest.kind], config)
-    if (manifest.kind, manifest.version) == ("KubeadmControlPlaneTemplate", "v1beta1"):
-        # The conversion to v1beta2 adds the strategy type.
-        spec = with_defaults(spec, {"template": {"spec": {"rolloutStrategy": _ROLLING_UPDATE}}})
+    if manifest.kind == "KubeadmControlPlaneTemplate":
+        spec = _with_template_rollout_defaults(spec, manifest.version, old)
     if manifest.kind == "TalosConfigTemplate":
         spec = with_value(spec, ("template", "spec"), normalize_talos_config(value_at(spec, "template", "spec")))
+    return spec
+
+
+def _with_template_rollout_defaults(spec: dict[str, Any], version: str, old: Object | None) -> dict[str, Any]:
+    if version == "v1beta1":
+        # The conversion to v1beta2 adds the strategy type.
+        spec = with_defaults(spec, {"template": {"spec": {"rolloutStrategy": _ROLLING_UPDATE}}})
 
     old_rollout = value_at(old.plain, "spec", *_TEMPLATE_ROLLOUT_PATH) if old else None
-    had_default_rollout = old_rollout == _DEFAULT_ROLLOUT["rollout"]
-    if manifest.kind == "KubeadmControlPlaneTemplate" and had_default_rollout:
+    if old_rollout == _DEFAULT_ROLLOUT["rollout"]:
         # Removing a `rollout` that only repeated the default does not count as an edit.
         spec = with_defaults(spec, {"template": {"spec": _DEFAULT_ROLLOUT}})
     return spec
@@ -98,10 +112,8 @@ def comparable_spec(manifest: Object, old: Object | None = None) -> dict[str, An
 
 def normalize_talos_config(config: Any, name: str = "") -> Any:
     """Return a TalosConfigSpec as its Go type keeps it. The providers tell an empty list from an absent one."""
-    # The `value` of a patch is kept as raw JSON. There a null field differs from an absent one, and 1.0 equals 1.
-    if name == "value" and config is not None:
-        normalized = json.loads(json.dumps(config), parse_float=_parse_number)
-        return json.dumps(normalized, sort_keys=True)
+    if name == "value":  # `name` is the key under which the recursion found `config`
+        return _normalize_patch_value(config)
     if isinstance(config, list):
         return [normalize_talos_config(child) for child in config]
     if not isinstance(config, dict):
@@ -116,6 +128,14 @@ def normalize_talos_config(config: Any, name: str = "") -> Any:
         if is_pointer or value not in ("", {}):
             fields[key] = value
     return fields
+
+
+def _normalize_patch_value(value: Any) -> str | None:
+    """Return a patch's `value` as raw JSON. There a null field differs from an absent one, and 1.0 equals 1."""
+    if value is None:
+        return None
+    normalized = json.loads(json.dumps(value), parse_float=_parse_number)
+    return json.dumps(normalized, sort_keys=True)
 
 
 def _parse_number(text: str) -> float:

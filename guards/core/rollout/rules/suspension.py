@@ -55,13 +55,11 @@ def find_suspending_wait(poll: Poll, step: Scope) -> Wait | None:
     if not waits or not _may_suspend(poll, step):
         return None
 
-    # A wait without an end time, such as an approval, lasts until an operator resumes the Workflow.
-    manual_waits = [wait for wait in waits if wait.suspends and wait.until is None]
-    if manual_waits and manual_waits[0] is waits[0]:
+    if _needs_operator(waits[0]):
         return waits[0]
     if poll.run_state.suspensions >= MAX_SUSPENSIONS:
         return None
-    if manual_waits:
+    if any(_needs_operator(wait) for wait in waits):
         # Other waits come first. The pod normally stays, to ask the operator as soon as they have ended.
         return slot_releasing_wait(poll, step)
 
@@ -69,6 +67,11 @@ def find_suspending_wait(poll: Poll, step: Scope) -> Wait | None:
     if is_newly_held and any(is_check_wait(wait) for wait in waits):
         return None  # only a running pod can see whether the check recovers or needs an operator
     return _timed_suspension(poll, waits) or slot_releasing_wait(poll, step)
+
+
+def _needs_operator(wait: Wait) -> bool:
+    """Return whether the wait lasts until an operator resumes the Workflow, as an approval does."""
+    return wait.suspends and wait.until is None
 
 
 def _may_suspend(poll: Poll, step: Scope) -> bool:
@@ -135,17 +138,19 @@ def slot_releasing_wait(poll: Poll, step: Scope) -> Wait | None:
         return None
     if held_duration(poll) < WAIT_OVERDUE_AFTER:
         return None
-
-    # A cluster keeps its slot while any of its machines is down or missing.
-    unavailable = [machine for machine in poll.snapshot.machines if not is_available(machine)]
-    is_any_down = any(machine.uid not in spare_worker_uids(poll) for machine in unavailable)
-    if is_any_down or any(count_blocked_replicas(poll, pool) for pool in poll.snapshot.pools):
+    if _is_any_machine_down_or_missing(poll):
         return None
 
     cause = causes[0]
     recheck_interval = min(held_duration(poll) * RECHECK_FRACTION, MAX_RECHECK_INTERVAL)
     until = poll.snapshot.server_time + recheck_interval
     return replace(cause, reason=f"{cause.reason}; the run gives up its slot", until=until, suspends=True)
+
+
+def _is_any_machine_down_or_missing(poll: Poll) -> bool:
+    unavailable = [machine for machine in poll.snapshot.machines if not is_available(machine)]
+    is_any_down = any(machine.uid not in spare_worker_uids(poll) for machine in unavailable)
+    return is_any_down or any(count_blocked_replicas(poll, pool) for pool in poll.snapshot.pools)
 
 
 def _is_urgent_hook_wait(wait: Wait) -> bool:
