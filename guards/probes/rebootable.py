@@ -25,28 +25,34 @@ def allow_rebootable_hosts(context: ProbeContext, inventory: Inventory) -> Inven
     The installation that answers on such a host is added to the context. A host that was freed without a run keeps its
     problem, because no run reboots it.
     """
-    outdated_machines: dict[str, Machine] = {}
-    for pool in context.snapshot.pools:
-        if pool.reference in inventory.templates:
-            for machine in machines_to_replace(context.snapshot, pool):
-                outdated_machines[machine.name] = machine
-
+    outdated_machines = _outdated_machines_by_name(context, inventory)
     to_reboot = [host for host in inventory.hosts if host.needs_reboot and host.machine in outdated_machines]
     addresses = {}
     for host in to_reboot:
         machine = outdated_machines[host.machine]
         addresses[host.name] = (*machine.addresses, *host.addresses)
-    problems = _identify_hosts(context, to_reboot, addresses)
+    reboot_results = _identify_hosts(context, to_reboot, addresses)
 
-    hosts = []
-    for host in inventory.hosts:
-        if host.name in problems:
-            hosts.append(replace(host, power=problems[host.name]))
-        elif host.needs_reboot and host.state is HostState.FREE:
-            hosts.append(replace(host, power=None))  # it reboots by itself until Sidero allocates it
-        else:
-            hosts.append(host)
-    return replace(inventory, hosts=tuple(hosts))
+    hosts = tuple(_with_reboot_result(host, reboot_results) for host in inventory.hosts)
+    return replace(inventory, hosts=hosts)
+
+
+def _outdated_machines_by_name(context: ProbeContext, inventory: Inventory) -> dict[str, Machine]:
+    outdated_machines: dict[str, Machine] = {}
+    for pool in context.snapshot.pools:
+        if pool.reference in inventory.templates:
+            for machine in machines_to_replace(context.snapshot, pool):
+                outdated_machines[machine.name] = machine
+    return outdated_machines
+
+
+def _with_reboot_result(host: Host, reboot_results: dict[str, HostProblem | None]) -> Host:
+    """Replace the host's power problem with the reason why it cannot be rebooted, or with None if it can."""
+    if host.name in reboot_results:
+        return replace(host, power=reboot_results[host.name])
+    if host.needs_reboot and host.state is HostState.FREE:
+        return replace(host, power=None)  # it reboots by itself until Sidero allocates it
+    return host
 
 
 def _identify_hosts(

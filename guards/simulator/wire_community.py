@@ -15,17 +15,27 @@ def convert_to_v1beta1(record: ObjectRecord, older: Object, namespace: str) -> O
     converted: Object = deepcopy(older) | {"apiVersion": f"{group}/{VERSION}"}
 
     if isinstance(record, PoolRecord):
-        spec = converted["spec"]
-        template = spec.pop("infrastructureTemplate")
-        infrastructure = object_reference(template["kind"], template["name"], "v1beta2", namespace)
-        spec["machineTemplate"] = {"spec": {"infrastructureRef": infrastructure}}
-        spec["controlPlaneConfig"]["controlplane"] |= _image_factory(record.template)
-        if "status" in converted:
-            converted["status"] = _control_plane_status(record, converted["status"])
+        _convert_control_plane(converted, record, namespace)
     elif isinstance(record.owner, MachineRecord):
-        converted["spec"] |= _image_factory(record.owner.template)
-        converted["status"]["initialization"] = {"dataSecretCreated": converted["status"].pop("ready")}
+        _convert_talos_config(converted, record.owner)
     return converted
+
+
+def _convert_control_plane(control_plane: Object, record: PoolRecord, namespace: str) -> None:
+    """Convert in place: `infrastructureTemplate` becomes `machineTemplate.spec.infrastructureRef`."""
+    spec = control_plane["spec"]
+    template = spec.pop("infrastructureTemplate")
+    infrastructure = object_reference(template["kind"], template["name"], "v1beta2", namespace)
+    spec["machineTemplate"] = {"spec": {"infrastructureRef": infrastructure}}
+    spec["controlPlaneConfig"]["controlplane"] |= _image_factory(record.template)
+    if "status" in control_plane:
+        control_plane["status"] = _control_plane_status(record, control_plane["status"])
+
+
+def _convert_talos_config(config: Object, machine: MachineRecord) -> None:
+    """Convert in place: `status.ready` becomes `status.initialization.dataSecretCreated`."""
+    config["spec"] |= _image_factory(machine.template)
+    config["status"]["initialization"] = {"dataSecretCreated": config["status"].pop("ready")}
 
 
 def _image_factory(template: Template) -> Object:

@@ -103,7 +103,9 @@ def run_report(environment: Environment, parameters: Parameters) -> Result:
         problems.append(revoke_all(cluster, clock, parameters, result))
         if result.is_stop and parameters.reboot_freed:
             problems.append(record_last_departures(cluster, clock, parameters))
-    if result.exit is not Exit.USAGE:
+
+    has_valid_parameters = result.exit is not Exit.USAGE
+    if has_valid_parameters:
         _copy_earlier_logs(environment, parameters)
         emit_end_event(cluster, clock, parameters, result)
     problems.append(release_lease(cluster, clock, parameters, result))
@@ -111,18 +113,25 @@ def run_report(environment: Environment, parameters: Parameters) -> Result:
     lease_state = _read_lease_state(environment, parameters)
     metrics = collect_run_metrics(lease_state or LeaseState(), parameters.workflow_uid)
     environment.journal.write_counters(metrics)
-    if result.exit is not Exit.USAGE and lease_state is not None:
+    if has_valid_parameters and lease_state is not None:
         problems.append(record_ending(cluster, clock, parameters, result, lease_state.outcome))
 
-    if environment.receiver is not None:
-        delivery_problem = send_final_notification(clock, environment.receiver, parameters, result, lease_state)
-        problems.append(delivery_problem)
-        # The backstop, a periodic job, reminds the operator of a failed run. Recording the delivery delays that.
-        # After a lost pod or a crash, this notification has no command to offer, so the reminder must come at once.
-        has_failed = result.exit not in (Exit.DONE, Exit.USAGE)
-        if has_failed and _offers_a_command(result) and not delivery_problem:
-            record_announcement(cluster, clock, parameters)
+    problems.append(_notify(environment, parameters, result, lease_state))
     return result.noting(*problems)
+
+
+def _notify(environment: Environment, parameters: Parameters, result: Result, lease_state: LeaseState | None) -> str:
+    """Send the final notification, if there is a receiver. Return the problem with its delivery, or ""."""
+    if environment.receiver is None:
+        return ""
+
+    delivery_problem = send_final_notification(environment.clock, environment.receiver, parameters, result, lease_state)
+    # The backstop, a periodic job, reminds the operator of a failed run. Recording the delivery delays that.
+    # After a lost pod or a crash, this notification has no command to offer, so the reminder must come at once.
+    has_failed = result.exit not in (Exit.DONE, Exit.USAGE)
+    if has_failed and _offers_a_command(result) and not delivery_problem:
+        record_announcement(environment.cluster, environment.clock, parameters)
+    return delivery_problem
 
 
 def _offers_a_command(result: Result) -> bool:

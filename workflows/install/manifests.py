@@ -4,6 +4,7 @@ import re
 import shlex
 import shutil
 import subprocess
+from collections.abc import Collection
 from functools import partial
 from pathlib import Path
 
@@ -14,6 +15,7 @@ from guards.kube.api.client import Client
 from guards.kube.api.service_account import IN_CLUSTER
 from guards.kube.errors import NotServed
 from workflows.doctor.facts import DoctorFacts
+from workflows.exporter.changes import Change
 from workflows.exporter.for_commands import export_files
 from workflows.exporter.gate_notes import crd_install_note
 from workflows.exporter.overlay import BUNDLE_FOLDER
@@ -54,12 +56,14 @@ def export_steps(site: Site, path: Path, *, applies: bool) -> tuple[list[Install
     def write() -> None:
         export_files(load_site(path, for_export=True), path.parent, check=False)
 
-    are_all_files_new = all(change.old is None for change in export.changes)
-    if are_all_files_new:
-        details: tuple[str, ...] = (f"create {len(export.changes)} files",)
-    else:
-        details = tuple(f"{change.verb} {change.path}" for change in export.changes)
+    details = _describe_changes(export.changes)
     return [InstallStep(f"Export the manifests into {path.parent / 'overlay'}", write, details)], notes
+
+
+def _describe_changes(changes: Collection[Change]) -> tuple[str, ...]:
+    if all(change.old is None for change in changes):
+        return (f"create {len(changes)} files",)
+    return tuple(f"{change.verb} {change.path}" for change in changes)
 
 
 def apply_step(client: Client, facts: DoctorFacts, root: Path, kubeconfig: str | None) -> InstallStep:

@@ -287,12 +287,16 @@ def _describe_document(successor: Successor, rendering: Rendering, kind: str, do
     kind_name = kind if _PLAUSIBLE_KIND.fullmatch(kind) else "document"
     precedes_all_patches = bool(rendering.steps) and (kind, UNNAMED) in rendering.steps[0].before
     if not (precedes_all_patches and rendering.contract):
-        patch = rendering.find_source_patch(document)
-        if patch is None:
-            return f"a {kind_name} from a patch"
-        return f"the {kind_name} from {patch.name} of {patch.part}"
+        return _describe_patched_document(rendering, kind_name, document)
 
     if declared_talos_version(successor):
         return f"the {kind_name} that talosVersion {format_minor(rendering.contract)} generates"
     provider = "the bootstrap provider" if successor.provider_talos else "a bootstrap provider"
     return f"the {kind_name} that {provider} built on Talos {format_minor(rendering.contract)} generates by default"
+
+
+def _describe_patched_document(rendering: Rendering, kind_name: str, document: YamlNode) -> str:
+    patch = rendering.find_source_patch(document)
+    if patch is None:
+        return f"a {kind_name} from a patch"
+    return f"the {kind_name} from {patch.name} of {patch.part}"

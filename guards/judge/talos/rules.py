@@ -35,20 +35,27 @@ _BUILT_IN_CHECKS: tuple[RenderingCheck, ...] = (
 
 def rejected_by_talosctl(successor: Successor, rendering: Rendering) -> Iterator[RuleFinding]:
     """Report what talosctl rejects, except in the patches of an object in which a built-in check finds an error."""
-    # The built-in checks are rules of their own, so their errors are not yielded again here.
-    findings = list(_built_in_errors(successor, rendering))
-    if not findings:
-        findings = list(validate_with_talosctl(successor, rendering))
-        yield from findings
-    if any(finding.part is successor.talos_config for finding in findings):
-        return  # no patch precedes those of the pool
+    built_in_errors = list(_built_in_errors(successor, rendering))  # their own rules report them
+    rejections = [] if built_in_errors else list(validate_with_talosctl(successor, rendering))
+    yield from rejections
 
     # The user may have waived the fault of a Server or ServerClass. Validate the patches that precede that object's
     # separately, so that the waived fault does not hide another one in them.
+    earlier = _before_first_faulty_object(successor, rendering, built_in_errors + rejections)
+    if earlier is not None:
+        yield from rejected_by_talosctl(successor, earlier)
+
+
+def _before_first_faulty_object(
+    successor: Successor, rendering: Rendering, findings: list[RuleFinding]
+) -> Rendering | None:
+    """Return the configuration before the patches of the first ServerClass or Server with a finding, or None."""
+    if any(finding.part is successor.talos_config for finding in findings):
+        return None  # no patch precedes those of the pool
     for index, patch in enumerate(rendering.patches):
         if any(finding.part is patch.part for finding in findings):
-            yield from rejected_by_talosctl(successor, rendering.before_patch(index))
-            return
+            return rendering.before_patch(index)
+    return None
 
 
 def _built_in_errors(successor: Successor, rendering: Rendering) -> Iterator[RuleFinding]:

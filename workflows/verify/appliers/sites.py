@@ -18,7 +18,7 @@ from typing import NamedTuple
 from guards.kube.access import CLUSTER, WORKFLOW_TEMPLATE_KIND
 from workflows.verify.appliers.argo_cds import ARGO_CD_CONFIG_MAP
 from workflows.verify.appliers.model import Applier
-from workflows.verify.objects import APPLIER_KINDS, Object, ObjectKey
+from workflows.verify.objects import APPLIER_KINDS, Object, ObjectKey, group_pairs
 
 SINGLETON_KINDS = {
     *APPLIER_KINDS,
@@ -69,14 +69,11 @@ def assign_management_clusters(roots: list[RootApplier]) -> dict[RootApplier, st
     The identifier is "" if the clusters cannot be distinguished.
     """
     has_several_clusters = _span_several_clusters(roots)
-    entry_points_by_folder: dict[str, dict[str, list[RootApplier]]] = {}
-    for root in roots:
-        folder = root.folder if has_several_clusters else ""
-        entry_points = entry_points_by_folder.setdefault(folder, {})
-        entry_points.setdefault(root.entry_point, []).append(root)
+    roots_by_folder = group_pairs((root.folder if has_several_clusters else "", root) for root in roots)
 
     cluster_by_root: dict[RootApplier, str] = {}
-    for folder, entry_points in entry_points_by_folder.items():
+    for folder, roots_in_folder in roots_by_folder.items():
+        entry_points = group_pairs((root.entry_point, root) for root in roots_in_folder)
         for entry_point, cluster_id in _cluster_ids(folder, entry_points).items():
             cluster_by_root |= dict.fromkeys(entry_points[entry_point], cluster_id)
     return cluster_by_root
@@ -105,8 +102,14 @@ def _cluster_ids(folder: str, entry_points: dict[str, list[RootApplier]]) -> dic
     all_definitions = {entry_point: dict(_definitions(roots)) for entry_point, roots in sorted(entry_points.items())}
     if not _have_conflicting_singletons(list(all_definitions.values())):
         return dict.fromkeys(entry_points, folder)
+    return _separate_clashes(folder, all_definitions)
 
-    # An entry point that clashes with every cluster so far starts a new one, which is named after it.
+
+def _separate_clashes(folder: str, all_definitions: dict[str, DefinitionPaths]) -> dict[str, str]:
+    """Map each entry point to the first cluster that has none of its objects, or else to a new one named after it.
+
+    For example, if apps/north.yaml and apps/south.yaml clash, their clusters are "apps" and "apps/south.yaml".
+    """
     clusters: dict[str, set[_DeployedObject]] = {folder: set()}
     cluster_ids = {}
     for entry_point, objects in all_definitions.items():

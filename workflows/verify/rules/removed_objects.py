@@ -32,11 +32,24 @@ def find_removed_objects(
     """
     appliers_by_name = group_pairs((_applier_name(applier), applier) for applier in tree.appliers)
     old_counts = Counter(_applier_name(applier) for applier in before.appliers)
-    broken = find_broken_appliers(tree)
     owners = group_pairs(
         (_object_identity(applier, item), applier) for applier, item in tree.applied_objects if is_relevant(item)
     )
 
+    for applier, item in _objects_to_compare(tree, before, is_relevant):
+        name = _applier_name(applier)
+        new_appliers = _find_new_versions(applier, appliers_by_name.get(name, []), old_count=old_counts[name])
+        new_owners = owners.get(_object_identity(applier, item), [])
+        if not _is_still_applied(applier, new_appliers, new_owners) and item.path not in tree.sources.problems:
+            new_manifest = new_appliers[0].manifest if new_appliers else None
+            yield applier, item, new_manifest
+
+
+def _objects_to_compare(
+    tree: Tree, before: Tree, is_relevant: Callable[[Object], bool]
+) -> Iterator[tuple[Applier, Object]]:
+    """Yield the old objects whose removal would be reported, each with its old applier."""
+    broken = find_broken_appliers(tree)
     for applier, item in before.applied_objects:
         if not is_relevant(item):
             continue
@@ -44,17 +57,13 @@ def find_removed_objects(
             continue  # the rules run twice: for the deployed manifests, and for the others
         if applier.identity in broken:
             continue  # a failed build prunes nothing
+        yield applier, item
 
-        name = _applier_name(applier)
-        new_appliers = _find_new_versions(applier, appliers_by_name.get(name, []), old_count=old_counts[name])
-        new_owners = owners.get(_object_identity(applier, item), [])
-        if applier.manifest:
-            is_still_applied = any(owner in new_appliers for owner in new_owners)
-        else:
-            is_still_applied = any(is_same_cluster(applier, owner) for owner in new_owners)
-        if not is_still_applied and item.path not in tree.sources.problems:
-            new_manifest = new_appliers[0].manifest if new_appliers else None
-            yield applier, item, new_manifest
+
+def _is_still_applied(old: Applier, new_appliers: list[Applier], new_owners: list[Applier]) -> bool:
+    if old.manifest:
+        return any(owner in new_appliers for owner in new_owners)
+    return any(is_same_cluster(old, owner) for owner in new_owners)
 
 
 def _applier_name(applier: Applier) -> tuple[str, str]:

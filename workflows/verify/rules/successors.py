@@ -9,7 +9,7 @@ with Talos patches of its own, is not certain if the pool may get another.
 
 Suppose that the control plane and the workers may both be given a Server whose patch applies only to a control-plane
 configuration. The workers may never get it, so their finding is only a warning. If the patch works for no pool, it
-stays an error. `check_successors` therefore first records the usable Servers of all pools, and then reports.
+stays an error. `check_successors` therefore first finds the usable Servers of all pools, and then reports.
 
 `check_version_steps` is a separate rule, because it compares the tree with an earlier commit.
 """
@@ -45,16 +45,14 @@ def check_successors(tree: Tree) -> Iterator[VerifyFinding]:
     results: list[VerifyFinding] = []
     with _open_tools(tree) as capabilities:
         reader = SuccessorReader(tree, capabilities)
-        evaluator = _Evaluator(reader)
         pools = []
+        all_successors: list[Successor] = []
         for applier, manifest in tree.checked_objects:
             successors = list(reader.successors(applier, manifest))
             pools.append((applier, manifest, successors))
+            all_successors += successors
 
-        # A finding about a Server depends on whether any other pool can use it.
-        for _, _, successors in pools:
-            evaluator.record_usable_servers(successors)
-
+        evaluator = _Evaluator(reader, _find_usable_servers(reader, all_successors))
         for applier, manifest, successors in pools:
             results += evaluator.evaluate(applier, manifest, successors, selected_rules)
         for applier, manifest in tree.checked_objects:
@@ -81,8 +79,8 @@ def _changed_successors(change: ObjectChange, reader: SuccessorReader, old_reade
     """
     applier, manifest = change.after
     if manifest.is_a(MACHINE_DEPLOYMENT):
-        machines = reader.successors(applier, manifest)
-        return [replace(machine, is_rolling=True) for machine in machines if parallel.find_rollout_fields(change)]
+        workers = reader.successors(applier, manifest)
+        return [replace(worker, is_rolling=True) for worker in workers if parallel.find_rollout_fields(change)]
     if manifest.is_a(CLUSTER) and _chains_upgrades(topology.find_cluster_class(reader.tree, applier, manifest)):
         return []
 
@@ -130,23 +128,26 @@ def _with_deadline(program: talosctl.Talosctl) -> Callable[[], talosctl.Talosctl
     return get
 
 
+def _find_usable_servers(reader: SuccessorReader, successors: Iterable[Successor]) -> set[int]:
+    """Return the `id()` of the manifest of each Server whose patches cause no error for one of these successors."""
+    manifest_ids: set[int] = set()
+    for successor in successors:
+        if not successor.servers:
+            continue
+        problems = judge(successor, talos_rules.RULES)
+        broken_part_ids = {id(problem.part) for _, problem in problems if problem.level is findings.RuleLevel.ERROR}
+        usable = [server for server in successor.servers if id(server) not in broken_part_ids]
+        manifest_ids |= {id(reader.owner_of(server)) for server in usable}
+    return manifest_ids
+
+
 @dataclass
 class _Evaluator:
     """Evaluates rules for the successors that `reader` has built, and words the results as findings of `verify`."""
 
     reader: SuccessorReader
-    _usable_servers: set[int] = field(default_factory=set)
+    usable_servers: set[int] = field(default_factory=set)
     """The `id()` of the manifest of each Server whose patches work for some pool that may be given it."""
-
-    def record_usable_servers(self, successors: Iterable[Successor]) -> None:
-        """Record the Servers whose patches cause no error for one of these successors."""
-        for successor in successors:
-            if not successor.servers:
-                continue
-            problems = judge(successor, talos_rules.RULES)
-            broken_ids = {id(problem.part) for _, problem in problems if problem.level is findings.RuleLevel.ERROR}
-            usable = [server for server in successor.servers if id(server) not in broken_ids]
-            self._usable_servers |= {id(self.reader.owner_of(server)) for server in usable}
 
     def evaluate(
         self,
@@ -158,23 +159,26 @@ class _Evaluator:
         """Evaluate the rules for each successor, and attribute each finding to the object with the faulty part."""
         for successor in successors:
             for rule, problem in judge(successor, selected_rules):
-                waivers = self._waivers(applier, manifest) if problem.level is findings.RuleLevel.ERROR else []
-                level, text = findings.format_for_offline(rule, problem, waivers)
-
-                # A Server that suits another pool may never be given to this one.
-                suits_other_pool = (
-                    not problem.part.certain and id(self.reader.owner_of(problem.part)) in self._usable_servers
-                )
-                if level is findings.RuleLevel.ERROR and suits_other_pool:
-                    level = findings.RuleLevel.WARNING
-                    text = f"if {manifest.kind} {manifest.name} is given it: {problem.text}"
-
+                level, text = self._level_and_text(applier, manifest, rule, problem)
                 if level is not findings.RuleLevel.NOT_CHECKED:
                     report = make_error if level is findings.RuleLevel.ERROR else make_warning
                     rule_id = rule.verify_id or rule.precondition
                     yield report(rule_id, self.reader.owner_of(problem.part), problem.node.place, text)
                 elif applier.is_deployed:
                     self.reader.tree.not_checked.append(problem)
+
+    def _level_and_text(
+        self, applier: Applier, manifest: Object, rule: findings.Rule, problem: findings.RuleFinding
+    ) -> tuple[findings.RuleLevel, str]:
+        """Return how to report a problem, given the cluster's waivers and the other pools."""
+        waivers = self._waivers(applier, manifest) if problem.level is findings.RuleLevel.ERROR else []
+        level, text = findings.format_for_offline(rule, problem, waivers)
+
+        # A Server that suits another pool may never be given to this one.
+        suits_other_pool = not problem.part.certain and id(self.reader.owner_of(problem.part)) in self.usable_servers
+        if level is findings.RuleLevel.ERROR and suits_other_pool:
+            return findings.RuleLevel.WARNING, f"if {manifest.kind} {manifest.name} is given it: {problem.text}"
+        return level, text
 
     def _waivers(self, applier: Applier, manifest: Object) -> list[str]:
         """Return the preconditions that the cluster's `waive` parameter turns off."""

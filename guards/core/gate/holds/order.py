@@ -28,10 +28,12 @@ from guards.shared.remedies import Remedy, new_run_remedy
 
 def out_of_turn(request: Request) -> Iterator[Finding]:
     """Withhold the permit while an unavailable machine, or the control plane, has its turn."""
-    poll = request.poll
-    pool = request.pool
-    removal = request.removal
+    yield from _unavailable_machine_goes_first(request)
+    yield from _control_plane_goes_first(request)
 
+
+def _unavailable_machine_goes_first(request: Request) -> Iterator[Finding]:
+    removal = request.removal
     # A machine that is down may hold a copy that another one needs, so nothing with data goes at the same time.
     for _, earlier in request.allowed_ahead:
         if not machines_with_data(earlier):
@@ -42,6 +44,13 @@ def out_of_turn(request: Request) -> Iterator[Finding]:
         if removal.takes_only_unavailable:
             yield Finding("order", f"{earlier} goes first")
             break
+
+
+def _control_plane_goes_first(request: Request) -> Iterator[Finding]:
+    poll = request.poll
+    pool = request.pool
+    removal = request.removal
+
     if pool.scope is not Scope.WORKERS or skips_the_queue(poll, removal):
         return
 

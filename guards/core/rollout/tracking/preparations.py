@@ -158,18 +158,11 @@ def _update_preparation(poll: Poll, machine_name: str, preparation: Preparation)
     now = poll.snapshot.server_time
     obstacles = _find_obstacles(poll, machine_name)
     is_running = _are_before_hooks_running(poll, machine_name)
-    if is_running:
-        preparation = replace(preparation, ended_at=None)
-    elif preparation.ended_at is None:
-        preparation = replace(preparation, ended_at=now)
+    preparation = _with_end_of_hooks(poll, preparation, is_running=is_running)
     preparation = _with_stable_for(poll, preparation, obstacles)
 
-    stable_at = preparation.stable_at
-    is_within_stable_for = stable_at is not None and now < stable_at
-    is_settling = is_within_stable_for and all(_is_stable_for_wait(wait) for wait in obstacles)
-
     # Argo reports the end of a hook only after Resume, so a suspension counts even if the hook seems to be running.
-    is_unhindered = is_running or is_settling or is_removable_now(poll, machine_name)
+    is_unhindered = is_running or _is_settling(poll, preparation, obstacles) or is_removable_now(poll, machine_name)
     is_excused = is_unhindered and not poll.run_state.workflow.suspended
     awaits_only_hooks = {wait.rule for wait in obstacles} == {"hook"}
     return replace(
@@ -177,6 +170,21 @@ def _update_preparation(poll: Poll, machine_name: str, preparation: Preparation)
         counts_from=now + EXCUSED_PERIOD if is_excused else now,
         needs_a_person=preparation.is_exhausted and awaits_only_hooks,
     )
+
+
+def _with_end_of_hooks(poll: Poll, preparation: Preparation, *, is_running: bool) -> Preparation:
+    if is_running:
+        return replace(preparation, ended_at=None)
+    if preparation.ended_at is None:
+        return replace(preparation, ended_at=poll.snapshot.server_time)
+    return preparation
+
+
+def _is_settling(poll: Poll, preparation: Preparation, obstacles: list[Wait]) -> bool:
+    """Return whether the machine waits only for the `stableFor` period that its hooks have restarted."""
+    stable_at = preparation.stable_at
+    is_within_stable_for = stable_at is not None and poll.snapshot.server_time < stable_at
+    return is_within_stable_for and all(_is_stable_for_wait(wait) for wait in obstacles)
 
 
 def _are_before_hooks_running(poll: Poll, machine_name: str) -> bool:
@@ -195,16 +203,20 @@ def _with_stable_for(poll: Poll, preparation: Preparation, obstacles: list[Wait]
     """
     now = poll.snapshot.server_time
     hooks_are_recent = preparation.ended_at is None or now <= preparation.ended_at + SIDE_EFFECT_PERIOD
-    if hooks_are_recent and any(blame_key(wait) or _is_stable_for_wait(wait) for wait in obstacles):
+    if hooks_are_recent and any(_may_be_caused_by_hooks(wait) or _is_stable_for_wait(wait) for wait in obstacles):
         preparation = replace(preparation, disturbed=True, stable_at=None)
 
     # While the check still fails, nobody knows when its period will end. So the end is recorded only once no obstacle
     # is left that a hook could have caused.
     needs_estimate = preparation.disturbed and preparation.stable_at is None
-    if needs_estimate and not any(map(blame_key, obstacles)):
+    if needs_estimate and not any(map(_may_be_caused_by_hooks, obstacles)):
         ends = (wait.until for wait in obstacles if _is_stable_for_wait(wait) and wait.until)
         return replace(preparation, stable_at=max(ends, default=None))
     return preparation
+
+
+def _may_be_caused_by_hooks(obstacle: Wait) -> bool:
+    return bool(blame_key(obstacle))
 
 
 def _is_stable_for_wait(wait: Wait) -> bool:
