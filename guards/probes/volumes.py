@@ -64,9 +64,26 @@ def local_volumes(context: ProbeContext, pool: Pool) -> Iterator[Outcome]:
         yield _failed_read_outcome(context, pool, rule, cause=volumes)
         return
 
+    context.process_cache[_was_held_key(pool)] = _is_held_by_question(context, pool, policy)
     yield from _question_outcomes(context, pool, policy)
     yield from _hold_outcomes(context, pool, context.read_once(_local_volume_holds))
     yield from _warn_of_stranded_claims(context, pool, volumes)
+
+
+def _read_unguarded(context: ProbeContext) -> UnguardedVolumes | str:
+    """Return the volumes that nothing accounts for, or why they cannot be read."""
+    reports = context.read_once(read_storage_reports)
+    if isinstance(reports, str):
+        return reports
+    covered = frozenset(volume for report in reports for volume in report.covered)
+    policy = VolumePolicy.from_parameters(context.parameters)
+    return read_workload_cluster(context, KUBECONFIGS_SECRET, lambda client: read_unguarded(client, policy, covered))
+
+
+def _cached_volumes(context: ProbeContext) -> UnguardedVolumes:
+    volumes = context.read_once(_read_unguarded)
+    assert not isinstance(volumes, str)  # `local_volumes` returns early after a failed read
+    return volumes
 
 
 def _rule_for_failed_read(context: ProbeContext, pool: Pool, policy: VolumePolicy) -> RuleId:
@@ -89,18 +106,25 @@ def _was_held_key(pool: Pool) -> tuple[str, str]:
     return UNGUARDED_RULE, pool.uid
 
 
+def _is_held_by_question(context: ProbeContext, pool: Pool, policy: VolumePolicy) -> bool:
+    pool_keys = _pool_keys_to_check(context, pool)
+    return any(
+        holds_rollout(question, policy, pool_keys) and not is_waived(policy.waivers, UNGUARDED_RULE, question.name)
+        for question in context.read_once(_relevant_questions)
+    )
+
+
+def _pool_keys_to_check(context: ProbeContext, pool: Pool) -> list[str]:
+    # A question that would hold a later pool holds this pool too, so that the run waits before its first machine.
+    pools = [pool, *context.read_once(_rolling_pools)]
+    return list(map(pool_key_of, pools))
+
+
 def _question_outcomes(context: ProbeContext, pool: Pool, policy: VolumePolicy) -> Iterator[Outcome]:
     """Yield a failure for each question that holds the rollout, and a warning for each of the others."""
-    # A question that would hold a later pool holds this pool too, so that the run waits before its first machine.
-    pool_keys = [pool_key_of(pool)]
-    pool_keys += [pool_key_of(other) for other in context.read_once(_rolling_pools)]
-
-    context.process_cache[_was_held_key(pool)] = False
+    pool_keys = _pool_keys_to_check(context, pool)
     for question in context.read_once(_relevant_questions):
         is_held = holds_rollout(question, policy, pool_keys)
-        if is_held and not is_waived(policy.waivers, UNGUARDED_RULE, question.name):
-            context.process_cache[_was_held_key(pool)] = True
-
         if is_held or _is_first_rolling_pool(context, pool):
             yield Outcome(
                 rule=UNGUARDED_RULE,
@@ -111,6 +135,43 @@ def _question_outcomes(context: ProbeContext, pool: Pool, policy: VolumePolicy) 
                 is_warning=not is_held,
                 remedies=advice.question_remedies(question, policy),
             )
+
+
+def _relevant_questions(context: ProbeContext) -> list[Question]:
+    """Return the questions about volumes that concern this rollout.
+
+    Node-local volumes on machines that stay are left out, or the user would have to give them up to continue.
+    """
+    all_questions = _cached_volumes(context).questions
+    if context.every_pool:
+        return list(all_questions)
+
+    outdated_nodes: set[str | None] = set()
+    for pool in context.read_once(_rolling_pools):
+        machines = exclude_deleting(context.snapshot.machines_in(pool))
+        outdated_nodes.update(machine.node for machine in machines if machine.outdated)
+
+    def is_relevant(question: Question) -> bool:
+        if not question.is_node_local:
+            return True
+        return any(bound_volume.nodes & outdated_nodes for bound_volume in question.volumes)
+
+    return [question for question in all_questions if is_relevant(question)]
+
+
+def _local_volume_holds(context: ProbeContext) -> Mapping[str | None, list[NodeHold]]:
+    """Return the node-local volumes for which no question holds the run. For all that is known, each is a last copy."""
+    policy = VolumePolicy.from_parameters(context.parameters)
+    volumes = _cached_volumes(context)
+    questions = context.read_once(_relevant_questions)
+
+    node_holds = []
+    for bound_volume in volumes.local_volumes_outside(questions, policy):
+        for node in sorted(bound_volume.nodes):
+            text = advice.describe_local_volume(bound_volume, node)
+            fixes = advice.local_volume_remedies(bound_volume, policy)
+            node_holds.append(NodeHold(node, bound_volume.volume.claim, text, remedies=fixes, rule="local-volume"))
+    return _group_by_node(node_holds)
 
 
 def _warn_of_stranded_claims(context: ProbeContext, pool: Pool, volumes: UnguardedVolumes) -> Iterator[Outcome]:
@@ -155,6 +216,40 @@ def last_copies(context: ProbeContext, pool: Pool) -> Iterator[Outcome]:
         yield from _setup_warnings(context, pool, reports)
 
 
+def read_storage_reports(context: ProbeContext) -> list[StorageReport] | str:
+    """Return what each storage system knows about its copies, or why that cannot be read."""
+    entries = parse_storage(context.parameters.storage)
+    if not entries:
+        return []
+    return read_workload_cluster(
+        context, KUBECONFIGS_SECRET, lambda client: [copies_of(entry, client) for entry in entries]
+    )
+
+
+def _cached_reports(context: ProbeContext) -> list[StorageReport]:
+    reports = context.read_once(read_storage_reports)
+    assert not isinstance(reports, str)  # `last_copies` returns early after a failed read
+    return reports
+
+
+def _storage_system_holds(context: ProbeContext) -> Mapping[str | None, list[NodeHold]]:
+    """Return all holds of the storage systems, by the name of the Node that they hold."""
+    reports = _cached_reports(context)
+
+    node_holds = []
+    # Contradictions come first: if an entry's `disks` setting is wrong, so is the advice of the other holds.
+    for contradiction, nodes in context.read_once(_nodes_by_contradiction).items():
+        if not contradiction.holds_machine:
+            continue
+        for node in nodes:
+            text = f"Node {node} has data, and {contradiction.text}"
+            hold = NodeHold(node, contradiction.name, text, remedies=contradiction.remedies, rule="storage-setup")
+            node_holds.append(hold)
+    for report in reports:
+        node_holds += report.last
+    return _group_by_node(node_holds)
+
+
 def _setup_warnings(context: ProbeContext, pool: Pool, reports: list[StorageReport]) -> Iterator[Outcome]:
     warning = partial(Outcome, "storage-setup", Status.SKIPPED, pool.reference, is_warning=True)
     for report in reports:
@@ -183,137 +278,7 @@ def _nodes_by_contradiction(context: ProbeContext) -> Mapping[Contradiction, set
     return affected_nodes
 
 
-def read_storage_reports(context: ProbeContext) -> list[StorageReport] | str:
-    """Return what each storage system knows about its copies, or why that cannot be read."""
-    entries = parse_storage(context.parameters.storage)
-    if not entries:
-        return []
-    return read_workload_cluster(
-        context, KUBECONFIGS_SECRET, lambda client: [copies_of(entry, client) for entry in entries]
-    )
-
-
-def _cached_reports(context: ProbeContext) -> list[StorageReport]:
-    reports = context.read_once(read_storage_reports)
-    assert not isinstance(reports, str)  # `last_copies` returns early after a failed read
-    return reports
-
-
-def drains_without_limit(context: ProbeContext, machine: Machine) -> bool:
-    """Return whether Cluster API drains this machine with no timeout, so that a blocked drain would never end."""
-    machine_object = _machine_object(context, machine)
-    if machine_object is None:
-        return False
-    version = context.cluster.served_version(MACHINE)
-    if get_annotation(machine_object, SKIP_DRAIN) is not None:
-        return False
-    return read_drain_timeout(machine_object, version, ("spec",)) is None
-
-
-def _machine_object(context: ProbeContext, machine: Machine) -> Object | None:
-    selector = f"{CLUSTER_LABEL}={context.snapshot.cluster.name}"
-    return context.list_by_name(MACHINE, context.namespace, selector).get(machine.name)
-
-
-def _hold_applies(context: ProbeContext, pool: Pool, machine: Machine, hold: NodeHold) -> bool:
-    """Return whether a hold applies to this machine. Some holds depend on how the machine would be removed."""
-    if hold.only_blocks_drain:
-        return drains_without_limit(context, machine)
-    if hold.only_if_node_goes_at_once:
-        return deletes_nodes_at_once(pool)
-    if hold.unless_annotated:
-        machine_object = _machine_object(context, machine) or {}
-        return get_annotation(machine_object, hold.unless_annotated) is None
-    return True
-
-
-def _is_first_rolling_pool(context: ProbeContext, pool: Pool) -> bool:
-    """Return whether this is the first pool to be replaced, so that a warning about the cluster appears only once."""
-    rolling = context.read_once(_rolling_pools)
-    return not rolling or rolling[0] == pool
-
-
-def _rolling_pools(context: ProbeContext) -> list[Pool]:
-    pools = pools_to_replace(context.snapshot)
-    return [pool for pool in pools if context.parameters.covers(pool.scope) and not pool.is_paused]
-
-
-def _read_unguarded(context: ProbeContext) -> UnguardedVolumes | str:
-    """Return the volumes that nothing accounts for, or why they cannot be read."""
-    reports = context.read_once(read_storage_reports)
-    if isinstance(reports, str):
-        return reports
-    covered = frozenset(volume for report in reports for volume in report.covered)
-    policy = VolumePolicy.from_parameters(context.parameters)
-    return read_workload_cluster(context, KUBECONFIGS_SECRET, lambda client: read_unguarded(client, policy, covered))
-
-
-def _cached_volumes(context: ProbeContext) -> UnguardedVolumes:
-    volumes = context.read_once(_read_unguarded)
-    assert not isinstance(volumes, str)  # `local_volumes` returns early after a failed read
-    return volumes
-
-
-def _relevant_questions(context: ProbeContext) -> list[Question]:
-    """Return the questions about volumes that concern this rollout.
-
-    Node-local volumes on machines that stay are left out, or the user would have to give them up to continue.
-    """
-    all_questions = _cached_volumes(context).questions
-    if context.every_pool:
-        return list(all_questions)
-
-    outdated_nodes: set[str | None] = set()
-    for pool in context.read_once(_rolling_pools):
-        machines = exclude_deleting(context.snapshot.machines_in(pool))
-        outdated_nodes.update(machine.node for machine in machines if machine.outdated)
-
-    def is_relevant(question: Question) -> bool:
-        if not question.is_node_local:
-            return True
-        return any(bound_volume.nodes & outdated_nodes for bound_volume in question.volumes)
-
-    return [question for question in all_questions if is_relevant(question)]
-
-
-def _local_volume_holds(context: ProbeContext) -> Mapping[str | None, list[NodeHold]]:
-    """Return the node-local volumes for which no question holds the run. For all that is known, each is a last copy."""
-    policy = VolumePolicy.from_parameters(context.parameters)
-    volumes = _cached_volumes(context)
-    questions = context.read_once(_relevant_questions)
-
-    node_holds = []
-    for bound_volume in volumes.local_volumes_outside(questions, policy):
-        for node in sorted(bound_volume.nodes):
-            text = advice.describe_local_volume(bound_volume, node)
-            fixes = advice.local_volume_remedies(bound_volume, policy)
-            node_holds.append(NodeHold(node, bound_volume.volume.claim, text, remedies=fixes, rule="local-volume"))
-    return _group_by_node(node_holds)
-
-
-def _storage_system_holds(context: ProbeContext) -> Mapping[str | None, list[NodeHold]]:
-    """Return all holds of the storage systems, by the name of the Node that they hold."""
-    reports = _cached_reports(context)
-
-    node_holds = []
-    # Contradictions come first: if an entry's `disks` setting is wrong, so is the advice of the other holds.
-    for contradiction, nodes in context.read_once(_nodes_by_contradiction).items():
-        if not contradiction.holds_machine:
-            continue
-        for node in nodes:
-            text = f"Node {node} has data, and {contradiction.text}"
-            hold = NodeHold(node, contradiction.name, text, remedies=contradiction.remedies, rule="storage-setup")
-            node_holds.append(hold)
-    for report in reports:
-        node_holds += report.last
-    return _group_by_node(node_holds)
-
-
-def _group_by_node(node_holds: Iterable[NodeHold]) -> Mapping[str | None, list[NodeHold]]:
-    by_node: dict[str | None, list[NodeHold]] = {}
-    for hold in node_holds:
-        by_node.setdefault(hold.node, []).append(hold)
-    return by_node
+# helpers of both probes
 
 
 def _failed_read_outcome(context: ProbeContext, pool: Pool, rule: RuleId, cause: str) -> Outcome:
@@ -342,3 +307,49 @@ def _hold_outcomes(
                 machine=machine.name,
                 remedies=tuple(remedies),
             )
+
+
+def _hold_applies(context: ProbeContext, pool: Pool, machine: Machine, hold: NodeHold) -> bool:
+    """Return whether a hold applies to this machine. Some holds depend on how the machine would be removed."""
+    if hold.only_blocks_drain:
+        return drains_without_limit(context, machine)
+    if hold.only_if_node_goes_at_once:
+        return deletes_nodes_at_once(pool)
+    if hold.unless_annotated:
+        machine_object = _machine_object(context, machine) or {}
+        return get_annotation(machine_object, hold.unless_annotated) is None
+    return True
+
+
+def drains_without_limit(context: ProbeContext, machine: Machine) -> bool:
+    """Return whether Cluster API drains this machine with no timeout, so that a blocked drain would never end."""
+    machine_object = _machine_object(context, machine)
+    if machine_object is None:
+        return False
+    version = context.cluster.served_version(MACHINE)
+    if get_annotation(machine_object, SKIP_DRAIN) is not None:
+        return False
+    return read_drain_timeout(machine_object, version, ("spec",)) is None
+
+
+def _machine_object(context: ProbeContext, machine: Machine) -> Object | None:
+    selector = f"{CLUSTER_LABEL}={context.snapshot.cluster.name}"
+    return context.list_by_name(MACHINE, context.namespace, selector).get(machine.name)
+
+
+def _is_first_rolling_pool(context: ProbeContext, pool: Pool) -> bool:
+    """Return whether this is the first pool to be replaced, so that a warning about the cluster appears only once."""
+    rolling = context.read_once(_rolling_pools)
+    return not rolling or rolling[0] == pool
+
+
+def _rolling_pools(context: ProbeContext) -> list[Pool]:
+    pools = pools_to_replace(context.snapshot)
+    return [pool for pool in pools if context.parameters.covers(pool.scope) and not pool.is_paused]
+
+
+def _group_by_node(node_holds: Iterable[NodeHold]) -> Mapping[str | None, list[NodeHold]]:
+    by_node: dict[str | None, list[NodeHold]] = {}
+    for hold in node_holds:
+        by_node.setdefault(hold.node, []).append(hold)
+    return by_node

@@ -36,10 +36,8 @@ def with_known_waits(poll: Poll, lease_state: LeaseState, run: Run | None) -> Po
 
     poll = _poll_as_seen_by_observer(poll, active_run)
 
-    suspension = active_run.suspension if active_run else None
-    asks_for_approval = suspension is not None and suspension.needs_approval
     waits = [*_unstored_waits(poll, active_run, stored_waits, permitted_uids), *stored_waits]
-    if not asks_for_approval:
+    if not _asks_for_approval(active_run):
         # `approve` fails until a run has asked for approval, so it is not offered before then.
         waits = [_without_approve_command(wait) for wait in waits]
     run_state = replace(poll.run_state, waits=tuple(waits))
@@ -47,11 +45,19 @@ def with_known_waits(poll: Poll, lease_state: LeaseState, run: Run | None) -> Po
 
 
 def _poll_as_seen_by_observer(poll: Poll, active_run: Run | None) -> Poll:
-    """Return the poll of an observer that knows the approvals which the active run has been given, but no waits."""
+    """Return the poll of an observer that knows the approvals which the active run has been given, but no waits.
+
+    For an observer, the gate repeats `run_state.waits` instead of computing the waits.
+    """
     approval_ids = active_run.approval_ids if active_run else frozenset[str]()
     workflow = replace(poll.run_state.workflow, approved=approval_ids)
     run_state = replace(poll.run_state, workflow=workflow, observes=True, waits=())
     return replace(poll, run_state=run_state)
+
+
+def _asks_for_approval(active_run: Run | None) -> bool:
+    suspension = active_run.suspension if active_run else None
+    return suspension is not None and suspension.needs_approval
 
 
 def _without_approve_command(wait: Wait) -> Wait:
@@ -85,7 +91,7 @@ def predict_waits(poll: Poll, pool: Pool, removal: Removal) -> list[Wait]:
     """Return what a run would wait for before this removal. Waits that the CLI cannot evaluate come last."""
     known: list[Wait] = []
     unknown: list[Wait] = []
-    run_poll = poll.memoize(_poll_as_seen_by_run)
+    run_poll = poll.memoize(_poll_that_computes_waits)
     for wait in find_waits(run_poll, pool, removal):
         # A run reads a Node's baseline within a moment, so that wait is not worth showing.
         if wait.rule == "baseline":
@@ -97,7 +103,7 @@ def predict_waits(poll: Poll, pool: Pool, removal: Removal) -> list[Wait]:
     return list(dict.fromkeys(known + unknown))
 
 
-def _poll_as_seen_by_run(poll: Poll) -> Poll:
+def _poll_that_computes_waits(poll: Poll) -> Poll:
     """Return the poll as the rules would get it from a run, and not from an observer such as the CLI."""
     # The cluster is not assumed to be connected, because the operator may be unable to read its kubeconfig Secret.
     run_state = replace(poll.run_state, observes=False, connected=False)

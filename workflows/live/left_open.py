@@ -10,6 +10,8 @@ of these cases that applies decides the notice:
 No run is active, so what the last run knew comes from `lease_state.progress`, the run state that it saved in the Lease.
 """
 
+from typing import NamedTuple
+
 from guards.core.explain.skipping import find_stored_record, skip_or_close_remedies
 from guards.core.freed import FreedHost
 from guards.core.gate.conditions.comparisons import (
@@ -67,35 +69,12 @@ def _awaited_host(situation: Situation, record: Replacement) -> FreedHost | None
 
 def _awaiting_run_notice(situation: Situation, record: Replacement, submit_remedies: tuple[Remedy, ...]) -> Insight:
     """Return the warning for a replacement that only a run, or `gate skip`, can close."""
-    details = [describe_replacement(record)]
-    impact = "No run is active, and a run closes it only after that."
-    stored_record = find_stored_record(situation.poll, record)
-    if stored_record and stored_record.available_at and stored_record.waiting_for != record.waiting_for:
-        last_wait = f"The last run waited for {stored_record.waiting_for}."
-        details.append(last_wait)
-        impact += f" {last_wait}"
-
-    fixes: list[Remedy] = []
-    if wait := _last_workload_wait(situation, record):
-        details += split_clauses(f"At its end, {wait.text}")
-        for remedy in wait.remedies:
-            if remedy.purpose is Purpose.INSPECT or remedy == REVERT_COMMIT_REMEDY:
-                fixes.append(remedy)
-
-    commands: list[str] = []
-    for remedy in submit_remedies:
-        commands += remedy.commands
-
-    skip_remedies: tuple[Remedy, ...] = ()
-    has_lost_quorum = any(lost_quorum_notices(situation))
-    if not has_lost_quorum:
-        skip_remedies = skip_or_close_remedies(situation.poll, record)
-    if skip_remedies and record.awaits_only_workloads:
-        commands += skip_workloads_remedy(situation.poll, record).commands
-    elif skip_remedies:
-        impact += f" Closing it by hand discards {record.discarded_by_closing}."
-        close_remedy = skip_remedies[-1]  # the partial skips come before it
-        commands += close_remedy.commands
+    last_wait = _describe_last_wait(situation, record)
+    workload_wait = _last_workload_wait(situation, record)
+    workload_details = split_clauses(f"At its end, {workload_wait.text}") if workload_wait else []
+    fixes = _workload_fixes(workload_wait) if workload_wait else []
+    submit_commands = [command for remedy in submit_remedies for command in remedy.commands]
+    skip = _offer_to_skip(situation, record)
 
     # `unfinished_revert_notices` offers the other retries.
     retries = [retry for retry in retry_remedies(situation, record) if not retry.finishes_a_revert]
@@ -103,12 +82,47 @@ def _awaiting_run_notice(situation: Situation, record: Replacement, submit_remed
         level=Level.WARNING,
         rule="replacement",
         what=describe_replacement(record),
-        impact=impact,
-        commands=tuple(commands),
+        impact=" ".join(("No run is active, and a run closes it only after that.", *last_wait, *skip.cautions)),
+        commands=(*submit_commands, *skip.commands),
         headline="A replacement is still open, and no run is active",
-        details=tuple(details),
-        remedies=(*fixes, *submit_remedies, *retries, *skip_remedies),
+        details=(describe_replacement(record), *last_wait, *workload_details),
+        remedies=(*fixes, *submit_remedies, *retries, *skip.remedies),
     )
+
+
+class _SkipOffer(NamedTuple):
+    """The ways to close a replacement without a run."""
+
+    remedies: tuple[Remedy, ...] = ()
+    commands: tuple[str, ...] = ()
+    """The commands of the one remedy that the notice suggests next."""
+    cautions: tuple[str, ...] = ()
+
+
+def _offer_to_skip(situation: Situation, record: Replacement) -> _SkipOffer:
+    if any(lost_quorum_notices(situation)):
+        return _SkipOffer()
+    remedies = skip_or_close_remedies(situation.poll, record)
+    if not remedies:
+        return _SkipOffer()
+    if record.awaits_only_workloads:
+        return _SkipOffer(remedies, skip_workloads_remedy(situation.poll, record).commands)
+
+    close_remedy = remedies[-1]  # the partial skips come before it
+    caution = f"Closing it by hand discards {record.discarded_by_closing}."
+    return _SkipOffer(remedies, close_remedy.commands, (caution,))
+
+
+def _describe_last_wait(situation: Situation, record: Replacement) -> list[str]:
+    """Return a sentence on what the last run waited for, if that differs from the current wait."""
+    stored_record = find_stored_record(situation.poll, record)
+    if stored_record and stored_record.available_at and stored_record.waiting_for != record.waiting_for:
+        return [f"The last run waited for {stored_record.waiting_for}."]
+    return []
+
+
+def _workload_fixes(wait: Wait) -> list[Remedy]:
+    return [remedy for remedy in wait.remedies if remedy.purpose is Purpose.INSPECT or remedy == REVERT_COMMIT_REMEDY]
 
 
 def _last_workload_wait(situation: Situation, record: Replacement) -> Wait | None:

@@ -13,7 +13,7 @@ may have replaced a pause in the meantime, so `lift_pause` compares the author a
 import time
 from collections.abc import Callable, Iterator, Sequence
 from contextlib import suppress
-from dataclasses import dataclass
+from dataclasses import dataclass, field
 from functools import partial
 
 from guards.core.model import Pool, Ready, Snapshot
@@ -66,6 +66,33 @@ class Pause:
         return f"{self.kind.name} {self.name}"
 
 
+@dataclass
+class _Brake:
+    """Pauses objects one by one, and collects the failures instead of raising them."""
+
+    cluster: ManagementCluster
+    namespace: str
+    annotation_value: str
+    report: Callable[[str], object]
+    failures: dict[str, str] = field(default_factory=dict)
+    """At most one message for each object or listing that failed."""
+
+    def pause(self, kind: Kind, name: str) -> None:
+        subject = f"{kind.name} {name}"
+        edit = partial(_add_pause, value=self.annotation_value)
+        try:
+            was_written = update_with_retry(self.cluster, kind, self.namespace, name, edit)
+        except NotFound:
+            return  # it was deleted meanwhile
+        except KubeError as error:
+            self.failures[subject] = f"{subject} is not paused: {error}"
+            return
+        self.report(f"{subject} {'paused' if was_written else 'was already paused'}")
+
+    def has_failed_on(self, pool: Pool) -> bool:
+        return f"{pool.kind} {pool.name}" in self.failures
+
+
 def pause_pools(
     cluster: ManagementCluster,
     snapshot: Snapshot,
@@ -78,38 +105,24 @@ def pause_pools(
     Return an error message for each object that could not be paused.
     """
     value = f"{BRAKE_VALUE_PREFIX}{whoami()} {snapshot.server_time:%Y-%m-%d %H:%M} UTC"
-    failures: dict[str, str] = {}  # at most one message for each object or listing that failed
-
-    def pause(kind: Kind, name: str) -> None:
-        subject = f"{kind.name} {name}"
-        try:
-            was_written = update_with_retry(
-                cluster, kind, snapshot.cluster.namespace, name, partial(_add_pause, value=value)
-            )
-        except NotFound:
-            return  # it was deleted meanwhile
-        except KubeError as error:
-            failures[subject] = f"{subject} is not paused: {error}"
-            return
-        report(f"{subject} {'paused' if was_written else 'was already paused'}")
-
+    brake = _Brake(cluster, snapshot.cluster.namespace, value, report)
     for pool in pools:
-        pause(pool_kind(pool.kind, pool.provider), pool.name)
+        brake.pause(pool_kind(pool.kind, pool.provider), pool.name)
 
     worker_pools = [pool for pool in pools if pool.scope is Scope.WORKERS]
     for pool in worker_pools:
-        is_paused = pool.reference not in failures  # otherwise no confirmation will come
+        is_paused = not brake.has_failed_on(pool)  # otherwise no confirmation will come
         try:
             for name in _machine_sets_until_confirmed(cluster, snapshot, pool, sleep, wait=is_paused):
-                pause(MACHINE_SET, name)
+                brake.pause(MACHINE_SET, name)
         except (KubeError, _PauseNotConfirmed) as error:
-            failures[pool.uid] = f"{pool} may have a MachineSet that is not paused: {error}"
+            brake.failures[pool.uid] = f"{pool} may have a MachineSet that is not paused: {error}"
     try:
         for name in _machines_in_update(cluster, snapshot, pools):
-            pause(MACHINE, name)
+            brake.pause(MACHINE, name)
     except KubeError as error:
-        failures[MACHINE.name] = f"an in-place update may still be running: {error}"
-    return list(failures.values())
+        brake.failures[MACHINE.name] = f"an in-place update may still be running: {error}"
+    return list(brake.failures.values())
 
 
 def _machines_in_update(cluster: ManagementCluster, snapshot: Snapshot, pools: Sequence[Pool]) -> list[str]:

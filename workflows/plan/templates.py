@@ -76,22 +76,27 @@ def find_missing_templates(
         old = old_versions.get((id(applier), id(manifest)))
         old_templates = _used_templates(before, *old) if old else {}
         references = _template_references(after, applier, manifest)
-        references_by_name = {str(reference): reference for reference in references}
+        references_by_text = {str(reference): reference for reference in references}
 
-        for name, reference in references_by_name.items():
+        for text, reference in references_by_text.items():
             if _appliers_of(after, applier, reference):
                 continue
-            was_missing = name in old_templates and not old_templates[name].appliers
+            was_missing = text in old_templates and not old_templates[text].appliers
             if was_missing and cluster_key not in rolling_clusters:
                 continue
 
-            predecessors = _predecessors(reference, old_templates, references_by_name)
-            if _is_certainly_missing(after, applier, reference, predecessors):
-                finding = _missing_template_error(after, reference)
-            else:
-                finding = report_unchecked_reference(reference, "it may be applied from outside this tree")
+            predecessors = _predecessors(reference, old_templates, references_by_text)
+            finding = _report_missing(after, applier, reference, predecessors)
             finding = _apply_waiver(after, cluster_key, reference, finding)
             yield MissingTemplate(cluster_key, reference, finding, is_new=not was_missing)
+
+
+def _report_missing(
+    tree: Tree, applier: Applier, reference: TemplateReference, predecessors: list[_Template]
+) -> VerifyFinding:
+    if _is_certainly_missing(tree, applier, reference, predecessors):
+        return _missing_template_error(tree, reference)
+    return report_unchecked_reference(reference, "it may be applied from outside this tree")
 
 
 def _apply_waiver(
@@ -115,7 +120,7 @@ def _used_templates(tree: Tree, applier: Applier, manifest: Object) -> dict[str,
 def _predecessors(
     reference: TemplateReference,
     old_templates: Mapping[str, _Template],
-    references_by_name: Mapping[str, TemplateReference],
+    references_by_text: Mapping[str, TemplateReference],
 ) -> list[_Template]:
     """Return the templates of the earlier commit that the template `reference` may have replaced.
 
@@ -124,10 +129,10 @@ def _predecessors(
     if str(reference) in old_templates:
         return [old_templates[str(reference)]]
 
-    other_groups = {other.group for other in references_by_name.values()}
-    other_groups.discard(reference.group)
-    no_longer_used = [old for name, old in old_templates.items() if name not in references_by_name]
-    return [old for old in no_longer_used if old.group not in other_groups]
+    groups_of_other_templates = {other.group for other in references_by_text.values()}
+    groups_of_other_templates.discard(reference.group)
+    no_longer_used = [old for text, old in old_templates.items() if text not in references_by_text]
+    return [old for old in no_longer_used if old.group not in groups_of_other_templates]
 
 
 def _template_references(tree: Tree, applier: Applier, manifest: Object) -> list[TemplateReference]:

@@ -55,9 +55,7 @@ def format_table_rows(rows: Sequence[tuple[str, ...]], width: int) -> Iterator[l
     columns = zip(*rows, strict=True)  # each begins with its heading
     used_columns = [column for column in columns if any(column[1:])]
     widths = [max(map(len, column)) + len(COLUMN_GAP) for column in used_columns]
-    right_edges = [end - len(COLUMN_GAP) for end in accumulate(widths)]
-    fitting_count = sum(edge <= width for edge in right_edges)
-    fitting_count = max(1, fitting_count)  # the first column stays in its row, however wide
+    fitting_count = _count_fitting_columns(widths, width)
 
     for row in range(len(rows)):
         line = ""
@@ -70,6 +68,12 @@ def format_table_rows(rows: Sequence[tuple[str, ...]], width: int) -> Iterator[l
                 overflow.append(f"{heading.lower()}: {cell}" if heading else cell)
         overflow_lines = wrap_text(COLUMN_GAP + "; ".join(overflow), width)
         yield [line.rstrip(), *overflow_lines]
+
+
+def _count_fitting_columns(widths_with_gap: list[int], width: int) -> int:
+    right_edges = [end - len(COLUMN_GAP) for end in accumulate(widths_with_gap)]
+    fitting_count = sum(edge <= width for edge in right_edges)
+    return max(1, fitting_count)  # the first column stays in its row, however wide
 
 
 def format_table(rows: Sequence[tuple[str, ...]], width: int) -> list[str]:

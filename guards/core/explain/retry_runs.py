@@ -103,14 +103,7 @@ def _build_retry(poll: Poll, record: Replacement, pool: Pool, successor: Machine
     """Return the steps that make Cluster API ask for the successor, followed by the run that names it."""
     commits, needs_shutdown = _find_prerequisites(poll, pool, successor)
     commits += _other_commits(poll, pool, successor)
-    steps = []
-    if commits:
-        steps.append(Step(f"{' and '.join(commits)}, and wait until that is applied"))
-    if waits_for_control_plane(poll.snapshot, pool) and could_join_now(poll.snapshot, pool):
-        # Let the worker be created during the control plane's upgrade. Reverting that upgrade instead would downgrade
-        # the members that already have the new version.
-        steps += commands.skip_upgrade_wait_remedy(poll, pool).steps
-
+    steps = _spec_change_steps(poll, pool, commits)
     steps += _marking_steps(poll, record, pool, successor)
     if needs_shutdown:
         steps.append(_shutdown_step(poll, successor))
@@ -131,26 +124,108 @@ def _build_retry(poll: Poll, record: Replacement, pool: Pool, successor: Machine
     return retry
 
 
+class _Prerequisites(NamedTuple):
+    """What the operator must do before Cluster API asks to remove the successor."""
+
+    commits: list[str]
+    """The changes to make in git, each worded as an instruction."""
+    needs_shutdown: bool
+
+
+def _find_prerequisites(poll: Poll, pool: Pool, successor: Machine) -> _Prerequisites:
+    """Return the commit that the retry needs, if any, and whether the successor must also be taken down."""
+    older_sets = _older_sets(pool, successor)
+    commits = []
+    if successor.outdated:
+        another_goes_first = any(machine_set.outdated for machine_set in older_sets)
+    else:
+        commits.append(f"revert or correct the last change to {pool}")
+        another_goes_first = bool(older_sets)  # a correction leaves every older MachineSet outdated
+
+    if not another_goes_first or is_down(successor, poll):
+        return _Prerequisites(commits, needs_shutdown=False)
+
+    # An exact revert makes the older MachineSet current again, so that only the successor's is outdated.
+    if len(older_sets) == 1 and _can_return_to(poll, pool, older_sets[0]):
+        values = " and ".join(older_sets[0].earlier_values)
+        if not values:  # the template is unchanged
+            values = "its earlier rollout.after"
+        return _Prerequisites([f"revert {pool} to {values} in git"], needs_shutdown=False)
+    return _Prerequisites(commits, needs_shutdown=True)
+
+
+def _older_sets(pool: Pool, successor: Machine) -> list[MachineSet]:
+    """Return the MachineSets with replicas that precede the successor's. A control plane has none."""
+    older = []
+    for machine_set in pool.sets:
+        if machine_set.uid == successor.machine_set:
+            break
+        if machine_set.replicas:
+            older.append(machine_set)
+    return older
+
+
+def _can_return_to(poll: Poll, pool: Pool, machine_set: MachineSet) -> bool:
+    """Return whether a revert makes this MachineSet current again, and Cluster API would create its machines."""
+    if pool.from_topology:
+        return False  # the topology controller clones the templates under new names, which yields a new MachineSet
+    for machine in machines_in_set(poll.snapshot, pool, machine_set):
+        reverted = replace(pool, version=machine.version)
+        for control_plane in poll.snapshot.pools_of(Scope.CONTROL_PLANE):
+            if find_blocking_skew(reverted, control_plane):
+                return False
+    return True
+
+
+def _other_commits(poll: Poll, pool: Pool, successor: Machine) -> list[str]:
+    """Return the commits that keep Cluster API from removing a second machine, or from delaying the new successor."""
+    commits = []
+    removals = [removal for removal in predict_removals(poll, pool) if successor in removal.machines]
+    if any(len(removal.machines) > 1 for removal in removals):  # a scale-down would take another machine along
+        count = len(exclude_deleting(poll.snapshot.machines_in(pool)))
+        commits.append(f"set replicas of {pool} to {count} until the retry has ended")
+    if waits_for_control_plane(poll.snapshot, pool) and not could_join_now(poll.snapshot, pool):
+        commits.append("revert the control plane's version, because Cluster API creates no worker before that upgrade")
+    return commits
+
+
+def _spec_change_steps(poll: Poll, pool: Pool, commits: list[str]) -> list[Step]:
+    steps = []
+    if commits:
+        steps.append(Step(f"{' and '.join(commits)}, and wait until that is applied"))
+    if waits_for_control_plane(poll.snapshot, pool) and could_join_now(poll.snapshot, pool):
+        # Let the worker be created during the control plane's upgrade. Reverting that upgrade instead would downgrade
+        # the members that already have the new version.
+        steps += commands.skip_upgrade_wait_remedy(poll, pool).steps
+    return steps
+
+
+def _marking_steps(poll: Poll, record: Replacement, pool: Pool, successor: Machine) -> list[Step]:
+    """Return the steps that move the `delete-machine` annotation to the successor, so that it is removed next."""
+    machines = exclude_deleting(poll.snapshot.machines_in(pool))
+    is_next = successor.outdated and sort_by_deletion_order(poll.snapshot, pool, machines)[0] is successor
+    if pool.scope is Scope.CONTROL_PLANE and is_next:
+        return []
+
+    peers = [peer for peer in machines if peer is not successor and peer.machine_set == successor.machine_set]
+    text = f"make {successor.name} go first"
+    if record.in_place:  # the annotation survives the update, and the provider would then keep picking this machine
+        text += ", and remove the annotation once its update has begun"
+    steps = []
+    if peers and not successor.goes_first:
+        steps.append(Step(text, commands.mark_for_deletion(poll, successor.name)))
+    for peer in peers:
+        if peer.goes_first:
+            steps.append(Step(text, commands.unmark_for_deletion(poll, peer.name)))
+    return steps
+
+
 def _shutdown_step(poll: Poll, successor: Machine) -> Step:
     delay = format_duration(poll.parameters.repair_after)
     return Step(
         f"take {successor.name} down by stopping its kubelet or its host, "
         f"so that Cluster API asks for it first; a run removes it after {delay}"
     )
-
-
-def _as_remedy(poll: Poll, record: Replacement, successor: Machine, steps: list[Step]) -> Remedy:
-    """Combine the steps into a remedy that begins with its condition, such as "if the spec of w-4 is at fault"."""
-    condition = f"if the spec of {successor.name} is at fault"
-    loss = Risk.SAFEGUARDS
-    if not _storage_verifies_copies(poll, record):
-        condition += " and its data exists elsewhere"
-        loss = Risk.DATA
-
-    steps = steps.copy()
-    steps[0] = replace(steps[0], text=f"{condition}, {steps[0].text}")
-    submit = steps.pop()
-    return new_run_remedy(submit.command, *steps, text=submit.text, loss=loss)
 
 
 def _submit_step(poll: Poll, successor: Machine, *, defers_checks: bool) -> Step:
@@ -164,6 +239,44 @@ def _submit_step(poll: Poll, successor: Machine, *, defers_checks: bool) -> Step
         text += ", and defers the pending hooks and failing checks"
     retry_poll = simulate_next_run(poll, repair_machines=tuple(names))
     return Step(text, commands.submit_named_machines(retry_poll))
+
+
+def _as_remedy(poll: Poll, record: Replacement, successor: Machine, steps: list[Step]) -> Remedy:
+    """Combine the steps into a remedy that begins with its condition, such as "if the spec of w-4 is at fault"."""
+    condition = f"if the spec of {successor.name} is at fault"
+    loss = Risk.SAFEGUARDS
+    if not _storage_verifies_copies(poll, record):
+        condition += " and its data exists elsewhere"
+        loss = Risk.DATA
+
+    opening = replace(steps[0], text=f"{condition}, {steps[0].text}")
+    worded_steps = [opening, *steps[1:]]
+    *earlier_steps, submit = worded_steps
+    return new_run_remedy(submit.command, *earlier_steps, text=submit.text, loss=loss)
+
+
+def _storage_verifies_copies(poll: Poll, record: Replacement) -> bool:
+    """Return whether the run itself verifies that the successor's data exists elsewhere.
+
+    It does if every hook and check that the retry defers belongs to a `storage` entry with wiped disks, because the
+    precondition `last-copy` covers those. An entry with kept disks expects the data to survive, and looks for no other
+    copy.
+    """
+    storage = parse_storage(poll.parameters.storage)
+    wiped_storage_names = {entry.name for entry in storage if entry.disks is Disks.WIPED}
+    if not wiped_storage_names:
+        return False
+    for waiver in poll.parameters.waive:
+        waived_rule, _, _object_name = waiver.partition("/")
+        if waived_rule in PER_MACHINE_RULES:
+            return False
+
+    # A storage entry gives its name to its hooks, and to the part of its checks' names before the slash.
+    deferred_names = set(configured_hooks(poll, record.pool, Phase.AFTER_MACHINE))
+    for check in checks_for_pools(poll, [record.pool]):
+        entry_name, _, _ = check.name.partition("/")
+        deferred_names.add(entry_name)
+    return deferred_names.issubset(wiped_storage_names)
 
 
 def _is_reverted(poll: Poll, pool: Pool, successor: Machine) -> bool:
@@ -197,112 +310,3 @@ def _is_best_first_remedy(poll: Poll, record: Replacement, successor: Machine) -
         return False  # it may have worked before it failed, and a repair would keep its data
     # No hook or check can have failed on a successor that no run has seen Ready.
     return was_seen_ready(poll, successor)
-
-
-class _Prerequisites(NamedTuple):
-    """What the operator must do before Cluster API asks to remove the successor."""
-
-    commits: list[str]
-    """The changes to make in git, each worded as an instruction."""
-    needs_shutdown: bool
-
-
-def _find_prerequisites(poll: Poll, pool: Pool, successor: Machine) -> _Prerequisites:
-    """Return the commit that the retry needs, if any, and whether the successor must also be taken down."""
-    older_sets = _older_sets(pool, successor)
-    commits = []
-    if successor.outdated:
-        another_goes_first = any(machine_set.outdated for machine_set in older_sets)
-    else:
-        commits.append(f"revert or correct the last change to {pool}")
-        another_goes_first = bool(older_sets)  # a correction leaves every older MachineSet outdated
-
-    if not another_goes_first or is_down(successor, poll):
-        return _Prerequisites(commits, needs_shutdown=False)
-
-    # An exact revert makes the older MachineSet current again, so that only the successor's is outdated.
-    if len(older_sets) == 1 and _can_return_to(poll, pool, older_sets[0]):
-        values = " and ".join(older_sets[0].earlier_values)
-        if not values:  # the template is unchanged
-            values = "its earlier rollout.after"
-        return _Prerequisites([f"revert {pool} to {values} in git"], needs_shutdown=False)
-    return _Prerequisites(commits, needs_shutdown=True)
-
-
-def _other_commits(poll: Poll, pool: Pool, successor: Machine) -> list[str]:
-    """Return the commits that keep Cluster API from removing a second machine, or from delaying the new successor."""
-    commits = []
-    removals = [removal for removal in predict_removals(poll, pool) if successor in removal.machines]
-    if any(len(removal.machines) > 1 for removal in removals):  # a scale-down would take another machine along
-        count = len(exclude_deleting(poll.snapshot.machines_in(pool)))
-        commits.append(f"set replicas of {pool} to {count} until the retry has ended")
-    if waits_for_control_plane(poll.snapshot, pool) and not could_join_now(poll.snapshot, pool):
-        commits.append("revert the control plane's version, because Cluster API creates no worker before that upgrade")
-    return commits
-
-
-def _older_sets(pool: Pool, successor: Machine) -> list[MachineSet]:
-    """Return the MachineSets with replicas that precede the successor's. A control plane has none."""
-    older = []
-    for machine_set in pool.sets:
-        if machine_set.uid == successor.machine_set:
-            break
-        if machine_set.replicas:
-            older.append(machine_set)
-    return older
-
-
-def _can_return_to(poll: Poll, pool: Pool, machine_set: MachineSet) -> bool:
-    """Return whether a revert makes this MachineSet current again, and Cluster API would create its machines."""
-    if pool.from_topology:
-        return False  # the topology controller clones the templates under new names, which yields a new MachineSet
-    for machine in machines_in_set(poll.snapshot, pool, machine_set):
-        reverted = replace(pool, version=machine.version)
-        for control_plane in poll.snapshot.pools_of(Scope.CONTROL_PLANE):
-            if find_blocking_skew(reverted, control_plane):
-                return False
-    return True
-
-
-def _marking_steps(poll: Poll, record: Replacement, pool: Pool, successor: Machine) -> list[Step]:
-    """Return the steps that move the `delete-machine` annotation to the successor, so that it is removed next."""
-    machines = exclude_deleting(poll.snapshot.machines_in(pool))
-    is_next = successor.outdated and sort_by_deletion_order(poll.snapshot, pool, machines)[0] is successor
-    if pool.scope is Scope.CONTROL_PLANE and is_next:
-        return []
-
-    peers = [peer for peer in machines if peer is not successor and peer.machine_set == successor.machine_set]
-    text = f"make {successor.name} go first"
-    if record.in_place:  # the annotation survives the update, and the provider would then keep picking this machine
-        text += ", and remove the annotation once its update has begun"
-    steps = []
-    if peers and not successor.goes_first:
-        steps.append(Step(text, commands.mark_for_deletion(poll, successor.name)))
-    for peer in peers:
-        if peer.goes_first:
-            steps.append(Step(text, commands.unmark_for_deletion(poll, peer.name)))
-    return steps
-
-
-def _storage_verifies_copies(poll: Poll, record: Replacement) -> bool:
-    """Return whether the run itself verifies that the successor's data exists elsewhere.
-
-    It does if every hook and check that the retry defers belongs to a `storage` entry with wiped disks, because the
-    precondition `last-copy` covers those. An entry with kept disks expects the data to survive, and looks for no other
-    copy.
-    """
-    storage = parse_storage(poll.parameters.storage)
-    wiped_storage_names = {entry.name for entry in storage if entry.disks is Disks.WIPED}
-    if not wiped_storage_names:
-        return False
-    for waiver in poll.parameters.waive:
-        waived_rule, _, _object_name = waiver.partition("/")
-        if waived_rule in PER_MACHINE_RULES:
-            return False
-
-    # A storage entry gives its name to its hooks, and to the part of its checks' names before the slash.
-    deferred_names = set(configured_hooks(poll, record.pool, Phase.AFTER_MACHINE))
-    for check in checks_for_pools(poll, [record.pool]):
-        entry_name, _, _ = check.name.partition("/")
-        deferred_names.add(entry_name)
-    return deferred_names.issubset(wiped_storage_names)

@@ -5,7 +5,7 @@ built-in steps of a `storage` entry run like hooks, and get further inputs of th
 """
 
 import json
-from collections.abc import Sequence
+from collections.abc import Collection, Sequence
 
 from guards.core.gate import commands
 from guards.core.gate.conditions.departures import build_departure
@@ -50,29 +50,40 @@ def encode_after_call(poll: Poll, record: Replacement, departure: Departure) -> 
     if successor := find_successor(poll, record):
         inputs |= {"successor": successor.name, "successor_node": successor.node}
 
-    still_exists = any(machine.name == departure.machine for machine in poll.snapshot.machines)
-    gone_at = ""
-    if record.gone_at and not still_exists:
-        gone_at = record.gone_at.isoformat()
     shared_inputs = {
-        GONE_AT_INPUT: gone_at,
+        GONE_AT_INPUT: _gone_at(poll, record, departure),
         SKIP_COMMAND_INPUT: commands.skip_hooks(poll, record, departure.machine),
     }
     storage_inputs = _storage_inputs(poll, shared_inputs, departure.machine, record.pending)
 
-    # The input `prepared` is the result of the `beforeMachine` hook with the same name. If the user has only one
-    # `beforeMachine` hook, all of the user's `afterMachine` hooks get its result.
-    before_hooks = select_hook_names(poll.parameters.hooks, Phase.BEFORE_MACHINE, [record.pool])
-    user_hooks = [name for name in before_hooks if name not in storage_inputs]
-    only_result = ""
-    if len(user_hooks) == 1:
-        only_result = departure.prepared.get(user_hooks[0], "")
-
-    inputs_by_hook = {}
-    for name in select_hook_names(poll.parameters.hooks, Phase.AFTER_MACHINE, [record.pool]):
-        default = "" if name in storage_inputs else only_result
-        inputs_by_hook[name] = inputs | {"prepared": departure.prepared.get(name, default)}
+    results = _prepared_results(poll, record.pool, departure, storage_steps=storage_inputs.keys())
+    inputs_by_hook = {name: inputs | {"prepared": prepared} for name, prepared in results.items()}
     return encode_call(inputs_by_hook, storage_inputs)
+
+
+def _gone_at(poll: Poll, record: Replacement, departure: Departure) -> str:
+    still_exists = any(machine.name == departure.machine for machine in poll.snapshot.machines)
+    if record.gone_at and not still_exists:
+        return record.gone_at.isoformat()
+    return ""
+
+
+def _prepared_results(
+    poll: Poll, pool_key: str, departure: Departure, storage_steps: Collection[str]
+) -> dict[str, str]:
+    """Return, for each `afterMachine` hook, the result of the `beforeMachine` hook with the same name.
+
+    If the user has only one `beforeMachine` hook, all of the user's `afterMachine` hooks get its result.
+    """
+    before_hooks = select_hook_names(poll.parameters.hooks, Phase.BEFORE_MACHINE, [pool_key])
+    user_hooks = [name for name in before_hooks if name not in storage_steps]
+    only_result = departure.prepared.get(user_hooks[0], "") if len(user_hooks) == 1 else ""
+
+    results = {}
+    for name in select_hook_names(poll.parameters.hooks, Phase.AFTER_MACHINE, [pool_key]):
+        default = "" if name in storage_steps else only_result
+        results[name] = departure.prepared.get(name, default)
+    return results
 
 
 def _storage_inputs(

@@ -7,7 +7,7 @@ Up to three threads take part in a request:
 
 - The caller's thread runs `_exchange`. If urllib3 needs a new connection, it calls back `_dial` for the socket, and
   then `_keep_duplicate`.
-- A helper thread runs `_connect`, while `_dial` waits for its result.
+- A helper thread runs `_deliver_socket`, while `_dial` waits for its result.
 - At the deadline, the timer's thread runs `_abort`. That wakes the caller, whether it is waiting in `_dial` or reading
   from the socket, and `_exchange` raises `ConnectionFailed`.
 """
@@ -202,7 +202,7 @@ class Transport:
         self._pending_socket = pending_socket
         if self._aborted:
             raise TimeoutError
-        threading.Thread(target=_connect, args=(connect, pending_socket), daemon=True).start()
+        threading.Thread(target=_deliver_socket, args=(connect, pending_socket), daemon=True).start()
         try:
             return pending_socket.result()
         except CancelledError:
@@ -246,7 +246,7 @@ class Transport:
                 self._duplicate_socket.shutdown(socket.SHUT_RDWR)
 
 
-def _connect(connect: Callable[[], socket.socket], pending_socket: Future[socket.socket]) -> None:
+def _deliver_socket(connect: Callable[[], socket.socket], pending_socket: Future[socket.socket]) -> None:
     """Open a socket and pass it, or the error, to `pending_socket`. Close the socket after an abort."""
     try:
         connection = connect()

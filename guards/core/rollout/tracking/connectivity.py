@@ -65,20 +65,9 @@ def counts_as_ready(machine: Machine, poll: Poll) -> bool:
         return machine.ready is Ready.TRUE
 
     run_state = poll.run_state
-    was_ready = run_state.seen.get(machine.uid, _is_assumed_ready(machine, run_state))
+    was_ready = run_state.seen.get(machine.uid, _is_ready_without_observation(machine, run_state))
     stale_since = run_state.stale_since.get(machine.uid, poll.now)
     return was_ready and poll.now - stale_since <= STALE_LIMIT
-
-
-def _is_assumed_ready(machine: Machine, run_state: RunState) -> bool:
-    """Return whether to treat a machine as Ready although this pod has never seen an up-to-date status for it.
-
-    It counts as Ready if its stale status is Ready, or if the run's earlier pod last saw it available. The earlier
-    pod's observation is not used while the workload cluster is unreachable, which `is_explained_by_outage` handles.
-    """
-    can_use_history = run_state.outage_since is None and run_state.good_at is not None
-    was_available = can_use_history and _was_available(machine, run_state)
-    return machine.ready is Ready.TRUE or was_available
 
 
 def counts_as_available(machine: Machine, poll: Poll) -> bool:
@@ -87,6 +76,26 @@ def counts_as_available(machine: Machine, poll: Poll) -> bool:
     This is meant only for the rule that fails a run if too many replicas are missing or unavailable.
     """
     return counts_as_ready(machine, poll) and may_serve(machine)
+
+
+def counts_as_down(machine: Machine, poll: Poll) -> bool:
+    """Return whether the machine counts as down when deciding to fail a run or to refuse a new one.
+
+    A machine counts as down if it is not Ready, unless that status can be explained by an outage of the workload
+    cluster's API.
+    """
+    return not counts_as_ready(machine, poll) and not is_explained_by_outage(machine, poll.run_state)
+
+
+def _is_ready_without_observation(machine: Machine, run_state: RunState) -> bool:
+    """Return whether to treat a machine as Ready although this pod has never seen an up-to-date status for it.
+
+    It counts as Ready if its stale status is Ready, or if the run's earlier pod last saw it available. The earlier
+    pod's observation is not used while the workload cluster is unreachable, which `is_explained_by_outage` handles.
+    """
+    can_use_history = run_state.outage_since is None and run_state.good_at is not None
+    was_available = can_use_history and _was_available(machine, run_state)
+    return machine.ready is Ready.TRUE or was_available
 
 
 def is_explained_by_outage(machine: Machine, run_state: RunState) -> bool:
@@ -100,12 +109,12 @@ def is_explained_by_outage(machine: Machine, run_state: RunState) -> bool:
     if _was_handed_over(machine, run_state):
         return True
     if machine.unread:
-        return True
+        return True  # its state is unknown, which itself counts as an outage
     if not machine.stale:
-        return False
+        return False  # its status is current, so the outage hides nothing
     if machine.node and _was_available(machine, run_state):
         return True
-    return _was_starting(machine, run_state)
+    return _was_starting_before_outage(machine, run_state)
 
 
 def _was_handed_over(machine: Machine, run_state: RunState) -> bool:
@@ -125,15 +134,6 @@ def _was_handed_over(machine: Machine, run_state: RunState) -> bool:
     return is_hidden(machine) or status_predates_outage
 
 
-def counts_as_down(machine: Machine, poll: Poll) -> bool:
-    """Return whether the machine counts as down when deciding to fail a run or to refuse a new one.
-
-    A machine counts as down if it is not Ready, unless that status can be explained by an outage of the workload
-    cluster's API.
-    """
-    return not counts_as_ready(machine, poll) and not is_explained_by_outage(machine, poll.run_state)
-
-
 def _was_available(machine: Machine, run_state: RunState) -> bool:
     """Return whether the machine was available when this run last saw its status, in this pod or an earlier one.
 
@@ -148,7 +148,7 @@ def _was_available(machine: Machine, run_state: RunState) -> bool:
     return machine.created_at <= run_state.good_at and machine.uid not in run_state.unavailable
 
 
-def _was_starting(machine: Machine, run_state: RunState) -> bool:
+def _was_starting_before_outage(machine: Machine, run_state: RunState) -> bool:
     """Return whether the workload API has just recovered from an outage that began while this machine was starting.
 
     The machine may be Ready by now although its status does not show it, and Cluster API may already be replacing
@@ -175,6 +175,9 @@ def _is_unreachable(snapshot: Snapshot) -> bool:
     with_node = [machine for machine in snapshot.machines if machine.node and machine.deleting_since is None]
     all_disconnected = bool(with_node) and all(machine.connection_down for machine in with_node)
     return all_disconnected or any(machine.unread for machine in snapshot.machines)
+
+
+# updates of the run state
 
 
 def note_stale(poll: Poll) -> RunState:
@@ -237,11 +240,11 @@ def _last_known_readiness(machines: Iterable[Machine], poll: Poll) -> Iterator[t
             yield machine.uid, counts_as_ready(machine, poll)
         elif machine.uid in run_state.seen:
             yield machine.uid, run_state.seen[machine.uid]
-        elif _may_have_come_up(machine, poll):
+        elif _may_have_come_up_between_pods(machine, poll):
             yield machine.uid, True
 
 
-def _may_have_come_up(machine: Machine, poll: Poll) -> bool:
+def _may_have_come_up_between_pods(machine: Machine, poll: Poll) -> bool:
     """Return whether a new machine that has a Node may have become Ready while no pod of the run was watching.
 
     This can be true only at the first poll after a step's pod starts.
