@@ -49,17 +49,6 @@ local function cluster(metadata)
 end
 """
 
-# The Lua that drops the events of a cluster with `trigger: false`. `str.format` inserts the cluster's name, so the
-# braces of Lua's empty table are doubled, and doubled again in the f-string.
-_SKIP_BY_LABEL = f"""\
-if (event.body.metadata.labels or {{{{}}}})["{CLUSTER_LABEL}"] == "{{}}" then return false end
-"""
-_SKIP_BY_OWNER = """\
-for _, owner in ipairs(event.body.metadata.ownerReferences or {{}}) do
-  if owner.kind == "Cluster" and owner.name == "{}" then return false end
-end
-"""
-
 NEW_GENERATION_FILTER = """\
 local new = event.body.metadata
 if new.deletionTimestamp ~= nil then return false end
@@ -249,16 +238,21 @@ def _resource_watch(namespace: str, adapter: Adapter) -> events.ResourceWatch:
 
 def _build_dependency(event: str, source: str, adapter: Adapter, untriggered: Sequence[str]) -> events.Dependency:
     """Return the Sensor's subscription to one event. Its filter drops the clusters in `untriggered`."""
-    skip_statements = ""
-    for name in untriggered:  # a Kubernetes name, so it needs no escaping
-        if adapter.labelled:
-            skip_statements += _SKIP_BY_LABEL.format(name)
-        else:
-            skip_statements += _SKIP_BY_OWNER.format(name)
-
+    skip_statements = "".join(_skip_statement(adapter, name) for name in untriggered)
     cluster_function = _HAS_LABEL if adapter.labelled else _HAS_OWNER
     script = events.Filters(script=cluster_function + skip_statements + NEW_GENERATION_FILTER)
     return events.Dependency(name=event, event_source_name=source, event_name=event, filters=script)
+
+
+def _skip_statement(adapter: Adapter, cluster: str) -> str:
+    """Return the Lua that drops a cluster's events. A Kubernetes name needs no escaping."""
+    if adapter.labelled:
+        return f'if (event.body.metadata.labels or {{}})["{CLUSTER_LABEL}"] == "{cluster}" then return false end\n'
+    return (
+        "for _, owner in ipairs(event.body.metadata.ownerReferences or {}) do\n"
+        f'  if owner.kind == "Cluster" and owner.name == "{cluster}" then return false end\n'
+        "end\n"
+    )
 
 
 def _build_trigger(site: Site, event: str, adapter: Adapter) -> events.Trigger:
@@ -284,12 +278,6 @@ def _trigger_parameters(event: str, adapter: Adapter) -> list[events.TriggerPara
     """
     cluster_name = _CLUSTER_FROM_LABEL if adapter.labelled else _CLUSTER_FROM_OWNER
     templates = run_metadata(cluster_name, namespace="{{ .Input.body.metadata.namespace }}", scope=Scope.ALL.value)
-    origins = {
-        argument: events.ParameterSource(dependency_name=event, data_key=key)
-        for argument, key in ARGUMENT_EVENT_PATHS.items()
-    }
-    if not adapter.labelled:
-        origins["clusterName"] = events.ParameterSource(dependency_name=event, data_template=cluster_name)
 
     parameters = [_template_parameter(event, WORKFLOW_NAME_TEMPLATE, "metadata", "name")]
     for section, entries in (("labels", templates["labels"]), ("annotations", templates["annotations"])):
@@ -298,8 +286,14 @@ def _trigger_parameters(event: str, adapter: Adapter) -> list[events.TriggerPara
                 parameters.append(_template_parameter(event, template, "metadata", section, key))
     for index, argument in enumerate(TRIGGER_ARGUMENTS):
         destination = f"spec.arguments.parameters.{index}.value"
-        parameters.append(events.TriggerParameter(src=origins[argument], dest=destination))
+        parameters.append(events.TriggerParameter(src=_argument_source(event, adapter, argument), dest=destination))
     return parameters
+
+
+def _argument_source(event: str, adapter: Adapter, argument: str) -> events.ParameterSource:
+    if argument == "clusterName" and not adapter.labelled:
+        return events.ParameterSource(dependency_name=event, data_template=_CLUSTER_FROM_OWNER)
+    return events.ParameterSource(dependency_name=event, data_key=ARGUMENT_EVENT_PATHS[argument])
 
 
 def _template_parameter(event: str, template: str, *path: str) -> events.TriggerParameter:

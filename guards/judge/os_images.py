@@ -78,17 +78,25 @@ def find_os_images(template: ConfigObject, version: str, *, live: bool = False) 
         return
 
     for field, node in _string_fields(template.spec):
-        # In a file from git, a tool such as Flux may still replace `${VERSION}`, so such an address is skipped.
-        has_variable = template.is_substituted and "${" in node.value
-        is_final = live or not has_variable
-        if _is_image_url(field, node.value) and is_final:
+        if _is_image_url(field, node.value) and (live or _is_literal_url(template, node.value)):
             yield from _files_at_url(template, field, node)
-        elif node.value and _DISK_IMAGE_FIELD.search(field):
-            if not live and not is_literal_image(template, node.value):
-                continue
-            image = _image_at_address(node.value.replace("docker://", "oci://", 1))
-            is_pulled = not field.endswith("customImage")  # Docker may have that image locally
-            yield RequiredImage(role="OS image", part=template, node=node, image=image, certain=is_pulled)
+        elif _is_disk_image(field, node.value) and (live or is_literal_image(template, node.value)):
+            yield _disk_image(template, field, node)
+
+
+def _is_literal_url(template: ConfigObject, url: str) -> bool:
+    """Return whether a URL in a file will be applied as it is written. Flux may still replace `${VERSION}`."""
+    return not (template.is_substituted and "${" in url)
+
+
+def _is_disk_image(field: str, value: str) -> bool:
+    return bool(value and _DISK_IMAGE_FIELD.search(field))
+
+
+def _disk_image(template: ConfigObject, field: str, node: YamlNode) -> RequiredImage:
+    image = _image_at_address(node.value.replace("docker://", "oci://", 1))
+    is_pulled = not field.endswith("customImage")  # Docker may have that image locally
+    return RequiredImage(role="OS image", part=template, node=node, image=image, certain=is_pulled)
 
 
 def _is_image_url(field: str, value: str) -> bool:

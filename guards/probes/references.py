@@ -47,7 +47,8 @@ class _Metal3Reference(NamedTuple):
 def references(context: ProbeContext, pool: Pool) -> Iterator[Outcome]:
     """Yield each template or Secret that is missing, or that the caller may not read."""
     templates, secrets = _direct_references(context, pool)
-    for template_ref in templates:  # the loop appends each Metal3DataTemplate that it finds, and then checks it too
+    while templates:
+        template_ref = templates.pop(0)
         spec = _read_template_spec(context, pool, template_ref)
         if isinstance(spec, Outcome):
             yield spec
@@ -57,10 +58,7 @@ def references(context: ProbeContext, pool: Pool) -> Iterator[Outcome]:
             secrets += _secrets_in(spec)
         for field, name, namespace in _metal3_references(template_ref, spec):
             if namespace not in ("", context.namespace):
-                message = f"{field} of {template_ref} is in another namespace"
-                yield Outcome(
-                    rule="missing-secret", status=Status.SKIPPED, pool=pool.reference, name=name, text=message
-                )
+                yield _in_other_namespace(pool, template_ref, field, name)
             elif field == "dataTemplate":
                 templates.append(Reference(template_ref.group, "Metal3DataTemplate", name))
             else:
@@ -68,6 +66,11 @@ def references(context: ProbeContext, pool: Pool) -> Iterator[Outcome]:
 
     for name, key in dict.fromkeys(secrets):
         yield from _check_secret(context, pool, name, key)
+
+
+def _in_other_namespace(pool: Pool, template_ref: Reference, field: str, name: str) -> Outcome:
+    message = f"{field} of {template_ref} is in another namespace"
+    return Outcome(rule="missing-secret", status=Status.SKIPPED, pool=pool.reference, name=name, text=message)
 
 
 def _direct_references(context: ProbeContext, pool: Pool) -> tuple[list[Reference], list[_SecretKey]]:
@@ -116,11 +119,7 @@ def _unreadable_template(context: ProbeContext, pool: Pool, template_ref: Refere
     If the template belongs to a configured provider, the generated Role should have allowed this. The result is then
     UNKNOWN, which blocks permits. For any other template it is SKIPPED, which does not.
     """
-    adapter = registry.adapter_for_provider(context.parameters.control_plane_provider)
-    is_own_bootstrap = adapter is not None and template_ref.kind == adapter.bootstrap_template.name
-    is_configured = template_ref.group != BOOTSTRAP_GROUP or is_own_bootstrap
-
-    if is_configured:
+    if _is_of_configured_provider(context, template_ref):
         status = Status.UNKNOWN
         fix = "check `infrastructure` in rollout.yaml, export and sync"
     else:
@@ -137,6 +136,13 @@ def _unreadable_template(context: ProbeContext, pool: Pool, template_ref: Refere
         text=message,
         remedies=(safe_remedy(fix),),
     )
+
+
+def _is_of_configured_provider(context: ProbeContext, template_ref: Reference) -> bool:
+    if template_ref.group != BOOTSTRAP_GROUP:
+        return True  # an infrastructure template
+    adapter = registry.adapter_for_provider(context.parameters.control_plane_provider)
+    return adapter is not None and template_ref.kind == adapter.bootstrap_template.name
 
 
 def _missing_template(context: ProbeContext, pool: Pool, template_ref: Reference, *, deleting: bool) -> Outcome:

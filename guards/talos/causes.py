@@ -118,33 +118,39 @@ def _find_known_cause(message: str) -> str | None:
     return None
 
 
+class _PrivateWords:
+    """The words that may come from a value in one of the patches."""
+
+    def __init__(self, patches: Sequence[str]) -> None:
+        texts: list[str] = []
+        for patch in patches:
+            for document in yaml.compose_all(patch, yaml.SafeLoader):
+                texts += _private_texts(document, visited=set())
+        self._text = " ".join(texts).lower()
+        self._words = set(_WORD.findall(self._text))
+        self._long_words = [word for word in self._words if len(word) > _SHORT_WORD_CHARS]
+
+    def includes(self, word: str) -> bool:
+        if len(word) <= _SHORT_WORD_CHARS:
+            return word in self._words
+        # talosctl may cut a value short, or join it to a word of its own.
+        return word in self._text or any(long_word in word for long_word in self._long_words)
+
+
 def _masked_error(message: str, patches: Sequence[str]) -> str:
     """Return talosctl's first error as a suffix like ` (invalid value * for port)`, or "" if nothing is safe to show.
 
     A word becomes `*` if it is quoted, is not a plain word, or occurs in a value of a patch.
     """
-    texts: list[str] = []
     try:
-        for patch in patches:
-            for document in yaml.compose_all(patch, yaml.SafeLoader):
-                texts += _private_texts(document, visited=set())
+        private = _PrivateWords(patches)
     except (yaml.YAMLError, RecursionError):
         return ""  # the values are unknown, so no word is safe
-
-    private_text = " ".join(texts).lower()
-    private_words = set(_WORD.findall(private_text))
-    long_words = [word for word in private_words if len(word) > _SHORT_WORD_CHARS]
-
-    def is_private(word: str) -> bool:
-        if len(word) <= _SHORT_WORD_CHARS:
-            return word in private_words
-        # talosctl may cut a value short, or join it to a word of its own.
-        return word in private_text or any(long_word in word for long_word in long_words)
 
     safe_tokens = []
     for token in _split_first_error(message):
         words = _WORD.findall(token.lower())
-        if _PLAIN_WORD.fullmatch(token) and not any(is_private(word) for word in words):
+        if _PLAIN_WORD.fullmatch(token) and not any(private.includes(word) for word in words):
             safe_tokens.append(token)
         elif not safe_tokens or safe_tokens[-1] != "*":  # masked neighbors share one `*`
             safe_tokens.append("*")

@@ -18,6 +18,21 @@ CONFIG_FILE_LOCATION = SourceLocation("", 0)
 """The location of a key of the config file. Only patches keep their lines, so findings name the pool instead."""
 
 
+class _UserPatches:
+    """A pool's patches as they were read, so that a finding names the user's file and line."""
+
+    def __init__(self, patches: Sequence[PatchSource]) -> None:
+        self._patches = patches
+        self.nodes = [YamlNode(patch.text, patch.place) for patch in patches]
+
+    def parse_documents(self, node: YamlNode) -> list[YamlNode]:
+        """Return the YAML documents in a node's text. Those of `nodes` were already parsed, with their lines."""
+        for patch_node, patch in zip(self.nodes, self._patches, strict=True):
+            if patch_node is node:
+                return list(patch.documents)
+        return parse_patch_text(node)
+
+
 def build_successor(
     site: Site, cluster: Cluster, pool: Pool, patches: Sequence[PatchSource], capabilities: Capabilities
 ) -> Successor:
@@ -36,18 +51,10 @@ def build_successor(
         bootstrap_manifest = manifests.talos_config_template(cluster, pool, talos)
         config_path = ("spec", "template", "spec")
 
-    # The rules get the patches as they were read, so that a finding names the user's file and line.
+    user_patches = _UserPatches(patches)
     config_spec = dict(to_node(bootstrap_manifest, CONFIG_FILE_LOCATION).entries(*config_path))
-    patch_nodes = [YamlNode(patch.text, patch.place) for patch in patches]
-    if patch_nodes:
-        config_spec["strategicPatches"] = YamlNode(patch_nodes, CONFIG_FILE_LOCATION)
-
-    def parse_documents(node: YamlNode) -> list[YamlNode]:
-        """Return the YAML documents in a node's text. The user's patches were already parsed, with their lines."""
-        for patch_node, patch in zip(patch_nodes, patches, strict=True):
-            if patch_node is node:
-                return list(patch.documents)
-        return parse_patch_text(node)
+    if patches:
+        config_spec["strategicPatches"] = YamlNode(user_patches.nodes, CONFIG_FILE_LOCATION)
 
     pool_spec = to_node(pool_manifest["spec"], CONFIG_FILE_LOCATION)
     bootstrap_spec = YamlNode(config_spec, CONFIG_FILE_LOCATION)
@@ -60,7 +67,7 @@ def build_successor(
         bootstrap=ConfigObject(bootstrap_manifest["kind"], bootstrap_manifest["metadata"]["name"], bootstrap_spec),
         infrastructure_kind=cluster.infrastructure[0].templates,
         provider=talos.provider,
-        capabilities=replace(capabilities, parse_documents=parse_documents),
+        capabilities=replace(capabilities, parse_documents=user_patches.parse_documents),
     )
     if is_control_plane or cluster.control_plane is None:
         return successor

@@ -9,7 +9,7 @@ starts a removal, and for a control plane that request depends on the provider:
 A pool whose removals the policy does not match is a gap. It is a fault unless it is intended, as for an exempt pool.
 
 A command collects what it knows in a `GateEvidence`, and calls `find_gap` for each pool. Only the first gap is
-returned, so the generators below are not run past their first result. The causes are tried in this order:
+returned. The causes are tried in this order:
 
 1. The pool is meant to go without permits.
 2. The policy is not in effect, or leaves out the cluster or the pool.
@@ -20,7 +20,7 @@ returned, so the generators below are not run past their first result. The cause
 In this module, `hook` is the key of the pre-terminate annotation, and has nothing to do with a user's hooks.
 """
 
-from collections.abc import Iterable, Iterator, Mapping
+from collections.abc import Iterable, Mapping
 from dataclasses import dataclass, field
 
 from guards.core.wording import join_truncated
@@ -113,34 +113,32 @@ def find_gap(pool: GatedPool, evidence: GateEvidence) -> Gap | None:
         return Gap(pool, cause, fix=EXPORT_AGAIN_HINT)  # the configuration does not exempt it
 
     if pool.scope is Scope.CONTROL_PLANE:
-        return next(_control_plane_gaps(pool, evidence), None)
+        return _control_plane_gap(pool, evidence)
     return None
 
 
-def _control_plane_gaps(pool: GatedPool, evidence: GateEvidence) -> Iterator[Gap]:
-    """Yield the gaps of a control plane: first a wrongly configured provider, then those of the provider itself."""
+def _control_plane_gap(pool: GatedPool, evidence: GateEvidence) -> Gap | None:
+    """Return the gap of a control plane: first a wrongly configured provider, then one of the provider itself."""
     candidates = pool.providers or (registry.OTHER_PROVIDER,)
     for provider in evidence.configured_providers:
         if provider in candidates:
             continue
         is_config_file_right = evidence.configured_providers[0] in candidates
         if is_config_file_right:  # only the WorkflowTemplate is out of date
-            yield Gap(pool, f"the manifests were exported for {provider}", "run capi-rollout export, and apply")
-        else:
-            cause = f"its provider is {' or '.join(candidates)}, but controlPlaneProvider is {provider}"
-            yield Gap(pool, cause, f"set controlPlaneProvider: {' or '.join(candidates)} {_APPLY_HINT}")
+            return Gap(pool, f"the manifests were exported for {provider}", "run capi-rollout export, and apply")
+        cause = f"its provider is {' or '.join(candidates)}, but controlPlaneProvider is {provider}"
+        return Gap(pool, cause, f"set controlPlaneProvider: {' or '.join(candidates)} {_APPLY_HINT}")
 
     if not pool.providers:
-        yield Gap(pool, "its kind is not supported")
+        return Gap(pool, "its kind is not supported")
 
     if evidence.configured_providers:
-        yield from _gaps_under_every_provider(pool, [evidence.configured_providers[0]], evidence)
-    else:
-        yield from _gaps_under_every_provider(pool, candidates, evidence)
+        return _gap_under_every_provider(pool, [evidence.configured_providers[0]], evidence)
+    return _gap_under_every_provider(pool, candidates, evidence)
 
 
-def _gaps_under_every_provider(pool: GatedPool, providers: Iterable[str], evidence: GateEvidence) -> list[Gap]:
-    """Return the first gap under each provider that may run the pool, or none if one of them would have no gap.
+def _gap_under_every_provider(pool: GatedPool, providers: Iterable[str], evidence: GateEvidence) -> Gap | None:
+    """Return the gap under the first provider that may run the pool, or None if one of them would have no gap.
 
     A TalosControlPlane in git can fit several forks of the Talos provider. If no setting says which one is installed,
     a gap is proven only if the pool has one under each of them.
@@ -150,51 +148,51 @@ def _gaps_under_every_provider(pool: GatedPool, providers: Iterable[str], eviden
         adapter = registry.adapter_for_provider(provider)
         if adapter is None:
             continue
-        gap = next(_provider_gaps(pool, adapter, evidence), None)
+        gap = _provider_gap(pool, adapter, evidence)
         if gap is None:
-            return []
+            return None
         gaps.append(gap)
-    return gaps
+    return gaps[0] if gaps else None
 
 
-def _provider_gaps(pool: GatedPool, adapter: Adapter, evidence: GateEvidence) -> Iterator[Gap]:
-    """Yield the gaps that the control plane has if the adapter's provider runs it."""
+def _provider_gap(pool: GatedPool, adapter: Adapter, evidence: GateEvidence) -> Gap | None:
+    """Return the gap that the control plane has if the adapter's provider runs it."""
     # A policy that was exported for an annotation gate names no hook annotation.
     hook = adapter.gate.hook if isinstance(adapter.gate, DeleteGate) else ""
     if adapter.gate is None:
-        yield Gap(pool, f"the provider {adapter.provider} cannot be gated", f"set enforce: false {_APPLY_HINT}")
-    elif evidence.policy and evidence.policy.hook != hook:
+        return Gap(pool, f"the provider {adapter.provider} cannot be gated", f"set enforce: false {_APPLY_HINT}")
+    if evidence.policy and evidence.policy.hook != hook:
         if evidence.configured_providers:
             fix = EXPORT_AGAIN_HINT
         else:
             fix = f"set controlPlaneProvider: {adapter.provider} {_APPLY_HINT}"
-        yield Gap(pool, f"the admission policy was not exported for its provider, {adapter.provider}", fix)
-    elif isinstance(adapter.gate, DeleteGate):
-        yield from _delete_gate_gaps(pool, hook, evidence)
-    else:
-        yield from _annotation_gate_gaps(pool, adapter.gate, evidence)
+        return Gap(pool, f"the admission policy was not exported for its provider, {adapter.provider}", fix)
+    if isinstance(adapter.gate, DeleteGate):
+        return _delete_gate_gap(pool, hook, evidence)
+    return _annotation_gate_gap(pool, adapter.gate, evidence)
 
 
-def _delete_gate_gaps(pool: GatedPool, hook: str, evidence: GateEvidence) -> Iterator[Gap]:
-    """Yield the gaps of a delete gate, which matches only one ServiceAccount, and only Machines with the `hook`."""
+def _delete_gate_gap(pool: GatedPool, hook: str, evidence: GateEvidence) -> Gap | None:
+    """Return the gap of a delete gate, which matches only one ServiceAccount, and only Machines with the `hook`."""
     if without_hook := [machine for machine, keys in evidence.annotations.items() if hook not in keys]:
         fix = "run a release of the provider that sets it (docs/providers.md)"
-        yield Gap(pool, f"the annotation {hook} is missing on {join_truncated(without_hook)}", fix)
+        return Gap(pool, f"the annotation {hook} is missing on {join_truncated(without_hook)}", fix)
 
     if evidence.policy is None:
-        return
+        return None
     account = evidence.policy.account
     for controller in evidence.controllers:
         if controller.service_account and controller.service_account != account:
             cause = f"{controller.name} runs as {controller.service_account}, but the policy matches only {account}"
-            yield Gap(pool, cause, f"set controlPlaneServiceAccount: {controller.service_account} {_APPLY_HINT}")
+            return Gap(pool, cause, f"set controlPlaneServiceAccount: {controller.service_account} {_APPLY_HINT}")
     if evidence.is_account_missing and not evidence.controllers:
         cause = f"the policy matches only ServiceAccount {account}, which does not exist"
-        yield Gap(pool, cause, f"set controlPlaneServiceAccount {_APPLY_HINT}")
+        return Gap(pool, cause, f"set controlPlaneServiceAccount {_APPLY_HINT}")
+    return None
 
 
-def _annotation_gate_gaps(pool: GatedPool, gate: AnnotationGate, evidence: GateEvidence) -> Iterator[Gap]:
-    """Yield the gaps of an annotation gate. Only some releases and forks write `etcd-leaving` before they act."""
+def _annotation_gate_gap(pool: GatedPool, gate: AnnotationGate, evidence: GateEvidence) -> Gap | None:
+    """Return the gap of an annotation gate. Only some releases and forks write `etcd-leaving` before they act."""
     annotation_keys: set[str] = set()
     for machine_keys in evidence.annotations.values():
         annotation_keys.update(machine_keys)
@@ -203,7 +201,7 @@ def _annotation_gate_gaps(pool: GatedPool, gate: AnnotationGate, evidence: GateE
     fix = "run a supported provider, and name it in controlPlaneProvider (docs/providers.md)"
     for fork in registry.adapters_for_kind(pool.kind):
         if isinstance(fork.gate, DeleteGate) and fork.gate.hook in annotation_keys:
-            yield Gap(pool, "its provider deletes a Machine before it sets etcd-leaving", fix)
+            return Gap(pool, "its provider deletes a Machine before it sets etcd-leaving", fix)
 
     oldest, first_unknown = gate.releases
     for controller in evidence.controllers:
@@ -211,9 +209,10 @@ def _annotation_gate_gaps(pool: GatedPool, gate: AnnotationGate, evidence: GateE
         if version is None:
             continue
         if version < oldest:
-            yield _outdated_provider_gap(pool, installed=format_version(version), required=format_version(oldest))
-        elif version >= first_unknown:
-            yield Gap(pool, f"provider {format_version(version)} is not known to set etcd-leaving first", fix)
+            return _outdated_provider_gap(pool, installed=format_version(version), required=format_version(oldest))
+        if version >= first_unknown:
+            return Gap(pool, f"provider {format_version(version)} is not known to set etcd-leaving first", fix)
+    return None
 
 
 def _outdated_provider_gap(pool: GatedPool, *, installed: str, required: str) -> Gap:

@@ -4,6 +4,8 @@ A failed `storage-setup` precondition delays only the machines whose data it con
 the rollout, so the run reports the failure in advance, and the operator can correct it in the meantime.
 """
 
+from collections.abc import Iterator
+
 from guards.core.gate.conditions.records import open_replacements
 from guards.core.gate.conditions.volumes import find_wipe_blockers, machines_to_wipe
 from guards.core.gate.machines.accounting import gate_of
@@ -24,33 +26,38 @@ def upcoming_storage_failures(poll: Poll) -> list[Finding]:
 
     turns = [turn for turn in plan(poll) if turn.pool in poll.pools]
     # A failure that already delays a removal is reported as a wait, and needs no advance warning.
-    reported_keys: set[str] = set()
-    for turn in turns:
-        reported_keys.update(wait.key for wait in turn.waits)
+    wait_keys = {wait.key for turn in turns for wait in turn.waits}
 
-    findings = []
-    for turn in turns:
-        outcomes = find_wipe_blockers(poll, turn.pool, machines_to_wipe(poll, turn.pool))
-        if turn is turns[0]:
-            outcomes = _without_current_failures(poll, turn, outcomes)
-        for outcome in outcomes:
-            if outcome.rule != "storage-setup" or outcome.status is not Status.FAILED:
-                continue
-            key = f"{outcome.rule}/{outcome.name}"
-            if key not in reported_keys:
-                reported_keys.add(key)
-                text = f"will be held when its turn comes: {outcome.text}"
-                findings.append(Finding(outcome.rule, text, subject=outcome.pool, remedies=outcome.remedies, key=key))
-    return findings[:MAX_WARNINGS]
+    findings: dict[str, Finding] = {}
+    for outcome in _upcoming_blockers(poll, turns):
+        key = f"{outcome.rule}/{outcome.name}"
+        is_setup_failure = outcome.rule == "storage-setup" and outcome.status is Status.FAILED
+        if is_setup_failure and key not in wait_keys and key not in findings:
+            text = f"will be held when its turn comes: {outcome.text}"
+            findings[key] = Finding(outcome.rule, text, subject=outcome.pool, remedies=outcome.remedies, key=key)
+    return list(findings.values())[:MAX_WARNINGS]
 
 
-def _without_current_failures(poll: Poll, turn: Turn, outcomes: list[Outcome]) -> list[Outcome]:
-    """Leave out the failures that the pool's next removal reports as waits."""
-    records = (*open_replacements(poll), *gate_of(poll.snapshot).records.replacements)
+def _upcoming_blockers(poll: Poll, turns: list[Turn]) -> Iterator[Outcome]:
+    """Yield what would block the wipe of a later machine. A turn is the gate's plan for one pool."""
+    if not turns:
+        return
+    current_turn, *later_turns = turns
     # While a machine is being replaced, the storage is rebuilding its copies, and the failures may be temporary.
-    if any(record.departed_at for record in records):
-        return []
+    if not _is_replacing_a_machine(poll):
+        yield from _blockers_after_next_removal(poll, current_turn)
+    for turn in later_turns:
+        yield from find_wipe_blockers(poll, turn.pool, machines_to_wipe(poll, turn.pool))
 
+
+def _is_replacing_a_machine(poll: Poll) -> bool:
+    records = (*open_replacements(poll), *gate_of(poll.snapshot).records.replacements)
+    return any(record.departed_at for record in records)
+
+
+def _blockers_after_next_removal(poll: Poll, turn: Turn) -> list[Outcome]:
+    """Return the pool's blockers, without those that its next removal reports as waits."""
+    outcomes = find_wipe_blockers(poll, turn.pool, machines_to_wipe(poll, turn.pool))
     next_machines = removal_candidates(poll, turn.pool, turn.removals[0]) if turn.removals else []
     current_failures = {(outcome.rule, outcome.name) for outcome in find_wipe_blockers(poll, turn.pool, next_machines)}
     return [outcome for outcome in outcomes if (outcome.rule, outcome.name) not in current_failures]

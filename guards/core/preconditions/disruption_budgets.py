@@ -152,14 +152,19 @@ def find_drain_obstacles(budgets: Sequence[DisruptionBudget], pods: Sequence[Pod
         if not pod_budgets:
             continue
         budget, *overlapping = pod_budgets.values()
-        refusal = refusals[str(budget)]
-        if overlapping:
-            overlap = _overlap_obstacle(budget, overlapping[0])
-            blocked_nodes.setdefault(overlap, set()).add(pod.node)
-        elif refusal and (pod.ready or not budget.evicts_unhealthy):
-            # With AlwaysAllow, a pod that is not Ready is evicted regardless of its budget. Any other is stuck.
-            blocked_nodes.setdefault(refusal, set()).add(pod.node)
+        if obstacle := _eviction_obstacle(pod, budget, overlapping, refusals[str(budget)]):
+            blocked_nodes.setdefault(obstacle, set()).add(pod.node)
     return blocked_nodes
+
+
+def _eviction_obstacle(
+    pod: Pod, budget: DisruptionBudget, overlapping: Sequence[DisruptionBudget], refusal: DrainObstacle | None
+) -> DrainObstacle | None:
+    if overlapping:
+        return _overlap_obstacle(budget, overlapping[0])
+    if budget.evicts_unhealthy and not pod.ready:
+        return None
+    return refusal
 
 
 def _overlap_obstacle(budget: DisruptionBudget, other: DisruptionBudget) -> DrainObstacle:

@@ -94,9 +94,12 @@ def affects_consumer(difference: Difference, applied: AppliedObject, consumer: A
         return changed_object.kind.endswith("Store")
     if role is Role.SOURCE:  # new credentials do not change the content of a Flux source
         return False
-    if role is not Role.MACHINE:
-        return True
+    if role is Role.MACHINE:
+        return _affects_machine_object(difference, changed_object, consumer_object)
+    return True
 
+
+def _affects_machine_object(difference: Difference, changed_object: Object, consumer_object: Object) -> bool:
     # A generated name changes with the content, and kustomize may then rewrite the consumer's reference to it.
     if changed_object.name.endswith(HASH_SUFFIX):
         return True
@@ -105,21 +108,13 @@ def affects_consumer(difference: Difference, applied: AppliedObject, consumer: A
     # An edited bootstrap Secret reaches only the machines that are created later.
     if difference.after and changed_object.name in list_secret_names(consumer_object):
         return False
-    return changed_object.name not in _names_of_other_kinds(consumer_object)
+    return not _is_namesake(consumer_object, changed_object.name)
 
 
-def _names_of_other_kinds(consumer: Object) -> set[str]:
-    """Return the strings that an object has only as a label, or as the name of its cluster or of another kind."""
-    other_names = set()
-    possible_references = set()
-    for path, value in walk_leaves(consumer.root):
-        if not isinstance(value, str) or path[0] == "metadata":
-            continue
-        if _may_refer_to_data(consumer, path):
-            possible_references.add(value)
-        else:
-            other_names.add(value)
-    return other_names - possible_references
+def _is_namesake(consumer: Object, name: str) -> bool:
+    """Return whether the object has this name only as a label, or as the name of its cluster or of another kind."""
+    paths = [path for path, value in walk_leaves(consumer.root) if value == name and path[0] != "metadata"]
+    return bool(paths) and not any(_may_refer_to_data(consumer, path) for path in paths)
 
 
 def _may_refer_to_data(consumer: Object, path: FieldPath) -> bool:

@@ -59,6 +59,14 @@ def from_v1beta1(config: Any, stored: Any) -> Any:
     for part in (INIT_CONFIG, JOIN_CONFIG):
         converted = with_value(converted, (part, "timeouts"), value_at(stored, part, "timeouts"))
 
+    converted = _with_moved_timeouts(converted, config)
+    for path in _NOT_IN_V1BETA2:
+        converted = with_value(converted, path, None)
+    return converted
+
+
+def _with_moved_timeouts(converted: Any, config: Any) -> Any:
+    """Copy the two timeouts of the v1beta1 `config` to their places under `timeouts`."""
     health_timeout = normalize_duration(value_at(config, *_HEALTH_IN_V1BETA1))
     discovery_timeout = normalize_duration(value_at(config, *_DISCOVERY_IN_V1BETA1))
     if health_timeout is not None:
@@ -67,9 +75,6 @@ def from_v1beta1(config: Any, stored: Any) -> Any:
         converted = with_value(converted, (JOIN_CONFIG, "timeouts", "tlsBootstrapSeconds"), discovery_timeout)
     if health_timeout is not None or discovery_timeout is not None:
         converted = with_value(converted, (JOIN_CONFIG, *HEALTH_TIMEOUT_PATH), health_timeout)
-
-    for path in _NOT_IN_V1BETA2:
-        converted = with_value(converted, path, None)
     return converted
 
 

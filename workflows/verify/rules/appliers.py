@@ -22,7 +22,7 @@ from workflows.verify.appliers.model import Applier, ExternalSource
 from workflows.verify.findings import VerifyFinding, make_error, make_warning
 from workflows.verify.objects import Object, ObjectKey, group_pairs, objects_in
 from workflows.verify.rules import topology
-from workflows.verify.tree import Tree, folders_above, is_component
+from workflows.verify.tree import AppliedObject, Tree, folders_above, is_component
 from workflows.yamls.located import SourceLocation, YamlNode
 
 UNSUPPORTED_APPLIER_KINDS = frozenset(
@@ -108,15 +108,11 @@ def check_unlisted_manifests(tree: Tree) -> Iterator[VerifyFinding]:
     orphan_paths = set()  # the paths of the pools that no Argo CD or Flux object applies
     for applier, item in tree.applied_objects:
         if item.is_pool and not applier.manifest:
-            orphan_paths |= {f"/{item.path}/", f"/{applier.folder}/"}
+            orphan_paths |= {item.path, applier.folder}
 
     for document in tree.documents:
         path = document.place.path
-        if (
-            path in tree.used_files
-            or not tree.is_under_kustomization(path)
-            or os.path.realpath(path) in tree.used_real_paths
-        ):
+        if not _is_unlisted(tree, path):
             continue
 
         nearest_folder = next(folder for folder in folders_above(path, tree.folder) if folder in tree.kustomize_folders)
@@ -128,15 +124,18 @@ def check_unlisted_manifests(tree: Tree) -> Iterator[VerifyFinding]:
                 yield make_warning("unlisted", item, item.root.place, text)
 
 
-def _would_apply_any(manifest: Object, paths: set[str]) -> bool:
-    """Return whether the manifest is an applier whose source folder is part of one of the paths.
+def _is_unlisted(tree: Tree, path: str) -> bool:
+    if path in tree.used_files:
+        return False
+    return tree.is_under_kustomization(path) and os.path.realpath(path) not in tree.used_real_paths
 
-    Each path is enclosed in slashes, so that only whole folder names match.
-    """
+
+def _would_apply_any(manifest: Object, paths: set[str]) -> bool:
+    """Return whether the manifest is an applier whose source folder is part of one of the paths."""
     flux_path = manifest.root.text("spec", "path")
     argo_cd_path = manifest.root.text("spec", "source", "path")
     folder = (flux_path or argo_cd_path).strip("./")
-    return is_applier(manifest) and any(f"/{folder}/" in path for path in paths)
+    return is_applier(manifest) and any(f"/{folder}/" in f"/{path}/" for path in paths)
 
 
 def check_git_ignored_files(tree: Tree) -> Iterator[VerifyFinding]:
@@ -168,14 +167,8 @@ def check_applied_twice(tree: Tree) -> Iterator[VerifyFinding]:
 
     Two Applications or Kustomizations would overwrite each other forever.
     """
-    seen: dict[tuple[str, ObjectKey], tuple[Applier, Object]] = {}
     clashes_by_pair: dict[tuple[str, str], list[_Clash]] = {}
-    for applier, item in tree.checked_objects:
-        if not item.is_checked_kind or applier.is_suspended:
-            continue
-
-        key = _destination(applier), applier.object_key(item)
-        first_applier, first_copy = seen.setdefault(key, (applier, item))
+    for (first_applier, first_copy), (applier, item) in _find_repeats(tree):
         if first_applier is not applier:
             pair = first_applier.identity, applier.identity
             clashes_by_pair.setdefault(pair, []).append(_Clash(first_applier, applier, item))
@@ -187,6 +180,19 @@ def check_applied_twice(tree: Tree) -> Iterator[VerifyFinding]:
 
     for clashes in clashes_by_pair.values():
         yield _clash_finding(clashes)
+
+
+def _find_repeats(tree: Tree) -> Iterator[tuple[AppliedObject, AppliedObject]]:
+    """Yield (first, repeat) whenever an object is sent to a cluster that already gets it."""
+    seen: dict[tuple[str, ObjectKey], AppliedObject] = {}
+    for applier, item in tree.checked_objects:
+        if not item.is_checked_kind or applier.is_suspended:
+            continue
+        key = _destination(applier), applier.object_key(item)
+        if key in seen:
+            yield seen[key], (applier, item)
+        else:
+            seen[key] = applier, item
 
 
 def _destination(applier: Applier) -> str:

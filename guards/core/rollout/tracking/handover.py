@@ -24,34 +24,72 @@ _ALREADY_GONE = ""
 
 
 def note_handover(poll: Poll) -> RunState:
-    """Record the start or the end of a handover. Call this after `note_last_known_state`.
-
-    A handover that is over is forgotten first. During an outage of the workload cluster's API, the conditions do not
-    show which machine is down, so a new handover is inferred from the Machines that exist. Failing that, it takes
-    exactly one deleting and one starting machine. A handover that is recorded for the same deletion keeps its start.
-    """
+    """Record the start or the end of a handover. Call this after `note_last_known_state`."""
     if Scope.CONTROL_PLANE not in poll.scopes and not poll.snapshot.pools_of(Scope.CONTROL_PLANE):
         return poll.run_state
 
-    poll = replace(poll, run_state=_refresh_handover_state(poll))
-    run_state = poll.run_state
-    recorded = poll.run_state.handover
-    if is_unreachable(poll.snapshot):
-        inferred = _infer_handover(poll)
-        if inferred:
-            return replace(run_state, handover=inferred)
+    run_state = replace(poll.run_state, was_ready=_members_seen_ready(poll), handover=_ongoing_handover(poll))
+    handover = _detect_handover(replace(poll, run_state=run_state))
+    return replace(run_state, handover=handover) if handover else run_state
 
+
+def tolerated_starting_machine(poll: Poll) -> Machine | None:
+    """Return the new control-plane machine that is still starting while the next old one is being deleted.
+
+    The unavailability budget tolerates this for a limited time. None if there is no such machine or that time is over.
+    """
+    pair = _deleting_and_down(poll)
+    handover = poll.run_state.handover
+    if pair is None or handover is None:
+        return None
+    deleting, starting = pair
+
+    if handover.deleting != deleting.uid or handover.starting != starting.uid:
+        return None
+    if handover_time_left(handover, poll) <= timedelta(0):
+        return None
+    return starting if _is_starting(starting, poll.run_state) else None
+
+
+def handover_time_left(handover: Handover, poll: Poll) -> timedelta:
+    """Return how much longer a new control-plane machine may keep starting while the next old one is being deleted.
+
+    Zero or less if the time is up.
+    """
+    return poll.parameters.handover_grace - (poll.now - handover.since)
+
+
+def _members_seen_ready(poll: Poll) -> frozenset[str]:
+    members = poll.snapshot.machines_of(Scope.CONTROL_PLANE)
+    return frozenset(member.uid for member in members if is_ready(member) or member.uid in poll.run_state.was_ready)
+
+
+def _ongoing_handover(poll: Poll) -> Handover | None:
+    """Return the recorded handover, unless it is over."""
+    handover = poll.run_state.handover
+    members = poll.snapshot.machines_of(Scope.CONTROL_PLANE)
+    return handover if handover and _is_ongoing(handover, poll.run_state, members) else None
+
+
+def _detect_handover(poll: Poll) -> Handover | None:
+    if is_unreachable(poll.snapshot):  # the conditions do not show which machine is down
+        return _infer_handover(poll) or _observe_handover(poll)
+    return _observe_handover(poll)
+
+
+def _observe_handover(poll: Poll) -> Handover | None:
+    """Return a handover if exactly one machine is deleting, and the only one that is down is starting."""
     pair = _deleting_and_down(poll)
     if pair is None:
-        return run_state
+        return None
     deleting, starting = pair
     if not _qualifies_for_handover(starting, poll):
-        return run_state
+        return None
 
+    recorded = poll.run_state.handover
     if recorded is not None and recorded.deleting == deleting.uid:
-        return replace(run_state, handover=replace(recorded, starting=starting.uid))
-    since = _deletion_start(deleting, poll)
-    return replace(run_state, handover=Handover(deleting=deleting.uid, starting=starting.uid, since=since))
+        return replace(recorded, starting=starting.uid)  # the same deletion keeps its start time
+    return Handover(deleting=deleting.uid, starting=starting.uid, since=_deletion_start(deleting, poll))
 
 
 def _deletion_start(machine: Machine, poll: Poll) -> datetime:
@@ -88,43 +126,6 @@ def _infer_handover(poll: Poll) -> Handover | None:
     if has_moved_on and not deleting:
         return Handover(deleting=_ALREADY_GONE, starting=starting.uid, since=poll.now, inferred=True)
     return None
-
-
-def _refresh_handover_state(poll: Poll) -> RunState:
-    """Forget a handover that is over, and record which members have been Ready."""
-    run_state = poll.run_state
-    members = poll.snapshot.machines_of(Scope.CONTROL_PLANE)
-    was_ready = frozenset(member.uid for member in members if is_ready(member) or member.uid in run_state.was_ready)
-    handover = run_state.handover
-    if handover and not _is_ongoing(handover, run_state, members):
-        handover = None
-    return replace(run_state, was_ready=was_ready, handover=handover)
-
-
-def tolerated_starting_machine(poll: Poll) -> Machine | None:
-    """Return the new control-plane machine that is still starting while the next old one is being deleted.
-
-    The unavailability budget tolerates this for a limited time. None if there is no such machine or that time is over.
-    """
-    pair = _deleting_and_down(poll)
-    handover = poll.run_state.handover
-    if pair is None or handover is None:
-        return None
-    deleting, starting = pair
-
-    if handover.deleting != deleting.uid or handover.starting != starting.uid:
-        return None
-    if handover_time_left(handover, poll) <= timedelta(0):
-        return None
-    return starting if _is_starting(starting, poll.run_state) else None
-
-
-def handover_time_left(handover: Handover, poll: Poll) -> timedelta:
-    """Return how much longer a new control-plane machine may keep starting while the next old one is being deleted.
-
-    Zero or less if the time is up.
-    """
-    return poll.parameters.handover_grace - (poll.now - handover.since)
 
 
 def _deleting_and_down(poll: Poll) -> tuple[Machine, Machine] | None:

@@ -5,6 +5,7 @@ compare the pool with its `PinnedPool`, to notice a change of the spec, and to t
 machines that the rollout has lost. A pin is `idle` as long as its pool has had no machine to replace.
 """
 
+from collections.abc import Mapping
 from dataclasses import replace
 
 from guards.core.gate.machines.order import exclude_deleting
@@ -66,20 +67,21 @@ def note_pins(poll: Poll) -> RunState:
     """
     previous_pins = poll.run_state.pinned
     is_any_replacing = any(is_replacing(poll, pool) for pool in poll.snapshot.pools)
-    pins = {}
-    for uid, pool_pin in previous_pins.items():
-        # A run fails if it has a pin for a pool that no longer exists. Deleting an idle worker pool during another
-        # pool's rollout is harmless, so such a pin is kept only if the loop below still finds its pool.
-        may_be_deleted = is_any_replacing and pool_pin.idle
-        if pool_pin.scope is Scope.CONTROL_PLANE or not may_be_deleted:
-            pins[uid] = pool_pin
-
+    pins = _required_pins(previous_pins, is_any_replacing=is_any_replacing)
     for pool in poll.snapshot.pools:
         if pool.uid in previous_pins:
             pins[pool.uid] = _updated_pin(poll, pool, previous_pins[pool.uid])
         else:
             pins[pool.uid] = _first_pin(poll, pool, is_any_replacing=is_any_replacing)
     return replace(poll.run_state, pinned=pins)
+
+
+def _required_pins(pins: Mapping[str, PinnedPool], *, is_any_replacing: bool) -> dict[str, PinnedPool]:
+    """Return the pins that stay even if their pool is deleted, which then fails the run."""
+    if not is_any_replacing:
+        return dict(pins)
+    # Deleting an idle worker pool during another pool's rollout is harmless.
+    return {uid: pin for uid, pin in pins.items() if pin.scope is Scope.CONTROL_PLANE or not pin.idle}
 
 
 def _first_pin(poll: Poll, pool: Pool, *, is_any_replacing: bool) -> PinnedPool:
@@ -92,20 +94,25 @@ def _first_pin(poll: Poll, pool: Pool, *, is_any_replacing: bool) -> PinnedPool:
     """
     is_first_poll = not poll.run_state.pinned
     idle = not is_replacing(poll, pool)
-    new_pin = replace(create_pin(pool), idle=idle)
-    if is_first_poll and poll.parameters.enforce:
-        new_pin = replace(new_pin, template=pool.template)
+    may_be_reason_for_run = is_first_poll and poll.parameters.covers(pool.scope) and not is_any_replacing
+    unfilled = _count_unfilled_replicas(poll, pool)
+    return replace(
+        create_pin(pool),
+        idle=idle,
+        template=pool.template if is_first_poll and poll.parameters.enforce else "",
+        unfilled=unfilled if idle and not may_be_reason_for_run else 0,
+    )
 
+
+def _count_unfilled_replicas(poll: Poll, pool: Pool) -> int:
+    """Count the replicas of a newly seen pool that a scale-up may still be filling."""
     # A machine that has been Ready, or is too old to be starting, is not part of a scale-up in progress.
     machines = poll.snapshot.machines_in(pool)
     established_count = sum(_was_ready(machine, poll) or not is_young(machine, poll) for machine in machines)
 
-    runs_for_another_pool = is_any_replacing or not is_first_poll or not poll.parameters.covers(pool.scope)
     # A worker pool can scale up from zero, but a control plane cannot.
     can_scale_up = pool.scope is Scope.WORKERS or established_count > 0
-    if idle and runs_for_another_pool and can_scale_up:
-        return replace(new_pin, unfilled=max(0, pool.replicas - established_count))
-    return new_pin
+    return max(0, pool.replicas - established_count) if can_scale_up else 0
 
 
 def _updated_pin(poll: Poll, pool: Pool, pool_pin: PinnedPool) -> PinnedPool:
@@ -116,12 +123,17 @@ def _updated_pin(poll: Poll, pool: Pool, pool_pin: PinnedPool) -> PinnedPool:
     highest_count = max(count_filled_replicas(pool_pin), ready_count)
     filled_replicas = min(pool.replicas, highest_count)
 
-    # Copying a setting into the pin accepts its change, because only a difference from the pin ends the run.
+    accepted = _accept_spec_changes(poll, pool, pool_pin)
+    return replace(accepted, idle=not is_replacing(poll, pool), unfilled=accepted.replicas - filled_replicas)
+
+
+def _accept_spec_changes(poll: Poll, pool: Pool, pool_pin: PinnedPool) -> PinnedPool:
+    """Copy the settings that may change into the pin. Only a difference from the pin ends the run."""
     if is_bystander(poll, pool_pin):
-        pool_pin = replace(pool_pin, replicas=pool.replicas, strategy=pool.strategy)
-    elif poll.parameters.enforce or not poll.parameters.covers(pool.scope):
-        pool_pin = replace(pool_pin, replicas=pool.replicas)
-    return replace(pool_pin, idle=not is_replacing(poll, pool), unfilled=pool_pin.replicas - filled_replicas)
+        return replace(pool_pin, replicas=pool.replicas, strategy=pool.strategy)
+    if poll.parameters.enforce or not poll.parameters.covers(pool.scope):
+        return replace(pool_pin, replicas=pool.replicas)
+    return pool_pin
 
 
 def _was_ready(machine: Machine, poll: Poll) -> bool:
