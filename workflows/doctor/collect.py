@@ -4,7 +4,7 @@ from collections.abc import Callable, Iterable
 from contextlib import suppress
 from dataclasses import replace
 from functools import partial
-from typing import TypeVar
+from typing import ParamSpec, TypeVar
 
 from guards.kube.access import (
     ANY_LABELS,
@@ -37,6 +37,7 @@ from workflows.manifests import rbac
 from workflows.site import Cluster, Site
 from workflows.site.check_levels import collect_cluster_checks
 
+P = ParamSpec("P")
 T = TypeVar("T")
 _ANY_NAME = ""
 """In an access review, the name that asks about every object of a kind."""
@@ -52,7 +53,7 @@ def collect_facts(client: Client, site: Site) -> DoctorFacts:
     return replace(
         facts,
         missing_permissions={
-            account: _result_or_error(partial(_find_missing_permissions, client, site, account))
+            account: _result_or_error(_find_missing_permissions, client, site, account)
             for account in expected.required_accounts(site)
         },
         access=access.review_access(client, site),
@@ -77,11 +78,7 @@ def collect_stored_objects(client: Client, site: Site, template: Object | None =
     cluster_keys = [ObjectKey(CLUSTER, cluster.namespace, cluster.name) for cluster in site.clusters]
     clusters = _get_all(client, cluster_keys)
 
-    listings = list(queries.list_requests(site))
-    listings += queries.control_plane_requests(site, clusters.values())
-    lists = {}
-    for listing in listings:
-        lists[listing.kind, listing.namespace] = _result_or_error(partial(_list_objects, client, listing))
+    lists = _list_all(client, [*queries.list_requests(site), *queries.control_plane_requests(site, clusters.values())])
 
     config_maps = queries.controller_config_maps(lists[DEPLOYMENT, ALL_NAMESPACES])
     objects = clusters | _get_all(client, [*queries.object_keys(site), *config_maps])
@@ -114,7 +111,7 @@ def collect_stored_objects(client: Client, site: Site, template: Object | None =
 
 def _discover_versions(client: Client, site: Site) -> dict[Kind, str | KubeError]:
     kinds = queries.kinds_to_discover(site)
-    return {kind: _result_or_error(partial(client.served_version, kind)) for kind in kinds}
+    return {kind: _result_or_error(client.served_version, kind) for kind in kinds}
 
 
 def _with_dependencies(client: Client, facts: DoctorFacts) -> DoctorFacts:
@@ -126,17 +123,24 @@ def _with_dependencies(client: Client, facts: DoctorFacts) -> DoctorFacts:
             for use in config_maps_of(deployment):
                 key = ObjectKey(CONFIG_MAP, get_str(deployment, "metadata", "namespace"), use.name)
                 if key not in objects:
-                    objects[key] = _result_or_error(partial(client.get, *key))
+                    objects[key] = _result_or_error(client.get, *key)
             claims += claims_of(deployment)
 
     if claims:
-        facts = replace(facts, local_volumes=_result_or_error(partial(read_local_volumes, client)))
+        facts = replace(facts, local_volumes=_result_or_error(read_local_volumes, client))
     return replace(facts, objects_by_key=objects)
 
 
 def _get_all(client: Client, keys: Iterable[ObjectKey]) -> dict[ObjectKey, Object | KubeError]:
     """Fetch each distinct object once, and return it or the error of its request."""
-    return {key: _result_or_error(partial(client.get, *key)) for key in dict.fromkeys(keys)}
+    return {key: _result_or_error(client.get, *key) for key in dict.fromkeys(keys)}
+
+
+def _list_all(
+    client: Client, requests: Iterable[queries.ListRequest]
+) -> dict[tuple[Kind, str], list[Object] | KubeError]:
+    """Return the objects or the error of each request, by kind and namespace."""
+    return {(request.kind, request.namespace): _result_or_error(_list_objects, client, request) for request in requests}
 
 
 def _list_objects(client: Client, listing: queries.ListRequest) -> list[Object]:
@@ -159,13 +163,13 @@ def _probe_clusters(
 ) -> dict[tuple[str, str], PolicyTestResult | KubeError]:
     """Probe an admission policy for each cluster, and return the results by namespace and name."""
     keys = [(cluster.namespace, cluster.name) for cluster in clusters]
-    return {key: _result_or_error(partial(probe_policy, client, *key)) for key in keys}
+    return {key: _result_or_error(probe_policy, client, *key) for key in keys}
 
 
-def _result_or_error(request: Callable[[], T]) -> T | KubeError:
+def _result_or_error(request: Callable[P, T], *args: P.args, **kwargs: P.kwargs) -> T | KubeError:
     """Return the result or the error. `DoctorFacts` raises the error when a check needs that result."""
     try:
-        return request()
+        return request(*args, **kwargs)
     except KubeError as error:
         return error
 

@@ -21,6 +21,7 @@ Within a round, one template splits that string into fields, and calls the machi
 3. if those hooks are due, the hooks and then the pod `available`, which waits for the following round.
 """
 
+from itertools import pairwise
 from string import ascii_lowercase
 
 from hera.workflows.parameter import Parameter
@@ -113,29 +114,34 @@ def build_rounds_template(site: Site) -> Steps:
         )
 
         # The first step gets its round from the caller or from `next`, and each later step from the step before it.
-        next_round = f"{_ROUND_INPUT} != '' ? {_ROUND_INPUT} : ({step_output(NEXT_ROUND_TEMPLATE, ROUND)})"
-        for name in _ROUND_STEPS:
-            Step(
-                name=name,
-                template=single_round,
-                arguments={
-                    ROUND: expression_tag(next_round),
-                    "position": _round_field_tag(next_round, NUMBER_INPUT),
-                    **forward_inputs("id", "scope"),
-                },
-                when=expression_tag(f"({next_round}) not in ['', '{NO_ROUND}']"),
-                continue_on=CONTINUE_ON_FAILURE,
-            )
-            next_round = step_output(name, ROUND)
+        first_round = f"{_ROUND_INPUT} != '' ? {_ROUND_INPUT} : ({step_output(NEXT_ROUND_TEMPLATE, ROUND)})"
+        _add_round(_ROUND_STEPS[0], single_round, first_round)
+        for previous, name in pairwise(_ROUND_STEPS):
+            _add_round(name, single_round, step_output(previous, ROUND))
 
         needs_more = f"{_HAS_BEGUN} && {_HAS_NOT_ENDED} && inputs.parameters.levels != '1'"
-        _add_nested_batch(_MORE_STEP, next_round, when=needs_more)
+        _add_nested_batch(_MORE_STEP, step_output(_ROUND_STEPS[-1], ROUND), when=needs_more)
 
-        next_round = step_output(_MORE_STEP, ROUND, default=NO_ROUND)
-        needs_rest = f"steps['{_MORE_STEP}'].status != 'Skipped' && ({next_round}) != '{NO_ROUND}'"
-        _add_nested_batch(_REST_STEP, next_round, when=needs_rest)
+        round_after_more = step_output(_MORE_STEP, ROUND, default=NO_ROUND)
+        needs_rest = f"steps['{_MORE_STEP}'].status != 'Skipped' && ({round_after_more}) != '{NO_ROUND}'"
+        _add_nested_batch(_REST_STEP, round_after_more, when=needs_rest)
     batch.outputs = expression_outputs(round=_LAST_OUTPUT)
     return batch
+
+
+def _add_round(name: str, template: Steps, round_expression: str) -> None:
+    """Add a step that runs the round that `round_expression` gives, if it gives one."""
+    Step(
+        name=name,
+        template=template,
+        arguments={
+            ROUND: expression_tag(round_expression),
+            "position": _round_field_tag(round_expression, NUMBER_INPUT),
+            **forward_inputs("id", "scope"),
+        },
+        when=expression_tag(f"({round_expression}) not in ['', '{NO_ROUND}']"),
+        continue_on=CONTINUE_ON_FAILURE,
+    )
 
 
 def _add_nested_batch(name: str, next_round: str, when: str) -> None:
@@ -191,24 +197,6 @@ def _build_machine_template(site: Site, fields: list[str]) -> Steps:
     output_fields = _hook_fields(Phase.AFTER_MACHINE) if has_after_hooks else []
     pod = _build_polling_pod(site, STAGE_TEMPLATE, output_fields, title="{{inputs.parameters.stage}}")
 
-    def add_stage(stage: Stage, when: str | None = None) -> None:
-        arguments = {"stage": str(stage), **_pod_arguments(f"{{{{inputs.parameters.{NUMBER_INPUT}}}}}")}
-        Step(name=str(stage), template=pod, arguments=arguments, when=when)
-
-    def add_hooks(phase: Phase, call: str) -> str:
-        """Add the step that runs a phase's hooks, and return its `when` condition.
-
-        `call` is the Argo expression for the hooks' input, which is empty if none of them is due.
-        """
-        condition = expression_tag(f"({call}) != ''")
-        Step(
-            name=phase.template,
-            template=phase.template,
-            arguments={CALL_PARAMETER: expression_tag(call)},
-            when=condition,
-        )
-        return condition
-
     next_round = step_output(Stage.REPLACE, ROUND)
     if has_after_hooks:
         next_round = _unless_skipped(Stage.AVAILABLE, step_output(Stage.AVAILABLE, ROUND), next_round)
@@ -219,13 +207,32 @@ def _build_machine_template(site: Site, fields: list[str]) -> Steps:
         title="{{inputs.parameters.machine}}",
     ) as machine:
         for phase in filter(site.hooks_in, _BEFORE_PHASES):
-            add_hooks(phase, f"inputs.parameters['{phase.template}']")
-        add_stage(Stage.REPLACE)
+            _add_hooks(phase, f"inputs.parameters['{phase.template}']")
+        _add_stage(pod, Stage.REPLACE)
         if has_after_hooks:
             after_call = step_output(Stage.REPLACE, Phase.AFTER_MACHINE.template)
-            hooks_are_due = add_hooks(Phase.AFTER_MACHINE, after_call)
-            add_stage(Stage.AVAILABLE, when=hooks_are_due)
+            _add_hooks(Phase.AFTER_MACHINE, after_call)
+            _add_stage(pod, Stage.AVAILABLE, when=_hooks_are_due(after_call))
     return machine
+
+
+def _add_stage(pod: Script, stage: Stage, when: str | None = None) -> None:
+    arguments = {"stage": str(stage), **_pod_arguments(f"{{{{inputs.parameters.{NUMBER_INPUT}}}}}")}
+    Step(name=str(stage), template=pod, arguments=arguments, when=when)
+
+
+def _add_hooks(phase: Phase, call: str) -> None:
+    """Add the step that runs a phase's hooks. `call` is the Argo expression for their input."""
+    Step(
+        name=phase.template,
+        template=phase.template,
+        arguments={CALL_PARAMETER: expression_tag(call)},
+        when=_hooks_are_due(call),
+    )
+
+
+def _hooks_are_due(call: str) -> str:
+    return expression_tag(f"({call}) != ''")
 
 
 def _pod_arguments(round_number: str) -> dict[str, str]:

@@ -98,6 +98,19 @@ def removal_notices(
     """Yield what is wrong with deleting these machines, and what `protect` would reject or hold."""
     yield from lost_member_notices(after, removals)
 
+    yield from _protection_and_deletion_notices(after, before, removals, gaps)
+
+    gated_removals = {}
+    for cluster_key, cluster_removals in removals.items():
+        if Scope.CONTROL_PLANE not in exempt[cluster_key]:
+            gated_removals[cluster_key] = cluster_removals
+    yield from _control_plane_size_errors(after, gated_removals)
+
+
+def _protection_and_deletion_notices(
+    after: Tree, before: Tree, removals: dict[ClusterKey, list[PoolReduction]], gaps: dict[ClusterKey, list[Gap]]
+) -> Iterator[Insight]:
+    """Yield what `protect` would reject or hold, and then the deleted pools of the clusters without a rejection."""
     admitted_removals = dict(removals)
     for cluster_key, notices in protection.predict_from_git(after, before, removals).items():
         rejections = protection.keep_rejections(notices)
@@ -110,12 +123,6 @@ def removal_notices(
         if rejections:  # the machines stay
             del admitted_removals[cluster_key]
     yield from deleted_pool_notices(admitted_removals)
-
-    gated_removals = {}
-    for cluster_key, cluster_removals in removals.items():
-        if Scope.CONTROL_PLANE not in exempt[cluster_key]:
-            gated_removals[cluster_key] = cluster_removals
-    yield from _control_plane_size_errors(after, gated_removals)
 
 
 def _control_plane_size_errors(after: Tree, removals: dict[ClusterKey, list[PoolReduction]]) -> Iterator[Insight]:

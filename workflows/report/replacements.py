@@ -16,33 +16,35 @@ def reconstruct_replacements(
 
     Those that were inherited from an earlier run and are missing from the log come last.
     """
-    entries = _pair_events(event for event in history.events if isinstance(event, ReplacementChanged))
-    open_in_log = {entry.name for entry in entries if entry.closed_at is None}
-
-    open_records = {}
-    for record in stored.replacements:
-        if record.departed_at and record.opened_at <= ended:
-            open_records[record.name] = record
-    for record in open_records.values():
-        if record.name not in open_in_log:
-            inherited = Replacement(
-                name=record.name,
-                pool=record.pool,
-                cause=record.cause,
-                successor=record.successor,
-                opened_at=None,
-                closed_at=None,
-            )
-            entries.append(inherited)
+    logged = _pair_events(event for event in history.events if isinstance(event, ReplacementChanged))
+    still_stored = _stored_replacements(stored, ended)
+    open_in_log = {entry.name for entry in logged if entry.closed_at is None}
+    inherited = [entry for entry in still_stored.values() if entry.name not in open_in_log]
 
     # A replacement was left open if its record still exists. But a later run may have finished it and removed the
     # record. So it also counts if this run failed, and its log is complete and does not show the replacement's end.
     failed_with_complete_log = failed and not history.missing
     results = []
-    for entry in entries:
-        left_open = entry.closed_at is None and (entry.name in open_records or failed_with_complete_log)
+    for entry in logged + inherited:
+        left_open = entry.closed_at is None and (entry.name in still_stored or failed_with_complete_log)
         results.append(entry.model_copy(update={"left_open": left_open}))
     return tuple(results)
+
+
+def _stored_replacements(stored: Records, ended: datetime) -> dict[str, Replacement]:
+    """Return, by name, the stored replacements that were opened by the run's end and whose machine has departed."""
+    return {
+        record.name: Replacement(
+            name=record.name,
+            pool=record.pool,
+            cause=record.cause,
+            successor=record.successor,
+            opened_at=None,
+            closed_at=None,
+        )
+        for record in stored.replacements
+        if record.departed_at and record.opened_at <= ended
+    }
 
 
 def _pair_events(events: Iterable[ReplacementChanged]) -> list[Replacement]:
@@ -53,22 +55,20 @@ def _pair_events(events: Iterable[ReplacementChanged]) -> list[Replacement]:
     entries: list[Replacement] = []
     for event in events:
         unfinished = next((entry for entry in entries if entry.name == event.name and entry.closed_at is None), None)
-        opened_at = None
-        if event.open:
-            opened_at = event.at
-        elif unfinished:
-            opened_at = unfinished.opened_at
-
-        entry = Replacement(
-            name=event.name,
-            pool=event.pool,
-            cause=event.cause,
-            successor=event.successor,
-            opened_at=opened_at,
-            closed_at=None if event.open else event.at,
-        )
         if unfinished:
-            entries[entries.index(unfinished)] = entry
+            entries[entries.index(unfinished)] = _entry_after(event, opened_at=unfinished.opened_at)
         else:
-            entries.append(entry)
+            entries.append(_entry_after(event, opened_at=None))
     return entries
+
+
+def _entry_after(event: ReplacementChanged, opened_at: datetime | None) -> Replacement:
+    """Return the replacement as this event leaves it. `opened_at` is its start according to the earlier events."""
+    return Replacement(
+        name=event.name,
+        pool=event.pool,
+        cause=event.cause,
+        successor=event.successor,
+        opened_at=event.at if event.open else opened_at,
+        closed_at=None if event.open else event.at,
+    )

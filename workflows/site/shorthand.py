@@ -6,6 +6,7 @@ nodes that know their file and line, so that an error points to where the user h
 """
 
 from collections.abc import Callable
+from dataclasses import dataclass
 from functools import partial
 from pathlib import Path
 
@@ -29,25 +30,36 @@ def expand_shorthands(
     Patch files are looked up relative to `folder`. Each invalid patch is reported once in `mistakes`. The patches in
     their original form are added to `sources`.
     """
-    defaults = root.entries("defaults")
     reader = _PatchReader(folder, mistakes)
-    by_pool = sources.by_pool if sources else {}
+    expander = _Expander(root.entries("defaults"), reader, sources or PatchSources())
+    root = _apply_at(root, ("defaults",), expander.expand_defaults)
+    return _apply_at(root, ("clusters", _EVERY_ITEM), expander.expand_cluster)
 
-    def expand_pool(cluster: YamlNode, pool: YamlNode) -> YamlNode:
-        pool = _with_defaults(pool, defaults)
-        namespace = cluster.text("namespace") or "default"
-        key = namespace, cluster.text("name"), pool.text("name")
-        pool_sources = by_pool.setdefault(key, [])
-        return reader.expand_patches(pool, pool_sources)
 
-    def expand_cluster(cluster: YamlNode) -> YamlNode:
+@dataclass(frozen=True)
+class _Expander:
+    """Expands the sections of one config file, and collects each pool's patches in `sources`."""
+
+    defaults: dict[str, YamlNode]
+    reader: "_PatchReader"
+    sources: PatchSources
+
+    def expand_defaults(self, section: YamlNode) -> YamlNode:
+        """Expand the `defaults` section itself, because pydantic validates it too."""
+        expanded, _ = self.reader.expand_patches(_with_text_versions(section))
+        return expanded
+
+    def expand_cluster(self, cluster: YamlNode) -> YamlNode:
         for path in POOL_PATHS:
-            cluster = _apply_at(cluster, path, partial(expand_pool, cluster))
+            cluster = _apply_at(cluster, path, partial(self._expand_pool, cluster))
         return cluster
 
-    # pydantic validates the `defaults` section too, so its patches must also become text.
-    root = _apply_at(root, ("defaults",), lambda pool: reader.expand_patches(pool, sources=[]))
-    return _apply_at(root, ("clusters", _EVERY_ITEM), expand_cluster)
+    def _expand_pool(self, cluster: YamlNode, pool: YamlNode) -> YamlNode:
+        merged = _with_defaults(pool, self.defaults)
+        expanded, patches = self.reader.expand_patches(_with_text_versions(merged))
+        key = cluster.text("namespace") or "default", cluster.text("name"), merged.text("name")
+        self.sources.by_pool.setdefault(key, []).extend(patches)
+        return expanded
 
 
 def _with_defaults(pool: YamlNode, defaults: dict[str, YamlNode]) -> YamlNode:
@@ -63,6 +75,13 @@ def _with_defaults(pool: YamlNode, defaults: dict[str, YamlNode]) -> YamlNode:
         all_patches = defaults[PATCHES_KEY].items() + own_patches.items()
         merged[PATCHES_KEY] = YamlNode(all_patches, own_patches.place)
     return YamlNode(merged, pool.place)
+
+
+def _with_text_versions(pool: YamlNode) -> YamlNode:
+    # YAML reads `1.10` as a number. With its original text, the error says that the leading v is missing.
+    for name in ("version", "talosVersion"):
+        pool = _apply_at(pool, (name,), _with_original_text)
+    return pool
 
 
 def _with_original_text(node: YamlNode) -> YamlNode:
@@ -97,18 +116,16 @@ class _PatchReader:
         # The key is the identity of the patch's node, and the Talos version for which the patch was validated.
         self._cache: dict[tuple[int, str], PatchSource] = {}
 
-    def expand_patches(self, pool: YamlNode, sources: list[PatchSource]) -> YamlNode:
-        """Return the pool with its versions and its patches as text. Append the patches to `sources`."""
+    def expand_patches(self, pool: YamlNode) -> tuple[YamlNode, list[PatchSource]]:
+        """Return the pool with its patches as text, and the patches in their original form."""
+        patches: list[PatchSource] = []
 
         def to_text_node(entry: YamlNode) -> YamlNode:
             source = self._read_cached(entry, pool.text("talosVersion"))
-            sources.append(source)
+            patches.append(source)
             return YamlNode(source.text, entry.place)
 
-        # YAML reads `1.10` as a number. With its original text, the error says that the leading v is missing.
-        for name in ("version", "talosVersion"):
-            pool = _apply_at(pool, (name,), _with_original_text)
-        return _apply_at(pool, (PATCHES_KEY, _EVERY_ITEM), to_text_node)
+        return _apply_at(pool, (PATCHES_KEY, _EVERY_ITEM), to_text_node), patches
 
     def _read_cached(self, entry: YamlNode, talos_version: str) -> PatchSource:
         key = id(entry), talos_version  # a patch from `defaults` is the same node in every pool

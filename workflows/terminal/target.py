@@ -72,24 +72,15 @@ def build_target(
 
     if not namespace:
         namespace = site.argo.namespace if site else ARGO_NAMESPACE
-    parse_run_parameters({"clusterName": "any", "workflowNamespace": namespace}, hints)  # validates only the namespace
+    _validate_run_namespace(namespace, hints)
 
-    cluster_namespaces = _find_cluster_namespaces(site, name)
-    warning = ""
-    if site and not cluster_namespaces:
-        names = [cluster.name for cluster in site.clusters]
-        warning = f"{name} is not in the config file{did_you_mean(name, names)}"
-
+    warning = _unlisted_cluster_warning(site, name)
     if site is None or namespace != site.argo.namespace:  # the config file says nothing about that installation
         flag_warnings = tuple(unused_parameter_warnings(parameters, arguments, remediates=None))
         return Target(parameters, arguments, namespace, warning=warning, flag_warnings=flag_warnings)
 
-    remediates = None  # unknown, unless the config file lists the cluster
-    if parameters.cluster_namespace in cluster_namespaces:
-        if "maxRemediations" in site_defaults or "maxRemediations" in arguments:
-            remediates = parameters.max_remediations > 0
-        else:
-            remediates = site.remediation.enabled
+    is_listed = parameters.cluster_namespace in _find_cluster_namespaces(site, name)
+    remediates = _remediates(site, parameters, site_defaults | arguments) if is_listed else None
     flag_warnings = tuple(unused_parameter_warnings(parameters, arguments, remediates=remediates))
     return Target(
         parameters,
@@ -100,6 +91,24 @@ def build_target(
         warning=warning,
         flag_warnings=flag_warnings,
     )
+
+
+def _validate_run_namespace(namespace: str, hints: ErrorHints) -> None:
+    parse_run_parameters({"clusterName": "any", "workflowNamespace": namespace}, hints)  # clusterName is required
+
+
+def _unlisted_cluster_warning(site: "Site | None", name: str) -> str:
+    if site is None or _find_cluster_namespaces(site, name):
+        return ""
+    names = [cluster.name for cluster in site.clusters]
+    return f"{name} is not in the config file{did_you_mean(name, names)}"
+
+
+def _remediates(site: "Site", parameters: Parameters, given_values: dict[str, str]) -> bool:
+    """Return whether the run of a cluster that the config file lists may remediate machines."""
+    if "maxRemediations" in given_values:
+        return parameters.max_remediations > 0
+    return site.remediation.enabled
 
 
 def _complete_cluster_arguments(site: "Site | None", arguments: dict[str, str], hints: ErrorHints) -> dict[str, str]:

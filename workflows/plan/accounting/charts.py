@@ -21,7 +21,7 @@ which is None for a plain folder. Its *parent* is the applier that applies the r
 
 import os
 import re
-from collections.abc import Iterator
+from collections.abc import Iterable, Iterator
 from functools import cached_property
 
 from workflows.manifests.kustomize import FILE_NAMES
@@ -29,7 +29,7 @@ from workflows.plan.accounting.builds import read_kustomizations
 from workflows.plan.accounting.fields import walk_leaves
 from workflows.plan.accounting.kinds import MACHINE_KEYWORDS, PROVIDER_NAMESPACES, Role, is_add_on, role_of
 from workflows.plan.accounting.model import Paths
-from workflows.verify.appliers.model import Applier
+from workflows.verify.appliers.model import Applier, ExternalSource
 from workflows.verify.configs import find_cluster_entries
 from workflows.verify.files import paths_below
 from workflows.verify.inputs import find_referenced_objects, read_applier_inputs
@@ -102,10 +102,7 @@ class ChartClassifier:
             # Nothing applies this release, so its sources were not read and only its manifest can tell.
             return applier.manifest.root.text("spec", "chart", "spec", "sourceRef", "kind") == "HelmRepository"
 
-        unrendered_parts = []
-        for part in self._tree.external_sources:
-            if applier.manifest and part.owner.root.place == applier.manifest.root.place:
-                unrendered_parts.append(part)
+        unrendered_parts = self._unrendered_parts(applier)
         if not all(part.is_chart or part.is_values for part in unrendered_parts):
             return False
         # Any other reason for an incomplete rendering means an ApplicationSet that could not be resolved.
@@ -113,15 +110,29 @@ class ChartClassifier:
         if applier.external_source and applier.external_source not in known_reasons:
             return False
 
-        has_chart = any(part.is_chart for part in unrendered_parts)
+        if self._may_build_any_object(applier):
+            return False
+
+        return (
+            any(part.is_chart for part in unrendered_parts)
+            or any(build.is_chart for build in applier.builds)
+            or any(self._kustomize_charts(applier))
+        )
+
+    def _unrendered_parts(self, applier: Applier) -> list[ExternalSource]:
+        release = applier.manifest
+        if release is None:
+            return []
+        return [part for part in self._tree.external_sources if part.owner.root.place == release.root.place]
+
+    def _may_build_any_object(self, applier: Applier) -> bool:
+        """Return whether a build takes objects from a plugin, a remote source or a generator program."""
         for build in applier.builds:
-            # A generator is a program, which may make any object.
             kustomizations = read_kustomizations(self._tree, build)
             has_generator = any(kustomization.at("generators") for _, kustomization in kustomizations)
             if build.by_plugin or build.has_remote_source or has_generator:
-                return False
-            has_chart |= build.is_chart
-        return has_chart or any(self._kustomize_charts(applier))
+                return True
+        return False
 
     def _kustomizations(self, applier: Applier) -> Iterator[YamlNode]:
         for build in applier.builds:
@@ -192,10 +203,7 @@ class ChartClassifier:
         paths = {*text_by_path, *changed_files}
         if applier.manifest:
             spec, referenced_objects, values_by_path = inputs
-            metadata = applier.manifest.plain.get("metadata")
-            release_text = repr([metadata, spec, *referenced_objects])
-            # The `n` of an escaped line break would become part of the next word.
-            yield release_text.replace("\\n", " ")
+            yield _release_text(applier.manifest, spec, referenced_objects)
             text_by_path |= values_by_path
             paths.add(applier.manifest.path)
 
@@ -204,12 +212,7 @@ class ChartClassifier:
             text_by_path[path] = tree.sources.text(path)
 
         yield from (os.path.relpath(path, tree.folder) for path in paths)
-        for path, text in text_by_path.items():
-            file_text = text or ""
-            if os.path.basename(path) in FILE_NAMES:
-                # The line `kind: Kustomization` of a kustomization.yaml would be mistaken for a Flux object.
-                file_text = file_text.replace("Kustomization", "")
-            yield file_text
+        yield from (_searchable_text(path, text or "") for path, text in text_by_path.items())
 
     def _surrounding_texts(self, applier: Applier) -> Iterator[str]:
         """Yield the names of the release's parent and its dependencies, and the text of nearby values files."""
@@ -271,6 +274,16 @@ class ChartClassifier:
                 if applier.manifest and any(source is None for _, source in build.value_sources):
                     namespaces.add(applier.manifest.namespace or "default")
         return namespaces
+
+
+def _release_text(release: Object, spec: object, referenced_objects: Iterable[object]) -> str:
+    text = repr([release.plain.get("metadata"), spec, *referenced_objects])
+    return text.replace("\\n", " ")  # the `n` of an escaped line break would become part of the next word
+
+
+def _searchable_text(path: str, text: str) -> str:
+    """Return a file's text without the kind of a kustomization.yaml, which would be mistaken for a Flux object."""
+    return text.replace("Kustomization", "") if os.path.basename(path) in FILE_NAMES else text
 
 
 def _values_of_keys(resource: Object, *keys: str) -> Iterator[str]:

@@ -34,9 +34,22 @@ BLOCKING_STATES = ("Progressing", "Suspended", "Degraded")
 LEGACY_HEALTH_KEY = f"{MACHINE_DEPLOYMENT.group}/{MACHINE_DEPLOYMENT.name}"
 
 
+class _HealthChecks:
+    """Looks up the MachineDeployment health check of each Argo CD instance only once."""
+
+    def __init__(self, tree: Tree) -> None:
+        self._tree = tree
+        self._cache: dict[ArgoCd | None, YamlNode | None] = {}
+
+    def of(self, argo_cd: ArgoCd | None) -> YamlNode | None:
+        if argo_cd not in self._cache:
+            self._cache[argo_cd] = _find_health_check(self._tree, argo_cd)
+        return self._cache[argo_cd]
+
+
 def check_sync_deadlock(tree: Tree) -> Iterator[VerifyFinding]:
     """Yield a finding wherever the control plane is applied only after its MachineDeployments are healthy."""
-    checks: dict[ArgoCd | None, YamlNode | None] = {}
+    health_checks = _HealthChecks(tree)
     for (workers_applier, workers), (control_plane_applier, control_plane) in find_ordered_pairs(tree):
         if not workers.is_a(MACHINE_DEPLOYMENT):
             continue
@@ -46,7 +59,8 @@ def check_sync_deadlock(tree: Tree) -> Iterator[VerifyFinding]:
             workers_wave = get_sync_wave(workers) or 0
             control_plane_wave = get_sync_wave(control_plane) or 0
             if workers_wave < control_plane_wave:
-                yield from _check_argo_cd_wait(tree, workers_applier, workers, checks)
+                for argo_cd in tree.argo_cds.find_instances(workers_applier, workers):
+                    yield from _check_argo_cd_wait(argo_cd, health_checks.of(argo_cd), workers)
 
 
 def _check_flux_wait(tree: Tree, workers_applier: Applier, control_plane_applier: Applier) -> Iterator[VerifyFinding]:
@@ -68,33 +82,27 @@ def _check_flux_wait(tree: Tree, workers_applier: Applier, control_plane_applier
         yield make_error("health-override", kustomization, place, text)
 
 
-def _check_argo_cd_wait(
-    tree: Tree, applier: Applier, workers: Object, checks: dict[ArgoCd | None, YamlNode | None]
-) -> Iterator[VerifyFinding]:
+def _check_argo_cd_wait(argo_cd: ArgoCd | None, check: YamlNode | None, workers: Object) -> Iterator[VerifyFinding]:
     """Yield findings if Argo CD would wait for a MachineDeployment to be healthy before it applies the control plane.
 
-    `checks` caches the MachineDeployment health check of each Argo CD instance.
+    `argo_cd` is None if its argocd-cm is not in the repository. `check` is its custom health check, if it has one.
     """
-    for argo_cd in tree.argo_cds.find_instances(applier, workers):
-        if argo_cd not in checks:
-            checks[argo_cd] = _find_health_check(tree, argo_cd)
-
-        # If argocd-cm comes from git, a sync would undo `kubectl patch`. An empty command suggests editing the file.
-        is_config_synced = argo_cd is not None and argo_cd.applier.manifest is not None
-        command = "" if is_config_synced else PATCH_COMMAND
-        if check := checks[argo_cd]:
-            if any(state in str(check.value) for state in BLOCKING_STATES):
-                states = ", ".join(BLOCKING_STATES)
-                text = f"the health of MachineDeployments may be {states}, must be Healthy at once: {DEADLOCK_REASON}"
-                yield make_error("health-override", ARGO_CD_CONFIG_MAP, check.place, text, next=command)
-        elif argo_cd:
-            text = f"has no {HEALTH_KEY}, must have: Argo CD waits for MachineDeployments, and {DEADLOCK_REASON}"
-            yield make_error("health-override", argo_cd.config, argo_cd.config.place("data"), text, next=command)
-        else:
-            place = workers.place("metadata", "annotations", SYNC_WAVE)
-            text = f"no {ARGO_CD_CONFIG_MAP} is in this tree, Argo CD must have {HEALTH_KEY} in it: {DEADLOCK_REASON}"
-            inspect_command = f"kubectl -n argocd get configmap {ARGO_CD_CONFIG_MAP} -o yaml | grep -A6 {HEALTH_KEY}"
-            yield make_warning("health-override", workers, place, text, next=inspect_command)
+    # If argocd-cm comes from git, a sync would undo `kubectl patch`. An empty command suggests editing the file.
+    is_config_synced = argo_cd is not None and argo_cd.applier.manifest is not None
+    command = "" if is_config_synced else PATCH_COMMAND
+    if check:
+        if any(state in str(check.value) for state in BLOCKING_STATES):
+            states = ", ".join(BLOCKING_STATES)
+            text = f"the health of MachineDeployments may be {states}, must be Healthy at once: {DEADLOCK_REASON}"
+            yield make_error("health-override", ARGO_CD_CONFIG_MAP, check.place, text, next=command)
+    elif argo_cd:
+        text = f"has no {HEALTH_KEY}, must have: Argo CD waits for MachineDeployments, and {DEADLOCK_REASON}"
+        yield make_error("health-override", argo_cd.config, argo_cd.config.place("data"), text, next=command)
+    else:
+        place = workers.place("metadata", "annotations", SYNC_WAVE)
+        text = f"no {ARGO_CD_CONFIG_MAP} is in this tree, Argo CD must have {HEALTH_KEY} in it: {DEADLOCK_REASON}"
+        inspect_command = f"kubectl -n argocd get configmap {ARGO_CD_CONFIG_MAP} -o yaml | grep -A6 {HEALTH_KEY}"
+        yield make_warning("health-override", workers, place, text, next=inspect_command)
 
 
 def _find_health_check(tree: Tree, argo_cd: ArgoCd | None) -> YamlNode | None:

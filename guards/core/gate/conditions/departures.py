@@ -74,6 +74,24 @@ def with_pending_hooks(poll: Poll, record: Replacement) -> Replacement:
     was_pending = stored.pending if stored else ()
     permitted = stored.permitted if stored else None
 
+    pending = _pending_departures(poll, record, stored, was_pending, permitted)
+
+    available_at = record.available_at
+    hooks_just_finished = bool(was_pending) and not pending
+    if available_at and hooks_just_finished:  # the soak time and the checks follow the hooks
+        available_at = poll.snapshot.server_time
+    now_permitted = _permitted_departure(poll, record, permitted)
+    return replace(record, permitted=now_permitted, pending=tuple(pending), available_at=available_at)
+
+
+def _pending_departures(
+    poll: Poll,
+    record: Replacement,
+    stored: Replacement | None,
+    was_pending: tuple[Departure, ...],
+    permitted: Departure | None,
+) -> list[Departure]:
+    """Return the departures whose hooks have not finished, including one that has just begun."""
     pending = [departure for departure in was_pending if not has_finished_after_hooks(poll, record, departure.machine)]
     departed_name = _find_newly_departed(poll, record, stored)
     pending_names = {departure.machine for departure in pending}
@@ -82,13 +100,7 @@ def with_pending_hooks(poll: Poll, record: Replacement) -> Replacement:
             pending.append(permitted)
         else:
             pending.append(build_departure(poll, departed_name))
-
-    available_at = record.available_at
-    hooks_just_finished = bool(was_pending) and not pending
-    if available_at and hooks_just_finished:  # the soak time and the checks follow the hooks
-        available_at = poll.snapshot.server_time
-    permitted = _permitted_departure(poll, record, permitted)
-    return replace(record, permitted=permitted, pending=tuple(pending), available_at=available_at)
+    return pending
 
 
 def _find_newly_departed(poll: Poll, record: Replacement, stored: Replacement | None) -> str:

@@ -46,12 +46,16 @@ def record_damage(poll: Poll) -> RunState:
     if poll.parameters.repair:
         still_down = damaged_uids(poll) & poll.memoize(_unrecovered_uids)
 
+    return replace(poll.run_state, damage=still_down, last_copies=_last_copies_to_keep(poll))
+
+
+def _last_copies_to_keep(poll: Poll) -> frozenset[str]:
     protected_names = last_copy_names(poll)
     still_protected = set(_unlisted_last_copies(poll))
     for machine in poll.snapshot.machines:
         if machine.name in protected_names and not is_recovery_confirmed(poll, machine):
             still_protected.add(machine.name)
-    return replace(poll.run_state, damage=still_down, last_copies=frozenset(still_protected))
+    return frozenset(still_protected)
 
 
 def _unlisted_last_copies(poll: Poll) -> frozenset[str]:
@@ -86,6 +90,9 @@ def _unrecovered_uids(poll: Poll) -> frozenset[str]:
     uids.update(poll.run_state.damage or ())
     suspects = [machine for machine in poll.snapshot.machines if machine.uid in uids]
     return frozenset(machine.uid for machine in suspects if not is_in_service(machine, poll))
+
+
+# Which machines may hold a last copy
 
 
 def last_copy_names(poll: Poll) -> frozenset[str]:
@@ -151,6 +158,9 @@ def _unconfirmed_records(poll: Poll) -> list[Replacement]:
     return [record for record in tracked_records(poll).replacements if not record.awaits_only_workloads]
 
 
+# Which machines may hold data
+
+
 def down_machines_with_data(poll: Poll) -> list[Machine]:
     """Return the unavailable machines that may hold data, including those that are being deleted."""
     down = [machine for machine in find_unavailable_machines(poll.snapshot) if not is_in_service(machine, poll)]
@@ -201,6 +211,9 @@ def _nodes_possibly_on_host(poll: Poll, machine: Machine, heartbeats: Heartbeats
         return set(heartbeats.beats)  # the clock has been stepped, so the Machine may look newer than it is
     created = machine.created_at - poll.snapshot.server_ahead
     return {node for node, beat in heartbeats.beats.items() if beat.seen_at >= created}
+
+
+# What a repair run removes and waits for
 
 
 def repair_candidates(poll: Poll, pool: Pool, removal: Removal) -> list[Machine]:

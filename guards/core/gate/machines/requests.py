@@ -62,16 +62,8 @@ def _count_machines(snapshot: Snapshot, pool: Pool, machine_set: MachineSet) -> 
 
 
 def _plan_scale_downs(old_sets: list[_SetCounts], current_sets: list[_SetCounts], min_available: int) -> None:
-    """Set `scale_down` of the old MachineSets in two passes: their unavailable replicas first, and then any.
-
-    The controller stops when the pool has no more replicas (`spare_replicas`) or available machines
-    (`spare_available`) than the `min_available` that it must keep.
-    """
-    old_replicas = sum(old.replicas for old in old_sets)
-    current_available = sum(min(current.replicas, current.available) for current in current_sets)
-    spare_replicas = old_replicas + current_available - min_available
-    spare_available = sum(counts.available for counts in old_sets + current_sets) - min_available
-
+    """Set `scale_down` of the old MachineSets in two passes: their unavailable replicas first, and then any."""
+    spare_replicas, spare_available = _count_spares(old_sets, current_sets, min_available)
     for only_unavailable in (True, False):
         for old in old_sets:
             replicas = old.replicas - old.scale_down
@@ -85,3 +77,12 @@ def _plan_scale_downs(old_sets: list[_SetCounts], current_sets: list[_SetCounts]
                 spare_available -= min(old.available, deleted_machines)
             spare_replicas -= count
             old.scale_down += count
+
+
+def _count_spares(old_sets: list[_SetCounts], current_sets: list[_SetCounts], min_available: int) -> tuple[int, int]:
+    """Return how many replicas and how many available machines the pool has beyond those that it must keep."""
+    old_replicas = sum(old.replicas for old in old_sets)
+    current_available = sum(min(current.replicas, current.available) for current in current_sets)
+    spare_replicas = old_replicas + current_available - min_available
+    spare_available = sum(counts.available for counts in old_sets + current_sets) - min_available
+    return spare_replicas, spare_available

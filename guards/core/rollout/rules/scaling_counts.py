@@ -35,34 +35,51 @@ def find_scaling_machines(pool: Pool, poll: Poll) -> tuple[Machine, ...]:
     beyond its established size.
     """
     machines = poll.snapshot.machines_in(pool)
-    pin = poll.run_state.pinned.get(pool.uid)
-    established_size = _established_size(pool, poll)
-
-    # An autoscaler may reverse a change before it is complete. A pool that is not rolling out can therefore have
-    # deleting and starting machines at once.
-    is_idle = pin is not None and pin.idle
-    may_scale_both_ways = pool.deleting or is_idle
-    size_to_keep = established_size if may_scale_both_ways else pool.replicas
-    surplus = len(machines) - size_to_keep
+    surplus = _count_surplus(pool, poll)
     deleting = tuple(machine for machine in machines if machine.deleting_since is not None)
     scaled_away = deleting[: max(0, surplus)]
 
-    # With `protect: strict`, even a scale-down needs a permit. Suppose that a pool was scaled up, found no host for the
-    # new Machine, and was scaled back. That Machine stays until a run permits its removal, so it must not fail the run.
-    is_scale_down_held = len(machines) > pool.replicas and scale_down_needs_permit(poll.snapshot, pool)
-    if is_scale_down_held:
+    if _is_scale_down_held(pool, poll):
+        # A pool may have been scaled up, found no host for the new Machine, and been scaled back. That Machine stays
+        # until a run permits its removal, so it must not fail the run.
         hostless = [machine for machine in machines if never_had_a_node(machine) and machine not in scaled_away]
         if hostless:
             return (*scaled_away, *hostless)
 
-    added_count = len(machines) - len(scaled_away) - established_size
-    is_only_shrinking = surplus > 0 and not may_scale_both_ways
+    added_count = len(machines) - len(scaled_away) - _established_size(pool, poll)
+    is_only_shrinking = surplus > 0 and not _may_scale_both_ways(pool, poll)
     if added_count <= 0 or is_only_shrinking:
         return scaled_away
+    return (*scaled_away, *_starting_machines(pool, poll)[:added_count])
+
+
+def _count_surplus(pool: Pool, poll: Poll) -> int:
+    """Count the Machines beyond those that the pool is to keep. Negative if it has fewer."""
+    size_to_keep = _established_size(pool, poll) if _may_scale_both_ways(pool, poll) else pool.replicas
+    return len(poll.snapshot.machines_in(pool)) - size_to_keep
+
+
+def _may_scale_both_ways(pool: Pool, poll: Poll) -> bool:
+    """Return whether the pool is not rolling out, so that scaling may explain deleting and starting machines at once.
+
+    That happens when an autoscaler reverses a change before it is complete.
+    """
+    pin = poll.run_state.pinned.get(pool.uid)
+    return pool.deleting or (pin is not None and pin.idle)
+
+
+def _is_scale_down_held(pool: Pool, poll: Poll) -> bool:
+    """Return whether the pool has extra Machines whose removal needs a permit, as with `protect: strict`."""
+    return len(poll.snapshot.machines_in(pool)) > pool.replicas and scale_down_needs_permit(poll.snapshot, pool)
+
+
+def _starting_machines(pool: Pool, poll: Poll) -> list[Machine]:
+    machines = poll.snapshot.machines_in(pool)
     starting = [machine for machine in machines if not poll.run_state.milestones[machine.uid].was_ready]
-    if is_scale_down_held:  # an old machine that this run has never seen Ready is then down rather than starting
-        starting = [machine for machine in starting if is_young(machine, poll)]
-    return (*scaled_away, *starting[:added_count])
+    if _is_scale_down_held(pool, poll):
+        # An old machine that this run has never seen Ready is then down rather than starting.
+        return [machine for machine in starting if is_young(machine, poll)]
+    return starting
 
 
 def count_uncreated_replicas(pool: Pool, poll: Poll) -> int:
