@@ -47,35 +47,37 @@ def build_trial_rows(nodes: list[Object], parameters: VerdictParameters, now: da
     """Return a row for each trial in the call, or None while one is undecided."""
     trials_by_name = {trial.name: trial for trial in parse_trials(parameters.trials)}
     names = hook_names_in_call(parameters.call)
-    pods = [node for node in sort_by_start_time(nodes) if get_str(node, "type") == "Pod"]
-    latest_pods = {get_str(node, "templateName"): node for node in pods}
     known_trials = [trials_by_name[name] for name in names if name in trials_by_name]
     trials_with_pods = [trial for trial in known_trials if trial.method.has_pod]
 
-    rows: dict[str, DrillRow | None] = {}  # None for a trial whose pod has no result yet
-    is_blocked = False
-    for trial in trials_with_pods:
-        pod = latest_pods.get(trial.template)
-        if pod is None:
-            continue
-        rows[trial.name] = _row_from_pod(trial, pod, parameters, now)
-        # A trial can count as failed while its pod is still Pending. Argo keeps waiting for that pod, so the pods of
-        # later trials may never be created.
-        if rows[trial.name] and get_str(pod, "phase") == "Pending":
-            is_blocked = True
-
-    expects_more_pods = len(rows) < len(trials_with_pods) and not is_blocked
-    is_undecided = None in rows.values() or expects_more_pods
-    if is_undecided and not _have_trials_ended(nodes, parameters.call):
+    rows, is_decided = _read_results(trials_with_pods, nodes, parameters, now)
+    if not is_decided and not _have_trials_ended(nodes, parameters.call):
         return None
+    return [rows.get(name) or _row_without_result(name, trials_by_name.get(name), parameters) for name in names]
 
-    table = []
-    for name in names:
-        row = rows.get(name)
-        if row is None:
-            row = _row_without_result(name, trials_by_name.get(name), parameters)
-        table.append(row)
-    return table
+
+def _read_results(
+    trials: list[Trial], nodes: list[Object], parameters: VerdictParameters, now: datetime
+) -> tuple[dict[str, DrillRow], bool]:
+    """Return the rows of the trials that have a result, by name, and whether no further result is expected."""
+    pods = _latest_pod_by_template(nodes)
+    started = [trial for trial in trials if trial.template in pods]
+    rows = {}
+    for trial in started:
+        if row := _row_from_pod(trial, pods[trial.template], parameters, now):
+            rows[trial.name] = row
+    if any(trial.name not in rows for trial in started):
+        return rows, False
+
+    # A trial can count as failed while its pod is still Pending. Argo keeps waiting for that pod, so the pods of
+    # later trials may never be created.
+    is_blocked = any(get_str(pods[trial.template], "phase") == "Pending" for trial in started)
+    return rows, is_blocked or len(rows) == len(trials)
+
+
+def _latest_pod_by_template(nodes: list[Object]) -> dict[str, Object]:
+    pods = [node for node in sort_by_start_time(nodes) if get_str(node, "type") == "Pod"]
+    return {get_str(node, "templateName"): node for node in pods}
 
 
 def _have_trials_ended(nodes: list[Object], call: str) -> bool:
@@ -124,8 +126,23 @@ def _diagnose_failure(trial: Trial, node: Object, parameters: VerdictParameters)
             suggested_command = get_output(node, "result")
             return error_text, suggested_command or logs_command
         if trial.method is TrialMethod.CALLED:
-            return f"{_SUCCESS_TEXTS[trial.method]}, and failed: {message}", logs_command
+            return f"called with dry_run, and failed: {message}", logs_command
 
+    if diagnosis := _diagnose_setup(trial, message, kubectl, parameters):
+        return diagnosis
+
+    # The pod has not started for another reason.
+    if message.startswith(CANNOT_START_PREFIX):
+        return message, f"{kubectl} describe pod {pod_selector}"
+    if get_str(node, "phase") == "Pending":
+        return f"its pod has not started within {trial.seconds}s", f"{kubectl} describe pod {pod_selector}"
+
+    attempt = "called with dry_run" if trial.method is TrialMethod.CALLED else "its pod started"
+    return f"{attempt}, and failed: {message}", logs_command
+
+
+def _diagnose_setup(trial: Trial, message: str, kubectl: str, parameters: VerdictParameters) -> tuple[str, str] | None:
+    """Return the cause and the next command if the pod was refused or lacks a Secret."""
     # The API server refused to create the pod.
     if "is forbidden" in message:
         cause = CANNOT_START_PREFIX + message.partition("is forbidden: ")[2]
@@ -138,15 +155,7 @@ def _diagnose_failure(trial: Trial, node: Object, parameters: VerdictParameters)
         return message, cli_hint("connect", parameters.cluster_name, parameters.cluster_namespace)
     if missing_secret := re.search(r'secret "([-.\w]+)" not found', message):
         return message, _create_secret_command(kubectl, trial, secret=missing_secret[1])
-
-    # The pod has not started for another reason.
-    if message.startswith(CANNOT_START_PREFIX):
-        return message, f"{kubectl} describe pod {pod_selector}"
-    if get_str(node, "phase") == "Pending":
-        return f"its pod has not started within {trial.seconds}s", f"{kubectl} describe pod {pod_selector}"
-
-    attempt = _SUCCESS_TEXTS[trial.method] if trial.method is TrialMethod.CALLED else "its pod started"
-    return f"{attempt}, and failed: {message}", logs_command
+    return None
 
 
 def _create_secret_command(kubectl: str, trial: Trial, secret: str) -> str:

@@ -21,6 +21,7 @@ import threading
 from collections.abc import Iterable, Mapping
 from contextlib import suppress
 from copy import deepcopy
+from dataclasses import dataclass
 from datetime import datetime
 from pathlib import Path
 from typing import TextIO
@@ -40,6 +41,17 @@ LINE_LIMIT = 2_000
 MAX_TERMINATION_BYTES = 4_096
 """The size in bytes at which Kubernetes truncates a termination message."""
 MAX_SUMMARY_BYTES = 8_192
+
+
+@dataclass
+class _History:
+    """One version of the outputs `timeline` and `events`."""
+
+    timeline: Timeline
+    events: event_log.EventLog
+
+    def outputs(self) -> dict[str, str]:
+        return {"timeline": self.timeline.text(), event_log.EVENTS_OUTPUT: self.events.text()}
 
 
 class Journal:
@@ -64,10 +76,10 @@ class Journal:
 
         self._previous_lines: tuple[str | Finding, ...] = ()
         """The lines of the previous poll, which `log_new_lines` does not repeat."""
-        self._full_timeline = Timeline()
-        self._short_timeline = Timeline(MAX_RETRIED_LOG_BYTES)
-        self._full_events = event_log.EventLog()
-        self._short_events = event_log.EventLog(event_log.MAX_RETRIED_EVENTS_BYTES)
+        self._full_history = _History(Timeline(), event_log.EventLog())
+        self._short_history = _History(
+            Timeline(MAX_RETRIED_LOG_BYTES), event_log.EventLog(event_log.MAX_RETRIED_EVENTS_BYTES)
+        )
 
         self._replaced_count: int | None = None
         self._updated_count: int | None = None
@@ -128,7 +140,7 @@ class Journal:
                 _write_ignoring_errors(self._outputs / name, value)
 
     def cancel_approval_on_exit(self, approval: str) -> None:
-        """Arrange for a pending approval request to be cancelled when the `wait` step exits.
+        """Mark this step as the `wait` step, which stores the short history and cancels `approval` when it exits.
 
         `approval` is the ID of the request's Argo Suspend node, or empty to cancel nothing. Cancelling does not count
         as approving.
@@ -192,18 +204,16 @@ class Journal:
         If `text` is a Finding and no `event` is given, the Finding itself is recorded as an event.
         """
         if isinstance(text, Finding):
-            finding = text
-            limit = event_log.TEXT_LIMITS[FindingReported.type]
-            message = sentences.format_with_remedies(finding.text, finding.remedies, limit)
-            event = event or FindingReported(now, finding.rule, message, finding.subject)
-            indent = "  "
-            text = indent + sentences.format_findings([finding], LINE_LIMIT - len(indent))
+            event = event or _finding_event(now, text)
+            message = _finding_line(text)
+        else:
+            message = text
 
         with self._lock:
             if self._result is None:
                 if event is not None:
                     self._store_event(event)
-                line = self._add_to_timelines(now, text)
+                line = self._add_to_timelines(now, message)
                 self._emit(now, line, event)
 
     def replace_timeline(self, lines: Iterable[str]) -> None:
@@ -215,8 +225,8 @@ class Journal:
         for line in lines:
             timeline.add(printable(line, LINE_LIMIT))
         with self._lock:
-            self._full_timeline = timeline
-            self._short_timeline = deepcopy(timeline)  # the run's log is stored in full, even by a retried attempt
+            self._full_history.timeline = timeline
+            self._short_history.timeline = deepcopy(timeline)  # even a retried attempt stores the run's log in full
 
     def _add_to_timelines(self, now: datetime, text: str) -> str:
         """Sanitize a log line, add it to the `timeline` output and return it.
@@ -224,15 +234,15 @@ class Journal:
         Call this before printing the line, because printing can block on a pipe without a reader.
         """
         line = printable(text, LINE_LIMIT)
-        for timeline in (self._full_timeline, self._short_timeline):
+        for timeline in (self._full_history.timeline, self._short_history.timeline):
             timeline.add(f"{now:%m-%d %H:%M:%S} {line}")  # with the day: a wait may last for days
         return line
 
     def _store_event(self, event: Event) -> None:
         """Add an event to the `events` output, unless this journal writes no outputs."""
         if self._outputs is not None:
-            self._full_events.add(event)
-            self._short_events.add(event)
+            self._full_history.events.add(event)
+            self._short_history.events.add(event)
 
     def _emit(self, now: datetime, line: str, event: Event | None) -> None:
         """Print a log line. The `rehearse` simulation overrides this to keep each line with its event."""
@@ -255,9 +265,19 @@ class Journal:
             self.write_outputs({suspension.RELEASED_OUTPUT: self.cancelled_approval})
 
         may_run_again = result.exit in RETRIED_EXIT_CODES or result.suspension or self._is_wait_step
-        timeline = self._short_timeline if may_run_again else self._full_timeline
-        events = self._short_events if may_run_again else self._full_events
-        self.write_outputs({"timeline": timeline.text(), event_log.EVENTS_OUTPUT: events.text()})
+        history = self._short_history if may_run_again else self._full_history
+        self.write_outputs(history.outputs())
+
+
+def _finding_event(now: datetime, finding: Finding) -> FindingReported:
+    limit = event_log.TEXT_LIMITS[FindingReported.type]
+    message = sentences.format_with_remedies(finding.text, finding.remedies, limit)
+    return FindingReported(now, finding.rule, message, finding.subject)
+
+
+def _finding_line(finding: Finding) -> str:
+    indent = "  "
+    return indent + sentences.format_findings([finding], LINE_LIMIT - len(indent))
 
 
 def _find_refusing_rule(result: Result) -> str:

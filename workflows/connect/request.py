@@ -71,6 +71,10 @@ class ConnectRequest:
         raise CommandError(Exit.USAGE, f"{cause}. Next: add it to `clusters`, or name another cluster")
 
     @property
+    def _is_undo(self) -> bool:
+        return self.cluster is None
+
+    @property
     def accounts(self) -> tuple[Account, ...]:
         return required_accounts(self.site, self.cluster) if self.cluster else ()
 
@@ -103,19 +107,22 @@ class ConnectRequest:
             workload, self.runs_namespace, confirm=confirm, report=report, may_lack_hooks=self.may_lack_hooks
         )
 
-        notes: list[str] = []
-        if self.cluster is None:
+        if self._is_undo:
             self._undo(connector, access, store_only=store_only)
-        else:
-            with workload.open_client(*access) as client:
-                server = connector.connect(client, self.accounts, server, store_only=store_only)
-                notes += self.storage_notes(client)
+            return self._build_document(connector, server="", notes=[])
+
+        kubeconfig, context = access
+        with workload.open_client(kubeconfig, context) as client:
+            stored_server = connector.connect(client, self.accounts, server, store_only=store_only)
+            notes = self.storage_notes(client)
         for note in notes:
             report(f"{workload}: {note}")
+        return self._build_document(connector, stored_server, notes)
 
+    def _build_document(self, connector: Connector, server: str | None, notes: list[str]) -> dict[str, Any]:
         accounts = [_describe_account(account) for account in self.accounts]
         return {
-            "cluster": str(workload),
+            "cluster": str(connector.workload),
             "connected": bool(accounts),
             "server": server if accounts else "",
             "accounts": accounts,

@@ -84,9 +84,7 @@ def run_hook(
     hook_under_test = hook.model_copy(update={"with_": constants})
     script = load_hook_template(site, Phase(phase), hook_under_test).get("script", {})
 
-    inputs = dict.fromkeys(hook.values, "")  # a value without a sample in this phase stays empty
-    inputs.update(SAMPLE_VALUES_BY_PHASE[Phase(phase)])
-    inputs.update(input_overrides)
+    inputs = _sample_inputs(hook, Phase(phase)) | input_overrides
     encoded_inputs = base64.b64encode(json.dumps(inputs).encode()).decode()
     variables = _resolve_environment(script, inputs | constants | {ENCODED_VALUES_INPUT: encoded_inputs})
     if VALUES_ENV_VAR not in variables:
@@ -97,6 +95,12 @@ def run_hook(
         hidden_packages = _packages_missing_from_image()
     variables.update(env or {})
     return _execute(script["source"], variables, hidden_packages, timeout=hook.seconds)
+
+
+def _sample_inputs(hook: Hook, phase: Phase) -> dict[str, str]:
+    inputs = dict.fromkeys(hook.values, "")  # a value without a sample in this phase stays empty
+    inputs.update(SAMPLE_VALUES_BY_PHASE[phase])
+    return inputs
 
 
 def _require_settable(hook: Hook, phase: Phase, values: Mapping[str, str]) -> None:

@@ -99,8 +99,7 @@ class SituationReader:
         run = select_current_run(runs)
         queued = tuple(other for other in runs if other.is_active and other is not run)
         lease_state, holder = self.poller.call_with_retries(self.read_lease)
-        ended_runs = [other for other in runs if not other.is_active]
-        if holder and any(holder.is_run(ended_run) for ended_run in ended_runs):
+        if holder and _has_ended(holder, runs):
             holder = None  # a run that is terminated leaves its Lease behind
 
         last_ended_at = lease_state.outcome.at if lease_state.outcome else None
@@ -134,13 +133,7 @@ class SituationReader:
         self, snapshot: Snapshot, lease_state: LeaseState, holder: LeaseHolder | None, run: Run | None
     ) -> Poll:
         """Return the poll as the active run, or else the next one, would see it. Keep its state for the next poll."""
-        # The next run does not inherit an ended run's arguments, so they count only if it was selected by name.
-        followed_run = None
-        if run and (run.is_active or self.run_name):
-            followed_run = run
-        parameters = merge_run_parameters(self.parameters, followed_run)
-        parameters = parameters.model_copy(update={"workflow_namespace": self.namespace})
-
+        parameters = self._parameters_of(run)
         renewed_at = holder.renewed_at if holder else None
         run_state = self._run_state or initial_run_state(snapshot, lease_state, renewed_at, run)
         # To pin is to record a pool's spec or template, against which the rules detect later changes.
@@ -157,6 +150,14 @@ class SituationReader:
             for limiter in self.rate_limiters:
                 limiter.reset()
         return poll
+
+    def _parameters_of(self, run: Run | None) -> Parameters:
+        # The next run does not inherit an ended run's arguments, so they count only if it was selected by name.
+        followed_run = None
+        if run and (run.is_active or self.run_name):
+            followed_run = run
+        parameters = merge_run_parameters(self.parameters, followed_run)
+        return parameters.model_copy(update={"workflow_namespace": self.namespace})
 
     def request_record_with_ending(self, lease_state: LeaseState, holder: LeaseHolder | None) -> RequestRecord:
         """Return the record that `read_lease` has read, completed if its run was terminated or deleted.
@@ -246,6 +247,10 @@ class SituationReader:
             return LeaseState(), None
         self._read_errors.pop(LEASE.name, None)
         return lease_state, holder
+
+
+def _has_ended(holder: LeaseHolder, runs: Sequence[Run]) -> bool:
+    return any(holder.is_run(run) for run in runs if not run.is_active)
 
 
 def _was_run_just_active(now: datetime, holder: LeaseHolder | None, ended_at: datetime | None) -> bool:

@@ -13,7 +13,7 @@ The document has one entry with the defaults, and one for each cluster that has 
 
 import json
 import re
-from collections.abc import Collection, Iterator, Mapping
+from collections.abc import Collection, Iterable, Iterator, Mapping
 from functools import lru_cache
 from typing import Any
 
@@ -43,16 +43,13 @@ def format_settings(values: Mapping[str, Mapping[str, str]], same_soak: Collecti
     `same_soak` use the global soak time, which is written once and shared through a YAML anchor.
     """
     document = {}
-    sharing_soak = []
     for cluster, parameters in values.items():
         if not parameters and len(values) > 1:
             continue  # an empty entry is written only if the document would otherwise have none
         settings = {name: _parse_parameter(name, text) for name, text in parameters.items()}
         document[cluster or DEFAULTS_KEY] = settings
-        if cluster in same_soak and "canary" in settings:
-            sharing_soak.append(settings["canary"][DEFAULTS_KEY])
 
-    _share_soak_time(sharing_soak)
+    _share_soak_time([settings for cluster, settings in document.items() if cluster in same_soak])
 
     text = "".join(f"{line}\n" for line in _format_block(document))
     if any("canary" in settings for settings in document.values()):
@@ -60,8 +57,9 @@ def format_settings(values: Mapping[str, Mapping[str, str]], same_soak: Collecti
     return text
 
 
-def _share_soak_time(canary_settings: list[dict[str, Any]]) -> None:
-    """Give the first soak time a YAML anchor, and replace the others with aliases of it."""
+def _share_soak_time(clusters: list[dict[str, Any]]) -> None:
+    """Change `soak: 10m` to `soak: &soak 10m` in the first cluster's settings, and to `soak: *soak` in the others."""
+    canary_settings = [settings["canary"][DEFAULTS_KEY] for settings in clusters if "canary" in settings]
     if len(canary_settings) > 1:
         first, *remaining = canary_settings
         first["soak"] = _Verbatim(f"&soak {_format_scalar(first['soak'])}")
@@ -107,26 +105,32 @@ def _with_camel_case_keys(mapping: dict[str, Any]) -> dict[str, Any]:
 def _format_block(collection: dict[str, Any] | list[Any]) -> Iterator[str]:
     """Yield the lines of a mapping or a list in block style."""
     if isinstance(collection, dict):
-        entries = [(f"{_format_scalar(key)}:", value) for key, value in collection.items()]
+        for key, value in collection.items():
+            yield from _format_entry(f"{_format_scalar(key)}:", value)
     else:
-        entries = [("-", value) for value in collection]
+        for value in collection:
+            yield from _format_list_item(value)
 
-    for prefix, value in entries:
-        if value and isinstance(value, dict | list):
-            nested_lines = list(_format_block(value))
-            if isinstance(collection, list):
-                yield f"- {nested_lines.pop(0)}"  # a list item starts on the line of its dash
-            else:
-                yield prefix
-        elif isinstance(value, str) and _can_be_literal_block(value):
-            nested_lines = value.splitlines()
-            yield f"{prefix} |" if value.endswith("\n") else f"{prefix} |-"
-        else:
-            nested_lines = []
-            yield f"{prefix} {_format_inline_value(value)}"
 
-        for line in nested_lines:
-            yield f"  {line}" if line else ""
+def _format_list_item(value: object) -> list[str]:
+    if value and isinstance(value, dict | list):
+        first_line, *other_lines = _format_block(value)
+        return [f"- {first_line}", *_indent(other_lines)]
+    return _format_entry("-", value)
+
+
+def _format_entry(prefix: str, value: object) -> list[str]:
+    """Return the lines of a value that follows `KEY:` or a dash."""
+    if value and isinstance(value, dict | list):
+        return [prefix, *_indent(_format_block(value))]
+    if isinstance(value, str) and _can_be_literal_block(value):
+        indicator = "|" if value.endswith("\n") else "|-"
+        return [f"{prefix} {indicator}", *_indent(value.splitlines())]
+    return [f"{prefix} {_format_inline_value(value)}"]
+
+
+def _indent(lines: Iterable[str]) -> list[str]:
+    return [f"  {line}" if line else "" for line in lines]
 
 
 def _format_inline_value(value: object) -> str:

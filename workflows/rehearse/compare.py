@@ -34,17 +34,18 @@ class ChartSide:
 
 def simulate_both_modes(watch: PreparedRun, enforce: PreparedRun) -> tuple[ChartSide, ChartSide]:
     """Simulate both modes, and record both clusters until the longer run ends."""
-    prepared_runs = watch, enforce
-    recorders = [FrameRecorder(prepared.simulation) for prepared in prepared_runs]
-    runs = [perform(prepared) for prepared in prepared_runs]
+    watch_recorder = FrameRecorder(watch.simulation)
+    enforce_recorder = FrameRecorder(enforce.simulation)
+    watch_run = perform(watch)
+    enforce_run = perform(enforce)
 
     # Advance both clusters to the same time, rounded up so that each column covers whole minutes.
-    longest_minutes = max(run.simulated_seconds for run in runs) / 60
+    longest_minutes = max(watch_run.simulated_seconds, enforce_run.simulated_seconds) / 60
     minutes_per_column = max(math.ceil(longest_minutes / BAR_COLUMNS), 1)
     chart_seconds = 60 * minutes_per_column * BAR_COLUMNS
-    for prepared, run in zip(prepared_runs, runs, strict=True):
-        prepared.simulation.advance(chart_seconds - run.simulated_seconds)
-    return ChartSide(runs[0], recorders[0].frames()), ChartSide(runs[1], recorders[1].frames())
+    watch.simulation.advance(chart_seconds - watch_run.simulated_seconds)
+    enforce.simulation.advance(chart_seconds - enforce_run.simulated_seconds)
+    return ChartSide(watch_run, watch_recorder.frames()), ChartSide(enforce_run, enforce_recorder.frames())
 
 
 def render_chart(watch: ChartSide, enforce: ChartSide) -> str:

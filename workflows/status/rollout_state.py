@@ -121,11 +121,7 @@ def inspection_remedies(situation: Situation, problems: Sequence[Insight]) -> It
     poll = situation.poll
     machines = _machines_in_transition(poll)
     if problems:
-        # After a failed run, any machine in transition may be the cause. Otherwise only one that is not Ready matters.
-        if not any(problem.rule == "last-run" for problem in problems):
-            machines = [machine for machine in machines if machine_phase(machine) is Phase.NOT_READY]
-        # A machine that may still be booting needs no inspection yet.
-        machines = [machine for machine in machines if not may_come_up(poll, machine)]
+        machines = _select_suspects(poll, machines, problems)
 
     if machines:
         shown = machines[:_MAX_MACHINES_TO_INSPECT]
@@ -134,6 +130,14 @@ def inspection_remedies(situation: Situation, problems: Sequence[Insight]) -> It
         yield inspection_remedy(text, describe_machines(poll, *shown))
     elif situation.active_run and not problems:
         yield from _advice_during_a_wait(situation)
+
+
+def _select_suspects(poll: Poll, machines: list[Machine], problems: Sequence[Insight]) -> list[Machine]:
+    # After a failed run, any machine in transition may be the cause. Otherwise only one that is not Ready matters.
+    if not any(problem.rule == "last-run" for problem in problems):
+        machines = [machine for machine in machines if machine_phase(machine) is Phase.NOT_READY]
+    # A machine that may still be booting needs no inspection yet.
+    return [machine for machine in machines if not may_come_up(poll, machine)]
 
 
 def _advice_during_a_wait(situation: Situation) -> Iterator[Remedy]:

@@ -29,6 +29,11 @@ _HELM_PATH_KEYS = ("valuesFile", "additionalValuesFiles", "chartHome", "values")
 """The keys of a kustomization's Helm settings that name files or folders."""
 
 
+TextByPath = dict[str, str | None]
+ObjectInputs = tuple[Any, set[str], TextByPath]
+"""A spec, the objects that it names, and its values files. Callers search its `repr`, so the fields have no names."""
+
+
 def is_incomplete(applier: Applier) -> bool:
     """Return whether the applier may apply manifests that could not be read.
 
@@ -37,31 +42,30 @@ def is_incomplete(applier: Applier) -> bool:
     return bool(applier.external_source) or any(problem.rule == "unread" for problem in applier.problems)
 
 
-def read_applier_inputs(tree: Tree, applier: Applier) -> tuple[Any, dict[str, str | None]]:
-    """Return everything in the repository from which an applier's objects may be rendered.
+def read_applier_inputs(tree: Tree, applier: Applier) -> tuple[Any, TextByPath]:
+    """Return the `ObjectInputs` of an applier's manifest (None for a plain folder), and the files that it may read."""
+    paths = _input_paths(tree, applier)
+    object_inputs = None if applier.manifest is None else read_object_inputs(tree, applier.manifest)
+    return object_inputs, {path: tree.sources.text(path) for path in paths}
 
-    The first part is the result of `read_object_inputs` for its manifest, or None for a plain folder. The second is the
-    text of each file that it may read, by path.
-    """
-    manifest = applier.manifest
-    if manifest is None:
-        chart_folders = tree.charts.folders - tree.charts.used
-    else:
-        build_folders = {build.folder for build in applier.builds}
-        chart_folders = build_folders & tree.charts.folders
 
+def _input_paths(tree: Tree, applier: Applier) -> set[str]:
     chart_inputs: set[str] = set()
     for build in applier.builds:
         if build.is_partial:
             chart_inputs.update(find_chart_inputs(tree, build))
 
     paths = applier.files | chart_inputs
-    for folder in chart_folders | chart_inputs:
+    for folder in _chart_folders(tree, applier) | chart_inputs:
         paths.update(paths_below(folder, [*tree.chart_templates, *tree.paths]))
+    return paths
 
-    object_inputs = None if manifest is None else read_object_inputs(tree, manifest)
-    text_by_path = {path: tree.sources.text(path) for path in paths}
-    return object_inputs, text_by_path
+
+def _chart_folders(tree: Tree, applier: Applier) -> set[str]:
+    """Return the applier's charts. Those that no Application or HelmRelease uses count as a plain folder's."""
+    if applier.manifest is None:
+        return tree.charts.folders - tree.charts.used
+    return {build.folder for build in applier.builds} & tree.charts.folders
 
 
 def find_chart_inputs(tree: Tree, build: Build) -> Iterator[str]:
@@ -85,17 +89,20 @@ def _paths_in(settings: YamlNode) -> Iterator[str]:
                 yield from (scalar.text() for scalar in _walk_nodes(value) if scalar.text())
 
 
-def read_object_inputs(tree: Tree, manifest: Object) -> tuple[Any, set[str], dict[str, str | None]]:
-    """Return the inputs of a GitOps object such as an Argo CD Application.
+def read_object_inputs(tree: Tree, manifest: Object) -> ObjectInputs:
+    """Return the inputs of a GitOps object such as an Argo CD Application."""
+    return manifest.plain.get("spec"), _read_referenced_objects(tree, manifest), _read_values_files(tree, manifest)
 
-    The result has three parts: its spec, the contents of the objects that it references, and the text of the values
-    files that it references.
-    """
+
+def _read_referenced_objects(tree: Tree, manifest: Object) -> set[str]:
     contents = set()
     for resource in find_referenced_objects(tree, manifest):
         fields = [resource.plain.get(key) for key in ("spec", "data", "stringData")]
         contents.add(repr(fields))  # as text, because a set cannot hold mappings
+    return contents
 
+
+def _read_values_files(tree: Tree, manifest: Object) -> TextByPath:
     spec = manifest.root.at("spec") or manifest.root
     names = {node.text() for node in _walk_nodes(spec) if node.text().endswith(_VALUES_SUFFIXES)}
     texts = {}
@@ -106,7 +113,7 @@ def read_object_inputs(tree: Tree, manifest: Object) -> tuple[Any, set[str], dic
         for path in tree.paths:
             if fnmatchcase(f"/{path}", f"*/{pattern}"):
                 texts[path] = tree.sources.text(path)
-    return manifest.plain.get("spec"), contents, texts
+    return texts
 
 
 def find_referenced_objects(tree: Tree, manifest: Object) -> Iterator[Object]:

@@ -51,6 +51,10 @@ def preflight_now(poll: Poll, lease_state: LeaseState, holder: str | None) -> Re
     wait_finding = wait_before_refusing(poll, lease_state)
     if wait_finding is None:
         return result
+    return _with_leading_wait(result, wait_finding)
+
+
+def _with_leading_wait(result: Result, wait_finding: Finding) -> Result:
     leading_finding = replace(wait_finding, text=f"a run would be {wait_finding.text}")
     failed = Result.failed(result.exit, leading_finding, *result.findings, label=result.label)
     return replace(failed, decision=result.decision, commands=result.commands)

@@ -3,6 +3,8 @@
 A patch in git can contain *placeholders*, such as `${VIP}` or a value that SOPS has encrypted, which are replaced
 before it is applied. talosctl may reject a placeholder as an invalid value. If it rejects the patches *as written*,
 they are therefore validated again *blanked*, with null in place of each such value, and the errors are compared.
+
+The *base* is the machine configuration to which the patches are applied.
 """
 
 import re
@@ -88,6 +90,7 @@ def find_certain_rejection(
 
     `originals` has the base's data followed by the patches, and `blanked_texts` has the same without placeholders.
     Neither rejection alone is proof: `${VIP}` is an invalid address, and null in its place is a missing one.
+    An error is certain if it concerns a key or a type, is in both rejections, or is due to a fully known patch.
     """
     original_data, *original_patches = originals
     blanked_data, *blanked_patches = blanked_texts
@@ -96,27 +99,33 @@ def find_certain_rejection(
     if original_rejection is None or originals == blanked_texts:
         return original_rejection
 
-    rejection = talosctl.find_rejection(replace(base, data=blanked_data), blanked_patches)
-    if rejection is None:
+    blanked_rejection = talosctl.find_rejection(replace(base, data=blanked_data), blanked_patches)
+    if blanked_rejection is None:
         return None
 
-    if _DECODING_ERROR.search(rejection.message):
-        text_index = rejection.patch_index + 1  # the base's data precedes the patches
-        if originals[text_index] == blanked_texts[text_index]:
-            return rejection
-        # Blanking has renumbered the lines, so talosctl's line numbers would mislead.
-        return replace(rejection, message=re.sub(r"line \d+:", "", rejection.message))
+    if _DECODING_ERROR.search(blanked_rejection.message):
+        return _without_shifted_line_numbers(blanked_rejection, originals, blanked_texts)
 
-    common_errors = [error for error in _error_lines(rejection) if error in _error_lines(original_rejection)]
+    common_errors = [error for error in _error_lines(blanked_rejection) if error in _error_lines(original_rejection)]
     if common_errors:
-        return replace(rejection, message="\n".join(common_errors))
+        return replace(blanked_rejection, message="\n".join(common_errors))
 
     # A patch without placeholders may fail merely because it builds on something that blanking has removed.
     is_base_unknown = original_data != blanked_data
     is_a_patch_unknown = NO_OP_PATCH in blanked_texts
-    if is_base_unknown or is_a_patch_unknown or _PATH_ERROR.search(rejection.message):
+    if is_base_unknown or is_a_patch_unknown or _PATH_ERROR.search(blanked_rejection.message):
         return None
     return _blame_patch_without_placeholders(talosctl, base, original_patches, blanked_patches)
+
+
+def _without_shifted_line_numbers(
+    rejection: Rejection, originals: Sequence[str], blanked_texts: Sequence[str]
+) -> Rejection:
+    text_index = rejection.patch_index + 1  # the base's data precedes the patches
+    if originals[text_index] == blanked_texts[text_index]:
+        return rejection
+    # Blanking has renumbered the lines, so talosctl's line numbers would mislead.
+    return replace(rejection, message=re.sub(r"line \d+:", "", rejection.message))
 
 
 def _blame_patch_without_placeholders(

@@ -45,12 +45,15 @@ def _find_accounts(template: Object, unvisited: dict[str, Object]) -> Iterator[s
     """
     yield from find_service_accounts(dict(template))
 
-    calls = []
-    for parallel_steps in template.get("steps") or ():
-        calls += parallel_steps
-    calls += get_list(template, "dag", "tasks")
-
-    for call in calls:
+    for call in _steps_and_tasks(template):
         # Templates may call each other, so each one is taken out when it is visited.
         callee = unvisited.pop(get_str(call, "template"), get_dict(call, "inline"))
         yield from _find_accounts(callee, unvisited)
+
+
+def _steps_and_tasks(template: Object) -> list[Object]:
+    calls: list[Object] = []
+    for parallel_steps in template.get("steps") or ():
+        calls += parallel_steps
+    calls += get_list(template, "dag", "tasks")
+    return calls

@@ -60,8 +60,7 @@ def _merge_sizes(cluster: Cluster, control_plane_name: str, requested: Mapping[s
         means_control_plane = name == control_plane_name and name not in workers
         key = CONTROL_PLANE if means_control_plane else name
         if key not in sizes:
-            if _is_misspelled_control_plane(key):
-                require_known("pool", key, [CONTROL_PLANE, *workers])  # raises, and lists the valid names
+            _reject_misspelled_control_plane(key, workers)
             if config_names_workers:
                 _require_all_pools_listed(key, requested, workers)
             elif default_pool not in requested:
@@ -70,8 +69,9 @@ def _merge_sizes(cluster: Cluster, control_plane_name: str, requested: Mapping[s
     return sizes
 
 
-def _is_misspelled_control_plane(name: str) -> bool:
-    return bool(get_close_matches(str(name).lower(), [CONTROL_PLANE], cutoff=_TYPO_SIMILARITY))
+def _reject_misspelled_control_plane(name: str, workers: Collection[str]) -> None:
+    if get_close_matches(str(name).lower(), [CONTROL_PLANE], cutoff=_TYPO_SIMILARITY):
+        require_known("pool", name, [CONTROL_PLANE, *workers])
 
 
 def _require_all_pools_listed(added: str, requested: Collection[str], configured: Collection[str]) -> None:

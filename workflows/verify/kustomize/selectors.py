@@ -7,32 +7,31 @@ from workflows.verify.kustomize.merge import KustomizeError
 from workflows.verify.objects import Object
 from workflows.yamls.located import YamlNode
 
-CLUSTER_SCOPED = frozenset(
-    {
-        *(("admissionregistration.k8s.io", f"{kind}WebhookConfiguration") for kind in ("Mutating", "Validating")),
-        ("apiextensions.k8s.io", "CustomResourceDefinition"),
-        ("apiregistration.k8s.io", "APIService"),
-        ("certificates.k8s.io", "CertificateSigningRequest"),
-        *(("flowcontrol.apiserver.k8s.io", kind) for kind in ("FlowSchema", "PriorityLevelConfiguration")),
-        ("networking.k8s.io", "IngressClass"),
-        ("node.k8s.io", "RuntimeClass"),
-        ("policy", "PodSecurityPolicy"),
-        *(("rbac.authorization.k8s.io", kind) for kind in ("ClusterRole", "ClusterRoleBinding")),
-        ("scheduling.k8s.io", "PriorityClass"),
-        *(("storage.k8s.io", kind) for kind in ("CSIDriver", "CSINode", "StorageClass", "VolumeAttachment")),
-        *(("", kind) for kind in ("ComponentStatus", "Namespace", "Node", "PersistentVolume")),
-    }
-)
+_CLUSTER_SCOPED_BY_GROUP = {
+    "": ["ComponentStatus", "Namespace", "Node", "PersistentVolume"],
+    "admissionregistration.k8s.io": ["MutatingWebhookConfiguration", "ValidatingWebhookConfiguration"],
+    "apiextensions.k8s.io": ["CustomResourceDefinition"],
+    "apiregistration.k8s.io": ["APIService"],
+    "certificates.k8s.io": ["CertificateSigningRequest"],
+    "flowcontrol.apiserver.k8s.io": ["FlowSchema", "PriorityLevelConfiguration"],
+    "networking.k8s.io": ["IngressClass"],
+    "node.k8s.io": ["RuntimeClass"],
+    "policy": ["PodSecurityPolicy"],
+    "rbac.authorization.k8s.io": ["ClusterRole", "ClusterRoleBinding"],
+    "scheduling.k8s.io": ["PriorityClass"],
+    "storage.k8s.io": ["CSIDriver", "CSINode", "StorageClass", "VolumeAttachment"],
+}
+CLUSTER_SCOPED = frozenset((group, kind) for group, kinds in _CLUSTER_SCOPED_BY_GROUP.items() for kind in kinds)
 """The (group, kind) pairs that kustomize treats as cluster-scoped. It treats all custom resources as namespaced."""
 _NO_NAMESPACE = "_non_namespaceable_"
 _MAX_REPETITIONS = 3
 _MAX_QUOTED_CHARACTERS = 60
 
-_SELECTOR_TERM = re.compile(
-    r"\s*(?:(?P<no>!)\s*(?P<absent>[\w./-]+)|(?P<key>[\w./-]+)\s*"
-    r"(?:(?P<sign>==|=|!=)\s*(?P<value>[\w.-]*)|(?P<set>in|notin)\s*\((?P<values>[^()]*)\))?)\s*"
-)
-"""Matches one term of a label selector: `!key`, `key`, `key=value`, `key!=value` or `key in (a,b)`."""
+_KEY = r"\s*(?P<key>[\w./-]+)\s*"
+_EXISTS_TERM = re.compile(_KEY)
+_ABSENT_TERM = re.compile(rf"\s*!{_KEY}")
+_EQUALITY_TERM = re.compile(rf"{_KEY}(?P<operator>==|=|!=)\s*(?P<value>[\w.-]*)\s*")
+_SET_TERM = re.compile(rf"{_KEY}(?P<operator>in|notin)\s*\((?P<values>[^()]*)\)\s*")
 
 _BACKTRACKING_SYNTAX = re.compile(r"\)[*+?{]|\\[1-9]")
 """Matches a repeated group or a backreference, on which Python's regex engine could hang."""
@@ -98,16 +97,19 @@ def _matches_selector(selector: str, labels: dict[str, YamlNode]) -> bool:
 
 
 def _matches_term(selector: str, term: str, labels: dict[str, YamlNode]) -> bool:
-    match = _SELECTOR_TERM.fullmatch(term)
-    if match is None:
-        raise KustomizeError(f"selector {selector!r} is not valid")
-
-    key = match["absent"] or match["key"]
+    key, operator, values = _parse_term(selector, term)
     label = str(labels[key].value) if key in labels else None
-    if match["sign"]:
-        return meets_host_requirement(label, match["sign"], (match["value"],))
-    if match["set"]:
-        values = tuple(value.strip() for value in match["values"].split(","))
-        return meets_host_requirement(label, match["set"], values)
-    operator = "!" if match["no"] else "exists"
-    return meets_host_requirement(label, operator, ())
+    return meets_host_requirement(label, operator, values)  # Metal3's host selectors have these operators too
+
+
+def _parse_term(selector: str, term: str) -> tuple[str, str, tuple[str, ...]]:
+    """Return the key, operator and values of a term such as `key`, `!key`, `key=value` or `key in (a,b)`."""
+    if match := _EXISTS_TERM.fullmatch(term):
+        return match["key"], "exists", ()
+    if match := _ABSENT_TERM.fullmatch(term):
+        return match["key"], "!", ()
+    if match := _EQUALITY_TERM.fullmatch(term):
+        return match["key"], match["operator"], (match["value"],)
+    if match := _SET_TERM.fullmatch(term):
+        return match["key"], match["operator"], tuple(value.strip() for value in match["values"].split(","))
+    raise KustomizeError(f"selector {selector!r} is not valid")

@@ -29,12 +29,18 @@ def find_ordered_pairs(tree: Tree) -> Iterator[tuple[AppliedObject, AppliedObjec
     The required order is: bootstrap templates, then the MachineDeployments that use them, then the cluster's control
     plane.
     """
-    for (first_applier, first), (second_applier, second) in _find_all_pairs(tree):
-        if first_applier.has_external_flux or second_applier.has_external_flux:
-            continue  # the tree does not show their order
-        # A name with an unfilled clusterctl variable links objects only within one template.
-        if first_applier is second_applier or CLUSTERCTL_VARIABLE not in second.name:
-            yield (first_applier, first), (second_applier, second)
+    for first, second in _find_all_pairs(tree):
+        if _can_check_order(first, second):
+            yield first, second
+
+
+def _can_check_order(first: AppliedObject, second: AppliedObject) -> bool:
+    first_applier, _ = first
+    second_applier, second_object = second
+    if first_applier.has_external_flux or second_applier.has_external_flux:
+        return False  # the tree does not show their order
+    # A name with an unfilled clusterctl variable links objects only within one template.
+    return first_applier is second_applier or CLUSTERCTL_VARIABLE not in second_object.name
 
 
 def _find_all_pairs(tree: Tree) -> Iterator[tuple[AppliedObject, AppliedObject]]:
@@ -52,7 +58,10 @@ def _find_workers(tree: Tree, applier: Applier, control_plane: Object) -> list[A
     """Return the MachineDeployments of a control plane's cluster, including any whose cluster is unknown."""
     cluster = cluster_of_control_plane(tree, applier, control_plane)
     pools_by_cluster = tree.index_visible_objects(applier, _worker_cluster_key)
-    cluster_names = (cluster, _UNKNOWN_CLUSTER) if cluster else pools_by_cluster.keys() - {SKIPPED_KEY}
+    if cluster == _UNKNOWN_CLUSTER:
+        cluster_names = list(pools_by_cluster.keys() - {SKIPPED_KEY})  # any pool may be its own
+    else:
+        cluster_names = [cluster, _UNKNOWN_CLUSTER]
 
     workers = []
     for name in cluster_names:
@@ -107,6 +116,11 @@ def parse_int_annotation(annotation: YamlNode) -> int | None:
 
 def waits_for(tree: Tree, applier: Applier, other: Applier) -> bool:
     """Whether a Flux Kustomization or HelmRelease waits for another one, directly or not."""
+    return other.manifest is not None and other.manifest.name in _transitive_dependencies(tree, applier)
+
+
+def _transitive_dependencies(tree: Tree, applier: Applier) -> set[str]:
+    """Return the names that `dependsOn` leads to, through the appliers with the same destination."""
     dependencies: set[str] = set()
     pending = [applier]
     while pending:
@@ -118,7 +132,7 @@ def waits_for(tree: Tree, applier: Applier, other: Applier) -> bool:
         pending += [
             peer for peer in tree.appliers if peer.destination == applier.destination and _is_named(peer, names)
         ]
-    return other.manifest is not None and other.manifest.name in dependencies
+    return dependencies
 
 
 def _is_named(applier: Applier, names: set[str]) -> bool:

@@ -4,7 +4,7 @@ Replacing a machine wipes its host. Probes report the volumes that would not sur
 preconditions stop the whole rollout, but these delay only a removal that could take the machine with the volume.
 """
 
-from collections.abc import Collection, Iterator
+from collections.abc import Collection, Iterable, Iterator
 
 from guards.core.gate import commands
 from guards.core.gate.conditions.records import open_replacements
@@ -34,6 +34,24 @@ MAX_LISTED_VOLUMES = 10
 
 def data_loss_outcomes(poll: Poll, pool: Pool, machines: Collection[Machine]) -> list[Outcome]:
     """Return the outcomes, waived or not, about the data that wiping these machines would destroy."""
+    names_with_data = _names_with_data(poll, machines)
+    if not names_with_data:
+        return []
+
+    outcomes: list[Outcome] = []
+    for probe, rules in PER_MACHINE_PROBES.items():
+        probe_outcomes = poll.snapshot.probed.outcomes.get(probe)
+        if probe_outcomes is not None:
+            outcomes += _outcomes_about(pool, names_with_data, probe_outcomes)
+        elif probe in parse_probes(poll.parameters.preconditions) and not poll.run_state.observes:
+            # An enabled probe without a result counts as unknown, except in a read-only CLI command (`observes`).
+            rule = rules[0]  # a probe without a result is reported under its first rule
+            text = f"{rule} has not been evaluated"
+            outcomes.append(Outcome(rule, Status.UNKNOWN, pool=pool.reference, name=pool.name, text=text))
+    return outcomes
+
+
+def _names_with_data(poll: Poll, machines: Collection[Machine]) -> set[str]:
     never_ready_names = never_ready_successors(poll)
     names_with_data = set()
     for machine in machines:
@@ -41,23 +59,16 @@ def data_loss_outcomes(poll: Poll, pool: Pool, machines: Collection[Machine]) ->
             continue
         if classify_loss(poll, machine) is not Loss.NOTHING:
             names_with_data.add(machine.name)
-    if not names_with_data:
-        return []
+    return names_with_data
 
+
+def _outcomes_about(pool: Pool, names_with_data: set[str], probe_outcomes: Iterable[Outcome]) -> list[Outcome]:
     outcomes = []
-    # An enabled probe without a result counts as unknown, except in a read-only CLI command (`observes`).
-    for probe, rules in PER_MACHINE_PROBES.items():
-        probe_outcomes = poll.snapshot.probed.outcomes.get(probe)
-        if probe_outcomes is not None:
-            in_pool = [outcome for outcome in probe_outcomes if outcome.pool == pool.reference]
-            for outcome in in_pool:
-                affects_whole_pool = not outcome.machine
-                if affects_whole_pool or outcome.machine in names_with_data:
-                    outcomes.append(outcome)
-        elif probe in parse_probes(poll.parameters.preconditions) and not poll.run_state.observes:
-            rule = rules[0]  # a probe without a result is reported under its first rule
-            text = f"{rule} has not been evaluated"
-            outcomes.append(Outcome(rule, Status.UNKNOWN, pool=pool.reference, name=pool.name, text=text))
+    in_pool = [outcome for outcome in probe_outcomes if outcome.pool == pool.reference]
+    for outcome in in_pool:
+        affects_whole_pool = not outcome.machine
+        if affects_whole_pool or outcome.machine in names_with_data:
+            outcomes.append(outcome)
     return outcomes
 
 
