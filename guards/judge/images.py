@@ -149,15 +149,20 @@ def _offline_failure(image: Image) -> ImageProblem | None:
     return problem if problem.status is Status.FAILED else None
 
 
+def _choose_wording(required: RequiredImage, problem: ImageProblem) -> _Wording:
+    default = _WORDING_BY_STATUS[problem.status]
+    if default.level is not RuleLevel.ERROR:
+        return _Wording(default.level, default.state, problem.fix or default.fix)
+    if problem.fix:
+        return _Wording(RuleLevel.ERROR, "cannot be used", problem.fix)
+    if required.is_explicit:
+        return default
+    return _Wording(RuleLevel.ERROR, default.state, "correct the version in git, or wait until it is published")
+
+
 def _make_finding(required: RequiredImage, problem: ImageProblem) -> RuleFinding:
     """Turn the failed lookup of an image into a finding with a cause and a fix."""
-    level, state, fix = _WORDING_BY_STATUS[problem.status]
-    if problem.fix:
-        fix = problem.fix
-        if level is RuleLevel.ERROR:
-            state = "cannot be used"
-    elif level is RuleLevel.ERROR and not required.is_explicit:
-        fix = "correct the version in git, or wait until it is published"
+    level, state, fix = _choose_wording(required, problem)
 
     # An image that the machine may never pull must not hold a run.
     # `required.certain` is false if the machine may work without the image. `part.certain` is false if the machine may

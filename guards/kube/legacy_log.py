@@ -59,7 +59,7 @@ def events_from_log(lines: Sequence[tuple[datetime | None, str]], started_at: da
         at = time or at
         if time is None:
             history.append(EventsDropped(at, of=MachineChanged.type, count=0))
-            machines.available.clear()
+            machines.note_gap()
         elif exit_line := _EXIT_LINE.fullmatch(text):
             reason, commands = split_commands(exit_line["message"])
             rule = parse_cited_rule(reason.rstrip("."))
@@ -70,6 +70,36 @@ def events_from_log(lines: Sequence[tuple[datetime | None, str]], started_at: da
                 history.append(FindingReported(at, finding["rule"], finding["text"]))
 
     return history, machines.count_replaced()
+
+
+@dataclass(frozen=True, slots=True)
+class _Counts:
+    """One line of counts."""
+
+    scope: str
+    available: int
+    replicas: int
+    deleting: list[str]
+    down: list[str]
+    is_truncated: bool
+
+    @property
+    def names(self) -> list[str]:
+        return self.deleting + self.down
+
+
+def _parse_counts(line: str) -> _Counts | None:
+    match = _COUNTS_LINE.fullmatch(line)
+    if match is None:
+        return None
+    return _Counts(
+        scope=match["scope"],
+        available=int(match["available"]),
+        replicas=int(match["replicas"]),
+        deleting=_parse_names(match["deleting"]),
+        down=_parse_names(match["down"]),
+        is_truncated=any(_TRUNCATION_SUFFIX.search(names) for names in (match["deleting"], match["down"])),
+    )
 
 
 @dataclass
@@ -97,11 +127,11 @@ class _MachineTracker:
         """Scan the whole log in advance, to learn which machines are old and which are new."""
         machines = cls(scopes=set(), scopes_with_deletions=set(), old_machines=set(), new_machines=set())
         for line in lines:
-            if counts := _COUNTS_LINE.fullmatch(line):
-                machines.scopes.add(counts["scope"])
-                if deleting := _parse_names(counts["deleting"]):
-                    machines.scopes_with_deletions.add(counts["scope"])
-                    machines.old_machines.update(deleting)
+            if counts := _parse_counts(line):
+                machines.scopes.add(counts.scope)
+                if counts.deleting:
+                    machines.scopes_with_deletions.add(counts.scope)
+                    machines.old_machines.update(counts.deleting)
             for name, reason in _MACHINE_AND_REASON.findall(line):
                 if reason.startswith(_PROVISIONING):
                     machines.new_machines.add(name)
@@ -114,8 +144,8 @@ class _MachineTracker:
 
     def read(self, at: datetime, line: str) -> Iterator[Event]:
         """Yield the events that one log line implies."""
-        counts = _COUNTS_LINE.fullmatch(line)
-        if counts and counts["scope"] in self.scopes:
+        counts = _parse_counts(line)
+        if counts and counts.scope in self.scopes:
             yield from self._apply_counts(at, counts)
         elif unseen := _UNSEEN_LINE.fullmatch(line):
             for scope, states in self.states.items():
@@ -126,6 +156,10 @@ class _MachineTracker:
             for name, reason in _MACHINE_AND_REASON.findall(line):
                 yield MachineWaiting(at, name, reason.strip())
 
+    def note_gap(self) -> None:
+        """Forget the previous counts, which cannot be compared across dropped lines."""
+        self.available.clear()
+
     def count_replaced(self) -> int:
         """Return how many new machines have become Ready, counting at most a scope's number of replicas."""
         total = 0
@@ -133,20 +167,19 @@ class _MachineTracker:
             total += min(len(names), self.replicas[scope])
         return total
 
-    def _apply_counts(self, at: datetime, counts: re.Match[str]) -> Iterator[Event]:
+    def _apply_counts(self, at: datetime, counts: _Counts) -> Iterator[Event]:
         """Yield the changes of state that a line of counts implies."""
-        scope = counts["scope"]
+        scope = counts.scope
         after_gap = scope not in self.available  # it is the scope's first line, or the first after a gap
         before = dict(self.states.setdefault(scope, {}))
         after = _read_known_states(before, counts)
         after |= self._infer_states(before, after, counts, after_gap=after_gap)
-        self.available[scope] = int(counts["available"])
-        self.replicas[scope] = int(counts["replicas"])
+        self.available[scope] = counts.available
+        self.replicas[scope] = counts.replicas
 
-        listed = {*_parse_names(counts["deleting"]), *_parse_names(counts["down"])}
         for name, state in after.items():
             has_changed = state is not before.get(name)
-            needs_restating = after_gap and name in listed
+            needs_restating = after_gap and name in counts.names
             if after_gap and state is MachineState.ABSENT:
                 # No event, because a successor may have taken the machine's place during the gap.
                 self.states[scope][name] = state
@@ -157,7 +190,7 @@ class _MachineTracker:
         self,
         before: dict[str, MachineState],
         known_states: dict[str, MachineState],
-        counts: re.Match[str],
+        counts: _Counts,
         *,
         after_gap: bool,
     ) -> dict[str, MachineState]:
@@ -169,16 +202,16 @@ class _MachineTracker:
         In the module's example, w-4 appears while the count stays at 2/3, so it is starting. Had the count dropped to
         1/3, w-4 would have been available before, and would count as failed.
         """
-        scope = counts["scope"]
+        scope = counts.scope
         unexplained_losses = 0
         if not after_gap:
             expected_available = self.available[scope] + _ready_count_change(before, known_states)
-            unexplained_losses = expected_available - int(counts["available"])
+            unexplained_losses = expected_available - counts.available
         # Without an earlier count to compare with, only a deletion in this scope suggests a new machine.
         may_be_new = not after_gap or scope in self.scopes_with_deletions
 
         inferred = {}
-        for name in dict.fromkeys(_parse_names(counts["down"])):
+        for name in dict.fromkeys(counts.down):
             if name in known_states:
                 continue
             looks_new = may_be_new and unexplained_losses <= 0 and name not in self.old_machines
@@ -206,22 +239,19 @@ def _ready_count_change(before: dict[str, MachineState], after: dict[str, Machin
     return new_states.count(MachineState.READY) - old_states.count(MachineState.READY)
 
 
-def _read_known_states(before: dict[str, MachineState], counts: re.Match[str]) -> dict[str, MachineState]:
+def _read_known_states(before: dict[str, MachineState], counts: _Counts) -> dict[str, MachineState]:
     """Return the states of the machines that are deleting, or that an earlier line has named."""
-    deleting = _parse_names(counts["deleting"])
-    down = _parse_names(counts["down"])
     states = {}
-    is_truncated = _TRUNCATION_SUFFIX.search(counts["deleting"]) or _TRUNCATION_SUFFIX.search(counts["down"])
-    if not is_truncated:  # only then is a machine that the line omits either gone or Ready
+    if not counts.is_truncated:  # only then is a machine that the line omits either gone or Ready
         for name, state in before.items():
-            if name not in (*deleting, *down):
+            if name not in counts.names:
                 was_removed = state in (MachineState.DELETING, MachineState.ABSENT)
                 states[name] = MachineState.ABSENT if was_removed else MachineState.READY
 
-    for name in deleting:
+    for name in counts.deleting:
         states[name] = MachineState.DELETING
-    for name in down:
-        if name in before and name not in deleting:
+    for name in counts.down:
+        if name in before and name not in counts.deleting:
             states[name] = MachineState.DOWN if before[name] is MachineState.READY else before[name]
     return states
 

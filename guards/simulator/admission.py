@@ -18,7 +18,7 @@ Each gated write has its own method:
 - `admits_switch_to`: Cluster API starts to roll a pool out to another MachineSet.
 - `check_status`: the RolloutPermit's own status is written.
 
-The methods for removals first decide whether the write needs a permit. If so, `_admits` looks for an *entry*, a permit
+The methods for removals first decide whether the write needs a permit. If so, they look for an *entry*, a permit
 or an override, that covers it. `_apply_binding` has the last word. A `record` here is the simulator's form of a
 Kubernetes object, not the record of a replacement.
 """
@@ -106,17 +106,11 @@ class Admission:
 
         The provider does that by setting the Machine's etcd-leaving or update-in-progress annotation.
         """
-        updating = machine.conditions.get("Updating")
-
-        def is_unspent(entry: Object) -> bool:
-            granted_at = entry.get("grantedAt") or entry.get("at")  # of a permit, or of an override
-            if not granted_at or not updating:
-                return True
-            # If an in-place update has begun or ended since the grant, that update has used the permit.
-            return updating.since < datetime.fromisoformat(granted_at)
-
-        is_valid = machine.deleted is not None or self._admits(machine, is_unspent, delete=delete)
-        return self._apply_binding(is_valid)
+        if machine.deleted is not None:
+            return self._apply_binding(is_valid=True)
+        if any(_is_unspent(entry, machine) for entry in self._entries_for(machine, delete=delete)):
+            return self._apply_binding(self.deliver(machine))
+        return self._apply_binding(self._is_ungated(machine.owner, delete=delete))
 
     def admits_delete(self, machine: MachineRecord) -> bool:
         """Return whether the admission policy lets the control-plane provider delete this Machine."""
@@ -135,16 +129,9 @@ class Admission:
         if not self._needs_permit_to_scale(machine_set, replicas):
             return self._apply_binding(is_valid=True)
 
-        def covers(entry: Object) -> bool:
-            # An entry is void if the MachineSet's spec or its Ready count has changed since the grant.
-            if entry.get("generation") != machine_set.generation:
-                return False
-            if "ready" in entry and entry["ready"] != ready:
-                return False
-            lowest_permitted: int = entry["floor"]
-            return replicas >= lowest_permitted
-
-        return self._apply_binding(self._admits(machine_set, covers))
+        if any(_covers_scale_down(entry, machine_set, replicas, ready) for entry in self._entries_for(machine_set)):
+            return self._apply_binding(self.deliver(machine_set))
+        return self._apply_binding(self._is_ungated(machine_set.owner))
 
     def _needs_permit_to_scale(self, machine_set: MachineSetRecord, replicas: int) -> bool:
         """Return whether this is a step of a rollout, or a scale-down that removes machines of a held pool."""
@@ -209,11 +196,8 @@ class Admission:
                 in_effect[target] = entry
         return in_effect
 
-    def _admits(self, record: ObjectRecord, covers: Callable[[Object], bool], *, delete: bool = False) -> bool:
-        """Return whether the write to this object has a permit or an override, or its pool needs neither.
-
-        `covers` decides whether one permit or override for the object allows this particular write.
-        """
+    def _entries_for(self, record: ObjectRecord, *, delete: bool = False) -> list[Object]:
+        """Return the permits and the override that are in effect for this object."""
         entries = _unrevoked_permits(self.cached_revision.status or {})
         if not delete:  # a DELETE has no clock
             entries = [permit for permit in entries if not self._has_expired(permit.get("expiresAt"))]
@@ -222,9 +206,7 @@ class Admission:
             # An override without a UID applies to whichever object has the name.
             entries.append({"uid": record.uid} | override)
 
-        if any(entry["uid"] == record.uid and covers(entry) for entry in entries):
-            return self.deliver(record)
-        return self._is_ungated(record.owner, delete=delete)
+        return [entry for entry in entries if entry["uid"] == record.uid]
 
     def _is_ungated(self, owner: ObjectRecord | None, *, delete: bool = False) -> bool:
         """Return whether this owner, or one above it, is exempt or has an override."""
@@ -269,6 +251,25 @@ class Admission:
         if self.gates_delete:
             answer += " It gates the DELETE of the control-plane provider."
         return answer
+
+
+def _covers_scale_down(entry: Object, machine_set: MachineSetRecord, replicas: int, ready: int) -> bool:
+    # An entry is void if the MachineSet's spec or its Ready count has changed since the grant.
+    if entry.get("generation") != machine_set.generation:
+        return False
+    if "ready" in entry and entry["ready"] != ready:
+        return False
+    lowest_permitted: int = entry["floor"]
+    return replicas >= lowest_permitted
+
+
+def _is_unspent(entry: Object, machine: MachineRecord) -> bool:
+    updating = machine.conditions.get("Updating")
+    granted_at = entry.get("grantedAt") or entry.get("at")  # of a permit, or of an override
+    if not granted_at or not updating:
+        return True
+    # If an in-place update has begun or ended since the grant, that update has used the permit.
+    return updating.since < datetime.fromisoformat(granted_at)
 
 
 def _is_remediated(machine: MachineRecord) -> bool:

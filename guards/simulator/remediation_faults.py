@@ -15,6 +15,7 @@ from guards.shared.naming import HOLD_ANNOTATION, SKIP_REMEDIATION, UPDATE_IN_PR
 from guards.simulator import faults
 from guards.simulator.fault import MINUTE, Fault, FaultContext, hang_on_first_boot
 from guards.simulator.records import RebootFault
+from guards.simulator.simulation import Simulation
 
 BUDGET_OF_TWO = {"maxConcurrentUnavailable": "2"}
 """Run parameters that let the run continue with two machines down."""
@@ -54,18 +55,12 @@ def on_neighbour(fault: Callable[..., None], *arguments: object) -> SecondFault:
     return lambda context: partial(fault, context.world, context.neighbour, *arguments)
 
 
-def _delete_neighbour_with_hook(context: FaultContext) -> Callable[[], None]:
-    world = context.world
-    name = context.neighbour
-
-    def delete() -> None:
-        faults.add_stuck_hook(world, name)
-        faults.delete(world, name)
-
-    return delete
+def _delete_with_stuck_hook(world: Simulation, name: str) -> None:
+    faults.add_stuck_hook(world, name)
+    faults.delete(world, name)
 
 
-def _add_orphan(context: FaultContext) -> Callable[[], None]:
+def _prepare_orphan(context: FaultContext) -> Callable[[], None]:
     return partial(faults.add_orphan_machine, context.world)
 
 
@@ -93,22 +88,22 @@ def _hang_and_lose_the_server(context: FaultContext) -> None:
     context.after_new_node(minutes=1, action=partial(faults.break_infrastructure, context.world, context.newcomer))
 
 
-def _pause_newcomer(context: FaultContext) -> Callable[[], None]:
+def _prepare_newcomer_pause(context: FaultContext) -> Callable[[], None]:
     return partial(faults.pause, context.world, "Machine", context.newcomer)
 
 
-def _hold_cluster(context: FaultContext) -> Callable[[], None]:
+def _prepare_cluster_hold(context: FaultContext) -> Callable[[], None]:
     return partial(faults.annotate_cluster, context.world, HOLD_ANNOTATION, "the disks are being swapped")
 
 
-def _restore_backup(context: FaultContext) -> Callable[[], None]:
+def _prepare_backup_restore(context: FaultContext) -> Callable[[], None]:
     def restore() -> None:
         context.world.restored = "a resourceVersion went back from 5000 to 1200"
 
     return restore
 
 
-def _take_lease(context: FaultContext) -> Callable[[], None]:
+def _prepare_lease_takeover(context: FaultContext) -> Callable[[], None]:
     lease = lease_name(context.world.cluster.name)
     return partial(faults.edit_lease, context.world, lease, holderIdentity="argo/argo/another-run/1")
 
@@ -167,14 +162,14 @@ REMEDIATION_FAULTS = (
         name="neighbour-deleting",
         summary="a hook blocks the deletion of another machine",
         rule="R-deleting",
-        inject=hang_followed_by(_delete_neighbour_with_hook),
+        inject=hang_followed_by(on_neighbour(_delete_with_stuck_hook)),
         parameters=BUDGET_OF_TWO,
     ),
     _remediation_fault(
         name="restored",
         summary="the management cluster is restored from a backup",
         rule="R-restored",
-        inject=hang_followed_by(_restore_backup),
+        inject=hang_followed_by(_prepare_backup_restore),
     ),
     _remediation_fault(
         name="reboot-refused",
@@ -187,7 +182,7 @@ REMEDIATION_FAULTS = (
         name="orphan",
         summary="an orphaned control-plane machine appears",
         rule="R-foreign",
-        inject=hang_followed_by(_add_orphan),
+        inject=hang_followed_by(_prepare_orphan),
     ),
     _remediation_fault(
         name="hands-off",
@@ -199,13 +194,13 @@ REMEDIATION_FAULTS = (
         name="machine-paused",
         summary="an operator has paused it",
         rule="R-paused",
-        inject=hang_followed_by(_pause_newcomer),
+        inject=hang_followed_by(_prepare_newcomer_pause),
     ),
     _remediation_fault(
         name="cluster-held",
         summary="the Cluster has the hold annotation",
         rule="R-hold",
-        inject=hang_followed_by(_hold_cluster),
+        inject=hang_followed_by(_prepare_cluster_hold),
     ),
     _remediation_fault(
         name="down-before",
@@ -262,6 +257,6 @@ REMEDIATION_FAULTS = (
         name="lease-taken",
         summary="another run takes the Cluster's Lease",
         rule="R-withheld",
-        inject=hang_followed_by(_take_lease),
+        inject=hang_followed_by(_prepare_lease_takeover),
     ),
 )

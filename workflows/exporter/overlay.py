@@ -97,12 +97,12 @@ def required_kustomizations(site: Site) -> dict[PurePosixPath, Manifest]:
     """
     rollout_files = dict(_capi_rollout_files(site))
     by_folder = _build_kustomizations(site, rollout_files, with_drill=False)
-    return {OVERLAY_ROOT / folder / KUSTOMIZATION_FILE: content for folder, content in by_folder}
+    return {_kustomization_path(folder): content for folder, content in by_folder}
 
 
 def kustomization_paths(site: Site) -> list[PurePosixPath]:
     """Return the path of each overlay folder's kustomization file, without the cost of building any manifests."""
-    return [OVERLAY_ROOT / folder / KUSTOMIZATION_FILE for folder, _ in _build_kustomizations(site, rollout_files=())]
+    return [_kustomization_path(folder) for folder, _ in _build_kustomizations(site, rollout_files=())]
 
 
 def render_initial_kustomizations(site: Site) -> dict[PurePosixPath, str]:
@@ -111,11 +111,8 @@ def render_initial_kustomizations(site: Site) -> dict[PurePosixPath, str]:
     One of them pins the container image, which Renovate updates. Each of the others lists the user's own files for a
     cluster.
     """
-    texts = {}
-    for folder, content in _build_kustomizations(site, rollout_files=()):
-        if folder not in FULLY_GENERATED_FOLDERS:
-            texts[OVERLAY_ROOT / folder / KUSTOMIZATION_FILE] = USER_OWNED_HEADER + yamls.dump(content)
-    return texts
+    by_folder = [("argo-workflows", _argo_kustomization(site, with_drill=True)), *_cluster_kustomizations(site)]
+    return {_kustomization_path(folder): USER_OWNED_HEADER + yamls.dump(content) for folder, content in by_folder}
 
 
 def exported_folders(site: Site) -> tuple[PurePosixPath, ...]:
@@ -218,16 +215,27 @@ def _build_kustomizations(
     `rollout_files` lists the files of the capi-rollout folder. It is an argument because generating those files again
     would be slow for many clusters. A caller that ignores that folder's kustomization passes none.
     """
+    yield "argo-workflows", _argo_kustomization(site, with_drill=with_drill)
+    resources = (PurePosixPath(path).name for path in rollout_files)
+    yield "capi-rollout", kustomize.kustomization(*resources)
+    yield from _cluster_kustomizations(site)
+    yield "argo-cd", kustomize.patch_component(HEALTH_FILE)
+
+
+def _argo_kustomization(site: Site, *, with_drill: bool) -> Manifest:
     templates = [TEMPLATE_FILE]
     if site.backstop:
         templates.append(BACKSTOP_TEMPLATE_FILE)
     if with_drill:
         templates.append(DRILL_FILE)
-    yield "argo-workflows", kustomize.template_kustomization(site, *templates)
+    return kustomize.template_kustomization(site, *templates)
 
-    resources = (PurePosixPath(path).name for path in rollout_files)
-    yield "capi-rollout", kustomize.kustomization(*resources)
+
+def _cluster_kustomizations(site: Site) -> Iterator[tuple[str, Manifest]]:
     for cluster in site.clusters:
         if cluster.overlay:
             yield cluster.overlay, kustomize.kustomization(*CLUSTER_FILES)
-    yield "argo-cd", kustomize.patch_component(HEALTH_FILE)
+
+
+def _kustomization_path(folder: str) -> PurePosixPath:
+    return OVERLAY_ROOT / folder / KUSTOMIZATION_FILE

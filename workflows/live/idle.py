@@ -146,19 +146,20 @@ def _refusal_notice(situation: Situation, finding: Finding) -> Insight:
     avoid = warn_against_new_run(situation, finding.remedies)
     if finding.rule == "paused":
         return notice_from_finding(Level.WARNING, finding, impact="No machine is replaced.", avoid=avoid)
-    if finding.rule != "budget-left":
-        headline = look_up_rule(finding.rule).headline or f"A run cannot start: {subject_and_cause(finding)}"
-        return notice_from_finding(Level.WARNING, finding, impact=impact, headline=headline, avoid=avoid)
-    return notice_from_finding(
-        Level.WARNING,
-        finding,
-        what=subject_and_cause(finding),
-        impact=f"{impact} To list the remedies:",
-        commands=(cli_command("explain", situation),),
-        headline="A run cannot start while a failed machine uses up the budget",
-        details=(subject_and_cause(finding.brief),),  # the lines about the machines give their conditions
-        avoid=avoid,
-    )
+    if finding.rule == "budget-left":
+        return notice_from_finding(
+            Level.WARNING,
+            finding,
+            what=subject_and_cause(finding),
+            impact=f"{impact} To list the remedies:",
+            commands=(cli_command("explain", situation),),
+            headline="A run cannot start while a failed machine uses up the budget",
+            details=(subject_and_cause(finding.brief),),  # the lines about the machines give their conditions
+            avoid=avoid,
+        )
+
+    headline = look_up_rule(finding.rule).headline or f"A run cannot start: {subject_and_cause(finding)}"
+    return notice_from_finding(Level.WARNING, finding, impact=impact, headline=headline, avoid=avoid)
 
 
 def pending_work_notices(situation: Situation) -> Iterator[Insight]:

@@ -85,20 +85,26 @@ def exported_templates(site: Site) -> list[Manifest]:
 
     all_templates = unsplit["spec"]["templates"]
     (entrypoint,) = (template for template in all_templates if "steps" in template)
-    calls = {call["name"]: call for call in chain.from_iterable(entrypoint["steps"])}
     scripts = [template for template in all_templates if template is not entrypoint]
     # `split_by_size` takes pairs of an item and the content to measure, which are the same here.
     script_batches = split_by_size([(script, script) for script in scripts], MAX_OBJECT_BYTES)
 
-    entrypoint_spec = unsplit["spec"] | {"templates": [entrypoint]}
-    manifests = [unsplit | {"spec": entrypoint_spec}]
+    step_manifests = []
     for name, templates in name_batches(f"{BACKSTOP_NAME}-steps", script_batches):
         metadata = unsplit["metadata"] | {"name": name}
-        manifests.append(unsplit | {"metadata": metadata, "spec": {"templates": templates}})
-        for template in templates:  # redirect the entrypoint's calls, in place
-            call = calls[template["name"]]
-            call["templateRef"] = {"name": name, "template": call.pop("template")}
-    return manifests
+        step_manifests.append(unsplit | {"metadata": metadata, "spec": {"templates": templates}})
+        _redirect_calls(entrypoint, templates, owner=name)
+
+    entrypoint_spec = unsplit["spec"] | {"templates": [entrypoint]}
+    return [unsplit | {"spec": entrypoint_spec}, *step_manifests]
+
+
+def _redirect_calls(entrypoint: Manifest, templates: Sequence[Manifest], owner: str) -> None:
+    """Change the entrypoint's `template: X` to `templateRef: {name: OWNER, template: X}` for these templates."""
+    calls = {call["name"]: call for call in chain.from_iterable(entrypoint["steps"])}
+    for template in templates:
+        call = calls[template["name"]]
+        call["templateRef"] = {"name": owner, "template": call.pop("template")}
 
 
 def cron_workflow(site: Site) -> Manifest:

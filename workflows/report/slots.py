@@ -75,13 +75,16 @@ class _Replica:
         self.overflowed_at = None
         if self.changes and self.changes[-1].at >= at:
             at = self.changes[-1].at
-            # The previous state took no time. It stays only if it is needed to name an earlier machine.
-            is_absence_after_removal = self.state is MachineState.ABSENT and len(self.changes) > 1
-            if self.machine == machine or is_absence_after_removal:
-                self.changes.pop()
+            self._drop_momentary_state(machine)
 
         if not self._is_current(state, machine, waits_for):
             self.changes.append(_Change(at, state, machine, waits_for))
+
+    def _drop_momentary_state(self, next_machine: str) -> None:
+        # The previous state took no time. It stays only if it is needed to name an earlier machine.
+        is_absence_after_removal = self.state is MachineState.ABSENT and len(self.changes) > 1
+        if self.machine == next_machine or is_absence_after_removal:
+            self.changes.pop()
 
     def _is_current(self, state: MachineState, machine: str, waits_for: str) -> bool:
         if not self.changes:
@@ -133,6 +136,11 @@ class _Replicas:
             for replica in self.all:
                 if replica.overflowed_at is None:
                     replica.overflowed_at = event.at
+
+    def mark_unseen(self) -> None:
+        for replica in self.all:
+            if replica.overflowed_at is not None and replica.state is not MachineState.READY:
+                replica.record(replica.overflowed_at, MachineState.UNSEEN, replica.machine)
 
     def _apply_wait_reason(self, event: MachineWaiting) -> None:
         replica = self._by_machine.get(event.machine)
@@ -209,9 +217,7 @@ def build_slots(events: Sequence[Event], ended_at: datetime, present: Iterable[M
     replicas = _Replicas()
     for event in _restore_ready_events(events, ended_at, present):
         replicas.apply(event)
-    for replica in replicas.all:
-        if replica.overflowed_at is not None and replica.state is not MachineState.READY:
-            replica.record(replica.overflowed_at, MachineState.UNSEEN, replica.machine)
+    replicas.mark_unseen()
 
     sorted_replicas = sorted(replicas.all, key=lambda replica: replica.scope)
     timelines = (Slot(scope=replica.scope, spans=_to_spans(replica, ended_at)) for replica in sorted_replicas)

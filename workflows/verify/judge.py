@@ -177,6 +177,16 @@ class Report:
         return sum(1 for finding in self.findings if finding.level is level)
 
 
+@dataclass(frozen=True, slots=True)
+class _Comparison:
+    """The result of comparing the tree with the `--since` commit."""
+
+    findings: tuple[VerifyFinding, ...] = ()
+    is_unchanged: bool = False
+    error: str = ""
+    fetch_command: str = ""
+
+
 def verify_folder(folder: str, options: Options | None = None) -> Report:
     """Run all `verify` rules on the GitOps repository in `folder`, and return the report.
 
@@ -196,26 +206,13 @@ def verify_folder(folder: str, options: Options | None = None) -> Report:
     sources = Sources(files)
     tree = _load_repository(sources, folder, repository, options.helm)
 
-    findings = list(_run_rules(tree, OBJECT_RULES))
-    for rule in FILE_RULES:
-        findings += rule(tree)
-    findings += config_file.check_config_loads(tree)
-
-    comparison_error = ""
-    fetch_command = ""
-    is_unchanged = False
+    findings = _tree_findings(tree)
     try:
-        # Outside a repository, the second attempt to open one raises the reason for the report.
-        commit = Commit(repository or Repository(folder), options.since)
-        is_unchanged = not commit.changed and not commit.repository.list_untracked_files()
-        if not is_unchanged:
-            findings += _change_findings(tree, commit, patterns, options)
-    except NoCommit as error:
-        comparison_error = str(error)
-        fetch_command = error.fetch
+        comparison = _compare_with_commit(tree, folder, repository, patterns, options)
     finally:
         if repository:
             repository.close()
+    findings += comparison.findings
 
     reported = findings
     if options.only:
@@ -225,9 +222,9 @@ def verify_folder(folder: str, options: Options | None = None) -> Report:
         findings=tuple(redirect_to_config_file(_sort_and_deduplicate(reported), sources)),
         files=len(tree.paths),
         objects=len(_checked_objects(tree, deployed=True)),
-        comparison_error=comparison_error,
-        fetch_command=fetch_command,
-        is_unchanged=is_unchanged,
+        comparison_error=comparison.error,
+        fetch_command=comparison.fetch_command,
+        is_unchanged=comparison.is_unchanged,
         undeployed_objects=len(_checked_objects(tree, deployed=False)),
         excluded_files=len(files.excluded_paths),
         omitted_findings=len(set(findings)) - len(set(reported)),
@@ -245,6 +242,29 @@ def _load_repository(sources: Sources, folder: str, repository: Repository | Non
     tree.is_plaintext = repository.stores_plaintext
     tree.is_trackable = repository.is_trackable
     return tree
+
+
+def _tree_findings(tree: Tree) -> list[VerifyFinding]:
+    findings = list(_run_rules(tree, OBJECT_RULES))
+    for rule in FILE_RULES:
+        findings += rule(tree)
+    findings += config_file.check_config_loads(tree)
+    return findings
+
+
+def _compare_with_commit(
+    tree: Tree, folder: str, repository: Repository | None, patterns: tuple[str, ...], options: Options
+) -> _Comparison:
+    findings: list[VerifyFinding] = []
+    try:
+        # Outside a repository, the second attempt to open one raises the reason for the report.
+        commit = Commit(repository or Repository(folder), options.since)
+        if not commit.changed and not commit.repository.list_untracked_files():
+            return _Comparison(is_unchanged=True)
+        findings += _change_findings(tree, commit, patterns, options)
+    except NoCommit as error:
+        return _Comparison(tuple(findings), error=str(error), fetch_command=error.fetch)
+    return _Comparison(tuple(findings))
 
 
 def _change_findings(

@@ -139,15 +139,12 @@ def stalled_run_notice(poll: Poll, runs: list[UnfinishedRun], lease_state: Lease
 def waiting_work_notice(poll: Poll, record: RequestRecord, lease_state: LeaseState) -> Notice | None:
     """Return a notice about work that no run is going to do, or None if a run may be about to start."""
     snapshot = poll.snapshot
-    waiting_since = record.waiting_since or snapshot.server_time
-    waiting_time = snapshot.server_time - waiting_since
-    if not have_specs_settled(snapshot) and waiting_time < START_GRACE:
+    if _may_start_soon(poll, record):
         return None  # the sync, the trigger or a person may be about to follow
 
     # Try the preflight of the run that the notice would suggest.
     needs_acknowledgement = any(check_last_run(poll, lease_state))
-    arguments = {"scope": scope_for_next_run(poll), "acknowledge": needs_acknowledgement}
-    next_run = replace(poll, parameters=poll.parameters.model_copy(update=arguments))
+    next_run = _poll_of_next_run(poll, needs_acknowledgement=needs_acknowledgement)
     verdict = preflight(next_run, lease_state, newer_run=None, holder=None)
     is_healthy = all(is_available(machine) for machine in snapshot.machines)
     can_start = verdict.exit is Exit.DONE
@@ -157,8 +154,7 @@ def waiting_work_notice(poll: Poll, record: RequestRecord, lease_state: LeaseSta
 
     is_stopped = record.ending is Ending.STOPPED
     unfinished = _describe_open_replacements(poll, is_healthy=is_healthy)
-    details = (unfinished, *describe_work_left(poll, poll.scopes_with_pools), describe_due_expiry(poll))
-    summary = "; ".join(filter(None, details))
+    summary = _summarize_work(poll, unfinished)
 
     remedies: list[Remedy] = []
     if is_stopped and unfinished and can_start:
@@ -175,6 +171,23 @@ def waiting_work_notice(poll: Poll, record: RequestRecord, lease_state: LeaseSta
     is_halted_by_operator = is_stopped or snapshot.cluster.hold is not None
     is_deliberate = is_halted_by_operator and is_healthy and not unfinished
     return Notice(idle_state.topic, (finding, *verdict.findings), is_deliberate=is_deliberate)
+
+
+def _may_start_soon(poll: Poll, record: RequestRecord) -> bool:
+    snapshot = poll.snapshot
+    waiting_since = record.waiting_since or snapshot.server_time
+    waiting_time = snapshot.server_time - waiting_since
+    return not have_specs_settled(snapshot) and waiting_time < START_GRACE
+
+
+def _poll_of_next_run(poll: Poll, *, needs_acknowledgement: bool) -> Poll:
+    arguments = {"scope": scope_for_next_run(poll), "acknowledge": needs_acknowledgement}
+    return replace(poll, parameters=poll.parameters.model_copy(update=arguments))
+
+
+def _summarize_work(poll: Poll, unfinished: str) -> str:
+    details = (unfinished, *describe_work_left(poll, poll.scopes_with_pools), describe_due_expiry(poll))
+    return "; ".join(filter(None, details))
 
 
 def _describe_idle_state(poll: Poll, record: RequestRecord, *, has_recovered: bool) -> _IdleState:

@@ -18,7 +18,7 @@ applier that deploys that manifest or its variables. A *place* is the file and l
 
 import os
 from collections import Counter
-from collections.abc import Iterator
+from collections.abc import Iterable, Iterator
 from dataclasses import dataclass, field
 from functools import cached_property
 
@@ -79,26 +79,29 @@ class ApplierChange:
 def find_applier_changes(commits: GitRange) -> list[ApplierChange]:
     """Pair every applier of the two commits with its changed files. Appliers without any are included."""
     file_index = ChangedFileIndex(commits)
-    changes = []
-    for after, before in _pair_appliers(commits.after.appliers, commits.before.appliers):
-        versions: list[TreeApplier] = []
-        if after:
-            versions.append((commits.after, after))
-        if before:
-            versions.append((commits.before, before))
-        files: Paths = frozenset()
-        for tree, applier in versions:
-            files |= file_index.read_by(tree, applier)
-
-        manifests: Paths = frozenset()
-        if files:  # most appliers read no changed file, and a tree may have thousands
-            for _, applier in versions:
-                manifests |= files & commits.filter_changed(_manifest_files(applier))
-        change = ApplierChange(after, before, changed_files=files, changed_manifests=manifests, versions=versions)
-        changes.append(change)
-
+    pairs = _pair_appliers(commits.after.appliers, commits.before.appliers)
+    changes = [_build_change(commits, file_index, after, before) for after, before in pairs]
     _add_upstream_files(commits, changes)
     return changes
+
+
+def _build_change(
+    commits: GitRange, file_index: ChangedFileIndex, after: Applier | None, before: Applier | None
+) -> ApplierChange:
+    versions: list[TreeApplier] = []
+    if after:
+        versions.append((commits.after, after))
+    if before:
+        versions.append((commits.before, before))
+    files: Paths = frozenset()
+    for tree, applier in versions:
+        files |= file_index.read_by(tree, applier)
+
+    manifests: Paths = frozenset()
+    if files:  # most appliers read no changed file, and a tree may have thousands
+        for _, applier in versions:
+            manifests |= files & commits.filter_changed(_manifest_files(applier))
+    return ApplierChange(after, before, changed_files=files, changed_manifests=manifests, versions=versions)
 
 
 def _pair_appliers(after: list[Applier], before: list[Applier]) -> Iterator[tuple[Applier | None, Applier | None]]:
@@ -172,13 +175,19 @@ def _add_upstream_files(commits: GitRange, changes: list[ApplierChange]) -> None
         for change, places in changed_inputs.items():
             files = commits.filter_changed(place.path for place in places)
             for place in places:
-                for parent in parents_by_place.get(place, ()):
-                    # Do not use `parent.shared_inputs`: it would cache a value that is still growing.
-                    files |= parent.changed_files - parent.changed_manifests
-                    files |= parent.upstream_files
+                files |= _files_passed_down(parents_by_place.get(place, ()))
             if files != change.upstream_files:
                 has_grown = True
             change.upstream_files = files
+
+
+def _files_passed_down(parents: Iterable[ApplierChange]) -> Paths:
+    """Return the parents' `shared_inputs` so far, without caching a value that is still growing."""
+    files: Paths = frozenset()
+    for parent in parents:
+        files |= parent.changed_files - parent.changed_manifests
+        files |= parent.upstream_files
+    return files
 
 
 def _applied_inputs(changes: list[ApplierChange]) -> Iterator[tuple[SourceLocation, ApplierChange]]:

@@ -1,6 +1,7 @@
 """The result of building one kustomization, folder or chart: its objects and its problems."""
 
 from dataclasses import dataclass, field, replace
+from typing import TypeVar
 
 from workflows.verify import shell
 from workflows.verify.findings import Severity, VerifyFinding, build_and_verify_command, make_error
@@ -8,6 +9,8 @@ from workflows.verify.kustomize.merge import KustomizeError, MissingTarget
 from workflows.verify.kustomize.transforms import NamespaceMove
 from workflows.verify.objects import Object, ObjectKey
 from workflows.yamls.located import SourceLocation, YamlNode
+
+T = TypeVar("T")
 
 Overlay = dict[str, YamlNode]
 """Fields that an Application or Flux Kustomization writes into the kustomization before the build, by key."""
@@ -59,20 +62,27 @@ class Build:
 
         Duplicates are skipped, because a base may be included several times.
         """
-        self.generators += [generator for generator in other.generators if id(generator) not in self._merged_ids]
-        self.namespace_moves += [move for move in other.namespace_moves if id(move) not in self._merged_ids]
-        self.problems += [problem for problem in other.problems if id(problem) not in self._merged_ids]
+        self.generators += self._not_yet_merged(other.generators)
+        self.namespace_moves += self._not_yet_merged(other.namespace_moves)
+        self.problems += self._not_yet_merged(other.problems)
         self._merged_ids.update(map(id, (*other.generators, *other.namespace_moves, *other.problems)))
         self.folders |= other.folders
         self.files |= other.files
         self.is_partial |= other.is_partial
         self.has_remote_source |= other.has_remote_source
 
+    def _not_yet_merged(self, details: list[T]) -> list[T]:
+        return [detail for detail in details if id(detail) not in self._merged_ids]
+
+    @property
+    def _kustomize_command(self) -> str:
+        return f"kustomize build {shell.quote_path(self.folder)}"
+
     def add_error(self, place: SourceLocation, text: str) -> None:
         """Record an error at which kustomize would stop. This build goes on, in order to find further problems."""
         command = ""  # the default opens the file in an editor
         if place.path in self.files and not self.build_command:
-            command = f"kustomize build {shell.quote_path(self.folder)}"
+            command = self._kustomize_command
         self.problems.append(make_error("build", place.path, place, text, next=command))
 
     def add_kustomize_error(self, place: SourceLocation, error: KustomizeError, prefix: str = "") -> None:
@@ -89,6 +99,6 @@ class Build:
         """Record a feature or source that `verify` cannot evaluate. A warning also marks the build as partial."""
         if level is Severity.WARNING:
             self.is_partial = True
-        build_command = self.build_command or f"kustomize build {shell.quote_path(self.folder)}"
+        build_command = self.build_command or self._kustomize_command
         finding = make_error("unread", place.path, place, text, next=build_and_verify_command(build_command))
         self.problems.append(replace(finding, level=level))

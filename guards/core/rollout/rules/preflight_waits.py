@@ -100,12 +100,19 @@ def _wait_for_budget(poll: Poll, lease_state: LeaseState, down: list[Machine], d
     if poll.now >= deadline or not any(find_budget_violations(poll)):
         return None
 
-    is_growing = all(_is_growing(counts, poll, lease_state) for counts in count_budgets(poll))
-    if is_growing and not any(control_plane_violations(poll)) and not any(check_budget_left(poll)):
+    if _is_explained_by_scale_up(poll, lease_state):
         return _wait_finding(poll, f"{join_machine_names(down)} to start after a scale-up", deadline)
+    if all(_may_recover(counts, poll) for counts in count_budgets(poll)):
+        return _wait_for_reboots(poll, down, deadline)
+    return None
 
-    if not all(_may_recover(counts, poll) for counts in count_budgets(poll)):
-        return None
+
+def _is_explained_by_scale_up(poll: Poll, lease_state: LeaseState) -> bool:
+    is_growing = all(_is_growing(counts, poll, lease_state) for counts in count_budgets(poll))
+    return is_growing and not any(control_plane_violations(poll)) and not any(check_budget_left(poll))
+
+
+def _wait_for_reboots(poll: Poll, down: list[Machine], deadline: datetime) -> Finding:
     downtimes = [ready_condition_age(machine, poll) for machine in down if may_come_back(machine, poll)]
     # Stop waiting once the machine that failed last has been down for `repairAfter`, and so counts as broken.
     if downtimes:
@@ -169,8 +176,7 @@ def _is_growing(counts: BudgetCounts, poll: Poll, lease_state: LeaseState) -> bo
     added_count = _count_added_replicas(poll, lease_state)
     starting_count = sum(may_be_starting(machine, poll) for machine in exclude_deleting(counts.not_ready))
     # In enforce mode the gate stays closed meanwhile, so it is safe to attribute all starting machines to a scale-up.
-    if poll.parameters.enforce:
-        added_count = starting_count
+    explained_count = starting_count if poll.parameters.enforce else min(added_count, starting_count)
 
     excess = len(counts.not_ready) - counts.allowed
-    return len(counts.deleting) <= counts.allowed and excess <= min(added_count, starting_count)
+    return len(counts.deleting) <= counts.allowed and excess <= explained_count
