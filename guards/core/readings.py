@@ -51,8 +51,10 @@ def merge_check_reading(
     """
     if not passed:
         return replace(new, passed=before.passed if before else None)
-    since = now
     if before and before.passing_since and before.is_fresh(now):
-        since = before.passing_since
-        server_ahead = before.server_ahead
-    return replace(new, passing_since=since, server_ahead=server_ahead, passed=(since, new.started_at))
+        return _passing_since(new, before.passing_since, before.server_ahead)
+    return _passing_since(new, now, server_ahead)
+
+
+def _passing_since(reading: CheckReading, since: datetime, server_ahead: timedelta) -> CheckReading:
+    return replace(reading, passing_since=since, server_ahead=server_ahead, passed=(since, reading.started_at))

@@ -58,6 +58,25 @@ OUTCOME_RETRY_SECONDS = 5.0
 """The seconds between attempts to store the run's result."""
 
 
+class _Absences:
+    """Tracks for how long each Machine that was rebooted or deleted has been missing, so that its record can go."""
+
+    def __init__(self) -> None:
+        self._by_uid: Mapping[str, Streak] = {}
+        self._counted_at: datetime | None = None
+
+    def count(self, snapshot: Snapshot, lease_state: LeaseState) -> None:
+        if snapshot.taken_at == self._counted_at:
+            return
+        self._counted_at = snapshot.taken_at
+        present = {machine.uid for machine in snapshot.machines}
+        absent = {act.uid for act in lease_state.acts} - present
+        self._by_uid = {uid: extend_streak(self._by_uid.get(uid), snapshot.taken_at) for uid in absent}
+
+    def gone_uids(self, poll: Poll) -> list[str]:
+        return [uid for uid, absence in self._by_uid.items() if absence.has_lasted(poll.now, GONE_POLLS, GONE_PERIOD)]
+
+
 class LeaseSession:
     """Holds the Cluster's Lease for one step and persists the run state in it, on a best-effort basis.
 
@@ -80,9 +99,7 @@ class LeaseSession:
         self.workflow = WorkflowState()
         self._renewal_tried_at: datetime | None = None
         self._stored_state: RunState | None = None
-        self._absences: Mapping[str, Streak] = {}
-        """For how long each rebooted or deleted Machine has been missing, by UID."""
-        self._absences_counted_at: datetime | None = None
+        self._absences = _Absences()
         self._last_logged_reason = ""
         self._inherited_last_copies: frozenset[str] = frozenset()
         """The machines that the Lease listed as holding a last copy, until they are added to the run state."""
@@ -162,7 +179,7 @@ class LeaseSession:
 
         Most calls write nothing, so this is cheap to call often.
         """
-        self._count_absent(poll.snapshot)
+        self._absences.count(poll.snapshot, self.lock.lease_state)
         now = self._clock.now()
         is_renewal_due = self._renewal_tried_at is None or now - self._renewal_tried_at >= RENEW_INTERVAL
         if is_renewal_due:
@@ -221,11 +238,7 @@ class LeaseSession:
 
     def build_lease_state(self, poll: Poll) -> LeaseState:
         """Return the state to store in the Lease, updated with the run state from this poll."""
-        gone_uids = []
-        for uid, absence in self._absences.items():
-            if absence.has_lasted(poll.now, GONE_POLLS, GONE_PERIOD):
-                gone_uids.append(uid)
-
+        gone_uids = self._absences.gone_uids(poll)
         return replace(
             prune_actions(self.lock.lease_state, poll.snapshot, gone_uids),
             progress_run=self.parameters.workflow_uid,
@@ -235,15 +248,6 @@ class LeaseSession:
             paces=updated_paces(self.lock.lease_state.paces, poll),
             last_copies=poll.run_state.last_copies | self._inherited_last_copies,
         )
-
-    def _count_absent(self, snapshot: Snapshot) -> None:
-        """Track for how long each Machine that was rebooted or deleted has been missing, so that its record can go."""
-        if snapshot.taken_at == self._absences_counted_at:
-            return
-        self._absences_counted_at = snapshot.taken_at
-        present = {machine.uid for machine in snapshot.machines}
-        absent = {act.uid for act in self.lock.lease_state.acts} - present
-        self._absences = {uid: extend_streak(self._absences.get(uid), snapshot.taken_at) for uid in absent}
 
     def _outcome(self, poll: Poll, result: Result | None) -> LastRun:
         """Return the run's result for storing in the Lease.

@@ -270,26 +270,25 @@ class Simulation(World):
 
         Raise NotServed if the client accepts no such version.
         """
-        group: str | None = None
-        version: str | None = None
-        if kind.name in CAPI_KINDS | self._provider_kinds:
-            group, version = api_version(kind.name, self.api).split("/")
-        elif kind.name in UNMANAGED_KIND_VERSIONS:
-            group, version = UNMANAGED_KIND_VERSIONS[kind.name]
-
-        if kind.name == "RolloutPermit" and not self.enforce:
-            version = None  # its CRD is installed only in enforce mode
+        group, version = self._default_group_version(kind.name)
         if kind.name in self.at_v1beta1:
             # Two versions are served, so the client gets the one that it lists first.
-            for accepted_version in kind.versions:
-                if accepted_version in (version, wire_community.VERSION):
-                    version = accepted_version
-                    break
+            served = (version, wire_community.VERSION)
+            version = next((accepted for accepted in kind.versions if accepted in served), version)
 
         if version is None or group != kind.group or version not in kind.versions:
             versions = ", ".join(kind.versions)
             raise NotServed(f"{kind.resource} is served at {version or 'no version'}; expected {versions}")
         return version
+
+    def _default_group_version(self, kind_name: str) -> tuple[str | None, str | None]:
+        """Return the kind's API group and version. Both are None if it is not served."""
+        if kind_name == "RolloutPermit" and not self.enforce:
+            return None, None  # its CRD is installed only in enforce mode
+        if kind_name in CAPI_KINDS | self._provider_kinds:
+            group, version = api_version(kind_name, self.api).split("/")
+            return group, version
+        return UNMANAGED_KIND_VERSIONS.get(kind_name, (None, None))
 
     def _is_permitted(self, verb: str, group: str, resource: str, namespace: str, name: str) -> bool:
         if (verb, resource) in self.revoked:

@@ -88,20 +88,28 @@ def build_templates(site: Site, hook_templates: list[Manifest], *, drill: bool) 
         is_selected = expression_tag(f"'{SIDECAR_TRIAL}' in {DECODED_CALL}")
         tasks.append({"name": SIDECAR_TRIAL, "template": sidecar.template, "when": is_selected})
 
-    call_input = inputs_section([CALL_PARAMETER])
+    root = _build_root_template(has_tasks=bool(tasks))
+    verdict = pin_step_defaults(_build_verdict_template(site, trials, drill), account)
+    templates = [root, verdict]
+    if tasks:
+        templates += [_build_try_template(tasks), *trial_templates]
+    return [move_name_keys_first(template) for template in templates]
+
+
+def _build_root_template(*, has_tasks: bool) -> Manifest:
+    """Return the template `trials`, which runs `verdict` and `try` in parallel."""
     arguments = {"parameters": name_value_pairs(forward_inputs(CALL_PARAMETER))}
     steps: list[Manifest] = [{"name": VERDICT_TEMPLATE, "template": VERDICT_TEMPLATE, "arguments": arguments}]
-    if tasks:
+    if has_tasks:
         # A failed trial does not fail the template itself. The verdict step does, with an explanation.
         try_step = {"name": TRY_TEMPLATE, "template": TRY_TEMPLATE, "arguments": arguments}
         steps.append(try_step | {"continueOn": {"failed": True, "error": True}})
-        trial_templates.insert(
-            0, {"name": TRY_TEMPLATE, "inputs": call_input, "dag": {"failFast": False, "tasks": tasks}}
-        )
+    return {"name": TRIALS_TEMPLATE, "inputs": inputs_section([CALL_PARAMETER]), "failFast": False, "steps": [steps]}
 
-    root = {"name": TRIALS_TEMPLATE, "inputs": call_input, "failFast": False, "steps": [steps]}
-    verdict = pin_step_defaults(_build_verdict_template(site, trials, drill), account)
-    return [move_name_keys_first(manifest) for manifest in (root, verdict, *trial_templates)]
+
+def _build_try_template(tasks: list[Manifest]) -> Manifest:
+    dag = {"failFast": False, "tasks": tasks}
+    return {"name": TRY_TEMPLATE, "inputs": inputs_section([CALL_PARAMETER]), "dag": dag}
 
 
 def max_timeout_seconds(templates: list[Manifest]) -> int:
@@ -197,12 +205,13 @@ def _values_expression(trial: Trial, before_hooks: list[str]) -> str:
     """Return the Argo expression for an `afterMachine` hook's values, with `prepared` from one of `before_hooks`."""
     # A chain of `CONDITION ? RESULT : ...` selects the result of the hook that the call names as the supplier.
     call = f"{DECODED_CALL}['{trial.name}']"
-    prepared = ""
-    for name in before_hooks:
+    prepared = "''"
+    for name in reversed(before_hooks):
         task = f"tasks['{name}']"
         result = f"{task}.outputs?.parameters?.result ?? {task}.outputs.result ?? ''"
-        prepared += f"{task}.status == 'Succeeded' && {call}?.{PREPARED_BY_INPUT} == '{name}' ? ({result}) : "
-    return f"sprig.set({call} ?? sprig.dict(), 'prepared', {prepared}'')"
+        is_supplier = f"{task}.status == 'Succeeded' && {call}?.{PREPARED_BY_INPUT} == '{name}'"
+        prepared = f"{is_supplier} ? ({result}) : {prepared}"
+    return f"sprig.set({call} ?? sprig.dict(), 'prepared', {prepared})"
 
 
 def _ended_condition(task: str) -> str:
@@ -213,7 +222,7 @@ def _ended_condition(task: str) -> str:
 @isolate_hera_context
 def _sidecar_trial(site: Site, talosctl_image: str, account: str) -> Manifest:
     """Return the template of a pod that has the talosctl sidecar, and whose own script does nothing."""
-    step = _to_manifest(build_guards_script(site, VERDICT_TEMPLATE, []))
+    step = _to_manifest(build_guards_script(site, VERDICT_TEMPLATE, []))  # only for its container and volumes
     step["script"] |= {"command": ["python"], "source": "pass"}
     pod_fields = {"serviceAccountName": account, "automountServiceAccountToken": True, "daemon": False}
     template = {"script": step["script"], "volumes": step["volumes"]}

@@ -12,7 +12,8 @@ nodes. A run that would wait forever is ended by the watchdog, and counts as *he
     _run_after_rollout_hooks
 
 A suspension lasts until a maintenance window opens or a person approves. `Surroundings` plays that person, the hooks
-and the sources of the checks. The base class runs the rounds, and has `_add_node` and `_end_node`.
+and the sources of the checks. The base class runs the rounds, and has `_add_node` and `_end_node`. This
+class overrides its `publish`, `_order_hooks` and `_run_hook`.
 """
 
 import math
@@ -188,30 +189,42 @@ class SimulatedWorkflow(SimulatedRounds):
         therefore jumps ahead, and the step starts only if a machine goes down.
         """
         self._watchdog.count_suspension(wait)
-
-        is_for_window = wait.until is not None  # a wait without an end time is for an approval
-        duration = resume_in if is_for_window else self._surroundings.approves_after
-        ends_at = math.inf
-        if duration is not None:
-            ends_at = self.cluster.engine.seconds + duration.total_seconds()
         group = self._add_node(parent, WAIT_STEP, kind="Steps", template=WAITING_TEMPLATE, step_index=_WAIT_INDEX)
-        approval = None if is_for_window else self._request_approval(group, wait, ends_at)
-
-        # If nobody approves, only a fault can still change something.
-        wake_at = self._surroundings.last_fault_second() if duration is None else ends_at
-        self._skip_to(wake_at, stop_when=self._has_machine_down)
-        result = None
-        if self._has_machine_down():
-            result = self._run_wait_step_until(group, ends_at)
-        elif duration is None:
-            raise RunHeld(wait.finding)
-        elif is_for_window:
-            self._log("suspended", "the wait has ended")
-
-        if approval:
-            self._end_node(approval, ok=True)  # a node that the `wait` step has released does not count as approved
+        is_for_window = wait.until is not None
+        result = (
+            self._wait_for_window(group, wait, resume_in) if is_for_window else self._wait_for_approval(group, wait)
+        )
         self._end_node(group, ok=True)
         return result
+
+    def _wait_for_window(self, group: Object, wait: Wait, resume_in: timedelta | None) -> Result | None:
+        opens_at = self._second_after(resume_in)
+        self._skip_while_healthy(wait, opens_at)
+        if self._has_machine_down():
+            return self._run_wait_step_until(group, opens_at)
+        self._log("suspended", "the wait has ended")
+        return None
+
+    def _wait_for_approval(self, group: Object, wait: Wait) -> Result | None:
+        approved_at = self._second_after(self._surroundings.approves_after)
+        approval = self._request_approval(group, wait, approved_at)
+        self._skip_while_healthy(wait, approved_at)
+        result = self._run_wait_step_until(group, approved_at) if self._has_machine_down() else None
+        self._end_node(approval, ok=True)  # a node that the `wait` step has released does not count as approved
+        return result
+
+    def _second_after(self, duration: timedelta | None) -> float:
+        """Return the simulated second at which a wait ends, or infinity if it has no duration."""
+        return math.inf if duration is None else self.cluster.engine.seconds + duration.total_seconds()
+
+    def _skip_while_healthy(self, wait: Wait, ends_at: float) -> None:
+        """Advance the clock until the wait ends or a machine goes down. Raise RunHeld if neither will happen."""
+        if ends_at != math.inf:
+            self._skip_to(ends_at, stop_when=self._has_machine_down)
+            return
+        self._skip_to(self._surroundings.last_fault_second(), stop_when=self._has_machine_down)
+        if not self._has_machine_down():
+            raise RunHeld(wait.finding)
 
     def _request_approval(self, group: Object, wait: Wait, approved_at: float) -> Object:
         """Add the Suspend node of an approval, and have a person resume it at the given simulated second."""

@@ -117,32 +117,48 @@ def _with_hints(site: Site, kind: Kind, check: str) -> str:
     machines left to remove, and is neither paused nor exempt.
     """
     scope = Scope.WORKERS if kind == MACHINE_DEPLOYMENT else Scope.ALL
-    definitions = f"local function check()\n{indent(check, '  ')}end\n"
-    hint_condition = _HAS_PENDING_REMOVALS.get(kind, f"{_ROLLING_OUT} or {_HAS_SURPLUS}")
-
-    # With `protect: strict`, the gate also holds the surplus machines of some pools in a scale-down.
-    if scope is Scope.WORKERS and (held_table := _held_pools_table(site)):
-        definitions += held_table
-        is_held = f"is_held(held[{_CLUSTER_KEY}] or held.any, obj.metadata.name)"
-        hint_condition += f" or {_HAS_SURPLUS} and {is_held}"
-
-    if exempt_entries := _exempt_pool_entries(site, scope):
-        definitions += f"local exempt = {{\n{exempt_entries}}}\n"
-        name = "obj.metadata.name" if scope is Scope.WORKERS else '""'
-        hint_condition = f'not exempt[{_CLUSTER_KEY} .. "/" .. {name}] and ({hint_condition})'
+    check_function = f"local function check()\n{indent(check, '  ')}end\n"
+    held_table = _held_pools_table(site) if scope is Scope.WORKERS else ""
+    exempt_table = _exempt_pools_table(site, scope)
+    condition = _hint_condition(kind, has_held_pools=bool(held_table), has_exempt_pools=bool(exempt_table))
 
     if len(site.enforced) > MAX_CLUSTER_HINTS:
-        # `" .. EXPRESSION .. "` inserts a value into a Lua string.
-        hint = _format_hint(site, '" .. (obj.metadata.namespace or "") .. "', '" .. cluster .. "', scope)
-        generic_hint = f'cluster and "If this cluster is in enforce mode: {hint}"'
-        return definitions + _ADD_HINT % {"hint": generic_hint, "condition": hint_condition}
+        hints_table = ""
+        hint = _generic_hint(site, scope)
+    else:
+        hints_table = _hints_table(site, scope)
+        hint = _HINT_LOOKUP
 
-    hints = ""
+    add_hint = _ADD_HINT % {"hint": hint, "condition": condition}
+    return hints_table + check_function + held_table + exempt_table + add_hint
+
+
+def _hint_condition(kind: Kind, *, has_held_pools: bool, has_exempt_pools: bool) -> str:
+    """Return the Lua condition that the gate holds machines of the checked pool."""
+    condition = _HAS_PENDING_REMOVALS.get(kind, f"{_ROLLING_OUT} or {_HAS_SURPLUS}")
+    if has_held_pools:
+        is_held = f"is_held(held[{_CLUSTER_KEY}] or held.any, obj.metadata.name)"
+        condition += f" or {_HAS_SURPLUS} and {is_held}"
+    if not has_exempt_pools:
+        return condition
+    name = "obj.metadata.name" if kind == MACHINE_DEPLOYMENT else '""'
+    return f'not exempt[{_CLUSTER_KEY} .. "/" .. {name}] and ({condition})'
+
+
+def _generic_hint(site: Site, scope: Scope) -> str:
+    """Return a Lua expression that builds the hint for any cluster."""
+    # `" .. EXPRESSION .. "` inserts a value into a Lua string.
+    hint = _format_hint(site, '" .. (obj.metadata.namespace or "") .. "', '" .. cluster .. "', scope)
+    return f'cluster and "If this cluster is in enforce mode: {hint}"'
+
+
+def _hints_table(site: Site, scope: Scope) -> str:
+    """Return Lua that defines the hint of each cluster in enforce mode, by NAMESPACE/CLUSTER."""
+    rows = ""
     for cluster in site.enforced:
         hint = _format_hint(site, cluster.namespace, cluster.name, scope)
-        hints += f'  ["{cluster.namespace}/{cluster.name}"] = {json.dumps(hint)},\n'
-    add_hint = _ADD_HINT % {"hint": _HINT_LOOKUP, "condition": hint_condition}
-    return f"local hints = {{\n{hints}}}\n{definitions}{add_hint}"
+        rows += f'  ["{cluster.namespace}/{cluster.name}"] = {json.dumps(hint)},\n'
+    return f"local hints = {{\n{rows}}}\n"
 
 
 def _held_pools_table(site: Site) -> str:
@@ -162,8 +178,8 @@ def _held_pools_table(site: Site) -> str:
     return f"local held = {{\n{rows}}}\n{_IS_HELD}"
 
 
-def _exempt_pool_entries(site: Site, scope: Scope) -> str:
-    """Return Lua table entries for the pools that are exempt from the gate, keyed by NAMESPACE/CLUSTER/POOL.
+def _exempt_pools_table(site: Site, scope: Scope) -> str:
+    """Return Lua that defines the pools that are exempt from the gate, by NAMESPACE/CLUSTER/POOL. Empty if none.
 
     POOL is empty for a control plane.
     """
@@ -174,7 +190,8 @@ def _exempt_pool_entries(site: Site, scope: Scope) -> str:
             keys += [prefix + name for name in cluster.exempt.machine_deployments]
         elif cluster.exempt.control_plane:
             keys.append(prefix)
-    return "".join(f'  ["{key}"] = true,\n' for key in keys)
+    rows = "".join(f'  ["{key}"] = true,\n' for key in keys)
+    return f"local exempt = {{\n{rows}}}\n" if rows else ""
 
 
 def _format_hint(site: Site, namespace: str, cluster: str, scope: Scope) -> str:

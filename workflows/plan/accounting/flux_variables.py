@@ -27,25 +27,36 @@ def find_variable_blind_spots(change: ApplierChange) -> Iterator[tuple[AppliedOb
     if not (after and after.manifest and before and before.manifest):
         return
 
-    knows_all_values = _knows_all_values(after) and _knows_all_values(before)
     is_post_build_changed = _post_build(after.manifest) != _post_build(before.manifest)
-    if knows_all_values and not is_post_build_changed:
+    if not (_knows_all_values(after) and _knows_all_values(before)):
+        affected = _objects_with_changed_uses(after, before, is_post_build_changed=is_post_build_changed)
+    elif is_post_build_changed:
+        affected = _objects_with_variable_keys(after)
+    else:
         return
 
+    text = "its variables, or their use, have changed, and not all their values are known"
+    for built_object in affected:
+        changed_manifest = change.changed_files & {built_object.path}
+        files = change.shared_inputs | changed_manifest
+        yield (after, built_object), BlindSpot(name=after.label, location=change.location, text=text, files=files)
+
+
+def _objects_with_changed_uses(after: Applier, before: Applier, *, is_post_build_changed: bool) -> Iterator[Object]:
+    """Yield the objects whose uses have changed. A changed `postBuild` may affect every use."""
     old_uses = {before.object_key(built_object): uses for built_object, uses in find_variable_uses(before)}
     for built_object, uses in find_variable_uses(after):
-        if knows_all_values:  # only values are substituted here, but Flux substitutes keys too
-            may_differ = any("${" in str(path) for path, _ in walk_leaves(built_object.root))
-        else:
-            key = after.object_key(built_object)
-            has_use_changed = key in old_uses and uses != old_uses[key]
-            may_differ = has_use_changed or (bool(uses) and is_post_build_changed)
-        if may_differ:
-            text = "its variables, or their use, have changed, and not all their values are known"
-            changed_manifest = change.changed_files & {built_object.path}
-            files = change.shared_inputs | changed_manifest
-            blind_spot = BlindSpot(name=after.label, location=change.location, text=text, files=files)
-            yield (after, built_object), blind_spot
+        key = after.object_key(built_object)
+        has_use_changed = key in old_uses and uses != old_uses[key]
+        if has_use_changed or (uses and is_post_build_changed):
+            yield built_object
+
+
+def _objects_with_variable_keys(applier: Applier) -> Iterator[Object]:
+    """Yield the objects with a variable in a key. `plan` substitutes only values, but Flux substitutes keys too."""
+    for built_object, _ in find_variable_uses(applier):
+        if any("${" in str(path) for path, _value in walk_leaves(built_object.root)):
+            yield built_object
 
 
 def _knows_all_values(applier: Applier) -> bool:

@@ -74,14 +74,6 @@ class RenderContext:
     """
     _indexes: dict[int, _NameIndex] = field(default_factory=dict)
 
-    def _find_by_name(self, items: list[Object], entry: YamlNode) -> list[Object]:
-        """Return the objects with the `kind` and `name` of the entry. Each list is indexed on its first use."""
-        if id(items) not in self._indexes:
-            groups = group_pairs(((item.kind, item.name), item) for item in items)
-            self._indexes[id(items)] = _NameIndex(items, groups)
-        index = self._indexes[id(items)]
-        return index.by_kind_and_name.get((entry.text("kind"), entry.text("name")), [])
-
     def find_values_source(self, entry: YamlNode, owner: Object, siblings: list[Object]) -> Object | None:
         """Return the ConfigMap or Secret that `entry` names, or None.
 
@@ -93,29 +85,34 @@ class RenderContext:
         candidates = [item for item in named if item.namespace in ("", owner.namespace)]
         return max(candidates, key=lambda item: _nearness(item.path, owner.path), default=None)
 
+    def _find_by_name(self, items: list[Object], entry: YamlNode) -> list[Object]:
+        """Return the objects with the `kind` and `name` of the entry. Each list is indexed on its first use."""
+        if id(items) not in self._indexes:
+            groups = group_pairs(((item.kind, item.name), item) for item in items)
+            self._indexes[id(items)] = _NameIndex(items, groups)
+        index = self._indexes[id(items)]
+        return index.by_kind_and_name.get((entry.text("kind"), entry.text("name")), [])
+
+    def _flux_sources(self) -> list[Object]:
+        return [item for item in self.all_objects if item.group == FLUX_SOURCE_GROUP]
+
     @cached_property
     def source_urls(self) -> dict[tuple[str, str], str]:
         """Return the URL of each Flux source, by (kind, name)."""
-        sources = (item for item in self.all_objects if item.group == FLUX_SOURCE_GROUP)
-        return {(item.kind, item.name): item.root.text("spec", "url") for item in sources}
+        return {(item.kind, item.name): item.root.text("spec", "url") for item in self._flux_sources()}
 
     @cached_property
     def pinned_sources(self) -> set[tuple[str, str]]:
         """Return the (kind, name) of each Flux source whose content may differ from this checkout."""
-        return {
-            (item.kind, item.name)
-            for item in self.all_objects
-            if item.group == FLUX_SOURCE_GROUP and _may_differ_from_checkout(item)
-        }
+        return {(item.kind, item.name) for item in self._flux_sources() if _may_differ_from_checkout(item)}
 
     @cached_property
     def ignore_patterns(self) -> dict[tuple[str, str], str]:
         """Return each Flux source's `spec.ignore` by (kind, name), unless it differs between clusters."""
         # `all_objects` lists a source as kustomize has patched it, and later again as it is written. The first counts.
         sources: dict[SourceLocation, Object] = {}
-        for item in self.all_objects:
-            if item.group == FLUX_SOURCE_GROUP:
-                sources.setdefault(item.root.place, item)
+        for item in self._flux_sources():
+            sources.setdefault(item.root.place, item)
 
         variants: dict[tuple[str, str], set[str]] = {}
         for source in sources.values():

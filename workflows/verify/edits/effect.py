@@ -107,24 +107,32 @@ def _compared_fields(pool: Object) -> Iterator[tuple[FieldPath, str]]:
     """Yield the fields outside the bootstrap configuration that a controller compares with its machines."""
     yield _version_path(pool), pool_version(pool)
 
-    worker_references = [(*_MACHINE_SPEC_PATH, "bootstrap", "configRef"), (*_MACHINE_SPEC_PATH, "infrastructureRef")]
-    references = [pool.adapter.infrastructure_path] if pool.adapter else worker_references
-    for path in references:
-        if pool.root.at(*path, "apiVersion"):  # the controller compares only the group, not the version
-            yield (*path, "apiVersion"), pool.root.text(*path, "apiVersion").rpartition("/")[0]
-        else:
-            yield (*path, "apiGroup"), pool.root.text(*path, "apiGroup")
-        for key in ("kind", "name"):
-            yield (*path, key), pool.root.text(*path, key)
+    if pool.adapter:  # a control plane
+        yield from _reference_fields(pool, pool.adapter.infrastructure_path)
+    else:
+        yield from _deployment_fields(pool)
 
-    if not pool.adapter:
-        secret_path = (*_MACHINE_SPEC_PATH, "bootstrap", "dataSecretName")
-        if pool.root.at(*secret_path):  # this field is a pointer in Go, so an empty name differs from an absent one
-            yield secret_path, pool.root.text(*secret_path) or '""'
-        else:
-            yield secret_path, ""
-        domain_path = (*_MACHINE_SPEC_PATH, "failureDomain")
-        yield domain_path, pool.root.text(*domain_path)
+
+def _deployment_fields(pool: Object) -> Iterator[tuple[FieldPath, str]]:
+    yield from _reference_fields(pool, (*_MACHINE_SPEC_PATH, "bootstrap", "configRef"))
+    yield from _reference_fields(pool, (*_MACHINE_SPEC_PATH, "infrastructureRef"))
+
+    secret_path = (*_MACHINE_SPEC_PATH, "bootstrap", "dataSecretName")
+    if pool.root.at(*secret_path):  # this field is a pointer in Go, so an empty name differs from an absent one
+        yield secret_path, pool.root.text(*secret_path) or '""'
+    else:
+        yield secret_path, ""
+    domain_path = (*_MACHINE_SPEC_PATH, "failureDomain")
+    yield domain_path, pool.root.text(*domain_path)
+
+
+def _reference_fields(pool: Object, path: tuple[str, ...]) -> Iterator[tuple[FieldPath, str]]:
+    if pool.root.at(*path, "apiVersion"):  # the controller compares only the group, not the version
+        yield (*path, "apiVersion"), pool.root.text(*path, "apiVersion").rpartition("/")[0]
+    else:
+        yield (*path, "apiGroup"), pool.root.text(*path, "apiGroup")
+    for key in ("kind", "name"):
+        yield (*path, key), pool.root.text(*path, key)
 
 
 def _rollout_after_effects(new: Object, old: Object) -> Iterator[Consequence]:
@@ -212,21 +220,11 @@ def _kubeadm_effects(new: Object, old: Object, root: FieldPath) -> Iterator[Cons
     old_config = stored_kubeadm_config(old)
     version = pool_version(new)
 
-    def differences(machine_config: Any, *, ran_init: bool) -> list[FieldPath]:
-        desired = kubeadm.comparable_machine_config(config, version, ran_init=ran_init)
-        actual = kubeadm.comparable_machine_config(machine_config, version, ran_init=ran_init)
-        return list(find_differences(desired, actual, root))
-
-    join_differences = differences(old_config, ran_init=False)
-    init_differences = differences(old_config, ran_init=True)
-    # The first machine also stays if its init settings equal the new join settings.
-    replaces_init_machine = False
-    if init_differences:
-        as_join_config = kubeadm.convert_init_to_join(old_config, config)
-        replaces_init_machine = bool(differences(as_join_config, ran_init=False))
+    join_differences = _machine_differences(config, old_config, version, root, ran_init=False)
+    init_differences = _init_machine_differences(config, old_config, version, root)
 
     if join_differences:
-        caveat = "" if replaces_init_machine else " (not the machine that ran kubeadm init, if it still exists)"
+        caveat = "" if init_differences else " (not the machine that ran kubeadm init, if it still exists)"
         for path in join_differences:
             path_in_config = path[len(root) :]
             changed_paths = kubeadm.find_changed_arguments(config, old_config, path_in_config)
@@ -235,7 +233,7 @@ def _kubeadm_effects(new: Object, old: Object, root: FieldPath) -> Iterator[Cons
                 yield Consequence(Effect.REPLACES, field, short_field_name(field) + caveat)
             if not changed_paths:
                 yield _reordering_effect(path, old)
-    elif replaces_init_machine:
+    elif init_differences:
         path = init_differences[0]
         text = f"{short_field_name(path)} has changed: the machine that ran kubeadm init is replaced if it still exists"
         yield Consequence(Effect.MAY_REPLACE, path, text)
@@ -244,6 +242,26 @@ def _kubeadm_effects(new: Object, old: Object, root: FieldPath) -> Iterator[Cons
         old_machine_fields = kubeadm.drop_in_place_fields(old_config, version)
         for path in find_differences(machine_fields, old_machine_fields, root):
             yield Consequence(Effect.NOT_APPLIED, path, short_field_name(path))
+
+
+def _machine_differences(
+    config: Any, machine_config: Any, version: str, root: FieldPath, *, ran_init: bool
+) -> list[FieldPath]:
+    """Return the fields in which the controller finds a machine's kubeadm configuration to differ from `config`."""
+    desired = kubeadm.comparable_machine_config(config, version, ran_init=ran_init)
+    actual = kubeadm.comparable_machine_config(machine_config, version, ran_init=ran_init)
+    return list(find_differences(desired, actual, root))
+
+
+def _init_machine_differences(config: Any, old_config: Any, version: str, root: FieldPath) -> list[FieldPath]:
+    """Return the fields for which the machine that ran `kubeadm init` is replaced."""
+    differences = _machine_differences(config, old_config, version, root, ran_init=True)
+    if not differences:
+        return []
+    as_join_config = kubeadm.convert_init_to_join(old_config, config)
+    if not _machine_differences(config, as_join_config, version, root, ran_init=False):
+        return []  # its init settings equal the new join settings
+    return differences
 
 
 def _reordering_effect(path: FieldPath, old: Object) -> Consequence:

@@ -14,6 +14,7 @@ residents would go with it, and then whether its applier would really delete it.
 
 from collections.abc import Iterator
 from dataclasses import dataclass
+from typing import NamedTuple
 
 from guards.kube.access import (
     CAPI_GROUP,
@@ -53,15 +54,17 @@ class Teardown:
     """The Clusters and pools that are deleted with it. A RolloutPermit that is still applied stands for its cluster."""
 
 
+class _Safeguard(NamedTuple):
+    """One part of a cluster's protection, in a form that can be compared between two commits."""
+
+    applier_identity: str
+    kind: str
+    name_or_label: str
+
+
 def find_teardowns(tree: Tree, before: Tree) -> Iterator[Teardown]:
     """Yield the teardowns between two states of a repository. An object that nothing would delete is left out."""
-    permits = {(applier.identity, item.key) for applier, item in tree.applied_objects if item.is_a(ROLLOUT_PERMIT)}
-    residents = [
-        (applier, item)
-        for applier, item in before.applied_objects
-        if applier.is_deployed and (has_machines(item) or (applier.identity, item.key) in permits)
-    ]
-
+    residents = _list_residents(tree, before)
     for applier, item, new_manifest in find_removed_objects(tree, before, _can_tear_down):
         losses = _find_lost_objects(tree, before, (applier, item), residents)
         if not losses:
@@ -71,19 +74,30 @@ def find_teardowns(tree: Tree, before: Tree) -> Iterator[Teardown]:
             yield Teardown(item, applier, new_manifest=new_manifest, outcome=outcome, lost_objects=tuple(losses))
 
 
+def _list_residents(tree: Tree, before: Tree) -> list[AppliedObject]:
+    """Return the earlier Clusters and pools. A RolloutPermit that is still applied stands for its cluster."""
+    permits = {(applier.identity, item.key) for applier, item in tree.applied_objects if item.is_a(ROLLOUT_PERMIT)}
+    return [
+        (applier, item)
+        for applier, item in before.applied_objects
+        if applier.is_deployed and (has_machines(item) or (applier.identity, item.key) in permits)
+    ]
+
+
 def _find_lost_objects(
     tree: Tree, before: Tree, removed: AppliedObject, residents: list[AppliedObject]
 ) -> list[AppliedObject]:
     """Return the Clusters and pools that the deletion of one object would take along."""
     applier, item = removed
-    in_same_cluster = ((owner, resident) for owner, resident in residents if is_same_cluster(applier, owner))
+    at_destination = ((owner, resident) for owner, resident in residents if is_same_cluster(applier, owner))
     if (item.group, item.kind) == NAMESPACE_KIND:
         if item.name in namespaces.UNDELETABLE_NAMESPACES:  # the API server refuses to delete it
             return []
-        return [resident for resident in in_same_cluster if _is_in_namespace(applier, item, resident)]
+        return [resident for resident in at_destination if _is_in_namespace(applier, item, resident)]
     if (item.group, item.kind) == CRD_KIND:
-        return [resident for resident in in_same_cluster if item.name in _required_crds(before, resident)]
+        return [resident for resident in at_destination if item.name in _required_crds(before, resident)]
 
+    # A Cluster or a control plane counts only if it also loses some of its protection.
     cluster = find_cluster_name(before, removed)
     old_protection = _find_protection(before, applier, item, cluster)
     new_protection = _find_protection(tree, applier, item, cluster)
@@ -131,33 +145,38 @@ def _required_crds(tree: Tree, resident: AppliedObject) -> set[str]:
     return {f"{pluralize_kind(kind)}.{group}" for group, kind in kinds if not group.startswith("bootstrap.")}
 
 
-def _find_protection(tree: Tree, applier: Applier, item: Object, cluster: str) -> set[tuple[str, str, str]]:
-    """Return the policies, bindings and RolloutPermit labels that implement a cluster's `protect` setting.
-
-    Each is returned as (its applier's identity, its kind, its name or label), so that two commits can be compared.
-    """
+def _find_protection(tree: Tree, applier: Applier, item: Object, cluster: str) -> set[_Safeguard]:
+    """Return the policies, bindings and RolloutPermit labels that implement a cluster's `protect` setting."""
     namespace = item.namespace or applier.namespace or "default"
+    if _is_gate_disabled(tree, applier, namespace):
+        return set()
 
-    def find_objects(*names: str) -> list[AppliedObject]:
-        objects = []
-        for name in names:
-            objects += tree.index_visible_objects(applier, name_of).get(name, [])
-        return [(owner, other) for owner, other in objects if is_same_cluster(applier, owner)]
+    labels = set(_find_permit_labels(tree, applier, namespace, cluster))
+    bindings = _find_by_name(tree, applier, protection.binding_name(namespace, cluster))
+    if not labels and not bindings:
+        return set()  # the policies serve the whole namespace, so alone they show nothing about this cluster
 
-    for _, manifest in find_objects(namespace):
-        if (manifest.group, manifest.kind) == NAMESPACE_KIND and manifest.label(GATE_LABEL) == GATE_DISABLED:
-            return set()
+    policies = _find_by_name(tree, applier, protection.policy_name(namespace), deletion.policy_name(namespace))
+    return labels | {_Safeguard(owner.identity, found.kind, found.name) for owner, found in bindings + policies}
 
-    safeguards = set()
-    for owner, permit in find_objects(permit_name(cluster)):
+
+def _is_gate_disabled(tree: Tree, applier: Applier, namespace: str) -> bool:
+    return any(
+        (manifest.group, manifest.kind) == NAMESPACE_KIND and manifest.label(GATE_LABEL) == GATE_DISABLED
+        for _, manifest in _find_by_name(tree, applier, namespace)
+    )
+
+
+def _find_permit_labels(tree: Tree, applier: Applier, namespace: str, cluster: str) -> Iterator[_Safeguard]:
+    for owner, permit in _find_by_name(tree, applier, permit_name(cluster)):
         for key in (protection.BUDGET_LABEL, SCALE_DOWN_STEP_LABEL):
             if permit.label(key) and may_be_same_namespace(permit.namespace, namespace):
-                safeguards.add((owner.identity, permit.kind, key))
+                yield _Safeguard(owner.identity, permit.kind, key)
 
-    admission_objects = find_objects(protection.binding_name(namespace, cluster))
-    # The policies serve the whole namespace, so alone they show nothing about this cluster.
-    if safeguards or admission_objects:
-        admission_objects += find_objects(protection.policy_name(namespace), deletion.policy_name(namespace))
-    for owner, manifest in admission_objects:
-        safeguards.add((owner.identity, manifest.kind, manifest.name))
-    return safeguards
+
+def _find_by_name(tree: Tree, applier: Applier, *names: str) -> list[AppliedObject]:
+    """Return the objects with these names at the applier's destination."""
+    objects = []
+    for name in names:
+        objects += tree.index_visible_objects(applier, name_of).get(name, [])
+    return [(owner, other) for owner, other in objects if is_same_cluster(applier, owner)]

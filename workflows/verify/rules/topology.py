@@ -8,8 +8,7 @@ the usual rules can check them, each `derive_*` function builds stand-ins with o
 the pool `gpu` of the Cluster `lab` becomes a MachineDeployment `lab-gpu` with replicas and a strategy.
 `explain_unverified` says what could not be derived.
 
-Every value keeps its `place`, the file and line where the user would correct it. `YamlNode(None, place)` stands for a
-field that is known to be unset, so that its default applies. A plain None means that no value was found.
+Every value keeps its `place`, the file and line where the user would correct it.
 """
 
 from collections.abc import Iterator
@@ -27,7 +26,7 @@ from workflows.verify.rules.references import (
     class_template_refs,
 )
 from workflows.verify.tree import Tree
-from workflows.yamls.located import YamlNode, to_node
+from workflows.yamls.located import SourceLocation, YamlNode, to_node
 
 TOPOLOGY_PATH = ("spec", "topology")
 WORKER_POOLS_PATH = ("workers", "machineDeployments")
@@ -99,21 +98,25 @@ def _touches_machines(patch: YamlNode) -> bool:
 
 
 def derive_deployments(tree: Tree, applier: Applier, cluster: Object) -> Iterator[Object]:
-    """Yield the MachineDeployments that a Cluster's topology describes.
-
-    Each takes its rollout strategy from the Cluster, else from the ClusterClass, else the default.
-    """
+    """Yield the MachineDeployments that a Cluster's topology describes."""
     cluster_class = find_cluster_class(tree, applier, cluster)
     for pool in list_worker_pools(cluster):
-        class_settings = find_pool_class(cluster_class, pool)
-        strategy = _strategy(pool, cluster.version)
-        if strategy is None and pool.entries("rollout"):
-            # This block replaces the whole `rollout` of the class, so the default strategy applies.
-            strategy = YamlNode(None, pool.value["rollout"].place)
-        if strategy is None and cluster_class and class_settings:
-            strategy = _strategy(class_settings, cluster_class.version) or YamlNode(None, pool.place)
+        strategy = _worker_strategy(cluster, cluster_class, pool)
         if strategy is not None:  # else the class is missing, which a separate rule reports
             yield make_deployment(cluster, pool, strategy)
+
+
+def _worker_strategy(cluster: Object, cluster_class: Object | None, pool: YamlNode) -> YamlNode | None:
+    """Return a pool's rollout strategy from the Cluster, else from the ClusterClass, else the default."""
+    class_settings = find_pool_class(cluster_class, pool)
+    own_strategy = _strategy(pool, cluster.version)
+    if own_strategy is not None:
+        return own_strategy
+    if pool.entries("rollout"):  # this block replaces the whole `rollout` of the class
+        return _unset_field(pool.value["rollout"].place)
+    if cluster_class and class_settings:
+        return _strategy(class_settings, cluster_class.version) or _unset_field(pool.place)
+    return None
 
 
 def derive_control_plane(tree: Tree, applier: Applier, cluster: Object) -> Iterator[Object]:
@@ -132,12 +135,9 @@ def derive_control_plane(tree: Tree, applier: Applier, cluster: Object) -> Itera
     if adapter is None:
         adapter = registry.adapters_for_kind(kind)[0]  # the preferred one
 
-    strategy = template.root.at("spec", "template", *adapter.strategy_path) if template else None
+    strategy = _template_strategy(template, cluster_class, adapter.strategy_path)
     if strategy is None:
-        if template and not cluster_class.root.items("spec", "patches"):
-            strategy = YamlNode(None, template.place("spec"))  # the provider's default
-        else:  # the template is missing, or a patch may set it
-            strategy = to_node(NO_SURGE, replicas.place)
+        strategy = to_node(NO_SURGE, replicas.place)
 
     # The adapter's paths start with "spec", and only the content of the spec is built here.
     replicas_field = _nest_under(adapter.replicas_path[1:], replicas)
@@ -145,6 +145,23 @@ def derive_control_plane(tree: Tree, applier: Applier, cluster: Object) -> Itera
     content = replicas_field.value | strategy_field.value
     version = f"{adapter.kind.group}/{adapter.version}"
     yield _make_derived_object(cluster, adapter.kind, "control-plane", version, YamlNode(content, replicas.place))
+
+
+def _template_strategy(template: Object | None, cluster_class: Object, path: tuple[str, ...]) -> YamlNode | None:
+    """Return the strategy of a control plane's template, or None if the manifests do not determine it."""
+    if template is None:
+        return None
+    strategy = template.root.at("spec", "template", *path)
+    if strategy is not None:
+        return strategy
+    if cluster_class.root.items("spec", "patches"):
+        return None  # a patch may set it
+    return _unset_field(template.place("spec"))
+
+
+def _unset_field(place: SourceLocation) -> YamlNode:
+    """Return a field that is known to be unset, so that its default applies."""
+    return YamlNode(None, place)
 
 
 def _nest_under(path: tuple[str, ...], content: YamlNode) -> YamlNode:
@@ -210,7 +227,7 @@ def make_deployment(cluster: Object, pool: YamlNode, strategy: YamlNode) -> Obje
     """Return the MachineDeployment that Cluster API creates for a topology pool."""
     path_in_spec = deployment_strategy_path(cluster.version)[1:]
     content = _nest_under(path_in_spec, strategy)
-    replicas = pool.at("replicas") or YamlNode(None, pool.place)
+    replicas = pool.at("replicas") or _unset_field(pool.place)
     spec = YamlNode({"replicas": replicas, **content.value}, replicas.place)
     return _make_derived_object(cluster, MACHINE_DEPLOYMENT, pool.text("name"), cluster.root.text("apiVersion"), spec)
 
