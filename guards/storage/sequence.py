@@ -176,16 +176,16 @@ class StepSequence:
     def _await_capacity(self, record: StorageRecord, deadline: float) -> None:
         """Wait until the capacity is back. If that takes long, make the system look at the new disks once more."""
         require_capacity = partial(self._require_capacity, record)
-        rescan_at = min(deadline, self.monotonic() + PROMPT_DELAY_SECONDS)
+        prompt_at = min(deadline, self.monotonic() + PROMPT_DELAY_SECONDS)
         try:
-            self._retry(require_capacity, rescan_at)
+            self._retry(require_capacity, prompt_at)
         except Refused as refusal:
             if refusal.final:
                 raise
-            self._request_rescan(record)
+            self._prompt_system(record)
             self._retry(require_capacity, deadline)
 
-    def _request_rescan(self, record: StorageRecord) -> None:
+    def _prompt_system(self, record: StorageRecord) -> None:
         """Make the system rescan the new disks. A failure is only logged, because the capacity may still come."""
         try:
             self._apply_actions(self.system.prompt, record)

@@ -63,19 +63,18 @@ def _parallel_time_left(poll: Poll, estimates: Mapping[Pool, TimeEstimate | None
 
 def _sequential_time_left(poll: Poll, estimates: Mapping[Pool, TimeEstimate | None]) -> TimeEstimate | None:
     """Estimate the time left in enforce mode. The source and sample size are those of the last pool."""
-    time_left_by_pool = {}
-    estimate = None
-    for pool in pools_in_order(poll):
-        if pool not in estimates or pool not in poll.pools:
-            continue  # it is finished, or outside the run's scope
+    unfinished = [pool for pool in pools_in_order(poll) if pool in estimates and pool in poll.pools]
+    known: dict[Pool, TimeEstimate] = {}
+    for pool in unfinished:
         estimate = estimates[pool]
         if estimate is None:
             return None
-        time_left_by_pool[pool] = estimate.remaining
-
-    if estimate is None:  # no pool has work left
+        known[pool] = estimate
+    if not known:
         return None
-    return replace(estimate, remaining=estimate_total_time(poll, time_left_by_pool))
+
+    total = estimate_total_time(poll, {pool: known[pool].remaining for pool in unfinished})
+    return replace(known[unfinished[-1]], remaining=total)
 
 
 def _is_unfinished(snapshot: Snapshot, pool: Pool) -> bool:

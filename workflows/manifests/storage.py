@@ -2,6 +2,8 @@
 
 A storage step is a built-in hook that the config key `storage` adds around each machine. It reaches the workload
 cluster with up to two kubeconfigs: `reader` may only read, and `changer` may also change the storage system.
+
+A *trial* tries a step with only the `reader`, before a machine depends on it.
 """
 
 from guards.exits import Exit
@@ -24,6 +26,8 @@ wait. Argo takes the exit code from the main container, so it does retry a refus
 """
 _CLUSTER_KEY = "{{inputs.parameters.namespace}}.{{inputs.parameters.cluster}}"
 """The key of a cluster's kubeconfig in a Secret: NAMESPACE.CLUSTER."""
+_READER_ONLY = {"reader": KUBECONFIGS_SECRET}
+_OUTPUT_BY_PHASE = {Phase.BEFORE_MACHINE: "result", Phase.AFTER_MACHINE: refusal.REFUSAL_OUTPUT}
 
 
 def step_template(site: Site, phase: Phase, hook: StorageHook, values_input: str) -> Manifest:
@@ -33,59 +37,64 @@ def step_template(site: Site, phase: Phase, hook: StorageHook, values_input: str
     the machine verifies it in an init container, so that a broken kubeconfig is found while the machine still exists.
     """
     verifies_changer = phase is Phase.BEFORE_MACHINE and hook.later_changes
-    secrets = {"reader": KUBECONFIGS_SECRET}
-    if hook.changes or verifies_changer:
-        secrets["changer"] = storage_secret_name(hook.kind)
+    reader_and_changer = {**_READER_ONLY, "changer": storage_secret_name(hook.kind)}
+    main_secrets = reader_and_changer if hook.changes else _READER_ONLY
+    pod_secrets = reader_and_changer if verifies_changer else main_secrets
 
-    def build_container(verb: str, *volume_names: str) -> Manifest:
-        mounts = [
-            {"name": key, "mountPath": f"{SECRETS_FOLDER}/{secrets[key]}", "readOnly": True} for key in volume_names
-        ]
-        return {
-            "image": site.image.reference,
-            "imagePullPolicy": "IfNotPresent",
-            "command": ["python", "-m", "guards.storage", verb],
-            "env": [{"name": VALUES_ENV_VAR, "value": f"{{{{inputs.parameters.{values_input}}}}}"}],
-            "resources": site.pod_template.resources.model_dump(mode="json", exclude_none=True),
-            "securityContext": {
-                "allowPrivilegeEscalation": False,
-                "readOnlyRootFilesystem": True,
-                "capabilities": {"drop": ["ALL"]},
-            },
-            "volumeMounts": [{"name": "tmp", "mountPath": "/tmp"}, *mounts],  # noqa: S108 - in the pod
-        }
-
-    volumes: list[Manifest] = [{"name": "tmp", "emptyDir": {"medium": "Memory", "sizeLimit": "16Mi"}}]
-    for name, secret in secrets.items():
-        volumes.append({"name": name, "secret": _cluster_key_source(secret)})
-
-    main_volumes = ["reader", "changer"] if hook.changes else ["reader"]
     manifest: Manifest = {
-        "inputs": {"parameters": [{"name": name} for name in ("cluster", "namespace", "machine", values_input)]},
-        "container": build_container(phase.value, *main_volumes),
-        "volumes": volumes,
+        "inputs": _inputs_section(values_input),
+        "container": _container(site, [phase.value], main_secrets, values_input),
+        "volumes": _volumes(pod_secrets),
     }
-
     if verifies_changer:
-        access_check = build_container(ACCESS_ARGUMENT, "reader", "changer")
+        access_check = _container(site, [ACCESS_ARGUMENT], reader_and_changer, values_input)
         manifest["initContainers"] = [{"name": ACCESS_ARGUMENT, **access_check}]
-    if phase is Phase.BEFORE_MACHINE:
-        manifest["outputs"] = _outputs_section("result")
-    if phase is Phase.AFTER_MACHINE:
-        manifest["outputs"] = _outputs_section(refusal.REFUSAL_OUTPUT)
+    if phase in _OUTPUT_BY_PHASE:
+        manifest["outputs"] = _outputs_section(_OUTPUT_BY_PHASE[phase])
     return manifest
 
 
 def trial_template(site: Site, phase: Phase, hook: StorageHook, values_input: str) -> Manifest:
     """Return the template of a storage step's trial, which never has the kubeconfig that may change anything."""
-    read_only_hook = hook.model_copy(update={"changes": False, "later_changes": False})
-    manifest = step_template(site, phase, read_only_hook, values_input)
-    manifest["container"]["command"].insert(-1, TRIAL_ARGUMENT)  # before the phase, which is the last argument
-    return manifest | {
+    return {
+        "inputs": _inputs_section(values_input),
+        "container": _container(site, [TRIAL_ARGUMENT, phase.value], _READER_ONLY, values_input),
+        "volumes": _volumes(_READER_ONLY),
         "outputs": _outputs_section("result"),
         "serviceAccountName": hook.account,
         "automountServiceAccountToken": True,
     }
+
+
+def _container(site: Site, arguments: list[str], secrets_by_volume: dict[str, str], values_input: str) -> Manifest:
+    mounts = [
+        {"name": volume, "mountPath": f"{SECRETS_FOLDER}/{secret}", "readOnly": True}
+        for volume, secret in secrets_by_volume.items()
+    ]
+    return {
+        "image": site.image.reference,
+        "imagePullPolicy": "IfNotPresent",
+        "command": ["python", "-m", "guards.storage", *arguments],
+        "env": [{"name": VALUES_ENV_VAR, "value": f"{{{{inputs.parameters.{values_input}}}}}"}],
+        "resources": site.pod_template.resources.model_dump(mode="json", exclude_none=True),
+        "securityContext": {
+            "allowPrivilegeEscalation": False,
+            "readOnlyRootFilesystem": True,
+            "capabilities": {"drop": ["ALL"]},
+        },
+        "volumeMounts": [{"name": "tmp", "mountPath": "/tmp"}, *mounts],  # noqa: S108 - in the pod
+    }
+
+
+def _volumes(secrets_by_volume: dict[str, str]) -> list[Manifest]:
+    volumes: list[Manifest] = [{"name": "tmp", "emptyDir": {"medium": "Memory", "sizeLimit": "16Mi"}}]
+    for name, secret in secrets_by_volume.items():
+        volumes.append({"name": name, "secret": _cluster_key_source(secret)})
+    return volumes
+
+
+def _inputs_section(values_input: str) -> Manifest:
+    return {"parameters": [{"name": name} for name in ("cluster", "namespace", "machine", values_input)]}
 
 
 def _outputs_section(name: str) -> Manifest:

@@ -10,7 +10,7 @@ Its `TrialMethod` depends on the hook:
 
 `build_trial_template` copies the template without its retries, locks and outputs. For IMPORTS and STARTED, it then
 replaces the command of every container, including sidecars (`_disable_user_code`), and removes the inputs that nothing
-reads any more (`_drop_unused_values`). Drills are described in docs/hooks.md#drills.
+reads any more (`_drop_unused_inputs`). Drills are described in docs/hooks.md#drills.
 """
 
 import json
@@ -102,27 +102,29 @@ def _build_trial(site: Site, hook: Manifest, calls_hook: bool) -> tuple[TrialMet
         return TrialMethod.OPAQUE, {}
 
     method = _disable_user_code(site, trial)
-    _drop_unused_values(trial)
+    _drop_unused_variables(trial)
+    _drop_unused_inputs(trial)
     return method, trial
 
 
 def _disable_user_code(site: Site, trial: Manifest) -> TrialMethod:
     """Change the template in place so that no container runs the user's code, and return the trial's method."""
-    no_op_containers = [*trial.get("initContainers", []), *trial.get("sidecars", [])]
-    modules = find_required_modules(trial)
-    if modules is not None:
-        trial["script"] = _build_import_check(trial["script"], modules)
-    elif "containerSet" in trial:
-        trial["containerSet"].pop("retryStrategy", None)
-        no_op_containers += trial["containerSet"]["containers"]
-    else:
-        no_op_containers.append(trial.get("script") or trial["container"])
+    helpers = [*trial.get("initContainers", []), *trial.get("sidecars", [])]
+    python_modules = find_required_modules(trial)
+    if python_modules is not None:
+        trial["script"] = _build_import_check(trial["script"], python_modules)
+        _replace_commands(site, trial, helpers)
+        return TrialMethod.IMPORTS
 
-    if no_op_containers:
-        _replace_commands(site, trial, no_op_containers)
+    if "containerSet" in trial:
+        trial["containerSet"].pop("retryStrategy", None)
+        main_containers = trial["containerSet"]["containers"]
+    else:
+        main_containers = [trial.get("script") or trial["container"]]
+    _replace_commands(site, trial, [*helpers, *main_containers])
     if "script" in trial:
         trial["script"].setdefault("source", "# not run")
-    return TrialMethod.STARTED if modules is None else TrialMethod.IMPORTS
+    return TrialMethod.STARTED
 
 
 def _build_import_check(script: Manifest, modules: list[str]) -> Manifest:
@@ -134,8 +136,8 @@ def _build_import_check(script: Manifest, modules: list[str]) -> Manifest:
     return check
 
 
-def _drop_unused_values(trial: Manifest) -> None:
-    """Remove the variables and inputs that only the hook's code would read.
+def _drop_unused_variables(trial: Manifest) -> None:
+    """Remove the variables that only the hook's code would read.
 
     A variable stays if the pod can refer to it, as in a `subPathExpr`.
     """
@@ -143,7 +145,11 @@ def _drop_unused_values(trial: Manifest) -> None:
     refers_to_variables = "$(" in json.dumps(trial)
     if "env" in main and not refers_to_variables:
         main["env"] = [variable for variable in main["env"] if not _carries_hook_value(variable)]
+    _drop_if_empty(main, "env")
 
+
+def _drop_unused_inputs(trial: Manifest) -> None:
+    """Remove each input that has only a name, and that no Argo tag in the template reads."""
     used_inputs = _INPUT_TAG.findall(json.dumps(trial))
     may_read_any_input = "" in used_inputs  # an expression tag yields no name
     declared = trial.get("inputs", {}).get("parameters")
@@ -155,7 +161,6 @@ def _drop_unused_values(trial: Manifest) -> None:
                 remaining_inputs.append(parameter)
         trial["inputs"]["parameters"] = remaining_inputs
 
-    _drop_if_empty(main, "env")
     _drop_if_empty(trial.get("inputs", {}), "parameters")
     _drop_if_empty(trial, "inputs")
 
@@ -181,6 +186,9 @@ def required_secret_keys(template: Manifest) -> tuple[tuple[str, str], ...]:
 
 def _replace_commands(site: Site, trial: Manifest, containers: list[Manifest]) -> None:
     """Make these containers run the no-op program, and add the init container that puts it on a shared volume."""
+    if not containers:
+        return
+
     mount = {"name": _VOLUME, "mountPath": _NO_OP_PATH.rpartition("/")[0]}
     for container in containers:
         for key in (*_CODE_KEYS, "restartPolicy", "mirrorVolumeMounts"):  # a mirror would repeat the new mount

@@ -49,14 +49,8 @@ def find_relevant_appliers(after: Tree, before: Tree, unlisted_files: Collection
 
     `unlisted_files` are changed manifests that nothing applies. A broken kustomization above them may be the reason.
     """
-    secret_files = _secret_files(after)
-    unlisted_secret_files = secret_files - after.used_files
-    parent_folders: set[str] = set()
-    for path in (*unlisted_files, *unlisted_secret_files):
-        parent_folders.update(folders_above(path, after.folder))
-
     direct = set()
-    indirect = set()
+    indirect = _secret_and_unlisted_appliers(after, unlisted_files)
     for tree in (after, before):
         for applier in tree.checked_appliers:
             if _may_apply_relevant_objects(tree, applier):
@@ -64,16 +58,26 @@ def find_relevant_appliers(after: Tree, before: Tree, unlisted_files: Collection
             elif any(is_host_inventory(resource) for resource in applier.objects):
                 indirect.add(applier.label)
 
-    # These apply a Secret of a machine, or could if their kustomization listed every file below it.
+    labels = direct | indirect
+    all_labels = _with_suppliers(after, labels) | _with_suppliers(before, labels)
+    return RelevantAppliers(direct_labels=direct, all_labels=all_labels)
+
+
+def _secret_and_unlisted_appliers(after: Tree, unlisted_files: Collection[str]) -> set[str]:
+    """Return the labels of the appliers that apply a machine's Secret, or build a folder above an unlisted file."""
+    secret_files = _secret_files(after)
+    unlisted_secret_files = secret_files - after.used_files
+    parent_folders: set[str] = set()
+    for path in (*unlisted_files, *unlisted_secret_files):
+        parent_folders.update(folders_above(path, after.folder))
+
+    labels = set()
     for applier in after.checked_appliers:
         applies_secret = bool(applier.files & secret_files)
         is_above_unlisted_file = any(build.folders & parent_folders for build in applier.builds)
         if applies_secret or is_above_unlisted_file:
-            indirect.add(applier.label)
-
-    labels = direct | indirect
-    all_labels = _with_suppliers(after, labels) | _with_suppliers(before, labels)
-    return RelevantAppliers(direct_labels=direct, all_labels=all_labels)
+            labels.add(applier.label)
+    return labels
 
 
 def _secret_files(tree: Tree) -> set[str]:

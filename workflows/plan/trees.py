@@ -4,8 +4,9 @@ The change is between two commits, or between a commit and the working tree.
 """
 
 import os
-from collections.abc import Iterator
+from collections.abc import Iterable, Iterator
 from contextlib import contextmanager, suppress
+from dataclasses import dataclass
 from functools import partial
 
 from workflows.plan.accounting.model import GitRange
@@ -16,6 +17,44 @@ from workflows.verify.loading import load_tree
 from workflows.verify.settings import BadSettings, Settings, read_settings
 from workflows.verify.sources import Sources
 from workflows.verify.tree import Tree
+
+
+@dataclass(frozen=True, slots=True)
+class _TreePaths:
+    """Converts a file's *name*, which is relative to the repository's root, to the *path* by which trees know it."""
+
+    repository: Repository
+    folder: str
+    base: Commit
+
+    def path_of(self, name: str) -> str:
+        inside = os.path.relpath(f"{self.repository.top}/{name}", os.path.realpath(self.folder))
+        return os.path.normpath(f"{self.folder}/{inside}")
+
+    def names_by_path(self, names: Iterable[str]) -> dict[str, str]:
+        return {self.path_of(name): name for name in names}
+
+    def aliases_of(self, names: set[str]) -> dict[str, str]:
+        aliases = _symlink_aliases(self.base.list_symlinks(), names)
+        return {self.path_of(alias): self.path_of(name) for alias, name in aliases}
+
+    def earlier_files(self) -> dict[str, str]:
+        return self.names_by_path(self.base.list_names())
+
+
+@dataclass(frozen=True, slots=True)
+class _UnrelatedPaths:
+    """The paths that both commits list as unrelated. If one sufficed, a pull request could hide its own changes."""
+
+    folder: str
+    settings_at_both_ends: tuple[Settings, Settings]
+    extra_patterns: tuple[str, ...]
+
+    def contains(self, path: str) -> bool:
+        return all(
+            matches_any_pattern(path, self.folder, (*settings.exclude, *settings.unrelated, *self.extra_patterns))
+            for settings in self.settings_at_both_ends
+        )
 
 
 @contextmanager
@@ -57,31 +96,15 @@ def _load_range(
         after.is_plaintext = repository.stores_plaintext
         after.is_trackable = repository.is_trackable
 
-    # A name is relative to the repository's root, as git prints it. A path is how the trees know the same file.
-    path_of = partial(_tree_path, repository, folder)
+    paths = _TreePaths(repository, folder, base)
     changed_names = base.find_changed_names(tip)
-    changed = {path_of(name): name for name in sorted(changed_names)}
-    alias_names = _symlink_aliases(base.list_symlinks(), changed_names)
-    aliases = {path_of(alias): path_of(name) for alias, name in alias_names}
-
-    # A path counts as unrelated only if both commits list it. Otherwise a pull request could hide its own changes by
-    # adding them to the list.
-    new_patterns = (*new_settings.exclude, *new_settings.unrelated, *unrelated)
-    old_patterns = (*old_settings.exclude, *old_settings.unrelated, *unrelated)
-
-    def is_unrelated(path: str) -> bool:
-        return matches_any_pattern(path, folder, new_patterns) and matches_any_pattern(path, folder, old_patterns)
-
-    def earlier_files() -> dict[str, str]:
-        return {path_of(name): name for name in base.list_names()}
-
     return GitRange(
         after=after,
         before=before,
-        changed_files=changed,
-        aliases=aliases,
-        is_listed_as_unrelated=is_unrelated,
-        earlier_files=earlier_files,
+        changed_files=paths.names_by_path(sorted(changed_names)),
+        aliases=paths.aliases_of(changed_names),
+        is_listed_as_unrelated=_UnrelatedPaths(folder, (new_settings, old_settings), unrelated).contains,
+        earlier_files=paths.earlier_files,
     )
 
 
@@ -108,12 +131,6 @@ def _earlier_settings(before: Commit, folder: str) -> Settings:
     with suppress(BadSettings):  # a range that repairs a broken settings file must not fail on the old one
         return read_settings(before, folder)
     return Settings()
-
-
-def _tree_path(repository: Repository, folder: str, name: str) -> str:
-    """Return the path by which the trees know a file of the repository."""
-    inside = os.path.relpath(f"{repository.top}/{name}", os.path.realpath(folder))
-    return os.path.normpath(f"{folder}/{inside}")
 
 
 def _symlink_aliases(links: dict[str, str], names: set[str]) -> Iterator[tuple[str, str]]:

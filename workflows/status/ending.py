@@ -39,12 +39,17 @@ def format_ending(result: Result, log: HookLog | None, explain_command: str) -> 
     if omits_a_remedy and not any(remedy.purpose is Purpose.EXPLAIN for remedy in safe_remedies):
         advice.append(f"  - For remedies that skip a safeguard or can lose data: {explain_command}")
     return [
-        ": ".join(filter(None, (f"exit {int(result.exit)}", result.label, headline))),
+        _exit_line(result, headline),
         *format_hook_log(log),
         *revert_lines(revert_remedies),
         *format_section(OTHERWISE_HEADING if revert_remedies else "What to do:", advice),
         *format_section("Details:", (f"  - {detail}" for detail in details)),
     ]
+
+
+def _exit_line(result: Result, cause: str) -> str:
+    parts = (f"exit {int(result.exit)}", result.label, cause)
+    return ": ".join(part for part in parts if part)
 
 
 def _cause_lines(result: Result) -> list[str]:

@@ -58,12 +58,15 @@ oldObject.?status.?v1beta2.?readyReplicas.orValue(oldObject.?status.?readyReplic
 }
 """The variables that classify a request, such as whether it removes a worker."""
 
+_REMOVES_REPLICAS_FIELD = """\
+request.kind.kind == 'MachineSet' && !object.metadata.?managedFields.orValue([])
+  .exists(f, f.?fieldsV1[?'f:spec'][?'f:replicas'].hasValue())"""
+
 CLOCK = {
-    "stamps": """\
+    "stamps": f"""\
 // CEL has no clock, but before admission the API server stamps the managedFields entry of a write that sets a field.
 // Removing spec.replicas sets none, although Cluster API's webhook then lowers it. No entry owns the field after that.
-request.operation == 'DELETE' || request.kind.kind == 'MachineSet' && !object.metadata.?managedFields.orValue([])
-  .exists(f, f.?fieldsV1[?'f:spec'][?'f:replicas'].hasValue()) ? []
+request.operation == 'DELETE' || {_REMOVES_REPLICAS_FIELD} ? []
 : object.metadata.?managedFields.orValue([]).filter(f, has(f.time)).map(f, f.time)""",
     "newStamps": """\
 // An older stamp can lie in the future, if a clock was set back. None is new if another write had the same second.
@@ -75,6 +78,15 @@ size(variables.stamps) == 0 ? []
 : [(size(variables.newStamps) > 0 ? variables.newStamps : variables.stamps).map(t, timestamp(t)).max()]""",
 }
 """The variables that derive the time of a request, which is needed to let permits and overrides expire."""
+
+_HAS_LAPSED_PERMIT = f"""\
+params.?status.?permits.orValue([]).exists(p, p.uid == oldObject.metadata.uid && !has(p.revokedAt)
+  && (!has(p.generation) || p.generation == oldObject.metadata.generation)
+  && request.operation != 'DELETE' && !({unexpired_condition("p")}))"""
+# `p` is a permit, which has `grantedAt`, or an override, which has `at`.
+_IS_SPENT_BY_UPDATE = """\
+variables.updates.exists(t,
+    (has(p.grantedAt) && t >= timestamp(p.grantedAt)) || (has(p.at) && t >= timestamp(p.at)))"""
 
 PERMISSION = {
     "overrides": "params.?status.?overrides.orValue({})",
@@ -97,13 +109,10 @@ oldObject.?status.?v1beta2.?conditions.orValue(oldObject.?status.?conditions.orV
 (params.?status.?permits.orValue([]).filter(p, request.operation == 'DELETE' || {unexpired_condition("p")})
   + (variables.target in variables.opened ? [variables.overrides[variables.target]] : []))
   .filter(p, !has(p.revokedAt) && (!has(p.uid) || p.uid == oldObject.metadata.uid))
-  .filter(p, !variables.updates.exists(t,
-    (has(p.grantedAt) && t >= timestamp(p.grantedAt)) || (has(p.at) && t >= timestamp(p.at))))""",
+  .filter(p, !{_IS_SPENT_BY_UPDATE})""",
     "lapsed": f"""\
 // For the message of a rejection: why a permit for this object does not count.
-!params.?status.?permits.orValue([]).exists(p, p.uid == oldObject.metadata.uid && !has(p.revokedAt)
-  && (!has(p.generation) || p.generation == oldObject.metadata.generation)
-  && request.operation != 'DELETE' && !({unexpired_condition("p")})) ? ''
+!{_HAS_LAPSED_PERMIT} ? ''
 : size(variables.clock) > 0 ? ' {EXPIRED_MESSAGE}' : ' {NO_CLOCK_MESSAGE}'""",
 }
 """The variables that find the permits and overrides that apply to the request's object."""
@@ -113,6 +122,8 @@ IS_SCALE_DOWN_HELD = f"""\
 [params.metadata.?annotations[?'{HELD_POOLS_ANNOTATION}'].orValue('').split(',')].exists(held,
   variables.pools.filter(pool, pool.startsWith('MachineDeployment/')).map(pool, pool.split('/')[1])
     .exists(name, name in held || '*' in held && !(('!' + name) in held)))"""
+"""The variable `held`. In the annotation, `a,b` means those two pools, and `*,!a` all except `a`."""
+
 OR_SCALES_DOWN = """\
 // So does plain scaling of a held pool, unless the MachineSet reports that the replicas have no Machine.
 || variables.held && variables.replicas < oldObject.spec.?replicas.orValue(0)

@@ -96,17 +96,23 @@ def diff_topology(new: Object, old: Object) -> dict[FieldPath, tuple[Any, Any]]:
     workers_path: tuple[str, ...] = ("spec", "workers")
     if new.is_a(CLUSTER):
         workers_path = (*topology.TOPOLOGY_PATH, "workers")
-    new_root, old_root = new.root, old.root
-    for field in ("machineDeployments", "machinePools"):
-        path = (*workers_path, field)
-        new_root = _replace_at(new_root, path, _shared_pools(new, old, path))
-        old_root = _replace_at(old_root, path, _shared_pools(old, new, path))
+    comparable_new = _with_shared_pools_by_name(new, old, workers_path)
+    comparable_old = _with_shared_pools_by_name(old, new, workers_path)
 
     changed_leaves = {}
-    for leaf, values in fields.significant_edits(Object(new_root), Object(old_root)).items():
+    for leaf, values in fields.significant_edits(comparable_new, comparable_old).items():
         if any(value not in (None, {}) for value in values):  # an empty mapping is the same as none
             changed_leaves[leaf] = values
     return changed_leaves
+
+
+def _with_shared_pools_by_name(version: Object, other_version: Object, workers_path: tuple[str, ...]) -> Object:
+    """Return a copy in which each list of pools is a mapping: `[{name: gpu}]` becomes `{gpu: {name: gpu}}`."""
+    root = version.root
+    for field in ("machineDeployments", "machinePools"):
+        path = (*workers_path, field)
+        root = _replace_at(root, path, _shared_pools(version, other_version, path))
+    return Object(root)
 
 
 def _shared_pools(version: Object, other_version: Object, path: tuple[str, ...]) -> dict[str, YamlNode]:
@@ -240,6 +246,12 @@ def _class_inputs(revision: TopologyCluster, spec: YamlNode, cluster_class: Obje
         ]
 
     inputs["an inline template of its class"] = class_inline_templates(cluster_class)
+    return inputs | _control_plane_template_inputs(revision, cluster_class)
+
+
+def _control_plane_template_inputs(revision: TopologyCluster, cluster_class: Object) -> dict[str, Any]:
+    """Return the spec of each of the control plane's templates, or only its name if it is not in the tree."""
+    inputs: dict[str, Any] = {}
     for (worker_class, role), reference in class_template_refs(cluster_class).items():
         is_for_control_plane = not worker_class and role != "infrastructure"
         if is_for_control_plane:

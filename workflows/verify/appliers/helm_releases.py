@@ -67,6 +67,17 @@ def _helm_release(
     optional = chart.text("ignoreMissingValuesFiles") == "True"
     texts = context.read_values_files(manifest, files, _verify_command(manifest), optional=optional)
 
+    texts += _read_values_from(manifest, siblings, context)
+    if values := manifest.root.at("spec", "values"):
+        texts.append(serialize_values(values))
+
+    paths = tuple(path for _, path in files if path)
+    return Release(_release_name(manifest), namespace, values=tuple(filter(None, texts)), node=chart, files=paths)
+
+
+def _read_values_from(manifest: Object, siblings: list[Object], context: RenderContext) -> list[str]:
+    """Return the readable values under `valuesFrom`, and record the others in `context.external_sources`."""
+    texts = []
     for entry in manifest.root.items("spec", "valuesFrom"):
         source = context.find_values_source(entry, manifest, siblings)
         if entry.text("kind") == "ConfigMap" and source is not None and not entry.text("targetPath"):
@@ -76,14 +87,13 @@ def _helm_release(
             context.external_sources.append(
                 ExternalSource(manifest, description, entry, _verify_command(manifest), is_values=True)
             )
-    if values := manifest.root.at("spec", "values"):
-        texts.append(serialize_values(values))
+    return texts
 
+
+def _release_name(manifest: Object) -> str:
     target_namespace = manifest.root.text("spec", "targetNamespace")
     default_name = f"{target_namespace}-{manifest.name}" if target_namespace else manifest.name
-    name = manifest.root.text("spec", "releaseName") or default_name
-    paths = tuple(path for _, path in files if path)
-    return Release(name, namespace, values=tuple(filter(None, texts)), node=chart, files=paths)
+    return manifest.root.text("spec", "releaseName") or default_name
 
 
 def _verify_command(manifest: Object) -> str:

@@ -24,14 +24,14 @@ def check_pruned_pools(tree: Tree, before: Tree, since: str) -> Iterator[VerifyF
     """Warn about each Cluster or pool that the change drops from an applier that prunes automatically."""
     for applier, resource, new_manifest in find_dropped_pools(tree, before):
         # The rules run twice: for the deployed manifests, and for the others.
-        if applier.is_deployed is not tree.checks_deployed:
+        if applier.is_deployed != tree.checks_deployed:
             continue
         if predict_pruning(resource, applier.manifest, new_manifest) is not PruneOutcome.DELETED:
             continue
 
         command = git_diff_command(since, resource.place())
         if new_manifest:
-            consequence = PRUNED_CLAUSE if is_deleted_automatically(applier, resource, new_manifest) else OWNED_CLAUSE
+            consequence = OWNED_CLAUSE if _is_kept_by_argo_cd(resource, new_manifest) else PRUNED_CLAUSE
             text = f"no longer applies {resource}, {consequence}"
             place = new_manifest.place(*PRUNE_FIELDS[new_manifest.kind])
             yield make_warning("parallel-deployments", new_manifest, place, text, next=command)
@@ -66,13 +66,16 @@ def find_dropped_pools(tree: Tree, before: Tree) -> Iterator[tuple[Applier, Obje
         if applier.identity in broken_appliers or resource.path in tree.sources.problems:
             continue  # a failed build prunes nothing
 
-        # A cluster's identifier can change between commits, so the object must also reach fewer clusters than before.
-        destinations = _find_destinations(tree, applier, resource)
-        if applier.destination in destinations:
-            continue
-        old_destinations = _find_destinations(before, applier, resource)
-        if len(destinations) < len(old_destinations):
+        if _has_left_destination(tree, before, applier, resource):
             yield applier, resource, new_manifests.get(applier.identity)
+
+
+def _has_left_destination(after: Tree, before: Tree, applier: Applier, resource: Object) -> bool:
+    destinations = _find_destinations(after, applier, resource)
+    if applier.destination in destinations:
+        return False
+    # A cluster's identifier can change between commits, so the object must also reach fewer clusters than before.
+    return len(destinations) < len(_find_destinations(before, applier, resource))
 
 
 def find_broken_appliers(tree: Tree) -> set[str]:
@@ -90,12 +93,12 @@ def _find_destinations(tree: Tree, applier: Applier, resource: Object) -> list[s
     A leftover copy of its manifest that no Application or Kustomization refers to is not counted.
     """
     destinations = []
-    for owner, other in tree.index_visible_objects(applier, name_of).get(resource.name, []):
-        is_leftover = applier.manifest and not owner.manifest
+    for other_applier, other in tree.index_visible_objects(applier, name_of).get(resource.name, []):
+        is_leftover = applier.manifest and not other_applier.manifest
         if is_leftover or (other.group, other.kind) != (resource.group, resource.kind):
             continue
-        if may_be_same_namespace(other.namespace or owner.namespace, resource.namespace or applier.namespace):
-            destinations.append(owner.destination)
+        if may_be_same_namespace(other.namespace or other_applier.namespace, resource.namespace or applier.namespace):
+            destinations.append(other_applier.destination)
     return destinations
 
 
@@ -106,8 +109,13 @@ def has_machines(resource: Object) -> bool:
 def is_deleted_automatically(applier: Applier, resource: Object, new_manifest: Object | None) -> bool:
     """Return whether a Cluster or pool that is no longer applied is deleted without a person's request.
 
-    An unknown applier counts as pruning. Argo CD prunes only Clusters. It does not prune a pool, because the pool is
-    owned by its Cluster.
+    An unknown applier counts as pruning.
     """
-    is_owned = new_manifest is not None and new_manifest.kind == "Application" and not resource.is_a(CLUSTER)
-    return not is_owned and predict_pruning(resource, applier.manifest, new_manifest) is PruneOutcome.DELETED
+    if _is_kept_by_argo_cd(resource, new_manifest):
+        return False
+    return predict_pruning(resource, applier.manifest, new_manifest) is PruneOutcome.DELETED
+
+
+def _is_kept_by_argo_cd(resource: Object, new_manifest: Object | None) -> bool:
+    """Return whether this is an Application's pool. Argo CD does not prune it, because its Cluster owns it."""
+    return new_manifest is not None and new_manifest.kind == "Application" and not resource.is_a(CLUSTER)

@@ -47,12 +47,10 @@ def check_decryption(tree: Tree) -> Iterator[VerifyFinding]:
 
 def _check_unlisted(tree: Tree) -> Iterator[VerifyFinding]:
     """Check the encrypted Secrets that no ksops generator lists, and the generators that no kustomization lists."""
-    appliers_by_file: dict[str, list[Applier]] = {}
+    appliers_by_file = _appliers_by_file(tree)
     used_generators = set()
     decrypted_files: set[str] = set()
     for applier in tree.appliers:
-        for path in {item.path for item in applier.objects}:
-            appliers_by_file.setdefault(path, []).append(applier)
         for generator in applier.generators:
             used_generators.add(generator.root.place)
             decrypted_files.update(path for _, path in encrypted_files(generator))
@@ -64,6 +62,14 @@ def _check_unlisted(tree: Tree) -> Iterator[VerifyFinding]:
         if (item.kind, item.group) == KSOPS_KIND and item.root.place not in used_generators:
             text = "is in `generators` of no kustomization, must be: its Secrets are not made at all"
             yield make_error("secret-build", item, item.root.place, text)
+
+
+def _appliers_by_file(tree: Tree) -> dict[str, list[Applier]]:
+    appliers: dict[str, list[Applier]] = {}
+    for applier in tree.appliers:
+        for path in {item.path for item in applier.objects}:
+            appliers.setdefault(path, []).append(applier)
+    return appliers
 
 
 def _check_secret_generators(tree: Tree, applier: Applier, skipped_folders: set[str]) -> Iterator[VerifyFinding]:
