@@ -86,17 +86,10 @@ def read_successor(context: ProbeContext, pool: Pool, capabilities: Capabilities
     is_talos = bootstrap_kind == "TalosConfig"
 
     reference = context.infrastructure_of(pool)
-    probes = parse_probes(context.parameters.preconditions)
-    # A run has only the permissions of its probes. `plan` has talosctl, and the user's permissions.
-    may_read_servers = bool(capabilities.talosctl) or Probe.HOSTS in probes
-    may_read_classes = may_read_servers or bool(capabilities.look_up_image) or Probe.IMAGES in probes
     infrastructure = _read_infrastructure(context, reference)
-    servers, server_class = _read_sidero_hosts(
-        context, pool, infrastructure, with_servers=may_read_servers and is_talos, with_class=may_read_classes
-    )
-
-    needs_environments = bool(servers or server_class) and Probe.IMAGES in probes
-    environments = context.read_once(talos_inputs.read_environments) if needs_environments else {}
+    servers = _read_servers(context, pool, infrastructure, capabilities) if is_talos else None
+    server_class = _read_server_class(context, infrastructure, capabilities)
+    environments = _read_environments(context) if servers or server_class else {}
 
     network = None
     provider_talos = None
@@ -104,13 +97,7 @@ def read_successor(context: ProbeContext, pool: Pool, capabilities: Capabilities
         network = _read_network(context)
         provider_talos = context.read_once(talos_inputs.read_provider_talos)
 
-    # The kubeadm provider's release matters only for an upgrade that needs a new ClusterRoleBinding.
     oldest_version = _find_oldest_version(context, pool)
-    is_kubeadm_control_plane = is_control_plane and bootstrap_kind == "KubeadmConfig"
-    kubeadm_release = ""
-    if is_kubeadm_control_plane and needs_kubelet_binding(oldest_version, pool.version):
-        kubeadm_release = context.read_once(read_kubeadm_release)
-
     return Successor(
         pool=pool_config,
         is_control_plane=is_control_plane,
@@ -125,7 +112,7 @@ def read_successor(context: ProbeContext, pool: Pool, capabilities: Capabilities
         network=network,
         provider_talos=provider_talos,
         provider=context.parameters.control_plane_provider,
-        kubeadm_provider=kubeadm_release,
+        kubeadm_provider=_read_kubeadm_provider(context, pool, bootstrap_kind, oldest_version),
         before_change=Successor(pool_config, is_control_plane, YamlNode(oldest_version, NO_LOCATION)),
         capabilities=capabilities,
     )
@@ -167,27 +154,58 @@ def _read_infrastructure(context: ProbeContext, reference: Reference) -> ConfigO
     return _to_config_object(reference.kind, reference.name, template, *_TEMPLATE_SPEC_PATH)
 
 
-def _read_sidero_hosts(
-    context: ProbeContext, pool: Pool, template: ConfigObject | None, *, with_servers: bool, with_class: bool
-) -> tuple[tuple[ConfigObject, ...] | None, ConfigObject | None]:
-    """Return the Servers and the ServerClass that an infrastructure template selects. Each is None if not read.
+def _read_kubeadm_provider(context: ProbeContext, pool: Pool, bootstrap_kind: str, oldest_version: str) -> str:
+    """Return the kubeadm provider's release if the upgrade needs a new ClusterRoleBinding, and otherwise ""."""
+    is_kubeadm_control_plane = pool.scope is Scope.CONTROL_PLANE and bootstrap_kind == "KubeadmConfig"
+    if is_kubeadm_control_plane and needs_kubelet_binding(oldest_version, pool.version):
+        return context.read_once(read_kubeadm_release)
+    return ""
 
-    `with_servers` and `with_class` say which of the two to read.
-    """
-    if template is None:
-        return None, None
+
+def _read_servers(
+    context: ProbeContext, pool: Pool, template: ConfigObject | None, capabilities: Capabilities
+) -> tuple[ConfigObject, ...] | None:
+    """Return the Sidero Servers that an infrastructure template selects, or None if they are not read."""
+    if template is None or not _may_read_servers(context, capabilities):
+        return None
+    if template.spec.text("serverClassRef", "name") or template.spec.at("serverRef"):
+        return talos_inputs.read_candidate_servers(context, pool, template)
+    return None
+
+
+def _read_server_class(
+    context: ProbeContext, template: ConfigObject | None, capabilities: Capabilities
+) -> ConfigObject | None:
+    """Return the ServerClass that an infrastructure template selects, or None if it is not read."""
+    if template is None or not _may_read_classes(context, capabilities):
+        return None
 
     class_name = template.spec.text("serverClassRef", "name")
     is_pinned = bool(template.spec.at("serverRef"))  # then Sidero ignores the class
-    servers = server_class = None
-    if with_servers and (class_name or is_pinned):
-        servers = talos_inputs.read_candidate_servers(context, pool, template)
-    if with_class and class_name and not is_pinned:
+    if class_name and not is_pinned:
         with _ignore_inaccessible():
             class_kind = context.cluster.discovered(SIDERO_GROUP, "ServerClass")
             classes = context.list_by_name(class_kind, CLUSTER_WIDE)
-            server_class = _to_config_object("ServerClass", class_name, classes.get(class_name), "spec")
-    return servers, server_class
+            return _to_config_object("ServerClass", class_name, classes.get(class_name), "spec")
+    return None
+
+
+def _read_environments(context: ProbeContext) -> dict[str, ConfigObject]:
+    return context.read_once(talos_inputs.read_environments) if _has_probe(context, Probe.IMAGES) else {}
+
+
+def _may_read_servers(context: ProbeContext, capabilities: Capabilities) -> bool:
+    # A run has only the permissions of its probes. `plan` has talosctl, and the user's permissions.
+    return bool(capabilities.talosctl) or _has_probe(context, Probe.HOSTS)
+
+
+def _may_read_classes(context: ProbeContext, capabilities: Capabilities) -> bool:
+    checks_images = bool(capabilities.look_up_image) or _has_probe(context, Probe.IMAGES)
+    return checks_images or _may_read_servers(context, capabilities)
+
+
+def _has_probe(context: ProbeContext, probe: Probe) -> bool:
+    return probe in parse_probes(context.parameters.preconditions)
 
 
 @contextmanager

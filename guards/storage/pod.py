@@ -130,16 +130,7 @@ class StepPod:
                 return open_client(writer_secret)
 
             def verify_permissions() -> None:
-                # A missing permission must be found while the machine is still there.
-                is_before_removal = phase is Phase.BEFORE_MACHINE
-                has_writer_secret = only_access or may_change
-                if is_before_removal and has_writer_secret and profile.changes_anything:
-                    accounts.require(open_client(writer_secret), writer_secret, profile.changes)
-
-                reader = open_client(KUBECONFIGS_SECRET)
-                _require_read_only_account(reader, accounts)
-                if is_before_removal and not only_access:
-                    accounts.require(reader, KUBECONFIGS_SECRET, profile.reads)
+                _verify_accounts(entry, phase, accounts, open_client, only_access=only_access)
 
             context = StepContext(
                 entry=entry,
@@ -178,6 +169,26 @@ class StepPod:
         _log(text)
         with suppress(OSError):  # the exit code still reports the failure
             self.termination_log.write_text(printable(text, MAX_MESSAGE_LENGTH))
+
+
+def _verify_accounts(
+    entry: StorageEntry, phase: Phase, accounts: Accounts, open_client: Callable[[str], Client], *, only_access: bool
+) -> None:
+    """Raise Refused if the reader is not read-only, or if an account lacks a permission before the removal."""
+    profile = profile_of(entry)
+    writer_secret = storage_secret_name(entry.kind)
+    may_change = profile.steps[phase].changes
+
+    # A missing permission must be found while the machine is still there.
+    is_before_removal = phase is Phase.BEFORE_MACHINE
+    has_writer_secret = only_access or may_change
+    if is_before_removal and has_writer_secret and profile.changes_anything:
+        accounts.require(open_client(writer_secret), writer_secret, profile.changes)
+
+    reader = open_client(KUBECONFIGS_SECRET)
+    _require_read_only_account(reader, accounts)
+    if is_before_removal and not only_access:
+        accounts.require(reader, KUBECONFIGS_SECRET, profile.reads)
 
 
 def _require_read_only_account(reader: Client, accounts: Accounts) -> None:

@@ -105,23 +105,26 @@ def _verify_account(client: Client, account: Account) -> None:
 
 def _wait_for_rights(client: Client, account: Account) -> None:
     """Wait until the account has all its rights. Raise `CommandError` if it does not get them."""
-    token_rejected = f"is not accepted by {client.connection.server}"
-
-    def find_fault() -> str:
-        """Return a phrase such as "may not list nodes", or an empty string if the account has all its rights."""
-        try:
-            missing = missing_rights(client, account.grants)
-        except Unauthenticated:  # another API server may not know the token yet
-            return token_rejected
-        return f"may not {'; '.join(missing)}" if missing else ""
-
-    fault = _poll(client, find_fault, until=lambda fault: not fault)
+    fault = _poll(client, lambda: _find_fault(client, account), until=lambda fault: not fault)
     if fault:
         advice = "apply what the same command prints with --print"
-        if fault == token_rejected:  # such as after a change of the cluster's signing key
+        if fault == _rejection_fault(client):  # such as after a change of the cluster's signing key
             secret = f"{ACCOUNT_NAMESPACE}/{account.name}"
             advice = f"check --server; or, for a new token, delete Secret {secret} and repeat the command"
         raise CommandError(Exit.FORBIDDEN, f"{account.name} {fault}. No kubeconfig was stored. Next: {advice}")
+
+
+def _find_fault(client: Client, account: Account) -> str:
+    """Return a phrase such as "may not list nodes", or an empty string if the account has all its rights."""
+    try:
+        missing = missing_rights(client, account.grants)
+    except Unauthenticated:  # another API server may not know the token yet
+        return _rejection_fault(client)
+    return f"may not {'; '.join(missing)}" if missing else ""
+
+
+def _rejection_fault(client: Client) -> str:
+    return f"is not accepted by {client.connection.server}"
 
 
 def _verify_reader(client: Client) -> None:

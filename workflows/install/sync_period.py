@@ -114,21 +114,29 @@ def with_short_period(holder: Object, image: str) -> Object:
     if container := find_container(updated, image):
         container["args"] = [*container.get("args", []), SHORT_PERIOD_FLAG]  # the last of a repeated flag wins
         annotations[PREVIOUS_PERIOD_ANNOTATION] = NO_PREVIOUS_PERIOD
-        return updated
-
-    # The holder is a provider object. The Operator's chart can omit its whole spec.
-    manager = dict(get_dict(updated, "spec", "manager"))
-    updated["spec"] = {**get_dict(updated, "spec"), "manager": manager}
-    if period := get_str(manager, "additionalArgs", SYNC_PERIOD_FLAG):
-        # The Operator stops reconciling a provider that sets the flag in both places.
-        manager.pop("syncPeriod", None)
-        if not annotations.get(PREVIOUS_PERIOD_ANNOTATION):  # keep what an earlier `install` recorded
-            annotations[PREVIOUS_PERIOD_ANNOTATION] = period
-        manager["additionalArgs"][SYNC_PERIOD_FLAG] = RECOMMENDED_PERIOD
     else:
-        annotations.setdefault(PREVIOUS_PERIOD_ANNOTATION, manager.get("syncPeriod", NO_PREVIOUS_PERIOD))
-        manager["syncPeriod"] = RECOMMENDED_PERIOD
+        manager = get_dict(updated, "spec", "manager")  # the Operator's chart can omit a provider's whole spec
+        annotations[PREVIOUS_PERIOD_ANNOTATION] = _period_to_restore(manager, annotations)
+        updated["spec"] = {**get_dict(updated, "spec"), "manager": _shortened_manager(manager)}
     return updated
+
+
+def _period_to_restore(manager: Object, annotations: Object) -> object:
+    """Return the period that an earlier `install` has recorded, or else the provider's current one."""
+    if period := _period_argument(manager):
+        return annotations.get(PREVIOUS_PERIOD_ANNOTATION) or period
+    return annotations.get(PREVIOUS_PERIOD_ANNOTATION, manager.get("syncPeriod", NO_PREVIOUS_PERIOD))
+
+
+def _shortened_manager(manager: Object) -> Object:
+    """Return a provider's `spec.manager` with the recommended period, in the form that it already uses.
+
+    The forms are `{syncPeriod: 1m}` and `{additionalArgs: {--sync-period: 1m}}`. The Operator stops reconciling a
+    provider that has both.
+    """
+    if _period_argument(manager):
+        return _with_period_argument(_without_period_field(manager), RECOMMENDED_PERIOD)
+    return {**manager, "syncPeriod": RECOMMENDED_PERIOD}
 
 
 def with_previous_period(holder: Object, image: str) -> Object:
@@ -139,13 +147,27 @@ def with_previous_period(holder: Object, image: str) -> Object:
     manager = updated.get("spec", {}).get("manager", {})
     if container := find_container(updated, image):
         container["args"] = [argument for argument in container.get("args", []) if argument != SHORT_PERIOD_FLAG]
-        return updated
-
-    # The holder is a provider object, which has the period in one of two fields.
-    if manager.get("syncPeriod") in _SHORT_PERIOD_SPELLINGS:
-        del manager["syncPeriod"]
-        if previous:
-            manager["syncPeriod"] = previous
-    elif previous and get_str(manager, "additionalArgs", SYNC_PERIOD_FLAG) == RECOMMENDED_PERIOD:
-        manager["additionalArgs"][SYNC_PERIOD_FLAG] = previous
+    elif manager:
+        updated["spec"]["manager"] = _restored_manager(manager, previous)
     return updated
+
+
+def _restored_manager(manager: Object, previous: str) -> Object:
+    if manager.get("syncPeriod") in _SHORT_PERIOD_SPELLINGS:
+        other_fields = _without_period_field(manager)
+        return {**other_fields, "syncPeriod": previous} if previous else other_fields
+    if previous and _period_argument(manager) == RECOMMENDED_PERIOD:
+        return _with_period_argument(manager, previous)
+    return manager
+
+
+def _period_argument(manager: Object) -> str:
+    return get_str(manager, "additionalArgs", SYNC_PERIOD_FLAG)
+
+
+def _with_period_argument(manager: Object, period: str) -> Object:
+    return {**manager, "additionalArgs": {**manager["additionalArgs"], SYNC_PERIOD_FLAG: period}}
+
+
+def _without_period_field(manager: Object) -> Object:
+    return {key: value for key, value in manager.items() if key != "syncPeriod"}

@@ -86,17 +86,20 @@ def _stopped_at(situation: Situation) -> datetime | None:
     A run of an earlier release does not record a stop in the Lease, so its Workflow is consulted instead. Nor does it
     clear a recorded stop, so a stop no longer counts once such a run has followed it.
     """
-    run = situation.run
-    run_stopped_at = None
-    if run and run.result and run.result.is_stop:
-        run_stopped_at = run.ended_at or run.created_at
-
+    run_stopped_at = _workflow_stopped_at(situation)
     request_record = situation.request_record
     if request_record.ending is not Ending.STOPPED or request_record.stopped_at is None:
         return run_stopped_at
     if run_stopped_at is None and _is_stop_superseded(situation, request_record.stopped_at):
         return None
     return request_record.stopped_at
+
+
+def _workflow_stopped_at(situation: Situation) -> datetime | None:
+    run = situation.run
+    if run and run.result and run.result.is_stop:
+        return run.ended_at or run.created_at
+    return None
 
 
 def _is_stop_superseded(situation: Situation, stopped_at: datetime) -> bool:

@@ -6,14 +6,6 @@ ends the literal. This program decodes them from one environment variable instea
 For `def silence(node, minutes)` and `with: {minutes: "30"}`, the program is that definition followed by the call
 `silence(node=values["node"], minutes='30')`. A *value*, such as `node`, comes from the run. A *constant*, such as
 `minutes`, comes from `with` in the config file.
-
-`build_hook_program` works in this order:
-
-1. It copies the function's source from its file (`_read_definition`).
-2. It refuses a function that would break in the pod, because it uses other names of its module (`_find_external_names`)
-   or cannot take strings by keyword (`_require_text_keywords`).
-3. It appends the call (`_EPILOGUE`, `_format_arguments`).
-4. It respells the characters that Argo or Kubernetes would alter (`_escape_source`).
 """
 
 import ast
@@ -119,27 +111,13 @@ def build_hook_program(
     """
     function = inspect.unwrap(function)
     text, node = _read_definition(function)
-    code = compile(_PROLOGUE + text, "<hook>", "exec")
-    external_names = sorted(_find_external_names(function, code) - {node.name})
-    if external_names:
-        raise UserCodeError(
-            f"it uses {', '.join(external_names)} from outside the function, but only the function is exported",
-            "move the imports and definitions into the function, or pass constants in `with`. "
-            "A module that the step image lacks also needs @script(image=...)",
-        )
-
+    _require_self_contained(function, text, node)
     _require_text_keywords(function, constants, values)
-
-    arguments = ""
-    for argument in _format_arguments(function, constants, values):
-        arguments += f"\n        {argument},"
-    if arguments:
-        arguments += "\n    "  # the closing parenthesis gets a line of its own
 
     epilogue = _EPILOGUE.format(
         variable=VALUES_ENV_VAR,
         redirect=_REDIRECT_STDOUT if find_return_values(node) else "",
-        arguments=arguments,
+        arguments=_format_argument_list(function, constants, values),
         name=node.name,
     )
     return _escape_source(_PROLOGUE + text + epilogue)
@@ -193,6 +171,17 @@ def _read_definition(function: Callable[..., Any]) -> tuple[str, ast.FunctionDef
     return _BLOCK_HEADER + text, node
 
 
+def _require_self_contained(function: Callable[..., Any], text: str, node: ast.FunctionDef) -> None:
+    code = compile(_PROLOGUE + text, "<hook>", "exec")
+    external_names = sorted(_find_external_names(function, code) - {node.name})
+    if external_names:
+        raise UserCodeError(
+            f"it uses {', '.join(external_names)} from outside the function, but only the function is exported",
+            "move the imports and definitions into the function, or pass constants in `with`. "
+            "A module that the step image lacks also needs @script(image=...)",
+        )
+
+
 def _find_external_names(function: Callable[..., Any], code: CodeType) -> set[str]:
     """Return the names that the compiled code takes from the function's module or from an enclosing function."""
     outer_names = {*function.__globals__, *function.__code__.co_freevars}
@@ -227,6 +216,15 @@ def _require_text_keywords(function: Callable[..., Any], constants: Mapping[str,
                 'and even "false" or "0" is true',
                 "annotate it as str, and convert it inside the function",
             )
+
+
+def _format_argument_list(function: Callable[..., Any], constants: Mapping[str, str], values: Collection[str]) -> str:
+    arguments = ""
+    for argument in _format_arguments(function, constants, values):
+        arguments += f"\n        {argument},"
+    if arguments:
+        arguments += "\n    "  # the closing parenthesis gets a line of its own
+    return arguments
 
 
 def _format_arguments(

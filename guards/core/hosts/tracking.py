@@ -41,8 +41,8 @@ from guards.core.gate.machines.order import exclude_deleting
 from guards.core.gate.machines.roster import find_record_pool, is_departing
 from guards.core.gate.plan import plan
 from guards.core.hosts.peers import with_peers, without_permitted_peers
-from guards.core.model import Machine
-from guards.core.permits import MACHINE
+from guards.core.model import Machine, Snapshot
+from guards.core.permits import MACHINE, Permit
 from guards.core.poll import Poll, find_unavailable_machines
 from guards.core.replacements import Cause, Replacement
 from guards.core.run_state import Progress, RunState
@@ -173,8 +173,12 @@ def _left_after_revocation(poll: Poll, host: FreedHost, record: Replacement, mac
         if (permit.kind, permit.name) == (MACHINE, host.machine):
             permits_lapsed.append(had_ended)
         elif pool and any(is_permit_for(permit, machine_set) for machine_set in pool.sets):
-            permits_lapsed.append(had_ended and find_pool_able_to_use(permit, snapshot) is not None)
+            permits_lapsed.append(had_ended and _is_unused(permit, snapshot))
     return bool(permits_lapsed) and all(permits_lapsed)
+
+
+def _is_unused(permit: Permit, snapshot: Snapshot) -> bool:
+    return find_pool_able_to_use(permit, snapshot) is not None
 
 
 def with_next_hosts(poll: Poll) -> Poll:
@@ -189,11 +193,8 @@ def with_next_hosts(poll: Poll) -> Poll:
     recorded_hosts = poll.run_state.freed_hosts
     hosts = {server: host for server, host in recorded_hosts.items() if host.machine not in staying_names}
     allowed = _allowed_machines(poll)
-    next_machines = list(allowed)
-    for pool in poll.snapshot.pools:
-        next_machines += machines_about_to_go(poll, pool)
 
-    for machine in next_machines:
+    for machine in _next_machines(poll, allowed):
         if not machine.server or is_departing(machine):
             continue
         if _is_recorded(recorded_hosts, machine):
@@ -201,16 +202,29 @@ def with_next_hosts(poll: Poll) -> Poll:
         else:
             host = _new_host_entry(poll, machine)
 
-        if answer := poll.snapshot.probed.installations.get(machine.name):
-            # Move the address that has answered to the front.
-            addresses = tuple(dict.fromkeys((answer.address, *host.addresses)))
-            host = replace(host, installation=answer.id, addresses=addresses)
+        host = _with_installation(poll, host, machine)
         # If a peer fails and the permit is revoked, the controller may still use it. Keep the earlier list of peers
         # then, so that the failure counts as a risk to the data.
         if machine in allowed:
             host = with_peers(poll, host)
         hosts[machine.server] = host
     return poll.with_run_state(freed_hosts=hosts)
+
+
+def _next_machines(poll: Poll, allowed: list[Machine]) -> list[Machine]:
+    next_machines = list(allowed)
+    for pool in poll.snapshot.pools:
+        next_machines += machines_about_to_go(poll, pool)
+    return next_machines
+
+
+def _with_installation(poll: Poll, host: FreedHost, machine: Machine) -> FreedHost:
+    """Return the host with the installation that has answered for its machine, if any."""
+    if answer := poll.snapshot.probed.installations.get(machine.name):
+        # Move the address that has answered to the front.
+        addresses = tuple(dict.fromkeys((answer.address, *host.addresses)))
+        host = replace(host, installation=answer.id, addresses=addresses)
+    return host
 
 
 def _allowed_machines(poll: Poll) -> list[Machine]:

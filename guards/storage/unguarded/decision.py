@@ -206,18 +206,12 @@ def classify_volumes(volumes: Iterable[BoundVolume], policy: VolumePolicy, cover
     `covered` has the claims whose node-local volumes a `storage` entry looks after.
     """
     lines = policy.lines_by_selector
+    candidates = _volumes_to_classify(volumes, covered)
     groups: dict[_QuestionKey, list[BoundVolume]] = {}
-    volumes_by_selector: dict[Selector, list[BoundVolume]] = {}
     local = []
     disposable = []
 
-    for bound in sorted(volumes, key=lambda bound: bound.volume.claim):
-        is_covered = bool(bound.nodes) and bound.volume.claim in covered
-        if bound.backend.place is DataLocation.EXTERNAL or is_covered:
-            continue
-        for selector in _deciding_selectors(bound, lines):
-            volumes_by_selector.setdefault(selector, []).append(bound)
-
+    for bound in candidates:
         declaration = _declaration_for(bound, lines, policy)
         if bound.nodes and not _releases_its_machine(bound, declaration):
             local.append(bound)
@@ -228,8 +222,30 @@ def classify_volumes(volumes: Iterable[BoundVolume], policy: VolumePolicy, cover
         if _needs_an_answer(bound, declaration, policy):
             groups.setdefault(_question_key(bound, declaration), []).append(bound)
 
-    questions = _build_questions(groups, volumes_by_selector)
+    questions = _build_questions(groups, _volumes_by_selector(candidates, lines))
     return UnguardedVolumes(questions, tuple(local), tuple(disposable))
+
+
+def _volumes_to_classify(volumes: Iterable[BoundVolume], covered: Set[str]) -> list[BoundVolume]:
+    """Return the volumes in the order of their claims, without the external and the covered ones."""
+    candidates = []
+    for bound in sorted(volumes, key=lambda bound: bound.volume.claim):
+        is_covered = bool(bound.nodes) and bound.volume.claim in covered
+        if bound.backend.place is DataLocation.EXTERNAL or is_covered:
+            continue
+        candidates.append(bound)
+    return candidates
+
+
+def _volumes_by_selector(
+    volumes: Iterable[BoundVolume], lines: Mapping[Selector, VolumeDeclaration]
+) -> dict[Selector, list[BoundVolume]]:
+    """Return the volumes to which a line with each selector would apply."""
+    volumes_by_selector: dict[Selector, list[BoundVolume]] = {}
+    for bound in volumes:
+        for selector in _deciding_selectors(bound, lines):
+            volumes_by_selector.setdefault(selector, []).append(bound)
+    return volumes_by_selector
 
 
 def _question_key(bound: BoundVolume, declaration: VolumeDeclaration | None) -> _QuestionKey:

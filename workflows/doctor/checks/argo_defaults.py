@@ -111,10 +111,9 @@ def check_defaults(facts: DoctorFacts) -> Iterator[ResultRow]:
 
     edit = f"kubectl -n {namespace} edit configmap {name}"
     effects = [*_check_controller(controller), *_check_workflow_defaults(spec, template)]
-    rows = [ResultRow(effect.mark, f"{effect.path} {effect.description}", edit) for effect in effects]
-    rows += _check_environment(controller)
-
-    rows = [*_check_inherited_fields(spec, template), *rows]
+    setting_rows = [ResultRow(effect.mark, f"{effect.path} {effect.description}", edit) for effect in effects]
+    environment_rows = list(_check_environment(controller))
+    rows = [*_check_inherited_fields(spec, template), *setting_rows, *environment_rows]
 
     message = f"no setting in ConfigMap {namespace}/{name} changes an outcome or retention"
     if get_str(spec, "onExit") or get_dict(spec, "hooks", "exit"):

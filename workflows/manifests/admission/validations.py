@@ -3,6 +3,9 @@
 Most rules have the form `the request is of another kind || the gate is open || a permit allows it`. `params` is the
 cluster's RolloutPermit, and the modules `variables` and `by_cluster` define each `variables.NAME`.
 docs/design/safety.md describes the failure that each rule prevents.
+
+A string is only a rule's expression, and a dict is a whole validation. In CEL, `&&` binds tighter than `||`, and `a.?b`
+reads a field that may be absent.
 """
 
 from guards.kube.access import ROLLOUT_PERMIT
@@ -46,6 +49,10 @@ request.kind.kind != '{ROLLOUT_PERMIT.name}' || oldObject.?status.?permits.orVal
     "message": "an expired permit cannot be renewed",
     "reason": "Invalid",
 }
+"""Rejects a write to the RolloutPermit that changes the `expiresAt` of an expired permit, unless it is also revoked.
+
+`old` is the stored permit, and `p` is the same grant in the new object: it has the same `uid` and `grantedAt`.
+"""
 
 DELETE_NEEDS_PERMIT = """\
 // A provider that removes a control-plane machine by deleting it needs a permit. People and health checks do not.

@@ -35,108 +35,71 @@ from workflows.verify.rules.pruned import has_machines
 from workflows.verify.tree import Tree
 
 
-def _spec_fields(names: str) -> tuple[str, ...]:
-    """Expand space-separated names to dotted paths: "path prune" becomes `spec.path` and `spec.prune`."""
-    return tuple(f"spec.{name}" for name in names.split())
-
-
-def _source_fields(names: str) -> list[str]:
-    """Expand space-separated names to their paths in an Application, which has either `source` or `sources`."""
+def _source_fields(*names: str) -> list[str]:
+    """Return the paths of these fields in an Application, which has either `source` or `sources`."""
     fields = []
-    for name in names.split():
+    for name in names:
         fields += [f"spec.source.{name}", f"spec.sources.*.{name}"]
     return fields
 
 
 TIMING_FIELDS = (
-    *_spec_fields("interval retryInterval timeout dependsOn wait healthChecks healthCheckExprs maxHistory test info"),
-    *_spec_fields("chart.spec.interval revisionHistoryLimit syncPolicy.retry install.remediation upgrade.remediation"),
+    "spec.interval",
+    "spec.retryInterval",
+    "spec.timeout",
+    "spec.dependsOn",
+    "spec.wait",
+    "spec.healthChecks",
+    "spec.healthCheckExprs",
+    "spec.maxHistory",
+    "spec.test",
+    "spec.info",
+    "spec.chart.spec.interval",
+    "spec.revisionHistoryLimit",
+    "spec.syncPolicy.retry",
+    "spec.install.remediation",
+    "spec.upgrade.remediation",
     "metadata.finalizers",
 )
 """The fields of an applier or a Flux source that decide when something is applied, but not what."""
 _RENDERED_FIELDS = (
     "apiVersion",
-    *_spec_fields(
-        "path targetNamespace namePrefix nameSuffix patches patchesJson6902 patchesStrategicMerge components"
+    "spec.path",
+    "spec.targetNamespace",
+    "spec.namePrefix",
+    "spec.nameSuffix",
+    "spec.patches",
+    "spec.patchesJson6902",
+    "spec.patchesStrategicMerge",
+    "spec.components",
+    "spec.commonMetadata",
+    "spec.postBuild",
+    "spec.values",
+    "spec.valuesFrom",
+    "spec.releaseName",
+    "spec.chart.spec.valuesFiles",
+    "spec.chart.spec.chart",
+    "spec.prune",
+    "spec.deletionPolicy",
+    *_source_fields("path", "directory.recurse", "directory.include", "directory.exclude"),
+    *_source_fields("helm.valueFiles", "helm.values", "helm.valuesObject", "helm.parameters", "helm.releaseName"),
+    *_source_fields("kustomize.patches", "kustomize.components", "kustomize.namespace", "kustomize.namePrefix"),
+    *_source_fields(
+        "kustomize.nameSuffix", "kustomize.commonLabels", "kustomize.commonAnnotations", "kustomize.replicas"
     ),
-    *_spec_fields("commonMetadata postBuild values valuesFrom releaseName chart.spec.valuesFiles chart.spec.chart"),
-    *_spec_fields("prune deletionPolicy"),
-    *_source_fields("path directory.recurse directory.include directory.exclude"),
-    *_source_fields("helm.valueFiles helm.values helm.valuesObject helm.parameters helm.releaseName"),
-    *_source_fields("kustomize.patches kustomize.components kustomize.namespace kustomize.namePrefix"),
-    *_source_fields("kustomize.nameSuffix kustomize.commonLabels kustomize.commonAnnotations kustomize.replicas"),
 )
 """The fields whose effect shows in the rendered objects."""
 _SOURCE_SELECTING_FIELDS = (
-    *_spec_fields("sourceRef chartRef chart sourceHydrator"),
-    *_source_fields("repoURL targetRevision ref"),
+    "spec.sourceRef",
+    "spec.chartRef",
+    "spec.chart",
+    "spec.sourceHydrator",
+    *_source_fields("repoURL", "targetRevision", "ref"),
 )
 """The fields that can point an applier at another repository, revision or chart, which `plan` does not fetch."""
 _CHART_METADATA_FILES = ("Chart.yaml", "Chart.lock", "requirements.yaml", "requirements.lock")
 _MAX_SHOWN_KEYS = 4
 """How much of a field's path a message shows, as in `spec.source.helm.parameters`."""
-
-
-def unrendered_reason(tree: Tree, applier: Applier) -> str:
-    """Return why the applier may apply other objects than those that were rendered. Empty if it does not."""
-    for build in applier.builds:
-        if build.by_plugin:
-            return "a plugin makes its objects"
-        if build.is_chart:
-            reason = _why_chart_is_unrendered(tree, applier, build)
-            if reason:
-                return reason
-        if build.is_partial or _generates_ksops_secrets(build):
-            return "its build has a chart, a generator or a remote part that is not rendered"
-    if applier.external_source:
-        return f"not all its sources are rendered ({applier.external_source})"
-    return ""
-
-
-def _generates_ksops_secrets(build: Build) -> bool:
-    return any(generator.root.at("secretFrom") for generator in build.generators)
-
-
-def unrendered_paths(tree: Tree, applier: Applier, changed: Paths) -> Iterator[str]:
-    """Yield the paths that a user must list as `unrelated` to dismiss the applier's unrendered parts."""
-    builds_chart = any(build.is_chart for build in applier.builds)
-    if applier.manifest and (applier.external_source or builds_chart):
-        yield applier.manifest.path
-
-    for build in applier.builds:
-        if build.is_chart:
-            for folder in _chart_folders(tree, applier, build, changed):
-                if folder:
-                    yield os.path.normpath(f"{folder}/Chart.yaml")
-        elif build.by_plugin:
-            yield build.folder
-        else:
-            for problem in build.problems:
-                if problem.rule == "unread":
-                    yield problem.place.path
-
-
-def _chart_folders(tree: Tree, applier: Applier, build: Build, changed: Paths) -> Iterator[str | None]:
-    if applier.manifest:
-        yield build.folder
-    else:  # without a manifest, one applier stands for all the charts that nothing refers to
-        for path in changed:
-            yield tree.charts.find_chart(path)
-
-
-def _why_chart_is_unrendered(tree: Tree, applier: Applier, build: Build) -> str:
-    """Return why the chart's real output is unknown, or "" if it was rendered completely."""
-    if not tree.charts.renders:
-        return "the chart is rendered only with --helm"
-    if build.is_partial:
-        return "helm cannot render the chart"
-    if applier.manifest is None:
-        return "nothing in this tree shows the values of the chart"
-    if any("fileParameters" in path for path, _ in walk_leaves(applier.manifest.root)):
-        return "fileParameters are not rendered"
-    if build.external_input:
-        return f"the output of the chart depends on {build.external_input}"
-    return ""
 
 
 def assess_applier(commits: GitRange, change: ApplierChange) -> Doubt | BlindSpot | None:
@@ -153,7 +116,7 @@ def assess_applier(commits: GitRange, change: ApplierChange) -> Doubt | BlindSpo
     files = change.changed_files | change.upstream_files
     concerns_machines = is_manifest_changed and any(applies_machines(applier) for _, applier in change.versions)
 
-    reason = _why_unrendered(commits, change)
+    reason = _why_comparison_is_incomplete(commits, change)
     if reason and (is_manifest_changed or _reaches_unrendered_objects(change)):
         text = f"{_describe_change(change, fields)}, and {reason}"
         return Doubt(
@@ -195,7 +158,7 @@ def _is_added_or_removed(change: ApplierChange) -> bool:
     return change.is_edited and len(change.versions) == 1
 
 
-def _why_unrendered(commits: GitRange, change: ApplierChange) -> str:
+def _why_comparison_is_incomplete(commits: GitRange, change: ApplierChange) -> str:
     for tree, applier in change.versions:
         if reason := unrendered_reason(tree, applier):
             return reason
@@ -282,6 +245,68 @@ def _has_key_changed(commits: GitRange, path: str, key: str) -> bool:
         return [plain_at(document, key) for document in documents if document.at(key)]
 
     return values_in(commits.after) != values_in(commits.before)
+
+
+def unrendered_reason(tree: Tree, applier: Applier) -> str:
+    """Return why the applier may apply other objects than those that were rendered. Empty if it does not."""
+    for build in applier.builds:
+        if build.by_plugin:
+            return "a plugin makes its objects"
+        if build.is_chart:
+            reason = _why_chart_is_unrendered(tree, applier, build)
+            if reason:
+                return reason
+        if build.is_partial or _generates_ksops_secrets(build):
+            return "its build has a chart, a generator or a remote part that is not rendered"
+    if applier.external_source:
+        return f"not all its sources are rendered ({applier.external_source})"
+    return ""
+
+
+def _generates_ksops_secrets(build: Build) -> bool:
+    return any(generator.root.at("secretFrom") for generator in build.generators)
+
+
+def unrendered_paths(tree: Tree, applier: Applier, changed: Paths) -> Iterator[str]:
+    """Yield the paths that a user must list as `unrelated` to dismiss the applier's unrendered parts."""
+    builds_chart = any(build.is_chart for build in applier.builds)
+    if applier.manifest and (applier.external_source or builds_chart):
+        yield applier.manifest.path
+
+    for build in applier.builds:
+        if build.is_chart:
+            for folder in _chart_folders(tree, applier, build, changed):
+                if folder:
+                    yield os.path.normpath(f"{folder}/Chart.yaml")
+        elif build.by_plugin:
+            yield build.folder
+        else:
+            for problem in build.problems:
+                if problem.rule == "unread":
+                    yield problem.place.path
+
+
+def _chart_folders(tree: Tree, applier: Applier, build: Build, changed: Paths) -> Iterator[str | None]:
+    if applier.manifest:
+        yield build.folder
+    else:  # without a manifest, one applier stands for all the charts that nothing refers to
+        for path in changed:
+            yield tree.charts.find_chart(path)
+
+
+def _why_chart_is_unrendered(tree: Tree, applier: Applier, build: Build) -> str:
+    """Return why the chart's real output is unknown, or "" if it was rendered completely."""
+    if not tree.charts.renders:
+        return "the chart is rendered only with --helm"
+    if build.is_partial:
+        return "helm cannot render the chart"
+    if applier.manifest is None:
+        return "nothing in this tree shows the values of the chart"
+    if any("fileParameters" in path for path, _ in walk_leaves(applier.manifest.root)):
+        return "fileParameters are not rendered"
+    if build.external_input:
+        return f"the output of the chart depends on {build.external_input}"
+    return ""
 
 
 def find_manifest_doubts(

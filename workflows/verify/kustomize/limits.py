@@ -40,37 +40,41 @@ If kustomize's `nameReference` is configured, references to those objects are re
 def report_unsupported_features(sources: Sources, folder: str, kustomization: YamlNode, build: Build) -> None:
     """Add a finding to `build` for each feature in use that `verify` cannot evaluate and that may affect objects."""
     checked = [item for item in build.objects if item.is_checked_kind]
-    _report_copied_values(sources, folder, kustomization, build, checked)
-    for key in HELM_CHART_KEYS:
-        node = kustomization.at(key)
-        if node and node.value:  # only a warning, because a chart changes none of the other objects
-            build.add_unsupported(node.place, f"{key}: what the charts hold is not verified", Severity.WARNING)
+    _report_replacements(sources, folder, kustomization, build, checked)
+    _report_unsupported_keys(kustomization, build, checked)
+    _report_charts(kustomization, build)
     if checked:
         _report_custom_fields(sources, folder, kustomization, build, checked)
 
 
-def _report_copied_values(
+def _report_replacements(
     sources: Sources, folder: str, kustomization: YamlNode, build: Build, checked: list[Object]
 ) -> None:
-    """Report the `replacements`, `vars` and `transformers` that may change one of the checked objects."""
+    """Report the `replacements` that may change one of the checked objects."""
     targets = []
     for entry in kustomization.items("replacements"):
         targets += _replacement_targets(sources, folder, entry)
 
-    replaced = []
-    for item in checked:
-        if any(_is_target(target, item) for target in targets):
-            replaced.append(str(item))
+    replaced = [str(item) for item in checked if _is_any_target(targets, item)]
     if replaced:
         place = kustomization.value["replacements"].place
         message = f"replacements may change {join_truncated(replaced)}: their values are not known here"
         build.add_unsupported(place, message)
 
+
+def _report_unsupported_keys(kustomization: YamlNode, build: Build, checked: list[Object]) -> None:
     for key in UNSUPPORTED_KEYS:
         node = kustomization.at(key)
         if checked and node and node.value:
             names = join_truncated(list(map(str, checked)))
             build.add_unsupported(node.place, f"{key} may change {names}: their values are not known here")
+
+
+def _report_charts(kustomization: YamlNode, build: Build) -> None:
+    for key in HELM_CHART_KEYS:
+        node = kustomization.at(key)
+        if node and node.value:  # only a warning, because a chart changes none of the other objects
+            build.add_unsupported(node.place, f"{key}: what the charts hold is not verified", Severity.WARNING)
 
 
 def _report_custom_fields(
@@ -102,7 +106,7 @@ def may_rewrite(sources: Sources, build: Build, item: Object) -> bool:
         if any(map(kustomization.items, UNSUPPORTED_KEYS)):
             return True
         for entry in kustomization.items("replacements"):
-            if any(_is_target(target, item) for target in _replacement_targets(sources, folder, entry)):
+            if _is_any_target(_replacement_targets(sources, folder, entry), item):
                 return True
     return False
 
@@ -121,6 +125,10 @@ def _replacement_targets(sources: Sources, folder: str, entry: YamlNode) -> list
         for replacement in document.items() or [document]:  # a file holds a list of them, or just one
             targets += replacement.items("targets")
     return targets or [entry]  # a target without `select` matches every object
+
+
+def _is_any_target(targets: list[YamlNode], item: Object) -> bool:
+    return any(_is_target(target, item) for target in targets)
 
 
 def _is_target(target: YamlNode, item: Object) -> bool:
