@@ -27,7 +27,7 @@ recently that a write may still arrive, and *overrides*, with which an operator 
 
 from collections.abc import Sequence
 from dataclasses import dataclass, replace
-from datetime import timedelta
+from datetime import datetime, timedelta
 from typing import NamedTuple
 
 from guards.core.model import Machine, MachineSet, Pool, Ready, Snapshot
@@ -74,11 +74,7 @@ def find_permit_violations(snapshot: Snapshot, parameters: Parameters, gate: Gat
 
     usable = _usable_permits(snapshot, gate)
     taken_count = _count_taken(snapshot, pool, [permit])
-    # Two permits can each take a surplus machine, and together one that the pool needs.
-    other_permits = [other for other in usable if other != permit]
-    cost_alone = _count_cost(snapshot, pool, permit, earlier=[])
-    cost_after_others = _count_cost(snapshot, pool, permit, earlier=other_permits)
-    cost = max(cost_alone, cost_after_others)
+    cost = _worst_cost(snapshot, pool, permit, usable)
 
     # In a retry, an operator has named a failed successor. It is the only available machine that may go out of turn,
     # and while its own replacement is open.
@@ -156,12 +152,16 @@ def _check_replacements(
     A pool is *guarded* if it has a soak time, a check or a machine hook. Suppose that a successor is Ready, but the
     check "Ceph is healthy" still fails. No replica is missing, so `_check_budget` passes, yet another removal could
     lose data.
-
-    The count adds up the replacements whose machine has departed, the upcoming removals in `pool` (including that of
-    the new permit), and the upcoming removals in other pools. The first and the last count only if their own pool or
-    `pool` is guarded. An upcoming removal can show as a permit, as a record or as both, so the larger of the two counts
-    is used.
     """
+    open_count = _count_departed(snapshot, parameters, pool, records)
+    open_count += _count_upcoming(snapshot, parameters, pool, usable, records)
+    if open_count > parameters.max_concurrent_unavailable:
+        return f"{open_count} replacements would be open, and the budget is {parameters.max_concurrent_unavailable}"
+    return ""
+
+
+def _count_departed(snapshot: Snapshot, parameters: Parameters, pool: Pool, records: Sequence[Replacement]) -> int:
+    """Count the open replacements whose machine has departed, if their own pool or `pool` is guarded."""
     is_guarded = _has_data_safeguards(parameters, pool_key(pool.scope, pool.name))
     open_count = 0
     for record in records:
@@ -169,7 +169,18 @@ def _check_replacements(
             continue
         if is_guarded or _has_data_safeguards(parameters, record.pool):
             open_count += 1
+    return open_count
 
+
+def _count_upcoming(
+    snapshot: Snapshot, parameters: Parameters, pool: Pool, usable: Sequence[Permit], records: Sequence[Replacement]
+) -> int:
+    """Count the upcoming removals in `pool`, and those in each other pool if either of the two is guarded.
+
+    A removal can show as a permit, as a record or as both, so the larger of the two counts is used.
+    """
+    is_guarded = _has_data_safeguards(parameters, pool_key(pool.scope, pool.name))
+    open_count = 0
     successors = {record.successor for record in records}
     for any_pool in snapshot.pools:
         recorded_count = _count_recorded_removals(snapshot, any_pool, records)
@@ -181,10 +192,7 @@ def _check_replacements(
         elif is_guarded or _has_data_safeguards(parameters, pool_key(any_pool.scope, any_pool.name)):
             opened_count = _count_opened(snapshot, any_pool, usable, successors)
             open_count += max(opened_count, recorded_count)
-
-    if open_count > parameters.max_concurrent_unavailable:
-        return f"{open_count} replacements would be open, and the budget is {parameters.max_concurrent_unavailable}"
-    return ""
+    return open_count
 
 
 def _counts_as_open(snapshot: Snapshot, pool: Pool, record: Replacement) -> bool:
@@ -298,12 +306,17 @@ def _usable_permits(snapshot: Snapshot, gate: Gate) -> list[Permit]:
         if permit.revoked_at is None or permit.revoked_at > revoked_since:
             usable.append(permit)
 
+    return usable + _usable_overrides(snapshot, gate, admitted_since)
+
+
+def _usable_overrides(snapshot: Snapshot, gate: Gate, admitted_since: datetime) -> list[Permit]:
     # An override can outlive a revert. No controller lowers a current MachineSet, except in a scale-down.
     current_sets = []
     for pool in snapshot.pools:
         if pool.name not in gate.held_pools:
             current_sets += [machine_set for machine_set in pool.sets if not machine_set.outdated]
 
+    usable = []
     for override in gate.overrides:
         if override.expires_at is not None and override.expires_at <= admitted_since:
             continue
@@ -328,6 +341,14 @@ def _has_permit(machine: Machine, permits: Sequence[Permit]) -> bool:
         if _is_permit_for(permit, machine):
             return True
     return False
+
+
+def _worst_cost(snapshot: Snapshot, pool: Pool, permit: Permit, usable: Sequence[Permit]) -> int:
+    # Two permits can each take a surplus machine, and together one that the pool needs.
+    other_permits = [other for other in usable if other != permit]
+    cost_alone = _count_cost(snapshot, pool, permit, earlier=[])
+    cost_after_others = _count_cost(snapshot, pool, permit, earlier=other_permits)
+    return max(cost_alone, cost_after_others)
 
 
 def _count_cost(snapshot: Snapshot, pool: Pool, permit: Permit, earlier: Sequence[Permit]) -> int:

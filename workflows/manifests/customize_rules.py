@@ -91,14 +91,7 @@ def _check_spec(old: Manifest, new: Manifest) -> Iterator[str]:
     if not _keeps_entries(old["synchronization"]["mutexes"], new_mutexes):
         yield "removes or changes the cluster's mutex"
 
-    for event, hook in old["hooks"].items():
-        if new.get("hooks", {}).get(event) == hook:
-            continue
-        if event == "exit":
-            yield "removes or changes the exit handler"
-        else:
-            yield f"changes the lifecycle hook {event}"
-
+    yield from _check_lifecycle_hooks(old, new)
     for key, description in _FIXED_SPEC_FIELDS.items():
         if new.get(key) != old.get(key):
             yield f"changes {description}"
@@ -112,6 +105,16 @@ def _check_spec(old: Manifest, new: Manifest) -> Iterator[str]:
     yield from _check_template_fields(
         old.get("templateDefaults", {}), new.get("templateDefaults", {}), "templateDefaults"
     )
+
+
+def _check_lifecycle_hooks(old_spec: Manifest, new_spec: Manifest) -> Iterator[str]:
+    for event, hook in old_spec["hooks"].items():
+        if new_spec.get("hooks", {}).get(event) == hook:
+            continue
+        if event == "exit":
+            yield "removes or changes the exit handler"
+        else:
+            yield f"changes the lifecycle hook {event}"
 
 
 def _check_run_labels(old: Manifest, new: Manifest) -> Iterator[str]:

@@ -149,22 +149,27 @@ def _classify_unreferenced(applier: Applier, is_gitops_complete: bool) -> Iterat
 
     `is_gitops_complete` is true if Argo CD or Flux deploys the pools, and all their objects could be read.
     An unreferenced folder then normally counts as not deployed.
-
-    Each clusterctl template in the folder is yielded separately, and never counts as deployed.
     """
     build = applier.builds[0]
-    templates: set[str] = set()
-    is_plain_folder = applier.label.startswith("folder")
-    if is_plain_folder:
-        # A file is a clusterctl template if an object's name has a variable, such as ${CLUSTER_NAME}.
-        templates = {resource.path for resource in build.objects if CLUSTERCTL_VARIABLE in resource.name}
-
-    if not templates:
+    if templates := _find_clusterctl_templates(applier):
+        yield from _split_off_templates(applier, templates, is_gitops_complete)
+    else:
         # A kustomization with an Application or a Flux Kustomization in it is applied by hand, to bootstrap GitOps.
         bootstraps = bool(build.folders) and any(map(arrivals.is_applier, build.objects))
         yield replace(applier, is_deployed=bootstraps or not is_gitops_complete)
-        return
 
+
+def _find_clusterctl_templates(applier: Applier) -> set[str]:
+    """Return the files of a plain folder in which an object's name has a variable, such as ${CLUSTER_NAME}."""
+    is_plain_folder = applier.label.startswith("folder")
+    if not is_plain_folder:
+        return set()
+    return {resource.path for resource in applier.builds[0].objects if CLUSTERCTL_VARIABLE in resource.name}
+
+
+def _split_off_templates(applier: Applier, templates: set[str], is_gitops_complete: bool) -> Iterator[Applier]:
+    """Yield the folder without its clusterctl templates, and then each template, which never counts as deployed."""
+    build = applier.builds[0]
     manifests = [resource for resource in build.objects if resource.path not in templates]
     without_templates = replace(build, objects=manifests, files=build.files - templates)
     yield replace(applier, builds=[without_templates], is_deployed=not is_gitops_complete)

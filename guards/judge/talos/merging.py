@@ -158,14 +158,24 @@ def _value_at(node: YamlNode | None, path: Sequence[str]) -> YamlNode | None:
 def _with_value(node: YamlNode | None, path: Sequence[str], value: YamlNode | None, operation: YamlNode) -> YamlNode:
     """Return `node` with the value at the path, or without it if `value` is None."""
     key, *child_path = path
-    if child_path:
-        child = _value_at(node, [key])
-        is_already_removed = value is None and child is None
-        if node is not None and is_already_removed:
-            return node
-        value = _with_value(child, child_path, value, operation)
+    if not child_path:
+        return _with_child(node, key, value, operation, overwrite=operation.text("op") == "replace")
 
-    # An absent parent is created: as a list if the key is an index, and otherwise as a mapping.
+    child = _value_at(node, [key])
+    is_already_removed = value is None and child is None
+    if node is not None and is_already_removed:
+        return node
+    new_child = _with_value(child, child_path, value, operation)
+    return _with_child(node, key, new_child, operation, overwrite=True)
+
+
+def _with_child(
+    node: YamlNode | None, key: str, value: YamlNode | None, operation: YamlNode, *, overwrite: bool
+) -> YamlNode:
+    """Return `node` with one child set, or removed if `value` is None. A list item is inserted, unless `overwrite`.
+
+    An absent `node` is created: as a list if the key is an index, and otherwise as a mapping.
+    """
     items = list(node.items()) if node else []
     index = _list_index(key, len(items))
     may_be_a_list = node is None or isinstance(node.value, list)
@@ -177,7 +187,7 @@ def _with_value(node: YamlNode | None, path: Sequence[str], value: YamlNode | No
     # Slices tolerate an index beyond the end, which may be that of a generated item.
     if value is None:
         del items[index : index + 1]
-    elif child_path or operation.text("op") == "replace":
+    elif overwrite:
         items[index : index + 1] = [value]
     else:
         items.insert(index, value)

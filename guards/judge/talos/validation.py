@@ -50,6 +50,7 @@ _FULL_VERSION = re.compile(r"v\d+\.\d+\.\d+[-.\w]*")
 _SUBNET_PATH = re.compile(r"/cluster/network/(pod|service)Subnets/")
 _UNKNOWN_VERSION: MinorVersion = (0, 0)
 """Compares as older than every real version."""
+_BASE_INDEX = -1
 _TALOSCTL_SETTING = f"preconditions.talosctl.tag in runs, otherwise {TALOSCTL_ENV_VAR}"
 
 
@@ -58,8 +59,8 @@ class _Verdict:
     """What talosctl says, without secrets and independent of the objects, so that it can be cached."""
 
     talosctl_version: str
-    patch_index: int = -1
-    """The index of the rejected patch, or -1 for the base."""
+    patch_index: int = _BASE_INDEX
+    """The index of the rejected patch, or `_BASE_INDEX` for the base."""
     cause: str = ""
     """Empty if the configuration is valid."""
     may_need_newer_talos: bool = False
@@ -79,17 +80,17 @@ def validate_with_talosctl(successor: Successor, rendering: Rendering) -> Iterat
         if has_user_patches:
             yield RuleFinding(RuleLevel.NOT_CHECKED, config, config.spec, reason)
         return
+    yield from _validate_patches(successor, config, rendering)
 
+
+def _validate_patches(successor: Successor, config: ConfigObject, rendering: Rendering) -> Iterator[RuleFinding]:
     patches = _patches_to_apply(rendering)
     base = _build_base(successor, config, rendering)
     base_node = config.spec.at(DATA_FIELD) or config.spec
     base_patch = Patch(config, DATA_FIELD, node=base_node, text=base.data)
     inputs = [base_patch, *patches]
     originals = [patch.text for patch in inputs]
-
-    blanked_texts = originals
-    if successor.capabilities.may_have_placeholders:
-        blanked_texts = [blank_placeholders(patch.text, patch.part.placeholder) for patch in inputs]
+    blanked_texts = [_blanked_text(successor, patch) for patch in inputs]
     if blanked_texts != originals:
         text = "the values in Talos patches that are placeholders or encrypted"
         yield RuleFinding(RuleLevel.NOT_CHECKED, config, config.spec, text)
@@ -100,10 +101,17 @@ def validate_with_talosctl(successor: Successor, rendering: Rendering) -> Iterat
         yield RuleFinding(RuleLevel.UNKNOWN, config, config.spec, str(error))
         return
     if verdict.cause:
-        rejected_patch = inputs[verdict.patch_index + 1]  # the base comes first, and has the index -1 in a verdict
+        rejected_patch = base_patch if verdict.patch_index == _BASE_INDEX else patches[verdict.patch_index]
         yield _rejection_finding(successor, rendering, rejected_patch, verdict)
     else:
         yield from _note_older_provider(successor, config, patches, verdict)
+
+
+def _blanked_text(successor: Successor, patch: Patch) -> str:
+    """Return the patch's text with null for each value that is filled in later, such as `${VIP}`."""
+    if successor.capabilities.may_have_placeholders:
+        return blank_placeholders(patch.text, patch.part.placeholder)
+    return patch.text
 
 
 def _patches_to_apply(rendering: Rendering) -> list[Patch]:
@@ -218,14 +226,18 @@ def _rejection_finding(successor: Successor, rendering: Rendering, patch: Patch,
     if verdict.may_need_newer_talos:
         text += f", or use a newer talosctl if that knows it ({_TALOSCTL_SETTING})"
     elif verdict.cause.startswith(GENERIC_CAUSE) or WRONG_TYPE in verdict.cause:
-        kind = "controlplane" if successor.is_control_plane else "worker"
-        contract = format_minor(rendering.contract or talosctl_version)
-        text += (
-            f". Its whole message can quote secrets; to see it, save the patch as patch.yaml and run `talosctl gen "
-            f"config test https://test:6443 --talos-version {contract} -t {kind} -o test.yaml "
-            "--config-patch @patch.yaml && talosctl validate -m metal -c test.yaml`"
-        )
+        text += _advice_to_reproduce(successor, rendering, talosctl_version)
     return make_finding(RuleLevel.ERROR, patch.part, patch.node, text)
+
+
+def _advice_to_reproduce(successor: Successor, rendering: Rendering, talosctl_version: MinorVersion) -> str:
+    kind = "controlplane" if successor.is_control_plane else "worker"
+    contract = format_minor(rendering.contract or talosctl_version)
+    return (
+        f". Its whole message can quote secrets; to see it, save the patch as patch.yaml and run `talosctl gen "
+        f"config test https://test:6443 --talos-version {contract} -t {kind} -o test.yaml "
+        "--config-patch @patch.yaml && talosctl validate -m metal -c test.yaml`"
+    )
 
 
 def _newest_talos_version(successor: Successor, rendering: Rendering, patch: Patch) -> MinorVersion:

@@ -61,6 +61,64 @@ Watches select objects by the cluster-name label, so they may miss a Cluster or 
 
 
 @dataclass
+class _ControlPlaneReader:
+    """Reads the control plane, and remembers which provider serves it."""
+
+    cluster: ManagementCluster
+    cache: ObjectCache
+    adapter: Adapter | None = None
+    """The adapter for the control-plane provider that was last detected. The next poll tries it first.
+
+    It is reset whenever a poll lists all objects again.
+    """
+    last_generation: int | None = None
+    """The control plane's generation at the last poll."""
+
+    def read(self, reference: Reference, parameters: Parameters) -> rows.PoolRow | None:
+        """Read the control plane at the first API version that is served, and remember that version's adapter."""
+
+        def read_with(adapter: Adapter) -> rows.PoolRow | None:
+            return self.cache.get_or_load(
+                adapter.kind, lambda: self._get_control_plane(adapter, reference.name, parameters)
+            )
+
+        adapters = registry.adapters_for_kind(reference.kind)
+        last_used_first = sorted(adapters, key=lambda adapter: adapter is not self.adapter)
+        row = request_first_served(last_used_first, read_with)
+        self.adapter = registry.adapter_for_version(row.kind, row.api_version) if row else None
+        return row
+
+    def may_be_upgraded(self, control_plane: rows.PoolRow, machines: list[MachineRow]) -> bool:
+        """Return whether the control-plane provider may have been upgraded to one that serves a newer API version.
+
+        Reads at the old API version do not show the new fields, so two indirect signs are used: the control plane's
+        generation has changed, or a Machine has the newer provider's pre-terminate hook.
+        """
+        preferred = registry.adapters_for_kind(control_plane.kind)[0]
+        if self.adapter is None or self.adapter.provider == preferred.provider:
+            return False
+
+        hook = preferred.gate.hook if isinstance(preferred.gate, DeleteGate) else None
+        has_newer_hook = any(row.member and hook in row.member.annotations for row in machines)
+        has_spec_changed = self.last_generation not in (None, control_plane.generation)
+        return has_newer_hook or has_spec_changed
+
+    def _get_control_plane(self, adapter: Adapter, name: str, parameters: Parameters) -> rows.PoolRow | None:
+        try:
+            control_plane = self.cluster.get(adapter.kind, parameters.cluster_namespace, name)
+        except NotFound:
+            return None  # the rules report the missing control plane
+        except Forbidden as error:
+            if isinstance(error, Unauthenticated):
+                raise
+            if is_configured_kind(adapter.kind.name, parameters):
+                raise
+            return None  # the Role was exported for another provider, which the snapshot reports
+        version = read_api_version(control_plane, registry.KINDS[adapter.kind.name])
+        return rows.parse_control_plane(control_plane, version)
+
+
+@dataclass
 class Observer:
     """Polls one Cluster's objects for one run and returns them as a Snapshot.
 
@@ -97,21 +155,16 @@ class Observer:
     """
     _access_error: str = ""
     """The API error that prevents reading the pools outside this run's scope, as a note. Empty if there is none."""
-    _adapter: Adapter | None = None
-    """The adapter for the control-plane provider that was last detected. The next poll tries it first.
-
-    It is reset whenever a poll lists all objects again.
-    """
-    _control_plane_generation: int | None = None
-    """The control plane's generation at the last poll."""
     _last_poll_failed: bool = False
     _cache: ObjectCache = field(init=False)
+    _control_plane: _ControlPlaneReader = field(init=False)
     _infrastructure: InfrastructureReader = field(init=False)
 
     def __post_init__(self) -> None:
         self.rate_limiter = RateLimiter(*LIST_RATE, lambda: self.clock.now().timestamp())
         namespace = self.parameters.cluster_namespace
         self._cache = ObjectCache(self.cluster, namespace, self._label_selector, self.rate_limiter)
+        self._control_plane = _ControlPlaneReader(self.cluster, self._cache)
         self._infrastructure = InfrastructureReader(self._cache)
 
     def poll(self, changed: Iterable[Kind] = ()) -> Snapshot:
@@ -123,7 +176,7 @@ class Observer:
         self._invalidate_cache(changed, now)
         is_full_relist = not self.kinds  # nothing is left in the cache
         if is_full_relist:
-            self._adapter = None
+            self._control_plane.adapter = None
 
         # Read the gate first, so that the lists show the effect of every permit that it no longer contains.
         gate = None
@@ -190,17 +243,7 @@ class Observer:
     def _read_scopes(self, scopes: Collection[Scope]) -> ParsedObjects:
         """Read the Cluster, all its Machines and MachineHealthChecks, and the pools of the given scopes."""
         facts = self._cache.get_or_load(CLUSTER, self._get_cluster)
-        reference = facts.control_plane_ref
-        control_plane = None
-        if Scope.CONTROL_PLANE in scopes and reference and registry.adapters_for_kind(reference.kind):
-            control_plane = self._read_control_plane(reference)
-
-        machines = self._cache.list_all(MACHINE, self._parse_machine)
-        if reference and control_plane and self._may_be_upgraded(control_plane, machines):
-            self._adapter = None  # try the newest API version first again
-            control_plane = self._read_control_plane(reference)
-        self._control_plane_generation = control_plane.generation if control_plane else None
-
+        control_plane, machines = self._read_control_plane_and_machines(facts.control_plane_ref, scopes)
         objects = ParsedObjects(
             cluster=facts,
             control_plane=control_plane,
@@ -210,13 +253,30 @@ class Observer:
             talos_configs={},
             infrastructure={},
         )
-        if control_plane and self._adapter:
-            events = read_machine_events(self.cluster, self.parameters.cluster_namespace, self._adapter, machines)
+        if control_plane and self._control_plane.adapter:
+            events = read_machine_events(
+                self.cluster, self.parameters.cluster_namespace, self._control_plane.adapter, machines
+            )
             objects = replace(objects, events=events)
-            objects = self._with_origins(objects, control_plane, self._adapter)
+            objects = self._with_origins(objects, control_plane, self._control_plane.adapter)
         if Scope.WORKERS in scopes:
             objects = self._with_deployments(objects)
         return replace(objects, health_checks=tuple(self._list_health_checks()))
+
+    def _read_control_plane_and_machines(
+        self, reference: Reference | None, scopes: Collection[Scope]
+    ) -> tuple[rows.PoolRow | None, list[MachineRow]]:
+        """Read both, and the control plane again if they suggest that its provider has been upgraded."""
+        control_plane = None
+        if Scope.CONTROL_PLANE in scopes and reference and registry.adapters_for_kind(reference.kind):
+            control_plane = self._control_plane.read(reference, self.parameters)
+
+        machines = self._cache.list_all(MACHINE, self._parse_machine)
+        if reference and control_plane and self._control_plane.may_be_upgraded(control_plane, machines):
+            self._control_plane.adapter = None  # try the newest API version first again
+            control_plane = self._control_plane.read(reference, self.parameters)
+        self._control_plane.last_generation = control_plane.generation if control_plane else None
+        return control_plane, machines
 
     def _list_health_checks(self) -> list[HealthCheckRow]:
         namespace = self.parameters.cluster_namespace
@@ -231,47 +291,6 @@ class Observer:
         except NotFound as error:
             remedy = inspection_remedy("list the Clusters", f"kubectl get {CLUSTERS} -A")
             raise NotFound(str(error)).advising(remedy) from error
-
-    def _read_control_plane(self, reference: Reference) -> rows.PoolRow | None:
-        """Read the control plane at the first API version that is served, and remember that version's adapter."""
-
-        def read(adapter: Adapter) -> rows.PoolRow | None:
-            return self._cache.get_or_load(adapter.kind, lambda: self._get_control_plane(adapter, reference.name))
-
-        adapters = registry.adapters_for_kind(reference.kind)
-        last_used_first = sorted(adapters, key=lambda adapter: adapter is not self._adapter)
-        row = request_first_served(last_used_first, read)
-        self._adapter = registry.adapter_for_version(row.kind, row.api_version) if row else None
-        return row
-
-    def _may_be_upgraded(self, control_plane: rows.PoolRow, machines: list[MachineRow]) -> bool:
-        """Return whether the control-plane provider may have been upgraded to one that serves a newer API version.
-
-        Reads at the old API version do not show the new fields, so two indirect signs are used: the control plane's
-        generation has changed, or a Machine has the newer provider's pre-terminate hook.
-        """
-        preferred = registry.adapters_for_kind(control_plane.kind)[0]
-        if self._adapter is None or self._adapter.provider == preferred.provider:
-            return False
-
-        hook = preferred.gate.hook if isinstance(preferred.gate, DeleteGate) else None
-        has_newer_hook = any(row.member and hook in row.member.annotations for row in machines)
-        has_spec_changed = self._control_plane_generation not in (None, control_plane.generation)
-        return has_newer_hook or has_spec_changed
-
-    def _get_control_plane(self, adapter: Adapter, name: str) -> rows.PoolRow | None:
-        try:
-            control_plane = self.cluster.get(adapter.kind, self.parameters.cluster_namespace, name)
-        except NotFound:
-            return None  # the rules report the missing control plane
-        except Forbidden as error:
-            if isinstance(error, Unauthenticated):
-                raise
-            if is_configured_kind(adapter.kind.name, self.parameters):
-                raise
-            return None  # the Role was exported for another provider, which the snapshot reports
-        version = read_api_version(control_plane, registry.KINDS[adapter.kind.name])
-        return rows.parse_control_plane(control_plane, version)
 
     def _parse_machine(self, machine: Object, version: str) -> MachineRow:
         return parse_machine(machine, version, self.parameters.required_conditions)
@@ -292,6 +311,12 @@ class Observer:
         references = [member.infrastructure for member in members]
         origins, unknown_reasons = self._infrastructure.find_origins([future_machine, *references])
 
+        objects = replace(objects, infrastructure=origins, unknown_reasons=unknown_reasons)
+        return self._with_bootstrap_configs(objects, members, adapter)
+
+    def _with_bootstrap_configs(
+        self, objects: ParsedObjects, members: list[MachineRow], adapter: Adapter
+    ) -> ParsedObjects:
         # The cache asks for each object's name and its key in the result. A config's key is its name.
         config_keys = {member.bootstrap: member.bootstrap for member in members if member.bootstrap}
         try:
@@ -302,9 +327,8 @@ class Observer:
                 raise
             # Do not fall back to the older API version: it lacks fields, so the configs could not be compared.
             reason = f"the bootstrap provider is older than the control-plane provider; upgrade it too ({error})"
-            configs = {}
-            unknown_reasons += (reason,)
-        return replace(objects, infrastructure=origins, unknown_reasons=unknown_reasons, talos_configs=configs)
+            return replace(objects, unknown_reasons=(*objects.unknown_reasons, reason), talos_configs={})
+        return replace(objects, talos_configs=configs)
 
     def _with_deployments(self, objects: ParsedObjects) -> ParsedObjects:
         """Add the MachineSets and MachineDeployments. List them again if the Machines show that the cache is stale."""

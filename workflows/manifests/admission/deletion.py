@@ -22,6 +22,7 @@ ALLOW_DELETION_ANNOTATION = f"{KEY_PREFIX}allow-deletion"
 Its value must be the Cluster's UID, so the annotation has no effect if it is copied to another Cluster.
 """
 
+# `[VALUE].all(status, ...)` only gives VALUE the name `status`.
 _HAS_NO_MACHINES = """\
 // At v1beta1 the counts are below status.v1beta2. A control plane without a count may have machines.
 [oldObject.?status.?v1beta2.orValue(oldObject.?status.orValue({}))].all(status,
@@ -47,12 +48,6 @@ def allow_command(namespace: str, cluster: str, uid: str = "") -> str:
 
 def policy_spec(namespace: str, clusters: Sequence[str]) -> Manifest:
     """Return the spec of the policy for these Clusters."""
-    # The message is a CEL string, and `' + EXPRESSION + '` inserts a value into it. It ends with the UID.
-    cluster = "' + oldObject.metadata.name + '"
-    command = allow_command(namespace, cluster, uid="' + oldObject.metadata.uid")
-    cause = f"deleting Cluster {cluster} removes all its machines at once"
-    message = f"'protected by capi-rollout: {cause}. To allow it: {command}"
-
     # A condition selects the Clusters, because `resourceNames` would miss a request that deletes a whole collection.
     is_protected = f"oldObject.metadata.name in {list(clusters)} && !has(oldObject.metadata.deletionTimestamp)"
     constraints = policy.match_constraints(namespace, clusters=())
@@ -62,8 +57,19 @@ def policy_spec(namespace: str, clusters: Sequence[str]) -> Manifest:
         "matchConstraints": constraints | {"objectSelector": {}, "resourceRules": rules},
         "matchConditions": [{"name": "protected", "expression": is_protected}],
         "variables": [{"name": "empty", "expression": _HAS_NO_MACHINES}],
-        "validations": [{"expression": _MAY_BE_DELETED, "messageExpression": message, "reason": "Forbidden"}],
+        "validations": [
+            {"expression": _MAY_BE_DELETED, "messageExpression": _message_expression(namespace), "reason": "Forbidden"}
+        ],
     }
+
+
+def _message_expression(namespace: str) -> str:
+    """Return the rejection message as CEL, with the Cluster's name and UID filled in by the API server."""
+    command = allow_command(namespace, "<name>", uid="<uid>")
+    cause = "deleting Cluster <name> removes all its machines at once"
+    text = f"protected by capi-rollout: {cause}. To allow it: {command}"
+    literals = [f"'{part}'" for part in text.removesuffix("<uid>").split("<name>")]
+    return " + oldObject.metadata.name + ".join(literals) + " + oldObject.metadata.uid"
 
 
 def binding_spec(namespace: str) -> Manifest:

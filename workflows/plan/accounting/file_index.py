@@ -65,27 +65,33 @@ class ChangedFileIndex:
     def _build_inputs(self, tree: Tree, build: Build) -> Iterator[str]:
         """Yield the paths that a chart, a plugin or a kustomization reads. Some of them may be unchanged."""
         if build.is_chart:
-            crd_folder = os.path.normpath(f"{build.folder}/crds")  # applied, but not rendered
-            chart_files = set(self._changed_in_chart(tree, build.folder))
-            crd_files = set(self._by_prefix.get(crd_folder, ()))
-            yield from chart_files - crd_files
-            yield from build.values_files
+            yield from self._chart_inputs(tree, build)
         elif build.by_plugin:
             yield from paths_below(build.folder, self._paths)
             yield from build.files
         else:
-            for path in self._commits.filter_changed(build.files):
-                # Of a plain folder, only manifests are applied. Any other file there has another purpose.
-                is_kustomize_build = bool(build.folders)
-                is_unparsable = path in tree.sources.problems
-                if is_kustomize_build or is_unparsable or has_only_objects(tree, path):
-                    yield path
+            yield from self._recorded_inputs(tree, build)
 
         unrecorded = list(_unrecorded_files(tree, build))
         if build.is_partial:
             unrecorded += find_chart_inputs(tree, build)
         for path in unrecorded:
             yield from self._by_prefix.get(path, ())
+
+    def _chart_inputs(self, tree: Tree, build: Build) -> Iterator[str]:
+        crd_folder = os.path.normpath(f"{build.folder}/crds")  # applied, but not rendered
+        chart_files = set(self._changed_in_chart(tree, build.folder))
+        crd_files = set(self._by_prefix.get(crd_folder, ()))
+        yield from chart_files - crd_files
+        yield from build.values_files
+
+    def _recorded_inputs(self, tree: Tree, build: Build) -> Iterator[str]:
+        for path in self._commits.filter_changed(build.files):
+            # Of a plain folder, only manifests are applied. Any other file there has another purpose.
+            is_kustomize_build = bool(build.folders)
+            is_unparsable = path in tree.sources.problems
+            if is_kustomize_build or is_unparsable or has_only_objects(tree, path):
+                yield path
 
     def _values_of_remote_charts(self, application: Object) -> Iterator[str]:
         """Yield the changed values files that a multi-source Application passes to a chart."""

@@ -42,6 +42,14 @@ VariableSource = tuple[YamlNode, Object | None]
 """A Flux `substituteFrom` entry, and the ConfigMap or Secret that it names (None if that is not in the repository)."""
 
 
+class _Unknowns:
+    """The variables of one object that only an unreadable source can define."""
+
+    def __init__(self) -> None:
+        self.names: set[str] = set()
+        self.without_default: set[str] = set()
+
+
 class Variables:
     """The postBuild variables of a Flux Kustomization, and the problems found while substituting them."""
 
@@ -56,7 +64,6 @@ class Variables:
         """Variables without a value or a default, and where each is first used."""
         self.unresolved: set[ObjectKey] = set()
         """The objects in which a variable is left, because only an unreadable source can have its value."""
-        self._has_unresolved = False
 
         for entry, source in sources:
             if source is None or source.kind != "ConfigMap":
@@ -76,16 +83,16 @@ class Variables:
         if not self.values and not self.unreadable_sources:  # Flux skips substitution without variables
             return item
 
-        uncertain_before = set(self.uncertain_names)
-        self._has_unresolved = False
-        filled = Object(item.root.map_scalars(self._substitute_scalar), item.former_names)
-        if not item.is_checked_kind:  # only the variables of checked objects are worth a warning
-            self.uncertain_names = uncertain_before
-        if self._has_unresolved:
+        unknowns = _Unknowns()
+        root = item.root.map_scalars(lambda node: self._substitute_scalar(node, unknowns))
+        filled = Object(root, item.former_names)
+        if item.is_checked_kind:  # only the variables of checked objects are worth a warning
+            self.uncertain_names |= unknowns.names
+        if unknowns.without_default:
             self.unresolved.add(filled.key)
         return filled
 
-    def _substitute_scalar(self, node: YamlNode) -> YamlNode:
+    def _substitute_scalar(self, node: YamlNode, unknowns: _Unknowns) -> YamlNode:
         """Substitute the variables in a scalar.
 
         Flux reparses the YAML afterwards, so a quoted number becomes a number.
@@ -95,22 +102,22 @@ class Variables:
 
         text = node.value
         for _ in range(MAX_NESTING):
-            text = _VARIABLE.sub(lambda match: self._expand_variable(match, node), text)
+            text = _VARIABLE.sub(lambda match: self._expand_variable(match, node, unknowns), text)
         if "${" in text:
             self.invalid_nodes.append(node)
         text = text.replace(_LITERAL_DOLLAR, "$").replace(_UNRESOLVED_DOLLAR, "$")
         return YamlNode(parse_plain_scalar(text), node.place, node.style)
 
-    def _expand_variable(self, match: re.Match[str], node: YamlNode) -> str:
+    def _expand_variable(self, match: re.Match[str], node: YamlNode, unknowns: _Unknowns) -> str:
         """Return the text that replaces one match of `_VARIABLE`, and record the variable if it has no known value."""
         name, case, default_operator, default, function, argument = match.groups()
         if name is None:  # the match is `$$`
             return _LITERAL_DOLLAR
 
         if name not in self.values and self.unreadable_sources:
-            self.uncertain_names.add(name)
+            unknowns.names.add(name)
             if not default:
-                self._has_unresolved = True
+                unknowns.without_default.add(name)
                 return _UNRESOLVED_DOLLAR + match[0].removeprefix("$")
         elif name not in self.values and not default_operator:
             self.unset.setdefault(name, node)

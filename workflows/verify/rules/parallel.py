@@ -9,6 +9,7 @@ from typing import NamedTuple
 from guards.core.rollout.rules.strategy import parallel_rollout_finding
 from guards.kube.access import CLUSTER, MACHINE_DEPLOYMENT
 from guards.shared import sentences
+from workflows.verify.appliers.model import Applier
 from workflows.verify.edits.effect import Effect
 from workflows.verify.edits.values import FieldPath
 from workflows.verify.findings import VerifyFinding, make_error
@@ -33,47 +34,61 @@ class _ClusterKey(NamedTuple):
     name: str
 
 
+class _RollingPool(NamedTuple):
+    pool: Object
+    edited_line: SourceLocation
+
+
 def check_parallel_rollouts(tree: Tree, before: Tree, since: str) -> Iterator[VerifyFinding]:
     """Yield an error for each MachineDeployment that rolls out together with another, unless a gate orders them."""
-    rolling_pools: dict[_ClusterKey, list[tuple[Object, SourceLocation]]] = {}
+    rolling_pools: dict[_ClusterKey, list[_RollingPool]] = {}
     topology_clusters: set[_ClusterKey] = set()
 
     for pair in pair_with_earlier(tree, before):
-        (applier, new), (old_applier, old) = pair
-        if not (new.is_a(MACHINE_DEPLOYMENT) or new.is_a(CLUSTER)):
-            continue
-        # Behind a gate, a run takes the pools in turn. The gate must exist before the change too, because one that
-        # arrives in the same commit may be applied after the pools.
-        if is_gated(tree, applier, new) and is_gated(before, old_applier, old):
+        applier, new = pair.after
+        if not (new.is_a(MACHINE_DEPLOYMENT) or new.is_a(CLUSTER)) or _stays_gated(tree, before, pair):
             continue
 
-        namespace = new.namespace or applier.namespace
-        if new.is_a(MACHINE_DEPLOYMENT):
-            fields = find_rollout_fields(pair)
-            if fields and not is_exempt(tree, applier, new, new):
-                cluster = _ClusterKey(applier.destination, namespace, declared_cluster_name(new))
-                rolling_pools.setdefault(cluster, []).append((new, new.place(*fields[0])))
-        else:
-            cluster = _ClusterKey(applier.destination, namespace, new.name)
-            new_cluster = TopologyCluster(tree, applier, new)
-            old_cluster = TopologyCluster(before, old_applier, old)
-            changes = find_rolling_pools(new_cluster, old_cluster)
-            pools = [(pool, place) for pool, place in changes if not is_exempt(tree, applier, new, pool)]
-            rolling_pools.setdefault(cluster, []).extend(pools)
+        if new.is_a(CLUSTER):
+            cluster = _cluster_key(applier, new)
+            rolling_pools.setdefault(cluster, []).extend(_rolling_topology_pools(tree, before, pair))
             if new.root.at("spec", "topology"):
                 topology_clusters.add(cluster)
+        elif rolling := _rolling_deployment(tree, pair):
+            rolling_pools.setdefault(_cluster_key(applier, new), []).append(rolling)
 
     for cluster, pools in rolling_pools.items():
         yield from _cluster_findings(pools, since, has_class=cluster in topology_clusters)
 
 
-def _cluster_findings(
-    pools: list[tuple[Object, SourceLocation]], since: str, *, has_class: bool
-) -> Iterator[VerifyFinding]:
+def _stays_gated(tree: Tree, before: Tree, pair: ObjectChange) -> bool:
+    """Return whether both commits have the gate. One that arrives with the change may be applied after the pools."""
+    return is_gated(tree, *pair.after) and is_gated(before, *pair.before)
+
+
+def _cluster_key(applier: Applier, manifest: Object) -> _ClusterKey:
+    name = manifest.name if manifest.is_a(CLUSTER) else declared_cluster_name(manifest)
+    return _ClusterKey(applier.destination, manifest.namespace or applier.namespace, name)
+
+
+def _rolling_deployment(tree: Tree, pair: ObjectChange) -> _RollingPool | None:
+    applier, deployment = pair.after
+    fields = find_rollout_fields(pair)
+    if fields and not is_exempt(tree, applier, deployment, pool=deployment):
+        return _RollingPool(deployment, deployment.place(*fields[0]))
+    return None
+
+
+def _rolling_topology_pools(tree: Tree, before: Tree, pair: ObjectChange) -> list[_RollingPool]:
+    applier, cluster = pair.after
+    changes = find_rolling_pools(TopologyCluster(tree, *pair.after), TopologyCluster(before, *pair.before))
+    return [_RollingPool(pool, place) for pool, place in changes if not is_exempt(tree, applier, cluster, pool)]
+
+
+def _cluster_findings(pools: list[_RollingPool], since: str, *, has_class: bool) -> Iterator[VerifyFinding]:
     """Yield an error for each of one cluster's rolling pools, if there are several.
 
-    Each pool comes with the location of the edit that rolls it out. `has_class` is whether the cluster is based on a
-    ClusterClass.
+    `has_class` is whether the cluster is based on a ClusterClass.
     """
     names = list(dict.fromkeys(pool.name for pool, _ in pools))
     if len(names) < 2:

@@ -197,6 +197,11 @@ def _check_generator(
 
     `secret_files` are the files that contain a Secret manifest.
     """
+    yield from _check_literals(tree, entry, subject, seen)
+    yield from _check_files(tree, entry, subject, secret_files)
+
+
+def _check_literals(tree: Tree, entry: YamlNode, subject: str, seen: set[SourceLocation]) -> Iterator[VerifyFinding]:
     for literal in entry.items("literals"):
         key, _, value = str(literal.value).partition("=")
         seen.add(literal.place)
@@ -205,12 +210,15 @@ def _check_generator(
         if is_secret and tree.is_plaintext(literal.place.path):
             yield make_error("plaintext-secret", subject, literal.place, f"literal {key} {PLAINTEXT_MESSAGE}")
 
+
+def _check_files(tree: Tree, entry: YamlNode, subject: str, secret_files: set[str]) -> Iterator[VerifyFinding]:
     env_files = []
     for generator in (entry, *entry.items("secretFrom")):
         # Only an environment file is listed without a key.
-        env_files += [node for node, key, _ in list_source_files(generator) if not key]
+        env_files += [source.node for source in list_source_files(generator) if not source.key]
 
-    is_ksops = entry.text("kind") == KSOPS_KIND[0]
+    ksops_kind, _ = KSOPS_KIND
+    is_ksops = entry.text("kind") == ksops_kind
     files = encrypted_files(Object(entry)) if is_ksops else list_generator_files(entry)
     for node, file in files:
         if is_ksops and file in secret_files:  # a Secret's manifest gets a finding of its own

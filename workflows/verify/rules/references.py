@@ -164,22 +164,24 @@ def _read_reference(referrer: Object, *path: str | int) -> Iterator[TemplateRefe
     if node is None:
         return
 
-    # Cluster API converts its own pools to v1beta2, whose references have no namespace. A namespace that is written
-    # in a v1beta1 reference is lost, and the pool's own applies.
-    is_cluster_api_pool = referrer.is_machine_kind or referrer.kind == "KubeadmControlPlane"
-    loses_namespace = is_cluster_api_pool and referrer.version == "v1beta1"
-    namespace = node.text("namespace") or referrer.namespace
-    if loses_namespace and referrer.namespace:
-        namespace = referrer.namespace
-
     yield TemplateReference(
         referrer,
         referrer.place(*path, "name"),
         group=node.text("apiGroup") or node.text("apiVersion").rpartition("/")[0],
         kind=node.text("kind"),
-        namespace=namespace,
+        namespace=_target_namespace(referrer, node.text("namespace")),
         name=node.text("name"),
     )
+
+
+def _target_namespace(referrer: Object, written_namespace: str) -> str:
+    # Cluster API converts its own pools to v1beta2, whose references have no namespace. A namespace that is written
+    # in a v1beta1 reference is lost, and the pool's own applies.
+    is_cluster_api_pool = referrer.is_machine_kind or referrer.kind == "KubeadmControlPlane"
+    loses_namespace = is_cluster_api_pool and referrer.version == "v1beta1"
+    if loses_namespace and referrer.namespace:
+        return referrer.namespace
+    return written_namespace or referrer.namespace
 
 
 def check_references(tree: Tree) -> Iterator[VerifyFinding]:

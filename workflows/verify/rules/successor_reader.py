@@ -35,7 +35,7 @@ from workflows.verify.rules.references import (
     list_references,
 )
 from workflows.verify.rules.talos import find_talos_configs
-from workflows.verify.tree import Tree, closest_candidates
+from workflows.verify.tree import AppliedObject, Tree, closest_candidates
 from workflows.yamls.located import YamlNode
 
 
@@ -120,17 +120,16 @@ class SuccessorReader:
             )
         if manifest.group == SIDERO_GROUP and manifest.kind in ("ServerClass", "Server"):
             part = self._make_part(manifest, _node_at(manifest, "spec"))
-            successor = Successor(
+            is_server = manifest.kind == "Server"
+            yield Successor(
                 part,
                 is_control_plane=False,
                 version=no_version,
                 bootstrap_kind="TalosConfig",
+                servers=(part,) if is_server else None,
+                server_class=None if is_server else part,
                 capabilities=self.capabilities,
             )
-            if manifest.kind == "Server":
-                yield replace(successor, servers=(part,))
-            else:
-                yield replace(successor, server_class=part)
 
     def _topology_successors(self, applier: Applier, cluster: Object) -> Iterator[Successor]:
         """Yield a successor for the control plane and for each worker class of a ClusterClass-based Cluster."""
@@ -168,14 +167,7 @@ class SuccessorReader:
         `is_certain` is false if the templates may differ in the cluster, as when a ClusterClass patches them.
         """
         pool_part = self._make_part(manifest, _node_at(manifest, "spec"))
-
-        infrastructure = bootstrap = _Template()
-        for reference in references:
-            if reference.kind.endswith("MachineTemplate"):
-                infrastructure = self._read_infrastructure(applier, reference, is_certain=is_certain)
-            elif reference.kind != CLUSTER.name:
-                bootstrap = self._read_bootstrap(applier, reference, is_certain=is_certain)
-
+        infrastructure, bootstrap = self._read_templates(applier, references, is_certain=is_certain)
         cluster = self._find_cluster(applier, manifest)
         server_class = self._find_server_class(applier, infrastructure.part)
         servers = self._read_servers(applier, infrastructure, server_class)
@@ -199,6 +191,18 @@ class SuccessorReader:
             network=_node_at(cluster, "spec", "clusterNetwork") if cluster else None,
             capabilities=self.capabilities,
         )
+
+    def _read_templates(
+        self, applier: Applier, references: Iterable[TemplateReference], *, is_certain: bool
+    ) -> tuple[_Template, _Template]:
+        """Return the infrastructure and the bootstrap template. A pool's only other reference is to its Cluster."""
+        infrastructure = bootstrap = _Template()
+        for reference in references:
+            if reference.kind.endswith("MachineTemplate"):
+                infrastructure = self._read_infrastructure(applier, reference, is_certain=is_certain)
+            elif reference.kind != CLUSTER.name:
+                bootstrap = self._read_bootstrap(applier, reference, is_certain=is_certain)
+        return infrastructure, bootstrap
 
     def _read_infrastructure(self, applier: Applier, reference: TemplateReference, *, is_certain: bool) -> _Template:
         manifest = topology.find_target(self.tree, applier, reference)
@@ -257,20 +261,7 @@ class SuccessorReader:
 
     def _find_control_plane(self, applier: Applier, workers: Object) -> Successor | None:
         """Return the control plane of a MachineDeployment's cluster, or None if it is missing or ambiguous."""
-        cluster = self._find_cluster(applier, workers)
-        candidates = []
-        if cluster and (name := cluster.root.text("spec", "controlPlaneRef", "name")):
-            candidates = self.tree.resolve_reference(applier, name, lambda manifest: manifest.adapter is not None)
-        cluster_name = declared_cluster_name(workers)
-        if not candidates and cluster_name:  # fall back on the control planes' cluster label
-            candidates = self.tree.index_visible_objects(applier, _cluster_label).get(cluster_name, [])
-
-        candidates = [
-            (other_applier, manifest)
-            for other_applier, manifest in candidates
-            if may_be_same_namespace(manifest.namespace, workers.namespace)
-        ]
-        candidates = closest_candidates(applier, candidates)
+        candidates = closest_candidates(applier, self._control_plane_candidates(applier, workers))
         if len(candidates) != 1:
             return None
 
@@ -279,6 +270,21 @@ class SuccessorReader:
             return None
         part = ConfigObject(manifest.kind, manifest.name, _node_at(manifest, "spec"))
         return Successor(part, is_control_plane=True, version=_node_at(manifest, *manifest.adapter.version_path))
+
+    def _control_plane_candidates(self, applier: Applier, workers: Object) -> list[AppliedObject]:
+        cluster = self._find_cluster(applier, workers)
+        candidates = []
+        if cluster and (name := cluster.root.text("spec", "controlPlaneRef", "name")):
+            candidates = self.tree.resolve_reference(applier, name, lambda manifest: manifest.adapter is not None)
+        cluster_name = declared_cluster_name(workers)
+        if not candidates and cluster_name:  # fall back on the control planes' cluster label
+            candidates = self.tree.index_visible_objects(applier, _cluster_label).get(cluster_name, [])
+
+        return [
+            (other_applier, manifest)
+            for other_applier, manifest in candidates
+            if may_be_same_namespace(manifest.namespace, workers.namespace)
+        ]
 
     def _make_part(self, manifest: Object, spec: YamlNode, *, certain: bool = True) -> ConfigObject:
         """Wrap one spec of a manifest for the rules, and remember the manifest for `owner_of`."""

@@ -16,6 +16,7 @@ when a poll first found that it no longer exists.
 
 from collections.abc import Iterator
 from dataclasses import replace
+from datetime import datetime
 
 from guards.core.gate.machines.health import never_had_a_node
 from guards.core.gate.machines.roster import (
@@ -37,24 +38,14 @@ def match_successors(
     now = poll.snapshot.server_time
     existing_names = {machine.name for machine in poll.snapshot.machines}
     staying = group.staying_machines
-    new_machines = [machine for machine in staying if machine.name not in old_names]
-
-    # If a host was lost and the pool was scaled down, a new Machine that still waits for a host replaces nothing.
-    if sum(machine.name in old_names for machine in staying) >= group.replicas:
-        new_machines = [machine for machine in new_machines if not never_had_a_node(machine)]
-
+    new_machines = _candidate_successors(group, old_names)
     vacancies = group.replicas - len(staying)
     # A record keeps a successor that is already on the roster. Every other record takes one of the new Machines.
     newest_first = sorted(records, key=lambda record: (record.departed_at, record.name), reverse=True)
     for stored in newest_first:
         is_gone = stored.departed not in existing_names
         has_just_gone = is_gone and stored.gone_at is None
-        record = stored
-        if has_just_gone:
-            record = replace(stored, gone_at=now)
-        elif not is_gone:
-            record = replace(stored, gone_at=None)
-
+        record = _with_gone_time(stored, now, is_gone=is_gone, has_just_gone=has_just_gone)
         if record.successor in old_names:
             # If the successor came before the old machine was gone, waits still start at the old host's wipe.
             if has_just_gone and stored.departed:
@@ -75,11 +66,31 @@ def match_successors(
             vacancies -= 1
 
 
+def _candidate_successors(group: PoolMachines, old_names: set[str]) -> list[Machine]:
+    staying = group.staying_machines
+    new_machines = [machine for machine in staying if machine.name not in old_names]
+
+    # If a host was lost and the pool was scaled down, a new Machine that still waits for a host replaces nothing.
+    if sum(machine.name in old_names for machine in staying) >= group.replicas:
+        new_machines = [machine for machine in new_machines if not never_had_a_node(machine)]
+    return new_machines
+
+
+def _with_gone_time(stored: Replacement, now: datetime, *, is_gone: bool, has_just_gone: bool) -> Replacement:
+    """Return the record with the time at which its old Machine was first found to be gone."""
+    record = stored
+    if has_just_gone:
+        record = replace(stored, gone_at=now)
+    elif not is_gone:
+        record = replace(stored, gone_at=None)
+    return record
+
+
 def _likeliest_successor(record: Replacement, new_machines: list[Machine]) -> Machine | None:
     """Return the new Machine that most likely replaces the record's old machine, or None.
 
-    In order, prefer a Machine created after the removal began, the record's current successor, a Machine with a host,
-    and the newest.
+    Prefer a Machine created after the removal began, and among those the record's current successor. Then prefer one
+    with a host, and then the newest.
     """
 
     def is_created_after_removal(machine: Machine) -> bool:
