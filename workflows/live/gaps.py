@@ -54,9 +54,8 @@ class GapReader:
             self._evidence = self._read_evidence(snapshot)
             self._read_at = snapshot.taken_at
 
-        # `configured_providers` is empty if `_read_evidence` has chosen to ignore the local parameters.
         ungated_reasons = {}
-        if self._evidence.configured_providers:
+        if _trusts_parameters(self._evidence):
             ungated_reasons = {(pool.kind, pool.name): pool.ungated for pool in snapshot.pools}
 
         gaps = []
@@ -87,27 +86,38 @@ class GapReader:
     def _read_evidence(self, snapshot: Snapshot) -> GateEvidence:
         """Read the policy, the Machines and the provider's controller. A part that cannot be read is left out."""
         name, namespace = snapshot.cluster.name, snapshot.cluster.namespace
-        provider = self.parameters.control_plane_provider
         labels = f"{CLUSTER_LABEL}={name}"
-        evidence = GateEvidence(configured_providers=(provider,), exempt=self.parameters.exempt)
         self.unreadable_sources = ()
 
-        with self._tolerate_read_errors("the admission policy"):
-            policy = self.cluster.get(POLICY, _NO_NAMESPACE, policy_name(namespace))
-            evidence = replace(evidence, policy=read_policy(policy, name))
-            if not self.has_installed_parameters:
-                # Local parameters may differ from those that the policy was exported with, so ignore them.
-                evidence = GateEvidence(policy=evidence.policy)
-                detected_providers = [pool.provider for pool in snapshot.pools if pool.provider]
-                if detected_providers:
-                    provider = detected_providers[0]
+        evidence = self._read_policy_evidence(namespace, name)
+        self._refresh_machine_pools(namespace, labels)
+        provider = self._choose_provider(snapshot, evidence)
+        return self._with_provider_evidence(evidence, provider, namespace, labels)
 
+    def _read_policy_evidence(self, namespace: str, name: str) -> GateEvidence:
+        provider = self.parameters.control_plane_provider
+        evidence = GateEvidence(configured_providers=(provider,), exempt=self.parameters.exempt)
+        with self._tolerate_read_errors("the admission policy"):
+            policy = read_policy(self.cluster.get(POLICY, _NO_NAMESPACE, policy_name(namespace)), name)
+            # Local parameters may differ from those that the policy was exported with, so ignore them.
+            if self.has_installed_parameters:
+                evidence = replace(evidence, policy=policy)
+            else:
+                evidence = GateEvidence(policy=policy)
+        return evidence
+
+    def _choose_provider(self, snapshot: Snapshot, evidence: GateEvidence) -> str:
+        configured = self.parameters.control_plane_provider
+        if _trusts_parameters(evidence):
+            return configured
+        detected = [pool.provider for pool in snapshot.pools if pool.provider]
+        return detected[0] if detected else configured
+
+    def _refresh_machine_pools(self, namespace: str, labels: str) -> None:
         with self._tolerate_read_errors("MachinePools"):
             kind = self.cluster.discovered(CAPI_GROUP, MACHINE_POOL)
             pools = self.cluster.list(kind, namespace, labels, lambda pool: get_str(pool, "metadata", "name"))
             self._machine_pools = tuple(pools)
-
-        return self._with_provider_evidence(evidence, provider, namespace, labels)
 
     def _with_provider_evidence(
         self, evidence: GateEvidence, provider: str, namespace: str, labels: str
@@ -150,6 +160,11 @@ class GapReader:
             pass  # MachinePools are optional, and the probe reports a missing policy
         except KubeError:  # `brake` and `gate open` must work without this evidence
             self.unreadable_sources += (source,)
+
+
+def _trusts_parameters(evidence: GateEvidence) -> bool:
+    """Return whether the evidence includes the run parameters, and does not rest on the policy alone."""
+    return bool(evidence.configured_providers)
 
 
 def mark_ungated_pools(snapshot: Snapshot, gaps: tuple[Gap, ...]) -> Snapshot:

@@ -87,7 +87,7 @@ class SharedTemplates:
 def build_preflight(site: Site, *, tries_hooks: bool) -> Script:
     """Return the Argo template of the step that decides whether the run may start.
 
-    With `tries_hooks`, the step also outputs which hooks get a trial before the first permit.
+    With `tries_hooks`, the step also outputs which hooks get a trial start of their pod before the first permit.
     """
     results = [file_output(DECISION_OUTPUT, default="unknown")]
     if site.enforced:
@@ -183,7 +183,7 @@ def _mode_condition(site: Site, *, enforced: bool) -> str | None:
     if not site.max_concurrent_clusters:
         return None
     comparison = "!=" if enforced else "=="
-    return f"'{{{{inputs.parameters.{ENFORCED_OUTPUT}}}}}' {comparison} '0'"  # 0 is watch mode
+    return f"'{_input_tag(ENFORCED_OUTPUT)}' {comparison} '0'"  # 0 is watch mode
 
 
 def _decision_expression(*steps: str) -> str:
@@ -191,8 +191,6 @@ def _decision_expression(*steps: str) -> str:
 
     If none succeeded, the expression gives `roll`, which means that the rollout continues.
     """
-    if not steps:
-        return "'roll'"
     if len(steps) == 1:
         return f"steps['{steps[0]}'].status == 'Succeeded' ? ({step_output(steps[0], DECISION_OUTPUT)}) : 'roll'"
     return (
@@ -209,50 +207,45 @@ def _build_supervision_template(site: Site, supervisor: Script, shared: SharedTe
     the template succeeds or fails.
     """
     has_queue = bool(site.max_concurrent_clusters)
-    if has_queue:
-        name = f"{QUEUE_TEMPLATE}-{supervisor.name}"
-        synchronization = _build_semaphore()
-        preflight_condition = None  # always, because any run may have waited for the semaphore
-    else:
-        name = f"supervise-{supervisor.name}"
-        synchronization = None
-        preflight_condition = f"{{{{inputs.parameters.{RESTARTED_INPUT}}}}}"
-
     # The cluster may change while a run is queued or suspended.
     repeats_preflight = has_queue or shared.waiting is not None
-    if repeats_preflight:
-        decision = _decision_expression("preflight")
-        may_roll = f"({decision}) == 'roll'"
-        supervisor_condition = expression_tag(may_roll)
-        round_sequence_id = "{{steps.preflight.id}}"
-    else:
-        decision = _decision_expression()
-        may_roll = None
-        supervisor_condition = None
-        round_sequence_id = str(supervisor.name)
+    decision = _decision_expression("preflight") if repeats_preflight else "'roll'"
 
     wait_request: dict[str, str] = {}
     if shared.waiting:
         wait_request = {key: step_output("supervise", key) for key in suspension.SUSPENSION_OUTPUTS}
 
     with Steps(
-        name=name,
+        name=f"{QUEUE_TEMPLATE}-{supervisor.name}" if has_queue else f"supervise-{supervisor.name}",
         inputs=required_inputs(ENFORCED_OUTPUT, RESTARTED_INPUT),
         outputs=expression_outputs(decision=decision, **wait_request),
-        synchronization=synchronization,
+        synchronization=_build_semaphore() if has_queue else None,
     ) as supervision:
         if repeats_preflight:
-            Step(name="preflight", template=shared.preflight, when=preflight_condition)
-
-        with supervision.parallel():
-            Step(name="supervise", template=supervisor, when=supervisor_condition)
-            Step(
-                name=ROUNDS_TEMPLATE,
-                template=shared.rounds,
-                arguments={"id": round_sequence_id, "scope": supervisor.name},
-                when=expression_tag(all_of(f"inputs.parameters.{ENFORCED_OUTPUT} != '0'", may_roll)),
-            )
+            # With a queue it always runs, because any run may have waited for the semaphore.
+            Step(name="preflight", template=shared.preflight, when=None if has_queue else _input_tag(RESTARTED_INPUT))
+            may_roll = f"({decision}) == 'roll'"
+            _add_supervisor_and_rounds(supervision, supervisor, shared.rounds, "{{steps.preflight.id}}", may_roll)
+        else:
+            _add_supervisor_and_rounds(supervision, supervisor, shared.rounds, str(supervisor.name))
     return supervision
+
+
+def _add_supervisor_and_rounds(
+    supervision: Steps, supervisor: Script, rounds: Steps, round_sequence_id: str, condition: str | None = None
+) -> None:
+    with supervision.parallel():
+        Step(name="supervise", template=supervisor, when=expression_tag(condition) if condition else None)
+        Step(
+            name=ROUNDS_TEMPLATE,
+            template=rounds,
+            arguments={"id": round_sequence_id, "scope": supervisor.name},
+            when=expression_tag(all_of(f"inputs.parameters.{ENFORCED_OUTPUT} != '0'", condition)),
+        )
+
+
+def _input_tag(name: str) -> str:
+    return "{{inputs.parameters." + name + "}}"
 
 
 def _build_semaphore() -> models.Synchronization:
@@ -292,7 +285,7 @@ def _build_wait_template(site: Site) -> Steps:
             name=WAITING_TEMPLATE,
             inputs=required_inputs(*suspension.SUSPENSION_OUTPUTS, "id"),
             outputs=expression_outputs(decision=step_output("watch", DECISION_OUTPUT)),
-            title=f"{{{{inputs.parameters.{TITLE_OUTPUT}}}}}",
+            title=_input_tag(TITLE_OUTPUT),
         ) as wait,
         wait.parallel(),
     ):
@@ -301,6 +294,6 @@ def _build_wait_template(site: Site) -> Steps:
             name=APPROVAL_TEMPLATE,
             template=approval,
             arguments=forward_inputs(REASON_OUTPUT, KEY_OUTPUT, "id") | {"run": "{{workflow.uid}}"},
-            when=f"'{{{{inputs.parameters.{SUSPEND_OUTPUT}}}}}' == '{INDEFINITE}'",
+            when=f"'{_input_tag(SUSPEND_OUTPUT)}' == '{INDEFINITE}'",
         )
     return wait

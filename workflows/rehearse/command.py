@@ -9,8 +9,7 @@ The arguments select one of three forms:
 
 Each simulation is first set up as a `PreparedRun`, and then performed. `--compare` does that once for each mode.
 
-The parameter `which` holds the shared options that select a cluster. `parameter_flags` adds the flags for run
-parameters, such as `--workers-timeout`, and their values arrive in `which.arguments`.
+`parameter_flags` adds the flags for run parameters, such as `--workers-timeout`, and puts them in `options.arguments`.
 """
 
 from collections.abc import Iterator
@@ -30,6 +29,7 @@ from workflows.terminal.problem import CommandError
 
 if TYPE_CHECKING:
     from workflows.rehearse.blueprint import Blueprint
+    from workflows.rehearse.own import Settings
     from workflows.rehearse.play import PreparedRun
     from workflows.rehearse.source import ClusterSource
 
@@ -104,7 +104,7 @@ def _fault_names() -> list[str]:
 @handle_command_errors
 @parameter_flags(without=("tcpGeneration", *REPAIR_PARAMETERS))
 def rehearse(  # noqa: PLR0913 - a parameter is a flag
-    which: ClusterOptions,
+    options: ClusterOptions,
     scenario: Annotated[
         str | None,
         typer.Argument(
@@ -145,21 +145,22 @@ def rehearse(  # noqa: PLR0913 - a parameter is a flag
 
     Exits with the code of the simulated run, including 3 if preflight refuses your configuration.
     """
-    from workflows.rehearse.own import Settings, commit_play, prepare_example
+    from workflows.rehearse.own import Settings, prepare_example
     from workflows.rehearse.source import ClusterSource
 
-    source = ClusterSource(which, from_cluster, snapshot)
-    selects_cluster = source.is_specified or "clusterName" in which.arguments
+    source = ClusterSource(options, from_cluster, snapshot)
+    selects_cluster = source.is_specified or "clusterName" in options.arguments
     is_own_cluster = selects_cluster or any((save, fault, only))
     has_format_flag = log or output is not OutputFormat.TABLE
     modes = _mode_parameters(compare=compare, enforce=enforce, has_format_flag=has_format_flag)
     if not from_cluster:
-        warnings = unused_flag_warnings("without --from-cluster", kubeconfig=which.kubeconfig, context=which.context)
-        print_warnings(warnings)
+        _warn_of_connection_flags(options)
 
     has_mode_flag = compare or enforce is not None
     if scenario is None and not is_own_cluster and not has_mode_flag:
-        warnings = unused_flag_warnings("on the list of scenarios", log=log, seed=seed, **passed_flags(which.arguments))
+        warnings = unused_flag_warnings(
+            "on the list of scenarios", log=log, seed=seed, **passed_flags(options.arguments)
+        )
         print_warnings(warnings)
         _print_scenarios(output)
         return
@@ -167,17 +168,12 @@ def rehearse(  # noqa: PLR0913 - a parameter is a flag
         raise _example_only_error(scenario)
 
     # Only validate the parameter flags. The cluster is not loaded yet, so it gets a placeholder name.
-    parse_run_parameters({"clusterName": "any"} | which.arguments)
+    parse_run_parameters({"clusterName": "any"} | options.arguments)
 
-    settings_per_mode = [Settings(which.arguments | mode, seed, api) for mode in modes]
+    settings_per_mode = [Settings(options.arguments | mode, seed, api) for mode in modes]
     with _usage_errors(is_own_cluster=is_own_cluster):
         if scenario is None:
-            blueprint = _load_blueprint(source)
-            if save is not None:
-                _save_snapshot(blueprint, save)
-            prepared_runs = [
-                commit_play(blueprint, fault or [], only, settings, source.arguments) for settings in settings_per_mode
-            ]
+            prepared_runs = _prepare_upgrades(source, settings_per_mode, faults=fault or [], only=only, save=save)
         else:
             prepared_runs = [prepare_example(scenario, settings) for settings in settings_per_mode]
         if log and is_own_cluster:
@@ -188,6 +184,28 @@ def rehearse(  # noqa: PLR0913 - a parameter is a flag
         else:
             exit_code = _run_and_show(prepared_runs[0], output, log=log)
     raise typer.Exit(exit_code)
+
+
+def _warn_of_connection_flags(options: ClusterOptions) -> None:
+    warnings = unused_flag_warnings("without --from-cluster", kubeconfig=options.kubeconfig, context=options.context)
+    print_warnings(warnings)
+
+
+def _prepare_upgrades(
+    source: "ClusterSource",
+    settings_per_mode: "list[Settings]",
+    *,
+    faults: list[str],
+    only: str | None,
+    save: Path | None,
+) -> "list[PreparedRun]":
+    """Load the user's cluster, save it if asked to, and set up its upgrade in each mode."""
+    from workflows.rehearse.own import commit_play
+
+    blueprint = _load_blueprint(source)
+    if save is not None:
+        _save_snapshot(blueprint, save)
+    return [commit_play(blueprint, faults, only, settings, source.arguments) for settings in settings_per_mode]
 
 
 def _mode_parameters(*, compare: bool, enforce: bool | None, has_format_flag: bool) -> list[dict[str, str]]:

@@ -9,6 +9,7 @@ that is an error or a warning. The first case that applies shapes the advice:
 """
 
 from collections.abc import Iterable, Iterator, Sequence
+from typing import NamedTuple
 
 from guards.shared.remedies import Purpose, Remedy, sort_by_risk
 from guards.shared.text import printable, split_clauses
@@ -43,6 +44,16 @@ class Advice(Document):
     """The end of the log of the hook at which the last run failed."""
 
 
+class _Draft(NamedTuple):
+    """The parts of the advice, before repetitions are removed."""
+
+    headline: str
+    remedies: list[Remedy]
+    problems: list[Insight]
+    """The problems that supply the actions to avoid."""
+    details: list[str]
+
+
 def build_advice(
     situation: Situation, storage: Sequence[Insight] = (), holders: Sequence[Insight] = (), log: HookLog | None = None
 ) -> Advice:
@@ -53,45 +64,59 @@ def build_advice(
     the hook at which the last run failed.
     """
     notices = [*collect_notices(situation), *holders]
-    problems = _errors_and_warnings(notices)
-    quorum_errors = [problem for problem in problems if _is_quorum_error(problem)]
-    if problems:
-        worst_problem = problems[0]
-        headline = _headline(worst_problem)
+    if any(_is_quorum_error(notice) for notice in notices):
+        draft = _draft_for_quorum_error(situation, notices, storage)
+    elif missing_copies := _errors_and_warnings(storage):
+        draft = _lead_with_missing_copies(_usual_draft(situation, notices, storage), missing_copies)
     else:
-        headline = describe_rollout(situation, tuple(notices))
+        draft = _usual_draft(situation, notices, storage)
 
-    # Without quorum, any other remedy could destroy an etcd member. Only those that stop further removals are kept.
-    if quorum_errors:
-        brakes = [remedy for remedy in _remedies_of(problems) if remedy.purpose is Purpose.BRAKE]
-        remedies = [*quorum_errors[0].remedies, *brakes]
-        notices = [notice for notice in notices if not _is_unreachable_info(notice)]
-    else:
-        remedies = _usual_remedies(situation, notices)
-
-    details = []
-    for notice in (*storage, *notices):
-        details += _details_of(notice)
-    details += [*machine_lines(situation), *progress_lines(situation)]
-
-    missing_copies = _errors_and_warnings(storage)
-    # Missing copies of data outrank every other problem, whose headline then becomes a detail.
-    if missing_copies and not quorum_errors:
-        details = [headline, *_without_headline(details, headline)]
-        headline = _headline(missing_copies[0])
-        problems = [*missing_copies, *problems]
-        remedies = [*_remedies_of(missing_copies), *remedies]
-
-    actions_to_avoid: list[str] = []
-    for problem in quorum_errors or problems:
-        actions_to_avoid += problem.avoid
+    actions_to_avoid = [action for problem in draft.problems for action in problem.avoid]
     return Advice(
-        headline=as_sentence(headline),
-        remedies=_deduplicate_remedies(remedies),
+        headline=as_sentence(draft.headline),
+        remedies=_deduplicate_remedies(draft.remedies),
         avoid=tuple(dict.fromkeys(actions_to_avoid)),
-        details=tuple(dict.fromkeys(_without_headline(details, headline))),
+        details=tuple(dict.fromkeys(_without_headline(draft.details, draft.headline))),
         hook_log=log,
     )
+
+
+def _draft_for_quorum_error(situation: Situation, notices: Sequence[Insight], storage: Sequence[Insight]) -> _Draft:
+    """Offer only the quorum's remedies and the brakes, because any other remedy could destroy an etcd member."""
+    problems = _errors_and_warnings(notices)
+    quorum_errors = [problem for problem in problems if _is_quorum_error(problem)]
+    brakes = [remedy for remedy in _remedies_of(problems) if remedy.purpose is Purpose.BRAKE]
+    relevant_notices = [notice for notice in notices if not _is_unreachable_info(notice)]
+    return _Draft(
+        headline=_headline(problems[0]),
+        remedies=[*quorum_errors[0].remedies, *brakes],
+        problems=quorum_errors,
+        details=_collect_details(situation, [*storage, *relevant_notices]),
+    )
+
+
+def _usual_draft(situation: Situation, notices: Sequence[Insight], storage: Sequence[Insight]) -> _Draft:
+    problems = _errors_and_warnings(notices)
+    return _Draft(
+        headline=_headline(problems[0]) if problems else describe_rollout(situation, tuple(notices)),
+        remedies=_usual_remedies(situation, notices),
+        problems=problems,
+        details=_collect_details(situation, [*storage, *notices]),
+    )
+
+
+def _lead_with_missing_copies(usual: _Draft, missing_copies: Sequence[Insight]) -> _Draft:
+    return _Draft(
+        headline=_headline(missing_copies[0]),
+        remedies=[*_remedies_of(missing_copies), *usual.remedies],
+        problems=[*missing_copies, *usual.problems],
+        details=[usual.headline, *_without_headline(usual.details, usual.headline)],
+    )
+
+
+def _collect_details(situation: Situation, notices: Iterable[Insight]) -> list[str]:
+    notice_lines = [line for notice in notices for line in _details_of(notice)]
+    return [*notice_lines, *machine_lines(situation), *progress_lines(situation)]
 
 
 def _is_quorum_error(notice: Insight) -> bool:

@@ -7,8 +7,9 @@ open while the caller prints the Workflow and waits for the run.
 A *target* is one cluster with the parameters of its run. The imports inside functions keep the CLI's start fast.
 """
 
-from collections.abc import Callable, Iterator
+from collections.abc import Iterator
 from contextlib import closing, contextmanager
+from dataclasses import dataclass
 from datetime import timedelta
 from enum import StrEnum
 from typing import TYPE_CHECKING, Annotated
@@ -36,6 +37,7 @@ from workflows.terminal.problem import CommandError
 from workflows.terminal.target import Target
 
 if TYPE_CHECKING:
+    from guards.kube.api.client import Client
     from guards.kube.ports import Object
     from workflows.submission.backend import ArgoBackend
 
@@ -48,8 +50,28 @@ examples:
   capi-rollout submit --all --scope workers -o json
   capi-rollout submit --dry-run client -o yaml | kubectl create -f -"""
 
-_WaitForResult = Callable[[timedelta | None], tuple[Result, list[str]]]
-"""Waits for a run, up to a timeout. Returns its result, and any lines that describe a failure."""
+
+@dataclass(frozen=True)
+class _Submission:
+    """A run's Workflow, and the open connection over which to follow it."""
+
+    target: Target
+    manifest: "Object"
+    backend: "ArgoBackend | None" = None
+    """None for a client dry run."""
+    progress_client: "Client | None" = None
+    """The client with which `--watch` reads the rollout's progress."""
+
+    def wait(self, max_wait: timedelta | None) -> tuple[Result, list[str]]:
+        """Wait for the run. Return its result and, with `--watch`, any lines that describe a failure."""
+        from workflows.submission import workflow as runs
+
+        if self.backend is None:
+            return Result(Exit.DONE, "nothing was submitted"), []
+        if self.progress_client is None:
+            return runs.wait(self.backend, self.manifest, max_wait, tell=print_message), []
+        cluster_reader = create_reader(self.progress_client, self.target, self.manifest["metadata"]["name"])
+        return watch_run(self.progress_client, cluster_reader, create_console(stderr=True), max_wait)
 
 
 class DryRun(StrEnum):
@@ -95,11 +117,12 @@ def submit(  # noqa: PLR0913 - a parameter is a flag
     target = options.resolve_target()
     if target.warning:
         print_message(f"warning: {target.warning}")
-    with _submit(options, target, dry_run, watch) as (manifest, wait_for_result):
+    with _submit(options, target, dry_run, watch) as submission:
+        manifest = submission.manifest
         print_output(manifest, output, table=_creation_message(manifest, dry_run), name=_full_name(manifest))
         if watch or wait:
             with detach_on_interrupt():
-                result, lines = wait_for_result(max_wait)
+                result, lines = submission.wait(max_wait)
             exit_with_run_result(result, lines)
     return None
 
@@ -121,11 +144,8 @@ def _check_flags(
 @contextmanager
 def _submit(
     options: ClusterOptions, target: Target, dry_run: DryRun = DryRun.NONE, watch: bool = False
-) -> "Iterator[tuple[Object, _WaitForResult]]":
-    """Submit a run, and yield a pair: its Workflow, and a function that waits for the run's result.
-
-    With `watch`, that function also returns the lines that describe a failure.
-    """
+) -> Iterator[_Submission]:
+    """Submit a run, and keep its connection open until the block ends."""
     from workflows.submission import workflow as runs
     from workflows.submission.backend import select_argo_server
     from workflows.submission.limits import forecast_run_limits
@@ -134,7 +154,7 @@ def _submit(
     body = runs.build_submission(target)
 
     if dry_run is DryRun.CLIENT:
-        yield body, lambda _: (Result(Exit.DONE, "nothing was submitted"), [])
+        yield _Submission(target, body)
     elif server := select_argo_server(options.kubeconfig, options.context):
         print_message(f"Argo Server {server.connection.server}  (from ARGO_SERVER)", bold=True)
         if watch:
@@ -143,24 +163,13 @@ def _submit(
             )
         with closing(server):
             manifest = _create_workflow(server, target, body, dry_run)
-
-            def wait_on_server(max_wait: timedelta | None) -> tuple[Result, list[str]]:
-                return runs.wait(server, manifest, max_wait, tell=print_message), []
-
-            yield manifest, wait_on_server
+            yield _Submission(target, manifest, server)
     else:
         with options.connect() as client:
             manifest = _create_workflow(client, target, body, dry_run)
             for finding in forecast_run_limits(client, target):
                 print_message(f"warning: {finding}")
-
-            def wait_for_result(max_wait: timedelta | None) -> tuple[Result, list[str]]:
-                if not watch:
-                    return runs.wait(client, manifest, max_wait, tell=print_message), []
-                cluster_reader = create_reader(client, target, manifest["metadata"]["name"])
-                return watch_run(client, cluster_reader, create_console(stderr=True), max_wait)
-
-            yield manifest, wait_for_result
+            yield _Submission(target, manifest, client, progress_client=client if watch else None)
 
 
 def _create_workflow(backend: "ArgoBackend", target: Target, body: "Object", dry_run: DryRun) -> "Object":
@@ -184,10 +193,10 @@ def _submit_all(options: ClusterOptions, output: OutputFormat, watch: bool, max_
 
     def roll_out_cluster(cluster_run: fleet.ClusterRun) -> Result:
         nonlocal failure_lines
-        with _submit(options, cluster_run.target, watch=watch) as (manifest, wait_for_result):
-            cluster_run.run_name = manifest["metadata"]["name"]
-            print_message(_creation_message(manifest, DryRun.NONE))
-            result, failure_lines = wait_for_result(max_wait)
+        with _submit(options, cluster_run.target, watch=watch) as submission:
+            cluster_run.run_name = submission.manifest["metadata"]["name"]
+            print_message(_creation_message(submission.manifest, DryRun.NONE))
+            result, failure_lines = submission.wait(max_wait)
             return result
 
     cluster_runs = fleet.roll_out_sequentially(options.resolve_all_targets(), roll_out_cluster)
@@ -202,8 +211,8 @@ def _submit_all(options: ClusterOptions, output: OutputFormat, watch: bool, max_
 def _dry_run_all(options: ClusterOptions, output: OutputFormat, dry_run: DryRun) -> None:
     workflows = []
     for target in options.resolve_all_targets():
-        with _submit(options, target, dry_run) as (manifest, _):
-            workflows.append(manifest)
+        with _submit(options, target, dry_run) as submission:
+            workflows.append(submission.manifest)
     table = "\n".join(_creation_message(workflow, dry_run) for workflow in workflows)
     names = "\n".join(map(_full_name, workflows))
     print_output({"apiVersion": "v1", "kind": "List", "items": workflows}, output, table=table, name=names)

@@ -77,7 +77,6 @@ class RequestSender:
         The request is a GET. If `body` is given, it is a POST that stores nothing, such as an access review. An HTTP
         error raises an exception, but the status codes listed in `allowed_statuses` are returned to the caller.
         """
-        method = "GET" if body is None else "POST"
         deadline = deadline or self.new_deadline()
         renewed = False
 
@@ -85,13 +84,9 @@ class RequestSender:
             requested_delay: float | None = None
             self._back_off(action, deadline.seconds_left())
             try:
-                response = self._read_once(method, path, body, deadline)
+                response = self._read_once(path, action, body, deadline)
             except ConnectionFailed as failure:  # the only exception after which the read is retried
                 error: KubeError = ConnectionFailed(f"{action}: {self.connection.server}: {failure}", failure.kind)
-            except TooLarge as failure:
-                raise TooLarge(f"{action}: {self.connection.server}: {failure}") from failure
-            except Unreachable as failure:
-                raise Unreachable(f"{action}: {self.connection.server}: {failure}") from failure
             else:
                 if response.status == 401 and not renewed:  # the credentials may have expired
                     renewed = True
@@ -170,10 +165,19 @@ class RequestSender:
         if requested_delay is not None:
             self._back_off_until = max(self._back_off_until, self.clock.monotonic() + requested_delay)
 
-    def _read_once(self, method: str, path: str, body: Object | None, deadline: Deadline) -> Response:
+    def _read_once(self, path: str, action: str, body: Object | None, deadline: Deadline) -> Response:
         """Send one read request, and update the estimate of the API server's time from the response's `Date` header."""
+        method = "GET" if body is None else "POST"
         sent_at = self.clock.monotonic()
-        response = self._exchange(method, path, body, deadline)
+        try:
+            response = self._exchange(method, path, body, deadline)
+        except ConnectionFailed:
+            raise  # `read` retries this kind of Unreachable
+        except TooLarge as failure:
+            raise TooLarge(f"{action}: {self.connection.server}: {failure}") from failure
+        except Unreachable as failure:
+            raise Unreachable(f"{action}: {self.connection.server}: {failure}") from failure
+
         if response.status < 500:  # a 5xx may come from a proxy, which has its own clock
             self.clock.observe(response.headers.get("Date"), sent_at)
         return response

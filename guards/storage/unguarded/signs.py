@@ -29,14 +29,16 @@ _POD_SELECTORS = {
 }
 """The labels of the pods that serve the machines' disks. CloudNativePG has no data outside its volumes."""
 _NO_NAMESPACE = ""
+"""What `namespace_with_data` returns for an external Ceph, and for a cluster-scoped object."""
 
 
 def find_undeclared_systems(reader: Client, policy: VolumePolicy) -> list[Backend]:
     """Return the systems that use the machines' disks, but have no `storage` entry. Raises KubeError."""
     systems = []
     for kind in _POD_SELECTORS:
+        # A system is named after its kind, so an entry saves the request. Only Rook's name also has its namespace.
         if policy.has_entry(kind):
-            continue  # saves a request; Rook can run in several namespaces, so its entries match only below
+            continue
         for namespace in sorted(_find_namespaces(reader, kind)):
             backend = backend_of_system(kind, namespace)
             if not policy.has_entry(backend.system):
@@ -55,7 +57,7 @@ def _find_namespaces(reader: Client, kind: StorageKind) -> set[str]:
 
     if namespaces and kind is StorageKind.LINSTOR:  # satellites have no namespace
         return _find_pod_namespaces(reader, kind) or {DEFAULT_NAMESPACES[kind]}
-    return namespaces - {_NO_NAMESPACE}
+    return namespaces - {_NO_NAMESPACE}  # an external Ceph does not use the machines' disks
 
 
 def _find_pod_namespaces(reader: Client, kind: StorageKind) -> set[str]:

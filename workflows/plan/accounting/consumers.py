@@ -78,14 +78,7 @@ class ConsumerTracer:
         from one ConfigMap and parameters from another, so a change of any of its parts counts.
         """
         _, changed_object = applied
-        workloads = []
-        if role_of(changed_object) is Role.DATA:
-            candidates = look_up(self._index.workloads_by_mention, known_names(changed_object))
-            workloads = _filter_same_namespace(applied, candidates)
-        elif is_workload(changed_object):
-            workloads = [applied]
-
-        for workload in workloads:
+        for workload in self._find_affected_workloads(applied):
             for target in steering.find_workload_targets(self._tree, workload):
                 yield _possible_difference(difference, target)
             if workload is applied and mentions_machines(changed_object):
@@ -96,6 +89,13 @@ class ConsumerTracer:
                 _, manifest = workload
                 doubt = doubt_about(difference, _without_hash_suffix(text))
                 yield replace(doubt, affected_object=manifest)
+
+    def _find_affected_workloads(self, applied: AppliedObject) -> list[AppliedObject]:
+        _, changed_object = applied
+        if role_of(changed_object) is Role.DATA:
+            candidates = look_up(self._index.workloads_by_mention, known_names(changed_object))
+            return _filter_same_namespace(applied, candidates)
+        return [applied] if is_workload(changed_object) else []
 
     def _find_part_mentioning_machines(self, workload: AppliedObject) -> Object | None:
         """Return the workload, or one of its ConfigMaps or Secrets, if it mentions Cluster API or a host."""
@@ -140,46 +140,45 @@ class ConsumerTracer:
     def _follow_source(self, difference: Difference, source: Object) -> Effects:
         """Yield the effects of a changed Flux source, such as a GitRepository that now points to another tag."""
         is_visible_edit = difference.is_edit and not difference.blind_spot
-        if is_visible_edit:
-            harmless_fields = (*TIMING_FIELDS, "apiVersion")
-            edited_fields = significant_edits(*difference.versions)
-            if all(is_under(path, harmless_fields) for path in edited_fields):
-                return
+        if is_visible_edit and _edits_only_harmless_fields(difference):
+            return
 
-        is_used = False
-        for applier in self._index.appliers_by_mention.get(source.name, ()):
-            if refers_to_source(applier, source):
-                is_used = True
-                doubt = self._applier_doubt(difference, applier, "and plan does not fetch it")
-                yield replace(doubt, is_always_reported=applies_machines(applier))
-        for owner, consumer in self._index.objects_by_mention.get(source.name, ()):
-            if role_of(consumer) in (Role.SOURCE, Role.UNKNOWN):  # such as a HelmChart, which passes the change on
-                is_used = True
-                if consumer.key != source.key:
-                    yield _possible_difference(difference, (owner, consumer))
+        mentioning = self._index.appliers_by_mention.get(source.name, ())
+        appliers = [applier for applier in mentioning if refers_to_source(applier, source)]
+        for applier in appliers:
+            doubt = self._applier_doubt(difference, applier, "and plan does not fetch it")
+            yield replace(doubt, is_always_reported=applies_machines(applier))
 
-        if is_visible_edit and not is_used:
+        consumers = [
+            (owner, consumer)
+            for owner, consumer in self._index.objects_by_mention.get(source.name, ())
+            if role_of(consumer) in (Role.SOURCE, Role.UNKNOWN)  # such as a HelmChart, which passes the change on
+        ]
+        for owner, consumer in consumers:
+            if consumer.key != source.key:
+                yield _possible_difference(difference, (owner, consumer))
+
+        if is_visible_edit and not (appliers or consumers):
             yield doubt_about(difference, "has changed, and nothing in this tree shows what uses it")
 
     def _follow_data(self, difference: Difference, applied: AppliedObject) -> Effects:
-        """Yield the effects of a changed ConfigMap or Secret on Argo CD, on appliers and on other objects.
-
-        These cases add up:
-
-        1. The object configures Argo CD, so any Application may change.
-        2. An applier names it, for example as a source of variables or Helm values.
-        3. Another object names it.
-        4. A manifest has a variable with the name of a changed key.
-        5. Nothing names it, but the tree has unrendered manifests that might.
-        """
+        """Yield the effects of a changed ConfigMap or Secret on Argo CD, on appliers and on other objects."""
         _, changed_object = applied
         keys = changed_data_keys(difference)
-        changes_argo_cd_settings = changed_object.name == ARGO_CD_CONFIG_MAP and not _are_health_checks(keys)
-        if changed_object.label(_ARGO_CD_LABEL) or changes_argo_cd_settings:
+        if _configures_argo_cd(changed_object, keys):
             yield self._argo_cd_doubt(difference)
 
         if keys == set():  # no value differs, whereas None means that any may
             return
+        yield from self._follow_mentions(difference, applied, keys)
+        if keys is not None:
+            yield from self._follow_variables(difference, keys)
+        if self._index.has_unrendered_manifests and known_names(changed_object).isdisjoint(self._index.all_mentions):
+            yield doubt_about(difference, f"{difference.verb}, and manifests that are not rendered may use it")
+
+    def _follow_mentions(self, difference: Difference, applied: AppliedObject, keys: set[str] | None) -> Effects:
+        """Yield the effects on the appliers and objects that name the changed ConfigMap or Secret."""
+        _, changed_object = applied
         names = known_names(changed_object)
         unique_appliers = dict.fromkeys(look_up(self._index.appliers_by_mention, names))
         for applier in unique_appliers:
@@ -189,12 +188,11 @@ class ConsumerTracer:
             if consumer_object is not changed_object and affects_consumer(difference, applied, consumer):
                 yield _possible_difference(difference, consumer)
 
-        if keys:  # Flux may substitute them through a Kustomization that is not in this tree
-            for consumer, text in self._index.objects_with_variables:
-                if uses_variables(text, keys):
-                    yield _possible_difference(difference, consumer)
-        if self._index.has_unrendered_manifests and names.isdisjoint(self._index.all_mentions):
-            yield doubt_about(difference, f"{difference.verb}, and manifests that are not rendered may use it")
+    def _follow_variables(self, difference: Difference, keys: set[str]) -> Effects:
+        """Yield the objects that use a changed key as a variable, which a Kustomization outside this tree may fill."""
+        for consumer, text in self._index.objects_with_variables:
+            if uses_variables(text, keys):
+                yield _possible_difference(difference, consumer)
 
     def _follow_into_applier(
         self, difference: Difference, applied: AppliedObject, applier: Applier, keys: set[str] | None
@@ -269,6 +267,17 @@ class ConsumerTracer:
 def _filter_same_namespace(applied: AppliedObject, candidates: Iterable[AppliedObject]) -> list[AppliedObject]:
     namespace = namespace_of(applied)
     return [other for other in candidates if may_be_same_namespace(namespace, namespace_of(other))]
+
+
+def _edits_only_harmless_fields(difference: Difference) -> bool:
+    harmless_fields = (*TIMING_FIELDS, "apiVersion")
+    return all(is_under(path, harmless_fields) for path in significant_edits(*difference.versions))
+
+
+def _configures_argo_cd(changed_object: Object, keys: set[str] | None) -> bool:
+    if changed_object.label(_ARGO_CD_LABEL):
+        return True
+    return changed_object.name == ARGO_CD_CONFIG_MAP and not _are_health_checks(keys)
 
 
 def _are_health_checks(keys: set[str] | None) -> bool:

@@ -87,22 +87,19 @@ def _find_rollout_causes(
         yield after.version.place
 
     for role in ("bootstrap", "infrastructure"):
-        reference, template = after.find_template(pool, role)
-        old_reference, old_template = before.find_template(old_pool, role)
-        yield from _find_template_change(reference, template, old_reference, old_template)
+        yield from _find_template_change(after, pool, before, old_pool, role)
 
 
 def _find_template_change(
-    reference: TemplateReference | None,
-    template: Object | None,
-    old_reference: TemplateReference | None,
-    old_template: Object | None,
+    after: TopologyCluster, pool: YamlNode, before: TopologyCluster, old_pool: YamlNode, role: str
 ) -> Iterator[SourceLocation]:
     """Yield the file and line of a change to a ClusterClass template, if that change rolls out the pool.
 
     If the template is not in the repository, its content cannot be compared. A new template name then counts as a
     change.
     """
+    reference, template = after.find_template(pool, role)
+    old_reference, old_template = before.find_template(old_pool, role)
     if reference is None or old_reference is None:
         return
 

@@ -133,16 +133,16 @@ def find_scale_down_blockers(poll: Poll, pool: Pool, removal: Removal) -> list[M
 
 def _check_deletion_order(poll: Poll, pool: Pool, removal: Removal) -> Iterator[Finding]:
     """Yield a hold unless every machine that the controller could pick may go now."""
-    down = repair_candidates(poll, pool, removal)
-    if not down:
+    repairable = repair_candidates(poll, pool, removal)
+    if not repairable:
         yield Finding("repair", "a repair run removes no available machine")
         return
 
     chosen = choose_machines_to_repair(poll, pool, removal)
     if not chosen:
-        pronoun = "it" if len(down) == 1 else "them"
-        reason = why_name_is_required(poll, down[0])
-        yield Finding("repair", f"{join_machine_names(down)} may go only if you name {pronoun}: {reason}")
+        pronoun = "it" if len(repairable) == 1 else "them"
+        reason = why_name_is_required(poll, repairable[0])
+        yield Finding("repair", f"{join_machine_names(repairable)} may go only if you name {pronoun}: {reason}")
         return
 
     too_recent = [machine for machine in chosen if _may_come_back(poll, machine)]
@@ -150,16 +150,13 @@ def _check_deletion_order(poll: Poll, pool: Pool, removal: Removal) -> Iterator[
         yield Finding("repair-after", f"{join_machine_names(too_recent)} may still come back")
         return
 
-    yield from _check_controller_choice(poll, pool, removal, chosen=chosen, down=down)
+    yield from _check_controller_choice(poll, pool, removal, chosen=chosen, repairable=repairable)
 
 
 def _check_controller_choice(
-    poll: Poll, pool: Pool, removal: Removal, *, chosen: list[Machine], down: list[Machine]
+    poll: Poll, pool: Pool, removal: Removal, *, chosen: list[Machine], repairable: list[Machine]
 ) -> Iterator[Finding]:
-    """Yield a hold if the controller could use the permit for a machine that is not in `chosen`.
-
-    `down` lists all the unavailable machines that the run could repair with this permit.
-    """
+    """Yield a hold if the controller could use the permit for a machine that is not in `chosen`."""
     alternatives = [machine for machine in removal_candidates(poll, pool, removal) if machine not in chosen]
     chosen_names = join_machine_names(chosen)
     if not alternatives:
@@ -168,7 +165,7 @@ def _check_controller_choice(
         yield Finding("delete-machine", f"the controller could remove an available machine instead of {chosen_names}")
         return
 
-    all_go_soon = all(_awaits_only_repair_after(poll, machine, down) for machine in alternatives)
+    all_go_soon = all(_awaits_only_repair_after(poll, machine, repairable) for machine in alternatives)
     other_names = join_machine_names(alternatives)
     if all_go_soon and not holds_no_data(poll, chosen[0]):  # it then does not matter which one goes first
         yield Finding("repair-after", f"{other_names} may still come back")
@@ -176,10 +173,10 @@ def _check_controller_choice(
         yield Finding("delete-machine", f"the controller could remove {other_names} instead of {chosen_names}")
 
 
-def _awaits_only_repair_after(poll: Poll, machine: Machine, down: list[Machine]) -> bool:
+def _awaits_only_repair_after(poll: Poll, machine: Machine, repairable: list[Machine]) -> bool:
     """Return whether the operator has named this machine, and it may go once it has been down for long enough."""
     is_named = machine.name in poll.parameters.repair_machines
-    return machine in down and is_named and _may_come_back(poll, machine)
+    return machine in repairable and is_named and _may_come_back(poll, machine)
 
 
 def _may_come_back(poll: Poll, machine: Machine) -> bool:
@@ -247,6 +244,11 @@ def _check_repair_order(poll: Poll) -> Iterator[Finding]:
     for pool, removals in removal_queue(poll):
         pending += [(pool, removal) for removal in removals if removal.machines]
 
+    yield from _check_control_plane_first(poll, pending)
+    yield from _check_empty_workers_first(poll, pending)
+
+
+def _check_control_plane_first(poll: Poll, pending: list[tuple[Pool, Removal]]) -> Iterator[Finding]:
     members_down = [machine for machine in down_machines_with_data(poll) if machine.scope is Scope.CONTROL_PLANE]
     if members_down:
         is_queued = any(pool.scope is Scope.CONTROL_PLANE for pool, _ in pending)
@@ -256,6 +258,8 @@ def _check_repair_order(poll: Poll) -> Iterator[Finding]:
         else:
             yield Finding("repair", text)
 
+
+def _check_empty_workers_first(poll: Poll, pending: list[tuple[Pool, Removal]]) -> Iterator[Finding]:
     for pool, removal in pending:
         if removal.loss is not Loss.NOTHING:
             continue

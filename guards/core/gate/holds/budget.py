@@ -21,9 +21,9 @@ from guards.core.gate.holds.request import Request
 from guards.core.gate.machines.accounting import count_stable_machines, count_worst_case_down, is_gate_open
 from guards.core.gate.machines.health import is_down, is_stable
 from guards.core.gate.machines.order import exclude_deleting
-from guards.core.gate.machines.removals import Loss, predict_removals
+from guards.core.gate.machines.removals import Loss, Removal, predict_removals
 from guards.core.model import Pool
-from guards.core.poll import budget_of, is_available, is_in_update, is_ready
+from guards.core.poll import Poll, budget_of, is_available, is_in_update, is_ready
 from guards.core.verdict import Finding
 from guards.core.wording import join_machine_names, join_truncated
 from guards.parameters import SCOPES, BudgetScope, Scope
@@ -132,6 +132,12 @@ def unexpected_availability_loss(request: Request) -> Iterator[Finding]:
         if down_with_permit <= count_worst_case_down(poll, pool):
             return
 
+    yield from _check_down_machine_goes_first(poll, pool, removal)
+    yield Finding("budget", "an earlier permit of this pool may still be used, or a machine is not stable yet")
+
+
+def _check_down_machine_goes_first(poll: Poll, pool: Pool, removal: Removal) -> Iterator[Finding]:
+    """Yield a hold if a scale-down would take a surplus machine, and keep one that is down."""
     kept_down = []
     for machine in exclude_deleting(poll.snapshot.machines_in(pool)):
         stays_in_set = machine.machine_set == removal.permit.uid and machine not in removal.machines
@@ -146,4 +152,3 @@ def unexpected_availability_loss(request: Request) -> Iterator[Finding]:
                 steps.append(commands.unmark_for_deletion(poll, machine.name))
         mark = multi_command_remedy(f"make {down_name} go first", steps)
         yield Finding("delete-machine", f"it would go instead of {down_name}, which is down", remedies=(mark,))
-    yield Finding("budget", "an earlier permit of this pool may still be used, or a machine is not stable yet")

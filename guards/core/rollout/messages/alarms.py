@@ -25,27 +25,33 @@ from guards.shared.naming import WAIT_OVERDUE_AFTER
 
 def wait_step_alarms(poll: Poll) -> Iterator[Message]:
     """Yield every alarm that applies at this poll. The sender delivers each key only once."""
-    check_machines = commands.check_machines(poll)
     machines = exclude_deleting(poll.snapshot.machines)
     down = [machine for machine in machines if is_down(machine, poll) and _should_be_up(machine, poll)]
     for machine in down:
-        if machine.maintenance_marks:
-            continue  # an operator has taken it down
-        text = with_causes(f"Machine {machine.name} is unavailable while the run waits", [machine])
-        key = f"down {machine.uid} {_failure_date(machine)}"
-        yield urgent_message(poll, key, Finding(rule="", text=text, remedies=(check_machines,)))
+        if not machine.maintenance_marks:  # otherwise an operator has taken it down
+            yield _down_alarm(poll, machine)
 
     # If no machine is down, a cached pool may merely have outdated `replicas`, so wait for freshly listed objects.
     budget_violations = list(find_budget_violations(poll))
     if budget_violations and (down or poll.snapshot.whole):
-        note = Finding(rule="", text="the run keeps waiting, and grants no permit")
-        remedies = suggest_remedies(poll, active=True) or (check_machines,)
-        causes = prepend_remedies(remedies, [*budget_violations, note])
-        last_failure_date = max(map(_failure_date, down), default="")
-        yield urgent_message(poll, f"budget {last_failure_date}", *causes)
+        yield _budget_alarm(poll, budget_violations, down)
 
     if not poll.run_state.waits and held_duration(poll) >= WAIT_OVERDUE_AFTER:
         yield _stall_alarm(poll, budget_violations)
+
+
+def _down_alarm(poll: Poll, machine: Machine) -> Message:
+    text = with_causes(f"Machine {machine.name} is unavailable while the run waits", [machine])
+    key = f"down {machine.uid} {_failure_date(machine)}"
+    return urgent_message(poll, key, Finding(rule="", text=text, remedies=(commands.check_machines(poll),)))
+
+
+def _budget_alarm(poll: Poll, budget_violations: list[Finding], down: list[Machine]) -> Message:
+    note = Finding(rule="", text="the run keeps waiting, and grants no permit")
+    remedies = suggest_remedies(poll, active=True) or (commands.check_machines(poll),)
+    causes = prepend_remedies(remedies, [*budget_violations, note])
+    last_failure_date = max(map(_failure_date, down), default="")
+    return urgent_message(poll, f"budget {last_failure_date}", *causes)
 
 
 def _stall_alarm(poll: Poll, budget_violations: list[Finding]) -> Message:

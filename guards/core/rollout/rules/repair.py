@@ -44,7 +44,7 @@ from guards.shared.remedies import Remedy, Risk, new_run_remedy, suggest_rerun
 from guards.shared.rules import look_up_rule
 
 
-def _ends_repair_run(hold: Finding) -> bool:
+def _outlasts_this_run(hold: Finding) -> bool:
     rule = look_up_rule(hold.rule)
     return rule.ends_run or rule.ends_repair_run
 
@@ -70,11 +70,10 @@ def _has_failed(poll: Poll, machine: Machine) -> bool:
     """Return whether a machine that may hold data is down, and is not merely starting."""
     milestone = poll.run_state.milestones.get(machine.uid)
     was_ready = milestone is not None and milestone.was_ready
-    if not was_ready and may_be_starting(machine, poll):
+    is_starting = not was_ready and may_be_starting(machine, poll)
+    if is_starting or is_ready(machine):
         return False
-    if not is_down(machine, poll):
-        return False
-    return not is_ready(machine) and not holds_no_data(poll, machine)
+    return is_down(machine, poll) and not holds_no_data(poll, machine)
 
 
 def removes_empty_workers(poll: Poll, step: Scope) -> bool:
@@ -114,6 +113,7 @@ def why_operator_is_needed(poll: Poll) -> Finding | None:
     5. Machines or hooks are still at work: continue.
     6. Otherwise, end at the first obstacle that needs an operator, if there is one.
     """
+    # The workers' step comes last, so its permits include those of the control plane.
     if permits_to_grant(poll, Scope.WORKERS) or usable_permits(poll):
         return None
     for wait in poll.run_state.waits:
@@ -156,7 +156,7 @@ def _lasting_obstacles(poll: Poll, turns: list[Turn]) -> Iterator[Finding]:
     """Yield the obstacles that need an operator: first those of pending removals, then of open replacements."""
     for turn in turns:
         yield from (wait.finding for wait in turn.waits if _needs_intervention(poll, wait))
-        if turn.hold and not turn.waits and _ends_repair_run(turn.hold):
+        if turn.hold and not turn.waits and _outlasts_this_run(turn.hold):
             yield replace(turn.hold, subject=turn.pool.reference)
     for record in open_replacements(poll):
         yield from (wait.finding for wait in completion_waits(poll, record) if _needs_intervention(poll, wait))
@@ -185,21 +185,25 @@ def _with_remedies(poll: Poll, cause: Finding) -> Finding:
     same run again is dropped, because that run would stop at the same obstacle.
     """
     repeat_command = commands.submit_named_machines(poll)
-    suggestions = []
-    for remedy in suggest_remedies(poll):
-        has_earlier_steps = bool(remedy.first)
-        if has_earlier_steps or remedy.commands != (repeat_command,):
-            suggestions.append(remedy)
-
-    for remedy in cause.remedies:
-        if not remedy.only_starts_a_run or look_up_rule(cause.rule).ends_run:
-            suggestions.append(remedy)
-
-    if not _ends_repair_run(cause):
+    suggestions = [remedy for remedy in suggest_remedies(poll) if not _consists_of(remedy, repeat_command)]
+    suggestions += _remedies_of_cause(cause)
+    if not _outlasts_this_run(cause):
         loss = Risk.DATA if poll.parameters.repair_machines else Risk.NOTHING
         repeat = suggest_rerun(repeat_command, "repeat the repair run once the cause is fixed")
         suggestions.append(replace(repeat, loss=loss))
     return replace(cause, remedies=tuple(suggestions))
+
+
+def _consists_of(remedy: Remedy, command: str) -> bool:
+    has_earlier_steps = bool(remedy.first)
+    return remedy.commands == (command,) and not has_earlier_steps
+
+
+def _remedies_of_cause(cause: Finding) -> list[Remedy]:
+    """Return the cause's own remedies. One that merely starts a run is kept only if the cause ends every run."""
+    if look_up_rule(cause.rule).ends_run:
+        return list(cause.remedies)
+    return [remedy for remedy in cause.remedies if not remedy.only_starts_a_run]
 
 
 def describe_next_step(poll: Poll) -> Finding:
