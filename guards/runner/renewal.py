@@ -12,7 +12,7 @@ Before a poll, the step's loop asks for `kinds_to_relist`. After it, the gatekee
 `tied_until`, and ends with another call of `track`.
 """
 
-from collections.abc import Iterable, Mapping
+from collections.abc import Iterable, Iterator, Mapping
 from dataclasses import dataclass
 from datetime import datetime, timedelta
 
@@ -50,13 +50,7 @@ class Renewal:
 
     def track(self, poll: Poll, permits: Iterable[Permit]) -> None:
         """Note the permits that the RolloutPermit now has."""
-        expiries = []
-        for permit in permits:
-            if permit.revoked_at is not None or not find_pool_able_to_use(permit, poll.snapshot):
-                continue
-            if permit.expires_at and not permit.has_expired(poll.snapshot.server_time):
-                expiries.append(permit.expires_at)
-        self._earliest_expiry = min(expiries, default=None)
+        self._earliest_expiry = min(_expiries_of_usable(poll, permits), default=None)
 
     def poll_within(self) -> timedelta:
         """Return how soon the next poll is needed, to renew a permit or to revoke an expired one."""
@@ -66,7 +60,10 @@ class Renewal:
         return max(time_until_due, timedelta(0)) + RENEWAL_POLL_INTERVAL
 
     def kinds_to_relist(self) -> frozenset[Kind]:
-        """Return the kinds that the next poll must list again for a renewal. Other polls trust their watches."""
+        """Begin a renewal if one is due, and return the kinds that the next poll must list again for it.
+
+        `renewed_permits` then counts that poll's lists as fresh. Other polls trust their watches.
+        """
         self._has_requested_relist = self._is_due
         if self._has_requested_relist:
             return frozenset({MACHINE_SET, MACHINE_DEPLOYMENT})
@@ -87,7 +84,8 @@ class Renewal:
         if not (self.is_expiry_enforced and outstanding_permits(poll.snapshot)):
             return stored_permits
 
-        has_fresh_lists = poll.snapshot.whole or self._has_requested_relist
+        has_listed_every_kind = poll.snapshot.whole
+        has_fresh_lists = has_listed_every_kind or self._has_requested_relist
         now = self._server_now
         should_extend = may_extend and has_fresh_lists and self._is_due
         updated_permits = renew_permits(poll, now, extend=should_extend)
@@ -119,12 +117,21 @@ class Renewal:
         if awaiting_grant:
             return self._server_now + PENDING_TIE_LIFETIME
 
-        expires_at = poll.snapshot.server_time + PERMIT_LIFETIME
-        stored_expiry = gate_of(poll.snapshot).current_sets_expire_at
-        if stored_expiry is not None:
-            expires_at = min(stored_expiry, expires_at)
+        permit_expiries = [permit.expires_at for permit in permits if permit.revoked_at is None]
+        needed_until = [expiry + WRITE_GRACE for expiry in permit_expiries if expiry is not None]
+        return max([_capped_tie_expiry(poll), *needed_until])
 
-        for permit in permits:
-            if permit.revoked_at is None and permit.expires_at is not None:
-                expires_at = max(expires_at, permit.expires_at + WRITE_GRACE)
-        return expires_at
+
+def _capped_tie_expiry(poll: Poll) -> datetime:
+    """Return the tie's expiry if no permit extends it: the stored one, but at most `PERMIT_LIFETIME` from now."""
+    cap = poll.snapshot.server_time + PERMIT_LIFETIME
+    stored_expiry = gate_of(poll.snapshot).current_sets_expire_at
+    return cap if stored_expiry is None else min(stored_expiry, cap)
+
+
+def _expiries_of_usable(poll: Poll, permits: Iterable[Permit]) -> Iterator[datetime]:
+    for permit in permits:
+        if permit.revoked_at is not None or not find_pool_able_to_use(permit, poll.snapshot):
+            continue
+        if permit.expires_at and not permit.has_expired(poll.snapshot.server_time):
+            yield permit.expires_at

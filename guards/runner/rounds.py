@@ -24,7 +24,7 @@ Workflow's status, not a Kubernetes Node.
 from collections.abc import Iterator
 from contextlib import suppress
 from dataclasses import dataclass
-from datetime import timedelta
+from datetime import datetime, timedelta
 from itertools import chain
 
 from guards.core.rounds import Round
@@ -149,34 +149,38 @@ def _follow_round(
     observations: Iterator[Observation], clock: Clock, journal: Journal, parameters: RoundParameters
 ) -> Result:
     """Wait until the round has left this pod's stage. Fail if it is abandoned, or if the supervising step ends."""
-    reason = f"the step {parameters.scope} has ended"
     for observation in observations:
         round_ = observation.find_round(parameters.round)
         if round_ is None:
             if observation.rounds:
-                reason = "the step has started again"
-                break
-            if observation.has_step_ended:
-                break
-            continue
-
-        if round_.abandoned:
-            reason = round_.abandoned
-            break
-        if round_.finished and parameters.chained:
-            journal.log_new_lines(clock.now(), f"{round_.machine}: complete; waiting for the next machine")
+                return _not_complete("the step has started again")
+        elif round_.abandoned:
+            return _not_complete(round_.abandoned)
+        elif round_.finished and parameters.chained:
             # This observation may already show the next round.
-            remaining_observations = chain([observation], observations)
-            next_result = _wait_for_next_round(remaining_observations, round_.number, journal, parameters)
-            return Result(Exit.DONE, f"{round_.machine}: complete; {next_result.sentence}")
-        if _has_left_stage(round_, parameters):
+            return _hand_over(round_, chain([observation], observations), clock, journal, parameters)
+        elif _has_left_stage(round_, parameters):
             journal.write_outputs(_call_outputs(round_))
             return Result(Exit.DONE, f"{round_.machine}: {parameters.stage} has ended")
 
         if observation.has_step_ended:
             break
-        journal.log_new_lines(clock.now(), f"{round_.machine}: {round_.stage}")
+        if round_ is not None:
+            journal.log_new_lines(clock.now(), f"{round_.machine}: {round_.stage}")
+    return _not_complete(f"the step {parameters.scope} has ended")
+
+
+def _not_complete(reason: str) -> Result:
     return Result(Exit.REFUSED, f"not complete: {reason}")
+
+
+def _hand_over(
+    completed: Round, observations: Iterator[Observation], clock: Clock, journal: Journal, parameters: RoundParameters
+) -> Result:
+    """Wait for the round after a completed one. The pod succeeds whether or not another round follows."""
+    journal.log_new_lines(clock.now(), f"{completed.machine}: complete; waiting for the next machine")
+    next_result = _wait_for_next_round(observations, completed.number, journal, parameters)
+    return Result(Exit.DONE, f"{completed.machine}: complete; {next_result.sentence}")
 
 
 def _has_left_stage(round_: Round, parameters: RoundParameters) -> bool:
@@ -198,39 +202,56 @@ def _call_outputs(round_: Round) -> dict[str, str]:
 def _poll_lease(
     cluster: ManagementCluster, clock: Clock, journal: Journal, parameters: RoundParameters
 ) -> Iterator[Observation]:
-    """Poll the Lease forever, and yield the rounds that it records.
-
-    The Workflow object can be large, so it is read only when the step that supervises the rollout may have ended. That
-    includes the first poll, or each pod that follows the step's end would wait for `MAX_LEASE_SILENCE` again.
-    """
-    began_at = renewed_at = clock.now()
-    last_renew_time = ""
-    is_first_poll = True
+    """Poll the Lease forever, and yield the rounds that it records."""
+    began_at = clock.now()
+    observer = _Observer(cluster, clock, parameters, renewal_seen_at=began_at)
     while True:
         try:
-            lease = _read_lease(cluster, parameters)
-            run_state = _read_run_state(lease, parameters)
-            now = clock.now()
-            renew_time = get_str(lease, "spec", "renewTime")
-            if renew_time != last_renew_time:
-                last_renew_time = renew_time
-                renewed_at = now
-
-            may_have_ended = is_first_poll or run_state is None or run_state.rounds_ended
-            is_lease_silent = now - renewed_at >= MAX_LEASE_SILENCE
-            phase = ""
-            if may_have_ended or is_lease_silent:
-                phase = _step_phase(cluster, parameters)
-            if phase:  # the step may have written its last rounds since the Lease was read
-                run_state = _read_run_state(_read_lease(cluster, parameters), parameters)
+            observation = observer.observe()
         except (Unreachable, Malformed) as error:
             journal.log_new_lines(clock.now(), f"poll failed: {error}; retrying")
         else:
-            is_first_poll = False
-            rounds = run_state.rounds if run_state else ()
-            yield Observation(rounds, step_phase=phase)
-
+            yield observation
         clock.wait(_poll_interval(clock.now() - began_at).total_seconds())
+
+
+@dataclass
+class _Observer:
+    """Reads the rounds from the Lease, and the phase of the supervising step from the Workflow.
+
+    The Workflow object can be large, so it is read only when that step may have ended. That includes the first poll,
+    or each pod that follows the step's end would wait for `MAX_LEASE_SILENCE` again.
+    """
+
+    cluster: ManagementCluster
+    clock: Clock
+    parameters: RoundParameters
+    renewal_seen_at: datetime
+    last_renew_time: str = ""
+    is_first_poll: bool = True
+
+    def observe(self) -> Observation:
+        lease = _read_lease(self.cluster, self.parameters)
+        run_state = _read_run_state(lease, self.parameters)
+        silence = self._track_silence(lease)
+
+        phase = ""
+        if self.is_first_poll or run_state is None or run_state.rounds_ended or silence >= MAX_LEASE_SILENCE:
+            phase = _check_on_step(self.cluster, self.parameters)
+        if phase:  # the step may have written its last rounds since the Lease was read
+            run_state = _read_run_state(_read_lease(self.cluster, self.parameters), self.parameters)
+
+        self.is_first_poll = False
+        return Observation(run_state.rounds if run_state else (), step_phase=phase)
+
+    def _track_silence(self, lease: Object) -> timedelta:
+        """Note whether the Lease has been renewed, and return the time since this pod last saw that happen."""
+        now = self.clock.now()
+        renew_time = get_str(lease, "spec", "renewTime")
+        if renew_time != self.last_renew_time:
+            self.last_renew_time = renew_time
+            self.renewal_seen_at = now
+        return now - self.renewal_seen_at
 
 
 def _poll_interval(time_waited: timedelta) -> timedelta:
@@ -254,7 +275,7 @@ def _read_run_state(lease: Object, parameters: RoundParameters) -> RunState | No
     return None
 
 
-def _step_phase(cluster: ManagementCluster, parameters: RoundParameters) -> str:
+def _check_on_step(cluster: ManagementCluster, parameters: RoundParameters) -> str:
     """Return the final Argo phase of the supervising step, or "" if it is running or will be retried."""
     nodes = _read_workflow_nodes(cluster, parameters)
     supervisor = find_supervisor_node(nodes, parameters.sequence, parameters.scope)

@@ -1,6 +1,6 @@
 """The `brake` and `release` commands: their options, output and exit codes."""
 
-from collections.abc import Iterator
+from collections.abc import Iterable, Iterator
 from typing import TYPE_CHECKING, Annotated
 
 import typer
@@ -49,7 +49,7 @@ def brake(which: ClusterOptions, yes: YesOption = False) -> None:
     from guards.core.rollout.rules.pause_commands import is_rolling, pools_not_fully_paused
     from workflows.live.gate import exempt_deployments
     from workflows.live.insight import cluster_command
-    from workflows.pause import pause
+    from workflows.pause.pause import pause_pools
 
     target = which.resolve_target()
     with which.connect() as client:
@@ -59,22 +59,16 @@ def brake(which: ClusterOptions, yes: YesOption = False) -> None:
         pools = pools_not_fully_paused(snapshot)
 
         exempt = exempt_deployments(poll.parameters)
-        for name in exempt:
-            print_message(f"warning: MachineDeployment {name} is exempt, so it is not paused")
-        if snapshot.unsupported_control_plane:
-            print_message(f"warning: the control plane is not paused: {snapshot.unsupported_control_plane}")
-
+        _warn_of_unpausable_pools(snapshot, exempt)
         if not pools:
-            noun = "MachineDeployment" if snapshot.unsupported_control_plane else "pool"
-            every = "every other" if exempt else "every"
-            typer.echo(f"{snapshot.cluster.name}: nothing to pause; {every} {noun} is idle or already paused")
+            _print_nothing_to_pause(snapshot, has_exempt_pools=bool(exempt))
             return
 
         lines = [f"pause {pool}" for pool in pools]
         lines += [f"skip {pool}: it is not rolling out" for pool in snapshot.pools if not is_rolling(snapshot, pool)]
         lines += ongoing_work_warnings(snapshot, pools)
         print_and_confirm("\n".join(lines), yes)
-        failures = pause.pause_pools(client, snapshot, pools, typer.echo)
+        failures = pause_pools(client, snapshot, pools, typer.echo)
 
     if failures:
         advice = f"Machines may still be replaced. Next: {cluster_command('brake', snapshot)}"
@@ -90,8 +84,7 @@ def release(which: ClusterOptions, yes: YesOption = False, pool: PoolsOption = N
 
     In enforce mode, removing a machine still needs a permit.
     """
-    from workflows.pause.pause import lift_pause
-    from workflows.pause.release import release_pool_command, select_pools
+    from workflows.pause.release import select_pools
 
     target = which.resolve_target()
     with which.connect() as client:
@@ -104,23 +97,47 @@ def release(which: ClusterOptions, yes: YesOption = False, pool: PoolsOption = N
             for line in _foreign_pause_lines(snapshot, chosen_pool, pauses.get(chosen_pool, [])):
                 typer.echo(line)
 
-        braked_pools = [paused_pool for paused_pool in pauses if _set_by_brake(pauses[paused_pool])]
-        pools_to_release = [chosen_pool for chosen_pool in chosen_pools if chosen_pool in braked_pools]
+        pools_to_release = [chosen for chosen in chosen_pools if _set_by_brake(pauses.get(chosen, []))]
         if not pools_to_release:
             typer.echo(f"{snapshot.cluster.name}: nothing to release")
             return
 
         print_and_confirm(_release_prompt(poll, pools_to_release, pauses), yes)
         for released_pool in pools_to_release:
-            for pause in _set_by_brake(pauses[released_pool]):
-                was_lifted = lift_pause(client, snapshot.cluster.namespace, pause)
-                outcome = "released" if was_lifted else "was changed by someone else; left unchanged"
-                typer.echo(f"{pause} {outcome}")
+            _lift_brake(client, snapshot, pauses[released_pool])
+    _print_still_braked(snapshot, pauses, released=pools_to_release)
 
-    for braked_pool in braked_pools:
-        if braked_pool not in pools_to_release:  # --pool has left it out
-            command = with_invoked_name(release_pool_command(snapshot, braked_pool))
-            typer.echo(f"{braked_pool} stays paused until you run:\n  {command}")
+
+def _warn_of_unpausable_pools(snapshot: "Snapshot", exempt: Iterable[str]) -> None:
+    for name in exempt:
+        print_message(f"warning: MachineDeployment {name} is exempt, so it is not paused")
+    if snapshot.unsupported_control_plane:
+        print_message(f"warning: the control plane is not paused: {snapshot.unsupported_control_plane}")
+
+
+def _print_nothing_to_pause(snapshot: "Snapshot", *, has_exempt_pools: bool) -> None:
+    noun = "MachineDeployment" if snapshot.unsupported_control_plane else "pool"
+    every = "every other" if has_exempt_pools else "every"
+    typer.echo(f"{snapshot.cluster.name}: nothing to pause; {every} {noun} is idle or already paused")
+
+
+def _lift_brake(client: "ManagementCluster", snapshot: "Snapshot", pauses: "list[Pause]") -> None:
+    from workflows.pause.pause import lift_pause
+
+    for pause in _set_by_brake(pauses):
+        was_lifted = lift_pause(client, snapshot.cluster.namespace, pause)
+        outcome = "released" if was_lifted else "was changed by someone else; left unchanged"
+        typer.echo(f"{pause} {outcome}")
+
+
+def _print_still_braked(snapshot: "Snapshot", pauses: "dict[Pool, list[Pause]]", released: "list[Pool]") -> None:
+    """Print the command that releases each pool which --pool has left out."""
+    from workflows.pause.release import release_pool_command
+
+    for pool, pool_pauses in pauses.items():
+        if _set_by_brake(pool_pauses) and pool not in released:
+            command = with_invoked_name(release_pool_command(snapshot, pool))
+            typer.echo(f"{pool} stays paused until you run:\n  {command}")
 
 
 def _pauses_by_pool(client: "ManagementCluster", snapshot: "Snapshot") -> "dict[Pool, list[Pause]]":

@@ -148,26 +148,28 @@ def _fields_read_at_creation(manifest: Object) -> list[FieldPath]:
 
 def _machine_inputs(tree: Tree, applier: Applier, pool: Object) -> Iterator[Object]:
     """Yield the objects from which a new machine of the pool is made."""
-
-    def find(kind: str, name: str) -> list[Object]:
-        def is_match(candidate: Object) -> bool:
-            return candidate.kind == kind and may_be_same_namespace(candidate.namespace, pool.namespace)
-
-        return [match for _, match in tree.resolve_reference(applier, name, is_match)]
-
     templates = [template for _, template in resolve_references(tree, applier, pool)]
     yield from templates
     for manifest in (pool, *templates):
         for name in list_secret_names(manifest):
-            yield from find("Secret", name)
+            yield from _find_for_pool(tree, applier, pool, "Secret", name)
 
-        hosts = find("ServerClass", manifest.root.text(*TEMPLATE_SPEC_PATH, "serverClassRef", "name"))
-        hosts += find("Server", manifest.root.text(*TEMPLATE_SPEC_PATH, "serverRef", "name"))
+        class_name = manifest.root.text(*TEMPLATE_SPEC_PATH, "serverClassRef", "name")
+        server_name = manifest.root.text(*TEMPLATE_SPEC_PATH, "serverRef", "name")
+        hosts = _find_for_pool(tree, applier, pool, "ServerClass", class_name)
+        hosts += _find_for_pool(tree, applier, pool, "Server", server_name)
         for host in hosts:
             yield host
             # Sidero falls back to the Environment named `default`.
             environment = host.root.text("spec", "environmentRef", "name") or "default"
-            yield from find("Environment", environment)
+            yield from _find_for_pool(tree, applier, pool, "Environment", environment)
+
+
+def _find_for_pool(tree: Tree, applier: Applier, pool: Object, kind: str, name: str) -> list[Object]:
+    def is_match(candidate: Object) -> bool:
+        return candidate.kind == kind and may_be_same_namespace(candidate.namespace, pool.namespace)
+
+    return [match for _, match in tree.resolve_reference(applier, name, is_match)]
 
 
 def _warn_of_unused_templates(after: Tree, pairs: Iterable[ObjectChange]) -> Iterator[VerifyFinding]:

@@ -155,25 +155,26 @@ def _split_by_rule(since: datetime, until: datetime, reasons: Sequence[_Reason],
     for start, end in pairwise([since, *boundaries, until]):
         running_hook = next((hook for hook in hooks if hook.since <= start < hook.until), None)
         if running_hook:
-            rule = running_hook.rule
-            description = running_hook.what
+            part = Delay(since=start, until=end, rule=running_hook.rule, what=running_hook.what)
         else:
             finding = _finding_at(start, reasons)
-            rule = str(finding.rule)
-            description = _first_clause(finding)
+            part = Delay(since=start, until=end, rule=str(finding.rule), what=_first_clause(finding))
 
         is_new_hook = running_hook is not None and running_hook.since == start
-        previous_rule = parts[-1].rule if parts else None
-        if previous_rule in PROGRESS_RULES and rule in UNUSED_PERMIT_RULES:
-            # A run reports an unused permit only after a while. The wait began with the permit.
-            start = parts.pop().since
-        elif previous_rule == rule and not is_new_hook:
-            # The same wait continues, so extend it.
-            previous = parts.pop()
-            start = previous.since
-            description = previous.what
-        parts.append(Delay(since=start, until=end, rule=rule, what=description))
+        if parts and (joined := _join_if_same_wait(parts[-1], part, is_new_hook=is_new_hook)):
+            parts[-1] = joined
+        else:
+            parts.append(part)
     return parts
+
+
+def _join_if_same_wait(first: Delay, second: Delay, *, is_new_hook: bool) -> Delay | None:
+    if first.rule in PROGRESS_RULES and second.rule in UNUSED_PERMIT_RULES:
+        # A run reports an unused permit only after a while. The wait began with the permit.
+        return Delay(since=first.since, until=second.until, rule=second.rule, what=second.what)
+    if first.rule == second.rule and not is_new_hook:
+        return Delay(since=first.since, until=second.until, rule=second.rule, what=first.what)
+    return None
 
 
 def _finding_at(instant: datetime, reasons: Sequence[_Reason]) -> Finding:

@@ -2,7 +2,6 @@
 
 from collections.abc import Callable, Iterable, Iterator
 from contextlib import contextmanager
-from functools import partial
 from typing import TYPE_CHECKING
 
 from guards.shared.sentences import UNLIMITED
@@ -16,6 +15,7 @@ from workflows.terminal.program import with_invoked_name
 
 if TYPE_CHECKING:
     from rich.console import Console
+    from rich.live import Live
     from rich.text import Text
 
     from workflows.live.document import Status
@@ -27,12 +27,14 @@ _COMMAND_INDENT = " " * len("00:00:00   ")
 
 def print_status(status: "Status", console: "Console", *, wide: bool = False) -> None:
     """Print the status once."""
-    show_lines(partial(render_status, status, wide=wide), console)
+    lines = render_status(status, _output_width(console), wide=wide)
+    console.print(_rich_text(lines), soft_wrap=True)
 
 
 def show_lines(render: "Callable[[int], Iterable[StyledLine]]", console: "Console") -> None:
     """Print the styled lines that `render` returns for the console's width."""
-    console.print(_rich_text(render, console), soft_wrap=True)
+    lines = render(_output_width(console))
+    console.print(_rich_text(lines), soft_wrap=True)
 
 
 @contextmanager
@@ -41,8 +43,70 @@ def status_display(console: "Console", *, wide: bool = False) -> "Iterator[Calla
 
     The log has the machines and the waits that last, or with `wide` every change.
     """
-    with _display(console, wide) as display:
-        yield lambda status: display(_adapt_for_watch(status))
+    if _can_redraw(console):
+        from rich.live import Live
+
+        with Live(console=console, auto_refresh=False, vertical_overflow="visible") as live:
+            yield _LiveScreen(console, live, wide).redraw
+    elif wide:
+        yield _ChangePrinter(console).print_text
+    else:
+        yield _ProgressPrinter(console).print_entries
+
+
+def make_json_printer(console: "Console") -> "Callable[[Status], None]":
+    """Return a function that prints the status as one line of JSON, the first time and after each change."""
+    return _ChangePrinter(console).print_json
+
+
+class _LiveScreen:
+    def __init__(self, console: "Console", live: "Live", wide: bool) -> None:
+        self._console = console
+        self._live = live
+        self._wide = wide
+
+    def redraw(self, status: "Status") -> None:
+        lines = _live_lines(_adapt_for_watch(status), self._wide, _output_width(self._console))
+        self._live.update(_rich_text(lines), refresh=True)
+
+
+class _ProgressPrinter:
+    def __init__(self, console: "Console") -> None:
+        self._console = console
+        self._log = ProgressLog()
+
+    def print_entries(self, status: "Status") -> None:
+        status = _adapt_for_watch(status)
+        for entry in self._log.new_entries(status):
+            lines = [_with_timestamp(status, entry.text)]
+            for command in entry.commands:
+                lines.append(_COMMAND_INDENT + with_invoked_name(printable(command, UNLIMITED)))
+            print(*lines, sep="\n", file=self._console.file, flush=True)
+
+
+class _ChangePrinter:
+    """Prints the first status, and each one that differs from the one before."""
+
+    def __init__(self, console: "Console") -> None:
+        self._console = console
+        self._previous: Status | None = None
+
+    def print_text(self, status: "Status") -> None:
+        status = _adapt_for_watch(status)
+        changes = list(describe_changes(self._previous, status))
+        if changes or self._previous is None:
+            self._write([_with_timestamp(status, change) for change in changes])
+        self._previous = status
+
+    def print_json(self, status: "Status") -> None:
+        changes = list(describe_changes(self._previous, status))
+        if changes or self._previous is None:
+            self._write([status.model_dump_json(by_alias=True)])
+        self._previous = status
+
+    def _write(self, lines: list[str]) -> None:
+        self._console.file.write("".join(f"{line}\n" for line in lines))
+        self._console.file.flush()
 
 
 def _adapt_for_watch(status: "Status") -> "Status":
@@ -50,61 +114,8 @@ def _adapt_for_watch(status: "Status") -> "Status":
     return status.model_copy(update={"insights": notices})
 
 
-@contextmanager
-def _display(console: "Console", wide: bool) -> "Iterator[Callable[[Status], None]]":
-    """Yield the function that suits the console: a live screen, a log of every change, or a short progress log."""
-    if _can_redraw(console):
-        from rich.live import Live
-
-        with Live(console=console, auto_refresh=False, vertical_overflow="visible") as live:
-
-            def redraw(status: "Status") -> None:
-                render = partial(_live_lines, status, wide)
-                live.update(_rich_text(render, console), refresh=True)
-
-            yield redraw
-    elif wide:
-        yield _change_printer(console, _timestamp_lines)
-    else:
-        yield partial(_print_log_entries, console, ProgressLog())
-
-
-def _print_log_entries(console: "Console", log: ProgressLog, status: "Status") -> None:
-    for entry in log.new_entries(status):
-        lines = [_with_timestamp(status, entry.text)]
-        for command in entry.commands:
-            lines.append(_COMMAND_INDENT + with_invoked_name(printable(command, UNLIMITED)))
-        print(*lines, sep="\n", file=console.file, flush=True)
-
-
-def _timestamp_lines(status: "Status", lines: list[str]) -> Iterator[str]:
-    return (_with_timestamp(status, line) for line in lines)
-
-
 def _with_timestamp(status: "Status", line: str) -> str:
     return f"{status.looked_at:%H:%M:%S} {with_invoked_name(line)}"
-
-
-def make_json_printer(console: "Console") -> "Callable[[Status], None]":
-    """Return a function that prints the status as one line of JSON, the first time and after each change."""
-    return _change_printer(console, lambda status, _: [status.model_dump_json(by_alias=True)])
-
-
-def _change_printer(
-    console: "Console", render: "Callable[[Status, list[str]], Iterable[str]]"
-) -> "Callable[[Status], None]":
-    """Return a function that prints `render(status, changes)` for the first status, and for each that differs."""
-    before: Status | None = None
-
-    def print_changes(status: "Status") -> None:
-        nonlocal before
-        change_lines = list(describe_changes(before, status))
-        if change_lines or before is None:
-            console.file.write("".join(f"{line}\n" for line in render(status, change_lines)))
-            console.file.flush()
-        before = status
-
-    return print_changes
 
 
 def _live_lines(status: "Status", wide: bool, width: int) -> Iterator[StyledLine]:
@@ -122,9 +133,12 @@ def _can_redraw(console: "Console") -> bool:
     return console.file.isatty() and not console.is_dumb_terminal
 
 
-def _rich_text(render: "Callable[[int], Iterable[StyledLine]]", console: "Console") -> "Text":
+def _output_width(console: "Console") -> int:
+    return console.width if _can_redraw(console) else PIPE_WIDTH_COLUMNS
+
+
+def _rich_text(lines: Iterable[StyledLine]) -> "Text":
     from rich.text import Text
 
-    width = console.width if _can_redraw(console) else PIPE_WIDTH_COLUMNS
-    lines = [Text(with_invoked_name(line), style) for line, style in render(width)]
-    return Text("\n", overflow="fold").join(lines)
+    texts = [Text(with_invoked_name(line), style) for line, style in lines]
+    return Text("\n", overflow="fold").join(texts)

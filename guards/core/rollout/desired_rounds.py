@@ -62,12 +62,15 @@ def rounds_for_replacements(poll: Poll, step: Scope) -> Iterator[Round]:
         if is_ending and not machines_with_rounds:
             continue
 
-        machines_with_hooks = [departure.machine for departure in record.pending]
-        machines = machines_with_rounds + machines_with_hooks
-        if not machines:
-            machines = [_machine_to_show(poll, record)]
-        for machine in dict.fromkeys(machines):
+        for machine in _machines_to_follow(poll, record, machines_with_rounds):
             yield _round_after_departure(poll, record, machine)
+
+
+def _machines_to_follow(poll: Poll, record: Replacement, machines_with_rounds: list[str]) -> list[str]:
+    """Return a replacement's machines that have a round or pending hooks, or else one to stand for it."""
+    machines_with_hooks = [departure.machine for departure in record.pending]
+    machines = list(dict.fromkeys(machines_with_rounds + machines_with_hooks))
+    return machines or [_machine_to_show(poll, record)]
 
 
 def _round_after_departure(poll: Poll, record: Replacement, machine: str) -> Round:
@@ -108,24 +111,27 @@ def rounds_for_removals(poll: Poll, step: Scope) -> Iterator[Round]:
     may_prepare = not any(are_after_hooks_due(poll, record) for record in open_replacements(poll))
     for turn, removal in _removals_of_step(poll, step):
         pool_key = pool_key_of(turn.pool)
-        wait_rules = {wait.rule for wait in turn.waits if wait.before == removal.key}
-        awaits_only_hooks = wait_rules == {"hook"}
         for machine in machines_with_data(removal):
             if removal in turn.allowed:
                 yield Round(UNNUMBERED, machine=machine.name, pool=pool_key, stage=Stage.REPLACE)
                 continue
 
-            if not may_prepare or not awaits_only_hooks:
-                continue
-            calls = encode_before_calls(poll, pool_key, machine.name)
-            if not calls:
-                continue
+            is_next = may_prepare and _awaits_only_hooks(turn, removal)
+            if is_next and (calls := encode_before_calls(poll, pool_key, machine.name)):
+                may_prepare = False  # this machine keeps its turn even if its hooks do not start
+                if _should_start_hooks(poll, machine.name):
+                    yield Round(UNNUMBERED, machine=machine.name, pool=pool_key, stage=Stage.PREPARE, calls=calls)
 
-            may_prepare = False  # one machine at a time
-            preparation = poll.run_state.preparations.get(machine.name)
-            is_exhausted = preparation is not None and preparation.is_exhausted
-            if not is_exhausted and not is_removable_now(poll, machine.name):
-                yield Round(UNNUMBERED, machine=machine.name, pool=pool_key, stage=Stage.PREPARE, calls=calls)
+
+def _awaits_only_hooks(turn: Turn, removal: Removal) -> bool:
+    return {wait.rule for wait in turn.waits if wait.before == removal.key} == {"hook"}
+
+
+def _should_start_hooks(poll: Poll, machine: str) -> bool:
+    preparation = poll.run_state.preparations.get(machine)
+    if preparation is not None and preparation.is_exhausted:
+        return False
+    return not is_removable_now(poll, machine)
 
 
 def _removals_of_step(poll: Poll, step: Scope) -> list[tuple[Turn, Removal]]:

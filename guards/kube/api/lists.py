@@ -6,7 +6,7 @@ not older than one seen before. `Pager` keeps the pages small enough for the pod
 """
 
 from collections.abc import Callable
-from typing import Any, TypeVar
+from typing import Any, Generic, TypeVar
 
 from guards.kube.api.answers import require_metadata
 from guards.kube.api.transport import Limits, Response, TooLarge
@@ -85,57 +85,55 @@ def read_pages(
     """
     for _ in range(MAX_LIST_ATTEMPTS):
         try:
-            return _read_from_first_page(fetch, check_version, read, action, namespace)
+            return _ListAttempt(read, action, namespace).read_all(fetch, check_version)
         except ContinueTokenExpired:
             continue
     raise Unreachable(f"{action}: the continue token expired {MAX_LIST_ATTEMPTS} times in a row")
 
 
-def _read_from_first_page(
-    fetch: Callable[[str], Object],
-    check_version: Callable[[int], None],
-    read: Callable[[Object], T],
-    action: str,
-    namespace: str,
-) -> list[T]:
-    """Make one attempt at `read_pages`. Raise Unreachable if an object or a continue token repeats."""
-    rows: list[T] = []
-    seen_keys: set[tuple[str, str]] = set()
+class _ListAttempt(Generic[T]):
+    """One attempt to read a list from its first page."""
 
-    def add_item(item: Object) -> None:
-        metadata = require_metadata(item, action, namespace)
+    def __init__(self, parse: Callable[[Object], T], action: str, namespace: str) -> None:
+        self._parse = parse
+        self._action = action
+        self._namespace = namespace
+        self._version: int | None = None
+        self._rows: list[T] = []
+        self._seen_keys: set[tuple[str, str]] = set()
+
+    def read_all(self, fetch: Callable[[str], Object], check_version: Callable[[int], None]) -> list[T]:
+        """Return the parsed items. Raise Unreachable if an object or a continue token repeats."""
+        token = ""
+        used_tokens: set[str] = set()
+        for _ in range(MAX_PAGES):
+            token = self._add_page(fetch(token))  # no variable keeps the page in memory during the next fetch
+            if not token:
+                assert self._version is not None
+                check_version(self._version)
+                return self._rows
+            if token in used_tokens:
+                raise Unreachable(f"{self._action}: the continue token repeats, so pagination would never end")
+            used_tokens.add(token)
+        raise Unreachable(f"{self._action}: more than {MAX_PAGES} pages")
+
+    def _add_page(self, page: Object) -> str:
+        """Add the page's items, and return its continue token."""
+        self._version = _require_same_version(page, self._version, self._action)
+        for item in _require_items(page, self._action):
+            self._add_item(item)
+        token = page["metadata"].get("continue") or ""
+        if not isinstance(token, str):
+            raise Unreachable(f"{self._action}: the continue token is {token!r:.60}, expected text")
+        return token
+
+    def _add_item(self, item: Object) -> None:
+        metadata = require_metadata(item, self._action, self._namespace)
         key = (str(metadata.get("namespace")), metadata["name"])
-        if key in seen_keys:
-            raise Unreachable(f"{action}: {metadata['name']} is listed twice")
-        seen_keys.add(key)
-        rows.append(read(item))
-
-    version: int | None = None
-    token = ""
-    used_tokens: set[str] = set()
-    for _ in range(MAX_PAGES):
-        version, token = _read_page(fetch(token), version, add_item, action)
-        if not token:
-            check_version(version)
-            return rows
-        if token in used_tokens:
-            raise Unreachable(f"{action}: the continue token repeats, so pagination would never end")
-        used_tokens.add(token)
-    raise Unreachable(f"{action}: more than {MAX_PAGES} pages")
-
-
-def _read_page(page: Object, version: int | None, add_item: Callable[[Object], None], action: str) -> tuple[int, str]:
-    """Process one page and return its resourceVersion and continue token.
-
-    The page is freed before the next is fetched.
-    """
-    version = _require_same_version(page, version, action)
-    for item in _require_items(page, action):
-        add_item(item)
-    token = page["metadata"].get("continue") or ""
-    if not isinstance(token, str):
-        raise Unreachable(f"{action}: the continue token is {token!r:.60}, expected text")
-    return version, token
+        if key in self._seen_keys:
+            raise Unreachable(f"{self._action}: {metadata['name']} is listed twice")
+        self._seen_keys.add(key)
+        self._rows.append(self._parse(item))
 
 
 def _require_same_version(page: Object, version: int | None, action: str) -> int:

@@ -142,6 +142,16 @@ _REJECT_PROBE = {
 }
 
 
+def _embed(expression: str) -> str:
+    """Return a fragment that interpolates a CEL expression's value into a single-quoted CEL string."""
+    return f"' + string({expression}) + '"
+
+
+# The names of the request's cluster and pool, for use inside a rejection message.
+_CLUSTER_TEXT = _embed("variables.cluster")
+_POOL_TEXT = _embed("variables.pools[0].split('/')[1]")
+
+
 def policy_name(namespace: str) -> str:
     """Return the name of the admission policy that protects a namespace's pools from deletion."""
     return f"capi-rollout-protect.{namespace}"
@@ -194,17 +204,10 @@ def policy_spec(
         policy.resource_rule("UPDATE", ROLLOUT_PERMIT.group, f"{ROLLOUT_PERMIT.plural}/status"),
     ]
 
-    deletion_cause = (
-        f"{_embed('request.kind.kind')} {_embed('oldObject.metadata.name')} has {_embed('variables.machines')} "
-        "machine(s), and deleting it removes them all at once"
-    )
-    entry = _embed("variables.dropped[0].name")
-    topology_pool = deployment_name_lookup(namespace, _CLUSTER_TEXT, entry)
-    topology_cause = f"removing {entry} from the topology of Cluster {_CLUSTER_TEXT} deletes all its machines at once"
     validations = [
         *_scale_down_validations(run_namespace, namespace, holds_scale_downs=holds_scale_downs),
-        _validation(_DELETE_RULE, deletion_cause, run_namespace, namespace, pool=_POOL_TEXT),
-        _validation(_TOPOLOGY_RULE, topology_cause, run_namespace, namespace, pool=topology_pool),
+        _deletion_validation(run_namespace, namespace),
+        _topology_validation(run_namespace, namespace),
         _REJECT_PROBE,
     ]
 
@@ -262,16 +265,6 @@ def scale_binding_spec(namespace: str) -> Manifest:
     }
 
 
-def _embed(expression: str) -> str:
-    """Return a fragment that interpolates a CEL expression's value into a single-quoted CEL string."""
-    return f"' + string({expression}) + '"
-
-
-# The names of the request's cluster and pool, for use inside a rejection message.
-_CLUSTER_TEXT = _embed("variables.cluster")
-_POOL_TEXT = _embed("variables.pools[0].split('/')[1]")
-
-
 def _scale_down_validations(run_namespace: str, namespace: str, *, holds_scale_downs: bool) -> Iterator[Manifest]:
     """Yield the validations that limit a scale-down. `holds_scale_downs` adds the limit of `protect: strict`."""
     pool = _embed("variables.pools[0].replace('/', ' ')")
@@ -290,6 +283,21 @@ def _scale_down_validations(run_namespace: str, namespace: str, *, holds_scale_d
         "Scale down in steps, each after the previous machines are gone"
     )
     yield _validation(_SCALE_DOWN_RULE, cause, run_namespace, namespace, pool=_POOL_TEXT)
+
+
+def _deletion_validation(run_namespace: str, namespace: str) -> Manifest:
+    cause = (
+        f"{_embed('request.kind.kind')} {_embed('oldObject.metadata.name')} has {_embed('variables.machines')} "
+        "machine(s), and deleting it removes them all at once"
+    )
+    return _validation(_DELETE_RULE, cause, run_namespace, namespace, pool=_POOL_TEXT)
+
+
+def _topology_validation(run_namespace: str, namespace: str) -> Manifest:
+    entry = _embed("variables.dropped[0].name")
+    topology_pool = deployment_name_lookup(namespace, _CLUSTER_TEXT, entry)
+    cause = f"removing {entry} from the topology of Cluster {_CLUSTER_TEXT} deletes all its machines at once"
+    return _validation(_TOPOLOGY_RULE, cause, run_namespace, namespace, pool=topology_pool)
 
 
 def _validation(expression: str, cause: str, run_namespace: str, namespace: str, pool: str) -> Manifest:

@@ -89,17 +89,22 @@ def find_blind_spots(commits: GitRange, change: ApplierChange) -> Iterator[tuple
 
     for tree, applier in change.versions:
         for failure in _build_failures(commits, change, tree, applier):
-            # A failure in one commit hides the difference from the other too.
-            for _, applier_version in change.versions:
-                for built_object in applier_version.objects:
-                    if failure.affects(built_object):
-                        yield (applier_version, built_object), failure.blind_spot
+            for applied_object in _objects_hidden_by(failure, change):
+                yield applied_object, failure.blind_spot
 
         for find_objects in (_rewritten_objects, _generated_objects, _ambiguous_objects):
             for built_object, blind_spot in find_objects(commits, change, tree, applier):
                 yield (applier, built_object), blind_spot
 
     yield from find_variable_blind_spots(change)
+
+
+def _objects_hidden_by(failure: _BuildFailure, change: ApplierChange) -> Iterator[AppliedObject]:
+    """Yield the affected objects of both commits. A failure in one hides the difference from the other too."""
+    for _, applier in change.versions:
+        for built_object in applier.objects:
+            if failure.affects(built_object):
+                yield applier, built_object
 
 
 def copies_values(tree: Tree, build: Build) -> bool:

@@ -52,6 +52,18 @@ class RenderOption(NamedTuple):
     node: YamlNode
 
 
+class _UnresolvedPart(NamedTuple):
+    """A part of an ApplicationSet that cannot be evaluated offline."""
+
+    place: SourceLocation
+    description: str
+
+
+class _Generated(NamedTuple):
+    applier: Applier
+    unresolved: list[_UnresolvedPart]
+
+
 def expand_application_set(app_set: Object, context: RenderContext) -> Iterator[Applier]:
     """Return the Applications that an Argo CD ApplicationSet generates, each with the objects that it applies.
 
@@ -59,23 +71,21 @@ def expand_application_set(app_set: Object, context: RenderContext) -> Iterator[
     reported as errors. If not, they are only listed as unread content in `context.external_sources`.
     """
     generated = list(_generate_applications(app_set, context))
-    if not any(_has_checked_objects(applier) for applier, _ in generated):
-        unresolved_parts: list[tuple[SourceLocation, str]] = []
-        for _, unresolved_options in generated:
-            unresolved_parts += _unresolved_parts(app_set, unresolved_options)
-        for place, text in dict.fromkeys(unresolved_parts):
-            source = ExternalSource(app_set, text, YamlNode(None, place), next_command=_generate_command(app_set))
-            context.external_sources.append(source)
-
-    return (_report_unresolved(app_set, unresolved_options, applier) for applier, unresolved_options in generated)
+    checked = [application for application in generated if _has_checked_objects(application.applier)]
+    if checked:
+        for application in checked:
+            _report_as_errors(app_set, application)
+    else:
+        context.external_sources.extend(_as_external_sources(app_set, generated))
+    return (application.applier for application in generated)
 
 
 def _has_checked_objects(applier: Applier) -> bool:
     return any(item.is_checked_kind for item in applier.objects)
 
 
-def _generate_applications(app_set: Object, context: RenderContext) -> Iterator[tuple[Applier, list[RenderOption]]]:
-    """Yield each Application of the set, with the options that were left out because they are unresolved."""
+def _generate_applications(app_set: Object, context: RenderContext) -> Iterator[_Generated]:
+    """Yield each Application of the set, with the parts that were left out because they are unresolved."""
     for number, (template, values) in enumerate(_templates_with_values(app_set, context)):
         filled_template = template.map_scalars(partial(fill_placeholders, values=values))
         for guessed_folder, variant in _expand_unresolved_path(filled_template, context):
@@ -91,7 +101,10 @@ def _generate_applications(app_set: Object, context: RenderContext) -> Iterator[
                 applier.guess_id = f"{app_set.name} {number} {guessed_folder}"
             elif guessed_folder:
                 applier.guess_id = f"{app_set.name} {number}"
-            yield applier, unresolved_options
+
+            unresolved = list(_unresolved_parts(app_set, unresolved_options))
+            applier.external_source = unresolved[0].description if unresolved else ""
+            yield _Generated(applier, unresolved)
 
 
 def _templates_with_values(app_set: Object, context: RenderContext) -> list[tuple[YamlNode, TemplateValues]]:
@@ -108,35 +121,32 @@ def _templates_with_values(app_set: Object, context: RenderContext) -> list[tupl
     return pairs
 
 
-def _unresolved_parts(app_set: Object, unresolved_options: list[RenderOption]) -> Iterator[tuple[SourceLocation, str]]:
-    """Yield the location and a description of each part of the set that cannot be evaluated offline."""
+def _unresolved_parts(app_set: Object, unresolved_options: list[RenderOption]) -> Iterator[_UnresolvedPart]:
     for option in unresolved_options:
         name = option.path[-1]
-        yield option.node.place, f"{name} of its template has values that are not in this tree"
+        yield _UnresolvedPart(option.node.place, f"{name} of its template has values that are not in this tree")
     if patch := app_set.root.at("spec", "templatePatch"):
-        yield patch.place, "templatePatch may change what its Applications apply"
+        yield _UnresolvedPart(patch.place, "templatePatch may change what its Applications apply")
 
 
 def _generate_command(app_set: Object) -> str:
     return f"argocd appset generate {shell.quote_path(app_set.path)}"
 
 
-def _report_unresolved(app_set: Object, unresolved_options: list[RenderOption], applier: Applier) -> Applier:
-    """Add a finding to a generated Application for each unresolved part of its ApplicationSet, and return it.
+def _report_as_errors(app_set: Object, application: _Generated) -> None:
+    """Add an error for each unresolved part. It names the set, so that the report merges those of all Applications."""
+    findings = []
+    for place, text in application.unresolved:
+        message = f"{text}, and verify does not follow it"
+        findings.append(make_error("unread", app_set, place, message, next=_generate_command(app_set)))
+    applier = application.applier
+    applier.builds = [replace(build, problems=[*build.problems, *findings]) for build in applier.builds]
 
-    It gets no findings if it has no objects that `verify` checks. The findings are the same for all Applications of the
-    set, so that they are merged in the report.
-    """
-    if _has_checked_objects(applier):
-        findings = []
-        for place, text in _unresolved_parts(app_set, unresolved_options):
-            message = f"{text}, and verify does not follow it"
-            findings.append(make_error("unread", app_set, place, message, next=_generate_command(app_set)))
-        applier.builds = [replace(build, problems=[*build.problems, *findings]) for build in applier.builds]
 
-    descriptions = (text for _, text in _unresolved_parts(app_set, unresolved_options))
-    applier.external_source = next(descriptions, "")
-    return applier
+def _as_external_sources(app_set: Object, generated: list[_Generated]) -> Iterator[ExternalSource]:
+    parts = [part for application in generated for part in application.unresolved]
+    for place, text in dict.fromkeys(parts):
+        yield ExternalSource(app_set, text, YamlNode(None, place), next_command=_generate_command(app_set))
 
 
 def _source_paths(template: YamlNode) -> Iterator[KeyPath]:
@@ -210,7 +220,7 @@ def _expand_unresolved_path(template: YamlNode, context: RenderContext) -> Itera
     for keys in _source_paths(template):
         path = template.text(*keys, "path")
         if path.startswith("{{") and context.is_this_repository(template.text(*keys, "repoURL")):
-            context.may_apply_any_folder = True
+            context.may_apply_any_folder = True  # the path has no fixed prefix that would limit it
         if not PLACEHOLDER_PATTERN.search(path):
             continue
 

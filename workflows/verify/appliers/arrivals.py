@@ -21,6 +21,7 @@ the chain of destinations that leads to it, joined with spaces.
 
 import json
 import os
+from collections import deque
 from collections.abc import Iterable, Iterator
 from dataclasses import dataclass, replace
 from functools import cached_property
@@ -80,8 +81,18 @@ class _Visit(NamedTuple):
     """The cluster that its parent applies it to. Empty for the management cluster."""
 
 
-AppliersWithChildren = list[tuple[Applier, list[ApplierUse]]]
-"""Pairs each rendered Application, Kustomization or HelmRelease with the nested ones that it deploys."""
+class _Parent(NamedTuple):
+    """A rendered applier, and the nested appliers that it deploys."""
+
+    applier: Applier
+    children: list[ApplierUse]
+
+
+class _Walk(NamedTuple):
+    """A top-level use with everything that it applies, at any depth."""
+
+    root: RootApplier
+    uses: list[ApplierUse]
 
 
 @dataclass(frozen=True)
@@ -90,7 +101,7 @@ class _RenderedUse:
 
     use: ApplierUse
     """Kept so that Python does not reuse the object IDs in the cache key."""
-    appliers: AppliersWithChildren
+    appliers: list[_Parent]
     external_sources: list[ExternalSource]
 
 
@@ -104,51 +115,62 @@ def find_gitops_appliers(entry_points: list[Applier], context: RenderContext) ->
     The search starts from `entry_points`: the manifests as read from the files, before Argo CD or Flux patches them.
     """
     uses = []
-    for applier in entry_points:
-        for manifest in filter(is_applier, applier.objects):
-            root_folder, entry_point = _locate_root(applier, manifest)
-            uses.append(
-                ApplierUse(manifest, siblings=applier.objects, root_folder=root_folder, entry_point=entry_point)
-            )
+    for parent in entry_points:
+        uses += [_top_level_use(parent, manifest) for manifest in parent.objects if is_applier(manifest)]
 
     reader = _Reader(context)
-    roots = []
-    visited: list[ApplierUse] = []
-    for start, descendants in _walk_from_roots(uses, reader).items():
-        appliers = [applier for applier, _ in descendants]
-        has_children = any(use is not start for _, use in descendants)
-        roots.append(
-            RootApplier(
-                start.manifest,
-                folder=start.root_folder,
-                entry_point=start.entry_point,
-                appliers=appliers,
-                has_children=has_children,
-            )
-        )
-        visited += [use for _, use in descendants]
-
-    context.external_sources = reader.external_sources(visited)
-    return list(_qualify_clusters(roots))
+    walks = _walk_from_roots(uses, reader)
+    context.external_sources = reader.external_sources(use for walk in walks for use in walk.uses)
+    return list(_qualify_clusters([walk.root for walk in walks]))
 
 
-def _walk_from_roots(uses: list[ApplierUse], reader: "_Reader") -> dict[ApplierUse, list[tuple[Applier, ApplierUse]]]:
-    """Map each top-level Application or Kustomization to itself and everything that it applies, at any depth."""
+def _walk_from_roots(uses: list[ApplierUse], reader: "_Reader") -> list[_Walk]:
+    """Walk from each Application or Kustomization that no other one applies."""
     nested: set[SourceLocation] = set()
     for use in uses:
         for _, children in reader.read(use):
             nested.update(child.place for child in children if child.place != use.place)
 
-    walks = {}
+    walks = []
     reached: set[SourceLocation] = set()
     top_level_first = sorted(uses, key=lambda use: use.place in nested)
     for start in top_level_first:
         # If A applies B and B applies A, both are nested. The first one that no walk has reached becomes the root.
         if start.place in nested and start.place in reached:
             continue
-        walks[start] = list(reader.walk(start))
-        reached.update(use.place for _, use in walks[start])
+        walk = _walk_from(start, reader)
+        walks.append(walk)
+        reached.update(use.place for use in walk.uses)
     return walks
+
+
+def _walk_from(start: ApplierUse, reader: "_Reader") -> _Walk:
+    """Collect the appliers breadth first, each with its destination set. One that applies itself is listed once."""
+    appliers = []
+    uses = []
+    seen = set[tuple[SourceLocation, str, str]]()
+    queue = deque([_Visit(start, ancestors=frozenset({start.place}), cluster="")])
+    while queue:
+        use, ancestors, cluster = queue.popleft()
+        for applier, children in reader.read(use):
+            destination = f"{cluster} {applier.destination}".strip()
+            appliers.append(replace(applier, destination=destination, controller_cluster=cluster))
+            uses.append(use)
+            for child in children:
+                key = child.place, child.manifest_json, destination
+                if child.place not in ancestors and key not in seen:
+                    seen.add(key)
+                    queue.append(_Visit(child, ancestors | {child.place}, destination))
+
+    has_children = any(other is not start for other in uses)
+    root = RootApplier(
+        start.manifest,
+        folder=start.root_folder,
+        entry_point=start.entry_point,
+        appliers=appliers,
+        has_children=has_children,
+    )
+    return _Walk(root, uses)
 
 
 def _qualify_clusters(roots: list[RootApplier]) -> Iterator[Applier]:
@@ -166,16 +188,12 @@ def _qualify_clusters(roots: list[RootApplier]) -> Iterator[Applier]:
             )
 
 
-def _locate_root(parent: Applier, manifest: Object) -> tuple[str, str]:
-    """Return two paths for a top-level Argo CD Application or Flux Kustomization.
-
-    The first is the folder that holds its manifest. The second is the file or kustomization folder that a user applies
-    by hand to create it.
-    """
+def _top_level_use(parent: Applier, manifest: Object) -> ApplierUse:
+    """Return the use of a manifest that a user applies by hand, with its kustomization or as a single file."""
     is_kustomization = bool(parent.builds[0].folders)
     if is_kustomization:
-        return parent.folder, parent.folder
-    return os.path.dirname(manifest.path), manifest.path
+        return ApplierUse(manifest, parent.objects, root_folder=parent.folder, entry_point=parent.folder)
+    return ApplierUse(manifest, parent.objects, root_folder=os.path.dirname(manifest.path), entry_point=manifest.path)
 
 
 class _Reader:
@@ -188,7 +206,7 @@ class _Reader:
         self._context = context
         self._cache: dict[tuple[int, int], _RenderedUse] = {}
 
-    def read(self, use: ApplierUse) -> AppliersWithChildren:
+    def read(self, use: ApplierUse) -> list[_Parent]:
         """Render one Application, ApplicationSet, Kustomization or HelmRelease.
 
         Return it paired with the nested objects of these four kinds that it deploys. For an ApplicationSet, return one
@@ -212,30 +230,13 @@ class _Reader:
         for source in external_sources:
             first_source_by_owner.setdefault(id(source.owner), source.description)
 
-        results: AppliersWithChildren = []
+        results = []
         for applier in appliers:
             if not applier.external_source:
                 applier.external_source = first_source_by_owner.get(id(applier.manifest), "")
             children = [ApplierUse(manifest, applier.objects) for manifest in applier.objects if is_applier(manifest)]
-            results.append((applier, children))
+            results.append(_Parent(applier, children))
         return _RenderedUse(use, results, external_sources)
-
-    def walk(self, start: ApplierUse) -> Iterator[tuple[Applier, ApplierUse]]:
-        """Yield an applier and all that it applies, directly or indirectly, each with its destination cluster set.
-
-        An Application or Kustomization that applies itself is yielded once.
-        """
-        seen = set[tuple[SourceLocation, str, str]]()
-        queue = [_Visit(start, ancestors=frozenset({start.place}), cluster="")]
-        for use, ancestors, cluster in queue:  # breadth first: the queue grows during the loop
-            for applier, children in self.read(use):
-                destination = f"{cluster} {applier.destination}".strip()
-                yield replace(applier, destination=destination, controller_cluster=cluster), use
-                for child in children:
-                    key = child.place, child.manifest_json, destination
-                    if child.place not in ancestors and key not in seen:
-                        seen.add(key)
-                        queue.append(_Visit(child, ancestors | {child.place}, destination))
 
     def external_sources(self, uses: Iterable[ApplierUse]) -> list[ExternalSource]:
         """Return the distinct sources outside this repository that were met while these uses were rendered."""

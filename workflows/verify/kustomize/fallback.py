@@ -38,12 +38,7 @@ def rebuild_with_kustomize(
         output = program.run_build(command, private_copy.texts, folder)
         documents = list(parse_documents(output, "the output of kustomize"))
     except (CopyError, program.BuildFailed, InvalidYaml) as error:
-        hint = f"kustomize cannot take over: {error}"
-        problems = []
-        for problem in build.problems:
-            is_unsupported_feature = problem.rule == "unread"
-            problems.append(_with_hint(problem, hint) if is_unsupported_feature else problem)
-        return replace(build, problems=problems)
+        return _hint_at_unsupported_features(build, f"kustomize cannot take over: {error}")
 
     kustomize_objects = []
     for document in documents:
@@ -52,6 +47,11 @@ def rebuild_with_kustomize(
     warnings = [problem for problem in build.problems if problem.level is not Severity.ERROR]
     files = build.files | private_copy.source_paths
     return replace(build, objects=objects, problems=warnings, files=files, by_kustomize=True)
+
+
+def _hint_at_unsupported_features(build: Build, hint: str) -> Build:
+    problems = [_with_hint(problem, hint) if problem.rule == "unread" else problem for problem in build.problems]
+    return replace(build, problems=problems)
 
 
 def _with_hint(problem: VerifyFinding, text: str) -> VerifyFinding:

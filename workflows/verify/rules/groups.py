@@ -36,7 +36,8 @@ class MovedField(NamedTuple):
 
 
 def _moved_fields() -> Iterator[MovedField]:
-    for newest, *older in map(registry.adapters_for_kind, registry.KINDS):
+    for kind_name in registry.KINDS:
+        newest, *older = registry.adapters_for_kind(kind_name)
         for adapter in older:
             yield MovedField(
                 newest.kind, newest.version, old_path=adapter.infrastructure_path, new_path=newest.infrastructure_path

@@ -26,18 +26,28 @@ def find_candidate_servers(
         yield from ((server, True) for server in all_servers if server.name == pinned_name)
         return
 
-    labels = {}
-    has_other_criteria = False
-    if server_class:
-        spec = server_class.spec
-        labels = spec.entries("selector", "matchLabels")
-        has_other_criteria = bool(spec.at("selector", "matchExpressions") or spec.entries("qualifiers"))
-
     for server in filter(_is_allocatable, all_servers):
-        may_match = all(server.label(key) in ("", value.text()) for key, value in labels.items())
-        if may_match:
-            has_all_labels = bool(labels) and all(map(server.label, labels))
-            yield server, has_all_labels and not has_other_criteria
+        if not server_class:
+            yield server, False
+        elif not _has_conflicting_label(server, server_class):
+            yield server, _is_certainly_selected(server, server_class)
+
+
+def _has_conflicting_label(server: Object, server_class: ConfigObject) -> bool:
+    for key, selected in server_class.spec.entries("selector", "matchLabels").items():
+        actual = server.label(key)
+        if actual and actual != selected.text():
+            return True
+    return False
+
+
+def _is_certainly_selected(candidate: Object, server_class: ConfigObject) -> bool:
+    """Return whether the class selects by `matchLabels` alone, and git sets all of them on the candidate."""
+    spec = server_class.spec
+    if spec.at("selector", "matchExpressions") or spec.entries("qualifiers"):
+        return False
+    labels = spec.entries("selector", "matchLabels")
+    return bool(labels) and all(candidate.label(key) for key in labels)
 
 
 def _is_allocatable(server: Object) -> bool:
