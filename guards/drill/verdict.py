@@ -11,7 +11,6 @@ Workflow's status, not a Kubernetes Node.
 
 import shlex
 from collections.abc import Iterator
-from dataclasses import replace
 
 from guards.core.verdict import Finding, Result
 from guards.drill.rows import DrillRow, encode_rows, format_table_lines, parse_rows, summarize_rows
@@ -54,7 +53,7 @@ def _wait_for_rows(
     """Poll the Workflow until every trial is decided, and return the Workflow with the rows of the result table."""
     expects_drill_rows = parameters.drill and not _is_sidecar_trial(parameters)
 
-    def is_late_trial(node: Object) -> bool:
+    def may_need_explanation(node: Object) -> bool:
         """Select the trials whose pod may need an explanation: all except those that have only just been created."""
         is_pending = get_str(node, "phase") == "Pending"
         if is_pending and pending_duration(node, clock.now()).total_seconds() <= USUAL_START_SECONDS:
@@ -67,11 +66,11 @@ def _wait_for_rows(
         except Unreachable as error:
             journal.log_new_lines(clock.now(), f"poll failed: {error}; retrying")
         else:
-            nodes = list_argo_nodes(explain_unstarted_pods(cluster, workflow, is_late_trial))
+            nodes = list_argo_nodes(explain_unstarted_pods(cluster, workflow, may_need_explanation))
             drill_rows = _rows_of_drill_step(nodes)
             trial_rows = build_trial_rows(nodes, parameters, clock.now())
-            has_drill_rows = bool(drill_rows) or not expects_drill_rows
-            if trial_rows is not None and has_drill_rows:
+            awaits_drill_step = expects_drill_rows and not drill_rows
+            if trial_rows is not None and not awaits_drill_step:
                 return workflow, drill_rows + trial_rows
             journal.log_new_lines(clock.now(), *_describe_stuck_pods(nodes))
         clock.wait(POLL_INTERVAL_SECONDS)
@@ -123,24 +122,31 @@ def _build_result(workflow: Object, rows: list[DrillRow], parameters: VerdictPar
     if not failed_rows:
         return Result(Exit.DONE, summarize_rows(rows))
 
-    first_failure, *other_failures = failed_rows
+    first_failure = failed_rows[0]
     summary = f"{first_failure.item}: {first_failure.seen}"
     fix = safe_remedy("fix the cause", first_failure.next)
     if parameters.drill:
         finding = Finding(rule="", text=f"{summarize_rows(rows)}; {summary}", remedies=(fix,))
         return Result.failed(Exit.REFUSED, finding)
+    return Result.failed(
+        Exit.REFUSED, _refused_run_finding(workflow, parameters, summary, fix, other_failures=len(failed_rows) - 1)
+    )
 
-    # The trials belong to a real run, which ends here, so also tell the operator how to start it again.
+
+def _refused_run_finding(
+    workflow: Object, parameters: VerdictParameters, summary: str, fix: Remedy, *, other_failures: int
+) -> Finding:
+    """Return the finding that ends a real run, which also tells the operator how to start it again."""
     name = parameters.cluster_name
     namespace = parameters.cluster_namespace
     submit_command = cli_hint("submit", name, namespace, *_submit_flags(workflow))
     remedies = [fix, suggest_rerun(submit_command)]
     if other_failures:
-        summary += f" ({len(other_failures)} more failed)"
+        summary += f" ({other_failures} more failed)"
         remedies.append(inspection_remedy("list all failures", cli_hint(DRILL_STEP, name, namespace)))
 
-    finding = Finding(rule="", text=f"{summary}; this run granted no permit", remedies=tuple(remedies), gist=summary)
-    if not _is_sidecar_trial(parameters):
-        skip_trials = Remedy("to roll out without trials, remove tryHooks", loss=Risk.SAFEGUARDS)
-        finding = replace(finding, rule="hook", remedies=(*remedies, skip_trials))
-    return Result.failed(Exit.REFUSED, finding)
+    text = f"{summary}; this run granted no permit"
+    if _is_sidecar_trial(parameters):
+        return Finding(rule="", text=text, remedies=tuple(remedies), gist=summary)
+    skip_trials = Remedy("to roll out without trials, remove tryHooks", loss=Risk.SAFEGUARDS)
+    return Finding(rule="hook", text=text, remedies=(*remedies, skip_trials), gist=summary)

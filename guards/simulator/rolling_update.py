@@ -4,6 +4,7 @@ Source: cluster-api v1.14, core/reconcilers/machinedeployment/machinedeployment_
 """
 
 import math
+from dataclasses import dataclass
 from typing import NamedTuple
 
 from guards.simulator.records import PoolRecord
@@ -33,7 +34,9 @@ def planned_replicas(pool: PoolRecord, new: ReplicaCounts, old: list[ReplicaCoun
     old_replicas = _scale_down(old, removable=staying - min_available, spare_available=available - min_available)
 
     planned = [new_replicas, *old_replicas]
-    _break_deadlock([new, *old], planned)
+    is_idle = all(size.spec == size.existing == replicas for size, replicas in zip([new, *old], planned, strict=True))
+    if is_idle and new.available >= new.existing:
+        return [new_replicas, *_break_deadlock(old)]
     return planned
 
 
@@ -54,49 +57,43 @@ def _count_staying(new: ReplicaCounts, old: list[ReplicaCounts], new_replicas: i
     return old_replicas + new_available - old_leaving - new_leaving
 
 
-def _break_deadlock(sizes: list[ReplicaCounts], planned: list[int]) -> None:
-    """Lower `planned` by one replica if the rollout is stuck on an unavailable machine of an old MachineSet.
-
-    This applies only if no MachineSet is scaling and all new machines are available. It ignores maxUnavailable.
-    """
-    for size, replicas in zip(sizes, planned, strict=True):
-        is_idle = size.spec == size.existing == replicas
-        if not is_idle:
-            return
-
-    new, *old = sizes
-    if new.available < new.existing:
-        return
-    for index, size in enumerate(old, start=1):
+def _break_deadlock(old: list[ReplicaCounts]) -> list[int]:
+    """Take one replica from the oldest MachineSet that has an unavailable machine, ignoring maxUnavailable."""
+    replicas = [size.spec for size in old]
+    for index, size in enumerate(old):
         if size.available < size.existing:
-            planned[index] -= 1
-            return
+            replicas[index] -= 1
+            break
+    return replicas
 
 
 def _scale_down(old: list[ReplicaCounts], removable: int, spare_available: int) -> list[int]:
-    """Scale down the old MachineSets, unavailable replicas first, and return their new replica counts.
+    """Scale down the old MachineSets, unavailable replicas first, and return their new replica counts."""
+    budget = _ScaleDownBudget(removable, spare_available)
+    first_pass = [budget.shrink(size, size.spec, floor=size.available) for size in old]
+    return [budget.shrink(size, replicas, floor=0) for size, replicas in zip(old, first_pass, strict=True)]
 
-    At most `removable` replicas are removed, and at most `spare_available` of them may be available machines. Each
-    deletion is assumed to hit an available machine, because the controller cannot choose which one is deleted.
-    """
-    planned = [size.spec for size in old]
-    # The first pass removes only unavailable replicas. The second may also remove available ones.
-    for keep_available in (True, False):
-        for index, size in enumerate(old):
-            current = planned[index]
-            floor = size.available if keep_available else 0
-            target = max(current - removable, floor)
-            if target >= current:
-                continue
 
-            if size.available:
-                lowest_safe = size.existing - max(spare_available, 0)
-                target = max(target, lowest_safe)
-                target = min(target, current)  # an old MachineSet never grows
-                spare_available -= min(size.available, size.surplus_over(target))
-            removable -= current - target
-            planned[index] = target
-    return planned
+@dataclass
+class _ScaleDownBudget:
+    removable: int
+    """How many more replicas may be removed."""
+    spare_available: int
+    """How many of those may be available machines."""
+
+    def shrink(self, size: ReplicaCounts, current: int, *, floor: int) -> int:
+        """Spend the budget to lower a MachineSet from `current` towards `floor`, and return its new replicas."""
+        target = max(current - self.removable, floor)
+        if target >= current:
+            return current
+
+        # The controller cannot choose the machine, so assume that each deletion hits an available one.
+        if size.available:
+            lowest_safe = min(size.existing - max(self.spare_available, 0), current)
+            target = max(target, lowest_safe)
+            self.spare_available -= min(size.available, size.surplus_over(target))
+        self.removable -= current - target
+        return target
 
 
 def resolve_rollout_limits(pool: PoolRecord) -> tuple[int, int]:

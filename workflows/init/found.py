@@ -121,12 +121,7 @@ class _ClusterReader:
         exempt = self._exemptions.get((namespace, name), Exempt())
         templates = [parse_reference(pool, *WORKER_TEMPLATE_PATH) for pool in workers]
         if adapter is None:  # the control plane is unsupported, so runs supervise only the workers
-            notes = list(advice.workers_only_notes(cluster, enforce=self._can_gate))
-            notes += _worker_strategy_notes(cluster, workers, exempt, enforce=self._can_gate)
-            kinds = self._machine_kinds(templates)
-            return Cluster(
-                namespace, name, kinds, enforce=self._can_gate, notes=tuple(notes), provider=registry.OTHER_PROVIDER
-            )
+            return self._describe_workers_only(cluster, workers, templates, exempt)
 
         # The control plane's kind comes first in `machine_kinds`.
         templates.insert(0, parse_reference(control_plane, *adapter.infrastructure_path))
@@ -149,6 +144,17 @@ class _ClusterReader:
             service_account=advice.custom_service_account(adapter, provider_deployments),
             talos=talosctl.find_newest_release(adapter, control_plane, machines),
             machine_kinds=self._machine_kinds(templates),
+        )
+
+    def _describe_workers_only(
+        self, cluster: Object, workers: list[Object], templates: list[Reference], exempt: Exempt
+    ) -> Cluster:
+        namespace, name = _namespace_and_name(cluster)
+        notes = list(advice.workers_only_notes(cluster, enforce=self._can_gate))
+        notes += _worker_strategy_notes(cluster, workers, exempt, enforce=self._can_gate)
+        kinds = self._machine_kinds(templates)
+        return Cluster(
+            namespace, name, kinds, enforce=self._can_gate, notes=tuple(notes), provider=registry.OTHER_PROVIDER
         )
 
     def _list_members(self, kind: Kind, namespace: str, cluster_name: str) -> list[Object]:

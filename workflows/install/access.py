@@ -4,8 +4,8 @@ Each step wraps `connect`. The operator agrees to all steps at once, so the chan
 previewed first. If a new warning appears when the step runs, the step fails instead of asking again.
 """
 
+from collections.abc import Sequence
 from dataclasses import dataclass
-from functools import partial
 from pathlib import Path
 
 from guards.exits import Exit
@@ -42,6 +42,36 @@ class WorkloadRoute:
             raise CommandError(Exit.USAGE, f"{cause}. Next: {advice}")
 
 
+@dataclass(frozen=True, slots=True)
+class _AccessChange:
+    """A request to connect or disconnect, with what the operator has been shown of it."""
+
+    client: Client
+    request: ConnectRequest
+    route: WorkloadRoute
+    store_only: bool = False
+    shown_warnings: Sequence[str] = ()
+    shown_notes: Sequence[str] = ()
+
+    def run(self) -> None:
+        access = self.route.kubeconfig, self.route.context
+        self.request.run(
+            self.client,
+            access,
+            self.route.server,
+            store_only=self.store_only,
+            confirm=self._reject_new_warnings,
+            report=self._print_if_new,
+        )
+
+    def _reject_new_warnings(self, warnings: list[str]) -> None:
+        _reject_warnings([warning for warning in warnings if warning not in self.shown_warnings])
+
+    def _print_if_new(self, line: str) -> None:
+        if line not in self.shown_notes:
+            print_message(f"   {line}")
+
+
 def connect_step(
     client: Client, site: Site, root: Path, cluster: Cluster, route: WorkloadRoute
 ) -> tuple[InstallStep, list[ClusterNote]]:
@@ -58,21 +88,24 @@ def connect_step(
     )
     preview, storage_notes = _preview_request(client, request, route)
 
+    name = f"{cluster.namespace}/{cluster.name}"
+    shown_notes = [f"{name}: {note}" for note in storage_notes]
+    change = _AccessChange(client, request, route, shown_warnings=preview.warnings, shown_notes=shown_notes)
+    step = InstallStep(
+        f"Give runs their own ServiceAccounts in cluster {name}", change.run, _describe_changes(request, preview)
+    )
+    warnings = [f"warning: {warning}" for warning in preview.warnings]
+    return step, [ClusterNote(name, note) for note in (*warnings, *storage_notes)]
+
+
+def _describe_changes(request: ConnectRequest, preview: Preview) -> tuple[str, ...]:
     details = []
     for account in request.accounts:
         details += [f"{account.name} may {describe_grant(grant)}" for grant in account.grants]
     details += map(str, objects.plan_deletions(preview.desired, preview.live))
     secrets = ", ".join(f"{request.runs_namespace}/{account.secret}" for account in request.accounts)
     details.append(f"store each account's kubeconfig on the management cluster: Secret {secrets}")
-
-    name = f"{cluster.namespace}/{cluster.name}"
-    shown_notes = [f"{name}: {note}" for note in storage_notes]
-    run = partial(
-        _run_request, client, request, route, shown_warnings=preview.warnings, shown_notes=shown_notes, store_only=False
-    )
-    step = InstallStep(f"Give runs their own ServiceAccounts in cluster {name}", run, tuple(details))
-    warnings = [f"warning: {warning}" for warning in preview.warnings]
-    return step, [ClusterNote(name, note) for note in (*warnings, *storage_notes)]
+    return tuple(details)
 
 
 def disconnect_step(
@@ -80,15 +113,19 @@ def disconnect_step(
 ) -> InstallStep:
     """Return the step that undoes `connect`. With `store_only`, the accounts stay in the workload cluster."""
     request = ConnectRequest(
-        site, runs_namespace=site.argo.namespace, namespace=cluster.namespace, name=cluster.name, cluster=None
+        site,
+        runs_namespace=site.argo.namespace,
+        namespace=cluster.namespace,
+        name=cluster.name,
+        cluster=None,  # makes it a request to disconnect
     )
     details = [f"delete its kubeconfigs in namespace {request.runs_namespace}"]
     if not store_only:
         preview, _ = _preview_request(client, request, route)
         deletions = objects.plan_deletions((), preview.live)  # no object is desired any more
         details += [f"workload cluster: {deletion}" for deletion in deletions]
-    run = partial(_run_request, client, request, route, shown_warnings=[], shown_notes=[], store_only=store_only)
-    return InstallStep(f"Remove the access to cluster {cluster.namespace}/{cluster.name}", run, tuple(details))
+    change = _AccessChange(client, request, route, store_only=store_only)
+    return InstallStep(f"Remove the access to cluster {cluster.namespace}/{cluster.name}", change.run, tuple(details))
 
 
 def _preview_request(client: Client, request: ConnectRequest, route: WorkloadRoute) -> tuple[Preview, list[str]]:
@@ -97,7 +134,7 @@ def _preview_request(client: Client, request: ConnectRequest, route: WorkloadRou
     connector = Connector(
         workload,
         request.runs_namespace,
-        confirm=partial(_reject_new_warnings, []),
+        confirm=_reject_warnings,  # a preview asks for no confirmation
         report=print_message,
         may_lack_hooks=request.may_lack_hooks,
     )
@@ -110,28 +147,6 @@ def _preview_request(client: Client, request: ConnectRequest, route: WorkloadRou
         raise CommandError(error.exit, str(error)) from error
 
 
-def _run_request(  # noqa: PLR0913 - the request, and what was shown of it
-    client: Client,
-    request: ConnectRequest,
-    route: WorkloadRoute,
-    shown_warnings: list[str],
-    shown_notes: list[str],
-    *,
-    store_only: bool,
-) -> None:
-    """Carry out the request. Fail on a warning that the preview did not show, and repeat none of its notes."""
-
-    def print_if_new(line: str) -> None:
-        if line not in shown_notes:
-            print_message(f"   {line}")
-
-    access = route.kubeconfig, route.context
-    check_warnings = partial(_reject_new_warnings, shown_warnings)
-    request.run(client, access, route.server, store_only=store_only, confirm=check_warnings, report=print_if_new)
-
-
-def _reject_new_warnings(shown_warnings: list[str], warnings: list[str]) -> None:
-    """Refuse a warning that the operator has not seen, and so has not agreed to."""
-    for warning in warnings:
-        if warning not in shown_warnings:
-            raise CommandError(Exit.REFUSED, f"the cluster has changed since you agreed: {warning}")
+def _reject_warnings(warnings: list[str]) -> None:
+    if warnings:
+        raise CommandError(Exit.REFUSED, f"the cluster has changed since you agreed: {warnings[0]}")

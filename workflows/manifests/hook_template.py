@@ -65,9 +65,7 @@ def build_hook_template(site: Site, phase: Phase, hook: Hook, loader: PythonHook
     """Return the template of a hook of any kind. Without a loader, a `python` hook gets only its name."""
     name_field = {"name": phase.template_of(hook.name)}
     if isinstance(hook, StorageHook):
-        retry = _retry_strategy(hook) | {"expression": storage.RETRY_UNLESS_REFUSED}
-        pod = storage.step_template(site, phase, hook, ENCODED_VALUES_INPUT)
-        return name_field | _with_pod_settings(hook, pod | {"retryStrategy": retry})
+        return name_field | _storage_template(site, phase, hook)
     if loader is None and hook.python is not None:
         return name_field
 
@@ -82,6 +80,12 @@ def build_hook_template(site: Site, phase: Phase, hook: Hook, loader: PythonHook
         raise SiteError(f"{phase} hook {hook.name}{where}: {error}") from error
 
 
+def _storage_template(site: Site, phase: Phase, hook: StorageHook) -> Manifest:
+    retry = _retry_strategy(hook) | {"expression": storage.RETRY_UNLESS_REFUSED}
+    pod = storage.step_template(site, phase, hook, ENCODED_VALUES_INPUT)
+    return _with_pod_settings(hook, pod | {"retryStrategy": retry})
+
+
 def _build_user_template(phase: Phase, hook: Hook, loader: PythonHookLoader | None) -> tuple[Manifest, Collection[str]]:
     """Return the unnamed template of a user's hook, and the names of the inputs that the hook requires."""
     if hook.template_ref:
@@ -93,47 +97,6 @@ def _build_user_template(phase: Phase, hook: Hook, loader: PythonHookLoader | No
         pod = _container_template(hook)
         required = []
     return _with_pod_settings(hook, with_kubeconfig(phase, hook, pod)), required
-
-
-def _require_supplied(site: Site, phase: Phase, hook: Hook, required: Collection[str]) -> None:
-    """Raise `UserCodeError` if a hook requires an input that is never set in its phase or for its pools.
-
-    Without this check at export time, the hook would fail only after a machine had been removed.
-    """
-    for name in required:
-        if is_always_empty(name, phase) and not _may_expect_empty_value(site, phase, hook, name):
-            alternative = f"remove {name} from `inputs`" if hook.template_ref else f"give {name} a default"
-            raise UserCodeError(
-                f"it requires {name}, which is always empty in {phase}",
-                f"move the hook to {format_phases_with_value(name)}, or {alternative}",
-            )
-
-    if "prepared" in required:
-        _require_prepared_supplier(site, hook)
-
-
-def _may_expect_empty_value(site: Site, phase: Phase, hook: Hook, name: str) -> bool:
-    """Return whether beforeMachine sets this value, and the hook is also listed in another phase.
-
-    Such a hook may require `machine` and still cope with an empty value in afterRollout, so `export` only warns.
-    """
-    if is_always_empty(name, Phase.BEFORE_MACHINE):
-        return False
-    return any(other_phase != phase for other_phase in find_hook_phases(site, hook))
-
-
-def _require_prepared_supplier(site: Site, hook: Hook) -> None:
-    """Raise `UserCodeError` for the first pool in which no beforeMachine hook supplies the value `prepared`."""
-    for pool, before_hooks in pools_without_prepared(site, hook.name):
-        if before_hooks:
-            problem = f"several beforeMachine hooks ({', '.join(before_hooks)}) and none of this name"
-        else:
-            problem = "no beforeMachine hook"
-        raise UserCodeError(
-            f"it requires prepared, but {pool} has {problem}",
-            f"add or rename a beforeMachine hook so that this pool has one named {hook.name}, "
-            "or list both hooks only under the pools that need them",
-        )
 
 
 def _reference_template(phase: Phase, hook: Hook) -> Manifest:
@@ -206,6 +169,83 @@ def _add_encoded_values(template: Manifest, declared_inputs: dict[str, Manifest]
     script["env"] = [*variables, *script.get("env", [])]
 
 
+def _with_pod_settings(hook: Hook, template: Manifest) -> Manifest:
+    """Return the template with the hook's ServiceAccount and limits. Its containers are changed in place."""
+    _configure_containers(hook, template)
+    defaults = {"serviceAccountName": hook.account, "automountServiceAccountToken": True, "daemon": False}
+    # The template overrides these defaults, except for `daemon`: Argo does not wait for a daemon to finish.
+    user_fields = {key: value for key, value in template.items() if value != {} and key != "daemon"}
+    return defaults | user_fields | _limit_fields(hook, template)
+
+
+def _configure_containers(hook: Hook, template: Manifest) -> None:
+    if "securityContext" not in template:  # an author who sets the pod's context also decides for its containers
+        for container in iter_containers(template):
+            container.setdefault("securityContext", restricted_container_context())
+    if hook.log_in_message:  # the kubelet keeps the last 2 KiB, and Argo appends them to the message of the pod's node
+        for container in iter_containers(template):
+            container["terminationMessagePolicy"] = "FallbackToLogsOnError"
+
+
+def _limit_fields(hook: Hook, template: Manifest) -> Manifest:
+    """Return the timeout and the retry strategy, each if the hook's config sets it or the template lacks it."""
+    has_own_timeout = "activeDeadlineSeconds" in template or "timeout" in template
+    sets_timeout = "timeout" in hook.model_fields_set or not has_own_timeout
+    sets_retries = "retries" in hook.model_fields_set or "retryStrategy" not in template
+
+    retries: Manifest = {"retryStrategy": _retry_strategy(hook)} if sets_retries else {}
+    if not sets_timeout:
+        return retries
+    # Argo replaces the pod's deadline with `timeout`, so the controller's default must not fill that in.
+    return {"activeDeadlineSeconds": hook.seconds, **retries, "timeout": f"{hook.seconds}s"}
+
+
+def _retry_strategy(hook: Hook) -> Manifest:
+    backoff = {"duration": "5s", "factor": "2", "cap": "1m", "maxDuration": format_duration(UNLIMITED_DURATION)}
+    return {"limit": str(hook.retries), "retryPolicy": "Always", "backoff": backoff}
+
+
+def _require_supplied(site: Site, phase: Phase, hook: Hook, required: Collection[str]) -> None:
+    """Raise `UserCodeError` if a hook requires an input that is never set in its phase or for its pools.
+
+    Without this check at export time, the hook would fail only after a machine had been removed.
+    """
+    for name in required:
+        if is_always_empty(name, phase) and not _may_expect_empty_value(site, phase, hook, name):
+            alternative = f"remove {name} from `inputs`" if hook.template_ref else f"give {name} a default"
+            raise UserCodeError(
+                f"it requires {name}, which is always empty in {phase}",
+                f"move the hook to {format_phases_with_value(name)}, or {alternative}",
+            )
+
+    if "prepared" in required:
+        _require_prepared_supplier(site, hook)
+
+
+def _may_expect_empty_value(site: Site, phase: Phase, hook: Hook, name: str) -> bool:
+    """Return whether beforeMachine sets this value, and the hook is also listed in another phase.
+
+    Such a hook may require `machine` and still cope with an empty value in afterRollout, so `export` only warns.
+    """
+    if is_always_empty(name, Phase.BEFORE_MACHINE):
+        return False
+    return any(other_phase != phase for other_phase in find_hook_phases(site, hook))
+
+
+def _require_prepared_supplier(site: Site, hook: Hook) -> None:
+    """Raise `UserCodeError` for the first pool in which no beforeMachine hook supplies the value `prepared`."""
+    for pool, before_hooks in pools_without_prepared(site, hook.name):
+        if before_hooks:
+            problem = f"several beforeMachine hooks ({', '.join(before_hooks)}) and none of this name"
+        else:
+            problem = "no beforeMachine hook"
+        raise UserCodeError(
+            f"it requires prepared, but {pool} has {problem}",
+            f"add or rename a beforeMachine hook so that this pool has one named {hook.name}, "
+            "or list both hooks only under the pools that need them",
+        )
+
+
 def _require_consistent_dry_run(hook: Hook, is_required_by_name: dict[str, bool]) -> None:
     """Raise `UserCodeError` if the hook's parameter `dry_run` does not fit its config key `drill`."""
     if hook.drill and DRY_RUN_INPUT not in is_required_by_name:
@@ -254,36 +294,3 @@ def _require_account(hook: Hook, template: Manifest) -> None:
         if account != hook.account:
             advice = f"set the hook's serviceAccountName to {account}, or remove it from the template"
             raise UserCodeError(f"it names the ServiceAccount {account}, but the hook has {hook.account}", advice)
-
-
-def _with_pod_settings(hook: Hook, template: Manifest) -> Manifest:
-    """Return a hook's Argo template with its ServiceAccount, timeout and retry strategy added.
-
-    A timeout or retry strategy already in the template is kept, unless the hook's config sets one.
-    """
-    limits: Manifest = {"activeDeadlineSeconds": hook.seconds, "retryStrategy": _retry_strategy(hook)}
-    has_own_timeout = "activeDeadlineSeconds" in template or "timeout" in template
-    if has_own_timeout and "timeout" not in hook.model_fields_set:
-        del limits["activeDeadlineSeconds"]
-    else:
-        # Argo replaces the pod's deadline with `timeout`, so the controller's default must not fill that in.
-        limits["timeout"] = f"{hook.seconds}s"
-    if "retries" not in hook.model_fields_set and "retryStrategy" in template:
-        del limits["retryStrategy"]
-
-    if "securityContext" not in template:  # an author who sets the pod's context also decides for its containers
-        for container in iter_containers(template):
-            container.setdefault("securityContext", restricted_container_context())
-    if hook.log_in_message:  # the kubelet keeps the last 2 KiB, and Argo appends them to the message of the pod's node
-        for container in iter_containers(template):
-            container["terminationMessagePolicy"] = "FallbackToLogsOnError"
-
-    defaults = {"serviceAccountName": hook.account, "automountServiceAccountToken": True, "daemon": False}
-    # The template overrides these defaults, except for `daemon`: Argo does not wait for a daemon to finish.
-    user_fields = {key: value for key, value in template.items() if value != {} and key != "daemon"}
-    return defaults | user_fields | limits
-
-
-def _retry_strategy(hook: Hook) -> Manifest:
-    backoff = {"duration": "5s", "factor": "2", "cap": "1m", "maxDuration": format_duration(UNLIMITED_DURATION)}
-    return {"limit": str(hook.retries), "retryPolicy": "Always", "backoff": backoff}

@@ -20,6 +20,7 @@ from dataclasses import dataclass, field, replace
 from functools import cached_property
 from itertools import chain
 from operator import attrgetter
+from typing import NamedTuple
 
 from guards.judge.findings import RuleFinding
 from workflows.verify.appliers.argo_cds import ArgoCdInstances
@@ -41,7 +42,13 @@ APPLIER_KIND_PATTERN = re.compile(r"kind\W+(Application|ApplicationSet|Kustomiza
 
 AppliedObject = tuple[Applier, Object]
 """A pair of an Applier (an Application, Kustomization or folder) and one Kubernetes object that it applies."""
+_ObjectIndex = dict[str, list[AppliedObject]]
 name_of: Callable[[Object], str] = attrgetter("name")
+
+
+class _IndexKey(NamedTuple):
+    key: Callable[[Object], str]
+    only_deployed: bool
 
 
 @dataclass(frozen=True)
@@ -87,10 +94,7 @@ class Tree:
     The repository's other objects are not checked, but references to them can still be resolved.
     """
     checks_deployed: bool = True
-    """Whether `verify` is currently checking the deployed manifests or the unused ones.
-
-    True selects those that Argo CD or Flux deploys. False selects those that nothing deploys.
-    """
+    """Whether `checked_appliers` are the deployed appliers, or all the others."""
     is_trackable: Callable[[str], bool] = lambda path: True
     """A function that returns whether a path can be committed, that is, whether git does not ignore it."""
     is_plaintext: Callable[[str], bool] = lambda path: True
@@ -101,7 +105,7 @@ class Tree:
     """The cached results of talosctl, keyed by its whole input. Several trees may share the cache."""
     comparisons: "list[tuple[Tree, list[ObjectChange]]]" = field(default_factory=list, init=False, repr=False)
     """A cache of the earlier trees that this one was compared with, each with the objects that exist in both."""
-    _indexes: dict[tuple[Callable[[Object], str], bool], dict[str, list[AppliedObject]]] = field(default_factory=dict)
+    _indexes: dict[_IndexKey, _ObjectIndex] = field(default_factory=dict)
     """The cached results of `_index_objects`, by its arguments."""
 
     @cached_property
@@ -137,7 +141,7 @@ class Tree:
         candidates = [(owner, item) for owner, item in same_name if is_match(item)]
         return closest_candidates(applier, candidates) or candidates
 
-    def index_visible_objects(self, applier: Applier, key: Callable[[Object], str]) -> dict[str, list[AppliedObject]]:
+    def index_visible_objects(self, applier: Applier, key: Callable[[Object], str]) -> _ObjectIndex:
         """Return the objects that the applier's manifests can refer to, grouped by `key(object)`.
 
         Deployed manifests can refer only to objects that are deployed too. The result is cached, because there may be a
@@ -149,13 +153,14 @@ class Tree:
         """Return the objects with this name, whether or not the tree shows what deploys them."""
         return self._index_objects(name_of, only_deployed=False).get(name, [])
 
-    def _index_objects(self, key: Callable[[Object], str], only_deployed: bool) -> dict[str, list[AppliedObject]]:
-        if (key, only_deployed) not in self._indexes:
+    def _index_objects(self, key: Callable[[Object], str], only_deployed: bool) -> _ObjectIndex:
+        index_key = _IndexKey(key, only_deployed)
+        if index_key not in self._indexes:
             visible = self.applied_objects
             if only_deployed:
                 visible = [(applier, item) for applier, item in visible if applier.is_deployed]
-            self._indexes[key, only_deployed] = group_pairs((key(item), (applier, item)) for applier, item in visible)
-        return self._indexes[key, only_deployed]
+            self._indexes[index_key] = group_pairs((key(item), (applier, item)) for applier, item in visible)
+        return self._indexes[index_key]
 
     def is_substituted(self, item: Object) -> bool:
         """Return whether one of the object's appliers may replace a variable in it."""
@@ -180,11 +185,7 @@ class Tree:
         return {os.path.realpath(path) for path in self.used_files}
 
     def select_appliers(self, *, reached: bool) -> "Tree":
-        """Return a copy of this repository model in which the `verify` rules check only some of the manifests.
-
-        With `reached=True` they check the manifests that Argo CD or Flux applies. With `reached=False` they check all
-        others.
-        """
+        """Return a copy in which the rules check the deployed appliers if `reached`, and otherwise all the others."""
         appliers = [applier for applier in self.appliers if applier.is_deployed is reached]
         return replace(self, checked_appliers=appliers, checks_deployed=reached)
 

@@ -37,7 +37,9 @@ def remedies_for_wait(poll: Poll, wait: Wait) -> tuple[Remedy, ...]:
     # otherwise a way to skip the wait.
     needs_further_remedy = refers_to_explain and not retries
     if needs_further_remedy or not own_remedies:
-        remedies += _skip_remedies(poll, wait)
+        started_records = [record for record in open_replacements(poll) if record.departed_at]
+        remedies += _skip_remedies(poll, wait, started_records)
+        remedies += _override_remedies(poll, wait, started_records)
     return sort_by_risk(remedies)
 
 
@@ -77,17 +79,18 @@ def undo_hook_remedies(poll: Poll, wait: Wait) -> tuple[Remedy, ...]:
     return fix_hooks, fix_cluster
 
 
-def _skip_remedies(poll: Poll, wait: Wait) -> Iterator[Remedy]:
-    """Yield the remedies that end the wait although its cause remains."""
-    started_records = [record for record in open_replacements(poll) if record.departed_at]
+def _skip_remedies(poll: Poll, wait: Wait, started_records: list[Replacement]) -> Iterator[Remedy]:
+    """Yield the remedies that skip what an open replacement still waits for."""
+    delays_completion = not wait.before  # otherwise it delays the removal that `before` names
     for record in started_records:
-        # `wait.before` names the removal that the wait delays. If it is empty, the wait delays the end of a
-        # replacement.
-        if not wait.before and pool_reference(poll, record) == wait.pool:
+        if delays_completion and pool_reference(poll, record) == wait.pool:
             yield from skip_or_close_remedies(poll, record)
         elif wait.rule == "hook" and are_after_hooks_due(poll, record):
             yield from skip_hooks_remedies(poll, record)
 
+
+def _override_remedies(poll: Poll, wait: Wait, started_records: list[Replacement]) -> Iterator[Remedy]:
+    """Yield the override that lets the delayed removal through the gate."""
     if held_machines := _held_machines(poll, wait):
         text = f"override the gate, which may destroy data: it skips the checks and hooks of {wait.before}"
         for record in started_records[:_MAX_RECORDS_IN_WARNING]:

@@ -74,26 +74,30 @@ def for_each_server(check: RenderingCheck) -> Callable[[Successor], Iterator[Rul
 
     @wraps(check)
     def rule(successor: Successor) -> Iterator[RuleFinding]:
-        pool_rendering = render_config(successor)
-        pool_findings = {finding.identity: finding for finding in check(successor, pool_rendering)}
-        has_known_server = any(server.certain for server in successor.servers or ())
-        findings = {} if has_known_server else dict(pool_findings)
-
-        for rendering in render_per_server(successor):
-            server = rendering.server
-            assert server
-            server_findings: Iterable[RuleFinding] = pool_findings.values()
-            server_has_patches = len(rendering.steps) > len(pool_rendering.steps)
-            if server_has_patches:
-                server_findings = check(successor, rendering)
-
-            for finding in server_findings:
-                if finding.identity not in pool_findings:
-                    finding = _attribute_to_server(finding, server)
-                findings.setdefault(finding.identity, finding)
-        return iter(findings.values())
+        unique: dict[object, RuleFinding] = {}
+        for finding in _check_pool_and_servers(check, successor):
+            unique.setdefault(finding.identity, finding)
+        return iter(unique.values())
 
     return rule
+
+
+def _check_pool_and_servers(check: RenderingCheck, successor: Successor) -> Iterator[RuleFinding]:
+    pool_rendering = render_config(successor)
+    pool_findings = {finding.identity: finding for finding in check(successor, pool_rendering)}
+    has_known_server = any(server.certain for server in successor.servers or ())
+    if not has_known_server:
+        yield from pool_findings.values()
+
+    for rendering in render_per_server(successor):
+        server = rendering.server
+        assert server
+        server_has_patches = len(rendering.steps) > len(pool_rendering.steps)
+        if server_has_patches:
+            for finding in check(successor, rendering):
+                yield finding if finding.identity in pool_findings else _attribute_to_server(finding, server)
+        else:
+            yield from pool_findings.values()
 
 
 def _attribute_to_server(finding: RuleFinding, server: ConfigObject) -> RuleFinding:

@@ -38,27 +38,28 @@ class _WorkflowSource(NamedTuple):
 def check_controller(facts: DoctorFacts) -> Iterator[ResultRow]:
     """Check the version and readiness of the controller that is responsible for the runs."""
     served_version = facts.served_version(WORKFLOW)
-    deployments = [candidate.deployment for candidate in find_responsible_controllers(facts)]
-    if find_deployments(facts, CONTROLLER_IMAGE) and not deployments:
+    responsible = [controller.deployment for controller in find_responsible_controllers(facts)]
+    if responsible:
+        yield from _check_responsible(responsible, served_version)
+    elif find_deployments(facts, CONTROLLER_IMAGE):
         yield _report_no_controller(facts)
-        return
+    else:
+        yield check_release([], CONTROLLER_IMAGE, served_version)
 
-    row = check_release(deployments, CONTROLLER_IMAGE, served_version)
+
+def _check_responsible(deployments: list[Object], served_version: str) -> list[ResultRow]:
+    """Return the problems of the controllers that pick up the runs, or else one pass."""
+    release_row = check_release(deployments, CONTROLLER_IMAGE, served_version)
     ready_names = [describe_object(deployment) for deployment in deployments if _is_ready(deployment)]
-    if row.mark is Severity.GOOD and len(ready_names) > 1:
-        row = warning_row(
-            f"{' and '.join(ready_names)} all pick up the runs; separate controllers do not share mutexes"
-        )
 
-    if not deployments:
-        yield row
-        return
-
-    # The warning about an untested release replaces a pass, but hides no other problem.
-    untested_warnings = list(_warn_if_untested(deployments[0]))
-    if row.mark is not Severity.GOOD or not untested_warnings:
-        yield row
-    yield from untested_warnings
+    problems = []
+    if release_row.mark is not Severity.GOOD:
+        problems.append(release_row)
+    elif len(ready_names) > 1:
+        message = f"{' and '.join(ready_names)} all pick up the runs; separate controllers do not share mutexes"
+        problems.append(warning_row(message))
+    problems.extend(_warn_if_untested(deployments[0]))
+    return problems or [release_row]
 
 
 def _report_no_controller(facts: DoctorFacts) -> ResultRow:

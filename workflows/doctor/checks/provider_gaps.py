@@ -88,12 +88,14 @@ def _add_provider_evidence(
 
     # A gate on DELETE requests recognizes the provider by its ServiceAccount. Without a controller
     # to compare that account with, at least check that it exists.
-    is_missing = False
-    if not evidence.controllers:
-        namespace, name = account.split("/")
-        is_missing = facts.get(SERVICE_ACCOUNT, namespace, name) is None
+    is_missing = not evidence.controllers and not _account_exists(facts, account)
     exported_policy = GatePolicy(account=account, hook=adapter.gate.hook)
     return replace(evidence, policy=exported_policy, is_account_missing=is_missing)
+
+
+def _account_exists(facts: DoctorFacts, account: str) -> bool:
+    namespace, name = account.split("/")
+    return facts.get(SERVICE_ACCOUNT, namespace, name) is not None
 
 
 def check_provider_is_gated(facts: DoctorFacts, cluster: Cluster) -> Iterator[ResultRow]:

@@ -9,7 +9,7 @@ applier that `plan` does not evaluate, so that any of the applier's objects may 
 
 `Accounting` works in four stages:
 
-1. `_trace_files` gives each file a default account, and finds the objects that differ between the two commits.
+1. `trace_changes` gives each file a default account, and finds the objects that differ between the two commits.
 2. `_trace_difference` examines each such object according to its `Role`, and may find further differences. This tool's
    own objects (`Role.ORCHESTRATOR`) are skipped, because they can delay a replacement but not cause one.
 3. `_record_doubt` keeps or dismisses each doubt as it arises.
@@ -17,6 +17,7 @@ applier that `plan` does not evaluate, so that any of the applier's objects may 
    machines, and UNDERSTOOD if its effect is known.
 """
 
+from collections import deque
 from collections.abc import Iterable, Iterator
 from dataclasses import replace
 from functools import cache, partial
@@ -85,17 +86,13 @@ class Accounting:
 
         self._consumer_tracers = [ConsumerTracer(tree) for tree in commits.trees]
         self._chart_classifiers = {id(tree): ChartClassifier(tree) for tree in commits.trees}
-        self._appliers_by_manifest: dict[SourceLocation, list[TreeApplier]] = {}
-        """The appliers by the place of their manifest. An ApplicationSet has several."""
-        for tree in commits.trees:
-            for applier in tree.appliers:
-                if applier.manifest:
-                    place = applier.manifest.root.place
-                    self._appliers_by_manifest.setdefault(place, []).append((tree, applier))
+        self._appliers_by_manifest = _index_appliers_by_manifest(commits)
 
     def trace_changes(self) -> None:
         """Trace every changed file, and add the doubts that come from comparing pools and ClusterClasses."""
-        self._record_entries(self._trace_files())
+        self._record_entries(self._trace_appliers())
+        self._record_entries(account_for_config_files(self.commits))
+        self._record_entries(self._trace_remaining_files())
 
         after = self.machine_changes.after
         before = self.machine_changes.before
@@ -113,11 +110,8 @@ class Accounting:
                 files |= difference.files
         self._record_doubt(replace(doubt, files=files))
 
-    def _trace_files(self) -> Iterator[AccountingEntry]:
-        """Yield what the changed files lead to: first through appliers, then as config files, then on their own.
-
-        This must stay lazy, because `_trace_remaining_files` skips the files that the caller has recorded by then.
-        """
+    def _trace_appliers(self) -> Iterator[AccountingEntry]:
+        """Yield the default accounts, the doubts and the differences of the appliers that have changed."""
         applier_changes = find_applier_changes(self.commits)
         blind_appliers: dict[ApplierChange, BlindSpot] = {}
         for change in applier_changes:
@@ -133,8 +127,6 @@ class Accounting:
                 yield uncertainty
 
         yield from find_differences(self.commits, applier_changes, blind_appliers)
-        yield from account_for_config_files(self.commits)
-        yield from self._trace_remaining_files()
 
     def _trace_remaining_files(self) -> Iterator[AccountingEntry]:
         """Yield the entries of the files that have no status yet, and a doubt for any other that does not parse."""
@@ -150,8 +142,9 @@ class Accounting:
     def _record_entries(self, entries: Iterable[AccountingEntry]) -> None:
         """Store each entry by its type, together with the entries that follow from each new difference."""
         for initial_entry in entries:
-            queue = [initial_entry]
-            for entry in queue:  # grows by what follows from a difference
+            queue = deque([initial_entry])
+            while queue:
+                entry = queue.popleft()
                 if isinstance(entry, FileAccount):
                     self._default_accounts.setdefault(entry.path, entry)
                 elif isinstance(entry, VerifyFinding):
@@ -159,7 +152,7 @@ class Accounting:
                 elif isinstance(entry, Doubt):
                     self._record_doubt(entry)
                 else:
-                    queue += self._record_difference(entry)
+                    queue.extend(self._record_difference(entry))
 
     def _record_difference(self, difference: Difference) -> list[Doubt | Difference]:
         """Store a difference unless it is known already, and return what follows from it."""
@@ -256,28 +249,15 @@ class Accounting:
         """Return the status of each changed file. A doubt overrides every other status of its files."""
         by_path = dict(self._default_accounts)
         for account in (
-            *self._accounts_from_differences(),
+            *_accounts_from_differences(self.differences),
             *self._accounts_from_dismissed_doubts(),
-            *self._accounts_from_doubts(),
+            *_accounts_from_doubts(self.doubts, self.commits),
         ):
             by_path[account.path] = account
 
         # The result names each file as git does, relative to the repository's root.
         changed_files = sorted(self.commits.changed_files.items())
         return [by_path[path]._replace(path=git_name) for path, git_name in changed_files]
-
-    def _accounts_from_differences(self) -> Iterator[FileAccount]:
-        """Yield a status for each file that changes objects. It is unrelated if they are only applications or data."""
-        changed_objects: dict[str, list[Object]] = {}
-        for difference in self.differences:
-            for path in difference.files:
-                changed_objects.setdefault(path, []).append(difference.item)
-
-        for path, manifests in changed_objects.items():
-            is_harmless = all(role_of(manifest) in (Role.APPLICATION, Role.DATA) for manifest in manifests)
-            kinds = join_truncated(sorted({manifest.kind for manifest in manifests}))
-            status = FileStatus.UNRELATED if is_harmless else FileStatus.UNDERSTOOD
-            yield FileAccount(path, status, f"changes {kinds}")
 
     def _accounts_from_dismissed_doubts(self) -> Iterator[FileAccount]:
         """Mark the files of dismissed doubts as unrelated."""
@@ -297,14 +277,39 @@ class Accounting:
                 reason = f"{chart} is not rendered, and is assumed to be an application"
                 yield FileAccount(path, FileStatus.UNRELATED, reason)
 
-    def _accounts_from_doubts(self) -> Iterator[FileAccount]:
-        for doubt in reversed(self.doubts):  # so that a file keeps its first doubt
-            needs_no_prefix = doubt.files == {doubt.name} or doubt.text.startswith(doubt.name)
-            reason = doubt.text if needs_no_prefix else f"{doubt.name}: {doubt.text}"
-            # A doubt has no files if its cause is, for example, a new folder from which an Application is generated.
-            # All changed files are then marked as unread.
-            for path in doubt.files or self.commits.changed_files:
-                yield FileAccount(path, FileStatus.UNREAD, reason)
+
+def _accounts_from_differences(differences: list[Difference]) -> Iterator[FileAccount]:
+    """Yield a status for each file that changes objects. It is unrelated if they are only applications or data."""
+    changed_objects: dict[str, list[Object]] = {}
+    for difference in differences:
+        for path in difference.files:
+            changed_objects.setdefault(path, []).append(difference.item)
+
+    for path, manifests in changed_objects.items():
+        is_harmless = all(role_of(manifest) in (Role.APPLICATION, Role.DATA) for manifest in manifests)
+        kinds = join_truncated(sorted({manifest.kind for manifest in manifests}))
+        status = FileStatus.UNRELATED if is_harmless else FileStatus.UNDERSTOOD
+        yield FileAccount(path, status, f"changes {kinds}")
+
+
+def _accounts_from_doubts(doubts: list[Doubt], commits: GitRange) -> Iterator[FileAccount]:
+    for doubt in reversed(doubts):  # so that a file keeps its first doubt
+        needs_no_prefix = doubt.files == {doubt.name} or doubt.text.startswith(doubt.name)
+        reason = doubt.text if needs_no_prefix else f"{doubt.name}: {doubt.text}"
+        # A doubt has no files if its cause is, for example, a new folder from which an Application is generated.
+        # All changed files are then marked as unread.
+        for path in doubt.files or commits.changed_files:
+            yield FileAccount(path, FileStatus.UNREAD, reason)
+
+
+def _index_appliers_by_manifest(commits: GitRange) -> dict[SourceLocation, list[TreeApplier]]:
+    """Return the appliers by the place of their manifest. An ApplicationSet has several."""
+    by_place: dict[SourceLocation, list[TreeApplier]] = {}
+    for tree in commits.trees:
+        for applier in tree.appliers:
+            if applier.manifest:
+                by_place.setdefault(applier.manifest.root.place, []).append((tree, applier))
+    return by_place
 
 
 def _has_dependents(difference: Difference) -> bool:

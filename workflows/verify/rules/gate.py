@@ -25,7 +25,7 @@ from workflows.holding.deployments import (
     read_controller,
 )
 from workflows.holding.gaps import Gap, GatedPool, GateEvidence, find_gap
-from workflows.holding.policy import POLICY, read_policy
+from workflows.holding.policy import POLICY, GatePolicy, read_policy
 from workflows.verify.appliers.model import Applier
 from workflows.verify.configs import ClusterEntry
 from workflows.verify.findings import VerifyFinding, edit_command, make_error
@@ -36,6 +36,8 @@ from workflows.verify.rules.exempt import find_run_parameters
 from workflows.verify.rules.pairs import find_cluster_name
 from workflows.verify.rules.references import NO_WORKER_CLASS, class_template_refs, resolve_references
 from workflows.verify.tree import CLUSTERCTL_VARIABLE, Tree, name_of
+
+_POLICY_NAME_PREFIX = policy_name(namespace="")
 
 
 def check_gate_coverage(tree: Tree) -> Iterator[VerifyFinding]:
@@ -132,28 +134,39 @@ def _collect_evidence(tree: Tree, applier: Applier, manifest: Object) -> GateEvi
     binding = _find_binding(tree, applier, manifest)
     entry = _find_config_entry(tree, applier, manifest)
 
-    evidence = GateEvidence()
-    if entry:
-        provider = entry.setting("controlPlaneProvider")
-        provider_name = provider.text() if provider else registry.DEFAULT_PROVIDER
-        evidence = GateEvidence(configured_providers=(provider_name,))
+    providers: tuple[str, ...] = (_configured_provider(entry),) if entry else ()
     if binding is None:
         if not entry or entry.is_enabled("exempt", "controlPlane"):
             return None
-        return evidence  # the gate may be applied from elsewhere
+        return GateEvidence(configured_providers=providers)  # the gate may be applied from elsewhere
 
     cluster = find_cluster_name(tree, (applier, manifest))
     namespace = binding.root.text("spec", "paramRef", "namespace")
+    exempt: tuple[str, ...] | None = None
     if parameters := find_run_parameters(tree, applier, namespace, cluster):
-        run_provider = parameters.get("controlPlaneProvider", registry.DEFAULT_PROVIDER)
-        configured = (*evidence.configured_providers, run_provider)
+        providers += (parameters.get("controlPlaneProvider", registry.DEFAULT_PROVIDER),)
         exempt = tuple(filter(None, parameters.get("exempt", "").split(",")))
-        evidence = GateEvidence(configured_providers=configured, exempt=exempt)
 
-    for policy in _find_objects(tree, applier, POLICY.name, binding.root.text("spec", "policyName")):
+    return GateEvidence(
+        configured_providers=providers,
+        exempt=exempt,
+        policy=_read_bound_policy(tree, applier, binding, cluster),
+        inactive_reason=explain_inactive_binding(tree, applier, binding),
+    )
+
+
+def _configured_provider(entry: ClusterEntry) -> str:
+    provider = entry.setting("controlPlaneProvider")
+    return provider.text() if provider else registry.DEFAULT_PROVIDER
+
+
+def _read_bound_policy(tree: Tree, applier: Applier, binding: Object, cluster: str) -> GatePolicy | None:
+    """Return the policy that the binding names. Of several definitions, the last readable one counts."""
+    policy = None
+    for definition in _find_objects(tree, applier, POLICY.name, binding.root.text("spec", "policyName")):
         with suppress(Malformed):
-            evidence = replace(evidence, policy=read_policy(policy.plain, cluster))
-    return replace(evidence, inactive_reason=explain_inactive_binding(tree, applier, binding))
+            policy = read_policy(definition.plain, cluster)
+    return policy
 
 
 def explain_inactive_binding(tree: Tree, applier: Applier, binding: Object) -> str:
@@ -172,7 +185,7 @@ def explain_inactive_binding(tree: Tree, applier: Applier, binding: Object) -> s
 
 def bound_permit_name(item: Object) -> str:
     """Return the name of the RolloutPermit of a gate's binding. Empty for other objects, also those of `protect`."""
-    is_gate = item.kind == f"{POLICY.name}Binding" and policy_name("") in item.root.text("spec", "policyName")
+    is_gate = item.kind == f"{POLICY.name}Binding" and _POLICY_NAME_PREFIX in item.root.text("spec", "policyName")
     return item.root.text("spec", "paramRef", "name") if is_gate else ""
 
 
@@ -205,7 +218,7 @@ def _find_objects(tree: Tree, applier: Applier, kind: str, name: str) -> list[Ob
     return [item for owner, item in candidates if owner.destination == applier.destination and item.kind == kind]
 
 
-def _find_controllers(tree: Tree, applier: Applier, item: Object, pool: GatedPool) -> Iterator[ProviderController]:
+def _find_controllers(tree: Tree, applier: Applier, manifest: Object, pool: GatedPool) -> Iterator[ProviderController]:
     """Yield the provider's controllers, if the tree installs them itself or through the Cluster API Operator."""
     adapter = registry.adapter_for_provider(pool.providers[0]) if pool.providers else None
     if adapter is None:
@@ -220,10 +233,10 @@ def _find_controllers(tree: Tree, applier: Applier, item: Object, pool: GatedPoo
         if owner.destination != applier.destination:
             continue
         metadata = {"name": deployment.name, "namespace": deployment.namespace or owner.namespace}
-        manifest = deployment.plain | {"metadata": metadata}
+        namespaced = deployment.plain | {"metadata": metadata}
         with suppress(Malformed):
-            if find_provider_deployments(adapter, [manifest], item.namespace or applier.namespace):
-                yield read_controller(manifest, adapter)
+            if find_provider_deployments(adapter, [namespaced], manifest.namespace or applier.namespace):
+                yield read_controller(namespaced, adapter)
 
 
 def _provider_image(item: Object) -> str:

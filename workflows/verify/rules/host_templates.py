@@ -23,13 +23,7 @@ def check_node_reuse(tree: Tree, before: Tree, since: str) -> Iterator[VerifyFin
 
     Metal3 reads that field from a machine's own template when it releases the host.
     """
-    pools_by_template: dict[int, list[str]] = {}
-    for pair in pair_with_earlier(tree, before):
-        if pair.paths_with_effect(Effect.REPLACES, Effect.MAY_REPLACE):
-            _, pool = pair.after
-            for _, template in resolve_references(before, *pair.before):
-                if _reuses_nodes(template):
-                    pools_by_template.setdefault(id(template), []).append(pool.name)
+    pools_by_template = _rolling_pools_by_template(tree, before)
     if not pools_by_template:
         return
 
@@ -47,6 +41,18 @@ def check_node_reuse(tree: Tree, before: Tree, since: str) -> Iterator[VerifyFin
             )
             command = git_diff_command(since, template.place())
             yield make_warning("reference", template, template.place(), text, next=command)
+
+
+def _rolling_pools_by_template(tree: Tree, before: Tree) -> dict[int, list[str]]:
+    """Return the names of the pools that may roll out, by the `id` of their old template with `nodeReuse`."""
+    pools_by_template: dict[int, list[str]] = {}
+    for pair in pair_with_earlier(tree, before):
+        if pair.paths_with_effect(Effect.REPLACES, Effect.MAY_REPLACE):
+            _, pool = pair.after
+            for _, template in resolve_references(before, *pair.before):
+                if _reuses_nodes(template):
+                    pools_by_template.setdefault(id(template), []).append(pool.name)
+    return pools_by_template
 
 
 def _reuses_nodes(item: Object) -> bool:

@@ -19,6 +19,7 @@ from workflows.verify.objects import may_be_same_namespace
 from workflows.verify.rules.appliers import UNSUPPORTED_APPLIER_KINDS
 from workflows.verify.rules.pairs import find_cluster_name
 from workflows.verify.tree import CLUSTERCTL_VARIABLE, Tree
+from workflows.yamls.located import YamlNode
 
 
 class ClusterName(NamedTuple):
@@ -48,26 +49,30 @@ def check_cluster_names(tree: Tree) -> Iterator[VerifyFinding]:
         return
 
     for configured, entry in entries.items():
-        if any(map(configured.matches, clusters)):
-            continue
+        if not any(map(configured.matches, clusters)):
+            yield _report_missing_cluster(tree, configured, entry, uncovered)
 
-        is_name_right = any(cluster.name == configured.name for cluster in uncovered)
-        key = "namespace" if is_name_right else "name"
-        place = entry.find_nearest(key)[0].place
-        uncovered_names = join_truncated([str(cluster) for cluster in uncovered])
-        text = (
-            f"is not in this tree, and no entry names {uncovered_names}, which therefore has no gate; "
-            f"correct the {key}, or add an entry"
-        )
 
-        has_variable = any(CLUSTERCTL_VARIABLE in name or "{{" in name for name in map(str, uncovered))
-        is_unsure = has_variable or _may_be_in_unread_source(tree, configured.name)
-        if is_unsure:
-            text += ", unless it comes from a source that is not read"
+def _report_missing_cluster(
+    tree: Tree, configured: ClusterName, entry: YamlNode, uncovered: list[ClusterName]
+) -> VerifyFinding:
+    is_name_right = any(cluster.name == configured.name for cluster in uncovered)
+    key = "namespace" if is_name_right else "name"
+    place = entry.find_nearest(key)[0].place
+    uncovered_names = join_truncated([str(cluster) for cluster in uncovered])
+    text = (
+        f"is not in this tree, and no entry names {uncovered_names}, which therefore has no gate; "
+        f"correct the {key}, or add an entry"
+    )
 
-        command = f"{edit_command(place)} && {export_command(place.path)}"
-        report = make_warning if is_unsure else make_error
-        yield report("cluster-name", f"Cluster {configured}", place, text, next=command)
+    has_variable = any(CLUSTERCTL_VARIABLE in name or "{{" in name for name in map(str, uncovered))
+    is_unsure = has_variable or _may_be_in_unread_source(tree, configured.name)
+    if is_unsure:
+        text += ", unless it comes from a source that is not read"
+
+    command = f"{edit_command(place)} && {export_command(place.path)}"
+    report = make_warning if is_unsure else make_error
+    return report("cluster-name", f"Cluster {configured}", place, text, next=command)
 
 
 def _find_clusters(tree: Tree) -> Iterator[tuple[ClusterName, bool]]:

@@ -53,6 +53,32 @@ MAX_REASONS_LENGTH = 640
 """The maximum total length of the per-machine reasons in a status message, split among the machines that it names."""
 
 
+def _finished_scopes(poll: Poll) -> Iterator[str]:
+    """Yield the scopes whose machines are all confirmed up to date and available."""
+    if not is_unreachable(poll.snapshot):
+        yield from (scope for scope in poll.scopes if not describe_work_left(poll, (scope,)))
+
+
+ROLLOUT_COMPLETE = SustainedCondition("done", _finished_scopes, min_polls=3, period=timedelta(seconds=30))
+"""The condition for completing the control plane or the workers: all their machines are up to date and available.
+
+It must hold for several polls in a row. Machine conditions can flap, and controllers report before they have finished.
+"""
+
+
+def done_since(poll: Poll, scope: Scope) -> datetime | None:
+    """Return since when all machines of `scope` have been up to date and available.
+
+    None if they are not, or if that state is too recent to be confirmed.
+    """
+    if any(is_settling_after_update(machine, poll) for machine in poll.snapshot.machines_of(scope)):
+        return None
+
+    # A machine may still reboot after an in-place update, so that needs a longer period than the default.
+    period = UPDATE_SETTLE_TIME if scope in poll.run_state.updated else None
+    return ROLLOUT_COMPLETE.confirmed_since(poll, scope, period)
+
+
 def outdated_machines_in(snapshot: Snapshot, pool: Pool) -> tuple[Machine, ...]:
     """Return the pool's outdated machines that are not deleting yet."""
     return tuple(machine for machine in exclude_deleting(snapshot.machines_in(pool)) if machine.outdated)
@@ -98,13 +124,10 @@ def _sort_stuck_first(snapshot: Snapshot, pools: Iterable[Pool]) -> list[Pool]:
 
     Among them the control plane leads, since workers wait for it, and then the pool that has stood still the longest.
     """
-    available = find_available_uids(snapshot)
     under_way = []
     queued = []
     for pool in pools:
-        machines = snapshot.machines_in(pool)
-        all_available = all(machine.uid in available and is_past_min_ready(machine) for machine in machines)
-        if len(machines) < pool.replicas or not all_available:
+        if len(snapshot.machines_in(pool)) < pool.replicas or _unsettled_machines(snapshot, pool):
             under_way.append(pool)
         else:
             queued.append(pool)
@@ -153,32 +176,6 @@ def _repairs_left(poll: Poll, scopes: Iterable[Scope]) -> list[str]:
     return reasons
 
 
-def _finished_scopes(poll: Poll) -> Iterator[str]:
-    """Yield the scopes whose machines are all confirmed up to date and available."""
-    if not is_unreachable(poll.snapshot):
-        yield from (scope for scope in poll.scopes if not describe_work_left(poll, (scope,)))
-
-
-ROLLOUT_COMPLETE = SustainedCondition("done", _finished_scopes, min_polls=3, period=timedelta(seconds=30))
-"""The condition for completing the control plane or the workers: all their machines are up to date and available.
-
-It must hold for several polls in a row. Machine conditions can flap, and controllers report before they have finished.
-"""
-
-
-def done_since(poll: Poll, scope: Scope) -> datetime | None:
-    """Return since when all machines of `scope` have been up to date and available.
-
-    None if they are not, or if that state is too recent to be confirmed.
-    """
-    if any(is_settling_after_update(machine, poll) for machine in poll.snapshot.machines_of(scope)):
-        return None
-
-    # A machine may still reboot after an in-place update, so that needs a longer period than the default.
-    period = UPDATE_SETTLE_TIME if scope in poll.run_state.updated else None
-    return ROLLOUT_COMPLETE.confirmed_since(poll, scope, period)
-
-
 def _unfinished_reasons(snapshot: Snapshot, pool: Pool) -> list[str]:
     """Return the result of `_why_pool_is_unfinished`, which is computed once for each snapshot."""
     return snapshot.memoize(_reasons_by_pool)[pool.scope, pool.name]
@@ -191,8 +188,7 @@ def _reasons_by_pool(snapshot: Snapshot) -> dict[tuple[Scope, str], list[str]]:
 def _why_pool_is_unfinished(snapshot: Snapshot, pool: Pool) -> list[str]:
     """Return what keeps the pool's rollout from being finished. Empty if nothing does."""
     machines = snapshot.machines_in(pool)
-    available = find_available_uids(snapshot)
-    unsettled = [machine for machine in machines if not (machine.uid in available and is_past_min_ready(machine))]
+    unsettled = _unsettled_machines(snapshot, pool)
     reasons = _describe_unavailable(unsettled)
     has_unavailable = bool(reasons)
 
@@ -212,6 +208,13 @@ def _why_pool_is_unfinished(snapshot: Snapshot, pool: Pool) -> list[str]:
     if pool.unknown:
         reasons.append(f"cannot determine whether it is up to date ({join_truncated(pool.unknown)})")
     return reasons or list(pool.unfinished)  # an old MachineSet is only reported if there is no other reason
+
+
+def _unsettled_machines(snapshot: Snapshot, pool: Pool) -> list[Machine]:
+    """Return the pool's machines that are unavailable, or still within minReadySeconds."""
+    machines = snapshot.machines_in(pool)
+    available = find_available_uids(snapshot)
+    return [machine for machine in machines if not (machine.uid in available and is_past_min_ready(machine))]
 
 
 def _describe_unavailable(machines: list[Machine]) -> list[str]:
