@@ -73,10 +73,7 @@ class PermitWriter:
         new_gate = self._build_gate(poll, permits, sets, awaiting_grant=awaiting_grant)
         if is_stored(new_gate):
             return
-        old_grants = _active_grants(old_gate.permits)
-        new_grants = _active_grants(new_gate.permits)
-        added_grants = new_grants - old_grants
-        revoked_grants = old_grants - new_grants
+        added_grants, revoked_grants = _compare_grants(old_gate, new_gate)
 
         self._require_the_lease(old_gate, new_gate)
         for grant in added_grants:
@@ -104,33 +101,32 @@ class PermitWriter:
             old_gate, permits=permits, current_sets=sets, run=qualified_run_name(poll.parameters), message=message
         )
         sets_expire_at = self.renewal.tied_until(poll, permits, awaiting_grant=awaiting_grant)
+        return replace(new_gate, records=self._records_to_store(poll, new_gate), current_sets_expire_at=sets_expire_at)
+
+    def _records_to_store(self, poll: Poll, new_gate: Gate) -> Records:
+        old_gate = gate_of(poll.snapshot)
         if not self.lease_has_last_copies(poll):
             # The record of an open replacement can be the only evidence that a machine has the last copy of some
             # data. Leave the records unchanged until the Lease lists that machine.
-            return replace(new_gate, current_sets_expire_at=sets_expire_at)
+            return old_gate.records
 
-        # A new permit is stored together with its replacement's record, so `current_records` must see the new permits.
-        # `!=` would miss a permit that is granted again, because it equals its revoked predecessor.
-        if permits is not old_gate.permits:
-            poll = replace(poll, snapshot=replace(poll.snapshot, gate=new_gate))
-        return replace(new_gate, records=current_records(poll), current_sets_expire_at=sets_expire_at)
+        # `==` would miss a permit that is granted again, because it equals its revoked predecessor.
+        if new_gate.permits is old_gate.permits:
+            return current_records(poll)
+
+        # A new permit is stored together with its replacement's record.
+        with_new_permits = replace(poll, snapshot=replace(poll.snapshot, gate=new_gate))
+        return current_records(with_new_permits)
 
     def _require_the_lease(self, old_gate: Gate, new_gate: Gate) -> None:
         """Raise Withheld if the write grants or renews a permit while another pod of this run is writing the Lease."""
-        old_grants = _active_grants(old_gate.permits)
-        new_grants = _active_grants(new_gate.permits)
-        adds_permit = bool(new_grants - old_grants)
-        revokes_permit = bool(old_grants - new_grants)
-        only_revokes = revokes_permit and not adds_permit
+        added_grants, revoked_grants = _compare_grants(old_gate, new_gate)
         # Revoking this run's own permits is always safe, and must not be delayed by a slow read of the Lease.
-        if only_revokes and old_gate.run == new_gate.run:
+        if revoked_grants and not added_grants and old_gate.run == new_gate.run:
             return
-        if self.session.lock.confirm_unchanged():
+        if self.session.lock.confirm_unchanged():  # raises LeaseLost if this run no longer holds it
             return
-
-        old_expiries = {permit.expires_at for permit in old_gate.permits}
-        extends_permit = any(permit.expires_at not in old_expiries for permit in new_gate.permits)
-        if adds_permit or extends_permit:
+        if added_grants or _has_new_expiry(old_gate, new_gate):
             raise Withheld("another process of this run has just written the Lease")
 
     def _require_safe(self, poll: Poll, new_gate: Gate, permit: Permit) -> None:
@@ -180,6 +176,18 @@ class PermitWriter:
         old_records = gate_of(poll.snapshot).records
         for event in replacement_events(poll, old_records, new_records):
             self.journal.log_line(poll.now, event.finding, event)
+
+
+def _compare_grants(old_gate: Gate, new_gate: Gate) -> tuple[set[TimedPermit], set[TimedPermit]]:
+    """Return the grants that `new_gate` adds, and those that it revokes."""
+    old_grants = _active_grants(old_gate.permits)
+    new_grants = _active_grants(new_gate.permits)
+    return new_grants - old_grants, old_grants - new_grants
+
+
+def _has_new_expiry(old_gate: Gate, new_gate: Gate) -> bool:
+    old_expiries = {permit.expires_at for permit in old_gate.permits}
+    return any(permit.expires_at not in old_expiries for permit in new_gate.permits)
 
 
 def _active_grants(permits: Iterable[Permit]) -> set[TimedPermit]:

@@ -3,6 +3,7 @@
 from collections.abc import Iterator
 from dataclasses import replace
 from textwrap import indent
+from typing import NamedTuple
 
 from guards.core.rollout.rules.strategy import check_pool_strategy
 from guards.judge.successor import BLANK_POOL
@@ -99,6 +100,38 @@ def custom_service_account(adapter: Adapter, controllers: list[Object]) -> str |
     return None if account == adapter.gate.service_account else account
 
 
+class _PoolProfile(NamedTuple):
+    """What the advice on a strategy needs to know about a control plane or a MachineDeployment."""
+
+    scope: Role
+    replicas: int
+    strategy_path: tuple[str, ...]
+    suggested_limits: dict[str, int]
+    exemption: str
+    """The YAML under `exempt` that leaves this pool ungated."""
+
+
+def _control_plane_profile(pool: Object, adapter: Adapter) -> _PoolProfile:
+    return _PoolProfile(
+        scope=Scope.CONTROL_PLANE,
+        replicas=get_replicas(pool, *adapter.replicas_path),
+        strategy_path=adapter.strategy_path,
+        suggested_limits={"maxSurge": 0},
+        exemption="controlPlane: true",
+    )
+
+
+def _worker_profile(pool: Object, version: str) -> _PoolProfile:
+    name = get_str(pool, "metadata", "name")
+    return _PoolProfile(
+        scope=Scope.WORKERS,
+        replicas=get_replicas(pool, "spec", "replicas"),
+        strategy_path=deployment_strategy_path(version),
+        suggested_limits={"maxSurge": 0, "maxUnavailable": 1},
+        exemption=f"machineDeployments: [{name}]",
+    )
+
+
 def suggest_strategy_edits(
     cluster: Object, pool: Object, adapter: Adapter | None = None, *, enforce: bool = False
 ) -> Iterator[str]:
@@ -109,34 +142,22 @@ def suggest_strategy_edits(
     `enforce` is whether the cluster will be in enforce mode, where runs skip an OnDelete worker pool.
     """
     version = get_str(pool, "apiVersion").rpartition("/")[2]
-    scope: Role
-    if adapter:
-        scope = Scope.CONTROL_PLANE
-        path = adapter.strategy_path
-        limits = {"maxSurge": 0}
-        exempt = "controlPlane: true"
-        replicas = get_replicas(pool, *adapter.replicas_path)
-    else:
-        scope = Scope.WORKERS
-        path = deployment_strategy_path(version)
-        limits = {"maxSurge": 0, "maxUnavailable": 1}
-        exempt = f"machineDeployments: [{get_str(pool, 'metadata', 'name')}]"
-        replicas = get_replicas(pool, "spec", "replicas")
-
-    strategy = parse_strategy(pool, *path)
-    findings = check_pool_strategy(replace(BLANK_POOL, scope=scope, replicas=replicas, strategy=strategy))
-    rules = ", ".join(finding.rule for finding in findings)
+    profile = _control_plane_profile(pool, adapter) if adapter else _worker_profile(pool, version)
+    strategy = parse_strategy(pool, *profile.strategy_path)
+    minimal_pool = replace(BLANK_POOL, scope=profile.scope, replicas=profile.replicas, strategy=strategy)
+    rules = ", ".join(finding.rule for finding in check_pool_strategy(minimal_pool))
     if not rules:
         return
 
-    pool_edit = _nest(path, {"type": "RollingUpdate", "rollingUpdate": limits})
+    pool_edit = _nest(profile.strategy_path, {"type": "RollingUpdate", "rollingUpdate": profile.suggested_limits})
     location, edit = _locate_edit(cluster, pool, adapter, pool_edit)
     snippet = indent(yamls.dump(edit), "  ").rstrip()
-    is_skipped = enforce and scope is Scope.WORKERS and strategy.type == "OnDelete"
+    is_skipped = enforce and profile.scope is Scope.WORKERS and strategy.type == "OnDelete"
     verb = "skip" if is_skipped else "refuse"
     yield f"runs {verb} {describe_object(pool)} [{rules}] until {location} has ({version}):\n{snippet}"
 
-    yield f"or, to leave {describe_object(pool)} ungated, give the cluster in the config file: exempt: {{{exempt}}}"
+    setting = f"exempt: {{{profile.exemption}}}"
+    yield f"or, to leave {describe_object(pool)} ungated, give the cluster in the config file: {setting}"
 
 
 def _locate_edit(cluster: Object, pool: Object, adapter: Adapter | None, edit: Object) -> tuple[str, Object]:

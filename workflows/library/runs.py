@@ -179,8 +179,7 @@ def wait(  # noqa: PLR0913
                 outcome = workflow.wait(backend, run.manifest, limit)
         else:
             namespace = namespace or ARGO_NAMESPACE
-            # Validate the namespace and the name. The parser also requires a cluster, so pass a placeholder.
-            parse_run_parameters({"clusterName": "any", "workflowNamespace": namespace, "workflowName": run}, _HINTS)
+            _validate_workflow_name(namespace, run)
             open_backend = make_connector(kubeconfig, context, service)
             with closing(open_backend()) as backend:
                 manifest = backend.get(WORKFLOW, namespace, run)
@@ -194,6 +193,11 @@ def wait(  # noqa: PLR0913
         pause_commands=outcome.commands,
         findings=to_public_findings(outcome),
     )
+
+
+def _validate_workflow_name(namespace: str, name: str) -> None:
+    # The parser also requires a cluster, so pass a placeholder.
+    parse_run_parameters({"clusterName": "any", "workflowNamespace": namespace, "workflowName": name}, _HINTS)
 
 
 def connect_cluster(  # noqa: PLR0913 - the flags of the command

@@ -13,7 +13,7 @@ from guards.core.explain.certificates import find_held_rotation
 from guards.core.gate.conditions.maintenance import machines_in_maintenance
 from guards.core.gate.machines.order import outdated_in_deletion_order, pools_in_order
 from guards.core.gate.machines.versions import parse_version_numbers
-from guards.core.model import Machine, Pool, Ready
+from guards.core.model import Machine, Pool, Ready, Snapshot
 from guards.core.poll import Poll, budget_of, is_available
 from guards.core.rollout.tracking.completion import describe_machine_wait, is_outdated
 from guards.core.verdict import Result
@@ -45,13 +45,7 @@ MAX_SUMMARY_LENGTH = 300
 def build_status(situation: Situation, volume_notices: Iterable[Insight] = ()) -> Status:
     """Build the status of one poll. `volume_notices` come from the caller, because they take extra API requests."""
     snapshot = situation.poll.snapshot
-    rolling_pools = [pool for pool in snapshot.pools if is_outdated(snapshot, pool)]
-    target_pools = rolling_pools or snapshot.pools
-    target_versions = sort_versions(pool.version for pool in target_pools)
-    running_versions: list[str] = []
-    for pool in rolling_pools:
-        running_versions += [machine.version for machine in snapshot.machines_in(pool)]
-    old_versions = [version for version in sort_versions(running_versions) if version not in target_versions]
+    old_versions, target_versions = _old_and_target_versions(snapshot)
 
     run_status = None
     if situation.run:
@@ -63,7 +57,7 @@ def build_status(situation: Situation, volume_notices: Iterable[Insight] = ()) -
         cluster=snapshot.cluster.name,
         namespace=snapshot.cluster.namespace,
         looked_at=snapshot.server_time,
-        version_from=tuple(old_versions),
+        version_from=old_versions,
         version_to=target_versions,
         left=build_time_left(situation),
         run=run_status,
@@ -75,6 +69,17 @@ def build_status(situation: Situation, volume_notices: Iterable[Insight] = ()) -
         certificates_expire_at=rotation.expires_at if rotation else None,
         explain=cli_command("explain", situation),
     )
+
+
+def _old_and_target_versions(snapshot: Snapshot) -> tuple[tuple[str, ...], tuple[str, ...]]:
+    rolling_pools = [pool for pool in snapshot.pools if is_outdated(snapshot, pool)]
+    target_pools = rolling_pools or snapshot.pools
+    target_versions = sort_versions(pool.version for pool in target_pools)
+    running_versions: list[str] = []
+    for pool in rolling_pools:
+        running_versions += [machine.version for machine in snapshot.machines_in(pool)]
+    old_versions = [version for version in sort_versions(running_versions) if version not in target_versions]
+    return tuple(old_versions), target_versions
 
 
 def _sorted_machines(poll: Poll) -> Iterable[Machine]:

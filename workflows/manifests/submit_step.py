@@ -23,6 +23,7 @@ CLUSTER_PARAMETERS = ("clusterName", "clusterNamespace")
 @isolate_hera_context
 def build_submit_template(site: Site) -> Script:
     """Return the template that all rollout steps of a Workflow share."""
+    # `cluster` may be an Argo expression. `clusters` lists the Clusters that it may name.
     inputs = [Parameter(name="cluster"), Parameter(name="clusters")]
     for spec in USER_PARAMETER_SPECS:
         if spec.name not in CLUSTER_PARAMETERS:

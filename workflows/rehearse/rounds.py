@@ -20,7 +20,7 @@ The subclass calls `_start_rounds` before the supervising step, and `_await_roun
 
 import json
 from abc import ABC, abstractmethod
-from collections.abc import Generator, Mapping
+from collections.abc import Generator, Iterable, Mapping
 from dataclasses import dataclass
 from datetime import datetime, timedelta
 from functools import partial
@@ -185,36 +185,46 @@ class SimulatedRounds(ABC):
         """Run a machine's hooks and pods. Return the following round, or `_UNKNOWN_ROUND` if one of them fails.
 
         `fields` describes this round, with its number and the calls of its before hooks. `inputs` go to every pod.
-
-        Normally the before hooks run, the pod for REPLACE outputs the call of the after hooks, those run, and the pod
-        for AVAILABLE outputs the following round. If the first pod already outputs that round, the second is skipped.
         """
         node = self._add_node(parent, MACHINE_TEMPLATE, kind="Steps", template=MACHINE_TEMPLATE, step_index=0, **fields)
-        # The outputs of each pod name the hooks to call next. They are empty after a failure.
-        outputs = fields
-        for stage, phases in _HOOKS_BEFORE.items():
-            for phase in phases:
-                call = outputs.get(phase.template)
-                if not call:
-                    continue
-                have_hooks_passed = yield from self._run_hooks(node, phase, call)
-                if not have_hooks_passed:
-                    outputs = {}  # a failed hook skips the rest of the round
-
-            has_ended = not outputs or ROUND in outputs  # a step has failed, or has named the following round
-            if not has_ended:
-                pod = self._run_round_pod(
-                    node,
-                    step,
-                    template=STAGE_TEMPLATE,
-                    step_index=0,
-                    round=fields[NUMBER_INPUT],
-                    stage=stage.value,
-                    **inputs,
-                )
-                outputs = (yield from pod) or {}
+        outputs = yield from self._run_stages(node, step, fields, inputs)
         self._end_node(node, ok=bool(outputs))
         return outputs[ROUND] if outputs else _UNKNOWN_ROUND
+
+    def _run_stages(
+        self, node: Object, step: Object, fields: dict[str, str], inputs: dict[str, str]
+    ) -> Process[dict[str, str] | None]:
+        """Run each stage's hooks and then its pod. Return the last pod's outputs, or None after a failure."""
+        previous_outputs = fields  # each pod outputs the calls of the hooks that follow it
+        for stage, phases in _HOOKS_BEFORE.items():
+            have_hooks_passed = yield from self._run_phases(node, phases, previous_outputs)
+            if not have_hooks_passed:
+                return None
+            if ROUND in previous_outputs:
+                continue  # an earlier pod has already named the following round
+
+            outputs = yield from self._run_round_pod(
+                node,
+                step,
+                template=STAGE_TEMPLATE,
+                step_index=0,
+                round=fields[NUMBER_INPUT],
+                stage=stage.value,
+                **inputs,
+            )
+            if not outputs:
+                return None
+            previous_outputs = outputs
+        return previous_outputs
+
+    def _run_phases(self, node: Object, phases: Iterable[Phase], calls: Mapping[str, str]) -> Process[bool]:
+        """Run the hooks of each phase that has a call, and return whether the round goes on."""
+        for phase in phases:
+            if call := calls.get(phase.template):
+                have_hooks_passed = yield from self._run_hooks(node, phase, call)
+                if not have_hooks_passed:
+                    return False
+        return True
 
     def _run_round_pod(
         self, parent: Object, step: Object, template: str, step_index: int, **inputs: str
@@ -228,7 +238,7 @@ class SimulatedRounds(ABC):
         yield self.latency / 2
         began = self.cluster.engine.seconds
         while True:
-            poll = _OnePoll(self.cluster, step)
+            poll = _OnePoll(self.cluster, step)  # serves as both the cluster and the clock
             journal = OutputJournal()
             try:
                 result = run_round(cast("ManagementCluster", poll), cast("Clock", poll), journal, parameters)
@@ -282,7 +292,10 @@ class SimulatedRounds(ABC):
     def _add_node(
         self, parent: Object, step_name: str, kind: str, template: str, step_index: int = 0, **inputs: str
     ) -> Object:
-        """Add a running node to the Workflow. `step_index` is the index of its step group in the parent."""
+        """Add a running node to the Workflow.
+
+        `step_index` is the index of its step group in the parent. Further keywords become its input parameters.
+        """
         node_id = str(len(self.nodes))
         self.nodes[node_id] = {
             "id": node_id,

@@ -118,31 +118,44 @@ def parameter_flags(*, without: tuple[str, ...] = ()) -> Callable[[Callable[...,
     `without` get no flag.
     """
     specs = tuple(spec for spec in USER_PARAMETER_SPECS if spec.name not in without)
-    _, *shared_options = inspect.signature(ClusterOptions).parameters.values()  # the first field is not a flag
+    shared_flags = _parameters_after_first(inspect.signature(ClusterOptions))
 
     def decorate(command: Callable[..., None]) -> Callable[..., None]:
-        def run(**values: Any) -> None:
-            arguments = {}
-            for spec in specs:
-                value = values.pop(spec.field)
-                if value is not None:
-                    arguments[spec.name] = _as_parameter_text(value)
-            options = {option.name: values.pop(option.name) for option in shared_options}
-            command(ClusterOptions(split_cluster_argument(arguments), **options), **values)
+        own_flags = _parameters_after_first(inspect.signature(command, eval_str=True))
 
-        # Typer derives the flags from the signature, so `run` gets one that lists them all.
-        _, *command_options = inspect.signature(command, eval_str=True).parameters.values()
-        parameters = [
-            option.replace(kind=inspect.Parameter.KEYWORD_ONLY) for option in (*shared_options, *command_options)
-        ]
-        parameters += [_build_flag(spec) for spec in specs]
-        run.__signature__ = inspect.Signature(parameters)  # type: ignore[attr-defined]
-        run.__annotations__ = {parameter.name: parameter.annotation for parameter in parameters}
+        def run(**values: Any) -> None:
+            arguments = _take_run_parameters(values, specs)
+            shared_values = {flag.name: values.pop(flag.name) for flag in shared_flags}
+            command(ClusterOptions(arguments, **shared_values), **values)
+
+        _declare_flags(run, [*shared_flags, *own_flags, *map(_build_flag, specs)])
         run.__doc__ = command.__doc__
         run.__name__ = command.__name__
         return run
 
     return decorate
+
+
+def _parameters_after_first(signature: inspect.Signature) -> list[inspect.Parameter]:
+    """Return the parameters as keyword-only ones, without the first, which is not a flag."""
+    _, *flags = signature.parameters.values()
+    return [flag.replace(kind=inspect.Parameter.KEYWORD_ONLY) for flag in flags]
+
+
+def _take_run_parameters(values: dict[str, Any], specs: tuple[ParameterSpec, ...]) -> dict[str, str]:
+    """Remove the run parameters from the flags' values, and return those that are set, as text by name."""
+    arguments = {}
+    for spec in specs:
+        value = values.pop(spec.field)
+        if value is not None:
+            arguments[spec.name] = _as_parameter_text(value)
+    return split_cluster_argument(arguments)
+
+
+def _declare_flags(function: Callable[..., None], flags: list[inspect.Parameter]) -> None:
+    """Set the function's signature, from which Typer derives a command's flags."""
+    function.__signature__ = inspect.Signature(flags)  # type: ignore[attr-defined]
+    function.__annotations__ = {flag.name: flag.annotation for flag in flags}
 
 
 def _build_flag(spec: ParameterSpec) -> inspect.Parameter:

@@ -2,7 +2,7 @@
 
 For example: "if the data of w-1 exists elsewhere, make w-1 go first", and then "start a repair run to replace w-1".
 
-The "targets" are the machines that the run is to remove. `named_machines` lists the targets that may hold a last copy,
+The "targets" are the machines that the run is to remove. `last_copies` lists the targets that may hold a last copy,
 and that the command must therefore name with `--machine`.
 """
 
@@ -33,26 +33,28 @@ from guards.shared.remedies import Remedy, Risk, Step, new_run_remedy
 def attempt_as_remedy(poll: Poll, attempt: RepairAttempt) -> Remedy:
     """Return the remedy that carries out the attempt."""
     run_poll, scaled_pool = simulate_attempt(poll, attempt)
-    named_machines = run_poll.parameters.repair_machines
-    shrinks = count_surplus(poll, scaled_pool) > 0
-    goal = _describe_goal(poll, attempt, named_machines, shrinks=shrinks)
+    last_copies = run_poll.parameters.repair_machines
+    gets_successor = count_surplus(poll, scaled_pool) <= 0
+    goal = _describe_goal(poll, attempt, last_copies, gets_successor=gets_successor)
     submit = Step(f"start a repair run to {goal}", commands.submit_named_machines(run_poll))
-    instructions = list(_instructions_before_the_run(poll, attempt, named_machines))
-    instructions.append([submit])
-
-    # The condition, such as "if the data of w-1 exists elsewhere, ", is put in front of the first instruction.
-    condition = _describe_condition(poll, attempt, named_machines)
-    steps = [replace(step, text=condition + step.text) for step in instructions[0]]
-    for instruction in instructions[1:]:
-        steps += instruction
-
-    *earlier_steps, submit_step = steps
-    risk = _assess_risk(poll, attempt, named_machines)
+    instructions = [*_instructions_before_the_run(poll, attempt, last_copies), [submit]]
+    condition = _describe_condition(poll, attempt, last_copies)
+    *earlier_steps, submit_step = _steps_with_condition(condition, instructions)
+    risk = _assess_risk(poll, attempt, last_copies)
     return new_run_remedy(submit_step.command, *earlier_steps, text=submit_step.text, loss=risk)
 
 
+def _steps_with_condition(condition: str, instructions: Sequence[list[Step]]) -> Iterator[Step]:
+    """Yield the steps of all instructions, with the condition in front of the first instruction's text."""
+    first, *others = instructions
+    for step in first:
+        yield replace(step, text=condition + step.text)
+    for instruction in others:
+        yield from instruction
+
+
 def _instructions_before_the_run(
-    poll: Poll, attempt: RepairAttempt, named_machines: Sequence[str]
+    poll: Poll, attempt: RepairAttempt, last_copies: Sequence[str]
 ) -> Iterator[list[Step]]:
     """Yield the instructions that precede the run.
 
@@ -69,7 +71,7 @@ def _instructions_before_the_run(
         yield [Step(f"{commit}, so that all its machines are outdated")]
     if attempt.replica_change:
         replicas = pool.replicas + attempt.replica_change
-        note = _scaling_note(poll, attempt, named_machines)
+        note = _scaling_note(poll, attempt, last_copies)
         yield [Step(f"set replicas of {pool} to {replicas} in git{note}")]
     for record in attempt.records_to_close:
         yield [Step(commands.describe_closing(record), commands.close_replacement(poll, record))]
@@ -85,13 +87,13 @@ def _marking_commands(poll: Poll, attempt: RepairAttempt) -> Iterator[str]:
             yield commands.unmark_for_deletion(poll, machine.name)
 
 
-def _scaling_note(poll: Poll, attempt: RepairAttempt, named_machines: Sequence[str]) -> str:
+def _scaling_note(poll: Poll, attempt: RepairAttempt, last_copies: Sequence[str]) -> str:
     """Return the reason for the change of replicas, or a warning about it, as the end of a sentence."""
     if not attempt.scales_down:
         return " for now, so that Cluster API removes only one machine"
 
     also_down = [machine for machine in down_machines_with_data(poll) if machine not in attempt.targets]
-    if named_machines and also_down and not scale_down_needs_permit(poll.snapshot, attempt.pool):
+    if last_copies and also_down and not scale_down_needs_permit(poll.snapshot, attempt.pool):
         names = join_machine_names(also_down)
         return f", which may need no permit, and then only your checks protect a last copy on {names}"
     if has_reusable_host(poll, attempt.targets[0]):
@@ -99,35 +101,35 @@ def _scaling_note(poll: Poll, attempt: RepairAttempt, named_machines: Sequence[s
     return ""
 
 
-def _describe_goal(poll: Poll, attempt: RepairAttempt, named_machines: Sequence[str], *, shrinks: bool) -> str:
-    """Return what the run does to the targets. `shrinks` means that a removed machine gets no successor."""
+def _describe_goal(poll: Poll, attempt: RepairAttempt, last_copies: Sequence[str], *, gets_successor: bool) -> str:
+    """Return what the run does to the targets."""
     targets = attempt.targets
-    if not shrinks:
+    if gets_successor:
         goal = f"replace {join_machine_names(targets)}"
     elif len(targets) > 1:
         goal = f"remove one of {join_machine_names(targets)}"
     else:
         goal = f"remove {join_machine_names(targets)}"
 
-    if not named_machines and holds_no_data(poll, targets[0]):
+    if not last_copies and holds_no_data(poll, targets[0]):
         return f"{goal}, which never held data"
-    if not shrinks and any(target.kubelet_silent for target in targets):  # the host itself may be dead
+    if gets_successor and any(target.kubelet_silent for target in targets):  # the host itself may be dead
         hosts = "their hosts" if len(targets) > 1 else "its host"
         return f"{goal}, which needs {hosts} to work"
     return goal
 
 
-def _describe_condition(poll: Poll, attempt: RepairAttempt, named_machines: Sequence[str]) -> str:
+def _describe_condition(poll: Poll, attempt: RepairAttempt, last_copies: Sequence[str]) -> str:
     """Return what the operator must know to be true, as the start of a sentence."""
     target = attempt.targets[0]
     conditions = []
-    lost_machine = _machine_with_lost_host(poll, attempt, named_machines)
+    lost_machine = _machine_with_lost_host(poll, attempt, last_copies)
     if lost_machine:
         conditions.append(f"the host of {lost_machine.name} is lost")
-    if named_machines and lost_machine is target:
+    if last_copies and lost_machine is target:
         conditions.append("its data exists elsewhere")
-    elif named_machines:
-        conditions.append(f"the data of {', '.join(named_machines)} exists elsewhere")
+    elif last_copies:
+        conditions.append(f"the data of {', '.join(last_copies)} exists elsewhere")
 
     if checks_for_pools(poll, [pool_key_of(attempt.pool)]) and not holds_no_data(poll, target):
         conditions.append("the checks pass")
@@ -136,21 +138,21 @@ def _describe_condition(poll: Poll, attempt: RepairAttempt, named_machines: Sequ
     return f"if {' and '.join(conditions)}, "
 
 
-def _machine_with_lost_host(poll: Poll, attempt: RepairAttempt, named_machines: Sequence[str]) -> Machine | None:
+def _machine_with_lost_host(poll: Poll, attempt: RepairAttempt, last_copies: Sequence[str]) -> Machine | None:
     """Return the machine whose host the scale-down gives up for good. None if no host is given up."""
     target = attempt.targets[0]
     if not attempt.scales_down or has_reusable_host(poll, target):
         return None
-    if named_machines:
+    if last_copies:
         awaiting_host = machines_awaiting_host(poll, attempt.pool)
         if awaiting_host:
             return awaiting_host[0]  # it can take the host that the target frees
     return target
 
 
-def _assess_risk(poll: Poll, attempt: RepairAttempt, named_machines: Sequence[str]) -> Risk:
+def _assess_risk(poll: Poll, attempt: RepairAttempt, last_copies: Sequence[str]) -> Risk:
     """Return the worst that the operator can lose by following the attempt."""
-    if named_machines:  # a machine must be named only if it may have the last copy
+    if last_copies:
         return Risk.DATA
     if any(is_only_data_safeguard(poll, record) for record in attempt.records_to_close):
         return Risk.DATA

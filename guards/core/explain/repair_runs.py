@@ -47,7 +47,7 @@ MAX_OFFERS = 3
 """How many alternative repair runs the operator is shown at most."""
 
 _Targets = tuple[Machine, ...]
-"""The failed machines that one attempt is to remove."""
+"""The failed machines that one attempt is to remove. Either all of them may have data, or all are *empty*."""
 
 
 def suggest_repair_runs(poll: Poll) -> Iterator[Remedy]:
@@ -133,9 +133,6 @@ def _target_variants(
 ) -> Iterator[list[RepairAttempt]]:
     """Yield lists of attempts that differ from `base` in their targets, the preferred list first.
 
-    The machines without data ("empty") form one group of targets. The machines with data are either replaced, or
-    removed by a scale-down.
-
     Suppose that w-1 and w-2 are down, and both have data. If a scale-down is pending, a machine has to go anyway, so
     the attempts are "remove w-1" and "remove w-2". Scaling down further is a last resort, tried only if a machine is
     waiting for a host. If none is pending, one attempt replaces both machines, and the new scale-downs are offered
@@ -144,28 +141,31 @@ def _target_variants(
     empty = tuple(machine for machine in down if holds_no_data(poll, machine))
     with_data = [machine for machine in down if machine not in empty]
     with_data.sort(key=lambda machine: _operator_preference(machine, named_machines))
-    lacks_a_host = bool(machines_awaiting_host(poll, base.pool))
+    scale_downs = _new_scale_downs(poll, base, empty, with_data)
 
-    scale_downs = []
-    if not base.replica_change and _may_shrink(poll, base.pool):
-        # A scale-down makes sense if a host seems dead, or if another machine is waiting for a free host.
-        groups = [empty]
-        for machine in with_data[:MAX_OFFERS]:
-            if machine.kubelet_silent or lacks_a_host:
-                groups.append((machine,))
-        scale_downs = _attempts_for_targets(replace(base, replica_change=-1), groups)
-
-    is_scale_down_pending = count_surplus(poll, base.pool) > base.replica_change
-    if is_scale_down_pending:
-        alternatives = _scale_down_targets(with_data, named_machines)
-        yield _attempts_for_targets(base, [empty, *alternatives])
-        if lacks_a_host:
+    remaining_surplus = count_surplus(poll, base.pool) - base.replica_change
+    if remaining_surplus > 0:  # a scale-down is pending
+        yield _attempts_for_targets(base, [empty, *_scale_down_targets(with_data, named_machines)])
+        if machines_awaiting_host(poll, base.pool):
             yield scale_downs
     else:
         empty_and_outdated = tuple(machine for machine in empty if machine.outdated)
         replaceable = _replacement_targets(base, with_data, named_machines)
-        replacements = _attempts_for_targets(base, [empty_and_outdated, replaceable])
-        yield replacements + scale_downs
+        yield _attempts_for_targets(base, [empty_and_outdated, replaceable]) + scale_downs
+
+
+def _new_scale_downs(poll: Poll, base: RepairAttempt, empty: _Targets, with_data: list[Machine]) -> list[RepairAttempt]:
+    """Return the attempts that lower `replicas` by one: for the empty machines together, and for others one by one."""
+    if base.replica_change or not _may_shrink(poll, base.pool):
+        return []
+
+    # A scale-down makes sense if a host seems dead, or if another machine is waiting for a free host.
+    lacks_a_host = bool(machines_awaiting_host(poll, base.pool))
+    groups = [empty]
+    for machine in with_data[:MAX_OFFERS]:
+        if machine.kubelet_silent or lacks_a_host:
+            groups.append((machine,))
+    return _attempts_for_targets(replace(base, replica_change=-1), groups)
 
 
 def _operator_preference(machine: Machine, named_machines: Sequence[str]) -> tuple[bool, bool]:

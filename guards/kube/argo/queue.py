@@ -1,6 +1,6 @@
 """The time that a run waits for the `maxConcurrentClusters` semaphore, read from its Workflow nodes."""
 
-from collections.abc import Iterator
+from collections.abc import Iterable, Iterator
 from dataclasses import dataclass
 from datetime import datetime, timedelta
 
@@ -38,11 +38,7 @@ def find_queue_periods(workflow: Object) -> Iterator[QueuePeriod]:
     nodes = list_argo_nodes(workflow)
     for node in sort_by_start_time(queue_nodes(nodes)):
         since = get_time(node, "startedAt")
-        prefix = get_str(node, "name") + "["
-        children = sort_by_start_time(child for child in nodes if get_str(child, "name").startswith(prefix))
-        # The first child starts when the run gets its slot. A run that is stopped in the queue has none.
-        until = get_time(children[0], "startedAt") if children else get_time(node, "finishedAt")
-
+        until = _left_queue_at(node, nodes)
         if since is None:
             continue
         if until is None:
@@ -50,6 +46,13 @@ def find_queue_periods(workflow: Object) -> Iterator[QueuePeriod]:
                 yield QueuePeriod(since, None)
         elif until - since >= MIN_REPORTED_WAIT:
             yield QueuePeriod(since, until)
+
+
+def _left_queue_at(node: Object, nodes: Iterable[Object]) -> datetime | None:
+    prefix = get_str(node, "name") + "["  # Argo names a child PARENT[INDEX].STEP
+    children = sort_by_start_time(child for child in nodes if get_str(child, "name").startswith(prefix))
+    # The first child starts when the run gets its slot. A run that is stopped in the queue has none.
+    return get_time(children[0], "startedAt") if children else get_time(node, "finishedAt")
 
 
 def in_queue_since(workflow: Object) -> datetime | None:

@@ -130,6 +130,14 @@ def missing_osds_refusal(successor: SuccessorNode, missing: Sequence[Osd], old_n
     if not deployments and add_node:
         return Refused(f"{cause}, and has no Deployment", remedies=add_node)
 
+    remedies = _inspect_or_purge_remedies(successor, missing, deployments)
+    return Refused(cause, remedies=remedies)
+
+
+def _inspect_or_purge_remedies(
+    successor: SuccessorNode, missing: Sequence[Osd], deployments: Sequence[OsdDeployment]
+) -> list[Remedy]:
+    """Return the advice for OSDs that are missing for no known reason."""
     numbers = ",".join(str(osd.number) for osd in missing)
     if deployments:
         pods = successor.kubectl(f"describe pods -l '{OSD_SELECTOR},osd in ({numbers})'")
@@ -143,7 +151,7 @@ def missing_osds_refusal(successor: SuccessorNode, missing: Sequence[Osd], old_n
     purge = f"kubectl rook-ceph -n {successor.namespace} rook purge-osd {numbers} --force"
     conditions = f"`ceph osd dump` still shows it with {_describe_uuids(missing)}, and every placement group is active"
     remedies.append(Remedy(f"only if its disk is certainly lost, {conditions}, purge {format_osds(missing)}", purge))
-    return Refused(cause, remedies=remedies)
+    return remedies
 
 
 def _move_osds_remedy(successor: SuccessorNode, pinned: Sequence[OsdDeployment]) -> Remedy:

@@ -7,8 +7,10 @@ that name a deployment tool, and extends the mark to their callers and callees.
 
 import os
 import re
+from collections import deque
 from collections.abc import Iterator
 from fnmatch import fnmatchcase
+from typing import NamedTuple
 
 from workflows.plan.accounting.appliers import applies_machines
 from workflows.plan.accounting.kinds import MACHINE_KEYWORDS
@@ -36,6 +38,13 @@ _PATH = re.compile(r"[\w.-]+(?:/[\w.-]+)*")
 _WORD = re.compile(r"/?[\w.-]+")
 
 
+class _Program(NamedTuple):
+    text: str
+    """Its content in all trees of the range."""
+    callees: list[str]
+    """The paths of the scripts that it may run."""
+
+
 def is_program(name: str) -> bool:
     """Return whether a file is a script or a CI definition, judging by its path in the repository."""
     *folders, file_name = name.lower().split("/")
@@ -56,31 +65,49 @@ def find_deploy_programs(commits: GitRange) -> dict[str, str]:
     """
     repo_names = _candidate_files(commits)
     machine_inputs = _machine_inputs(commits.before, repo_names)
+    programs = _read_programs(commits, repo_names)
+    callees = {path: program.callees for path, program in programs.items()}
+    deployers = {path: path for path, program in programs.items() if _deploys(program.text, machine_inputs)}
+
+    # A caller passes values to the deployer, and may take them from any other program that it includes.
+    with_callers = _with_reachable(deployers, _find_callers(callees))
+    return _with_reachable(with_callers, callees)
+
+
+def _read_programs(commits: GitRange, repo_names: dict[str, str]) -> dict[str, _Program]:
+    """Return the programs, and the scripts that they run directly or indirectly, by path."""
+    scripts_by_word = _index_scripts(repo_names)
+    programs: dict[str, _Program] = {}
+    queue = deque(path for path, name in repo_names.items() if is_program(name))
+    while queue:
+        path = queue.popleft()
+        if path not in programs:
+            text = "\n".join(tree.sources.text(path) or "" for tree in commits.trees)
+            callees = list(_mentioned_scripts(text, scripts_by_word))
+            programs[path] = _Program(text, callees)
+            queue.extend(callees)
+    return programs
+
+
+def _index_scripts(repo_names: dict[str, str]) -> dict[str, list[str]]:
     scripts_by_word: dict[str, list[str]] = {}
     for path, name in repo_names.items():
         if word := _invocation_word(name):
             scripts_by_word.setdefault(word, []).append(path)
+    return scripts_by_word
 
-    deployers: dict[str, str] = {}
-    callees: dict[str, list[str]] = {}
+
+def _deploys(text: str, machine_inputs: set[str]) -> bool:
+    names_tool = _DEPLOY_TOOLS.search(text) or MACHINE_KEYWORDS.search(text)
+    return bool(names_tool) or _mentions_any_path(text, machine_inputs)
+
+
+def _find_callers(callees: dict[str, list[str]]) -> dict[str, list[str]]:
     callers: dict[str, list[str]] = {}
-    queue = [path for path, name in repo_names.items() if is_program(name)]
-    for path in queue:  # grows by the scripts that these run
-        if path in callees:
-            continue
-        text = "\n".join(tree.sources.text(path) or "" for tree in commits.trees)
-        names_tool = _DEPLOY_TOOLS.search(text) or MACHINE_KEYWORDS.search(text)
-        if names_tool or _mentions_any_path(text, machine_inputs):
-            deployers[path] = path
-
-        callees[path] = list(_mentioned_scripts(text, scripts_by_word))
-        for script in callees[path]:
+    for path, scripts in callees.items():
+        for script in scripts:
             callers.setdefault(script, []).append(path)
-            queue.append(script)
-
-    _mark_reachable(deployers, callers)  # a program passes values to those that it runs
-    _mark_reachable(deployers, callees)  # and takes values from those that it includes
-    return deployers
+    return callers
 
 
 def _candidate_files(commits: GitRange) -> dict[str, str]:
@@ -137,11 +164,14 @@ def _invocation_word(name: str) -> str | None:
     return file_name if "." in file_name else f"/{file_name}"
 
 
-def _mark_reachable(deployers: dict[str, str], links: dict[str, list[str]]) -> None:
-    """Add to `deployers` every program that can be reached from one of them through `links`."""
-    queue = list(deployers)
-    for path in queue:
+def _with_reachable(deployers: dict[str, str], links: dict[str, list[str]]) -> dict[str, str]:
+    """Return `deployers` plus every program that can be reached from one of them through `links`."""
+    reached = dict(deployers)
+    queue = deque(deployers)
+    while queue:
+        path = queue.popleft()
         for linked in links.get(path, ()):
-            if linked not in deployers:
-                deployers[linked] = deployers[path]
+            if linked not in reached:
+                reached[linked] = reached[path]
                 queue.append(linked)
+    return reached

@@ -106,7 +106,7 @@ def _check_machine_deployment(deployment: Object) -> Iterator[Objection]:
 
     skipped = deployment.root.text(*_SKIP_CHECKS_PATH).replace(" ", "").split(",")
     unknown_checks = [name for name in skipped if name and name not in _PREFLIGHT_CHECKS]
-    if not all(has_placeholder(name) for name in unknown_checks):
+    if any(not has_placeholder(name) for name in unknown_checks):
         yield Objection(_SKIP_CHECKS_PATH, f"must name only {', '.join(sorted(_PREFLIGHT_CHECKS))}")
 
     update_path = (*deployment_strategy_path(deployment.version), "rollingUpdate")

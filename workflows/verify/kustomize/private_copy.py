@@ -10,8 +10,7 @@ The copy is for the fallback of `Builder`, this project's own implementation of 
     base/pool.yaml                                   ->  k1/f0
 
 `PrivateCopy.add_kustomization` is the entry point. It runs a `_KustomizationRewriter`, which calls it again for each
-base. The rewriter describes the allowed keys with nested `Rewrite` functions: each takes a YAML value, copies any
-files that the value names, and returns what to write in its place. The copy is only collected in memory here.
+base. The copy is only collected in memory here.
 """
 
 import json
@@ -50,6 +49,7 @@ BUILTIN_TRANSFORMERS = frozenset(
 """The transformers that are part of kustomize, and whose keys `_rewrite_transformer` knows."""
 
 Rewrite = Callable[[YamlNode], Any]
+"""Takes a YAML value, copies any files that it names, and returns what to write in its place."""
 
 
 class CopyError(Exception):
@@ -121,14 +121,8 @@ class _KustomizationRewriter:
             if not is_inline(entry):
                 self._read_text(self._resolve_path(entry))
 
-        rewrite_generator = _mapping_rewriter(
-            "name namespace behavior type literals options",
-            files=_list_rewriter(self._copy_keyed_file),
-            envs=self._copy_files,
-            env=self._copy_file,
-        )
-        rewrite_patch = _mapping_rewriter("target options", path=self._copy_file, patch=_patch_text)
-        rewrite = _mapping_rewriter(
+        return _rewrite_mapping(
+            _without(content, *OMITTED_KEYS, "generators"),
             "apiVersion kind namePrefix nameSuffix namespace commonLabels commonAnnotations labels images imageTags "
             "replicas vars generatorOptions",
             resources=self._copy_resources,
@@ -136,16 +130,33 @@ class _KustomizationRewriter:
             components=self._copy_resources,
             crds=self._copy_files,
             configurations=self._copy_files,
-            patches=_list_rewriter(rewrite_patch),
-            patchesJson6902=_list_rewriter(rewrite_patch),
-            configMapGenerator=_list_rewriter(rewrite_generator),
-            secretGenerator=_list_rewriter(rewrite_generator),
-            patchesStrategicMerge=_list_rewriter(self._copy_patch),
+            patches=self._copy_patches,
+            patchesJson6902=self._copy_patches,
+            configMapGenerator=self._copy_generators,
+            secretGenerator=self._copy_generators,
+            patchesStrategicMerge=self._copy_strategic_patches,
             replacements=self._copy_replacements,
-            transformers=_list_rewriter(self._copy_transformers),
-            openapi=_mapping_rewriter("version", path=self._copy_file),
+            transformers=self._copy_transformers,
+            openapi=self._copy_openapi,
         )
-        return rewrite(_without(content, *OMITTED_KEYS, "generators"))
+
+    def _copy_openapi(self, openapi: YamlNode) -> dict[str, Any]:
+        return _rewrite_mapping(openapi, "version", path=self._copy_file)
+
+    def _copy_generators(self, entries: YamlNode) -> list[dict[str, Any]]:
+        plain_keys = "name namespace behavior type literals options"
+        return [
+            _rewrite_mapping(
+                entry, plain_keys, files=self._copy_keyed_files, envs=self._copy_files, env=self._copy_file
+            )
+            for entry in _require_list(entries)
+        ]
+
+    def _copy_patches(self, entries: YamlNode) -> list[dict[str, Any]]:
+        return [
+            _rewrite_mapping(entry, "target options", path=self._copy_file, patch=_patch_text)
+            for entry in _require_list(entries)
+        ]
 
     def _copy_resources(self, entries: YamlNode) -> list[str]:
         """Copy the local resources and return their new paths. Remote ones are left out, and `Builder` reports them."""
@@ -158,13 +169,21 @@ class _KustomizationRewriter:
         return self._copy_file(entry)
 
     def _copy_replacements(self, entries: YamlNode) -> list[Any]:
-        rewrite_replacement = _mapping_rewriter("source sourceValue targets", path=self._copy_file)
-        return _list_rewriter(rewrite_replacement)(entries)
+        return [
+            _rewrite_mapping(entry, "source sourceValue targets", path=self._copy_file)
+            for entry in _require_list(entries)
+        ]
 
-    def _copy_patch(self, entry: YamlNode) -> str:
-        return self._store(entry.text()) if is_inline(entry) else self._copy_file(entry)
+    def _copy_strategic_patches(self, entries: YamlNode) -> list[str]:
+        return [
+            self._store(entry.text()) if is_inline(entry) else self._copy_file(entry)
+            for entry in _require_list(entries)
+        ]
 
-    def _copy_transformers(self, entry: YamlNode) -> str:
+    def _copy_transformers(self, entries: YamlNode) -> list[str]:
+        return [self._copy_transformer_entry(entry) for entry in _require_list(entries)]
+
+    def _copy_transformer_entry(self, entry: YamlNode) -> str:
         """Copy the transformer configurations of one `transformers` entry, and return the new file's name."""
         text = entry.text() if is_inline(entry) else self._read_if_allowed(self._resolve_path(entry))
         documents, broken = self._sources.try_parse_inline(YamlNode(text, entry.place))
@@ -180,15 +199,18 @@ class _KustomizationRewriter:
     def _rewrite_transformer(self, config: YamlNode) -> dict[str, Any]:
         if config.text("apiVersion") != "builtin" or config.text("kind") not in BUILTIN_TRANSFORMERS:
             raise CopyError(f"the transformer {config.text('kind')} is not run")
-        rewrite = _mapping_rewriter(
+        return _rewrite_mapping(
+            config,
             "apiVersion kind annotations labels imageTag prefix suffix replica fieldSpecs unsetOnly "
             "setRoleBindingSubjects target options patch patches jsonOp",
-            metadata=lambda node: {key: node.text(key) for key in ("name", "namespace") if node.text(key)},
+            metadata=_name_and_namespace,
             path=self._copy_file,
-            paths=_list_rewriter(self._copy_patch),
+            paths=self._copy_strategic_patches,
             replacements=self._copy_replacements,
         )
-        return rewrite(config)
+
+    def _copy_keyed_files(self, entries: YamlNode) -> list[str]:
+        return [self._copy_keyed_file(entry) for entry in _require_list(entries)]
 
     def _copy_keyed_file(self, entry: YamlNode) -> str:
         """Rewrite a generator's `KEY=FILE` or `FILE`."""
@@ -198,7 +220,7 @@ class _KustomizationRewriter:
         return f"{key}={copied_name}"
 
     def _copy_files(self, entries: YamlNode) -> list[Any]:
-        return _list_rewriter(self._copy_file)(entries)
+        return [self._copy_file(entry) for entry in _require_list(entries)]
 
     def _copy_file(self, entry: YamlNode) -> str:
         return self._store(self._read_if_allowed(self._resolve_path(entry)))
@@ -235,28 +257,25 @@ def _is_malformed(kustomization: YamlNode) -> bool:
     return any(kustomization_form.find_violations(kustomization))
 
 
-def _mapping_rewriter(plain_keys: str, **rewritten: Rewrite) -> Callable[[YamlNode], dict[str, Any]]:
-    """Return a function that rewrites a YAML mapping, and refuses an unknown key.
+def _rewrite_mapping(node: YamlNode, plain_keys: str, **rewritten: Rewrite) -> dict[str, Any]:
+    """Rewrite a YAML mapping, and refuse an unknown key.
 
     The space-separated keys in `plain_keys` are copied unchanged. Each keyword argument gives the function for its key.
     """
     rewriter_by_key: Mapping[str, Rewrite] = dict.fromkeys(plain_keys.split(), YamlNode.to_python) | rewritten
-
-    def rewrite(node: YamlNode) -> dict[str, Any]:
-        if not isinstance(node.value, dict) or node.value.keys() - rewriter_by_key.keys():
-            raise CopyError(f"{_format_location(node)} has an unknown key")
-        return {key: rewriter_by_key[key](child) for key, child in node.value.items() if child.value not in (None, "")}
-
-    return rewrite
+    if not isinstance(node.value, dict) or node.value.keys() - rewriter_by_key.keys():
+        raise CopyError(f"{_format_location(node)} has an unknown key")
+    return {key: rewriter_by_key[key](child) for key, child in node.value.items() if child.value not in (None, "")}
 
 
-def _list_rewriter(rewrite: Rewrite) -> Callable[[YamlNode], list[Any]]:
-    def rewrite_list(node: YamlNode) -> list[Any]:
-        if not isinstance(node.value, list):
-            raise CopyError(f"{_format_location(node)} is not a list")
-        return [rewrite(item) for item in node.value]
+def _require_list(node: YamlNode) -> list[YamlNode]:
+    if not isinstance(node.value, list):
+        raise CopyError(f"{_format_location(node)} is not a list")
+    return node.value
 
-    return rewrite_list
+
+def _name_and_namespace(metadata: YamlNode) -> dict[str, str]:
+    return {key: metadata.text(key) for key in ("name", "namespace") if metadata.text(key)}
 
 
 def _without(node: YamlNode, *keys: str) -> YamlNode:

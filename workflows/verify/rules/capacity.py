@@ -41,14 +41,14 @@ class PoolNeed(NamedTuple):
         if selector is None:
             return True
 
-        requirements = [(key, "in", [node]) for key, node in selector.entries("matchLabels").items()]
+        requirements = [(key, "in", [value]) for key, value in selector.entries("matchLabels").items()]
         for entry in selector.items("matchExpressions"):
             requirements.append((entry.text("key"), entry.text("operator").lower(), entry.items("values")))
 
         labels = host.root.entries("metadata", "labels")
-        for key, operator, nodes in requirements:
+        for key, operator, yaml_values in requirements:
             label = labels[key].text() if key in labels else None
-            values = tuple(node.text() for node in nodes)
+            values = tuple(value.text() for value in yaml_values)
             if operator in ("gt", "lt") and any(map(has_placeholder, (label, *values))):
                 continue  # a variable may stand for any number
             if operator in HOST_OPERATORS and not meets_host_requirement(label, operator, values):
@@ -74,7 +74,7 @@ class HostDemand(NamedTuple):
 def find_pools_and_hosts(tree: Tree, applied_host: AppliedObject) -> tuple[list[PoolNeed], list[Object]]:
     """Return the pools that compete for the given host, and all hosts of the same kind and namespace."""
     applier, host = applied_host
-    is_cluster_scoped = host.kind == "Server"
+    is_cluster_scoped = host.kind == "Server"  # Sidero's kind of host
     namespace = host.namespace or applier.namespace
 
     pools = []

@@ -41,10 +41,7 @@ def health_check_waits(poll: Poll, pool: Pool, removal: Removal) -> Iterator[Wai
 
     Failing checks come before those that pass but must keep passing for longer.
     """
-    # In a retry, the failed successor may be why a check fails. Such a check is deferred to the next successor.
-    deferred: list[Check] = []
-    if is_named_retry(poll, pool, removal) and not _has_passed_its_checks(poll, removal):
-        deferred = checks_for_pools(poll, [record.pool for record in retried_records(poll)])
+    deferred = _deferred_checks(poll, pool, removal)
     is_broken = removal.loss is Loss.BROKEN
     waits = list(check_waits_for_machines(poll, pool, removal.machines, broken=is_broken, deferred=deferred))
 
@@ -53,6 +50,14 @@ def health_check_waits(poll: Poll, pool: Pool, removal: Removal) -> Iterator[Wai
         if cycle:
             yield Wait("cycle", cycle, key=removal.key, remedies=upgrade_cycle_remedies(poll, removal), urgent=True)
     yield from sorted(waits, key=lambda wait: not is_failing_check(wait))
+
+
+def _deferred_checks(poll: Poll, pool: Pool, removal: Removal) -> list[Check]:
+    # In a retry, the failed successor may be why a check fails. Such a check is deferred to the next successor.
+    deferred: list[Check] = []
+    if is_named_retry(poll, pool, removal) and not _has_passed_its_checks(poll, removal):
+        deferred = checks_for_pools(poll, [record.pool for record in retried_records(poll)])
+    return deferred
 
 
 def _has_passed_its_checks(poll: Poll, removal: Removal) -> bool:
@@ -78,10 +83,10 @@ def check_waits_for_machines(
     """
     started = [record for record in open_replacements(poll) if record.departed_at and not record.awaits_only_workloads]
     disturbed_at = _last_disturbance_time(poll, pool, started)
-    occasion = f"{pool.reference} {join_truncated(machine.name for machine in machines)}"
+    removal_name = f"{pool.reference} {join_truncated(machine.name for machine in machines)}"
     pool_keys = [pool_key_of(pool)] + [record.pool for record in started]
     for check in checks_for_pools(poll, pool_keys):
-        wait = find_check_wait(poll, check, disturbed_at, occasion)
+        wait = find_check_wait(poll, check, disturbed_at, removal_name)
         if wait is None:
             continue
         is_failing = is_failing_check(wait)

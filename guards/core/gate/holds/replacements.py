@@ -29,7 +29,7 @@ from guards.core.gate.machines.accounting import is_gate_open
 from guards.core.gate.machines.order import exclude_deleting
 from guards.core.gate.machines.removals import Loss, predict_removals
 from guards.core.gate.machines.roster import find_record_pool, pool_key_of
-from guards.core.model import Pool
+from guards.core.model import Machine, Pool
 from guards.core.verdict import Finding
 from guards.core.wording import join_machine_names, join_truncated
 from guards.parameters import SCOPES, Scope
@@ -81,17 +81,9 @@ def _about_to_open(request: Request) -> Iterator[Finding]:
     poll = request.poll
     removal = request.removal
     limit = max_open_replacements(poll, *SCOPES)
-    recorded = {record.name for record in find_competing_replacements(poll, request.pool, removal)}
-
-    # If a pool with data safeguards gets a permit at this poll, all replacements count, even those of unguarded pools.
     is_guarded_ahead = _is_guarded_removal_ahead(request)
-    if is_guarded_ahead and not has_data_safeguards(poll, pool_key_of(request.pool)):
-        recorded = {record.name for record in other_replacements(poll, removal.machines)}
-
-    opening = []
-    for pool, earlier in request.allowed_ahead:
-        if is_guarded_ahead or _either_is_guarded(request, pool):
-            opening += [machine for machine in machines_with_data(earlier) if machine.name not in recorded]
+    recorded = _counted_record_names(request, is_guarded_ahead=is_guarded_ahead)
+    opening = _unrecorded_machines_ahead(request, recorded, is_guarded_ahead=is_guarded_ahead)
 
     count = len(recorded) + len(opening) + len(machines_with_data(removal))
     if opening and count > limit:
@@ -100,6 +92,27 @@ def _about_to_open(request: Request) -> Iterator[Finding]:
     rolling = [pool for pool in _rolling_without_permits(request) if _either_is_guarded(request, pool)]
     if rolling and count + len(rolling) > limit:
         yield Finding("replacement", f"{join_truncated(map(str, rolling))} is open and rolls without permits")
+
+
+def _counted_record_names(request: Request, *, is_guarded_ahead: bool) -> set[str]:
+    """Return the other open replacements that count towards the limit: normally, those where either pool is guarded."""
+    poll = request.poll
+    removal = request.removal
+    recorded = {record.name for record in find_competing_replacements(poll, request.pool, removal)}
+
+    # If a pool with data safeguards gets a permit at this poll, all replacements count, even those of unguarded pools.
+    if is_guarded_ahead and not has_data_safeguards(poll, pool_key_of(request.pool)):
+        recorded = {record.name for record in other_replacements(poll, removal.machines)}
+    return recorded
+
+
+def _unrecorded_machines_ahead(request: Request, recorded: set[str], *, is_guarded_ahead: bool) -> list[Machine]:
+    """Return the machines that get a permit earlier in this poll, and whose new records will count too."""
+    opening = []
+    for pool, earlier in request.allowed_ahead:
+        if is_guarded_ahead or _either_is_guarded(request, pool):
+            opening += [machine for machine in machines_with_data(earlier) if machine.name not in recorded]
+    return opening
 
 
 def _is_guarded_removal_ahead(request: Request) -> bool:
@@ -125,7 +138,7 @@ def _rolling_without_permits(request: Request) -> list[Pool]:
         return []  # etcd does not wait for workers
 
     replacing = {record.pool for record in open_replacements(poll) if record.available_at is None}
-    open_pools = []
+    overridden_pools = []
     for pool in poll.snapshot.pools:
         if not is_gate_open(poll.snapshot, pool) or not predict_removals(poll, pool):
             continue
@@ -135,5 +148,5 @@ def _rolling_without_permits(request: Request) -> list[Pool]:
             continue  # its record is counted already
         if pool.is_paused or count_blocked_replicas(poll, pool):
             continue  # its controller removes nothing now
-        open_pools.append(pool)
-    return open_pools
+        overridden_pools.append(pool)
+    return overridden_pools

@@ -37,18 +37,23 @@ def infer_replacements(poll: Poll, group: PoolMachines) -> Iterator[Replacement]
     for machine in departing:
         yield replace(_inferred_record(poll, group, machine.name), departed=machine.name)
 
-    hosted = [machine for machine in group.staying_machines if not never_had_a_node(machine)]
-    successors = _likely_successors(poll, group, hosted)
+    joined = [machine for machine in group.staying_machines if not never_had_a_node(machine)]
+    yield from _successor_records(poll, group, joined)
+
+    if _is_rolling_out(poll, group):
+        pool_name = group.key.rpartition("/")[2]
+        unfilled = group.replicas - len(joined) - len(departing)
+        for number in range(1, unfilled + 1):
+            yield _inferred_record(poll, group, f"{pool_name}-replica-{number}")
+
+
+def _successor_records(poll: Poll, group: PoolMachines, joined: list[Machine]) -> Iterator[Replacement]:
+    """Yield a record for each likely successor whose replacement may be unfinished."""
+    successors = _likely_successors(poll, group, joined)
     for machine in successors:
         # The newest one may still need its soak time and checks, even if it is stable.
         if machine is successors[-1] or not is_in_service(machine, poll):
             yield _record_for_successor(poll, group, machine)
-
-    if _is_rolling_out(poll, group):
-        pool_name = group.key.rpartition("/")[2]
-        unfilled = group.replicas - len(hosted) - len(departing)
-        for number in range(1, unfilled + 1):
-            yield _inferred_record(poll, group, f"{pool_name}-replica-{number}")
 
 
 def _is_rolling_out(poll: Poll, group: PoolMachines) -> bool:
@@ -58,18 +63,22 @@ def _is_rolling_out(poll: Poll, group: PoolMachines) -> bool:
     return any(machine.outdated for machine in group.machines)
 
 
-def _likely_successors(poll: Poll, group: PoolMachines, hosted: list[Machine]) -> list[Machine]:
+def _likely_successors(poll: Poll, group: PoolMachines, joined: list[Machine]) -> list[Machine]:
     """Return the machines that the current rollout seems to have created or updated, oldest first."""
     is_rolling_out = _is_rolling_out(poll, group)
     oldest_outdated = _oldest_outdated_time(poll, group.pool)
     successors = []
-    for machine in sorted(hosted, key=spec_applied_at):
-        is_newer = oldest_outdated is not None and spec_applied_at(machine) > oldest_outdated + SAME_AGE_TOLERANCE
+    for machine in sorted(joined, key=spec_applied_at):
+        is_newer = _is_clearly_newer(machine, oldest_outdated)
         # In a pool that has outdated machines, age is no evidence: `clusterctl move` gives all Machines the same age.
-        is_rolled_out = not machine.outdated and (is_rolling_out or is_newer)
-        if is_rolled_out or is_in_update(machine, poll) or _is_newer_than_last_permit(poll, machine):
+        is_result_of_rollout = not machine.outdated and (is_rolling_out or is_newer)
+        if is_result_of_rollout or is_in_update(machine, poll) or _is_newer_than_last_permit(poll, machine):
             successors.append(machine)
     return successors
+
+
+def _is_clearly_newer(machine: Machine, oldest_outdated: datetime | None) -> bool:
+    return oldest_outdated is not None and spec_applied_at(machine) > oldest_outdated + SAME_AGE_TOLERANCE
 
 
 def _inferred_record(poll: Poll, group: PoolMachines, name: str) -> Replacement:
@@ -79,12 +88,16 @@ def _inferred_record(poll: Poll, group: PoolMachines, name: str) -> Replacement:
 
 def _record_for_successor(poll: Poll, group: PoolMachines, successor: Machine) -> Replacement:
     """Return a record for a machine that seems to have replaced an unknown machine."""
-    in_place = roster_entry(successor) != successor.name  # an update adds a suffix to the entry
+    in_place = _was_updated_in_place(successor)
     # Earlier releases kept their last permit, which proves that a newer machine is a successor.
     # Any other machine may have served, and so counts as having been Ready.
     is_proven_new = not in_place and _is_newer_than_last_permit(poll, successor)
     record = _inferred_record(poll, group, successor.name)
     return replace(record, successor=successor.name, in_place=in_place, was_ready=not is_proven_new)
+
+
+def _was_updated_in_place(machine: Machine) -> bool:
+    return roster_entry(machine) != machine.name  # an update adds a suffix to the entry
 
 
 def _is_newer_than_last_permit(poll: Poll, machine: Machine) -> bool:

@@ -15,6 +15,7 @@ appears to have booted, which only a later pod on the same host can see.
 - `clock`: what a later pod needs, namely the hosts' boot times and the latest jump.
 """
 
+from collections.abc import Mapping
 from dataclasses import replace
 from datetime import datetime, timedelta
 
@@ -67,19 +68,23 @@ def _measure_jump(poll: Poll) -> timedelta:
     return poll.snapshot.server_ahead - recorded_offset
 
 
-def _boot_of_this_host(poll: Poll) -> dict[str, datetime]:
-    """Return the boot time of this pod's host on the API server's clock, keyed by boot ID. Empty if it is unknown."""
-    boot = poll.snapshot.boot
-    return {boot.id: boot.at + poll.snapshot.server_ahead} if boot else {}
+def _with_this_boot(poll: Poll, earlier_boots: Mapping[str, datetime]) -> dict[str, datetime]:
+    """Add this host's boot time on the API server's clock, and forget the least recently used hosts."""
+    boots = dict(earlier_boots)
+    if boot := poll.snapshot.boot:
+        boots.pop(boot.id, None)  # so that it comes last
+        boots[boot.id] = boot.at + poll.snapshot.server_ahead
+    return dict(list(boots.items())[-MAX_STORED_BOOTS:])
 
 
 def _jump_since_earlier_pod(poll: Poll) -> timedelta:
     """Return how far the clock has jumped since a pod last ran on this host. Zero if none has."""
     recorded = poll.run_state.clock.boots
-    for boot_id, booted_at in _boot_of_this_host(poll).items():
-        if boot_id in recorded:
-            return booted_at - recorded[boot_id]
-    return timedelta(0)
+    boot = poll.snapshot.boot
+    if boot is None or boot.id not in recorded:
+        return timedelta(0)
+    booted_at = boot.at + poll.snapshot.server_ahead
+    return booted_at - recorded[boot.id]
 
 
 def _record_jump(poll: Poll, jump: timedelta) -> RunState:
@@ -90,7 +95,8 @@ def _record_jump(poll: Poll, jump: timedelta) -> RunState:
     # Jumps add up until the clock is stable again, so a jump forward cancels an earlier jump back.
     earlier_set_back = run_state.clock.set_back if run_state.jumping_since else timedelta(0)
     set_back = max(earlier_set_back - jump, timedelta(0))
-    clock = ClockRecord(boots=_boot_of_this_host(poll), jumped_at=snapshot.server_time, set_back=set_back)
+    boots = _with_this_boot(poll, earlier_boots={})  # the jump has invalidated the earlier times
+    clock = ClockRecord(boots=boots, jumped_at=snapshot.server_time, set_back=set_back)
     since = run_state.jumping_since or poll.now
     return replace(
         run_state,
@@ -103,22 +109,22 @@ def _record_jump(poll: Poll, jump: timedelta) -> RunState:
 
 
 def _initialize_clock(poll: Poll) -> RunState:
-    """Record the clock's offset at a pod's first poll. Ages still count from any jump that an earlier pod saw."""
+    """Record the clock's offset at a pod's first poll."""
     run_state = poll.run_state
-    clock_offset = poll.snapshot.server_ahead
+    clock = replace(run_state.clock, boots=_with_this_boot(poll, run_state.clock.boots))
+    return replace(
+        run_state, server_ahead=poll.snapshot.server_ahead, ages_since=_initial_ages_since(poll), clock=clock
+    )
 
-    # Put this host last, so that the least recently used hosts are forgotten first.
-    this_boot = _boot_of_this_host(poll)
-    boots = [(boot_id, time) for boot_id, time in run_state.clock.boots.items() if boot_id not in this_boot]
-    boots += this_boot.items()
-    clock = replace(run_state.clock, boots=dict(boots[-MAX_STORED_BOOTS:]))
 
-    ages_since = run_state.ages_since
-    if clock.jumped_at:
-        jump_on_pod_clock = min(clock.jumped_at - clock_offset, poll.now)
-        if ages_since is None or ages_since < jump_on_pod_clock:
-            ages_since = jump_on_pod_clock
-    return replace(run_state, server_ahead=clock_offset, ages_since=ages_since, clock=clock)
+def _initial_ages_since(poll: Poll) -> datetime | None:
+    """Return the time from which ages count in a new pod: no earlier than a jump that a previous pod saw."""
+    ages_since = poll.run_state.ages_since
+    jumped_at = poll.run_state.clock.jumped_at
+    if jumped_at is None:
+        return ages_since
+    jump_on_pod_clock = min(jumped_at - poll.snapshot.server_ahead, poll.now)
+    return max(ages_since, jump_on_pod_clock) if ages_since else jump_on_pod_clock
 
 
 def future_dated_machines(poll: Poll) -> list[Machine]:
