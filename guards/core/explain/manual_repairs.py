@@ -18,6 +18,7 @@ machine is marked.
 """
 
 from collections.abc import Iterator
+from dataclasses import replace
 
 from guards.core.explain.unused import passed_over_members
 from guards.core.gate import commands
@@ -135,6 +136,8 @@ def _advise_marking(poll: Poll, pool: Pool, machine: Machine) -> Finding:
         steps.append(commands.mark_for_deletion(poll, machine.name))
 
     mark = multi_command_remedy(f"if {machine.name} does not recover, make it go first", steps)
+    if machine.node:  # the mark leads to its wipe, and it may have the last copy of some data
+        mark = replace(mark, loss=Risk.DATA)
     text = "is unavailable, but the controller may remove a healthy machine first"
     return Finding("delete-machine", text, subject=f"Machine {machine.name}", remedies=(mark,))
 

@@ -97,3 +97,12 @@ def test_repair_run_keeps_its_condition_if_the_marks_are_set_already():
 )
 def test_machine_goes_next_with_an_ungated_provider_but_not_without_a_rollout_permit(facts, status):
     assert f"cp-1 {status}: " in summarize_gate(make_poll(cp="old old old", **facts))
+
+
+def test_marking_a_failed_machine_is_not_called_harmless():
+    """The mark makes it the next to be wiped, and its disks may have the last copy of some data."""
+    poll = make_poll(w="old+marked old old+broken")
+    (finding,) = find_blocked_repairs(poll)
+    (remedy,) = finding.remedies
+    assert [step.command for step in remedy.steps] == [UNMARK, MARK]
+    assert remedy.loss is Risk.DATA
