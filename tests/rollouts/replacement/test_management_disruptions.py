@@ -183,7 +183,7 @@ def send_sigterm(lab, step, parameters, monkeypatch):
         stop.wait()
 
     monkeypatch.setattr(entry, "_run", evicted)
-    monkeypatch.setattr(entry, "_report_signal", lambda *_: 75)
+    monkeypatch.setattr(entry, "_report_signal", lambda *_, **__: 75)
     monkeypatch.setattr(start, "read_command", lambda *_: Command(step, parameters, None, None))
     monkeypatch.setattr(start, "_client", lambda *_: lab)
     handlers = {number: signal.getsignal(number) for number in entry.STOP_SIGNALS}
