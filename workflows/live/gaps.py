@@ -99,10 +99,10 @@ class GapReader:
         evidence = GateEvidence(configured_providers=(provider,), exempt=self.parameters.exempt)
         with self._tolerate_read_errors("the admission policy"):
             policy = read_policy(self.cluster.get(POLICY, _NO_NAMESPACE, policy_name(namespace)), name)
-            # Local parameters may differ from those that the policy was exported with, so ignore them.
             if self.has_installed_parameters:
                 evidence = replace(evidence, policy=policy)
             else:
+                # Local parameters may differ from those that the policy was exported with, so ignore them.
                 evidence = GateEvidence(policy=policy)
         return evidence
 
