@@ -1,6 +1,7 @@
 """Tests of the precondition that predicts whether each replacement Machine of a pool will get a bare-metal host."""
 
 from dataclasses import replace
+from unittest.mock import patch
 
 import pytest
 
@@ -174,3 +175,17 @@ def test_host_power_precondition_still_fails_when_the_host_match_precondition_is
     world = {"unknown": "the class has no status", "dead": "w-1", "free": "a"}
     assert unmet(**world) == [f"unknown host-match/{WORKERS.name}"]
     assert "failed host-power/w-1" in unmet(**world | {"free": ""}, waivers=("host-match",))
+
+
+@pytest.mark.parametrize(("releasing_count", "status"), [(0, "failed"), (50, "unknown")])
+def test_shortage_report_does_not_compare_every_pair_of_hosts(releasing_count: int, status: str) -> None:
+    names = [f"w-{number}" for number in range(50)]
+    machines = tuple(old(name) for name in names)
+    workers = replace(WORKERS, replicas=len(names))
+    releasing = " ".join(f"spare-{number}" for number in range(releasing_count))
+
+    with patch.object(Host, "__eq__", autospec=True, side_effect=Host.__eq__) as compare:
+        outcomes = unmet(machines=machines, workers=workers, dead=" ".join(names), releasing=releasing)
+
+    assert set(outcomes) == {f"{status} host-power/{name}" for name in names}
+    assert compare.call_count <= len(names)
