@@ -511,7 +511,7 @@ BACKSTOP_SPECS = _parameter_specs(BackstopParameters)
 ROUND_SPECS = _parameter_specs(RoundParameters)
 """The parameter definitions of `python -m guards round`.
 
-That command's pod displays one stage of a machine's replacement, such as the soak time, as a step in the Argo UI. The
+That command's pod shows a machine's replacement in the Argo UI, and ends when hooks are due or the round is over. The
 command has no flags, because only the WorkflowTemplate calls it.
 """
 

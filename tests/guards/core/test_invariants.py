@@ -516,6 +516,11 @@ def test_replacement_is_counted_for_each_usable_permit(revoked, expected) -> Non
     assert violated(CP_1, cp=OLD, w=OLD, permits=[permit("w-old", 2, revoked=revoked)], canary=SOAK) == expected
 
 
+@pytest.mark.parametrize(("new", "earlier"), [(WORKER, OTHER_POOL), (OTHER_POOL, WORKER)], ids=["w", "x"])
+def test_replacement_of_another_permit_counts_in_either_order_of_the_pools(new, earlier) -> None:
+    assert "replacement" in violated(new, w=OLD, x=OLD, permits=[earlier], canary=SOAK)
+
+
 def test_replacement_is_not_counted_twice_for_another_permit_and_its_record() -> None:
     other = {"x": OLD, "permits": [OTHER_POOL], "records": [replace(record("x", **UNUSED), name="x-1")]}
     assert violated(WORKER, w=OLD, canary=SOAK, maxConcurrentUnavailable=2, **other) == set()

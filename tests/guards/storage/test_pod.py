@@ -220,6 +220,12 @@ def test_permissions_are_reviewed_only_before_the_machine_goes(offline, verb, se
     assert (offline.outputs / "result").exists() is bool(deadlines)
 
 
+def test_step_that_changes_something_before_the_machine_goes_reviews_both_accounts(offline, monkeypatch):
+    monkeypatch.setitem(PROFILE.steps, Phase.BEFORE_MACHINE, StepProfile("set a flag", changes=True))
+    assert offline.run("beforeMachine") is Exit.DONE
+    assert [review.args[1] for review in offline.require.call_args_list] == [CHANGER, KUBECONFIGS_SECRET]
+
+
 def test_value_that_the_run_did_not_pass_is_empty(offline):
     offline.outputs.mkdir(parents=True)
     offline.run("afterMachine")

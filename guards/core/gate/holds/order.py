@@ -40,10 +40,10 @@ def _unavailable_machine_goes_first(request: Request) -> Iterator[Finding]:
             continue
         if earlier.takes_only_unavailable:
             yield Finding("order", f"{earlier} is unavailable and goes first")
-            break
+            return
         if removal.takes_only_unavailable:
             yield Finding("order", f"{earlier} goes first")
-            break
+            return
 
 
 def _control_plane_goes_first(request: Request) -> Iterator[Finding]:
