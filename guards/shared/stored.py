@@ -1,0 +1,25 @@
+"""Keep the JSON key of a stored field when the field has another name in the code.
+
+Leases, RolloutPermits and Workflows outlive the release that wrote them, so their keys never change:
+
+    poll_count: Annotated[int, stored_as("looks")]
+"""
+
+import dataclasses
+from typing import Any, get_args
+
+from pydantic import Field
+from pydantic.fields import FieldInfo
+
+
+def stored_as(key: str) -> Any:
+    """Declare the JSON key of a dataclass field. pydantic reads this key, and writes it with `by_alias=True`."""
+    return Field(alias=key)
+
+
+def stored_key(field: dataclasses.Field[Any]) -> str:
+    """Return the JSON key of a dataclass field: the one given to `stored_as`, or else its name."""
+    for annotation in get_args(field.type):
+        if isinstance(annotation, FieldInfo) and annotation.alias:
+            return annotation.alias
+    return field.name
