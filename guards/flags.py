@@ -60,7 +60,7 @@ VERBS = {
 
 _ALL_CLUSTERS = ""
 """The key under which `read_site_values` returns the defaults of all clusters."""
-_BACKSTOP_ONLY_FLAGS = [spec for spec in BACKSTOP_SPECS if spec.field not in Parameters.model_fields]
+_BACKSTOP_ONLY_FLAGS = [spec for spec in BACKSTOP_SPECS if spec.field_name not in Parameters.model_fields]
 _FLAGS = (*KNOBS, *_BACKSTOP_ONLY_FLAGS)
 """Every flag: the parameters of a run (`KNOBS`), and those that only the verb `backstop` has."""
 _FLAG_BY_NAME = {spec.name: spec for spec in _FLAGS}
@@ -92,7 +92,7 @@ class BadInput(Exception):
 class Command:
     """A parsed command line: the verb, its parameters, and the kubeconfig and context (None for kubectl's defaults)."""
 
-    verb: str
+    subcommand: str
     parameters: StepParameters
     """The parameters of the subcommand (`verb`). `backstop`, `round`, `submit` and `verdict` have their own classes."""
     kubeconfig: str | None
@@ -130,14 +130,14 @@ def _all_values(
     arguments: Mapping[str, Any], environment: Mapping[str, str], specs: tuple[ParameterSpec, ...]
 ) -> dict[str, str]:
     """Merge the environment, the file and the flags. Raise BadInput for a flag of another verb."""
-    allowed = {spec.field for spec in specs}
-    passed = [spec for spec in _FLAGS if arguments[spec.field] is not None]
-    foreign = ", ".join(spec.flag for spec in passed if spec.field not in allowed)
+    allowed = {spec.field_name for spec in specs}
+    passed = [spec for spec in _FLAGS if arguments[spec.field_name] is not None]
+    foreign = ", ".join(spec.flag for spec in passed if spec.field_name not in allowed)
     if foreign:
         raise BadInput(f"{foreign}: not a flag of {arguments['verb']}; python -m guards --help lists verbs and flags")
 
     from_environment = {spec.name: environment[spec.env] for spec in specs if spec.env in environment}
-    from_flags = {spec.name: arguments[spec.field] for spec in passed}
+    from_flags = {spec.name: arguments[spec.field_name] for spec in passed}
     return from_environment | _file_values(arguments) | from_flags
 
 
@@ -292,6 +292,8 @@ def _parser() -> argparse.ArgumentParser:
     for spec in _FLAGS:
         default = "required" if spec.default is None else f"default {spec.default or 'empty'}"
         # --help shows `--scope {all,control-plane,workers}`, or the flag's last word: `--poll-interval INTERVAL`.
-        metavar = f"{{{','.join(spec.choices)}}}" if spec.choices else spec.field.rsplit("_", 1)[-1].upper()
-        parser.add_argument(spec.flag, dest=spec.field, metavar=metavar, help=f"{spec.help} ({default}; {spec.env})")
+        metavar = f"{{{','.join(spec.choices)}}}" if spec.choices else spec.field_name.rsplit("_", 1)[-1].upper()
+        parser.add_argument(
+            spec.flag, dest=spec.field_name, metavar=metavar, help=f"{spec.help} ({default}; {spec.env})"
+        )
     return parser

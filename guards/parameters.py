@@ -437,7 +437,7 @@ class ParameterSpec:
     """The specification of one parameter. `default` is in workflow syntax, or None if a value is required."""
 
     name: str
-    field: str
+    field_name: str
     default: str | None
     choices: tuple[str, ...]
     help: str
@@ -449,11 +449,11 @@ class ParameterSpec:
 
     @property
     def flag(self) -> str:
-        return "--" + self.field.replace("_", "-")
+        return "--" + self.field_name.replace("_", "-")
 
     @property
     def env(self) -> str:
-        return ENV_PREFIX + self.field.upper()
+        return ENV_PREFIX + self.field_name.upper()
 
 
 def _parameter_specs(model: type[BaseModel]) -> tuple[ParameterSpec, ...]:
@@ -466,7 +466,7 @@ def _parameter_specs(model: type[BaseModel]) -> tuple[ParameterSpec, ...]:
         specs.append(
             ParameterSpec(
                 name=to_camel(field),
-                field=field,
+                field_name=field,
                 default=None if info.is_required() else str(info.default),
                 choices=tuple(str(choice) for choice in choices),
                 help=info.description or "",

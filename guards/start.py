@@ -45,7 +45,7 @@ from guards.shared.naming import HOSTS_FOLDER, NOTIFY_FOLDER, TALOS_FOLDER, TALO
 from guards.shared.stages import ROUND
 from guards.shared.suspension import WAIT_STEP
 from guards.shared.trials import DRILL_STEP, VERDICT_TEMPLATE
-from guards.shared.workload_access import KUBECONFIGS_SECRET, connected_key
+from guards.shared.workload_access import KUBECONFIGS_SECRET, connected_marker_key
 from guards.steps import Environment, run_step
 from guards.talos.ports import TalosMachines
 
@@ -82,7 +82,7 @@ def revoke_after_signal(argv: list[str]) -> None:
     with suppress(BadInput):
         command = read_command(argv, os.environ)
         parameters = command.parameters
-        if command.verb in SCOPES and isinstance(parameters, Parameters) and grants_permits(parameters):
+        if command.subcommand in SCOPES and isinstance(parameters, Parameters) and grants_permits(parameters):
             with closing(_client(command, threading.Event())) as client:  # the step's own client is stopped
                 try_revoke(client, client, parameters, interrupted=True)
 
@@ -114,15 +114,15 @@ def _run_verb(command: Command, client: Client, journal: Journal, stop: threadin
         from guards.drill.verdict import run_verdict
 
         return int(run_verdict(client, client, journal, parameters).exit)
-    if command.verb == DRILL_STEP:
+    if command.subcommand == DRILL_STEP:
         from guards.drill.examine import Drill, build_evaluators
 
         tools = _probe_tools(parameters, client, stop)
         checks = build_evaluators(parameters, client.connection, tools.secrets)
         drill = Drill(client, client, parameters, tools, checks, _receiver(parameters))
         return int(drill.run(journal).exit)
-    environment = _build_environment(command.verb, parameters, client, journal, stop)
-    return int(run_step(command.verb, environment, parameters).exit)
+    environment = _build_environment(command.subcommand, parameters, client, journal, stop)
+    return int(run_step(command.subcommand, environment, parameters).exit)
 
 
 def _build_environment(
@@ -136,7 +136,7 @@ def _build_environment(
     supervises = verb in (*SCOPES, WAIT_STEP)
     if supervises and parameters.checks:
         check_monitor = _check_monitor(parameters, client)
-        environment = replace(environment, readings=partial(check_monitor.follow, stop))
+        environment = replace(environment, readings=partial(check_monitor.start_and_get_latest, stop))
     if parameters.preconditions:
         environment = replace(environment, tools=_probe_tools(parameters, client, stop))
     if supervises or verb == "preflight":
@@ -153,12 +153,12 @@ def _end_progress(command: Command, exit_code: int, client: Client, journal: Jou
     A running pod reports an estimate of the remaining work, which Argo would count as done once the pod has ended. If
     the pod's failure ends the run, the estimate stays, and shows how far the run got.
     """
-    is_refused_round = command.verb == ROUND and exit_code == Exit.REFUSED
+    is_refused_round = command.subcommand == ROUND and exit_code == Exit.REFUSED
     run_continues = exit_code == Exit.DONE or is_refused_round
-    reports_progress = command.verb in ("preflight", VERDICT_TEMPLATE, *SCOPES, WAIT_STEP, ROUND)
+    reports_progress = command.subcommand in ("preflight", VERDICT_TEMPLATE, *SCOPES, WAIT_STEP, ROUND)
     if run_continues and reports_progress and NODE_ID_ENV_VAR in os.environ:
         journal.write_progress(1, 1)
-        if command.verb in (*SCOPES, WAIT_STEP):  # only these have written an estimate to the progress file
+        if command.subcommand in (*SCOPES, WAIT_STEP):  # only these have written an estimate to the progress file
             stop.wait(PROGRESS_READ_DELAY_SECONDS)
         mark_progress_complete(client, command.parameters.workflow_namespace, os.environ[NODE_ID_ENV_VAR])
 
@@ -192,7 +192,7 @@ def _heartbeat_source(parameters: Parameters, client: Client, stop: threading.Ev
     for it.
     """
     cluster = parameters.cluster_namespace, parameters.cluster_name
-    marker_file = Path(SECRETS_FOLDER, KUBECONFIGS_SECRET, connected_key(*cluster))
+    marker_file = Path(SECRETS_FOLDER, KUBECONFIGS_SECRET, connected_marker_key(*cluster))
 
     @cache
     def monitor() -> "HeartbeatMonitor":
@@ -206,7 +206,7 @@ def _heartbeat_source(parameters: Parameters, client: Client, stop: threading.Ev
     def read_heartbeats() -> Heartbeats | None:
         if not marker_file.exists():
             return None
-        return monitor().follow(stop)
+        return monitor().start_and_get_latest(stop)
 
     return read_heartbeats
 
@@ -217,7 +217,7 @@ def _workload_monitor(
     from guards.workloads.monitor import WorkloadMonitor, make_session_factory
 
     sessions = make_session_factory(parameters, tools.secrets)
-    monitor = WorkloadMonitor(sessions, parameters, clock=client, wake=client.wake)
+    monitor = WorkloadMonitor(sessions, parameters, clock=client, on_new_reading=client.wake)
     monitor.start(stop)
     return monitor
 
@@ -246,9 +246,9 @@ def _backstop_services(parameters: BackstopParameters) -> "BackstopServices":
     services = BackstopServices(_receiver, find_expiries)
     if secret := parameters.ping_secret:
         url = SecretUrl(
-            service="the service",
-            secret=f"{parameters.workflow_namespace}/{secret}",
-            folder=Path(NOTIFY_FOLDER, secret),
+            service_name="the service",
+            secret_name=f"{parameters.workflow_namespace}/{secret}",
+            mount_path=Path(NOTIFY_FOLDER, secret),
             timeout_seconds=SEND_TIMEOUT_SECONDS,
         )
         return replace(services, ping=url.ping)

@@ -13,7 +13,7 @@ def main() -> None:
     except KeyboardInterrupt:  # during startup; later, each command handles Ctrl-C itself
         sys.exit(130)
     except streams.OutputWriteError as error:
-        sys.exit(streams.SIGPIPE_EXIT_CODE if error.pipe_closed else f"error: {error}")
+        sys.exit(streams.SIGPIPE_EXIT_CODE if error.is_broken_pipe else f"error: {error}")
     except OSError as error:
         if error.filename is None or "--debug" in sys.argv:
             raise

@@ -26,7 +26,7 @@ from guards.parameters import Scope
 from guards.shared.naming import CLUSTER_LABEL, run_metadata
 from workflows.manifests import events
 from workflows.manifests.metadata import EVENT_SOURCE_ACCOUNT, SENSOR_ACCOUNT, SYNC_WAVE, Manifest, build_metadata
-from workflows.manifests.sizes import MAX_EVENTS_OBJECT_BYTES, name_batches, split_by_size
+from workflows.manifests.sizes import MAX_EVENTS_OBJECT_BYTES, assign_batch_names, split_by_size
 from workflows.site import JetStream, Site
 from workflows.site.model import as_site
 
@@ -150,7 +150,7 @@ def _watches_by_source(watched_events: _WatchedEvents) -> dict[str, dict[str, ev
         contents[event] = [event, resources[event].to_manifest()]  # both count toward the EventSource's size
 
     sources = {}
-    for name, batch in name_batches(TRIGGER_NAME, split_by_size(contents.items(), MAX_EVENTS_OBJECT_BYTES)):
+    for name, batch in assign_batch_names(TRIGGER_NAME, split_by_size(contents.items(), MAX_EVENTS_OBJECT_BYTES)):
         sources[name] = {event: resources[event] for event in batch}
     return sources
 
@@ -183,7 +183,7 @@ def _build_sensors(site: Site, watched_events: _WatchedEvents, source_by_event: 
         triggers[event] = _build_trigger(site, event, adapter)
         contents[event] = [dependencies[event].to_manifest(), triggers[event].to_manifest()]
 
-    for name, batch in name_batches(TRIGGER_NAME, split_by_size(contents.items(), MAX_EVENTS_OBJECT_BYTES)):
+    for name, batch in assign_batch_names(TRIGGER_NAME, split_by_size(contents.items(), MAX_EVENTS_OBJECT_BYTES)):
         yield events.Sensor(
             metadata=build_metadata(name, site.trigger_namespace, annotations={SYNC_WAVE: "1"}),
             spec=events.SensorSpec(

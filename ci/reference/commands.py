@@ -23,7 +23,7 @@ class Row(NamedTuple):
 
 
 SHARED = ("kubeconfig", "context", "namespace", "site", "cluster_name", "cluster_namespace")
-RUN_PARAMETERS = tuple(knob.field for knob in USER_PARAMETER_SPECS if knob.field not in SHARED)
+RUN_PARAMETERS = tuple(knob.field_name for knob in USER_PARAMETER_SPECS if knob.field_name not in SHARED)
 GROUPS = {"Shared options": SHARED, "Run parameters": RUN_PARAMETERS}
 """The CLI options that the reference page describes once instead of under each command, keyed by section heading."""
 EXIT_CODES = "exit codes:"
@@ -88,8 +88,8 @@ def _index(commands: dict[str, Any]) -> str:
 def _run_parameters(options: dict[str, Row]) -> str:
     rows = []
     for parameter in USER_PARAMETER_SPECS:
-        if parameter.field in RUN_PARAMETERS:
-            usage, default, description = options[parameter.field]
+        if parameter.field_name in RUN_PARAMETERS:
+            usage, default, description = options[parameter.field_name]
             rows.append(Row(f"{usage}<br>`{parameter.name}`", default, description))
     return _options(rows)
 

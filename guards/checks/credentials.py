@@ -69,9 +69,9 @@ def endpoint_from_kubeconfig(content: bytes, origin: str, folder: Path) -> Endpo
     return Endpoint(
         cluster["server"],
         bearer_authorization(token, origin),
-        ca=write_pem(cluster, "certificate-authority-data"),
-        certificate=write_pem(user, "client-certificate-data"),
-        key=write_pem(user, "client-key-data"),
+        ca_file=write_pem(cluster, "certificate-authority-data"),
+        cert_file=write_pem(user, "client-certificate-data"),
+        key_file=write_pem(user, "client-key-data"),
         server_name=str(server_name) if server_name else None,
     )
 

@@ -28,15 +28,15 @@ class Evaluator:
     check: Check
     cluster_namespace: str
     cluster_name: str
-    management: Connection
+    management_connection: Connection
     """The connection to the management cluster."""
-    secrets: SecretReader
-    timeout: float = CHECK_TIMEOUT_SECONDS
+    read_secret: SecretReader
+    timeout_seconds: float = CHECK_TIMEOUT_SECONDS
     _expression: Expression | None = field(default=None, init=False)
     _workload: WorkloadCluster = field(init=False)
 
     def __post_init__(self) -> None:
-        self._workload = WorkloadCluster(self.cluster_namespace, self.cluster_name, self.secrets)
+        self._workload = WorkloadCluster(self.cluster_namespace, self.cluster_name, self.read_secret)
 
     def __call__(self) -> CheckOutcome:
         """Evaluate the check once. A faulty credential or expression fails it, and a failed request gives UNKNOWN."""
@@ -44,7 +44,7 @@ class Evaluator:
         try:
             if isinstance(source, PrometheusCheck):
                 with TemporaryDirectory() as folder:
-                    outcome = prometheus.evaluate(source, self.secrets, Path(folder))
+                    outcome = prometheus.evaluate(source, self.read_secret, Path(folder))
             elif isinstance(source, LinstorCheck):
                 outcome = self._evaluate_linstor(source)
             else:
@@ -59,7 +59,7 @@ class Evaluator:
         # Imported late: building the pydantic models of LINSTOR's API takes time and memory.
         from guards.checks.linstor import health, reading
 
-        with self._workload.session(source.secret, self.timeout) as client:
+        with self._workload.session(source.secret, self.timeout_seconds) as client:
             state = reading.read_state(client, source.linstor_namespace)
             return health.evaluate(state, source.may_be_missing)
 
@@ -70,7 +70,7 @@ class Evaluator:
         expression = self._expression
 
         if source.secret:
-            with self._workload.session(source.secret, self.timeout) as client:
+            with self._workload.session(source.secret, self.timeout_seconds) as client:
                 return objects.evaluate(source, expression, client, source.namespace)
-        with timed_session(self.management, self.timeout) as client:
+        with timed_session(self.management_connection, self.timeout_seconds) as client:
             return objects.evaluate(source, expression, client, source.namespace or self.cluster_namespace)

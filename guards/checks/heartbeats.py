@@ -45,18 +45,18 @@ def list_leases(workload: WorkloadCluster) -> list[NodeLease]:
     with workload.session(KUBECONFIGS_SECRET, LEASE_READ_TIMEOUT.total_seconds()) as client:
 
         def read(lease: Object) -> NodeLease:
-            return read_lease(lease, client.now() + client.server_ahead())
+            return parse_node_lease(lease, client.now() + client.server_ahead())
 
         lease_namespace = HEARTBEAT_ACCESS[0].namespace  # kube-node-lease
         return client.list(LEASE, lease_namespace, ANY_LABELS, read)
 
 
-def read_lease(lease: Object, server_time: datetime) -> NodeLease:
+def parse_node_lease(lease: Object, server_time: datetime) -> NodeLease:
     """Parse a Node's Lease. Its age is measured on the API server's clock, because the kubelet's may be wrong."""
     written_at = spec_changed_at(lease)
     return NodeLease(
-        node=require_str(lease, "metadata", "name"),
-        renewal=get_str(lease, "spec", "renewTime"),
+        node_name=require_str(lease, "metadata", "name"),
+        raw_renew_time=get_str(lease, "spec", "renewTime"),
         duration=timedelta(seconds=get_int(lease, "spec", "leaseDurationSeconds") or DEFAULT_LEASE_SECONDS),
         age=server_time - written_at if written_at else None,
     )
@@ -66,14 +66,14 @@ def read_lease(lease: Object, server_time: datetime) -> NodeLease:
 class HeartbeatMonitor:
     """Keeps the latest heartbeats. They are in memory only, so a new pod waits for one renewal of every Lease."""
 
-    read: Callable[[], list[NodeLease]]
+    read_leases: Callable[[], list[NodeLease]]
     clock: Clock
-    wake: Callable[[], object] = lambda: None
+    on_change: Callable[[], object] = lambda: None
     """Called when the state of a Node changes, and when reads begin or cease to fail."""
     latest: Heartbeats = field(default_factory=Heartbeats)
     _started: bool = False
 
-    def follow(self, stop: threading.Event) -> Heartbeats:
+    def start_and_get_latest(self, stop: threading.Event) -> Heartbeats:
         """Return the latest heartbeats. The first call starts a thread, which runs until `stop` is set.
 
         The thread needs the step's clock, so it must not start before the first poll.
@@ -88,14 +88,14 @@ class HeartbeatMonitor:
         started_at = self.clock.now()
         before = self.latest
         try:
-            leases = self.read()
+            leases = self.read_leases()
             self.latest = update_heartbeats(before, leases, started_at, self.clock.now())
         except Exception as error:  # a bug must hold the permits, not end the thread unnoticed
             self.latest = replace(before, error=describe_read_error(error))
 
         is_current_again = before.is_outdated(self.clock.now()) and not self.latest.error
         if _has_changed(before, self.latest) or is_current_again:
-            self.wake()
+            self.on_change()
 
     def _refresh_until_stopped(self, stop: threading.Event) -> None:
         while not stop.is_set():

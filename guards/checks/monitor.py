@@ -20,7 +20,7 @@ class CheckMonitor:
 
     evaluators: Mapping[Check, Callable[[], CheckOutcome]]
     clock: Clock
-    wake: Callable[[], object] = lambda: None
+    on_change: Callable[[], object] = lambda: None
     """Called when a check starts or stops passing."""
     _latest: dict[Check, CheckReading] = field(default_factory=dict)
     _started: bool = False
@@ -29,7 +29,7 @@ class CheckMonitor:
         """Return a copy of the latest readings, without waiting for running evaluations."""
         return self._latest.copy()
 
-    def follow(self, stop: threading.Event) -> Mapping[Check, CheckReading]:
+    def start_and_get_latest(self, stop: threading.Event) -> Mapping[Check, CheckReading]:
         """Return the latest readings. The first call starts one thread per check, which runs until `stop` is set.
 
         The threads need the step's clock, which is set from the API server's first response. So they must not start
@@ -58,7 +58,7 @@ class CheckMonitor:
         reading = merge_check_reading(previous, new_reading, passed, self.clock.now(), self.clock.server_ahead())
         self._latest[check] = reading
         if previous is None or previous.passing_since != reading.passing_since:
-            self.wake()
+            self.on_change()
 
     def _evaluate_until_stopped(self, check: Check, stop: threading.Event) -> None:
         while not stop.is_set():

@@ -7,7 +7,7 @@ from typing import Protocol, TypeVar
 from guards.checks.expression import Expression
 from guards.checks.outcome import CheckOutcome, CheckState, summarize_failures
 from guards.kube.access import CLUSTER_WIDE, Kind
-from guards.kube.api.transport import TooLarge
+from guards.kube.api.transport import ResponseTooLarge
 from guards.kube.errors import Forbidden, Invalid, NotFound, NotServed
 from guards.kube.ports import Object
 from guards.shared.check_specs import ObjectCheck
@@ -59,7 +59,7 @@ def evaluate(check: ObjectCheck, expression: Expression, client: ObjectReader, n
             outcomes = client.list(kind_of(check), namespace, check.selector, evaluate_object)
     except (Invalid, NotFound, NotServed) as error:
         return CheckOutcome(CheckState.FAILING, str(error))
-    except TooLarge as error:
+    except ResponseTooLarge as error:
         return CheckOutcome(CheckState.FAILING, f"{error}, for a single {check.kind}. Next: exclude it with a selector")
 
     if not outcomes:

@@ -12,12 +12,12 @@ MAX_RESPONSE_BYTES = 2 * 1024 * 1024
 MAX_OBJECT_BYTES = 8 * 1024 * 1024
 """The size limit of one object. etcd stores 1.5 MiB by default, and JSON escapes can expand that to 6 MiB."""
 CHECK_LIMITS = Limits(
-    total=CHECK_TIMEOUT_SECONDS,
-    read=CHECK_TIMEOUT_SECONDS,
-    body=MAX_OBJECT_BYTES,
-    tries=1,
-    page=50,
-    page_bytes=MAX_RESPONSE_BYTES,
+    total_seconds=CHECK_TIMEOUT_SECONDS,
+    read_seconds=CHECK_TIMEOUT_SECONDS,
+    max_body_bytes=MAX_OBJECT_BYTES,
+    max_attempts=1,
+    objects_per_page=50,
+    max_page_bytes=MAX_RESPONSE_BYTES,
 )
 MAX_OUTCOME_LENGTH = 400
 """The maximum length of an outcome's message, in characters."""

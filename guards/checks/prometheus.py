@@ -20,7 +20,7 @@ from guards.checks.outcome import (
 )
 from guards.kube.api.endpoint import Endpoint
 from guards.kube.api.strict import parse_strict_json
-from guards.kube.api.transport import Response, TooLarge, Transport
+from guards.kube.api.transport import Response, ResponseTooLarge, Transport
 from guards.kube.errors import Unreachable
 from guards.shared.check_specs import PrometheusCheck
 from guards.shared.text import printable
@@ -36,17 +36,17 @@ def evaluate(check: PrometheusCheck, secrets: SecretReader, folder: Path) -> Che
     """Send the query once, without following redirects. Raise UnusableCredential or KubeError if it cannot be sent."""
     endpoint, secret_strings = _build_endpoint(check, secrets, folder)
     headers = {"Accept": "application/json", "User-Agent": "capi-rollout"}
-    if authorization := endpoint.authorization():
+    if authorization := endpoint.get_auth_header():
         headers["Authorization"] = authorization
     if check.tenant:
         headers["X-Scope-OrgID"] = check.tenant
 
     query = urlencode({"query": check.query, "timeout": f"{CHECK_TIMEOUT_SECONDS:.0f}s"})
     url = f"{check.url.rstrip('/')}/api/v1/query?{query}"
-    transport = Transport(endpoint, replace(CHECK_LIMITS, body=MAX_RESPONSE_BYTES))
+    transport = Transport(endpoint, replace(CHECK_LIMITS, max_body_bytes=MAX_RESPONSE_BYTES))
     try:
         response = transport.send("GET", url, headers, seconds=CHECK_TIMEOUT_SECONDS)
-    except TooLarge as error:
+    except ResponseTooLarge as error:
         return CheckOutcome(CheckState.FAILING, f"{check.url}: {error}. Next: aggregate the query, such as with min()")
     except Unreachable as error:
         raise Unreachable(f"{check.url}: {error}") from error
@@ -83,7 +83,7 @@ def _build_endpoint(check: PrometheusCheck, secrets: SecretReader, folder: Path)
     _scheme, _, credential = header.partition(" ")  # as in "Bearer TOKEN"
     secret_strings = (credential, password.decode(errors="replace"))
     ca_file = write_optional_file(folder / "ca.crt", ca)
-    return Endpoint(check.url, authorize, ca=ca_file), secret_strings
+    return Endpoint(check.url, authorize, ca_file=ca_file), secret_strings
 
 
 def evaluate_response(response: Response, url: str) -> CheckOutcome:

@@ -26,7 +26,7 @@ FORBIDDEN_PERMISSIONS = (("delete", "nodes"), ("delete", "pods"), ("list", "secr
 def timed_session(connection: Connection, seconds: float) -> Iterator[Client]:
     """Yield a client that is closed after `seconds`. A request that this interrupts raises Unreachable."""
     stop = threading.Event()
-    limits = replace(CHECK_LIMITS, total=max(CHECK_LIMITS.total, seconds))
+    limits = replace(CHECK_LIMITS, total_seconds=max(CHECK_LIMITS.total_seconds, seconds))
     client = Client(connection, limits, stop=stop)
     timer = threading.Timer(seconds, client.close)
     timer.daemon = True
@@ -37,7 +37,7 @@ def timed_session(connection: Connection, seconds: float) -> Iterator[Client]:
     except KubeError as error:
         if not stop.is_set():  # the timer has not closed the client, so this is no timeout
             raise
-        raise Unreachable(f"{connection.server}: no result within {seconds:.0f}s") from error
+        raise Unreachable(f"{connection.server_url}: no result within {seconds:.0f}s") from error
     finally:
         timer.cancel()
         client.close()
@@ -49,7 +49,7 @@ class WorkloadCluster:
 
     namespace: str
     name: str
-    secrets: SecretReader
+    read_secret: SecretReader
     _verified_kubeconfig: bytes | None = field(default=None, init=False, repr=False)
     """The last kubeconfig that was verified to be read-only, kept to avoid repeating the verification."""
 
@@ -64,7 +64,7 @@ class WorkloadCluster:
         if secret == admin_secret_name(self.name):
             raise UnusableCredential(f"Secret {secret} is Cluster API's admin kubeconfig; expected a read-only one")
 
-        kubeconfig = self.secrets(secret, key)
+        kubeconfig = self.read_secret(secret, key)
         if not kubeconfig:
             if secret == KUBECONFIGS_SECRET:
                 advice = "`capi-rollout connect` stores it"

@@ -49,7 +49,7 @@ def state_for_suspension(run_state: RunState, wait: Wait, now: datetime) -> RunS
     if resumes_at is None:
         resumes_at = now + OPEN_ENDED_SUSPENSION
     kept_state = _keep_whole_run_fields(run_state)
-    return replace(kept_state, suspensions=run_state.suspensions + 1, suspended_until=resumes_at)
+    return replace(kept_state, suspension_count=run_state.suspension_count + 1, suspended_until=resumes_at)
 
 
 def state_after_wait_step(run_state: RunState, now: datetime) -> RunState:
@@ -59,7 +59,7 @@ def state_after_wait_step(run_state: RunState, now: datetime) -> RunState:
     """
     return replace(
         _keep_whole_run_fields(run_state),
-        suspended_approval=run_state.suspended_approval,
+        suspended_approval_id=run_state.suspended_approval_id,
         suspended_until=now,  # so that `restore_run_state` does not treat the next pod as a restart
     )
 
@@ -78,7 +78,7 @@ def extract_persisted_state(run_state: RunState) -> RunState:
     values: dict[str, Any] = {field.name: getattr(run_state, field.name) for field in _PERSISTED_FIELDS}
     values["milestones"] = {}
     for uid, milestone in run_state.milestones.items():
-        is_starting_or_deleting = milestone.rank != LifecycleStage.READY
+        is_starting_or_deleting = milestone.stage != LifecycleStage.READY
         if is_starting_or_deleting or uid in run_state.down_since:
             values["milestones"][uid] = milestone
     return RunState(**values)
@@ -110,7 +110,7 @@ def restore_run_state(run_state: RunState, renewed_at: datetime, now: datetime) 
     shifted = _shift_pod_times(run_state, gap - capped_gap)
     may_have_jumped = gap > MAX_RESTART_GAP or gap < -CLOCK_TOLERANCE
     if may_have_jumped:
-        return replace(shifted, ages_since=now, silent_since={})
+        return replace(shifted, last_clock_jump_at=now, talos_unreachable_since={})
     return shifted
 
 

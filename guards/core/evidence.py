@@ -32,8 +32,8 @@ class NoAnswerReason(StrEnum):
 class FailedQuery:
     """A Talos API query without a usable response. It never counts as healthy."""
 
-    why: NoAnswerReason
-    text: str
+    reason: NoAnswerReason
+    message: str
     """A one-line message with the address, the observed result and the expected result."""
 
 
@@ -48,7 +48,7 @@ class TalosAnswer:
     """The Talos version, such as `v1.12.4`."""
     boot_time: int
     """The kernel's boot time in Unix seconds (SystemStat). It shifts when the machine's clock is set."""
-    up_for: timedelta
+    uptime: timedelta
     """The kernel's uptime, computed from the CPU time counters. Setting the machine's clock does not change it."""
     stage: str
     """The machine's MachineStatus stage.
@@ -60,13 +60,13 @@ class TalosAnswer:
 
 
 @dataclass(frozen=True, slots=True)
-class Member:
+class EtcdMemberInfo:
     """One row of etcd's member list."""
 
     id: int
     hostname: str
     """The member's hostname. Empty until the member has started."""
-    learner: bool
+    is_learner: bool
     peer_urls: tuple[str, ...]
     """The URLs at which other members reach this one, such as `https://10.0.0.2:2380`."""
 
@@ -77,14 +77,14 @@ class EtcdView:
 
     member_id: int
     """The etcd member ID of the reporting machine."""
-    leader: int
+    leader_id: int
     """The leader's member ID, or 0 if this member has no leader."""
-    learner: bool
+    is_learner: bool
     errors: tuple[str, ...]
     """The errors that the member reports about itself (EtcdMemberStatus.errors)."""
     alarms: tuple[str, ...]
     """All active etcd alarms, such as `NOSPACE of member 1a2b`."""
-    members: tuple[Member, ...]
+    members: tuple[EtcdMemberInfo, ...]
     """The etcd members, ordered by ID."""
 
 
@@ -94,14 +94,14 @@ class TalosTarget:
 
     uid: str
     name: str
-    node: str
+    node_name: str
     """The name of the machine's Node. Empty if it has none."""
     addresses: tuple[str, ...]
     """The machine's addresses in Cluster API's order, internal ones first.
 
     May include a virtual IP that another machine holds.
     """
-    control_plane: bool
+    is_control_plane: bool
 
 
 @dataclass(frozen=True, slots=True)

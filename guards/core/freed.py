@@ -8,9 +8,11 @@ its next network boot. Without a BMC, Sidero cannot trigger that boot, so a pers
 from dataclasses import dataclass
 from datetime import datetime
 from enum import StrEnum
+from typing import Annotated
 
 from guards.parameters import Scope
 from guards.shared.remedies import Remedy
+from guards.shared.stored import stored_as
 
 _MAX_ADDRESSES_IN_MESSAGE = 3
 
@@ -34,60 +36,60 @@ class HostStage(StrEnum):
 
 @dataclass(frozen=True, slots=True)
 class DataRisk:
-    """A reason why a freed host may have the last copy of some data. Field names are stored: never rename one."""
+    """A reason why a freed host may have the last copy of some data. It is stored in the Lease."""
 
-    name: str
+    waiver_name: Annotated[str, stored_as("name")]
     """The NAME in the waiver `last-copy/NAME`, which accepts this risk. Empty if the risk cannot be waived."""
-    text: str
+    message: Annotated[str, stored_as("text")]
     remedies: tuple[Remedy, ...] = ()
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class FreedHost:
-    """The host of a Machine that is about to leave, or has left. Field names are stored: never rename one."""
+    """The host of a Machine that is about to leave, or has left. It is stored in the Lease."""
 
-    server: str
+    server_name: Annotated[str, stored_as("server")]
     """The name of the Server, which is the host's UUID."""
-    machine: str
-    node: str
+    machine_name: Annotated[str, stored_as("machine")]
+    node_name: Annotated[str, stored_as("node")]
     scope: Scope
     addresses: tuple[str, ...]
     stage: HostStage
-    since: datetime
+    stage_since: Annotated[datetime, stored_as("since")]
     """When the host reached this stage."""
-    installation: str = ""
+    installation_id: Annotated[str, stored_as("installation")] = ""
     """The ID of the Talos installation that ran on the host before the permit.
 
     Empty if the host did not answer. A run never reboots a host that it could not identify.
     """
-    down_before: tuple[str, ...] = ()
+    already_down_peer_names: Annotated[tuple[str, ...], stored_as("down_before")] = ()
     """The other Machines that were down when the checks allowed this one to go."""
-    serving: tuple[str, ...] | None = ()
+    ready_peer_names: Annotated[tuple[str, ...] | None, stored_as("serving")] = ()
     """The Machines whose Node was Ready at the permit, and which may therefore have the other copies of the data.
 
     A healthy Machine that later leaves with a permit is dropped. None if there were too many names to store.
     """
     storage_risks: tuple[DataRisk, ...] | None = None
     """The risks that the configured storage systems reported last. None until they have been read."""
-    permitted: bool | None = None
+    left_with_permit: Annotated[bool | None, stored_as("permitted")] = None
     """Whether its Machine has left with a permit. None until it has begun to leave."""
-    marked: bool = False
+    is_under_maintenance: Annotated[bool, stored_as("marked")] = False
     """Whether its Machine was marked for maintenance when a run last saw it."""
-    reboots: int = 0
+    reboot_count: Annotated[int, stored_as("reboots")] = 0
     """The number of reboot requests recorded for this host."""
-    rebooted_at: datetime | None = None
+    reboot_requested_at: Annotated[datetime | None, stored_as("rebooted_at")] = None
     """When the latest reboot request was recorded."""
     boot_time: int = 0
     """The host's boot time at the reboot requests. A different boot time shows that it has rebooted."""
-    obstacle: str = ""
+    reboot_blocked_reason: Annotated[str, stored_as("obstacle")] = ""
     """Why the run's latest attempt to reboot the host sent no request. Empty if nothing prevented it."""
 
     def __str__(self) -> str:
         addresses = self.addresses[:_MAX_ADDRESSES_IN_MESSAGE]
-        aliases = [alias for alias in (self.node, *addresses) if alias]
+        aliases = [alias for alias in (self.node_name, *addresses) if alias]
         if not aliases:
-            return f"Server {self.server}"
-        return f"Server {self.server} ({', '.join(aliases)})"
+            return f"Server {self.server_name}"
+        return f"Server {self.server_name} ({', '.join(aliases)})"
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
@@ -96,10 +98,10 @@ class ServerState:
 
     accepted: bool
     has_power_management: bool
-    bound: bool
+    has_server_binding: bool
     """Whether it has a ServerBinding."""
     in_use: bool
-    clean: bool
-    wiping: bool
-    named_by: tuple[str, ...]
+    is_clean: bool
+    is_wiping: bool
+    referring_metal_machines: tuple[str, ...]
     """The MetalMachines of all namespaces that name it in `serverRef`. Sidero binds it to them without a wipe."""

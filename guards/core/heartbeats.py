@@ -29,8 +29,8 @@ SKEW_TOLERANCE = timedelta(seconds=8)
 class NodeLease:
     """The Lease that a kubelet renews to show that it is alive, as one read returned it."""
 
-    node: str
-    renewal: str
+    node_name: str
+    raw_renew_time: str
     """`renewTime` as written. It is only compared with itself, because the kubelet's clock can be wrong."""
     duration: timedelta
     age: timedelta | None = None
@@ -96,12 +96,12 @@ def update_heartbeats(
     """Return the heartbeats updated with a successful read, which lasted from `started` to `ended`."""
     beats = {}
     for lease in leases:
-        previous = before.beats.get(lease.node)
-        if previous and previous.lease.renewal == lease.renewal:
-            beats[lease.node] = replace(previous, lease=lease)
+        previous = before.beats.get(lease.node_name)
+        if previous and previous.lease.raw_renew_time == lease.raw_renew_time:
+            beats[lease.node_name] = replace(previous, lease=lease)
         else:
             witnessed = previous is not None and not before.is_outdated(ended)
-            beats[lease.node] = LeaseRenewal(lease, seen_at=ended, witnessed=witnessed)
+            beats[lease.node_name] = LeaseRenewal(lease, seen_at=ended, witnessed=witnessed)
     return Heartbeats(read_at=started, beats=beats)
 
 
@@ -113,5 +113,5 @@ def estimate_heartbeats(leases: Iterable[NodeLease], now: datetime) -> Heartbeat
         seen_at = now + SKEW_TOLERANCE
         if lease.age is not None:
             seen_at -= lease.age
-        beats[lease.node] = LeaseRenewal(lease, seen_at=seen_at, witnessed=lease.age is not None)
+        beats[lease.node_name] = LeaseRenewal(lease, seen_at=seen_at, witnessed=lease.age is not None)
     return Heartbeats(read_at=now, beats=beats)

@@ -97,7 +97,7 @@ class PermitChanged:
 
     @property
     def finding(self) -> Finding:
-        permit = Permit(self.kind, self.name, uid="", floor=self.floor)
+        permit = Permit(self.kind, self.name, uid="", min_replicas=self.floor)
         change = "granted" if self.granted else "revoked"
         return Finding("permit", f"{change}: {permit}")
 

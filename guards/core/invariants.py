@@ -63,7 +63,7 @@ class Violation:
     """The name of an invariant that a permit would violate, and a description of how."""
 
     invariant: str
-    text: str
+    message: str
 
 
 def find_permit_violations(snapshot: Snapshot, parameters: Parameters, gate: Gate, permit: Permit) -> list[Violation]:
@@ -79,14 +79,14 @@ def find_permit_violations(snapshot: Snapshot, parameters: Parameters, gate: Gat
     # In a retry, an operator has named a failed successor. It is the only available machine that may go out of turn,
     # and while its own replacement is open.
     all_records = gate.records.replacements
-    successors = {record.successor for record in all_records}
+    successors = {record.successor_name for record in all_records}
     named_successors = successors.intersection(parameters.repair_machines)
     at_risk = _names_at_risk(snapshot, pool, permit)
     is_retry = taken_count == 1 and any(name in named_successors for name in at_risk)
 
     # Removing a successor that has not become available continues its replacement. Leave that record out, or the
     # replacement would count twice: as a record, and as a machine that the permit takes.
-    continued = [record for record in all_records if record.successor in at_risk and not record.available_at]
+    continued = [record for record in all_records if record.successor_name in at_risk and not record.available_at]
     records = [record for record in all_records if record not in continued[:taken_count]]
 
     worst_case = _assume_reboots(snapshot, parameters)
@@ -106,11 +106,11 @@ def find_permit_violations(snapshot: Snapshot, parameters: Parameters, gate: Gat
 
 def _check_quorum(snapshot: Snapshot, pool: Pool, permit: Permit, usable: Sequence[Permit]) -> str:
     """A control-plane machine goes only while all the others exist, are available, and have no permit."""
-    machines = snapshot.machines_in(pool)
+    machines = snapshot.machines_in_pool(pool)
     if len(machines) < pool.replicas:
         return f"only {len(machines)} of {pool.replicas} control-plane machines exist"
 
-    for other in snapshot.machines_of(Scope.CONTROL_PLANE):
+    for other in snapshot.machines_in_scope(Scope.CONTROL_PLANE):
         if other.name == permit.name:
             continue
         if not _is_available(other):
@@ -133,13 +133,13 @@ def _check_budget(snapshot: Snapshot, parameters: Parameters, pool: Pool, usable
 
 def _check_order(snapshot: Snapshot, usable: Sequence[Permit], *, is_retry: bool) -> str:
     """A worker that the pool needs goes only once the control plane is complete, up to date and at rest."""
-    for pool in snapshot.pools_of(Scope.CONTROL_PLANE):
+    for pool in snapshot.pools_in_scope(Scope.CONTROL_PLANE):
         if _count_missing(snapshot, pool, usable) > 0:
             return f"{pool} lacks an available machine"
-        for machine in snapshot.machines_in(pool):
+        for machine in snapshot.machines_in_pool(pool):
             if not _is_available(machine) or _has_permit(machine, usable):  # a surplus hides it from the count above
                 return f"{machine.name} is not available, or may go"
-            if machine.outdated and not is_retry:
+            if machine.outdated_reasons and not is_retry:
                 return f"{machine.name} is still outdated"
     return ""
 
@@ -167,7 +167,7 @@ def _count_departed(snapshot: Snapshot, parameters: Parameters, pool: Pool, reco
     for record in records:
         if not _counts_as_open(snapshot, pool, record):
             continue
-        if is_guarded or _has_data_safeguards(parameters, record.pool):
+        if is_guarded or _has_data_safeguards(parameters, record.pool_key):
             open_count += 1
     return open_count
 
@@ -181,7 +181,7 @@ def _count_upcoming(
     """
     is_guarded = _has_data_safeguards(parameters, pool_key(pool.scope, pool.name))
     open_count = 0
-    successors = {record.successor for record in records}
+    successors = {record.successor_name for record in records}
     for any_pool in snapshot.pools:
         recorded_count = _count_recorded_removals(snapshot, any_pool, records)
         if any_pool is pool:
@@ -197,9 +197,9 @@ def _count_upcoming(
 
 def _counts_as_open(snapshot: Snapshot, pool: Pool, record: Replacement) -> bool:
     """Return whether the record is an open replacement that a removal from `pool` may have to wait for."""
-    if record.departed_at is None:
+    if record.removal_started_at is None:
         return False  # `_count_recorded_removals` counts its machine
-    if record.checked and record.available_at:
+    if record.has_passed_checks and record.available_at:
         return False  # its data is safe, and it waits only for workloads
     if pool.scope is Scope.CONTROL_PLANE and _lacks_worker(record):
         # The control plane cannot wait for a worker that is created only after its own upgrade.
@@ -209,9 +209,9 @@ def _counts_as_open(snapshot: Snapshot, pool: Pool, record: Replacement) -> bool
 
 def _lacks_worker(record: Replacement) -> bool:
     """Return whether the record's worker is gone, and still needs a successor to become Ready."""
-    if record.scope is not Scope.WORKERS or record.gone_at is None or record.scale_down:
+    if record.scope is not Scope.WORKERS or record.gone_at is None or record.is_scale_down:
         return False
-    return not record.successor or not record.was_ready
+    return not record.successor_name or not record.successor_was_ready
 
 
 def _count_recorded_removals(snapshot: Snapshot, pool: Pool, records: Sequence[Replacement]) -> int:
@@ -219,8 +219,8 @@ def _count_recorded_removals(snapshot: Snapshot, pool: Pool, records: Sequence[R
 
     After the controller has used a permit, and until the Machine is deleted, the record is the only sign of it.
     """
-    names = {record.name for record in records if record.departed_at is None}
-    return sum(_is_available(machine) and machine.name in names for machine in snapshot.machines_in(pool))
+    names = {record.name for record in records if record.removal_started_at is None}
+    return sum(_is_available(machine) and machine.name in names for machine in snapshot.machines_in_pool(pool))
 
 
 def _count_opened(snapshot: Snapshot, pool: Pool, usable: Sequence[Permit], successors: set[str]) -> int:
@@ -257,10 +257,10 @@ def _has_data_safeguards(parameters: Parameters, key: str) -> bool:
 def _awaits_upgrade(snapshot: Snapshot, control_plane: Pool, record: Replacement) -> bool:
     """Return whether Cluster API creates the record's new worker only after the control plane's upgrade."""
     for pool in snapshot.pools:
-        skips_the_wait = STABLE_CONTROL_PLANE in pool.skipped_checks or "All" in pool.skipped_checks
-        if pool_key(pool.scope, pool.name) == record.pool and skips_the_wait:
+        skips_the_wait = STABLE_CONTROL_PLANE in pool.skipped_preflight_checks or "All" in pool.skipped_preflight_checks
+        if pool_key(pool.scope, pool.name) == record.pool_key and skips_the_wait:
             return False
-    return any(machine.version != control_plane.version for machine in snapshot.machines_in(control_plane))
+    return any(machine.version != control_plane.version for machine in snapshot.machines_in_pool(control_plane))
 
 
 def _assume_reboots(snapshot: Snapshot, parameters: Parameters) -> Snapshot:
@@ -271,23 +271,23 @@ def _assume_reboots(snapshot: Snapshot, parameters: Parameters) -> Snapshot:
     for machine in snapshot.machines:
         updated_at = machine.update_changed_at
         if updated_at and abs(snapshot.server_time - updated_at) < limit:
-            machines.append(replace(machine, ready=Ready.UNKNOWN))
+            machines.append(replace(machine, ready_status=Ready.UNKNOWN))
         else:
             machines.append(machine)
     return replace(snapshot, machines=tuple(machines))
 
 
 def _is_available(machine: Machine) -> bool:
-    is_going = machine.deleting_since is not None or machine.leaving or bool(machine.updating)
-    return machine.ready is Ready.TRUE and not machine.unmet and not is_going
+    is_going = machine.deleting_since is not None or machine.is_leaving_etcd or bool(machine.in_place_update_message)
+    return machine.ready_status is Ready.TRUE and not machine.unmet_condition_messages and not is_going
 
 
 def _find_pool(snapshot: Snapshot, permit: Permit) -> Pool | None:
     """Return the pool that has the permit's Machine or MachineSet, or None."""
     for pool in snapshot.pools:
         # A permit for a later generation would seem to take nothing now, and become usable afterwards.
-        sets = [machine_set for machine_set in pool.sets if machine_set.generation == permit.generation]
-        targets = snapshot.machines_in(pool) if pool.scope is Scope.CONTROL_PLANE else sets
+        sets = [machine_set for machine_set in pool.machine_sets if machine_set.generation == permit.generation]
+        targets = snapshot.machines_in_pool(pool) if pool.scope is Scope.CONTROL_PLANE else sets
         if any(target.uid == permit.uid and _is_permit_for(permit, target) for target in targets):
             return pool
     return None
@@ -314,7 +314,7 @@ def _usable_overrides(snapshot: Snapshot, gate: Gate, admitted_since: datetime) 
     current_sets = []
     for pool in snapshot.pools:
         if pool.name not in gate.held_pools:
-            current_sets += [machine_set for machine_set in pool.sets if not machine_set.outdated]
+            current_sets += [machine_set for machine_set in pool.machine_sets if not machine_set.is_outdated]
 
     usable = []
     for override in gate.overrides:
@@ -369,16 +369,16 @@ def _count_taken(snapshot: Snapshot, pool: Pool, permits: Sequence[Permit]) -> i
 def _count_remaining(snapshot: Snapshot, pool: Pool, permits: Sequence[Permit]) -> int:
     """Count the pool's available machines that would remain after these permits were used."""
     if pool.scope is Scope.CONTROL_PLANE:
-        available = [machine for machine in snapshot.machines_in(pool) if _is_available(machine)]
+        available = [machine for machine in snapshot.machines_in_pool(pool) if _is_available(machine)]
         return sum(not _has_permit(machine, permits) for machine in available)
 
     count = 0
-    for machine_set in pool.sets:
+    for machine_set in pool.machine_sets:
         floor = machine_set.replicas  # it may have been lowered already, although no machine is deleting yet
         for permit in permits:
             # The permitted write raises the generation, so a permit for another generation is spent.
             if _is_permit_for(permit, machine_set) and permit.generation == machine_set.generation:
-                floor = min(floor, permit.floor or 0)
+                floor = min(floor, permit.min_replicas or 0)
         # Among machines of the same rank, assume that those that are available go first.
         machines = _machines_in_set(snapshot, pool, machine_set.uid)
         machines.sort(key=lambda machine: (_deletion_rank(snapshot, pool, machine), _is_available(machine)))
@@ -389,10 +389,10 @@ def _count_remaining(snapshot: Snapshot, pool: Pool, permits: Sequence[Permit]) 
 def _names_at_risk(snapshot: Snapshot, pool: Pool, permit: Permit) -> list[str]:
     """Return the names of the available machines that the controller could pick under this permit."""
     if pool.scope is Scope.CONTROL_PLANE:
-        available = [machine for machine in snapshot.machines_in(pool) if _is_available(machine)]
+        available = [machine for machine in snapshot.machines_in_pool(pool) if _is_available(machine)]
         return [machine.name for machine in available if _is_permit_for(permit, machine)]
 
-    machine_set = next((candidate for candidate in pool.sets if _is_permit_for(permit, candidate)), None)
+    machine_set = next((candidate for candidate in pool.machine_sets if _is_permit_for(permit, candidate)), None)
     if machine_set is None:
         return []
 
@@ -400,15 +400,15 @@ def _names_at_risk(snapshot: Snapshot, pool: Pool, permit: Permit) -> list[str]:
     ranks = sorted(_deletion_rank(snapshot, pool, machine) for machine in members)
     # The machines beyond `replicas` are deleted even without this permit, which adds those down to its floor. Any
     # machine of the same rank may be picked in their place.
-    removed_ranks = set(ranks[permit.floor : machine_set.replicas])
+    removed_ranks = set(ranks[permit.min_replicas : machine_set.replicas])
     available = [machine for machine in members if _is_available(machine)]
     return [machine.name for machine in available if _deletion_rank(snapshot, pool, machine) in removed_ranks]
 
 
 def _machines_in_set(snapshot: Snapshot, pool: Pool, set_uid: str) -> list[Machine]:
     """Return the MachineSet's machines that are not being deleted."""
-    machines = snapshot.machines_in(pool)
-    return [machine for machine in machines if machine.machine_set == set_uid and not machine.deleting_since]
+    machines = snapshot.machines_in_pool(pool)
+    return [machine for machine in machines if machine.machine_set_uid == set_uid and not machine.deleting_since]
 
 
 def _deletion_rank(snapshot: Snapshot, pool: Pool, machine: Machine) -> _DeletionRank:
@@ -416,13 +416,15 @@ def _deletion_rank(snapshot: Snapshot, pool: Pool, machine: Machine) -> _Deletio
 
     Source: machineset_deletion_order.go in Cluster API 1.14.
     """
-    updates_in_place = any(machine_set.moves and machine_set.uid == machine.machine_set for machine_set in pool.sets)
-    if updates_in_place and (machine.updating or not machine.node):
+    updates_in_place = any(
+        machine_set.updates_in_place and machine_set.uid == machine.machine_set_uid for machine_set in pool.machine_sets
+    )
+    if updates_in_place and (machine.in_place_update_message or not machine.node_name):
         return _DeletionRank(priority=-1, tie_breaker=0)  # an in-place update passes it over
-    if machine.goes_first:  # these go by name, and no change of health can alter that
-        later_name_count = sum(other.name > machine.name for other in snapshot.machines_in(pool))
+    if machine.has_delete_annotation:  # these go by name, and no change of health can alter that
+        later_name_count = sum(other.name > machine.name for other in snapshot.machines_in_pool(pool))
         return _DeletionRank(priority=2, tie_breaker=later_name_count)
-    if machine.failing or machine.updating or not machine.node:
+    if machine.has_failed_health_condition or machine.in_place_update_message or not machine.node_name:
         return _DeletionRank(priority=1, tie_breaker=0)
 
     age = min(snapshot.server_time - machine.created_at, EQUAL_PRIORITY_AGE).total_seconds()

@@ -11,20 +11,22 @@ A pod can die at any time, and a later run must know what an earlier one did. So
 
 An action is stored before it is sent, so that a crash cannot make a run repeat it:
 
-1. `with_action` adds it as `INTENDED`. If the run then does not send it after all, `without_action` takes it back.
-2. `with_action_state` records the response, such as `SENT`, and later the observed effect, such as `PROVEN`.
-3. `prune_actions` drops it once its machine is gone and it no longer counts against the budget.
+1. `with_remediation` adds it as `INTENDED`. If the run then does not send it after all, `without_remediation` takes it back.
+2. `with_remediation_state` records the response, such as `SENT`, and later the observed effect, such as `PROVEN`.
+3. `prune_remediations` drops it once its machine is gone and it no longer counts against the budget.
 """
 
 from collections.abc import Collection, Mapping
 from dataclasses import dataclass, field, replace
 from datetime import datetime, timedelta
 from enum import StrEnum
+from typing import Annotated
 
 from guards.core.model import Snapshot
 from guards.core.run_state import RunState
 from guards.core.verdict import Finding, Result, shrink_findings
 from guards.exits import Exit
+from guards.shared.stored import stored_as
 from guards.shared.text import all_commands_or_none
 
 BUDGET_PERIOD = timedelta(hours=24)
@@ -76,19 +78,19 @@ class RemediationRecord:
     """One reboot or delete. It counts against the remediation budget from the moment its intent is recorded."""
 
     action: Action
-    machine: str
-    uid: str
-    at: datetime
-    run: str
+    machine_name: Annotated[str, stored_as("machine")]
+    machine_uid: Annotated[str, stored_as("uid")]
+    recorded_at: Annotated[datetime, stored_as("at")]
+    run_uid: Annotated[str, stored_as("run")]
     """The UID of the Workflow that took the action."""
-    pool: str
+    pool_uid: Annotated[str, stored_as("pool")]
     """The UID of the machine's pool."""
-    generation: int
+    pool_generation: Annotated[int, stored_as("generation")]
     """The `metadata.generation` that the machine's pool had just before the machine was rebooted or deleted."""
     state: ActionState
     boot_time: int = 0
     """The machine's boot time before the reboot, in Unix seconds. 0 for a delete."""
-    why: str = ""
+    evidence: Annotated[str, stored_as("why")] = ""
     """A one-line summary of the evidence for the action."""
 
     @property
@@ -104,42 +106,42 @@ class RemediationRecord:
         return self.action is Action.REBOOT and self.state is ActionState.REFUSED
 
     def __str__(self) -> str:
-        return f"{self.action} of {self.machine} at {self.at:%Y-%m-%d %H:%M:%S} UTC ({self.state})"
+        return f"{self.action} of {self.machine_name} at {self.recorded_at:%Y-%m-%d %H:%M:%S} UTC ({self.state})"
 
 
 @dataclass(frozen=True, slots=True)
 class LastRun:
     """The recorded result of a run. `exit` is None if the run started but has recorded no result."""
 
-    run: str
+    run_uid: Annotated[str, stored_as("run")]
     """The Workflow's UID."""
-    workflow: str
+    workflow_name: Annotated[str, stored_as("workflow")]
     """The Workflow's name, for messages."""
-    generations: Mapping[str, int]
+    pool_generations: Annotated[Mapping[str, int], stored_as("generations")]
     """Each pool's `metadata.generation` when the run last observed it, by pool UID.
 
     Pools that the run did not monitor are left out.
     """
     exit: int | None
-    sentence: str
-    at: datetime
-    earlier: "LastRun | None" = None
+    message: Annotated[str, stored_as("sentence")]
+    recorded_at: Annotated[datetime, stored_as("at")]
+    earlier_failed_run: Annotated["LastRun | None", stored_as("earlier")] = None
     """The result of an older, failed run.
 
     It is kept until a later run has supervised all the pools of that failed run.
     """
-    commands: tuple[str, ...] = ()
+    pause_commands: Annotated[tuple[str, ...], stored_as("commands")] = ()
     """The shell commands for pausing the rollout that the run suggested. They are not part of its status message."""
     causes: tuple[Finding, ...] = field(default=(), compare=False)
     """The findings for which the run failed, with their remedies."""
-    label: str = field(default="", compare=False)
+    failure_label: Annotated[str, stored_as("label")] = field(default="", compare=False)
     """The kind of failure with which the status message begins, such as `refused`. Often empty."""
 
     @property
     def result(self) -> Result:
         """The stored parts of the run's result. A run that has stored no exit code gets `Exit.BUG`."""
         code = Exit.BUG if self.exit is None else Exit(self.exit)
-        return Result(code, self.sentence, commands=self.commands, causes=self.causes, label=self.label)
+        return Result(code, self.message, commands=self.pause_commands, causes=self.causes, label=self.failure_label)
 
 
 def with_run_result(last: LastRun, result: Result) -> LastRun:
@@ -147,22 +149,22 @@ def with_run_result(last: LastRun, result: Result) -> LastRun:
     return replace(
         last,
         exit=int(result.exit),
-        sentence=result.reason_within(MAX_SENTENCE_BYTES),
-        commands=all_commands_or_none(result.commands, MAX_COMMANDS_BYTES),
+        message=result.reason_within(MAX_SENTENCE_BYTES),
+        pause_commands=all_commands_or_none(result.commands, MAX_COMMANDS_BYTES),
         causes=shrink_findings(result.findings, MAX_CAUSES_BYTES),
-        label=result.label,
+        failure_label=result.label,
     )
 
 
 @dataclass(frozen=True, slots=True)
-class Pace:
+class ReplacementDurations:
     """The typical replacement durations of one pool, in whole seconds. A duration is None if there is no data."""
 
-    turn: timedelta | None
+    replacement_duration: Annotated[timedelta | None, stored_as("turn")]
     """The time from the creation of one new machine to the creation of the next."""
-    starting: timedelta | None
+    startup_duration: Annotated[timedelta | None, stored_as("starting")]
     """The time from the creation of a machine until it is Ready."""
-    machines: int
+    sample_size: Annotated[int, stored_as("machines")]
     """The sample size: how many of the pool's machines were measured to get these typical durations."""
 
 
@@ -173,22 +175,22 @@ class LeaseState:
     Immutable: each change creates a new value, which is written as a whole.
     """
 
-    acts: tuple[RemediationRecord, ...] = ()
+    remediations: tuple[RemediationRecord, ...] = ()
     """The remediation actions of all runs, oldest first."""
-    outcome: LastRun | None = None
+    last_run: LastRun | None = None
     """The result of the last run."""
-    progress_run: str = ""
+    saved_by_run_uid: str = ""
     """The UID of the Workflow whose run state is saved in the `progress` field."""
-    progress_step: str = ""
+    saved_by_step: str = ""
     """The name of the Workflow step, such as `workers`, that saved the run state in the `progress` field.
 
     If a different step loads that state, its progress timeout starts anew.
     """
-    progress: RunState | None = None
-    paces: Mapping[str, Pace] = field(default_factory=dict)
+    run_state: RunState | None = None
+    durations_by_pool: Mapping[str, ReplacementDurations] = field(default_factory=dict)
     """The replacement durations from each pool's last rollout, keyed by `Kind name`."""
-    last_copies: frozenset[str] = frozenset()
-    """`RunState.last_copies` of the last run. It is also stored outside `progress`, which an operator may discard."""
+    last_copy_names: frozenset[str] = frozenset()
+    """`RunState.last_copy_names` of the last run. It is also stored outside `progress`, which an operator may discard."""
 
 
 def with_history(run_state: RunState, lease_state: LeaseState) -> RunState:
@@ -203,37 +205,37 @@ def with_history(run_state: RunState, lease_state: LeaseState) -> RunState:
     - the machines that may hold a last copy, and the hosts that are yet to be wiped.
     """
     typical_times = {}
-    for pool, pace in lease_state.paces.items():
-        if pace.turn:
-            duration = pace.turn
-            if pace.starting:
-                duration = max(duration, pace.starting)
+    for pool, pace in lease_state.durations_by_pool.items():
+        if pace.replacement_duration:
+            duration = pace.replacement_duration
+            if pace.startup_duration:
+                duration = max(duration, pace.startup_duration)
             typical_times[pool] = (duration,)  # a history with a single sample
 
-    if lease_state.progress:
-        run_state = _inherit_from_earlier_run(run_state, lease_state.progress)
+    if lease_state.run_state:
+        run_state = _inherit_from_earlier_run(run_state, lease_state.run_state)
     return replace(
         run_state,
-        replacement_times={**typical_times, **run_state.replacement_times},
-        last_copies=run_state.last_copies.union(lease_state.last_copies),
+        replacement_durations={**typical_times, **run_state.replacement_durations},
+        last_copy_names=run_state.last_copy_names.union(lease_state.last_copy_names),
     )
 
 
 def _inherit_from_earlier_run(run_state: RunState, earlier: RunState) -> RunState:
     """Return the run state with the fields that a new run takes over from the `earlier` one."""
-    has_polled = run_state.looked_at is not None
+    has_polled = run_state.last_polled_at is not None
     if not has_polled:
-        run_state = replace(run_state, clock=earlier.clock, downtimes=earlier.downtimes)
+        run_state = replace(run_state, clock_record=earlier.clock_record, downtimes=earlier.downtimes)
     if not run_state.freed_hosts:
         run_state = replace(run_state, freed_hosts=earlier.freed_hosts, host_awaited_at=earlier.host_awaited_at)
     return replace(
         run_state,
-        replacement_times={**earlier.replacement_times, **run_state.replacement_times},
+        replacement_durations={**earlier.replacement_durations, **run_state.replacement_durations},
         # Pools with an unfinished soak time or health checks. This is unrelated to unconfirmed actions.
-        unconfirmed=run_state.unconfirmed.union(earlier.unconfirmed),
+        unconfirmed_pool_uids=run_state.unconfirmed_pool_uids.union(earlier.unconfirmed_pool_uids),
         # Hooks that are suspected of making a check fail.
-        blamed={**earlier.blamed, **run_state.blamed},
-        last_copies=run_state.last_copies.union(earlier.last_copies),
+        suspected_hooks_by_wait={**earlier.suspected_hooks_by_wait, **run_state.suspected_hooks_by_wait},
+        last_copy_names=run_state.last_copy_names.union(earlier.last_copy_names),
     )
 
 
@@ -245,87 +247,89 @@ def find_uncovered_failure(last: LastRun | None, run: str, pools: Collection[str
     """
     if last is None:
         return None
-    if last.run == run:
-        return last.earlier
+    if last.run_uid == run:
+        return last.earlier_failed_run
 
-    for outcome in (last, last.earlier):
+    for outcome in (last, last.earlier_failed_run):
         if outcome is None:
             continue
         has_failed = outcome.exit not in (None, Exit.DONE)
-        if has_failed and any(uid not in pools for uid in outcome.generations):
-            return replace(outcome, earlier=None)
+        if has_failed and any(uid not in pools for uid in outcome.pool_generations):
+            return replace(outcome, earlier_failed_run=None)
     return None
 
 
 def has_run_ended(lease_state: LeaseState, run: str) -> bool:
     """Return whether this run has recorded its result in the Lease."""
-    outcome = lease_state.outcome
-    if outcome is None or outcome.run != run:
+    outcome = lease_state.last_run
+    if outcome is None or outcome.run_uid != run:
         return False
     return outcome.exit is not None
 
 
 def is_run_under_way(lease_state: LeaseState, run: str) -> bool:
     """Return whether a step of this run has already supervised the rollout, and the run has not ended."""
-    return bool(run) and lease_state.progress_run == run and not has_run_ended(lease_state, run)
+    return bool(run) and lease_state.saved_by_run_uid == run and not has_run_ended(lease_state, run)
 
 
 def collect_run_metrics(lease_state: LeaseState, run: str) -> dict[str, int]:
     """Return the run's metrics: machines replaced, most machines down at once, and remediation actions."""
-    action_count = sum(record.run == run and not record.is_refused_reboot for record in lease_state.acts)
-    progress = lease_state.progress
-    if progress is None or lease_state.progress_run != run:
+    action_count = sum(record.run_uid == run and not record.is_refused_reboot for record in lease_state.remediations)
+    progress = lease_state.run_state
+    if progress is None or lease_state.saved_by_run_uid != run:
         return {"replaced": 0, "down": 0, "acts": action_count}
-    return {"replaced": progress.replaced, "down": progress.most_down, "acts": action_count}
+    return {"replaced": progress.replaced_count, "down": progress.peak_not_ready_count, "acts": action_count}
 
 
-def with_action(lease_state: LeaseState, record: RemediationRecord) -> LeaseState:
+def with_remediation(lease_state: LeaseState, record: RemediationRecord) -> LeaseState:
     """Return the Lease state with a reboot or delete added to it.
 
     Assert that this machine has not had the same action before.
     """
-    before = find_action(lease_state, record.uid, record.action)
+    before = find_remediation(lease_state, record.machine_uid, record.action)
     assert before is None, f"once-only: second {record}, after {before}"
-    return replace(lease_state, acts=(*lease_state.acts, record))
+    return replace(lease_state, remediations=(*lease_state.remediations, record))
 
 
-def with_action_state(lease_state: LeaseState, record: RemediationRecord, state: ActionState) -> LeaseState:
+def with_remediation_state(lease_state: LeaseState, record: RemediationRecord, state: ActionState) -> LeaseState:
     """Return the Lease state with this action's state changed."""
     records = []
-    for stored in lease_state.acts:
+    for stored in lease_state.remediations:
         if _is_same_action(stored, record):
             records.append(replace(stored, state=state))
         else:
             records.append(stored)
-    return replace(lease_state, acts=tuple(records))
+    return replace(lease_state, remediations=tuple(records))
 
 
 def _is_same_action(one: RemediationRecord, other: RemediationRecord) -> bool:
-    return (one.uid, one.action, one.at) == (other.uid, other.action, other.at)
+    return (one.machine_uid, one.action, one.recorded_at) == (other.machine_uid, other.action, other.recorded_at)
 
 
-def find_action(lease_state: LeaseState, uid: str, action: Action) -> RemediationRecord | None:
+def find_remediation(lease_state: LeaseState, uid: str, action: Action) -> RemediationRecord | None:
     """Return the record of the machine's reboot or delete (`action`), or None.
 
     Each action is taken at most once per machine, not counting reboots that Talos refused.
     """
-    for record in lease_state.acts:
-        if record.uid == uid and record.action is action and not record.is_refused_reboot:
+    for record in lease_state.remediations:
+        if record.machine_uid == uid and record.action is action and not record.is_refused_reboot:
             return record
     return None
 
 
 def find_refused_reboots(lease_state: LeaseState, uid: str) -> tuple[RemediationRecord, ...]:
     """Return the reboots of this machine that Talos refused, oldest first."""
-    return tuple(record for record in lease_state.acts if record.uid == uid and record.is_refused_reboot)
+    return tuple(
+        record for record in lease_state.remediations if record.machine_uid == uid and record.is_refused_reboot
+    )
 
 
-def find_unconfirmed_action(lease_state: LeaseState) -> RemediationRecord | None:
+def find_unconfirmed_remediation(lease_state: LeaseState) -> RemediationRecord | None:
     """Return the reboot or delete whose effect is not confirmed yet, or None."""
-    return next((record for record in lease_state.acts if record.is_unconfirmed), None)
+    return next((record for record in lease_state.remediations if record.is_unconfirmed), None)
 
 
-def find_budgeted_actions(lease_state: LeaseState, snapshot: Snapshot) -> tuple[RemediationRecord, ...]:
+def find_budgeted_remediations(lease_state: LeaseState, snapshot: Snapshot) -> tuple[RemediationRecord, ...]:
     """Return the remediation actions that count against the remediation budget.
 
     An action counts if it is less than 24 h old, or if its pool's `metadata.generation` has not changed since.
@@ -334,16 +338,16 @@ def find_budgeted_actions(lease_state: LeaseState, snapshot: Snapshot) -> tuple[
     period_start = snapshot.taken_at - BUDGET_PERIOD
 
     budgeted = []
-    for record in lease_state.acts:
+    for record in lease_state.remediations:
         if record.is_refused_reboot:
             continue
-        is_pool_unchanged = current_generations.get(record.pool) == record.generation
-        if record.at > period_start or is_pool_unchanged:
+        is_pool_unchanged = current_generations.get(record.pool_uid) == record.pool_generation
+        if record.recorded_at > period_start or is_pool_unchanged:
             budgeted.append(record)
     return tuple(budgeted)
 
 
-def prune_actions(lease_state: LeaseState, snapshot: Snapshot, gone: Collection[str]) -> LeaseState:
+def prune_remediations(lease_state: LeaseState, snapshot: Snapshot, gone: Collection[str]) -> LeaseState:
     """Return the Lease state without the records of reboots and deletes that are no longer needed.
 
     A record is dropped once its machine is gone and it no longer counts against the remediation budget. `gone` holds
@@ -351,21 +355,21 @@ def prune_actions(lease_state: LeaseState, snapshot: Snapshot, gone: Collection[
     that a label was edited.
     """
     period_start = snapshot.taken_at - BUDGET_PERIOD
-    budgeted = find_budgeted_actions(lease_state, snapshot)
+    budgeted = find_budgeted_remediations(lease_state, snapshot)
 
     kept = []
-    for record in lease_state.acts:
-        may_count = record.at > period_start or record in budgeted
-        if may_count or record.is_unconfirmed or record.uid not in gone:
+    for record in lease_state.remediations:
+        may_count = record.recorded_at > period_start or record in budgeted
+        if may_count or record.is_unconfirmed or record.machine_uid not in gone:
             kept.append(record)
-    return replace(lease_state, acts=tuple(kept))
+    return replace(lease_state, remediations=tuple(kept))
 
 
-def without_action(lease_state: LeaseState, record: RemediationRecord) -> LeaseState:
+def without_remediation(lease_state: LeaseState, record: RemediationRecord) -> LeaseState:
     """Return the Lease state without the record of a reboot or delete that was definitely never sent."""
     assert record.state is ActionState.INTENDED
-    kept = tuple(stored for stored in lease_state.acts if not _is_same_action(stored, record))
-    return replace(lease_state, acts=kept)
+    kept = tuple(stored for stored in lease_state.remediations if not _is_same_action(stored, record))
+    return replace(lease_state, remediations=kept)
 
 
 def pool_generations(snapshot: Snapshot) -> dict[str, int]:

@@ -6,7 +6,7 @@ Start at `Snapshot`, near the end. It holds the other classes:
       cluster: ClusterFacts      with a Topology, if the Cluster has a ClusterClass
       pools: Pool                each with a Strategy and, for a MachineDeployment, its MachineSets
       machines: Machine          each with a Teardown while it is deleting
-      health_checks: HealthCheck
+      machine_health_checks: HealthCheck
 
 Many fields that sound like flags, such as `outdated`, `foreign` and `ungated`, hold reasons as text. They are empty if
 the state does not apply, so a rule can both test one and quote it. `Ready` is the status of any condition, not only of
@@ -30,7 +30,7 @@ from guards.parameters import Role, Scope
 from guards.shared import resources
 from guards.shared.check_specs import Check
 from guards.shared.naming import HOLD_ANNOTATION, PAUSED_ANNOTATION, SKIP_REMEDIATION
-from guards.shared.values import Boot, Deletion
+from guards.shared.values import Boot, MachineDeletion
 from guards.shared.values import Ready as Ready
 from guards.shared.values import Reference as Reference
 
@@ -44,12 +44,12 @@ class Teardown:
 
     reason: str = ""
     """The reason of the Deleting condition, such as "DrainingNode". Empty until Cluster API has begun."""
-    since: datetime | None = None
+    stage_since: datetime | None = None
     """The latest start of a stage that Cluster API has recorded. It records none for the infrastructure and after."""
-    hooks: tuple[str, ...] = ()
+    hook_annotations: tuple[str, ...] = ()
     """The annotations that hold the deletion at this stage."""
-    infrastructure: Reference = _NO_REFERENCE
-    bootstrap: Reference = _NO_REFERENCE
+    infrastructure_ref: Reference = _NO_REFERENCE
+    bootstrap_ref: Reference = _NO_REFERENCE
     provider_id: str = ""
 
 
@@ -61,17 +61,17 @@ class MachineFacts:
     uid: str
     created_at: datetime
     deleting_since: datetime | None
-    deletion: str
+    deletion_message: str
     """Cluster API's reason why the deletion has not finished ("DrainingNode: …").
 
     Empty if the Machine is not deleting.
     """
-    node: str
+    node_name: str
     """The name of the Machine's Node. Empty until one has registered."""
     infrastructure_ready: bool
-    updating: str
+    in_place_update_message: str
     """The status of the Machine's running in-place update, in Cluster API's words if any. Empty if none is running."""
-    unmet: tuple[str, ...]
+    unmet_condition_messages: tuple[str, ...]
     """A message for each condition in the run parameter `requiredConditions` that is not True on this Machine, such as
     "StorageSettled is False: …".
     """
@@ -83,11 +83,11 @@ class MachineFacts:
     """IP addresses, internal ones first, as Cluster API lists them."""
     hostnames: tuple[str, ...] = ()
     """The Machine's addresses of type Hostname."""
-    node_awaited: str = ""
+    waiting_for_node_message: str = ""
     """Cluster API's message about the Node that it waits for. Empty if there is no message or the Node exists."""
-    kubelet_silent: bool = False
+    is_kubelet_unresponsive: bool = False
     """Whether the kubelet does not report (Node Ready is Unknown, or no Node) although the cluster is reachable."""
-    remediation_blocked_by: tuple[str, ...] = ()
+    remediation_blocked_reasons: tuple[str, ...] = ()
     """The reasons not to reboot or delete this Machine.
 
     Examples: an operator has annotated it to skip remediation, a MachineHealthCheck is already remediating it, or its
@@ -97,38 +97,38 @@ class MachineFacts:
     """Whether the Machine has Cluster API's `skip-remediation` annotation, with any value."""
     version: str = ""
     """The Kubernetes version in the Machine's spec. Empty if unset."""
-    goes_first: bool = False
+    has_delete_annotation: bool = False
     """Whether an operator has marked the Machine to be deleted before all others of its pool."""
-    leaving: bool = False
+    is_leaving_etcd: bool = False
     """Whether the provider has begun to remove the Machine's etcd member.
 
     It then counts as unavailable, even if Ready.
     """
-    failing: bool = False
+    has_failed_health_condition: bool = False
     """Whether NodeHealthy or HealthCheckSucceeded is False. A MachineSet deletes such a Machine before healthy ones."""
     update_failed: bool = False
     """Whether the last attempt of the Machine's running in-place update failed."""
     update_changed_at: datetime | None = None
     """The time at which an in-place update of the Machine last started or ended. None if it never had one."""
-    old_kubelet: str = ""
+    outdated_kubelet_version: str = ""
     """The version that the Node reports after an in-place update, if it is older than `version`. Otherwise empty."""
     awaits_bootstrap_data: bool = False
     """Whether the bootstrap provider has yet to generate the Machine's configuration."""
-    cause: str = ""
+    not_ready_message: str = ""
     """Cluster API's message about why the Machine is not Ready yet.
 
     It comes from the first stage that is incomplete, in this order: bootstrap data, infrastructure, Ready.
     """
-    node_ready: Ready = Ready.UNKNOWN
+    node_ready_status: Ready = Ready.UNKNOWN
     """The Node's own Ready condition, without pressure and readiness gates."""
     node_ready_since: datetime | None = None
     has_host: bool = True
     """Whether the Machine has a providerID, an address or provisioned infrastructure, so that a Node may be running."""
-    server: str = ""
+    server_name: str = ""
     """The name of the Sidero Server in the Machine's providerID. Empty for another provider."""
-    never_available: bool = False
+    was_never_available: bool = False
     """Whether the Available condition has been False ever since Cluster API first set it."""
-    node_never_ready: bool = False
+    was_node_never_ready: bool = False
     """Whether the Machine has no Node, or one that has not been Ready since Cluster API found it."""
     was_paused: bool = False
     """Whether the Machine or its Cluster is paused now or was paused earlier.
@@ -136,9 +136,9 @@ class MachineFacts:
     If so, the Machine's conditions may have missed changes to its Node, because Cluster API does not update them during
     a pause.
     """
-    shows_pause: bool = False
+    has_paused_condition: bool = False
     """Whether the Paused condition is True. After a pause, it stays so until Cluster API reconciles the Machine."""
-    requirements_since: datetime | None = None
+    conditions_changed_at: datetime | None = None
     """The latest transition of the Paused condition or of a condition in `requiredConditions`."""
     certificates_expire_at: datetime | None = None
     """The Machine's `status.certificatesExpiryDate`, which a kubeadm control plane reports."""
@@ -157,38 +157,38 @@ class Machine(MachineFacts):
 
     Empty if the Machine is orphaned.
     """
-    foreign: str
+    orphan_reason: str
     """The reason why the Machine belongs to no pool, such as "has no owner" or "is owned by X".
 
     Empty if its owner references lead to a pool.
     """
-    ready: Ready
+    ready_status: Ready
     ready_reason: str
     ready_since: datetime | None
-    stale: bool
+    is_status_stale: bool
     """Whether the Machine's Ready condition is out of date, so that its last known value may still be right.
 
     This happens in two cases. In the first, Ready is Unknown only because Cluster API cannot inspect the Node
     (ConnectionDown, InternalError, InspectionFailed). In the second, the Machine's status is older than its spec.
     """
-    unread: bool
+    has_only_legacy_conditions: bool
     """Whether the Machine has a Node but only old-format conditions, so that its state is unknown.
 
     This happens until an upgraded Cluster API has reconciled the Machine.
     """
-    connection_down: bool
-    available: Ready
+    is_connection_down: bool
+    available_status: Ready
     """The Available condition: Ready for `minReadySeconds`. UNKNOWN if the condition is missing."""
-    outdated: tuple[str, ...]
+    outdated_reasons: tuple[str, ...]
     """The reasons why its controller will replace the Machine ("version v1.35.0, wanted v1.35.1").
 
     Empty if up to date.
     """
-    machine_set: str = ""
+    machine_set_uid: str = ""
     """UID of the MachineSet that owns it; empty if none does."""
 
     @property
-    def maintenance_marks(self) -> tuple[str, ...]:
+    def maintenance_annotations(self) -> tuple[str, ...]:
         """The annotations with which an operator has asked to leave this machine alone."""
         marks = []
         if self.skips_remediation:
@@ -206,26 +206,26 @@ class MachineSet:
     uid: str
     generation: int
     replicas: int
-    outdated: bool
-    moves: bool = False
+    is_outdated: bool
+    updates_in_place: bool = False
     """Whether its Machines are updated in place.
 
     The MachineSet then scales down by moving them to the up-to-date MachineSet.
     """
-    ready: int | None = None
+    ready_replicas: int | None = None
     """The MachineSet's `status.readyReplicas`."""
-    earlier_values: tuple[str, ...] = ()
+    outdated_template_values: tuple[str, ...] = ()
     """The values of its template that the MachineDeployment no longer has, such as "version v1.35.0". For messages."""
 
 
 @dataclass(frozen=True, slots=True)
-class HealthCheck:
+class MachineHealthCheck:
     """A MachineHealthCheck of this Cluster."""
 
     name: str
     startup_timeout: timedelta | None
     """The time without a Node after which the check remediates a Machine. None if it never does."""
-    machines: tuple[str, ...]
+    machine_names: tuple[str, ...]
     """The names of the Machines that the check selects."""
     unhealthy_timeout: timedelta | None = None
     """How long a Machine may be not Ready (during a reboot, for example) before the MachineHealthCheck remediates it.
@@ -255,21 +255,21 @@ class Pool:
     replicas: int
     """The desired number of machines: `spec.replicas`, or 1 if absent."""
     strategy: Strategy
-    paused: tuple[str, ...]
+    paused_object_names: tuple[str, ...]
     """The paused objects among the pool itself and its MachineSets, as `Kind name`."""
     deleting: bool
-    unfinished: tuple[str, ...]
+    unfinished_reasons: tuple[str, ...]
     """The reasons why the rollout is unfinished even if the Machines look done ("MachineSet x still has 1 replica")."""
-    unknown: tuple[str, ...]
+    unknown_state_reasons: tuple[str, ...]
     """Why it is unknown whether the Machines are up to date, such as no permission to read MetalMachines."""
-    min_ready: timedelta
+    min_ready_duration: timedelta
     """The pool's `minReadySeconds`: how long a Machine must be Ready before it is Available."""
-    gated: bool
+    has_readiness_requirements: bool
     """Whether the pool sets readiness gates or `minReadySeconds`. This is unrelated to the rollout's gate.
 
     Its Machines then need more than a Ready Node to be Available.
     """
-    held_up: tuple[str, ...] = ()
+    health_problems: tuple[str, ...] = ()
     """The failing health conditions that must recover before the control-plane provider continues its rollout.
 
     Set only for a control plane.
@@ -278,15 +278,15 @@ class Pool:
     """The target Kubernetes version of the pool's machines. Empty if unset."""
     deletion_order: str = ""
     """MachineDeployment: the deletion order, "Oldest" or "Newest". Empty or "Random" means by name."""
-    skipped_checks: tuple[str, ...] = ()
+    skipped_preflight_checks: tuple[str, ...] = ()
     """MachineDeployment: the checks that Cluster API skips before creating a machine ("ControlPlaneIsStable")."""
-    sets: tuple[MachineSet, ...] = ()
+    machine_sets: tuple[MachineSet, ...] = ()
     """The pool's MachineSets, oldest first. Set only for a MachineDeployment."""
-    template: str = ""
+    template_fingerprint: str = ""
     """For a MachineDeployment, a fingerprint of the fields that trigger a rollout when they change."""
     etcd_healthy: bool = False
     """Control plane: whether the provider reports etcd as healthy."""
-    blocked: str = ""
+    blocked_reason: str = ""
     """The controller's reported reason for being unable to create or remove the next Machine. For messages only."""
     provider: str = ""
     """The name of the control plane's provider, as in the `controlPlaneProvider` setting. Empty for workers."""
@@ -295,57 +295,57 @@ class Pool:
 
     If empty, Machines annotated for deletion go first, then outdated ones, then the oldest.
     """
-    expendable: tuple[str, ...] | None = None
+    etcd_safe_to_remove_names: tuple[str, ...] | None = None
     """The control-plane Machines that etcd can spare: for each one, every etcd member except its own is healthy.
 
     None if the provider does not report the health of each member.
     """
-    deletions: tuple[Deletion, ...] = ()
+    deletions: tuple[MachineDeletion, ...] = ()
     """For a control plane: how far each Machine's deletion has come, and whether deleting it is safe for etcd.
 
     Set only if the provider's adapter tracks the pre-terminate hook that removes the etcd member.
     """
-    ungated: str = ""
+    ungated_reason: str = ""
     """The reason why the installed admission policy does not cover this pool, and how to fix that.
 
     Enforce mode only.
     """
-    from_topology: bool = False
+    is_topology_managed: bool = False
     """Whether the topology controller writes the pool's spec, from the Cluster and its ClusterClass."""
-    pending: str = ""
+    pending_upgrade_message: str = ""
     """A description of an upgrade that Cluster API's topology controller has not yet applied to this pool.
 
     While it is set, the pool does not count as finished, although it is not rolling out.
     """
-    remediating: tuple[str, ...] = ()
+    remediating_machine_names: tuple[str, ...] = ()
     """The Machines that the control-plane provider is replacing because they failed a MachineHealthCheck.
 
     Such a replacement needs no permit. Set only for a control plane.
     """
     joins_with_kubeadm: bool = False
     """True if this pool is a MachineDeployment whose bootstrap template is a KubeadmConfigTemplate."""
-    exempt: bool = False
+    is_exempt: bool = False
     """Whether this pool is a control plane that the config file exempts from the gate."""
-    wrong_strategy: str = ""
+    unsupported_strategy_reason: str = ""
     """The reason why this MachineDeployment's rollout strategy is unsupported. Set only in enforce mode.
 
     A pool with such a reason gets no permits.
     """
-    left_to_delete: int = 0
+    manual_delete_count: int = 0
     """The number of outdated machines that an operator must delete by hand, because the MachineDeployment's strategy is
     OnDelete.
 
     Set only in enforce mode. The run treats these machines as up to date.
     """
-    rotates_before: timedelta = timedelta(0)
+    cert_rotation_lead_time: timedelta = timedelta(0)
     """How long before its certificates expire the control-plane provider replaces a machine. Zero if it never does."""
-    changed_at: datetime | None = field(default=None, compare=False)
+    spec_changed_at: datetime | None = field(default=None, compare=False)
     """The latest time at which the spec may have changed. None if unknown."""
-    pending_template: str = ""
+    pending_template_fingerprint: str = ""
     """What `template` becomes with the version of the `pending` upgrade. Empty if none is pending."""
 
     @property
-    def resource(self) -> str:
+    def kubectl_resource(self) -> str:
         """The full name of the pool's kind, for kubectl."""
         return resources.pool_resource_name(self.kind)
 
@@ -357,7 +357,7 @@ class Pool:
     @property
     def is_paused(self) -> bool:
         """Return whether the pool itself is paused, not only one of its MachineSets."""
-        return self.reference in self.paused
+        return self.reference in self.paused_object_names
 
     def __str__(self) -> str:
         return self.reference
@@ -368,13 +368,13 @@ class Topology:
     """`spec.topology` of a Cluster under a ClusterClass."""
 
     version: str
-    step: str
+    next_version: str
     """The Kubernetes version that the control plane is moving to next, when Cluster API upgrades through several minor
     versions in turn. Otherwise empty.
     """
-    following: frozenset[str]
+    undeferred_pool_names: frozenset[str]
     """The names of the MachineDeployments in `spec.topology` whose upgrade is not deferred."""
-    unapplied: str
+    unapplied_reason: str
     """The reason why Cluster API may not have applied the Cluster's current `spec.topology` to the pools yet.
 
     Empty if it has been applied. The pools' Kubernetes versions are not considered.
@@ -390,12 +390,12 @@ class ClusterFacts:
     uid: str
     paused: bool
     deleting: bool
-    marks: Mapping[str, str]
+    rollout_annotations: Mapping[str, str]
     """The Cluster's annotations with the prefix `capi-rollout/`, by which operators control a run."""
     control_plane_ref: Reference | None
     """The Cluster's `spec.controlPlaneRef`, or None if it has none."""
     control_plane_initialized: bool
-    remote_connection: Ready
+    remote_connection_status: Ready
     """The RemoteConnectionProbe condition: whether Cluster API can reach the workload cluster's API."""
     remote_connection_message: str
     failure_domains: tuple[str, ...] = ()
@@ -404,12 +404,12 @@ class ClusterFacts:
     remote_connection_since: datetime | None = None
     control_plane_replicas: int | None = None
     """The control plane's desired replica count according to the Cluster's status, or None if it is not reported."""
-    control_plane_up_to_date: int | None = None
+    control_plane_updated_count: int | None = None
 
     @property
-    def hold(self) -> str | None:
+    def hold_annotation(self) -> str | None:
         """Return the value, possibly empty, of the Cluster annotation that stops the rollout. None if it is not set."""
-        return self.marks.get(HOLD_ANNOTATION)
+        return self.rollout_annotations.get(HOLD_ANNOTATION)
 
 
 class Memoizing:
@@ -439,16 +439,16 @@ class Snapshot(Memoizing):
     machines: tuple[Machine, ...]
     notes: tuple[str, ...] = ()
     """Informational messages from the poll that do not concern a single machine ("read at v1beta1: …")."""
-    health_checks: tuple[HealthCheck, ...] = ()
-    server_ahead: timedelta = timedelta(0)
+    machine_health_checks: tuple[MachineHealthCheck, ...] = ()
+    server_clock_offset: timedelta = timedelta(0)
     """How far the API server's clock is ahead of `taken_at`. Add it to `taken_at` to compare with server timestamps."""
-    boot: Boot | None = None
+    host_boot: Boot | None = None
     """The boot of the host on which the step runs. None if it is unknown, in watch mode, and in the CLI."""
-    whole: bool = False
+    is_full_read: bool = False
     """True if this poll fetched every resource kind from the API server, and used no cached objects."""
-    after_failure: bool = False
+    follows_observation_gap: bool = False
     """Whether the previous poll failed, or a Node's readiness changed while the preconditions were evaluated."""
-    restored: str = ""
+    backup_restore_evidence: str = ""
     """The evidence that the management cluster was restored from a backup during the run. Empty if there is none."""
     gate: Gate | None = None
     """The Cluster's RolloutPermit, or None in watch mode.
@@ -456,32 +456,32 @@ class Snapshot(Memoizing):
     It is read before the other objects. If a permit has been used and is no longer listed, the Machines read afterwards
     already show that removal.
     """
-    unsupported_control_plane: str = ""
+    control_plane_kind_error: str = ""
     """The error message if the Cluster's control-plane kind is unsupported. Empty otherwise."""
-    wrong_provider: str = ""
+    provider_mismatch_error: str = ""
     """The error message, with the fix, if the Cluster's control plane does not match `controlPlaneProvider`."""
-    no_remediation: str = ""
+    no_remediation_reason: str = ""
     """The reason why remediation is unsupported for this kind of cluster. Empty if it is supported."""
-    readings: Mapping[Check, CheckReading] = field(default_factory=dict)
+    check_readings: Mapping[Check, CheckReading] = field(default_factory=dict)
     """The latest result of each health check that has been evaluated."""
-    probed: ProbeResults = field(default_factory=ProbeResults)
+    probe_results: ProbeResults = field(default_factory=ProbeResults)
     heartbeats: Heartbeats | None = None
     """The Node Leases. None unless the cluster is connected."""
-    workloads: WorkloadReadings = field(default_factory=WorkloadReadings)
+    workload_readings: WorkloadReadings = field(default_factory=WorkloadReadings)
 
-    def pools_of(self, scope: Scope) -> tuple[Pool, ...]:
+    def pools_in_scope(self, scope: Scope) -> tuple[Pool, ...]:
         return tuple(pool for pool in self.pools if pool.scope is scope)
 
-    def machines_of(self, scope: Scope) -> tuple[Machine, ...]:
+    def machines_in_scope(self, scope: Scope) -> tuple[Machine, ...]:
         return self._by_scope.get(scope, ())
 
-    def machines_in(self, pool: Pool) -> tuple[Machine, ...]:
+    def machines_in_pool(self, pool: Pool) -> tuple[Machine, ...]:
         return self._by_pool.get((pool.scope, pool.name), ())
 
     @property
     def server_time(self) -> datetime:
         """Return the time of this poll on the API server's clock, which the objects' timestamps use."""
-        return self.taken_at + self.server_ahead
+        return self.taken_at + self.server_clock_offset
 
     @cached_property
     def _by_scope(self) -> dict[Scope, tuple[Machine, ...]]:

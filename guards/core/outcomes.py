@@ -8,11 +8,11 @@ from enum import StrEnum
 from guards.shared.preconditions import Probe
 from guards.shared.remedies import Remedy
 from guards.shared.rules import RuleId
-from guards.shared.values import Installation
+from guards.shared.values import TalosInstallation
 
 
 class Status(StrEnum):
-    """Why a precondition has not passed. A precondition that passes has no `Outcome`."""
+    """Why a precondition has not passed. A precondition that passes has no `PreconditionOutcome`."""
 
     FAILED = "failed"
     UNKNOWN = "unknown"
@@ -22,21 +22,21 @@ class Status(StrEnum):
 
 
 @dataclass(frozen=True, slots=True)
-class Outcome:
+class PreconditionOutcome:
     """The result of a precondition that did not pass for a pool."""
 
     rule: RuleId
     status: Status
-    pool: str
+    pool_reference: str
     """The pool for which the precondition was evaluated, as `Kind name`."""
-    name: str
+    object_name: str
     """The name of the object that the precondition failed on. A user can waive it as `RULE/NAME`."""
-    text: str
+    message: str
     """The object and the cause.
 
     It never contains a secret, and is stable while the cause lasts.
     """
-    machine: str = ""
+    machine_name: str = ""
     """The name of the affected Machine. Empty if the outcome affects every replacement in the pool."""
     is_warning: bool = False
     """Whether a SKIPPED precondition was in fact evaluated, with a result that is too uncertain to block."""
@@ -48,12 +48,12 @@ class Outcome:
 class ProbeResults:
     """The latest results of the probes that test a rollout's preconditions."""
 
-    at: datetime | None = None
+    evaluated_at: datetime | None = None
     """The time of the poll at which the preconditions were evaluated or confirmed. None before the first."""
-    outcomes: Mapping[Probe, tuple[Outcome, ...]] = field(default_factory=dict)
+    outcomes_by_probe: Mapping[Probe, tuple[PreconditionOutcome, ...]] = field(default_factory=dict)
     """The outcomes of each evaluated probe.
 
     A probe with no outcomes has passed, and a missing one was not evaluated.
     """
-    installations: Mapping[str, Installation] = field(default_factory=dict)
+    installations: Mapping[str, TalosInstallation] = field(default_factory=dict)
     """The Talos installation on each outdated Machine's host, by Machine name. Read only with `hosts.rebootFreed`."""

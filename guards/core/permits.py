@@ -5,8 +5,8 @@ from dataclasses import dataclass, field
 from datetime import datetime
 from typing import Any
 
-from guards.core.replacements import Records
-from guards.shared.strict import HeldPools
+from guards.core.replacements import ReplacementRecords
+from guards.shared.strict import ScaleDownGatedPools
 
 MACHINE = "Machine"
 MACHINE_SET = "MachineSet"
@@ -28,14 +28,14 @@ class Permit:
 
     The permitted scale-down increments the generation, so the permit cannot be used twice.
     """
-    floor: int | None = None
+    min_replicas: int | None = None
     """The lowest `spec.replicas` to which this permit lets the MachineSet be scaled down.
 
     None in a permit for a Machine.
     """
     granted_at: datetime | None = field(default=None, compare=False)
     revoked_at: datetime | None = field(default=None, compare=False)
-    ready: int | None = None
+    required_ready_replicas: int | None = None
     """The number of Ready replicas that the MachineSet must have. None in a permit for a Machine.
 
     A different count means that a machine has failed or recovered since the permit was granted. Scaling down
@@ -52,9 +52,9 @@ class Permit:
         return self.expires_at is not None and self.expires_at <= now
 
     def __str__(self) -> str:
-        if self.floor is None:
+        if self.min_replicas is None:
             return f"{self.kind} {self.name}"
-        return f"{self.kind} {self.name} (down to {self.floor} replicas)"
+        return f"{self.kind} {self.name} (down to {self.min_replicas} replicas)"
 
 
 @dataclass(frozen=True, slots=True)
@@ -66,25 +66,32 @@ class Override:
 
     kind: str
     name: str
-    by: str
+    created_by: str
     """Who has created the override."""
     reason: str
-    at: datetime | None = None
+    created_at: datetime | None = None
     uid: str = ""
     """The target's UID. If empty, any object with this name matches."""
     generation: int | None = None
-    floor: int | None = None
+    min_replicas: int | None = None
     expires_at: datetime | None = None
 
     @property
-    def until(self) -> str:
+    def expiry_suffix(self) -> str:
         """Return " until TIME" for a message, or "" if the override does not expire."""
         return f" until {self.expires_at:%Y-%m-%d %H:%M:%S} UTC" if self.expires_at else ""
 
     @property
     def as_permit(self) -> Permit:
         """A permit for the same target, so that overrides and permits can be counted alike."""
-        return Permit(self.kind, self.name, self.uid, generation=self.generation, floor=self.floor, granted_at=self.at)
+        return Permit(
+            self.kind,
+            self.name,
+            self.uid,
+            generation=self.generation,
+            min_replicas=self.min_replicas,
+            granted_at=self.created_at,
+        )
 
 
 @dataclass(frozen=True, slots=True)
@@ -94,15 +101,15 @@ class Gate:
     permits: tuple[Permit, ...] = ()
     overrides: tuple[Override, ...] = ()
     message: str = ""
-    run: str = ""
+    last_writer_workflow: str = ""
     """The `namespace/name` of the Workflow that last wrote the status."""
-    missing: str = ""
+    not_found_message: str = ""
     """A message that the RolloutPermit or its CustomResourceDefinition is missing.
 
     Empty if the RolloutPermit exists.
     """
-    records: Records = field(default_factory=Records)
-    current_sets: Mapping[str, str] = field(default_factory=dict)
+    records: ReplacementRecords = field(default_factory=ReplacementRecords)
+    current_set_names: Mapping[str, str] = field(default_factory=dict)
     """The name of the up-to-date MachineSet of each MachineDeployment that has a permit, keyed by MachineDeployment
     name.
 
@@ -110,14 +117,14 @@ class Gate:
     MachineSet.
     """
     current_sets_expire_at: datetime | None = None
-    """From this time on, `current_sets` applies only while a permit is neither expired nor revoked."""
-    held_pools: HeldPools = field(default_factory=HeldPools)
+    """From this time on, `current_set_names` applies only while a permit is neither expired nor revoked."""
+    held_pools: ScaleDownGatedPools = field(default_factory=ScaleDownGatedPools)
     """The MachineDeployments in which `protect: strict` makes even a scale-down need a permit."""
-    stored: Mapping[str, Any] = field(default_factory=dict, compare=False, repr=False)
+    raw_object: Mapping[str, Any] = field(default_factory=dict, compare=False, repr=False)
     """The RolloutPermit object as read, used as the base of a compare-and-swap. No decision depends on it."""
 
     @property
-    def entries(self) -> tuple[Permit, ...]:
+    def permits_and_overrides(self) -> tuple[Permit, ...]:
         """Return the permits, and the overrides as permits."""
         override_permits = tuple(override.as_permit for override in self.overrides)
         return self.permits + override_permits

@@ -2,9 +2,9 @@
 
 The predicates answer three questions about a machine:
 
-- Does it work? `is_ready` looks only at its Ready condition. `may_serve` looks at everything else, and `is_available`
+- Does it work? `is_ready` looks only at its Ready condition. `is_available_once_ready` looks at everything else, and `is_available`
   requires both. For example, a Ready machine that is being deleted is not available.
-- If it does not work, could it still be starting? See `is_young` and `may_be_starting`.
+- If it does not work, could it still be starting? See `is_recently_created` and `may_be_starting`.
 - Is it being updated in place, instead of being replaced? `is_in_update` covers the update itself and the time just
   after it (`is_settling_after_update`), in which the machine may still reboot.
 
@@ -63,17 +63,17 @@ class Poll(Memoizing):
 
     @property
     def scopes_with_pools(self) -> tuple[Scope, ...]:
-        return tuple(scope for scope in self.scopes if self.snapshot.pools_of(scope))
+        return tuple(scope for scope in self.scopes if self.snapshot.pools_in_scope(scope))
 
     @cached_property
     def pools(self) -> tuple[Pool, ...]:
         """Return the pools that this run covers: the control plane first, then the worker pools."""
-        return tuple(pool for scope in self.scopes for pool in self.snapshot.pools_of(scope))
+        return tuple(pool for scope in self.scopes for pool in self.snapshot.pools_in_scope(scope))
 
     @cached_property
     def machines(self) -> tuple[Machine, ...]:
         """Return the machines that this run covers, including orphaned ones with the Cluster's labels."""
-        return tuple(machine for scope in self.scopes for machine in self.snapshot.machines_of(scope))
+        return tuple(machine for scope in self.scopes for machine in self.snapshot.machines_in_scope(scope))
 
     @property
     def paused_objects(self) -> tuple[str, ...]:
@@ -81,9 +81,11 @@ class Poll(Memoizing):
         cluster = self.snapshot.cluster
         paused = [f"Cluster {cluster.name}"] if cluster.paused else []
         for scope in self.scopes:
-            for pool in self.snapshot.pools_of(scope):
-                paused += pool.paused
-            paused += [f"Machine {machine.name}" for machine in self.snapshot.machines_of(scope) if machine.paused]
+            for pool in self.snapshot.pools_in_scope(scope):
+                paused += pool.paused_object_names
+            paused += [
+                f"Machine {machine.name}" for machine in self.snapshot.machines_in_scope(scope) if machine.paused
+            ]
         return tuple(paused)
 
     @cached_property
@@ -93,7 +95,7 @@ class Poll(Memoizing):
         If such a pool needs a rollout, it is skipped only while other pools can make progress. After that, it blocks
         the run.
         """
-        blocked = [pool for pool in self.pools if pool.is_paused or pool.wrong_strategy]
+        blocked = [pool for pool in self.pools if pool.is_paused or pool.unsupported_strategy_reason]
         blocked_workers = tuple(pool for pool in blocked if pool.scope is Scope.WORKERS)
         unblocked = [pool for pool in self.pools if pool not in blocked]
 
@@ -109,8 +111,8 @@ class Poll(Memoizing):
         """
         skipped: set[str] = set()
         for pool in self.skipped_pools:
-            skipped.update(pool.paused)
-            skipped.update(f"Machine {machine.name}" for machine in self.snapshot.machines_in(pool))
+            skipped.update(pool.paused_object_names)
+            skipped.update(f"Machine {machine.name}" for machine in self.snapshot.machines_in_pool(pool))
         return tuple(reference for reference in self.paused_objects if reference not in skipped)
 
     def progress_timeout(self, scope: Scope) -> timedelta:
@@ -132,15 +134,15 @@ class Poll(Memoizing):
 
 def _is_finished(snapshot: Snapshot, pool: Pool) -> bool:
     """Return whether the pool has the desired number of machines, all up to date and available."""
-    machines = snapshot.machines_in(pool)
+    machines = snapshot.machines_in_pool(pool)
     if len(machines) != pool.replicas:
         return False
-    if any(machine.outdated for machine in machines):
+    if any(machine.outdated_reasons for machine in machines):
         return False
     return all(is_available(machine) and is_past_min_ready(machine) for machine in machines)
 
 
-def budget_of(poll: Poll, *scopes: Scope) -> int:
+def max_unavailable_in(poll: Poll, *scopes: Scope) -> int:
     """Return how many machines may be down at once in `scopes`: the control plane, the workers or both.
 
     This is the parameter `maxConcurrentUnavailable`. Values above 1 are meant for workers: if `scopes` is only the
@@ -161,60 +163,60 @@ def timestamp_age(instant: datetime, poll: Poll) -> timedelta:
 
     A timestamp in the future has age zero. A controller may write one after the server's clock has jumped backwards.
 
-    `ages_since` is the time of the last jump. Without the cap, setting the clock forward by an hour would make a
+    `last_clock_jump_at` is the time of the last jump. Without the cap, setting the clock forward by an hour would make a
     machine that has just been created look an hour old.
     """
     elapsed = poll.snapshot.server_time - instant
-    if poll.run_state.ages_since is not None:
-        elapsed = min(elapsed, poll.now - poll.run_state.ages_since)
+    if poll.run_state.last_clock_jump_at is not None:
+        elapsed = min(elapsed, poll.now - poll.run_state.last_clock_jump_at)
     return max(elapsed, timedelta(0))
 
 
-def is_young(machine: Machine, poll: Poll) -> bool:
+def is_recently_created(machine: Machine, poll: Poll) -> bool:
     """Return whether the machine is alive and younger than the progress timeout.
 
     False if its Node has been deleted or its kubelet has stopped reporting.
     """
-    if machine.node and machine.kubelet_silent:
+    if machine.node_name and machine.is_kubelet_unresponsive:
         return False
 
     began_at = machine.created_at
-    if machine.node_never_ready and poll.run_state.host_awaited_at:  # it could not start before it had a host
+    if machine.was_node_never_ready and poll.run_state.host_awaited_at:  # it could not start before it had a host
         began_at = max(began_at, poll.run_state.host_awaited_at)
     return timestamp_age(began_at, poll) < poll.progress_timeout(machine.scope)
 
 
 def may_be_starting(machine: Machine, poll: Poll) -> bool:
     """Return whether the machine could be a successor on its way up, which an outdated machine is not."""
-    return not machine.outdated and is_young(machine, poll)
+    return not machine.outdated_reasons and is_recently_created(machine, poll)
 
 
-def is_hidden(machine: Machine) -> bool:
+def is_state_unknown(machine: Machine) -> bool:
     """Return whether the machine's current state is unknown.
 
     This is the case if its Ready condition is out of date, or if it has only Cluster API's old-format conditions.
     """
-    return machine.stale or machine.unread
+    return machine.is_status_stale or machine.has_only_legacy_conditions
 
 
 def is_ready(machine: Machine) -> bool:
     """Return whether the machine's Ready condition is True and current."""
-    return machine.ready is Ready.TRUE and not is_hidden(machine)
+    return machine.ready_status is Ready.TRUE and not is_state_unknown(machine)
 
 
 def is_available(machine: Machine) -> bool:
     """Return whether the machine is Ready, pool-owned, meets the required conditions and is not leaving or updating."""
-    return is_ready(machine) and may_serve(machine)
+    return is_ready(machine) and is_available_once_ready(machine)
 
 
 def is_past_min_ready(machine: Machine) -> bool:
     """Return whether a worker has been Ready for `minReadySeconds`. Always True for a control-plane machine."""
-    return machine.scope is not Scope.WORKERS or machine.available is Ready.TRUE
+    return machine.scope is not Scope.WORKERS or machine.available_status is Ready.TRUE
 
 
 def update_end_time(machine: Machine) -> datetime | None:
     """Return when the machine's last in-place update ended; None if one is running or it never had one."""
-    return None if machine.updating else machine.update_changed_at
+    return None if machine.in_place_update_message else machine.update_changed_at
 
 
 def is_settling_after_update(machine: Machine, poll: Poll) -> bool:
@@ -226,7 +228,7 @@ def is_settling_after_update(machine: Machine, poll: Poll) -> bool:
     update_ended_at = update_end_time(machine)
     if update_ended_at is None:
         return False
-    if machine.old_kubelet and timestamp_age(update_ended_at, poll) < KUBELET_VERSION_TIMEOUT:
+    if machine.outdated_kubelet_version and timestamp_age(update_ended_at, poll) < KUBELET_VERSION_TIMEOUT:
         return True
 
     last_change_at = update_ended_at
@@ -235,7 +237,7 @@ def is_settling_after_update(machine: Machine, poll: Poll) -> bool:
     is_caused_by_update = last_change_at - update_ended_at < poll.progress_timeout(machine.scope)
     if not is_caused_by_update:
         return False
-    return machine.ready is not Ready.TRUE or timestamp_age(last_change_at, poll) < UPDATE_SETTLE_TIME
+    return machine.ready_status is not Ready.TRUE or timestamp_age(last_change_at, poll) < UPDATE_SETTLE_TIME
 
 
 def is_in_update(machine: Machine, poll: Poll) -> bool:
@@ -243,10 +245,10 @@ def is_in_update(machine: Machine, poll: Poll) -> bool:
 
     It has recovered once it runs its new version and has been Ready for `UPDATE_SETTLE_TIME`.
     """
-    return bool(machine.updating) or is_settling_after_update(machine, poll)
+    return bool(machine.in_place_update_message) or is_settling_after_update(machine, poll)
 
 
-def may_serve(machine: Machine) -> bool:
+def is_available_once_ready(machine: Machine) -> bool:
     """Return whether the machine would count as available if it were Ready.
 
     It must belong to a pool, meet the required conditions, and not be in the middle of a removal or an in-place update.
@@ -254,12 +256,12 @@ def may_serve(machine: Machine) -> bool:
     `leaving` means that the provider has begun to remove its etcd member, and `foreign` that no pool owns it. `unmet`
     lists the conditions of the parameter `requiredConditions` that are not True.
     """
-    is_being_removed = machine.deleting_since is not None or machine.leaving
-    if is_being_removed or machine.updating or machine.foreign:
+    is_being_removed = machine.deleting_since is not None or machine.is_leaving_etcd
+    if is_being_removed or machine.in_place_update_message or machine.orphan_reason:
         return False
-    if is_hidden(machine):
+    if is_state_unknown(machine):
         return True  # its conditions may be out of date, so unmet ones do not count
-    return not machine.unmet
+    return not machine.unmet_condition_messages
 
 
 def find_available_uids(snapshot: Snapshot) -> frozenset[str]:

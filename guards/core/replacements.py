@@ -3,7 +3,7 @@
 A normal replacement fills its record in this order:
 
 1. The old Machine gets its permit (`opened_at`). The inputs of its `afterMachine` hooks are saved in `permitted`.
-2. Its removal begins (`departed_at`), and those inputs move to `pending`. Later it is gone (`gone_at`).
+2. Its removal begins (`removal_started_at`), and those inputs move to `pending`. Later it is gone (`gone_at`).
 3. The new Machine appears (`successor`) and becomes available (`available_at`).
 4. The hooks, the soak time and the checks pass. Once any `baseline` works again, the record is deleted.
 """
@@ -12,9 +12,11 @@ from collections.abc import Mapping
 from dataclasses import dataclass, field
 from datetime import datetime
 from enum import StrEnum
+from typing import Annotated
 
-from guards.core.workloads import Baseline
+from guards.core.workloads import WorkloadBaseline
 from guards.parameters import Role, Scope
+from guards.shared.stored import stored_as
 
 
 class Cause(StrEnum):
@@ -31,11 +33,11 @@ class Cause(StrEnum):
 class Departure:
     """The details of a removed Machine, which are passed to the `afterMachine` hooks. Unknown values are empty."""
 
-    machine: str
-    node: str = ""
+    machine_name: Annotated[str, stored_as("machine")]
+    node_name: Annotated[str, stored_as("node")] = ""
     addresses: str = ""
     version: str = ""
-    prepared: Mapping[str, str] = field(default_factory=dict, hash=False)
+    before_hook_results: Annotated[Mapping[str, str], stored_as("prepared")] = field(default_factory=dict, hash=False)
     """The result of each `beforeMachine` hook, by hook name."""
 
 
@@ -52,30 +54,30 @@ class Replacement:
 
     If the old Machine is unknown, the new Machine's name is used, or else a placeholder name.
     """
-    pool: str
+    pool_key: Annotated[str, stored_as("pool")]
     """The machine's pool, as `control-plane` or `workers/NAME`."""
     cause: Cause
     opened_at: datetime
-    departed: str = ""
+    removed_machine_name: Annotated[str, stored_as("departed")] = ""
     """The name of the removed Machine, or empty if unknown.
 
     If the new Machine is also removed before the replacement is complete, this becomes the new Machine's name.
     """
-    departed_at: datetime | None = None
+    removal_started_at: Annotated[datetime | None, stored_as("departed_at")] = None
     """The time at which the old Machine's removal began. None while its permit is unused."""
     gone_at: datetime | None = None
     """The time at which a poll first found that the old Machine no longer exists."""
-    successor: str = ""
-    in_place: bool = False
+    successor_name: Annotated[str, stored_as("successor")] = ""
+    is_in_place: Annotated[bool, stored_as("in_place")] = False
     """Whether the Machine was updated in place, so that no new Machine was created for it."""
-    scale_down: bool = False
+    is_scale_down: Annotated[bool, stored_as("scale_down")] = False
     """Whether the old Machine was removed by a scale-down, so that no new Machine replaces it."""
-    was_ready: bool = False
+    successor_was_ready: Annotated[bool, stored_as("was_ready")] = False
     """Whether the new Machine's Node has ever been Ready, in which case it may hold data.
 
     Also True if that cannot be ruled out.
     """
-    node_changed_at: datetime | None = None
+    node_ready_transition_at: Annotated[datetime | None, stored_as("node_changed_at")] = None
     """The `lastTransitionTime` of the new Node's Ready condition, recorded as long as that Node has never been Ready.
 
     If the time is unchanged at a later poll, this proves that the Node did not become Ready between the polls.
@@ -85,85 +87,85 @@ class Replacement:
 
     The soak time and the health checks' `stableFor` periods start then. None while it is missing or unavailable.
     """
-    permitted: Departure | None = None
+    permitted_departure: Annotated[Departure | None, stored_as("permitted")] = None
     """The saved `afterMachine` hook inputs for the Machine that has a permit but is not being removed yet.
 
     None if there is no such Machine, or if no `afterMachine` hook is configured.
     """
-    pending: tuple[Departure, ...] = ()
+    departures_awaiting_hooks: Annotated[tuple[Departure, ...], stored_as("pending")] = ()
     """The removed Machines whose `afterMachine` hooks have yet to succeed."""
-    baseline: Baseline | None = None
+    workload_baseline: Annotated[WorkloadBaseline | None, stored_as("baseline")] = None
     """The workloads that were Ready on the original machine's Node.
 
     None if they were not read, or if an operator has ended the wait for them.
     """
-    checked: bool = False
+    has_passed_checks: Annotated[bool, stored_as("checked")] = False
     """Whether the hooks, the soak time and the checks have passed, while the baseline does not work yet."""
-    waiting_for: str = ""
+    wait_message: Annotated[str, stored_as("waiting_for")] = ""
     """A description of what the replacement is waiting for, for display only."""
 
     @property
     def awaits_only_workloads(self) -> bool:
         """Whether only the baseline is left to wait for. The data is safe by then."""
-        return self.checked and self.available_at is not None
+        return self.has_passed_checks and self.available_at is not None
 
     @property
     def scope(self) -> Role:
-        return Scope.CONTROL_PLANE if self.pool == Scope.CONTROL_PLANE else Scope.WORKERS
+        return Scope.CONTROL_PLANE if self.pool_key == Scope.CONTROL_PLANE else Scope.WORKERS
 
     @property
-    def since(self) -> str:
+    def started_at_rfc3339(self) -> str:
         """The time at which the latest removal or update began, or else the record was opened, in RFC 3339.
 
         A retry reuses the record's name. A suggested `gate skip` command includes this time, so that it cannot
         affect the retry if an operator runs it late.
         """
-        began_at = self.departed_at or self.opened_at
+        began_at = self.removal_started_at or self.opened_at
         return f"{began_at:%Y-%m-%dT%H:%M:%SZ}"
 
     @property
-    def discarded_by_closing(self) -> str:
+    def skip_warning_message(self) -> str:
         """A description of what an operator gives up by closing this record, to print with the `gate skip` command."""
         losses = []
-        machine_names = ", ".join(departure.machine for departure in self.pending)
+        machine_names = ", ".join(departure.machine_name for departure in self.departures_awaiting_hooks)
         if machine_names:
             losses.append(f"the afterMachine hooks of {machine_names}")
 
-        if self.scale_down:
+        if self.is_scale_down:
             losses.append(f"any checks after {self}")
         else:
-            if self.baseline:
-                losses.append(f"the wait for the workloads of {self.baseline.node}")
-            old_machine = self.departed or self.name
-            successor = self.successor or f"the successor of {old_machine}"
+            if self.workload_baseline:
+                losses.append(f"the wait for the workloads of {self.workload_baseline.node_name}")
+            old_machine = self.removed_machine_name or self.name
+            successor = self.successor_name or f"the successor of {old_machine}"
             losses.append(f"any soak time and checks of {successor}")
         return " and ".join(losses)
 
     def has_pending_hooks(self, machine: str) -> bool:
         """Return whether this machine's `afterMachine` hooks have yet to succeed."""
-        return any(departure.machine == machine for departure in self.pending)
+        return any(departure.machine_name == machine for departure in self.departures_awaiting_hooks)
 
     def __str__(self) -> str:
-        if self.in_place and self.name == self.successor:
+        if self.is_in_place and self.name == self.successor_name:
             return f"the in-place update of {self.name}"
-        if self.scale_down:
+        if self.is_scale_down:
             return f"the removal of {self.name}"
-        if self.name == self.successor:  # the old Machine is unknown
+        if self.name == self.successor_name:  # the old Machine is unknown
             return f"the replacement that created {self.name}"
-        if self.successor:
-            return f"the replacement of {self.name} by {self.successor}"
+        if self.successor_name:
+            return f"the replacement of {self.name} by {self.successor_name}"
         return f"the replacement of {self.name}"
 
 
 @dataclass(frozen=True, slots=True)
-class Records:
+class ReplacementRecords:
     """A Cluster's unfinished machine replacements, and a list of its last known Machines.
 
     The list is used to notice that a Machine has disappeared, so that its replacement can be tracked too.
     """
 
     replacements: tuple[Replacement, ...] = ()
-    roster: Mapping[str, frozenset[str]] = field(default_factory=dict)
+    machine_names_by_pool: Mapping[str, frozenset[str]] = field(default_factory=dict)
     """The names of the Machines last seen in each pool, limited to those that may have data on their disks.
 
     If one of them later disappears, a record is created to track its replacement.

@@ -5,7 +5,7 @@ trigger event, to keep a stopped rollout stopped, and to decide whether the back
 The "trigger" starts a run when the control plane's spec changes. The "backstop" periodically looks for work that has
 no run.
 
-Field names and enum values are stored: never rename one. Timestamps use the API server's clock.
+JSON keys and enum values are stored: never change one. Timestamps use the API server's clock.
 
 The record is immutable, and each `with_*` function returns a changed copy. For example:
 
@@ -21,9 +21,11 @@ from collections.abc import Mapping
 from dataclasses import dataclass, field, replace
 from datetime import datetime
 from enum import StrEnum
+from typing import Annotated
 
 from guards.core.model import Pool, Snapshot
 from guards.parameters import Scope
+from guards.shared.stored import stored_as
 
 # The notification topics that concern one request. A new request clears them from `RequestRecord.notified`.
 ENDED_TOPIC = "ended"
@@ -101,16 +103,16 @@ class RolloutRequest:
     """The run that began last, and what it was asked to do."""
 
     submission: Submission
-    began_at: datetime
+    started_at: Annotated[datetime, stored_as("began_at")]
     scope: Scope
-    asked_scope: Scope
+    requested_scope: Annotated[Scope, stored_as("asked_scope")]
     """The scope with which a person or the trigger began. A run of the backstop can have a smaller one."""
-    specs: SpecFingerprints
+    spec_fingerprints: Annotated[SpecFingerprints, stored_as("specs")]
     is_repair: bool = False
     """Whether it is a repair run or a retry."""
-    outdated: int = 0
+    outdated_count: Annotated[int, stored_as("outdated")] = 0
     """The number of outdated machines when it began."""
-    fruitless: int = 0
+    no_progress_run_count: Annotated[int, stored_as("fruitless")] = 0
     """The number of consecutive backstop runs before this one that replaced no machine."""
 
 
@@ -120,30 +122,30 @@ class RequestRecord:
 
     cluster_uid: str = ""
     control_plane_uid: str = ""
-    generation: int = 0
+    handled_generation: Annotated[int, stored_as("generation")] = 0
     """The latest control-plane generation for which a run was started or stopped. 0 if none is known."""
     request: RolloutRequest | None = None
     """None once the backstop has seen that nothing is left to do."""
-    ending: Ending | None = None
+    run_ending: Annotated[Ending | None, stored_as("ending")] = None
     """How the request's run ended. None while it is active.
 
     If the run ends without its `report` step, this stays None until the end is noticed.
     """
     stopped_at: datetime | None = None
     """The time of the latest stop. It outlasts later requests, because triggered runs can be queued behind those."""
-    started: str = ""
+    pending_run_name: Annotated[str, stored_as("started")] = ""
     """The name of a run that the backstop has created, and that has not reached its preflight yet.
 
     The backstop creates no other run while this is set.
     """
     waiting_since: datetime | None = None
     """When the backstop first saw work without a run."""
-    notified: Mapping[str, datetime] = field(default_factory=dict)
+    notified_at_by_topic: Annotated[Mapping[str, datetime], stored_as("notified")] = field(default_factory=dict)
     """When each topic was last delivered to the receiver."""
 
 
 def control_plane_of(snapshot: Snapshot) -> Pool | None:
-    return next(iter(snapshot.pools_of(Scope.CONTROL_PLANE)), None)
+    return next(iter(snapshot.pools_in_scope(Scope.CONTROL_PLANE)), None)
 
 
 def fingerprint_specs(snapshot: Snapshot) -> SpecFingerprints:
@@ -151,11 +153,11 @@ def fingerprint_specs(snapshot: Snapshot) -> SpecFingerprints:
 
     Workers count with their replicas, because a scale-down can need permits too.
     """
-    control_plane = [f"{pool.uid} {pool.generation}" for pool in snapshot.pools_of(Scope.CONTROL_PLANE)]
+    control_plane = [f"{pool.uid} {pool.generation}" for pool in snapshot.pools_in_scope(Scope.CONTROL_PLANE)]
     workers = []
-    for pool in snapshot.pools_of(Scope.WORKERS):
+    for pool in snapshot.pools_in_scope(Scope.WORKERS):
         # Under a ClusterClass, the workers get the version of the same commit only after the control plane.
-        template = pool.pending_template or pool.template
+        template = pool.pending_template_fingerprint or pool.template_fingerprint
         workers.append(f"{pool.uid} {template} {pool.replicas}")
     return SpecFingerprints(fingerprint(*control_plane), fingerprint(*sorted(workers)))
 
@@ -170,7 +172,7 @@ def known_generation(record: RequestRecord, snapshot: Snapshot) -> int:
     pool = control_plane_of(snapshot)
     if pool is None or pool.uid != record.control_plane_uid:
         return 0
-    return record.generation
+    return record.handled_generation
 
 
 def with_generation(record: RequestRecord, snapshot: Snapshot, generation: int | None = None) -> RequestRecord:
@@ -183,38 +185,38 @@ def with_generation(record: RequestRecord, snapshot: Snapshot, generation: int |
     if generation is None or generation > pool.generation:
         generation = pool.generation
     latest_generation = max(generation, known_generation(record, snapshot))
-    return replace(record, control_plane_uid=pool.uid, generation=latest_generation)
+    return replace(record, control_plane_uid=pool.uid, handled_generation=latest_generation)
 
 
 def with_request(record: RequestRecord, snapshot: Snapshot, request: RolloutRequest | None) -> RequestRecord:
     """Replace the request, and forget how the earlier one ended."""
     request_topics = (ENDED_TOPIC, RECOVERED_TOPIC, HELD_TOPIC)
-    notified = {topic: at for topic, at in record.notified.items() if topic not in request_topics}
+    notified = {topic: at for topic, at in record.notified_at_by_topic.items() if topic not in request_topics}
     return replace(
         record,
         cluster_uid=snapshot.cluster.uid,
         request=request,
-        ending=None,
-        started="",
+        run_ending=None,
+        pending_run_name="",
         waiting_since=None,
-        notified=notified,
+        notified_at_by_topic=notified,
     )
 
 
 def with_stop(record: RequestRecord, at: datetime) -> RequestRecord:
     """Record that a person has stopped the rollout at this time."""
     # The timestamps with which it is compared have whole seconds.
-    return replace(record, ending=Ending.STOPPED, stopped_at=at.replace(microsecond=0))
+    return replace(record, run_ending=Ending.STOPPED, stopped_at=at.replace(microsecond=0))
 
 
 def with_ending(record: RequestRecord, run: str, ending: Ending, at: datetime) -> RequestRecord:
     """Record how the Workflow with the UID `run` has ended."""
-    if record.ending is Ending.STOPPED:
+    if record.run_ending is Ending.STOPPED:
         return record  # `stop` has recorded the exact time, and only a new request lifts a stop
     if ending is Ending.STOPPED:
         return with_stop(record, at)  # also before the run has recorded its request
     if is_request_of_run(record, run):
-        return replace(record, ending=ending)
+        return replace(record, run_ending=ending)
     return record
 
 
@@ -224,4 +226,4 @@ def is_request_of_run(record: RequestRecord, run: str) -> bool:
 
 
 def with_notification(record: RequestRecord, topic: str, at: datetime) -> RequestRecord:
-    return replace(record, notified={**record.notified, topic: at})
+    return replace(record, notified_at_by_topic={**record.notified_at_by_topic, topic: at})

@@ -7,12 +7,14 @@ the Workflow's status.
 from collections.abc import Mapping
 from dataclasses import dataclass, field
 from datetime import datetime, timedelta
+from typing import Annotated
 
-from guards.core.workloads import Baseline
+from guards.core.workloads import WorkloadBaseline
 from guards.shared.durations import format_duration
 from guards.shared.hooks import Phase
 from guards.shared.remedies import Remedy
 from guards.shared.stages import Stage
+from guards.shared.stored import stored_as
 
 MAX_HOLD_AFTER_HOOKS = timedelta(minutes=10)
 """How long a machine may be held after its `beforeMachine` hooks before they must run again."""
@@ -34,58 +36,58 @@ class Round:
     """
 
     number: int
-    machine: str
-    pool: str
+    machine_name: Annotated[str, stored_as("machine")]
+    pool_key: Annotated[str, stored_as("pool")]
     """The machine's pool: `control-plane` or `workers/NAME`."""
     stage: Stage
-    since: datetime | None = None
+    stage_started_at: Annotated[datetime | None, stored_as("since")] = None
     """The time when the machine's replacement entered its current stage, such as the soak, by the API server's clock.
 
     None after the last stage, when `stages` and `calls` are cleared too.
     """
-    record: str = ""
+    replacement_name: Annotated[str, stored_as("record")] = ""
     """The name under which the RolloutPermit records this machine's replacement.
 
     Empty until the machine's removal has begun.
     """
-    stages: tuple[Stage, ...] = ()
+    optional_stages: Annotated[tuple[Stage, ...], stored_as("stages")] = ()
     """The optional stages that this machine's replacement has, such as a soak time or health checks.
 
     The Argo UI shows them among the inputs of the machine's node.
     """
-    calls: Mapping[Phase, str] = field(default_factory=dict)
+    hook_calls: Annotated[Mapping[Phase, str], stored_as("calls")] = field(default_factory=dict)
     """The hooks to run now for this machine, keyed by hook phase such as `beforeMachine`.
 
     Each value is one string with the names and inputs of that phase's hooks (see `guards.shared.hooks.encode_call`).
     """
-    update: str = ""
+    update_marker: Annotated[str, stored_as("update")] = ""
     """The state of the machine's in-place updates (`update_marker`) when the latest hooks were called.
 
     Their result counts only while that state is unchanged. It is stored here, because a pod can die between
     writing the RolloutPermit and writing the Lease.
     """
-    abandoned: str = ""
+    abandoned_reason: Annotated[str, stored_as("abandoned")] = ""
     """Why the round ended before its replacement was complete, such as that another machine goes first."""
 
     @property
-    def finished(self) -> bool:
-        return self.stage is Stage.DONE or bool(self.abandoned)
+    def is_finished(self) -> bool:
+        return self.stage is Stage.DONE or bool(self.abandoned_reason)
 
 
 @dataclass(frozen=True, slots=True)
 class HookRun:
     """The result of running all hooks of one phase, such as `beforeMachine`, for one machine's replacement."""
 
-    round: int
+    round_number: int
     phase: Phase
-    names: tuple[str, ...]
-    failure: str = ""
+    hook_names: tuple[str, ...]
+    failure_message: str = ""
     """The hook that failed, and how; empty if all succeeded."""
     results: Mapping[str, str] = field(default_factory=dict)
     """Each hook's output, by hook name."""
-    machine: str = ""
+    machine_name: str = ""
     """The name of the old machine that the hooks were called with."""
-    successor: str = ""
+    successor_name: str = ""
     """The name of the new machine that the hooks were called with."""
     remedies: tuple[Remedy, ...] = ()
     """The remedies that the failed hook suggests. Only the built-in storage steps suggest any."""
@@ -100,39 +102,39 @@ class Preparation:
     decide.
     """
 
-    round: int
-    hooks: str
+    round_number: Annotated[int, stored_as("round")]
+    hooks_description: Annotated[str, stored_as("hooks")]
     """The phases and names of the hooks, for messages."""
-    began_at: datetime
-    counts_from: datetime
+    started_at: Annotated[datetime, stored_as("began_at")]
+    hold_measured_since: Annotated[datetime, stored_as("counts_from")]
     """The time from which the next poll measures `held`. It is in the future while the machine is not held."""
-    held: timedelta = timedelta(0)
+    held_duration: Annotated[timedelta, stored_as("held")] = timedelta(0)
     """The total time for which the machine has been held since these hooks."""
-    repeats: int = 0
+    repeat_count: Annotated[int, stored_as("repeats")] = 0
     """How often the hooks have run again because they had become stale."""
     ended_at: datetime | None = None
-    disturbed: bool = False
+    may_have_caused_hold: Annotated[bool, stored_as("disturbed")] = False
     """Whether a hold began while the hooks ran, or within `SIDE_EFFECT_PERIOD`."""
-    stable_at: datetime | None = None
+    checks_stable_at: Annotated[datetime | None, stored_as("stable_at")] = None
     """If the hooks have disturbed a health check, when its restarted `stableFor` period ends."""
-    needs_a_person: bool = False
+    needs_operator: Annotated[bool, stored_as("needs_a_person")] = False
     """Whether the repeats are used up, and nothing else holds the machine."""
-    baseline: Baseline | None = None
+    workload_baseline: Annotated[WorkloadBaseline | None, stored_as("baseline")] = None
     """What worked on the machine's Node before the first call."""
 
     @property
     def is_stale(self) -> bool:
-        return self.held > MAX_HOLD_AFTER_HOOKS
+        return self.held_duration > MAX_HOLD_AFTER_HOOKS
 
     @property
     def is_exhausted(self) -> bool:
-        return self.is_stale and self.repeats >= MAX_HOOK_REPEATS
+        return self.is_stale and self.repeat_count >= MAX_HOOK_REPEATS
 
     def is_recent(self, now: datetime) -> bool:
         """Return whether a hold that begins now may be an effect of the hooks."""
         if self.ended_at is None:
             return True  # the hooks are still running
-        if self.stable_at and now <= self.stable_at:
+        if self.checks_stable_at and now <= self.checks_stable_at:
             return True  # a check that the hooks disturbed is not stable again yet
         return now <= self.ended_at + SIDE_EFFECT_PERIOD
 
@@ -140,7 +142,7 @@ class Preparation:
     def exhausted_message(self) -> str:
         """Return what a person is told once the repeats are used up."""
         return (
-            f"the hooks {self.hooks} ran {self.repeats + 1} times, and each time the machine was then held for more "
+            f"the hooks {self.hooks_description} ran {self.repeat_count + 1} times, and each time the machine was then held for more "
             f"than {format_duration(MAX_HOLD_AFTER_HOOKS)}. A new run repeats them"
         )
 
@@ -154,16 +156,16 @@ def describe_suspected_hooks(hooks: str) -> str:
 class RoundsStatus:
     """The state of the rounds, as read from the run's Workflow."""
 
-    active: bool = False
+    is_active: bool = False
     """Whether rounds are running beside the `control-plane` or `workers` step. If not, no hook can run."""
-    shown: int = 0
+    last_started_round_number: int = 0
     """The number of the latest round that Argo has started."""
-    hooks: tuple[HookRun, ...] = ()
-    failed: frozenset[int] = frozenset()
+    hook_runs: tuple[HookRun, ...] = ()
+    failed_round_numbers: frozenset[int] = frozenset()
     """The numbers of the rounds that have failed. They run no further hooks."""
-    templates: frozenset[str] = frozenset()
+    template_names: frozenset[str] = frozenset()
     """The names of the Argo templates that the running Workflow contains. Empty if they are unknown."""
-    full: bool = False
+    is_workflow_full: bool = False
     """Whether the Workflow object has grown too large for further rounds."""
-    unscheduled: str = ""
+    unscheduled_hook_message: str = ""
     """The hook whose pod has not been scheduled within its timeout, and why. Argo would wait for ever."""

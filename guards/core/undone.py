@@ -21,37 +21,37 @@ FINISH_MACHINE_TEXT = "finish the current machine only"
 CONTINUE_ROLLOUT_TEXT = "continue the rollout"
 
 
-def describe_undone_steps(
+def describe_unfinished_steps(
     parameters: Parameters, replacements: Iterable[Replacement], hosts: Sequence[FreedHost]
 ) -> list[str]:
     """Describe each step that the started replacements still need, such as a host's reboot or a hook."""
     storage_steps = storage_step_inputs(parameters.storage, {})
     steps = []
     for record in replacements:
-        if record.departed_at is None:
+        if record.removal_started_at is None:
             continue
-        steps.append(f"{record} is unfinished, and waits for {record.waiting_for}")
+        steps.append(f"{record} is unfinished, and waits for {record.wait_message}")
         for host in hosts:
-            is_freed = host.machine in (record.departed, record.name)
+            is_freed = host.machine_name in (record.removed_machine_name, record.name)
             if is_freed and host.stage not in (HostStage.REBOOTED, HostStage.WIPING):
                 steps.append(f"{host} still needs a reboot (which erases its disks), unless it has a BMC")
 
-        for departure in record.pending:
-            for hook in select_hook_names(parameters.hooks, Phase.AFTER_MACHINE, [record.pool]):
+        for departure in record.departures_awaiting_hooks:
+            for hook in select_hook_names(parameters.hooks, Phase.AFTER_MACHINE, [record.pool_key]):
                 kind = "storage step" if hook in storage_steps else f"{Phase.AFTER_MACHINE} hook"
-                steps.append(f"the {kind} {hook} has yet to succeed for {departure.machine}")
+                steps.append(f"the {kind} {hook} has yet to succeed for {departure.machine_name}")
     return steps
 
 
 def describe_unused_preparations(preparations: Mapping[str, Preparation]) -> list[str]:
     """Warn of each machine whose before hooks have run, for example to drain it, although it was not removed."""
     return [
-        f"the hooks {preparation.hooks} were called for {machine}, and nothing undoes their work while it stays"
+        f"the hooks {preparation.hooks_description} were called for {machine}, and nothing undoes their work while it stays"
         for machine, preparation in preparations.items()
     ]
 
 
-def with_undone_steps(stop: Result, undone: Sequence[str], remedies: Iterable[Remedy]) -> Result:
+def with_unfinished_steps(stop: Result, undone: Sequence[str], remedies: Iterable[Remedy]) -> Result:
     """Return the result of a stopped run, with the `undone` steps added to its message and its remedies replaced."""
     cause, *other_findings = stop.findings
     gist = cause.brief.text

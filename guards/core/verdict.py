@@ -14,11 +14,13 @@ from collections.abc import Iterable
 from dataclasses import dataclass, replace
 from datetime import datetime, timedelta
 from enum import StrEnum
+from typing import Annotated
 
 from guards.exits import Exit
 from guards.shared import sentences
 from guards.shared.remedies import Remedy, sort_by_risk
 from guards.shared.rules import RuleId, StoredRuleId
+from guards.shared.stored import stored_as
 from guards.shared.suspension import RULE_KEY_PREFIX
 from guards.shared.text import printable, truncate_bytes
 
@@ -143,7 +145,7 @@ class Wait:
 
     rule: RuleId
     reason: str
-    seen: str = ""
+    detail: Annotated[str, stored_as("seen")] = ""
     """Details of why the run is waiting, such as a health check's output. Shown in the status message."""
     until: datetime | None = None
     """The time at which the wait ends on the API server's clock. None if unknown."""
@@ -166,20 +168,20 @@ class Wait:
 
     Rules leave `pool` and `before` empty, and `guards.core.gate.waits.find_waits` sets both afterwards.
     """
-    before: str = ""
+    delayed_machines_text: Annotated[str, stored_as("before")] = ""
     """The names of the machines whose removal is delayed.
 
     Empty if no machine is left to remove, as during the soak time after the pool's last replacement.
     """
     urgent: bool = False
     """Whether an operator is paged immediately."""
-    about: str = dataclasses.field(default="", compare=False)
+    awaited_description: Annotated[str, stored_as("about")] = dataclasses.field(default="", compare=False)
     """What is awaited, in a few words such as `check ceph`. It is set for the waits that keep a replacement open."""
 
     @property
     def text(self) -> str:
         until = f" until {self.until:%Y-%m-%d %H:%M:%S} UTC" if self.until else ""
-        seen = f" ({self.seen})" if self.seen else ""
+        seen = f" ({self.detail})" if self.detail else ""
         return f"{self.reason}{until}{seen}"
 
     @property
@@ -190,13 +192,18 @@ class Wait:
     @property
     def finding(self) -> Finding:
         """The wait as a finding that names the machines which it delays."""
-        if not self.before:
+        if not self.delayed_machines_text:
             status = "not finished yet"
-        elif ", " in self.before:  # a list of several machines
-            status = f"{self.before} are held"
+        elif ", " in self.delayed_machines_text:  # a list of several machines
+            status = f"{self.delayed_machines_text} are held"
         else:
-            status = f"{self.before} is held"
+            status = f"{self.delayed_machines_text} is held"
         return Finding(self.rule, f"{status}: {self.text}", self.pool, remedies=self.remedies, key=self.key)
+
+    # Programs can read a wait from `Result.suspension`, so the released names of these fields still work.
+    seen = property(lambda wait: wait.detail)
+    before = property(lambda wait: wait.delayed_machines_text)
+    about = property(lambda wait: wait.awaited_description)
 
 
 @dataclass(frozen=True, slots=True)
@@ -205,10 +212,10 @@ class Approval:
 
     id: str
     key: str
-    resumed: bool = False
-    rejected: bool = False
+    is_resumed: bool = False
+    is_rejected: bool = False
     """Whether the approval was rejected: its Argo Suspend node failed, although the Workflow was not being stopped."""
-    void: bool = False
+    is_void: bool = False
     """Whether this approval request is invalid, so that resuming its Argo Suspend node approves nothing.
 
     It is invalid if the run cancelled it, or if `argo resubmit --memoized` copied it from another Workflow.
@@ -216,33 +223,33 @@ class Approval:
 
     @property
     def is_pending(self) -> bool:
-        return not (self.resumed or self.rejected or self.void)
+        return not (self.is_resumed or self.is_rejected or self.is_void)
 
     @property
     def is_granted(self) -> bool:
-        return self.resumed and not self.void
+        return self.is_resumed and not self.is_void
 
 
 @dataclass(frozen=True, slots=True)
 class Verdict:
-    """The decision for one poll. If `exit` is None, the step waits and polls again within `poll_within`."""
+    """The decision for one poll. If `exit` is None, the step waits and polls again within `max_poll_interval`."""
 
     exit: Exit | None
-    sentence: str
+    message: str
     """The one-line status message for the run list. `failed` and `with_findings` derive it from `causes`."""
     findings: tuple[Finding, ...] = ()
     """Additional findings to log for this poll."""
-    poll_within: timedelta = timedelta(seconds=30)
-    counts: tuple[str, ...] = ()
+    max_poll_interval: timedelta = timedelta(seconds=30)
+    machine_count_lines: tuple[str, ...] = ()
     """The log lines that count the machines, such as how many are available.
 
     There is one line for each unavailability budget.
     """
-    relist: bool = False
+    needs_relist: bool = False
     """Whether the next poll must list all Kubernetes kinds again, even those for which no watch reported a change."""
-    commands: tuple[str, ...] = ()
+    pause_commands: tuple[str, ...] = ()
     """Shell commands that pause the rollout. They are not part of `sentence`."""
-    suspension: Wait | None = None
+    suspending_wait: Wait | None = None
     """The reason for suspending the run, such as a pending approval. None if the run is not to be suspended.
 
     If it is set, the step exits with code 0 although its rollout is unfinished.
@@ -255,18 +262,18 @@ class Verdict:
         cls, code: Exit, causes: Iterable[Finding], findings: tuple[Finding, ...] = (), commands: tuple[str, ...] = ()
     ) -> "Verdict":
         """Return a verdict that fails the step with this exit code. `findings` are only logged."""
-        undecided = cls(exit=None, sentence="", findings=findings, commands=commands)
+        undecided = cls(exit=None, message="", findings=findings, pause_commands=commands)
         return undecided.with_failure(code, *causes)
 
     def with_failure(self, code: Exit, *causes: Finding) -> "Verdict":
         """Return the verdict changed to fail for these causes alone."""
-        return replace(self, exit=code, sentence=sentences.format_failure(causes), causes=causes, suspension=None)
+        return replace(self, exit=code, message=sentences.format_failure(causes), causes=causes, suspending_wait=None)
 
     def with_findings(self, *more: Finding) -> "Verdict":
         """Return the verdict that ends a step with further findings in its status message."""
         code = self.exit or Exit.DONE
-        result = Result(code, self.sentence, causes=self.causes).adding(*more)
-        return replace(self, sentence=result.sentence, causes=result.causes)
+        result = Result(code, self.message, causes=self.causes).adding(*more)
+        return replace(self, message=result.sentence, causes=result.causes)
 
 
 @dataclass(frozen=True, slots=True)

@@ -32,8 +32,8 @@ def unmet_conditions(machine: Machine) -> tuple[str, ...]:
 
     Empty if the machine is not Ready, is being deleted or has a stale status.
     """
-    ready = machine.ready is Ready.TRUE and not machine.stale and machine.deleting_since is None
-    return machine.unmet if ready else ()
+    ready = machine.ready_status is Ready.TRUE and not machine.is_status_stale and machine.deleting_since is None
+    return machine.unmet_condition_messages if ready else ()
 
 
 def with_causes(text: str, machines: Iterable[Machine]) -> str:
@@ -41,10 +41,10 @@ def with_causes(text: str, machines: Iterable[Machine]) -> str:
     names_by_cause: dict[str, list[str]] = {}
     for machine in machines:
         unmet = join_truncated(unmet_conditions(machine))
-        cause = f"required condition {unmet}" if unmet else machine.cause
-        if machine.updating:
-            cause = f"being updated in place, {machine.updating}"
-        if cause and machine.deleting_since is None and not machine.stale:
+        cause = f"required condition {unmet}" if unmet else machine.not_ready_message
+        if machine.in_place_update_message:
+            cause = f"being updated in place, {machine.in_place_update_message}"
+        if cause and machine.deleting_since is None and not machine.is_status_stale:
             names_by_cause.setdefault(cause, []).append(machine.name)
     details = [f"{join_truncated(affected)}: {cause}" for cause, affected in names_by_cause.items()]
     return "; ".join([text, *details[:2]])

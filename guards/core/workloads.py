@@ -1,16 +1,17 @@
 """The data types of `preconditions.workloads`: what worked on a Node, and what does not work after its replacement.
 
-Before a machine goes, the run reads a `Baseline` of its Node. Once the successor is available, the run asks for a
-`Comparison` with that baseline, and gets a `Regression` for everything that no longer works. The reads happen in the
+Before a machine goes, the run reads a `WorkloadBaseline` of its Node. Once the successor is available, the run asks for a
+`BaselineComparison` with that baseline, and gets a `Regression` for everything that no longer works. The reads happen in the
 background: the gate hands `WorkloadQueries` to a `WorkloadSource`, and finds the readings in a later snapshot.
 """
 
 from collections.abc import Mapping
 from dataclasses import dataclass, field, replace
 from datetime import datetime, timedelta
-from typing import Protocol
+from typing import Annotated, Protocol
 
 from guards.shared.remedies import Remedy
+from guards.shared.stored import stored_as
 
 COMPARISON_STABLE_FOR = timedelta(seconds=30)
 """How long a comparison must pass. A container without a readiness probe is Ready between its crashes."""
@@ -26,17 +27,17 @@ class Workload:
     """The kind, followed by its API group unless it is built in."""
     namespace: str
     name: str
-    ready: int = 0
+    required_ready_count: Annotated[int, stored_as("ready")] = 0
     """How many Ready pods it must have again. With 0, as for a Job, only `labels` and `resources` are compared."""
-    broken: int = 0
+    previously_broken_count: Annotated[int, stored_as("broken")] = 0
     """How many of its pods did not work before."""
-    labels: tuple[str, ...] = ()
+    required_node_labels: Annotated[tuple[str, ...], stored_as("labels")] = ()
     """The Node labels that it requires, each as `KEY`, or as `KEY=VALUE|VALUE` with the values that it accepts."""
-    resources: tuple[str, ...] = ()
+    extended_resource_names: Annotated[tuple[str, ...], stored_as("resources")] = ()
     """The extended resources and huge pages that it requests."""
-    template: str = ""
+    node_selection_hash: Annotated[str, stored_as("template")] = ""
     """A digest of how its pod template selects Nodes. Set only for a DaemonSet, Deployment or StatefulSet."""
-    selector: str = ""
+    pod_selector: Annotated[str, stored_as("selector")] = ""
     """A label selector that narrows the search for its pods. Set only for other kinds, such as an operator's."""
 
     def __str__(self) -> str:
@@ -44,24 +45,24 @@ class Workload:
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
-class Baseline:
+class WorkloadBaseline:
     """What worked on a Node before its machine went."""
 
-    node: str
+    node_name: Annotated[str, stored_as("node")]
     hostname: str = ""
     """The Node's label `kubernetes.io/hostname`, to which local volumes are pinned."""
     read_at: datetime
     workloads: tuple[Workload, ...] = ()
-    omitted: int = 0
+    omitted_count: Annotated[int, stored_as("omitted")] = 0
     """How many workloads were left out to keep the stored baseline small."""
 
 
 @dataclass(frozen=True, slots=True)
-class Comparison:
+class BaselineComparison:
     """A request to check whether a baseline works again, now that the successor is available."""
 
-    baseline: Baseline
-    node: str
+    baseline: WorkloadBaseline
+    successor_node_name: str
     """The successor's Node."""
     available_at: datetime
     """When the successor became available.
@@ -74,39 +75,39 @@ class Comparison:
 class Regression:
     """Something that worked before a replacement, and does not work now."""
 
-    name: str
+    waiver_name: str
     """The name by which it is waived, after `workload/`."""
     text: str
-    node: str = ""
+    node_name: str = ""
     """The Node of the pod that does not work. Empty if there is no such pod, or it is not scheduled."""
     remedies: tuple[Remedy, ...] = ()
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class ComparisonReading:
-    """The latest answer to a `Comparison`. Its times are on the pod's clock."""
+    """The latest answer to a `BaselineComparison`. Its times are on the pod's clock."""
 
     read_at: datetime
-    since: datetime
+    same_result_since: datetime
     """Since when every read has passed, or every read has failed."""
     regressions: tuple[Regression, ...] = ()
     error: str = ""
 
     @property
-    def passes(self) -> bool:
+    def is_passing(self) -> bool:
         return not (self.regressions or self.error)
 
     @property
     def is_stable(self) -> bool:
-        return self.passes and self.read_at - self.since >= COMPARISON_STABLE_FOR
+        return self.is_passing and self.read_at - self.same_result_since >= COMPARISON_STABLE_FOR
 
     def merge_with_previous(self, before: "ComparisonReading | None") -> "ComparisonReading":
         """Return this reading with the `since` of the previous reading, if both passed or both failed."""
-        if before is None or before.passes != self.passes:
+        if before is None or before.is_passing != self.is_passing:
             return self
-        if self.passes and self.read_at - before.read_at > MAX_READING_AGE:
+        if self.is_passing and self.read_at - before.read_at > MAX_READING_AGE:
             return self  # nothing shows that it passed in between
-        return replace(self, since=before.since)
+        return replace(self, same_result_since=before.same_result_since)
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
@@ -114,7 +115,7 @@ class BaselineReading:
     """The latest attempt to read a Node's baseline. Its time is on the pod's clock."""
 
     read_at: datetime
-    baseline: Baseline | None = None
+    baseline: WorkloadBaseline | None = None
     error: str = ""
 
 
@@ -122,9 +123,9 @@ class BaselineReading:
 class WorkloadQueries:
     """What the gate needs to have read from the workload cluster."""
 
-    nodes: tuple[str, ...] = ()
+    baseline_node_names: tuple[str, ...] = ()
     """The Nodes whose baselines it needs."""
-    comparisons: tuple[Comparison, ...] = ()
+    comparisons: tuple[BaselineComparison, ...] = ()
 
 
 @dataclass(frozen=True, slots=True)
@@ -132,7 +133,7 @@ class WorkloadReadings:
     """The answers to `WorkloadQueries`, as far as they have arrived."""
 
     baselines: Mapping[str, BaselineReading] = field(default_factory=dict)
-    comparisons: Mapping[Comparison, ComparisonReading] = field(default_factory=dict)
+    comparisons: Mapping[BaselineComparison, ComparisonReading] = field(default_factory=dict)
 
 
 class WorkloadSource(Protocol):

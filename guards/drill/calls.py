@@ -10,7 +10,7 @@ from itertools import product
 from guards.core.gate.machines.roster import pool_key_of
 from guards.core.model import Pool, Snapshot
 from guards.parameters import Parameters
-from guards.shared.hooks import DRY_RUN_INPUT, Phase, encode_call, pool_name, select_hook_names
+from guards.shared.hooks import DRY_RUN_INPUT, Phase, encode_hook_inputs, pool_name, select_hook_names
 from guards.shared.storage import storage_step_inputs
 from guards.shared.trials import NODES_INPUT, PREPARED_BY_INPUT, trial_name
 
@@ -40,7 +40,7 @@ def build_trial_call(snapshot: Snapshot, parameters: Parameters, *, drill: bool)
                 extra_values[trial] = storage_inputs[hook]
             else:
                 extra_values[trial] = _dry_run_inputs(hook, user_before_hooks)
-    return encode_call(standard_values, extra_values)
+    return encode_hook_inputs(standard_values, extra_values)
 
 
 def _dry_run_inputs(hook: str, before_hooks: list[str]) -> dict[str, str]:
@@ -57,15 +57,15 @@ def _pools_to_try(snapshot: Snapshot, parameters: Parameters) -> list[Pool]:
     """Return the pools whose hooks the run would call. Pools without machines come last."""
     if not parameters.enforce:
         return []
-    pools = [pool for pool in snapshot.pools if parameters.covers(pool.scope) and not pool.exempt]
-    return sorted(pools, key=lambda pool: not snapshot.machines_in(pool))
+    pools = [pool for pool in snapshot.pools if parameters.covers(pool.scope) and not pool.is_exempt]
+    return sorted(pools, key=lambda pool: not snapshot.machines_in_pool(pool))
 
 
 def _node_names(snapshot: Snapshot, pools: list[Pool]) -> str:
     """Return the names of the pools' Nodes, sorted and separated by commas."""
     names = []
     for pool in pools:
-        names += [machine.node for machine in snapshot.machines_in(pool) if machine.node]
+        names += [machine.node_name for machine in snapshot.machines_in_pool(pool) if machine.node_name]
     return ",".join(sorted(names))
 
 
@@ -80,18 +80,18 @@ def _hook_values(snapshot: Snapshot, parameters: Parameters, pool: Pool, phase: 
         return values | {"outcome": "succeeded"}
 
     values |= {"pool": pool_name(pool_key_of(pool)), "new_version": pool.version}
-    machines = snapshot.machines_in(pool)
+    machines = snapshot.machines_in_pool(pool)
     if not machines:
         return values
 
-    machines_with_node = [machine for machine in machines if machine.node]
+    machines_with_node = [machine for machine in machines if machine.node_name]
     machine = min(machines_with_node or machines, key=lambda machine: machine.name)
     values |= {
         "machine": machine.name,
-        "node": machine.node,
+        "node": machine.node_name,
         "addresses": ",".join(machine.addresses),
         "old_version": machine.version,
     }
     if phase is Phase.AFTER_MACHINE:
-        values |= {"successor": machine.name, "successor_node": machine.node}
+        values |= {"successor": machine.name, "successor_node": machine.node_name}
     return values

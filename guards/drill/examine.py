@@ -22,8 +22,7 @@ from guards.checks.outcome import CheckOutcome, CheckState
 from guards.checks.session import WorkloadCluster
 from guards.core.gate.conditions.preconditions import RULES_BY_PROBE, outcome_to_finding, unmet_preconditions
 from guards.core.model import Snapshot
-from guards.core.outcomes import Outcome as PreconditionOutcome
-from guards.core.outcomes import Status
+from guards.core.outcomes import PreconditionOutcome, Status
 from guards.core.poll import Poll
 from guards.core.rollout.messages.notifications import drill_message
 from guards.core.rollout.rules.requirements import check_provider
@@ -47,7 +46,7 @@ from guards.shared.hooks import CALL_PARAMETER
 from guards.shared.preconditions import PER_MACHINE_PROBES, Probe, is_waived, parse_probes
 from guards.shared.sentences import format_with_remedies
 from guards.shared.trials import ROWS_OUTPUT
-from guards.shared.workload_access import KUBECONFIGS_SECRET, connected_key
+from guards.shared.workload_access import KUBECONFIGS_SECRET, connected_marker_key
 from guards.workloads.monitor import make_session_factory
 from guards.workloads.reader import require_access
 
@@ -65,7 +64,7 @@ class Drill:
     clock: Clock
     parameters: Parameters
     tools: ProbeTools
-    checks: Mapping[str, Callable[[], CheckOutcome]]
+    check_evaluators: Mapping[str, Callable[[], CheckOutcome]]
     """The function that evaluates each check, by the title of the check's row."""
     receiver: Receiver | None
     """The destination of notifications, or None if none is configured."""
@@ -77,7 +76,7 @@ class Drill:
         """
         try:
             observer = Observer(self.cluster, self.clock, self.parameters)
-            snapshot = observer.poll(observer.kinds)
+            snapshot = observer.poll(observer.polled_kinds)
             rows = [self._cluster_row(snapshot), *self._precondition_rows(snapshot)]
             journal.write_outputs({CALL_PARAMETER: build_trial_call(snapshot, self.parameters, drill=True)})
         except KubeError as error:
@@ -88,7 +87,7 @@ class Drill:
             rows = [DrillRow("cluster", "bad", detail, next=command)]
 
         with ThreadPoolExecutor(PARALLEL_CHECKS) as threads:
-            rows += threads.map(self._check_row, self.checks)
+            rows += threads.map(self._check_row, self.check_evaluators)
         rows.append(self._send_test_notification())
 
         journal.write_outputs({ROWS_OUTPUT: encode_rows(rows)})
@@ -116,9 +115,9 @@ class Drill:
             return
 
         probes = parse_probes(self.parameters.preconditions)
-        prober = Prober(self.cluster, self.parameters, probes, self.tools, every_pool=True)
+        prober = Prober(self.cluster, self.parameters, probes, self.tools, evaluates_all_pools=True)
         snapshot = prober.with_results(snapshot)
-        for probe, outcomes in snapshot.probed.outcomes.items():
+        for probe, outcomes in snapshot.probe_results.outcomes_by_probe.items():
             yield self._probe_row(probe, outcomes)
 
         for outcome in unmet_preconditions(self._first_poll(snapshot)):
@@ -133,13 +132,13 @@ class Drill:
         skipped = []
         warnings = []
         for outcome in outcomes:
-            if is_waived(self.parameters.waive, outcome.rule, outcome.name):
+            if is_waived(self.parameters.waive, outcome.rule, outcome.object_name):
                 continue
             if outcome.is_warning and probe in PER_MACHINE_PROBES:
                 # A storage probe warns about a rule that it has evaluated and found met, so the row still passes.
-                warnings.append(f"warning: {format_with_remedies(outcome.text, outcome.remedies)}")
+                warnings.append(f"warning: {format_with_remedies(outcome.message, outcome.remedies)}")
             elif outcome.status is Status.SKIPPED:
-                skipped.append(f"not checked: {outcome.text}")
+                skipped.append(f"not checked: {outcome.message}")
             else:
                 failures.append(_describe_failure(outcome))
 
@@ -155,7 +154,7 @@ class Drill:
         return DrillRow(title, "good", "met for every pool")
 
     def _check_row(self, title: str) -> DrillRow:
-        outcome = self.checks[title]()
+        outcome = self.check_evaluators[title]()
         if outcome.state is CheckState.PASSING:
             return DrillRow(title, "good", outcome.message or "passes")
 
@@ -212,7 +211,7 @@ def build_evaluators(
 
     evaluators: dict[str, Callable[[], CheckOutcome]] = {}
     # A run reads heartbeats only if `connect` has marked the cluster with this key.
-    if parameters.enforce and secrets(KUBECONFIGS_SECRET, connected_key(namespace, name)) is not None:
+    if parameters.enforce and secrets(KUBECONFIGS_SECRET, connected_marker_key(namespace, name)) is not None:
         evaluators["heartbeats"] = check_heartbeat_access
     if parameters.compares_workloads:
         evaluators["precondition workloads"] = check_workload_access

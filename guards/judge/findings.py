@@ -34,25 +34,25 @@ class RuleFinding:
     """What a rule reports about one value in a pool's configuration."""
 
     level: RuleLevel
-    part: ConfigObject
+    config_object: ConfigObject
     """The object to correct. Commands put its name before the text."""
-    node: YamlNode
+    yaml_node: YamlNode
     """The value to correct, for its file and line."""
     text: str
     """The cause and the fix. It reaches logs and notifications, so it quotes nothing that may be secret."""
-    name: str = ""
+    explicit_waiver_name: str = ""
     """The NAME of the waiver `RULE/NAME`. By default it is the name of the object to correct."""
-    topic: str = ""
+    unchecked_summary: str = ""
     """A short form of the text, for something that offline commands normally cannot check."""
 
     @property
     def waiver_name(self) -> str:
-        return self.name or self.part.name
+        return self.explicit_waiver_name or self.config_object.name
 
     @property
-    def identity(self) -> object:
+    def deduplication_key(self) -> object:
         """A key for removing duplicates. It is equal for findings that say the same about the same value."""
-        return id(self.part), self.node.place, self.text
+        return id(self.config_object), self.yaml_node.place, self.text
 
 
 @dataclass(frozen=True, slots=True)
@@ -60,7 +60,7 @@ class Rule:
     """A function that examines a pool's next machine, and the IDs under which its findings are reported."""
 
     find: Callable[[Successor], Iterable[RuleFinding]]
-    precondition: RuleId
+    precondition_id: RuleId
     """The id under which a run reports the rule, and by which it is waived in every command."""
     verify_id: str = ""
     """The id under which `verify` and `plan --git` report it, if that is another one."""
@@ -76,16 +76,16 @@ def format_for_offline(rule: Rule, finding: RuleFinding, waivers: Collection[str
         return RuleLevel.WARNING, finding.text
     if finding.level is not RuleLevel.ERROR:
         return finding.level, finding.text
-    if is_waived(waivers, rule.precondition, finding.waiver_name):
+    if is_waived(waivers, rule.precondition_id, finding.waiver_name):
         return RuleLevel.WARNING, f"waived: {finding.text}"
-    return RuleLevel.ERROR, f"{finding.text}; {waiver_instructions(rule.precondition, finding.waiver_name)}"
+    return RuleLevel.ERROR, f"{finding.text}; {waiver_instructions(rule.precondition_id, finding.waiver_name)}"
 
 
 def summarize_unchecked(findings: Iterable[RuleFinding]) -> list[str]:
     """Return one line for each thing that was not checked, with the objects that it concerns."""
     names_by_text: dict[str, list[str]] = {}
     for finding in findings:
-        names_by_text.setdefault(finding.text, []).append(finding.part.name)
+        names_by_text.setdefault(finding.text, []).append(finding.config_object.name)
 
     lines = []
     for text, names in names_by_text.items():

@@ -48,7 +48,7 @@ def os_image(successor: Successor) -> Iterator[RuleFinding]:
     template = successor.infrastructure
     images: list[RequiredImage] = []
     if template:
-        images += find_os_images(template, successor.version.text(), live=successor.capabilities.live)
+        images += find_os_images(template, successor.version.text(), live=successor.capabilities.has_live_objects)
     if images:
         yield from _check_images(successor, images)
         return
@@ -72,7 +72,7 @@ def installer_image(successor: Successor) -> Iterator[RuleFinding]:
     except ValueError as error:
         if successor.capabilities.look_up_image:
             text = f"{error}; correct them in git"
-            yield RuleFinding(RuleLevel.UNKNOWN, config, config.spec, text, name=successor.pool.name)
+            yield RuleFinding(RuleLevel.UNKNOWN, config, config.spec, text, explicit_waiver_name=successor.pool.name)
         return
 
     if installer := find_installer_image(successor):
@@ -119,7 +119,12 @@ def _kubeadm_image(config: ConfigObject, registry: YamlNode | None, name: str, t
     is_explicit = name == "etcd"  # the user sets etcd's tag, while the API server's follows from the version
     # It is not certain to be pulled, because the OS image may contain it.
     yield RequiredImage(
-        role=f"{name} image", part=config, node=registry, image=image, is_explicit=is_explicit, certain=False
+        role=f"{name} image",
+        config_object=config,
+        yaml_node=registry,
+        image=image,
+        is_explicit=is_explicit,
+        is_certain=False,
     )
 
 
@@ -130,7 +135,7 @@ def _check_images(successor: Successor, required_images: Iterable[RequiredImage]
         if look_up:
             image = required.image
             if not required.must_be_reachable:
-                image = replace(image, implied=True)  # the run's pods need no access to its server
+                image = replace(image, is_access_optional=True)  # the run's pods need no access to its server
             if problem := look_up(image):
                 yield _make_finding(required, problem)
         elif problem := _offline_failure(required.image):
@@ -167,15 +172,17 @@ def _make_finding(required: RequiredImage, problem: ImageProblem) -> RuleFinding
     # An image that the machine may never pull must not hold a run.
     # `required.certain` is false if the machine may work without the image. `part.certain` is false if the machine may
     # not get the object as it is written, as with a template that a ClusterClass may patch.
-    is_surely_pulled = required.certain and required.part.certain
+    is_surely_pulled = required.is_certain and required.config_object.is_certain
     if not is_surely_pulled and level in (RuleLevel.ERROR, RuleLevel.UNKNOWN):
         level = RuleLevel.WARNING
         fix = f"if a new machine pulls it, {fix}"
 
-    text = f"{required.role} {required.image.label} {state}: {problem.cause}"
+    text = f"{required.role} {required.image.display_name} {state}: {problem.cause}"
     if fix:
         text += f"; {fix}"
-    return RuleFinding(level, required.part, required.node, text, name=required.image.name)
+    return RuleFinding(
+        level, required.config_object, required.yaml_node, text, explicit_waiver_name=required.image.waiver_name
+    )
 
 
 def _unchecked_finding(successor: Successor, text: str) -> RuleFinding:
@@ -183,4 +190,6 @@ def _unchecked_finding(successor: Successor, text: str) -> RuleFinding:
     if successor.capabilities.look_up_image:
         return RuleFinding(RuleLevel.NOT_CHECKED, pool, pool.spec, text)
     # Offline no image is checked, so one message stands for all of them.
-    return RuleFinding(RuleLevel.NOT_CHECKED, pool, pool.spec, OFFLINE_MESSAGE, topic="whether the images exist")
+    return RuleFinding(
+        RuleLevel.NOT_CHECKED, pool, pool.spec, OFFLINE_MESSAGE, unchecked_summary="whether the images exist"
+    )

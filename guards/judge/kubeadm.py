@@ -69,7 +69,7 @@ def provider_too_old(successor: Successor) -> Iterator[RuleFinding]:
     """
     before = successor.before_change
     version = successor.version.text()
-    provider_version = parse_version_numbers(successor.kubeadm_provider)
+    provider_version = parse_version_numbers(successor.kubeadm_provider_version)
     if not before or not successor.is_control_plane:
         return
     if successor.bootstrap_kind != "KubeadmConfig":

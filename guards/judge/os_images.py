@@ -41,14 +41,14 @@ class RequiredImage:
 
     role: str
     """The image's role in messages, such as `OS image`."""
-    part: ConfigObject
+    config_object: ConfigObject
     """The object that names the image."""
-    node: YamlNode
+    yaml_node: YamlNode
     """The value in that object, for its file and line."""
     image: Image
     is_explicit: bool = True
     """Whether the user has written the image's name. False for a default that follows from the Kubernetes version."""
-    certain: bool = True
+    is_certain: bool = True
     """False if the machine may work without it."""
     must_be_reachable: bool = False
     """Whether a run waits if it cannot reach the image's server. If not, it waits only if the image is missing."""
@@ -57,15 +57,15 @@ class RequiredImage:
 class ImageName(NamedTuple):
     """A field of a template that names an image."""
 
-    field: str
-    node: YamlNode
+    field_path: str
+    yaml_node: YamlNode
     versions: list[tuple[int, ...]]
     """The versions 1.Y or 1.Y.Z in that name."""
 
 
 def is_literal_image(part: ConfigObject, text: str) -> bool:
     """Return whether a container image in a file will be applied as it is written."""
-    return part.keeps_a_variable(text) or not _IMAGE_PLACEHOLDER.search(text)
+    return part.has_unresolved_variable(text) or not _IMAGE_PLACEHOLDER.search(text)
 
 
 def find_os_images(template: ConfigObject, version: str, *, live: bool = False) -> Iterator[RequiredImage]:
@@ -96,7 +96,7 @@ def _is_disk_image(field: str, value: str) -> bool:
 def _disk_image(template: ConfigObject, field: str, node: YamlNode) -> RequiredImage:
     image = _image_at_address(node.value.replace("docker://", "oci://", 1))
     is_pulled = not field.endswith("customImage")  # Docker may have that image locally
-    return RequiredImage(role="OS image", part=template, node=node, image=image, certain=is_pulled)
+    return RequiredImage(role="OS image", config_object=template, yaml_node=node, image=image, is_certain=is_pulled)
 
 
 def _is_image_url(field: str, value: str) -> bool:
@@ -108,7 +108,9 @@ def _files_at_url(template: ConfigObject, field: str, node: YamlNode) -> Iterato
     is_metal3 = template.kind == "Metal3MachineTemplate"
     if not field.endswith("checksum"):
         image = image_from_url(node.value)
-        yield RequiredImage(role="OS image", part=template, node=node, image=image, must_be_reachable=is_metal3)
+        yield RequiredImage(
+            role="OS image", config_object=template, yaml_node=node, image=image, must_be_reachable=is_metal3
+        )
         return
 
     if "live-iso" in (template.spec.text("image", "diskFormat"), template.spec.text("image", "format")):
@@ -117,8 +119,10 @@ def _files_at_url(template: ConfigObject, field: str, node: YamlNode) -> Iterato
     file_name = ""
     if parse_url_host(url):
         file_name = urlsplit(url).path.rpartition("/")[2]
-    checksums = replace(image_from_url(node.value), checksum_for=file_name)
-    yield RequiredImage(role="checksum file", part=template, node=node, image=checksums, must_be_reachable=is_metal3)
+    checksums = replace(image_from_url(node.value), checksummed_file_name=file_name)
+    yield RequiredImage(
+        role="checksum file", config_object=template, yaml_node=node, image=checksums, must_be_reachable=is_metal3
+    )
 
 
 def _image_at_address(address: str) -> Image:
@@ -144,7 +148,9 @@ def _tinkerbell_images(template: ConfigObject, version: str) -> Iterator[Require
     for address in addresses:
         if "{" not in address:  # every variable has been filled in
             image = _image_at_address(address)
-            yield RequiredImage(role="OS image", part=template, node=node, image=image, certain=is_format_known)
+            yield RequiredImage(
+                role="OS image", config_object=template, yaml_node=node, image=image, is_certain=is_format_known
+            )
 
 
 def _tinkerbell_address(spec: YamlNode, version: str) -> str:
@@ -172,8 +178,8 @@ def find_image_versions(template: ConfigObject) -> Iterator[ImageName]:
 
     if template.kind == "TinkerbellMachineTemplate":
         for required in _tinkerbell_images(template, version=""):
-            if "\n" in required.node.text():  # an inline template, which the loop above has skipped
-                yield ImageName("IMG_URL", required.node, _versions_in(required.image.label))
+            if "\n" in required.yaml_node.text():  # an inline template, which the loop above has skipped
+                yield ImageName("IMG_URL", required.yaml_node, _versions_in(required.image.display_name))
 
 
 def _versions_in(text: str) -> list[tuple[int, ...]]:

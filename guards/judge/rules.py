@@ -14,41 +14,41 @@ from guards.judge.successor import Successor
 from guards.judge.talos import rules as talos_rules
 
 VERSION_STEP_RULES = (
-    Rule(versions.minor_skip, precondition="minor-skip"),
-    Rule(versions.downgrade, precondition="downgrade"),
+    Rule(versions.minor_skip, precondition_id="minor-skip"),
+    Rule(versions.downgrade, precondition_id="downgrade"),
 )
 """The rules that compare a pool's new Kubernetes version with its previous one."""
-SKEW_RULE = Rule(versions.worker_skew, precondition="version-skew")
+SKEW_RULE = Rule(versions.worker_skew, precondition_id="version-skew")
 
 GATE_VERSION_RULES = (*VERSION_STEP_RULES, SKEW_RULE)
 """The rules that a run's gate evaluates at each poll, with the same functions and the versions of the machines."""
 
 COMPARISON_RULES = (
     *GATE_VERSION_RULES,
-    Rule(kubeadm.provider_too_old, precondition="version-skew", verify_id="provider-version"),
+    Rule(kubeadm.provider_too_old, precondition_id="version-skew", verify_id="provider-version"),
 )
 """The rules that can find more if they know the pool before the change."""
 
 RULES: tuple[Rule, ...] = (
     *COMPARISON_RULES,
-    Rule(versions.version_format, precondition="version-skew"),
-    Rule(versions.image_of_another_version, precondition="version-skew"),
-    Rule(kubeadm.commands_of_another_version, precondition="version-skew"),
-    Rule(on_each_server(removed_flag), precondition="removed-flag"),
-    Rule(on_each_server(versions.pinned_component), precondition="talos-config", verify_id="talos-version"),
-    Rule(talos_versions.talos_version_format, precondition="talos-config", verify_id="talos-version"),
-    Rule(on_each_server(talos_versions.kubernetes_too_old), precondition="talos-config", verify_id="talos-version"),
-    Rule(on_each_server(talos_versions.kubernetes_too_new), precondition="talos-config", verify_id="talos-version"),
+    Rule(versions.version_format, precondition_id="version-skew"),
+    Rule(versions.image_of_another_version, precondition_id="version-skew"),
+    Rule(kubeadm.commands_of_another_version, precondition_id="version-skew"),
+    Rule(on_each_server(removed_flag), precondition_id="removed-flag"),
+    Rule(on_each_server(versions.pinned_component), precondition_id="talos-config", verify_id="talos-version"),
+    Rule(talos_versions.talos_version_format, precondition_id="talos-config", verify_id="talos-version"),
+    Rule(on_each_server(talos_versions.kubernetes_too_old), precondition_id="talos-config", verify_id="talos-version"),
+    Rule(on_each_server(talos_versions.kubernetes_too_new), precondition_id="talos-config", verify_id="talos-version"),
     Rule(
         on_each_server(talos_versions.talos_older_than_its_configuration),
-        precondition="talos-config",
+        precondition_id="talos-config",
         verify_id="talos-version",
     ),
-    Rule(talos_versions.installer_beside_the_factory, precondition="talos-config", verify_id="talos-version"),
+    Rule(talos_versions.installer_beside_the_factory, precondition_id="talos-config", verify_id="talos-version"),
     *talos_rules.RULES,
-    Rule(images.os_image, precondition="missing-image"),
-    Rule(on_each_server(images.installer_image), precondition="missing-image"),
-    Rule(on_each_server(images.kubernetes_image), precondition="missing-image"),
+    Rule(images.os_image, precondition_id="missing-image"),
+    Rule(on_each_server(images.installer_image), precondition_id="missing-image"),
+    Rule(on_each_server(images.kubernetes_image), precondition_id="missing-image"),
 )
 
 

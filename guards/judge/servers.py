@@ -23,14 +23,14 @@ def on_each_server(find: RuleFunction) -> RuleFunction:
 
     @wraps(find)
     def rule(successor: Successor) -> Iterator[RuleFinding]:
-        pool_findings = {finding.identity: finding for finding in find(successor)}
+        pool_findings = {finding.deduplication_key: finding for finding in find(successor)}
         findings = dict(pool_findings) if _may_get_a_plain_server(successor) else {}
 
         for machine in successor.cached(_customized_successors):
             for finding in find(machine):
-                identity = finding.identity  # without the prefix, so that only the first Server is named
-                if identity not in pool_findings and finding.part is not machine.server:
-                    finding = replace(finding, text=f"on {machine.server}, {finding.text}")
+                identity = finding.deduplication_key  # without the prefix, so that only the first Server is named
+                if identity not in pool_findings and finding.config_object is not machine.assumed_server:
+                    finding = replace(finding, text=f"on {machine.assumed_server}, {finding.text}")
                 findings.setdefault(identity, finding)
         return iter(findings.values())
 
@@ -39,12 +39,16 @@ def on_each_server(find: RuleFunction) -> RuleFunction:
 
 def _may_get_a_plain_server(successor: Successor) -> bool:
     """Return False if the pool's Servers are known, and each has settings that may override those of the pool."""
-    known_servers = [server for server in successor.servers or () if server.certain]
+    known_servers = [server for server in successor.candidate_servers or () if server.is_certain]
     return not known_servers or not all(_is_customized(server) for server in known_servers)
 
 
 def _customized_successors(successor: Successor) -> list[Successor]:
-    return [replace(successor, server=server) for server in successor.servers or () if _is_customized(server)]
+    return [
+        replace(successor, assumed_server=server)
+        for server in successor.candidate_servers or ()
+        if _is_customized(server)
+    ]
 
 
 def _is_customized(server: ConfigObject) -> bool:

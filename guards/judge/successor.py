@@ -47,12 +47,12 @@ BLANK_POOL = Pool(
     generation=0,
     replicas=1,
     strategy=Strategy("", None, None),
-    paused=(),
+    paused_object_names=(),
     deleting=False,
-    unfinished=(),
-    unknown=(),
-    min_ready=timedelta(0),
-    gated=False,
+    unfinished_reasons=(),
+    unknown_state_reasons=(),
+    min_ready_duration=timedelta(0),
+    has_readiness_requirements=False,
 )
 """A Pool with dummy values. To reuse a rule that takes a live Pool, copy the fields that it reads into this one."""
 
@@ -67,7 +67,7 @@ class ConfigObject:
     """What applies to one machine: a template's `spec.template.spec`, a control plane's bootstrap configuration, or the
     `spec` of any other object.
     """
-    certain: bool = True
+    is_certain: bool = True
     """Whether the new machine is sure to get this object as it is written.
 
     False for a Server that the pool may not be given, and for a template that a ClusterClass may patch.
@@ -81,16 +81,16 @@ class ConfigObject:
         return f"{self.kind} {self.name}"
 
     @property
-    def placeholder(self) -> re.Pattern[str]:
+    def placeholder_pattern(self) -> re.Pattern[str]:
         """The pattern of the text in a file that something may replace before the object is applied."""
         return _PLACEHOLDER if self.is_substituted else _SECRET_PLACEHOLDER
 
-    def keeps_a_variable(self, text: str) -> bool:
+    def has_unresolved_variable(self, text: str) -> bool:
         """Return whether the text has a variable that nothing will replace."""
         return not self.is_substituted and bool(VARIABLE_PATTERN.search(text))
 
 
-class NotYaml(ValueError):
+class InvalidPatchYaml(ValueError):
     """A patch cannot be parsed. The message completes "the patch ..." and quotes nothing of it."""
 
     def __init__(self, text: str, place: SourceLocation) -> None:
@@ -104,7 +104,7 @@ def parse_patch_text(text: YamlNode) -> list[YamlNode]:
         return list(yaml_reading.parse_documents(text.value, text.place.path, text.place.line))
     except (yaml_reading.InvalidYaml, yaml_reading.YamlLimitExceeded, RecursionError, ValueError):
         # The parser's error is dropped, because it can quote a secret in the patch.
-        raise NotYaml("is not YAML", text.place) from None
+        raise InvalidPatchYaml("is not YAML", text.place) from None
 
 
 @dataclass(frozen=True, slots=True)
@@ -113,15 +113,15 @@ class Capabilities:
 
     parse_documents: Callable[[YamlNode], list[YamlNode]] = parse_patch_text
     """Parses a patch. Commands that read files supply one that keeps the lines."""
-    talosctl: "Callable[[], Talosctl] | None" = None
+    get_talosctl: "Callable[[], Talosctl] | None" = None
     """Returns talosctl, or raises TalosctlUnavailable."""
     look_up_image: Callable[[Image], ImageProblem | None] | None = None
     """Returns None if the image exists."""
-    assumes_provider: bool = True
+    assumes_tested_provider: bool = True
     """Whether an unknown Talos bootstrap provider counts as the tested one. A run must not fail on that alone."""
     may_have_placeholders: bool = False
     """Whether the objects may still contain placeholders or encrypted values, as files in git do."""
-    live: bool = False
+    has_live_objects: bool = False
     """Whether the objects have been applied, so that nothing replaces a placeholder any more."""
     cache: dict[Any, Any] = field(default_factory=dict)
     """A cache for slow results. It outlives a Successor, so a key must include all that the result depends on."""
@@ -145,21 +145,21 @@ class Successor:
     """The machine template, such as a MetalMachineTemplate."""
     server_class: ConfigObject | None = None
     """The Sidero ServerClass from which the machine template takes its Servers."""
-    servers: tuple[ConfigObject, ...] | None = None
+    candidate_servers: tuple[ConfigObject, ...] | None = None
     """The Sidero Servers that the pool may be given."""
-    server: ConfigObject | None = None
+    assumed_server: ConfigObject | None = None
     """The Server that the machine is assumed to get. servers.py sets it to each of `servers` in turn."""
     environments: Mapping[str, ConfigObject] = field(default_factory=dict)
     """The Sidero Environments that are at hand, by name."""
-    network: YamlNode | None = None
+    cluster_network: YamlNode | None = None
     """The Cluster's `spec.clusterNetwork`."""
-    provider: str = ""
+    control_plane_provider: str = ""
     """The cluster's `controlPlaneProvider`, such as `talos-community`. Empty if it is unknown."""
-    provider_talos: MinorVersion | None = None
+    provider_talos_version: MinorVersion | None = None
     """The Talos version that the installed bootstrap provider is built on."""
-    kubeadm_provider: str = ""
+    kubeadm_provider_version: str = ""
     """The release of Cluster API's kubeadm control-plane provider, such as `v1.12.3`. Empty if it is unknown."""
-    skipped_checks: tuple[str, ...] = ()
+    skipped_preflight_checks: tuple[str, ...] = ()
     """For a MachineDeployment, the checks that Cluster API skips before it creates a machine."""
     is_rolling: bool = False
     """Whether the pool's machines are known to be replaced."""
@@ -187,12 +187,12 @@ class Successor:
     @property
     def environment_name(self) -> str:
         """The Sidero Environment that the machine boots first. Empty if that is unknown."""
-        for source in (self.server, self.server_class):  # a Server overrides its ServerClass
+        for source in (self.assumed_server, self.server_class):  # a Server overrides its ServerClass
             if source is None:
                 continue
             if name := source.spec.text("environmentRef", "name"):
                 return name
-        if self.server_class or self.servers:
+        if self.server_class or self.candidate_servers:
             return "default"  # Sidero's fallback if neither names an Environment
         return ""
 

@@ -20,7 +20,7 @@ from guards.core.preconditions.images import Image, Mirror, MirrorEndpoint, imag
 from guards.judge.os_images import RequiredImage, is_literal_image
 from guards.judge.successor import Successor
 from guards.judge.talos.merging import MAIN_DOCUMENT, UNNAMED
-from guards.judge.talos.rendering import Rendering, is_generated, render_config
+from guards.judge.talos.rendering import RenderedConfig, is_generated, render_config
 from guards.shared.located import YamlNode
 
 _Documents = dict[tuple[str, str], Any]
@@ -88,7 +88,7 @@ def component_images(successor: Successor) -> list[RequiredImage]:
 
 
 def image_tag(image: Image) -> str:
-    without_digest = image.label.partition("@")[0]
+    without_digest = image.display_name.partition("@")[0]
     name_and_tag = without_digest.rpartition("/")[2]  # the registry can have a colon too, before its port
     return name_and_tag.partition(":")[2]
 
@@ -127,14 +127,14 @@ def _find_images(successor: Successor) -> dict[str, RequiredImage]:
         if reference := settings.get("image"):
             node = _image_node(rendering, component)
             patch = rendering.find_source_patch(node)
-            source_object = patch.part if patch else config
-            is_already_applied = successor.capabilities.live
+            source_object = patch.config_object if patch else config
+            is_already_applied = successor.capabilities.has_live_objects
             if not is_already_applied and not is_literal_image(source_object, reference):
                 continue  # such as `kubelet:${VERSION}` in git, which Flux completes when it applies the object
             images[name] = RequiredImage(
                 role=f"{name} image",
-                part=source_object,
-                node=node,
+                config_object=source_object,
+                yaml_node=node,
                 image=image_from_reference(reference, mirrors, private_registries),
                 must_be_reachable=name == _INSTALLER,
             )
@@ -143,11 +143,11 @@ def _find_images(successor: Successor) -> dict[str, RequiredImage]:
             # With an image cache, the machine may never pull it.
             images[name] = RequiredImage(
                 role=f"{name} image",
-                part=successor.pool,
-                node=successor.version,
+                config_object=successor.pool,
+                yaml_node=successor.version,
                 image=image,
                 is_explicit=False,
-                certain=not has_image_cache,
+                is_certain=not has_image_cache,
             )
     return images
 
@@ -169,13 +169,13 @@ def _runs_on(successor: Successor, component: _Component, settings: dict[str, An
     return successor.is_control_plane or top_level_key != "cluster"
 
 
-def _image_node(rendering: Rendering, component: _Component) -> YamlNode:
+def _image_node(rendering: RenderedConfig, component: _Component) -> YamlNode:
     """Return the YAML value that sets the component's image, for its file and line."""
     if component.kind:
         document = rendering.documents.get((component.kind, UNNAMED))
         if document and (image := document.at(*component.path_in_kind, "image")):
             return image
-    node, _ = rendering.main.find_nearest(*component.section, "image")
+    node, _ = rendering.main_document.find_nearest(*component.section, "image")
     return node
 
 

@@ -21,9 +21,9 @@ from dataclasses import dataclass
 from guards.core.preconditions.images import redact_url
 from guards.judge.os_images import RequiredImage, find_image_versions
 from guards.judge.successor import ConfigObject, Successor
-from guards.judge.talos.releases import format_minor
+from guards.judge.talos.releases import format_minor_version
 from guards.judge.talos.rendering import is_generated
-from guards.judge.talos.reporting import is_metal
+from guards.judge.talos.reporting import is_metal_mode
 from guards.judge.talos_images import find_installer_image, image_tag
 from guards.judge.versions import MIN_KUBERNETES_IN_NAMES
 from guards.shared.located import YamlNode
@@ -60,9 +60,9 @@ class TalosVersion:
     """One of a new machine's four Talos versions, and how it is known."""
 
     version: MinorVersion
-    source: str
+    description: str
     """The version and its origin for a message, such as `the installer of Talos v1.12.3`."""
-    certain: bool
+    is_certain: bool
     """False if the version is only a guess, so that a mismatch is a warning."""
 
 
@@ -84,7 +84,9 @@ def find_declared_talos(successor: Successor) -> TalosVersion | None:
     version = parse_minor_version(node.text())
     if version is None:
         return None
-    return TalosVersion(version, f"talosVersion {format_minor(version)}{_format_location(node)}", certain=True)
+    return TalosVersion(
+        version, f"talosVersion {format_minor_version(version)}{_format_location(node)}", is_certain=True
+    )
 
 
 def find_target_talos(successor: Successor) -> TalosVersion | None:
@@ -93,13 +95,15 @@ def find_target_talos(successor: Successor) -> TalosVersion | None:
     This is `talosVersion`. If that is unset or too new for the provider, it is the Talos that the provider is built on.
     """
     declared = find_declared_talos(successor)
-    provider = successor.provider_talos
+    provider = successor.provider_talos_version
     if provider is None:
         return declared
     is_unset = find_talos_version_node(successor) is None
     is_too_new = declared is not None and declared.version > provider
     if is_unset or is_too_new:
-        return TalosVersion(provider, f"the bootstrap provider's Talos {format_minor(provider)}", certain=True)
+        return TalosVersion(
+            provider, f"the bootstrap provider's Talos {format_minor_version(provider)}", is_certain=True
+        )
     return declared
 
 
@@ -115,11 +119,11 @@ def find_running_talos(successor: Successor) -> TalosVersion | None:
     installer = find_installer_image(successor)
     declared = find_declared_talos(successor)
     if config.spec.entries("imageFactory") and declared:
-        source = f"the installer that imageFactory builds for {declared.source}"
-        return TalosVersion(declared.version, source, certain=config.certain and installer is None)
+        source = f"the installer that imageFactory builds for {declared.description}"
+        return TalosVersion(declared.version, source, is_certain=config.is_certain and installer is None)
 
     # The machines of other providers usually boot an installed Talos, and then never run the installer.
-    runs_installer = is_metal(successor) or not successor.infrastructure_kind
+    runs_installer = is_metal_mode(successor) or not successor.infrastructure_kind
     if successor.infrastructure and not runs_installer:
         talos = _talos_of_os_image(successor.infrastructure)
         if talos:
@@ -135,8 +139,8 @@ def _talos_of_os_image(template: ConfigObject) -> TalosVersion | None:
         for numbers in name.versions:
             if min(KUBERNETES_RANGE_BY_TALOS) <= numbers < MIN_KUBERNETES_IN_NAMES:
                 version = (numbers[0], numbers[1])
-                source = f"Talos {format_minor(version)}, after which {name.field} of {template} is named"
-                return TalosVersion(version, source, certain=False)
+                source = f"Talos {format_minor_version(version)}, after which {name.field_path} of {template} is named"
+                return TalosVersion(version, source, is_certain=False)
     return None
 
 
@@ -146,9 +150,9 @@ def _talos_of_installer(installer: RequiredImage, *, runs_installer: bool) -> Ta
     version = parse_minor_version(tag)
     if version is None or not _TALOS_RELEASE_TAG.match(tag):
         return None
-    is_official = bool(_OFFICIAL_INSTALLER.search(installer.image.label))
-    certain = runs_installer and installer.part.certain and is_official
-    return TalosVersion(version, f"the installer of Talos {tag}{_format_location(installer.node)}", certain)
+    is_official = bool(_OFFICIAL_INSTALLER.search(installer.image.display_name))
+    certain = runs_installer and installer.config_object.is_certain and is_official
+    return TalosVersion(version, f"the installer of Talos {tag}{_format_location(installer.yaml_node)}", certain)
 
 
 def find_boot_talos(successor: Successor) -> TalosVersion | None:
@@ -165,12 +169,12 @@ def find_boot_talos(successor: Successor) -> TalosVersion | None:
         return None
 
     # A Server that is not at hand may name another Environment.
-    if successor.server:
-        is_server_known = successor.server.certain
+    if successor.assumed_server:
+        is_server_known = successor.assumed_server.is_certain
     else:
-        is_server_known = any(server.certain for server in successor.servers or ())
-    source = f"Talos {format_minor(version)} of {environment}"
-    return TalosVersion(version, source, certain=is_server_known and bool(official_path))
+        is_server_known = any(server.is_certain for server in successor.candidate_servers or ())
+    source = f"Talos {format_minor_version(version)} of {environment}"
+    return TalosVersion(version, source, is_certain=is_server_known and bool(official_path))
 
 
 def _format_location(node: YamlNode) -> str:

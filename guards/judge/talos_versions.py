@@ -21,7 +21,7 @@ from typing import NamedTuple
 
 from guards.judge.findings import RuleFinding, RuleLevel
 from guards.judge.successor import ConfigObject, Successor
-from guards.judge.talos.releases import format_minor
+from guards.judge.talos.releases import format_minor_version
 from guards.judge.talos.rendering import is_generated
 from guards.judge.talos_images import find_installer_image, image_tag, kubernetes_images
 from guards.judge.talos_version_sources import (
@@ -60,7 +60,7 @@ def talos_version_format(successor: Successor) -> Iterator[RuleFinding]:
     node = find_talos_version_node(successor)
     if config is None or node is None:
         return
-    is_already_applied = successor.capabilities.live
+    is_already_applied = successor.capabilities.has_live_objects
     if "${" in node.text() and config.is_substituted and not is_already_applied:
         return  # a variable in git, such as ${TALOS_VERSION}, may be replaced when the object is applied
     if not (isinstance(node.value, str) and _TALOS_VERSION_FORMAT.match(node.value)):
@@ -74,15 +74,17 @@ def kubernetes_too_old(successor: Successor) -> Iterator[RuleFinding]:
     declared = find_declared_talos(successor)
     if running and declared and running.version < declared.version:
         # The machine runs an older Talos than declared, which may still support this Kubernetes.
-        declared = replace(declared, certain=False)
+        declared = replace(declared, is_certain=False)
     candidates = [talos for talos in (running, declared) if talos]
-    candidates.sort(key=lambda talos: not talos.certain)  # only one is reported, so an error goes before a warning
+    candidates.sort(key=lambda talos: not talos.is_certain)  # only one is reported, so an error goes before a warning
 
     for kubernetes in _kubernetes_versions(successor):
         for talos in candidates:
             oldest = _oldest_kubernetes(talos.version)
             if oldest and kubernetes.version < oldest:
-                text = f"{kubernetes.description}, must be {format_minor(oldest)} or newer for {talos.source}"
+                text = (
+                    f"{kubernetes.description}, must be {format_minor_version(oldest)} or newer for {talos.description}"
+                )
                 text += "; correct either in git"
                 yield _make_finding(successor, talos, kubernetes.part, kubernetes.node, text)
                 break
@@ -96,18 +98,18 @@ def kubernetes_too_new(successor: Successor) -> Iterator[RuleFinding]:
     talos = find_running_talos(successor)
     declared = find_declared_talos(successor)
     if talos is None and declared:
-        talos = replace(declared, certain=False)  # the machine may run a newer one
+        talos = replace(declared, is_certain=False)  # the machine may run a newer one
     if talos is None or talos.version not in KUBERNETES_RANGE_BY_TALOS:
         return
 
     _, newest = KUBERNETES_RANGE_BY_TALOS[talos.version]
     advice = "upgrade Talos too, in git"
-    if not talos.certain:
+    if not talos.is_certain:
         advice = "fine where the machines run a newer Talos than that"
 
     for kubernetes in _kubernetes_versions(successor):
         if kubernetes.version > newest:
-            text = f"{kubernetes.description}, at most {format_minor(newest)} is supported by {talos.source}; {advice}"
+            text = f"{kubernetes.description}, at most {format_minor_version(newest)} is supported by {talos.description}; {advice}"
             yield _make_finding(successor, talos, kubernetes.part, kubernetes.node, text)
 
 
@@ -131,15 +133,15 @@ def talos_older_than_its_configuration(successor: Successor) -> Iterator[RuleFin
         if talos is None or talos.version >= target.version:
             continue
         has_unknown_documents = any(talos.version < since <= target.version for since in _VERSIONS_WITH_NEW_DOCUMENTS)
-        if talos.certain and has_unknown_documents:
+        if talos.is_certain and has_unknown_documents:
             level, verb = RuleLevel.ERROR, "cannot"
         else:
             level, verb = RuleLevel.WARNING, "may not"
         text = (
-            f"{target.source} is newer than {talos.source}, which {verb} read the "
+            f"{target.description} is newer than {talos.description}, which {verb} read the "
             "generated configuration; upgrade Talos, or lower talosVersion, in git"
         )
-        yield RuleFinding(level, config, node, text, name=version_waiver_name(successor))
+        yield RuleFinding(level, config, node, text, explicit_waiver_name=version_waiver_name(successor))
 
 
 def installer_beside_the_factory(successor: Successor) -> Iterator[RuleFinding]:
@@ -148,14 +150,14 @@ def installer_beside_the_factory(successor: Successor) -> Iterator[RuleFinding]:
         return
     if installer := find_installer_image(successor):
         text = "imageFactory and a patch both set the installer, and only one can apply; remove it from the patch"
-        yield RuleFinding(RuleLevel.WARNING, installer.part, installer.node, text)
+        yield RuleFinding(RuleLevel.WARNING, installer.config_object, installer.yaml_node, text)
 
 
 def _make_finding(
     successor: Successor, talos: TalosVersion, part: ConfigObject, node: YamlNode, text: str
 ) -> RuleFinding:
-    level = RuleLevel.ERROR if talos.certain else RuleLevel.WARNING
-    return RuleFinding(level, part, node, text, name=version_waiver_name(successor))
+    level = RuleLevel.ERROR if talos.is_certain else RuleLevel.WARNING
+    return RuleFinding(level, part, node, text, explicit_waiver_name=version_waiver_name(successor))
 
 
 def _oldest_kubernetes(talos: MinorVersion) -> MinorVersion | None:
@@ -188,6 +190,6 @@ def _kubernetes_versions(successor: Successor) -> Iterator[_KubernetesVersion]:
             yield _KubernetesVersion(
                 version=version,
                 description=f"the {required.role} has the tag {tag}",
-                part=required.part,
-                node=required.node,
+                part=required.config_object,
+                node=required.yaml_node,
             )

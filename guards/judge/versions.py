@@ -42,7 +42,7 @@ def version_format(successor: Successor) -> Iterator[RuleFinding]:
     """Report a version that is not vX.Y.Z. Text that does not begin like a version is taken for a placeholder."""
     version = successor.version.text()
     looks_like_version = re.match(r"[vV]?\d", version) and "${" not in version
-    if not looks_like_version and not successor.pool.keeps_a_variable(version):
+    if not looks_like_version and not successor.pool.has_unresolved_variable(version):
         return  # a placeholder, which is replaced before the pool is applied
     if _FULL_VERSION.fullmatch(version):
         return
@@ -55,14 +55,22 @@ def version_format(successor: Successor) -> Iterator[RuleFinding]:
         yield RuleFinding(RuleLevel.WARNING, successor.pool, successor.version, text)
     else:
         text += ", so a new machine gets no Kubernetes; correct it in git"
-        yield RuleFinding(RuleLevel.ERROR, successor.pool, successor.version, text, name=version_waiver_name(successor))
+        yield RuleFinding(
+            RuleLevel.ERROR,
+            successor.pool,
+            successor.version,
+            text,
+            explicit_waiver_name=version_waiver_name(successor),
+        )
 
 
 def minor_skip(successor: Successor) -> Iterator[RuleFinding]:
     """Report a control plane that goes up by more than one minor version."""
     if successor.is_control_plane and successor.before_change is None:
         text = "whether the version is a supported step from the running one; run capi-rollout plan"
-        yield RuleFinding(RuleLevel.NOT_CHECKED, successor.pool, successor.version, text, topic="the version step")
+        yield RuleFinding(
+            RuleLevel.NOT_CHECKED, successor.pool, successor.version, text, unchecked_summary="the version step"
+        )
     elif text := _describe_violation(successor, "minor-skip"):
         yield RuleFinding(RuleLevel.ERROR, successor.pool, successor.version, text)
 
@@ -118,7 +126,7 @@ def worker_skew(successor: Successor) -> Iterator[RuleFinding]:
     workers = replace(
         BLANK_POOL,
         version=version,
-        skipped_checks=successor.skipped_checks,
+        skipped_preflight_checks=successor.skipped_preflight_checks,
         # Until it is their turn, kubeadm workers stay a minor version behind.
         joins_with_kubeadm=successor.is_rolling and successor.bootstrap_kind == "KubeadmConfig",
     )
@@ -161,7 +169,7 @@ def pinned_component(successor: Successor) -> Iterator[RuleFinding]:
                 f"the {required.role} is pinned to {tag}, so version {successor.version.text()} of "
                 f"{successor.pool} does not change it; change its tag too, or remove it from the patch"
             )
-            yield RuleFinding(RuleLevel.WARNING, required.part, required.node, text)
+            yield RuleFinding(RuleLevel.WARNING, required.config_object, required.yaml_node, text)
 
 
 def _is_parsable(version: str) -> bool:

@@ -4,7 +4,7 @@ The client, the simulator, the exported RBAC and each step's permission check al
 listed here cannot happen.
 
 The first half defines a `Kind` for each resource. The second half, from `RbacRule` on, says who may do what with them.
-Rights are needed in two places: `cluster_rules` and `backstop_rules` apply in each namespace that has Clusters, while
+Rights are needed in two places: `cluster_rbac_rules` and `backstop_rbac_rules` apply in each namespace that has Clusters, while
 `RUN_RULES` and the like apply in the namespace of the Workflows.
 
 A *drill* tests a site's checks and hooks without replacing a machine. A *trial* starts a pod to see whether it can run.
@@ -96,7 +96,7 @@ RBAC objects. The Talos control-plane provider is more limited still: it may rea
 KIND_NAME_PATTERN = re.compile(r"[A-Z][A-Za-z0-9]{0,62}")
 
 
-def why_not_infrastructure(group: str, kind: str) -> str | None:
+def not_infrastructure_reason(group: str, kind: str) -> str | None:
     """Return why this API group and kind cannot be an infrastructure machine, or None if they can.
 
     A kind must pass this check before it is read or added to an RBAC Role.
@@ -135,7 +135,7 @@ class RbacRule:
     group: str
     resources: tuple[str, ...]
     verbs: tuple[str, ...]
-    names: tuple[str, ...] = ()
+    resource_names: tuple[str, ...] = ()
     """The names of the objects that the rule applies to. Empty for all objects."""
 
     def allows(self, verb: str, group: str, resource: str, name: str = "") -> bool:
@@ -143,12 +143,12 @@ class RbacRule:
 
         If the rule lists resource names, the request must name one of them.
         """
-        if self.names and name not in self.names:
+        if self.resource_names and name not in self.resource_names:
             return False
         return group == self.group and resource in self.resources and verb in self.verbs
 
 
-def rules_for(kinds: tuple[Kind, ...], verbs: tuple[str, ...]) -> tuple[RbacRule, ...]:
+def rbac_rules_for(kinds: tuple[Kind, ...], verbs: tuple[str, ...]) -> tuple[RbacRule, ...]:
     """Return the RBAC rules that allow the verbs on these kinds, one per API group."""
     plurals: dict[str, list[str]] = {}
     for kind in kinds:
@@ -164,7 +164,7 @@ def select_read_only_rules(rules: tuple[RbacRule, ...]) -> tuple[RbacRule, ...]:
 
 
 @cache
-def cluster_rules(
+def cluster_rbac_rules(
     infrastructure_machines: tuple[tuple[str, str], ...],
     leases: tuple[str, ...],
     *,
@@ -181,15 +181,15 @@ def cluster_rules(
     capi_kinds = (CLUSTER, MACHINE, MACHINE_SET, MACHINE_DEPLOYMENT, MACHINE_HEALTH_CHECK)
     rules = [
         RbacRule(CAPI_GROUP, tuple(kind.plural for kind in capi_kinds), READ_VERBS),
-        *rules_for(providers, READ_VERBS),
+        *rbac_rules_for(providers, READ_VERBS),
         *(RbacRule(group, (plural,), READ_VERBS) for group, plural in infrastructure_machines),
         RbacRule(COORDINATION_GROUP, (LEASE.plural,), LEASE_CREATE_VERBS),
         RbacRule(COORDINATION_GROUP, (LEASE.plural,), LEASE_NAMED_VERBS, leases),
         RbacRule(EVENTS_GROUP, (EVENT.plural,), ("create",)),
     ]
     if permits:
-        rules.append(RbacRule(GATE_GROUP, (ROLLOUT_PERMIT.plural,), ("get",), names=permits))
-        rules.append(RbacRule(GATE_GROUP, (f"{ROLLOUT_PERMIT.plural}/status",), ("update",), names=permits))
+        rules.append(RbacRule(GATE_GROUP, (ROLLOUT_PERMIT.plural,), ("get",), resource_names=permits))
+        rules.append(RbacRule(GATE_GROUP, (f"{ROLLOUT_PERMIT.plural}/status",), ("update",), resource_names=permits))
     if remediator:
         rules.append(RbacRule(CAPI_GROUP, (MACHINE.plural,), ("delete",)))
     return tuple(rules)
@@ -215,7 +215,7 @@ DRILL_RULES = (_WRITE_TASK_RESULTS, _GET_WORKFLOWS, *POD_EVENT_RULES)
 HOOK_RULES = (_WRITE_TASK_RESULTS,)
 """The RBAC rules that a hook's pod needs."""
 
-_GET_TEMPLATE = RbacRule(ARGO_GROUP, (WORKFLOW_TEMPLATE_KIND.plural,), ("get",), names=(WORKFLOW_TEMPLATE,))
+_GET_TEMPLATE = RbacRule(ARGO_GROUP, (WORKFLOW_TEMPLATE_KIND.plural,), ("get",), resource_names=(WORKFLOW_TEMPLATE,))
 
 SUBMITTER_RULES = (_WRITE_TASK_RESULTS, RbacRule(ARGO_GROUP, (WORKFLOW.plural,), ("get", "create")), _GET_TEMPLATE)
 """The RBAC rules that a rollout step of a user's Workflow needs, all in the Workflows' namespace."""
@@ -229,16 +229,16 @@ SENSOR_RULES = (RbacRule(ARGO_GROUP, (WORKFLOW.plural,), ("create",)),)
 # The RBAC verbs that the Argo EventSource and the backstop need on the objects of providers.
 EVENT_SOURCE_VERBS = ("list", "watch")
 BACKSTOP_VERBS = ("get", "list")
-EVENT_SOURCE_RULES = rules_for((TALOS_CONTROL_PLANE,), EVENT_SOURCE_VERBS)
+EVENT_SOURCE_RULES = rbac_rules_for((TALOS_CONTROL_PLANE,), EVENT_SOURCE_VERBS)
 
 
 # The backstop is the periodic job that starts the runs which Argo Events has failed to trigger.
 BACKSTOP_RULES = (
-    *rules_for((CLUSTER,), ("get",)),
-    *rules_for((MACHINE, MACHINE_SET, MACHINE_DEPLOYMENT, MACHINE_HEALTH_CHECK), ("list",)),
+    *rbac_rules_for((CLUSTER,), ("get",)),
+    *rbac_rules_for((MACHINE, MACHINE_SET, MACHINE_DEPLOYMENT, MACHINE_HEALTH_CHECK), ("list",)),
     RbacRule(COORDINATION_GROUP, (LEASE.plural,), LEASE_CREATE_VERBS),
 )
-"""The part of `backstop_rules` that is the same in every namespace."""
+"""The part of `backstop_rbac_rules` that is the same in every namespace."""
 
 BACKSTOP_RUN_RULES = (
     _WRITE_TASK_RESULTS,
@@ -248,7 +248,7 @@ BACKSTOP_RUN_RULES = (
 """The RBAC rules that the backstop needs in the Workflows' namespace, apart from those for the settings ConfigMaps."""
 
 
-def backstop_rules(
+def backstop_rbac_rules(
     providers: tuple[Kind, ...], leases: tuple[str, ...], permits: tuple[str, ...]
 ) -> tuple[RbacRule, ...]:
     """Return the RBAC rules of the backstop, the periodic job that starts missed runs, in a namespace of Clusters.
@@ -256,7 +256,7 @@ def backstop_rules(
     The backstop may read RolloutPermits but not write them, so it cannot grant a permit.
     """
     rules = list(BACKSTOP_RULES)
-    for rule in rules_for(providers, BACKSTOP_VERBS):
+    for rule in rbac_rules_for(providers, BACKSTOP_VERBS):
         # The backstop never watches, but a poll reads infrastructure machines only if it has all three read verbs.
         if INFRA_GROUP_PATTERN.fullmatch(rule.group):
             rules.append(replace(rule, verbs=READ_VERBS))
@@ -264,5 +264,5 @@ def backstop_rules(
             rules.append(rule)
     rules.append(RbacRule(COORDINATION_GROUP, (LEASE.plural,), LEASE_NAMED_VERBS, leases))
     if permits:
-        rules.append(RbacRule(GATE_GROUP, (ROLLOUT_PERMIT.plural,), ("get",), names=permits))
+        rules.append(RbacRule(GATE_GROUP, (ROLLOUT_PERMIT.plural,), ("get",), resource_names=permits))
     return tuple(rules)

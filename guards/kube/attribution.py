@@ -16,11 +16,11 @@ from guards.kube.ports import Object
 
 def attribute_to_object(error: Malformed, objects: Iterable[Object]) -> Malformed:
     """Return the error with the object and full path of its field, or unchanged if none of `objects` has that part."""
-    if error.part is None:
+    if error.path_root is None:
         return error
     for item in objects:
-        if path := _path_to(error.part, item):
-            return Malformed(describe_object(item), f"{path.removeprefix('.')}.{error.problem}", error.path)
+        if path := _path_to(error.path_root, item):
+            return Malformed(describe_object(item), f"{path.removeprefix('.')}.{error.problem}", error.field_path)
     return error
 
 

@@ -93,5 +93,5 @@ class Malformed(KubeError):
         """
         super().__init__(f"{subject}: {problem}" if problem else subject)
         self.problem = problem
-        self.path = path
-        self.part = part
+        self.field_path = path
+        self.path_root = part

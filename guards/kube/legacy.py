@@ -34,7 +34,7 @@ _ADVICE = re.compile(r"(?i)(next|then|check|or|if|to|unless|repair first)\b|.*\b
 _WAIVER = re.compile(r"add ([\w-]+/\S+) to preconditions\.waive")
 
 
-def split_commands(message: str) -> tuple[str, tuple[str, ...]]:
+def split_pause_commands(message: str) -> tuple[str, tuple[str, ...]]:
     """Split a failed step's status message into the failure reason and the suggested commands for pausing the rollout.
 
     Truncated commands are dropped. This is not only for old releases: the current release also uses it to parse Argo's
@@ -57,19 +57,19 @@ def convert_last_run(last: LastRun, stored: dict[str, Any]) -> LastRun:
 
     `stored` is the raw JSON from the Lease.
     """
-    if last.earlier:
-        last = replace(last, earlier=convert_last_run(last.earlier, stored["earlier"]))
+    if last.earlier_failed_run:
+        last = replace(last, earlier_failed_run=convert_last_run(last.earlier_failed_run, stored["earlier"]))
     if "commands" not in stored:
-        sentence, commands = split_commands(last.sentence)
-        last = replace(last, sentence=sentence, commands=commands)
+        sentence, commands = split_pause_commands(last.message)
+        last = replace(last, message=sentence, pause_commands=commands)
 
     if "causes" in stored or last.exit in (None, Exit.DONE):
         return last
-    result = recover_causes(last.result)
-    return replace(last, causes=result.causes, label=result.label)
+    result = recover_findings(last.result)
+    return replace(last, causes=result.causes, failure_label=result.label)
 
 
-def recover_causes(result: Result) -> Result:
+def recover_findings(result: Result) -> Result:
     """Return a failure that was stored only as a message, with the findings that the message cites.
 
     The remedies are not recovered. In plain text, a command that the run suggested looks the same as one that it

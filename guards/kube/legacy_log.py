@@ -31,7 +31,7 @@ from guards.core.history import (
     MachineState,
     MachineWaiting,
 )
-from guards.kube.legacy import FINDING_LINE, parse_cited_rule, split_commands
+from guards.kube.legacy import FINDING_LINE, parse_cited_rule, split_pause_commands
 
 _COUNTS_LINE = re.compile(
     r"(?P<scope>control-plane|workers|cluster): (?P<available>\d+)/(?P<replicas>\d+) available, "
@@ -61,7 +61,7 @@ def events_from_log(lines: Sequence[tuple[datetime | None, str]], started_at: da
             history.append(EventsDropped(at, of=MachineChanged.type, count=0))
             machines.note_gap()
         elif exit_line := _EXIT_LINE.fullmatch(text):
-            reason, commands = split_commands(exit_line["message"])
+            reason, commands = split_pause_commands(exit_line["message"])
             rule = parse_cited_rule(reason.rstrip("."))
             history.append(Ended(at, exit=int(exit_line["code"]), message=reason, commands=commands, rule=rule))
         else:

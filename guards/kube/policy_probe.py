@@ -53,20 +53,20 @@ _NO_CLOCK_MESSAGE = f"the RolloutPermit has no managedFields, or the admission p
 class PolicyProblem:
     """Why the admission policy is not in effect."""
 
-    text: str
+    message: str
     is_cache_stale: bool = False
     """The policy's cache does not show the last write of the RolloutPermit yet."""
-    needs_export: bool = False
+    is_policy_outdated: bool = False
     """The installed policy or CRD seems to be from an earlier release."""
 
 
 @dataclass(frozen=True, slots=True)
-class Enforcement:
+class PolicyEnforcement:
     """What a probe has found out about the admission policy."""
 
-    problem: str | None
+    inactive_reason: str | None
     """Why the policy is not in effect, or None if it is."""
-    expiry_problem: str | None
+    no_expiry_reason: str | None
     """Why an expiry would not be enforced, or None if it would."""
     gates_delete: bool = False
     """Whether the policy holds a control-plane machine by rejecting its DELETE, where it cannot check an expiry."""
@@ -81,23 +81,25 @@ def probe_policy(cluster: ManagementCluster, gate: Gate, *, deletes: bool = Fals
 
     Raises Conflict if the RolloutPermit has changed since `gate` was read, and KubeError for other API failures.
     """
-    if gate.missing:
-        return PolicyProblem(gate.missing)
+    if gate.not_found_message:
+        return PolicyProblem(gate.not_found_message)
     return _find_policy_problem(gate, _send_probe(cluster, gate), deletes=deletes)
 
 
-def probe_enforcement(cluster: ManagementCluster, clock: Clock, gate: Gate, *, deletes: bool = False) -> Enforcement:
+def probe_enforcement(
+    cluster: ManagementCluster, clock: Clock, gate: Gate, *, deletes: bool = False
+) -> PolicyEnforcement:
     """Check that the admission policy is active, as `probe_policy` does, and that it can also enforce expiry times."""
-    if gate.missing:
-        return Enforcement(problem=gate.missing, expiry_problem=gate.missing)
+    if gate.not_found_message:
+        return PolicyEnforcement(inactive_reason=gate.not_found_message, no_expiry_reason=gate.not_found_message)
 
     sent_at = clock.now()
     rejection = _send_probe(cluster, gate)
     if problem := _find_policy_problem(gate, rejection, deletes=deletes):
-        return Enforcement(problem=problem.text, expiry_problem=problem.text)
-    return Enforcement(
-        problem=None,
-        expiry_problem=_clock_problem(rejection, clock, sent_at),
+        return PolicyEnforcement(inactive_reason=problem.message, no_expiry_reason=problem.message)
+    return PolicyEnforcement(
+        inactive_reason=None,
+        no_expiry_reason=_clock_problem(rejection, clock, sent_at),
         gates_delete=GATES_DELETE_MARKER in rejection,
     )
 
@@ -135,8 +137,8 @@ def _dry_run_status(cluster: ManagementCluster, gate: Gate, fields: Object) -> s
 
 def _find_policy_problem(gate: Gate, rejection: str, *, deletes: bool) -> PolicyProblem | None:
     """Return the problem that the `rejection` of a probe reveals, or None. See `probe_policy` for `deletes`."""
-    namespace = gate.stored["metadata"]["namespace"]
-    version = gate.stored["metadata"]["resourceVersion"]
+    namespace = gate.raw_object["metadata"]["namespace"]
+    version = gate.raw_object["metadata"]["resourceVersion"]
     if rejection == _NOT_REJECTED:
         return PolicyProblem(
             "no admission policy rejected the probe: the policy or its binding is missing, "
@@ -147,7 +149,7 @@ def _find_policy_problem(gate: Gate, rejection: str, *, deletes: bool) -> Policy
     if GATE_LIVE_PREFIX in rejection:
         return PolicyProblem("the admission policy sees an outdated copy of the RolloutPermit", is_cache_stale=True)
     if "unknown field" in rejection:
-        return PolicyProblem(f"the RolloutPermit CRD {OUTDATED_ADVICE}", needs_export=True)
+        return PolicyProblem(f"the RolloutPermit CRD {OUTDATED_ADVICE}", is_policy_outdated=True)
     return PolicyProblem(f"the admission policy cannot be evaluated ({rejection})")
 
 
@@ -157,12 +159,14 @@ def _missing_capability(gate: Gate, rejection: str, *, deletes: bool) -> PolicyP
     A policy without a clock is accepted unless an override has an expiry, because that override would never end.
     """
     if GATES_SPEC_MARKER not in rejection:
-        return PolicyProblem(f"the admission policy or the RolloutPermit CRD {OUTDATED_ADVICE}", needs_export=True)
+        return PolicyProblem(
+            f"the admission policy or the RolloutPermit CRD {OUTDATED_ADVICE}", is_policy_outdated=True
+        )
     if GATE_CLOCK_PREFIX not in rejection:
-        stored_overrides = parse_gate(dict(gate.stored)).overrides
+        stored_overrides = parse_gate(dict(gate.raw_object)).overrides
         if any(override.expires_at for override in stored_overrides):
             problem = f"an override has an expiry that may be ignored until `gate close`: {_NO_CLOCK_MESSAGE}"
-            return PolicyProblem(problem, needs_export=True)
+            return PolicyProblem(problem, is_policy_outdated=True)
     if deletes and GATES_DELETE_MARKER not in rejection:
         return PolicyProblem("the admission policy was exported for another controlPlaneProvider")
     return None

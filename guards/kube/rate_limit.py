@@ -38,13 +38,13 @@ class RateLimiter:
     """
 
     def __init__(self, burst: int, per_minute: float, now: Callable[[], float]) -> None:
-        self.allow(burst, per_minute)
+        self.set_rate(burst, per_minute)
         self._now = now
         self._used_until = float("-inf")
         """The time until which the requests so far would last if they were spaced evenly at the long-run rate."""
         self._lock = threading.Lock()
 
-    def allow(self, burst: int, per_minute: float) -> None:
+    def set_rate(self, burst: int, per_minute: float) -> None:
         """Set the burst size and the rate per minute for future requests."""
         self._interval = 60 / per_minute
         self._burst_seconds = (burst - 1) * self._interval

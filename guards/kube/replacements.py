@@ -15,8 +15,8 @@ from datetime import datetime
 
 from pydantic.alias_generators import to_camel
 
-from guards.core.replacements import Cause, Departure, Records, Replacement
-from guards.core.workloads import Baseline, Workload
+from guards.core.replacements import Cause, Departure, Replacement, ReplacementRecords
+from guards.core.workloads import Workload, WorkloadBaseline
 from guards.kube.errors import Malformed
 from guards.kube.fields import (
     describe_object,
@@ -30,15 +30,16 @@ from guards.kube.fields import (
     require_str,
 )
 from guards.kube.ports import Object
+from guards.shared.stored import stored_key
 
 
-def parse_records(rollout_permit: Object) -> Records:
+def parse_replacement_records(rollout_permit: Object) -> ReplacementRecords:
     """Parse the machine replacement records in a RolloutPermit's status. Raises Malformed."""
     entries = get_dict(rollout_permit, "status", "replacements")
     roster = get_dict(rollout_permit, "status", "roster")
-    return Records(
+    return ReplacementRecords(
         replacements=tuple(_parse_replacement(rollout_permit, name, get_dict(entries, name)) for name in entries),
-        roster={pool: frozenset(get_str(roster, pool).split()) for pool in roster},
+        machine_names_by_pool={pool: frozenset(get_str(roster, pool).split()) for pool in roster},
         cluster_uid=get_str(rollout_permit, "status", "clusterUID"),
     )
 
@@ -56,35 +57,35 @@ def _parse_replacement(rollout_permit: Object, name: str, entry: Object) -> Repl
     permitted = get_dict(entry, "permitted")
     return Replacement(
         name=name,
-        pool=require_str(entry, "pool"),
+        pool_key=require_str(entry, "pool"),
         cause=Cause(cause),
         opened_at=opened_at,
-        departed=get_str(entry, "departed"),
-        departed_at=get_time(entry, "departedAt"),
+        removed_machine_name=get_str(entry, "departed"),
+        removal_started_at=get_time(entry, "departedAt"),
         gone_at=get_time(entry, "goneAt"),
-        successor=get_str(entry, "successor"),
-        in_place=get_bool(entry, "inPlace"),
-        scale_down=get_bool(entry, "scaleDown"),
-        was_ready=get_bool(entry, "wasReady"),
-        node_changed_at=get_time(entry, "nodeChangedAt"),
+        successor_name=get_str(entry, "successor"),
+        is_in_place=get_bool(entry, "inPlace"),
+        is_scale_down=get_bool(entry, "scaleDown"),
+        successor_was_ready=get_bool(entry, "wasReady"),
+        node_ready_transition_at=get_time(entry, "nodeChangedAt"),
         available_at=get_time(entry, "availableAt"),
-        permitted=_parse_departure(permitted) if permitted else None,
-        pending=tuple(map(_parse_departure, get_list(entry, "pending"))),
-        baseline=_parse_baseline(get_dict(entry, "baseline"), opened_at),
-        checked=get_bool(entry, "checked"),
-        waiting_for=get_str(entry, "waitingFor"),
+        permitted_departure=_parse_departure(permitted) if permitted else None,
+        departures_awaiting_hooks=tuple(map(_parse_departure, get_list(entry, "pending"))),
+        workload_baseline=_parse_baseline(get_dict(entry, "baseline"), opened_at),
+        has_passed_checks=get_bool(entry, "checked"),
+        wait_message=get_str(entry, "waitingFor"),
     )
 
 
-def _parse_baseline(entry: Object, opened_at: datetime) -> Baseline | None:
+def _parse_baseline(entry: Object, opened_at: datetime) -> WorkloadBaseline | None:
     if not entry:
         return None
-    return Baseline(
-        node=require_str(entry, "node"),
+    return WorkloadBaseline(
+        node_name=require_str(entry, "node"),
         hostname=get_str(entry, "hostname"),
         read_at=get_time(entry, "readAt") or opened_at,
         workloads=tuple(map(_parse_workload, get_list(entry, "workloads"))),
-        omitted=get_int(entry, "omitted") or 0,
+        omitted_count=get_int(entry, "omitted") or 0,
     )
 
 
@@ -93,41 +94,41 @@ def _parse_workload(entry: Object) -> Workload:
         kind=require_str(entry, "kind"),
         namespace=require_str(entry, "namespace"),
         name=require_str(entry, "name"),
-        ready=get_int(entry, "ready") or 0,
-        broken=get_int(entry, "broken") or 0,
-        labels=get_str_list(entry, "labels"),
-        resources=get_str_list(entry, "resources"),
-        template=get_str(entry, "template"),
-        selector=get_str(entry, "selector"),
+        required_ready_count=get_int(entry, "ready") or 0,
+        previously_broken_count=get_int(entry, "broken") or 0,
+        required_node_labels=get_str_list(entry, "labels"),
+        extended_resource_names=get_str_list(entry, "resources"),
+        node_selection_hash=get_str(entry, "template"),
+        pod_selector=get_str(entry, "selector"),
     )
 
 
 def _parse_departure(entry: Object) -> Departure:
     prepared = get_dict(entry, "prepared")
     return Departure(
-        machine=require_str(entry, "machine"),
-        node=get_str(entry, "node"),
+        machine_name=require_str(entry, "machine"),
+        node_name=get_str(entry, "node"),
         addresses=get_str(entry, "addresses"),
         version=get_str(entry, "version"),
-        prepared={hook: get_str(prepared, hook) for hook in prepared},
+        before_hook_results={hook: get_str(prepared, hook) for hook in prepared},
     )
 
 
-def serialize_records(records: Records) -> Object:
+def serialize_replacement_records(records: ReplacementRecords) -> Object:
     """Serialize the machine replacement records as RolloutPermit status fields.
 
     Replacements are stored in a map, so that a merge patch can remove one.
     """
     return {
         "replacements": {record.name: _serialize(record) for record in records.replacements},
-        "roster": {str(pool): " ".join(sorted(machines)) for pool, machines in records.roster.items()},
+        "roster": {str(pool): " ".join(sorted(machines)) for pool, machines in records.machine_names_by_pool.items()},
         "clusterUID": records.cluster_uid,
     }
 
 
-def _serialize(record: Replacement | Departure | Baseline | Workload) -> Object:
+def _serialize(record: Replacement | Departure | WorkloadBaseline | Workload) -> Object:
     """Convert a record to JSON with camelCase keys, omitting its empty fields."""
-    values = {to_camel(field.name): getattr(record, field.name) for field in fields(record)}
+    values = {to_camel(stored_key(field)): getattr(record, field.name) for field in fields(record)}
     if isinstance(record, Replacement):
         del values["name"]  # it is the key of the entry
     return {key: _to_json(value) for key, value in values.items() if value}
@@ -136,7 +137,7 @@ def _serialize(record: Replacement | Departure | Baseline | Workload) -> Object:
 def _to_json(value: object) -> object:
     if isinstance(value, tuple):
         return list(map(_to_json, value))
-    if isinstance(value, Departure | Baseline | Workload):
+    if isinstance(value, Departure | WorkloadBaseline | Workload):
         return _serialize(value)
     if isinstance(value, datetime):
         return format_timestamp(value)

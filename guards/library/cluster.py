@@ -135,11 +135,11 @@ class Cluster:
 
         with as_guard_errors(), recording.open():  # so that an error names the malformed object
             namespace, name = recorded.find_cluster(recording, cluster)
-            recorded.require_complete(recording, namespace, name)
-            run_parameters = settings.infer_from_objects(recording, namespace, name)
+            recorded.require_complete_recording(recording, namespace, name)
+            run_parameters = settings.infer_parameters(recording, namespace, name)
             for template in recording.objects_of_kind(WORKFLOW_TEMPLATE_KIND):
                 if get_str(template, "metadata", "name") == WORKFLOW_TEMPLATE:
-                    run_parameters = settings.read_from_template(recording, template, namespace, name)
+                    run_parameters = settings.read_template_parameters(recording, template, namespace, name)
         return cls(recording.open, run_parameters)
 
     def machines(self) -> tuple[Machine, ...]:
@@ -161,9 +161,9 @@ def _read_live_settings(api: ManagementCluster, cluster: str, workflow_namespace
     template = settings.get_installed_template(api, workflow_namespace)
     namespace = namespace or settings.find_cluster_namespace(name, template)
     if template:
-        return settings.read_from_template(api, template, namespace, name)
+        return settings.read_template_parameters(api, template, namespace, name)
 
-    run_parameters = settings.infer_from_objects(api, namespace, name)
+    run_parameters = settings.infer_parameters(api, namespace, name)
     settings.require_not_installed(api, workflow_namespace, run_parameters)
     return run_parameters
 
@@ -173,12 +173,12 @@ def _to_public_machine(machine: model.Machine) -> Machine:
         name=machine.name,
         scope="control-plane" if machine.scope == Scope.CONTROL_PLANE else "workers",
         pool=machine.pool,
-        node=machine.node,
+        node=machine.node_name,
         version=machine.version,
         created_at=machine.created_at,
         ready=is_ready(machine),
-        never_ready=machine.node_never_ready,
-        outdated=bool(machine.outdated),
+        never_ready=machine.was_node_never_ready,
+        outdated=bool(machine.outdated_reasons),
         deleting=machine.deleting_since is not None,
     )
 

@@ -49,7 +49,7 @@ def preflight(cluster: Cluster, parameters: RunParameters | None = None) -> Resu
     """
     with _open_reader(cluster, parameters) as reader:
         poll = reader.poll()
-        lease_state, why_locked = reader.lease.peek()
+        lease_state, why_locked = reader.lease.read_without_acquiring()
     return to_public_result(moment.preflight_now(poll, lease_state, why_locked), _list_run_only_checks(poll.parameters))
 
 
@@ -118,7 +118,7 @@ class _Reader:
 
     def poll(self) -> Poll:
         """Read all objects again, and update the run state with them."""
-        snapshot = self.observer.poll(self.observer.kinds)
+        snapshot = self.observer.poll(self.observer.polled_kinds)
         if self.prober:
             snapshot = self.prober.with_results(snapshot)
         run_state = self.run_state or RunState(started_at=snapshot.taken_at)
@@ -176,12 +176,12 @@ def _poll_until_settled(reader: _Reader, limit: timedelta) -> verdict.Result:
         is_last_poll = reader.clock.now() - started_at >= limit
         try:
             poll = reader.poll()
-            lease_state, _ = reader.lease.peek()
+            lease_state, _ = reader.lease.read_without_acquiring()
         except Unreachable:
             if is_last_poll:
                 raise
         else:
-            findings = moment.why_unsettled(poll, lease_state)
+            findings = moment.unsettled_findings(poll, lease_state)
             if not findings:
                 return verdict.Result(Exit.DONE, moment.describe_settled(poll))
             if is_last_poll:

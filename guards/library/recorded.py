@@ -55,7 +55,7 @@ def find_cluster(recording: Recording, requested_name: str | None) -> tuple[str,
     return matching[0]
 
 
-def require_complete(recording: Recording, namespace: str, name: str) -> None:
+def require_complete_recording(recording: Recording, namespace: str, name: str) -> None:
     """Raise GuardError if the recording lacks a whole kind that the Cluster uses.
 
     For example, without the TalosConfigs, outdated control-plane machines would seem to be up to date.

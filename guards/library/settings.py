@@ -55,7 +55,7 @@ def find_cluster_namespace(name: str, template: Object | None) -> str:
     return namespaces[0] if namespaces else "default"
 
 
-def read_from_template(api: ManagementCluster, template: Object, namespace: str, name: str) -> dict[str, str]:
+def read_template_parameters(api: ManagementCluster, template: Object, namespace: str, name: str) -> dict[str, str]:
     """Return the parameters that a run of the installed WorkflowTemplate would have."""
     read_config_map = config_map_reader(api, get_str(template, "metadata", "namespace"))
     values = read_installed_parameters(template, namespace, name, read_config_map)
@@ -65,7 +65,7 @@ def read_from_template(api: ManagementCluster, template: Object, namespace: str,
     return {key: values[key] for key in known_keys if key in values}
 
 
-def infer_from_objects(api: ManagementCluster, namespace: str, name: str) -> dict[str, str]:
+def infer_parameters(api: ManagementCluster, namespace: str, name: str) -> dict[str, str]:
     """Return the default parameters, with the mode and the control-plane provider that the objects show."""
     values = {"clusterName": name, "clusterNamespace": namespace}
     read_parameters(values)  # validates the names before a request uses them

@@ -86,7 +86,7 @@ class EventLog:
         else:
             self._single_events[event.type] = entry
 
-    def text(self) -> str:
+    def to_json(self) -> str:
         """Return the JSON array, with one `dropped` event in place of each type's omitted events."""
         entries = list(self._single_events.values())
         for event_type, buffer in self._buffers.items():

@@ -51,7 +51,7 @@ class _History:
     events: event_log.EventLog
 
     def outputs(self) -> dict[str, str]:
-        return {"timeline": self.timeline.text(), event_log.EVENTS_OUTPUT: self.events.text()}
+        return {"timeline": self.timeline.text(), event_log.EVENTS_OUTPUT: self.events.to_json()}
 
 
 class Journal:
@@ -299,7 +299,7 @@ def _suspension_outputs(result: Result) -> dict[str, str]:
     if result.resume_in:
         duration = f"{math.ceil(result.resume_in.total_seconds())}s"
 
-    waiting_subject = wait.before or "rollout"
+    waiting_subject = wait.delayed_machines_text or "rollout"
     reason = printable(sentences.format_findings([wait.finding], LINE_LIMIT), LINE_LIMIT)
     return {
         suspension.SUSPEND_OUTPUT: duration,

@@ -21,16 +21,18 @@ _DEFAULT_MODE = "metadata"
 """The mode of a BareMetalHost that sets none. It erases the partition tables."""
 
 
-def read_circumstances(
+def read_removal_circumstances(
     context: ProbeContext, pool: Pool, machine: Machine, machine_object: Object
 ) -> RemovalCircumstances:
     """Return how this machine would be removed. Raises KubeError."""
     parameters = context.parameters
     return RemovalCircumstances(
-        erasure=_read_erasure(context, get_dict(machine_object, "spec", "infrastructureRef")),
+        disk_erasure=_read_erasure(context, get_dict(machine_object, "spec", "infrastructureRef")),
         is_drained=not deletes_nodes_at_once(pool),
-        remediation_deletes=parameters.max_remediations > 0 and parameters.remediate is not Remediate.REBOOT,
-        health_checks=tuple(check.name for check in context.snapshot.health_checks if machine.name in check.machines),
+        remediation_may_delete=parameters.max_remediations > 0 and parameters.remediate is not Remediate.REBOOT,
+        machine_health_check_names=tuple(
+            check.name for check in context.snapshot.machine_health_checks if machine.name in check.machine_names
+        ),
     )
 
 

@@ -6,7 +6,7 @@ from pathlib import Path
 from typing import Any, TypeVar
 
 from guards.core.model import Pool, Snapshot
-from guards.core.outcomes import Outcome
+from guards.core.outcomes import PreconditionOutcome
 from guards.kube.access import MACHINE_DEPLOYMENT, Kind
 from guards.kube.capi.control_planes import registry
 from guards.kube.capi.control_planes.adapter import Adapter
@@ -17,7 +17,7 @@ from guards.kube.fields import get_dict, get_int, require_str
 from guards.kube.ports import ManagementCluster, Object
 from guards.parameters import Parameters, Scope
 from guards.shared.naming import CLUSTER_LABEL
-from guards.shared.values import Installation, Reference
+from guards.shared.values import Reference, TalosInstallation
 from guards.talos.ports import TalosHosts
 
 T = TypeVar("T")
@@ -54,9 +54,9 @@ class ProbeContext:
     tools: ProbeTools = field(default_factory=ProbeTools)
     process_cache: dict[Any, Any] = field(default_factory=dict)
     """A cache that all probes share for the lifetime of the process. Each probe gives its keys its own prefix."""
-    every_pool: bool = False
+    evaluates_all_pools: bool = False
     """Whether to evaluate as if every machine were to be replaced."""
-    installations: dict[str, Installation] = field(default_factory=dict)
+    talos_installations: dict[str, TalosInstallation] = field(default_factory=dict)
     """The Talos installation that the `hosts` probe has identified on each host to reboot, by Machine name."""
     _evaluation_cache: dict[Hashable, Any] = field(default_factory=dict)
 
@@ -114,19 +114,19 @@ class ProbeContext:
         assert adapter is not None, "a poll has only pools that an adapter reads"
         return adapter
 
-    def infrastructure_of(self, pool: Pool) -> Reference:
+    def infrastructure_ref_of(self, pool: Pool) -> Reference:
         """Return the infrastructure template of the pool's new machines."""
         if pool.scope is Scope.WORKERS:
-            return parse_machine_template(self.pool_object(pool)).infrastructure
+            return parse_machine_template(self.pool_object(pool)).infrastructure_ref
         return parse_reference(self.pool_object(pool), *self.adapter_of(pool).infrastructure_path)
 
-    def bootstrap_of(self, pool: Pool) -> tuple[str, Object] | None:
+    def bootstrap_config_of(self, pool: Pool) -> tuple[str, Object] | None:
         """Return the kind and spec of the pool's bootstrap configuration, or None if it has no such template."""
         if pool.scope is Scope.CONTROL_PLANE:
             adapter = self.adapter_of(pool)
             return adapter.bootstrap.name, get_dict(self.pool_object(pool), *adapter.config_path)
 
-        template_ref = parse_machine_template(self.pool_object(pool)).bootstrap
+        template_ref = parse_machine_template(self.pool_object(pool)).bootstrap_ref
         if not template_ref.name:
             return None
         template = self.find_template(template_ref)
@@ -154,7 +154,7 @@ def _with_name(resource: Object) -> tuple[str, Object]:
     return require_str(resource, "metadata", "name"), resource
 
 
-ProbeFunction = Callable[[ProbeContext, Pool], Iterable[Outcome]]
+ProbeFunction = Callable[[ProbeContext, Pool], Iterable[PreconditionOutcome]]
 """The type of a function that checks preconditions for one pool and yields those that are not met.
 
 If the function raises an API error, its result for that pool counts as unknown.

@@ -16,7 +16,7 @@ from guards.shared.remedies import in_workload_cluster
 from guards.shared.storage import parse_storage
 from guards.shared.text import printable
 from guards.shared.workload_access import KUBECONFIGS_SECRET
-from guards.storage.copies import Wipe, find_wipe_losses
+from guards.storage.copies import HostWipe, find_wipe_losses
 
 
 def find_storage_risks(context: ProbeContext, poll: Poll, host: FreedHost) -> tuple[DataRisk, ...]:
@@ -25,8 +25,8 @@ def find_storage_risks(context: ProbeContext, poll: Poll, host: FreedHost) -> tu
     A risk is either data that has no good copy on a remaining Node, or a storage system that cannot be read.
     """
     record = find_host_replacement(poll, host)
-    departed_at = record.departed_at if record else None
-    wipe = Wipe(host.node, leaving_nodes(poll), departed_at or host.since)
+    departed_at = record.removal_started_at if record else None
+    wipe = HostWipe(host.node_name, leaving_nodes(poll), departed_at or host.stage_since)
 
     risks = []
     for entry in parse_storage(poll.parameters.storage):
@@ -38,5 +38,5 @@ def find_storage_risks(context: ProbeContext, poll: Poll, host: FreedHost) -> tu
 
         for copy in last_copies:
             remedies = tuple(in_workload_cluster(remedy) if remedy.commands else remedy for remedy in copy.remedies)
-            risks.append(DataRisk(copy.name, copy.text, remedies))
+            risks.append(DataRisk(copy.waiver_name, copy.text, remedies))
     return drop_waived_risks(poll, risks)

@@ -12,10 +12,10 @@ from guards.core.evidence import FailedQuery, NoAnswerReason
 from guards.core.model import Machine
 from guards.core.preconditions.host_supply import machines_to_replace
 from guards.core.preconditions.hosts import Host, HostProblem, HostState, Inventory
-from guards.core.remediation.credential import why_credential_unusable
+from guards.core.remediation.credential import unusable_credential_reason
 from guards.probes.context import ProbeContext
 from guards.shared.naming import talosconfig_key
-from guards.shared.values import Installation
+from guards.shared.values import TalosInstallation
 from guards.talos.ports import BadCredential, NoCredential, TalosHosts
 
 
@@ -26,10 +26,12 @@ def allow_rebootable_hosts(context: ProbeContext, inventory: Inventory) -> Inven
     problem, because no run reboots it.
     """
     outdated_machines = _outdated_machines_by_name(context, inventory)
-    to_reboot = [host for host in inventory.hosts if host.needs_reboot and host.machine in outdated_machines]
+    to_reboot = [
+        host for host in inventory.hosts if host.needs_reboot_to_wipe and host.machine_name in outdated_machines
+    ]
     addresses = {}
     for host in to_reboot:
-        machine = outdated_machines[host.machine]
+        machine = outdated_machines[host.machine_name]
         addresses[host.name] = (*machine.addresses, *host.addresses)
     reboot_results = _identify_hosts(context, to_reboot, addresses)
 
@@ -40,7 +42,7 @@ def allow_rebootable_hosts(context: ProbeContext, inventory: Inventory) -> Inven
 def _outdated_machines_by_name(context: ProbeContext, inventory: Inventory) -> dict[str, Machine]:
     outdated_machines: dict[str, Machine] = {}
     for pool in context.snapshot.pools:
-        if pool.reference in inventory.templates:
+        if pool.reference in inventory.template_matches:
             for machine in machines_to_replace(context.snapshot, pool):
                 outdated_machines[machine.name] = machine
     return outdated_machines
@@ -49,9 +51,9 @@ def _outdated_machines_by_name(context: ProbeContext, inventory: Inventory) -> d
 def _with_reboot_result(host: Host, reboot_results: dict[str, HostProblem | None]) -> Host:
     """Replace the host's power problem with the reason why it cannot be rebooted, or with None if it can."""
     if host.name in reboot_results:
-        return replace(host, power=reboot_results[host.name])
-    if host.needs_reboot and host.state is HostState.FREE:
-        return replace(host, power=None)  # it reboots by itself until Sidero allocates it
+        return replace(host, power_problem=reboot_results[host.name])
+    if host.needs_reboot_to_wipe and host.state is HostState.FREE:
+        return replace(host, power_problem=None)  # it reboots by itself until Sidero allocates it
     return host
 
 
@@ -74,8 +76,8 @@ def _identify_hosts(
     answers = talos.identify(addresses)
     for host in hosts:
         answer = _find_installation(host, answers[host.name])
-        if isinstance(answer, Installation):
-            context.installations[host.machine] = answer
+        if isinstance(answer, TalosInstallation):
+            context.talos_installations[host.machine_name] = answer
             problems[host.name] = None
         else:
             problems[host.name] = answer
@@ -85,7 +87,7 @@ def _identify_hosts(
 def _credential_problem(talos: TalosHosts, context: ProbeContext) -> str | None:
     """Return why the run's Talos credential cannot be used, or None if it can."""
     try:
-        return why_credential_unusable(talos.credential(), context.snapshot.taken_at, context.parameters)
+        return unusable_credential_reason(talos.credential(), context.snapshot.taken_at, context.parameters)
     except NoCredential:
         cluster = context.snapshot.cluster
         return f"the Talos Secret has no key {talosconfig_key(cluster.namespace, cluster.name)}"
@@ -93,23 +95,25 @@ def _credential_problem(talos: TalosHosts, context: ProbeContext) -> str | None:
         return error.problem
 
 
-def _find_installation(host: Host, answers: Iterable[Installation | FailedQuery]) -> Installation | HostProblem:
+def _find_installation(
+    host: Host, answers: Iterable[TalosInstallation | FailedQuery]
+) -> TalosInstallation | HostProblem:
     """Return the installation that runs on this host, or a problem that says what each of its addresses answered."""
     failures = []
     may_recover = False
     for answer in answers:
         if isinstance(answer, FailedQuery):
-            failures.append(answer.text)
-            if answer.why is NoAnswerReason.UNREACHABLE:
+            failures.append(answer.message)
+            if answer.reason is NoAnswerReason.UNREACHABLE:
                 may_recover = True
         elif answer.runs_on(host.name):  # Sidero names a Server after its UUID
             return answer
         else:
-            failures.append(f"{answer.address}: the host has the UUID {answer.uuid}")
+            failures.append(f"{answer.address}: the host has the UUID {answer.host_uuid}")
 
     details = "; ".join(failures) or "it has no IP address"
     return HostProblem(
         f"has no power management, and does not identify itself to the run ({details})",
         "let the run's pods reach its Talos API, or waive this and reboot it by hand",
-        uncertain=may_recover,
+        is_inconclusive=may_recover,
     )

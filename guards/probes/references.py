@@ -8,7 +8,7 @@ from collections.abc import Iterator
 from typing import NamedTuple
 
 from guards.core.model import Pool
-from guards.core.outcomes import Outcome, Status
+from guards.core.outcomes import PreconditionOutcome, Status
 from guards.kube.access import BOOTSTRAP_GROUP, SECRET, pluralize_kind
 from guards.kube.capi.control_planes import registry
 from guards.kube.capi.templates import parse_machine_template
@@ -44,13 +44,13 @@ class _Metal3Reference(NamedTuple):
     namespace: str
 
 
-def references(context: ProbeContext, pool: Pool) -> Iterator[Outcome]:
+def check_references(context: ProbeContext, pool: Pool) -> Iterator[PreconditionOutcome]:
     """Yield each template or Secret that is missing, or that the caller may not read."""
     templates, secrets = _direct_references(context, pool)
     while templates:
         template_ref = templates.pop(0)
         spec = _read_template_spec(context, pool, template_ref)
-        if isinstance(spec, Outcome):
+        if isinstance(spec, PreconditionOutcome):
             yield spec
             continue
 
@@ -68,39 +68,43 @@ def references(context: ProbeContext, pool: Pool) -> Iterator[Outcome]:
         yield from _check_secret(context, pool, name, key)
 
 
-def _in_other_namespace(pool: Pool, template_ref: Reference, field: str, name: str) -> Outcome:
+def _in_other_namespace(pool: Pool, template_ref: Reference, field: str, name: str) -> PreconditionOutcome:
     message = f"{field} of {template_ref} is in another namespace"
-    return Outcome(rule="missing-secret", status=Status.SKIPPED, pool=pool.reference, name=name, text=message)
+    return PreconditionOutcome(
+        rule="missing-secret", status=Status.SKIPPED, pool_reference=pool.reference, object_name=name, message=message
+    )
 
 
 def _direct_references(context: ProbeContext, pool: Pool) -> tuple[list[Reference], list[_SecretKey]]:
     """Return the templates that the pool itself refers to, and the name and key of each such Secret."""
-    infrastructure = context.infrastructure_of(pool)
+    infrastructure = context.infrastructure_ref_of(pool)
     if pool.scope is Scope.CONTROL_PLANE:
         config = get_dict(context.pool_object(pool), *context.adapter_of(pool).config_path)
         return [infrastructure], _secrets_in(config)
 
     template = parse_machine_template(context.pool_object(pool))
-    if template.bootstrap.name:
-        return [infrastructure, template.bootstrap], []
-    if template.data_secret:
-        return [infrastructure], [_SecretKey(template.data_secret, "value")]  # Cluster API's key for bootstrap data
+    if template.bootstrap_ref.name:
+        return [infrastructure, template.bootstrap_ref], []
+    if template.data_secret_name:
+        return [infrastructure], [
+            _SecretKey(template.data_secret_name, "value")
+        ]  # Cluster API's key for bootstrap data
     return [infrastructure], []
 
 
-def _read_template_spec(context: ProbeContext, pool: Pool, template_ref: Reference) -> Object | Outcome:
+def _read_template_spec(context: ProbeContext, pool: Pool, template_ref: Reference) -> Object | PreconditionOutcome:
     """Return a template's `spec.template.spec`, or the precondition result if it is missing or unreadable."""
     try:
         template = context.find_template(template_ref)
     except NotServed as error:
         message = f"the kind of {template_ref} is not served ({error})"
         fix = safe_remedy(f"install the provider of {template_ref.kind}, or correct the reference in git")
-        return Outcome(
+        return PreconditionOutcome(
             rule="missing-template",
             status=Status.FAILED,
-            pool=pool.reference,
-            name=template_ref.name,
-            text=message,
+            pool_reference=pool.reference,
+            object_name=template_ref.name,
+            message=message,
             remedies=(fix,),
         )
     except Unauthenticated:  # a subclass of Forbidden, but invalid credentials must not be ignored
@@ -113,7 +117,7 @@ def _read_template_spec(context: ProbeContext, pool: Pool, template_ref: Referen
     return get_dict(template, "spec", "template", "spec")
 
 
-def _unreadable_template(context: ProbeContext, pool: Pool, template_ref: Reference) -> Outcome:
+def _unreadable_template(context: ProbeContext, pool: Pool, template_ref: Reference) -> PreconditionOutcome:
     """Return the precondition result for a template that the run has no permission to list.
 
     If the template belongs to a configured provider, the generated Role should have allowed this. The result is then
@@ -128,12 +132,12 @@ def _unreadable_template(context: ProbeContext, pool: Pool, template_ref: Refere
 
     plural = pluralize_kind(template_ref.kind)
     message = f"{template_ref}: listing {plural} in namespace {context.namespace} is forbidden"
-    return Outcome(
+    return PreconditionOutcome(
         rule="missing-template",
         status=status,
-        pool=pool.reference,
-        name=template_ref.name,
-        text=message,
+        pool_reference=pool.reference,
+        object_name=template_ref.name,
+        message=message,
         remedies=(safe_remedy(fix),),
     )
 
@@ -145,15 +149,17 @@ def _is_of_configured_provider(context: ProbeContext, template_ref: Reference) -
     return adapter is not None and template_ref.kind == adapter.bootstrap_template.name
 
 
-def _missing_template(context: ProbeContext, pool: Pool, template_ref: Reference, *, deleting: bool) -> Outcome:
+def _missing_template(
+    context: ProbeContext, pool: Pool, template_ref: Reference, *, deleting: bool
+) -> PreconditionOutcome:
     state = "is being deleted" if deleting else f"does not exist in namespace {context.namespace}"
     message = f"{template_ref} {state}, so no replacement can be created"
-    return Outcome(
+    return PreconditionOutcome(
         rule="missing-template",
         status=Status.FAILED,
-        pool=pool.reference,
-        name=template_ref.name,
-        text=printable(message, _MAX_MESSAGE_CHARS),
+        pool_reference=pool.reference,
+        object_name=template_ref.name,
+        message=printable(message, _MAX_MESSAGE_CHARS),
         remedies=_creation_remedies(template_ref),
     )
 
@@ -190,7 +196,7 @@ def _read_secret_keys(context: ProbeContext, name: str) -> frozenset[str] | None
     return frozenset(get_dict(context.cluster.get(SECRET, context.namespace, name), "data"))
 
 
-def _check_secret(context: ProbeContext, pool: Pool, name: str, key: str) -> Iterator[Outcome]:
+def _check_secret(context: ProbeContext, pool: Pool, name: str, key: str) -> Iterator[PreconditionOutcome]:
     """Yield an outcome if the Secret is missing, is unreadable or lacks `key`."""
     subject = f"Secret {context.namespace}/{printable(name, _MAX_NAME_CHARS)}"
     try:
@@ -201,17 +207,23 @@ def _check_secret(context: ProbeContext, pool: Pool, name: str, key: str) -> Ite
 
     if keys is None:
         message = f"{subject} may not be read"
-        yield Outcome(rule="missing-secret", status=Status.SKIPPED, pool=pool.reference, name=name, text=message)
+        yield PreconditionOutcome(
+            rule="missing-secret",
+            status=Status.SKIPPED,
+            pool_reference=pool.reference,
+            object_name=name,
+            message=message,
+        )
     elif key != _ANY_KEY and key not in keys:
         yield _unusable_secret(pool, name, subject, f"has no key {printable(key, _MAX_NAME_CHARS)}")
 
 
-def _unusable_secret(pool: Pool, name: str, subject: str, problem: str) -> Outcome:
-    return Outcome(
+def _unusable_secret(pool: Pool, name: str, subject: str, problem: str) -> PreconditionOutcome:
+    return PreconditionOutcome(
         rule="missing-secret",
         status=Status.FAILED,
-        pool=pool.reference,
-        name=name,
-        text=f"{subject} {problem}, so a replacement cannot start",
+        pool_reference=pool.reference,
+        object_name=name,
+        message=f"{subject} {problem}, so a replacement cannot start",
         remedies=_creation_remedies(subject),
     )

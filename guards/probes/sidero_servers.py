@@ -32,11 +32,13 @@ def read_servers(cluster: ManagementCluster, names: Collection[str]) -> dict[str
         states[name] = ServerState(
             accepted=get_bool(server, "spec", "accepted") and not is_deleting(server),
             has_power_management=has_power_management(server),
-            bound=name in bound_servers,
+            has_server_binding=name in bound_servers,
             in_use=get_bool(server, "status", "inUse"),
-            clean=get_bool(server, "status", "isClean"),
-            wiping=_is_wiping(server),
-            named_by=tuple(machine for machine, server_name in server_references if server_name == name),
+            is_clean=get_bool(server, "status", "isClean"),
+            is_wiping=_is_wiping(server),
+            referring_metal_machines=tuple(
+                machine for machine, server_name in server_references if server_name == name
+            ),
         )
     return states
 

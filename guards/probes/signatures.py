@@ -4,12 +4,12 @@ from guards.probes import disruption_budgets, hosts, images, references, success
 from guards.probes.context import ProbeFunction
 
 PROBES: list[ProbeFunction] = [
-    disruption_budgets.disruption_budgets,
-    hosts.hosts,
-    images.images,
-    references.references,
+    disruption_budgets.check_disruption_budgets,
+    hosts.check_hosts,
+    images.check_images,
+    references.check_references,
     successors.check_templates,
-    talos_config.talos_config,
-    volumes.last_copies,
-    volumes.local_volumes,
+    talos_config.check_talos_config,
+    volumes.check_last_copies,
+    volumes.check_local_volumes,
 ]

@@ -14,7 +14,7 @@ from contextlib import contextmanager
 
 from guards.core.gate.machines.versions import parse_version_numbers
 from guards.core.model import Pool
-from guards.core.outcomes import Outcome, Status
+from guards.core.outcomes import PreconditionOutcome, Status
 from guards.judge.findings import Rule, RuleLevel
 from guards.judge.kubeadm import needs_kubelet_binding
 from guards.judge.rules import GATE_VERSION_RULES, RULES, judge
@@ -33,17 +33,19 @@ from guards.shared.preconditions import Probe, parse_probes
 from guards.shared.text import printable
 from guards.shared.values import Reference
 
-IMAGE_RULES = tuple(rule for rule in RULES if rule.precondition == "missing-image")
+IMAGE_RULES = tuple(rule for rule in RULES if rule.precondition_id == "missing-image")
 CONFIGURATION_RULES = tuple(rule for rule in RULES if rule not in (*IMAGE_RULES, *GATE_VERSION_RULES))
 _STATUS_BY_LEVEL = {RuleLevel.ERROR: Status.FAILED, RuleLevel.UNKNOWN: Status.UNKNOWN}
 _MAX_MESSAGE_CHARS = 900
 _TEMPLATE_SPEC_PATH = ("spec", "template", "spec")
 
 
-def check_templates(context: ProbeContext, pool: Pool) -> Iterator[Outcome]:
+def check_templates(context: ProbeContext, pool: Pool) -> Iterator[PreconditionOutcome]:
     """Yield the errors and warnings that a pool's templates show without talosctl. `export` reports the same ones."""
     try:
-        successor = read_successor(context, pool, Capabilities(assumes_provider=False, cache=context.process_cache))
+        successor = read_successor(
+            context, pool, Capabilities(assumes_tested_provider=False, cache=context.process_cache)
+        )
     except (Unauthenticated, VersionRegressed):
         raise
     except KubeError:  # the `references` or `images` probe has read the same objects, and reports the error
@@ -55,19 +57,19 @@ def check_templates(context: ProbeContext, pool: Pool) -> Iterator[Outcome]:
             yield outcome
 
 
-def evaluate_rules(pool: Pool, successor: Successor, rules: Iterable[Rule]) -> Iterator[Outcome]:
+def evaluate_rules(pool: Pool, successor: Successor, rules: Iterable[Rule]) -> Iterator[PreconditionOutcome]:
     """Apply the rules to the pool's next machine, and return their findings as outcomes, without duplicates."""
     outcomes = []
     for rule, finding in judge(successor, rules):
         message = finding.text
-        if str(finding.part) != pool.reference:  # name the object at fault, unless it is the pool itself
-            message = f"{finding.part}: {message}"
-        outcome = Outcome(
-            rule=rule.precondition,
+        if str(finding.config_object) != pool.reference:  # name the object at fault, unless it is the pool itself
+            message = f"{finding.config_object}: {message}"
+        outcome = PreconditionOutcome(
+            rule=rule.precondition_id,
             status=_STATUS_BY_LEVEL.get(finding.level, Status.SKIPPED),
-            pool=pool.reference,
-            name=finding.waiver_name,
-            text=printable(message, _MAX_MESSAGE_CHARS),
+            pool_reference=pool.reference,
+            object_name=finding.waiver_name,
+            message=printable(message, _MAX_MESSAGE_CHARS),
             is_warning=finding.level is RuleLevel.WARNING,
         )
         outcomes.append(outcome)
@@ -85,7 +87,7 @@ def read_successor(context: ProbeContext, pool: Pool, capabilities: Capabilities
     bootstrap_kind, bootstrap = _read_bootstrap(context, pool)
     is_talos = bootstrap_kind == "TalosConfig"
 
-    reference = context.infrastructure_of(pool)
+    reference = context.infrastructure_ref_of(pool)
     infrastructure = _read_infrastructure(context, reference)
     servers = _read_servers(context, pool, infrastructure, capabilities) if is_talos else None
     server_class = _read_server_class(context, infrastructure, capabilities)
@@ -93,9 +95,9 @@ def read_successor(context: ProbeContext, pool: Pool, capabilities: Capabilities
 
     network = None
     provider_talos = None
-    if capabilities.talosctl and is_talos:
+    if capabilities.get_talosctl and is_talos:
         network = _read_network(context)
-        provider_talos = context.read_once(talos_inputs.read_provider_talos)
+        provider_talos = context.read_once(talos_inputs.read_provider_talos_version)
 
     oldest_version = _find_oldest_version(context, pool)
     return Successor(
@@ -107,12 +109,12 @@ def read_successor(context: ProbeContext, pool: Pool, capabilities: Capabilities
         infrastructure_kind=reference.kind,
         infrastructure=infrastructure,
         server_class=server_class,
-        servers=servers,
+        candidate_servers=servers,
         environments=environments,
-        network=network,
-        provider_talos=provider_talos,
-        provider=context.parameters.control_plane_provider,
-        kubeadm_provider=_read_kubeadm_provider(context, pool, bootstrap_kind, oldest_version),
+        cluster_network=network,
+        provider_talos_version=provider_talos,
+        control_plane_provider=context.parameters.control_plane_provider,
+        kubeadm_provider_version=_read_kubeadm_provider(context, pool, bootstrap_kind, oldest_version),
         before_change=Successor(pool_config, is_control_plane, YamlNode(oldest_version, NO_LOCATION)),
         capabilities=capabilities,
     )
@@ -120,7 +122,7 @@ def read_successor(context: ProbeContext, pool: Pool, capabilities: Capabilities
 
 def _find_oldest_version(context: ProbeContext, pool: Pool) -> str:
     """Return the lowest Kubernetes version among the pool's machines. Empty if none has a version."""
-    versions = [machine.version for machine in context.snapshot.machines_in(pool) if machine.version]
+    versions = [machine.version for machine in context.snapshot.machines_in_pool(pool) if machine.version]
     return min(versions, key=parse_version_numbers, default="")
 
 
@@ -130,16 +132,16 @@ def _read_bootstrap(context: ProbeContext, pool: Pool) -> tuple[str, ConfigObjec
         kind = context.adapter_of(pool).bootstrap.name
         source_kind, source_name = pool.kind, pool.name
     else:
-        template = parse_machine_template(context.pool_object(pool)).bootstrap
+        template = parse_machine_template(context.pool_object(pool)).bootstrap_ref
         kind = template.kind.removesuffix("Template")
         source_kind, source_name = template.kind, template.name
 
     config = None
     if kind == "TalosConfig" or pool.scope is Scope.CONTROL_PLANE:
-        config = context.bootstrap_of(pool)
+        config = context.bootstrap_config_of(pool)
     elif kind == "KubeadmConfig":
         with _ignore_inaccessible():  # under a Talos control plane, a run may not read these templates
-            config = context.bootstrap_of(pool)
+            config = context.bootstrap_config_of(pool)
 
     if config is None:
         return kind, None
@@ -196,7 +198,7 @@ def _read_environments(context: ProbeContext) -> dict[str, ConfigObject]:
 
 def _may_read_servers(context: ProbeContext, capabilities: Capabilities) -> bool:
     # A run has only the permissions of its probes. `plan` has talosctl, and the user's permissions.
-    return bool(capabilities.talosctl) or _has_probe(context, Probe.HOSTS)
+    return bool(capabilities.get_talosctl) or _has_probe(context, Probe.HOSTS)
 
 
 def _may_read_classes(context: ProbeContext, capabilities: Capabilities) -> bool:

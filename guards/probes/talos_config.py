@@ -9,7 +9,7 @@ from contextlib import ExitStack
 from functools import cache
 
 from guards.core.model import Pool
-from guards.core.outcomes import Outcome, Status
+from guards.core.outcomes import PreconditionOutcome, Status
 from guards.judge.successor import Capabilities
 from guards.kube.capi.templates import parse_machine_template
 from guards.probes.context import ProbeContext
@@ -18,7 +18,7 @@ from guards.shared.remedies import safe_remedy
 from guards.talos.talosctl import Talosctl, TalosctlUnavailable, talosctl_session
 
 
-def talos_config(context: ProbeContext, pool: Pool) -> Iterator[Outcome]:
+def check_talos_config(context: ProbeContext, pool: Pool) -> Iterator[PreconditionOutcome]:
     """Yield each fault in the configuration of the pool's next machine, and what could not be checked."""
     with ExitStack() as stack:
 
@@ -30,18 +30,18 @@ def talos_config(context: ProbeContext, pool: Pool) -> Iterator[Outcome]:
                 raise TalosctlUnavailable("talosctl is not available; install it")
             return stack.enter_context(talosctl_session(program))
 
-        capabilities = Capabilities(talosctl=open_talosctl, live=True, cache=context.process_cache)
+        capabilities = Capabilities(get_talosctl=open_talosctl, has_live_objects=True, cache=context.process_cache)
         successor = read_successor(context, pool, capabilities)
         if successor.uses_talos and successor.talos_config is None:
-            template_ref = parse_machine_template(context.pool_object(pool)).bootstrap
+            template_ref = parse_machine_template(context.pool_object(pool)).bootstrap_ref
             text = f"{template_ref.kind} {template_ref.name}: it does not exist"
             fix = safe_remedy(f"create {template_ref.kind} {template_ref.name}, or correct the reference in git")
-            yield Outcome(
+            yield PreconditionOutcome(
                 rule="talos-config",
                 status=Status.UNKNOWN,
-                pool=pool.reference,
-                name=template_ref.name,
-                text=text,
+                pool_reference=pool.reference,
+                object_name=template_ref.name,
+                message=text,
                 remedies=(fix,),
             )
 

@@ -9,7 +9,7 @@ from collections.abc import Iterator, Mapping
 
 from guards.core.model import Pool
 from guards.judge.successor import NO_LOCATION, SERVER_KEYS, ConfigObject
-from guards.judge.talos.releases import talos_of_provider_image
+from guards.judge.talos.releases import provider_image_talos_version
 from guards.kube.access import (
     CLUSTER_WIDE,
     INFRA_GROUP,
@@ -65,7 +65,7 @@ def _server_names_in_class(context: ProbeContext, pool: Pool, class_name: str) -
     """Return the Servers of a ServerClass that the pool uses now, followed by the free ones."""
     server_class = _list_sidero_objects(context, "ServerClass").get(class_name, {})
     server_by_machine = context.read_once(_servers_by_machine)
-    machines = context.snapshot.machines_in(pool)
+    machines = context.snapshot.machines_in_pool(pool)
     pool_servers = {server_by_machine.get(machine.name) for machine in machines}
 
     used_names = get_str_list(server_class, "status", "serversInUse")
@@ -109,7 +109,7 @@ def read_environments(context: ProbeContext) -> dict[str, ConfigObject]:
     return environments
 
 
-def read_provider_talos(context: ProbeContext) -> MinorVersion | None:
+def read_provider_talos_version(context: ProbeContext) -> MinorVersion | None:
     """Return the Talos version that the bootstrap provider is built on, by the tag of its image."""
     try:
         deployments = _read_provider_deployments(context)
@@ -121,7 +121,7 @@ def read_provider_talos(context: ProbeContext) -> MinorVersion | None:
     containers = []
     for deployment in deployments:
         containers += get_list(deployment, "spec", "template", "spec", "containers")
-    versions = {talos_of_provider_image(get_str(container, "image")) for container in containers}
+    versions = {provider_image_talos_version(get_str(container, "image")) for container in containers}
     versions.discard(None)
     if len(versions) != 1:
         return None  # no image is recognized, or the images disagree

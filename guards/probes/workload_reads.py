@@ -23,7 +23,7 @@ WORKLOAD_READ_SECONDS = 40.0
 """The time for all reads of the workload cluster in one evaluation. The step cannot renew its Lease meanwhile."""
 
 
-class TimedOut(str):
+class TimeoutReason(str):
     """Why a read failed, if it ran out of time. Renewing the access would not help."""
 
 
@@ -38,15 +38,15 @@ def read_workload_cluster(context: ProbeContext, secret: str, read: Callable[[Cl
             return read(client)
     except (KubeError, OSError, UnusableCredential, ValueError) as error:
         if time.monotonic() >= deadline:
-            return TimedOut(f"the workload cluster gave no result within {WORKLOAD_READ_SECONDS:.0f}s")
-        if isinstance(error, ConnectionFailed) and error.kind == TIMEOUT_FAILURE:
-            return TimedOut(error)
+            return TimeoutReason(f"the workload cluster gave no result within {WORKLOAD_READ_SECONDS:.0f}s")
+        if isinstance(error, ConnectionFailed) and error.failure_kind == TIMEOUT_FAILURE:
+            return TimeoutReason(error)
         return str(error)
 
 
 def timeout_remedies(cause: str) -> tuple[Remedy, ...]:
     """Return the remedy if this cause from `read_workload_cluster` is a timeout."""
-    if not isinstance(cause, TimedOut):
+    if not isinstance(cause, TimeoutReason):
         return ()
     suspects = "the load of the workload cluster's API server, the network to it, and the CPU of the run's pod"
     return (safe_remedy(f"check {suspects}; a run repeats the read by itself"),)
@@ -54,8 +54,10 @@ def timeout_remedies(cause: str) -> tuple[Remedy, ...]:
 
 def failed_read_remedies(context: ProbeContext, cause: str) -> tuple[Remedy, ...]:
     """Return the remedies for a failed read: look for overload after a timeout, and otherwise renew the access."""
-    return timeout_remedies(cause) or (safe_remedy("if access is missing, connect the cluster", connect_hint(context)),)
+    return timeout_remedies(cause) or (
+        safe_remedy("if access is missing, connect the cluster", connect_command_hint(context)),
+    )
 
 
-def connect_hint(context: ProbeContext) -> str:
+def connect_command_hint(context: ProbeContext) -> str:
     return cli_hint("connect", context.snapshot.cluster.name, context.namespace)

@@ -17,15 +17,15 @@ class Announcer:
     """Reports the polls of one step, and remembers what it has already reported."""
 
     poller: Poller
-    _machines: dict[str, MachineObservation] | None = None
+    _previous_machines: dict[str, MachineObservation] | None = None
     """The machines at the previous poll. None before the first."""
     _announced_ids: set[str] = field(default_factory=set)
 
     def log_machine_changes(self, poll: Poll) -> None:
         machines = observe_machines(poll)
-        events = machine_change_events(poll.now, self._machines, machines)
-        self._machines = machines
-        self.poller.journal.record_events(events, poll.run_state.replaced, poll.run_state.updated_machines)
+        events = machine_change_events(poll.now, self._previous_machines, machines)
+        self._previous_machines = machines
+        self.poller.journal.record_events(events, poll.run_state.replaced_count, poll.run_state.updated_in_place_count)
 
     def log_verdict(self, poll: Poll, verdict: Verdict) -> None:
         self.poller.journal.log_new_lines(poll.now, *log_lines.verdict_lines(verdict))

@@ -47,7 +47,7 @@ class UnfinishedResult(Result):
 
 
 @dataclass
-class Follower:
+class WorkflowFollower:
     """Polls one Workflow, identified by name and UID."""
 
     cluster: WorkflowSource

@@ -26,12 +26,12 @@ class Forecaster:
     _logged_keys: set[str] = field(default_factory=set)
     _findings: list[Finding] = field(default_factory=list)
 
-    def announce(self, poll: Poll) -> Poll:
+    def warn_about_limits(self, poll: Poll) -> Poll:
         """Announce each limit once. Call it before the gatekeeper, which may grant a permit at the first poll."""
         deadline = poll.parameters.deadline or self.session.argo_deadline
         self._findings = [
             *deadline_warnings(poll, deadline, active_time(poll)),
-            *workflow_size_warnings(poll, poll.run_state.replaced),
+            *workflow_size_warnings(poll, poll.run_state.replaced_count),
         ]
 
         unannounced = [finding for finding in self._findings if finding.key not in self._logged_keys]
@@ -43,7 +43,7 @@ class Forecaster:
             self.session.renew_and_store(poll)
         return self._send(poll, unannounced)
 
-    def resend(self, poll: Poll) -> Poll:
+    def resend_notifications(self, poll: Poll) -> Poll:
         """Retry or refresh the forecast's notifications.
 
         Call it after the poll's other notifications, because a failed delivery pauses all deliveries for a minute.

@@ -20,7 +20,7 @@ At each poll, the step's loop calls two methods. Both return a copy of the poll 
 A host normally passes the stages IN_USE, LEFT (its Machine is gone), RELEASED (by Sidero), REBOOTED and WIPING, and is
 forgotten when its Server is clean. If it boots its old installation again, its stage is RETURNED.
 
-Each `why_` function returns a reason not to reboot, if there is one, and `_withhold_if` raises it as `Withheld`. This
+Each `why_` function returns a reason not to reboot, if there is one, and `_withhold_if` raises it as `PermitWithheld`. This
 ends only the current attempt: the reason is logged, and kept as the host's *obstacle*.
 """
 
@@ -31,7 +31,12 @@ from datetime import datetime, timedelta
 
 from guards.core.freed import FreedHost, HostStage
 from guards.core.hosts import reboots
-from guards.core.hosts.last_copies import awaits_first_heartbeats, data_risks, needs_storage_read, why_peers_may_be_dead
+from guards.core.hosts.last_copies import (
+    awaits_first_heartbeats,
+    data_risks,
+    missing_heartbeat_message,
+    needs_storage_read,
+)
 from guards.core.hosts.tracking import (
     can_read_servers,
     is_any_host_awaited,
@@ -42,7 +47,7 @@ from guards.core.hosts.tracking import (
 )
 from guards.core.model import Snapshot
 from guards.core.poll import Poll
-from guards.core.remediation.credential import why_credential_unusable
+from guards.core.remediation.credential import unusable_credential_reason
 from guards.core.verdict import Finding, Verdict
 from guards.kube.access import CLUSTER
 from guards.kube.capi.rows import parse_cluster
@@ -53,12 +58,12 @@ from guards.output.journal import Journal
 from guards.parameters import RebootMode, Scope
 from guards.probes.prober import Prober
 from guards.probes.sidero_servers import boot_service_nodes, read_servers
-from guards.runner.own_workflow import OwnWorkflow
+from guards.runner.own_workflow import OwnWorkflowReader
 from guards.runner.renewal import MAX_SNAPSHOT_AGE
-from guards.runner.revocation import Withheld
+from guards.runner.revocation import PermitWithheld
 from guards.runner.session import LeaseSession
 from guards.shared.text import printable
-from guards.shared.values import Installation
+from guards.shared.values import TalosInstallation
 from guards.talos.ports import Channel, OutcomeUnknown, TalosError, TalosHosts
 
 SERVER_POLL_INTERVAL = timedelta(seconds=10)
@@ -69,7 +74,7 @@ _MAX_OBSTACLE_LENGTH = 400
 
 
 @dataclass
-class HostKeeper:
+class FreedHostTracker:
     """Keeps `RunState.freed_hosts` for one step. Not thread-safe."""
 
     cluster: ManagementCluster
@@ -93,7 +98,7 @@ class HostKeeper:
 
         self._servers_read_at = poll.now
         try:
-            servers = read_servers(self.cluster, [host.server for host in vacated_hosts(poll)])
+            servers = read_servers(self.cluster, [host.server_name for host in vacated_hosts(poll)])
         except KubeError as error:
             self._log_once(poll, f"the Servers cannot be read: {type(error).__name__}")
             return poll
@@ -106,7 +111,7 @@ class HostKeeper:
 
         hosts_with_storage = [host for host in vacated_hosts(poll) if needs_storage_read(poll, host)]
         has_work = bool(hosts_with_storage or reboots.hosts_to_contact(poll))
-        next_poll_in = verdict.poll_within
+        next_poll_in = verdict.max_poll_interval
         if has_work or is_any_host_awaited(poll):
             next_poll_in = SERVER_POLL_INTERVAL
 
@@ -114,7 +119,7 @@ class HostKeeper:
             poll = self._read_storage_and_reboot(poll, hosts_with_storage)
             if any(_have_risks_changed(poll, host) for host in hosts_with_storage):
                 next_poll_in = RISK_CHANGE_POLL_DELAY
-        return poll, replace(verdict, poll_within=min(verdict.poll_within, next_poll_in))
+        return poll, replace(verdict, max_poll_interval=min(verdict.max_poll_interval, next_poll_in))
 
     def _read_storage_and_reboot(self, poll: Poll, hosts_with_storage: list[FreedHost]) -> Poll:
         for host in hosts_with_storage:
@@ -132,21 +137,23 @@ class HostKeeper:
             return poll
         try:
             talos = self._usable_client(poll)
-            identities = talos.identify({host.server: host.addresses})
-            answer = reboots.find_old_installation(host, identities[host.server])
+            identities = talos.identify({host.server_name: host.addresses})
+            answer = reboots.find_old_installation(host, identities[host.server_name])
             if isinstance(answer, str):  # the reason why the old installation was not found
                 # After a reboot request, getting no answer is expected: the host is booting Sidero's agent.
-                obstacle = "" if host.reboots else answer
-                return with_host(poll, replace(host, obstacle=obstacle))
+                obstacle = "" if host.reboot_count else answer
+                return with_host(poll, replace(host, reboot_blocked_reason=obstacle))
             if reboots.has_booted_again(host, answer):
-                returned = replace(host, stage=HostStage.RETURNED, since=poll.snapshot.server_time, obstacle="")
+                returned = replace(
+                    host, stage=HostStage.RETURNED, stage_since=poll.snapshot.server_time, reboot_blocked_reason=""
+                )
                 return with_host(poll, returned)
 
-            _withhold_if(reboots.why_reboots_exhausted(host))
-            _withhold_if(reboots.why_manual_reboot(poll, host))
+            _withhold_if(reboots.reboots_exhausted_reason(host))
+            _withhold_if(reboots.manual_reboot_reason(poll, host))
             _withhold_if(_why_wipe_risks_data(poll, host))
             return self._reboot(poll, host, talos, answer)
-        except (Withheld, TalosError, KubeError, LeaseLost) as error:
+        except (PermitWithheld, TalosError, KubeError, LeaseLost) as error:
             return self._note_obstacle(poll, host, str(error))
 
     def _note_obstacle(self, poll: Poll, host: FreedHost, reason: str) -> Poll:
@@ -156,10 +163,10 @@ class HostKeeper:
         if host.stage is HostStage.RELEASED and data_risks(poll, host):
             # The operator is already notified of the risks. A stored obstacle would notify again when they end.
             obstacle = ""
-        return with_host(poll, replace(host, obstacle=obstacle))
+        return with_host(poll, replace(host, reboot_blocked_reason=obstacle))
 
     def _with_storage_risks(self, poll: Poll, host: FreedHost) -> FreedHost:
-        if not poll.parameters.storage or not host.node:
+        if not poll.parameters.storage or not host.node_name:
             return host
         from guards.probes.freed_data import find_storage_risks
 
@@ -175,11 +182,11 @@ class HostKeeper:
     def _usable_client(self, poll: Poll) -> TalosHosts:
         talos = self.prober.tools.hosts if self.prober else None
         if talos is None:
-            raise Withheld("this pod has no Talos client")
-        _withhold_if(why_credential_unusable(talos.credential(), self.clock.now(), poll.parameters))
+            raise PermitWithheld("this pod has no Talos client")
+        _withhold_if(unusable_credential_reason(talos.credential(), self.clock.now(), poll.parameters))
         return talos
 
-    def _reboot(self, poll: Poll, host: FreedHost, talos: TalosHosts, installation: Installation) -> Poll:
+    def _reboot(self, poll: Poll, host: FreedHost, talos: TalosHosts, installation: TalosInstallation) -> Poll:
         """Check, record and send one reboot, in the order that the module's docstring explains.
 
         A failure after the request is recorded has one of two effects. If a risk of data loss has appeared or the run
@@ -188,11 +195,11 @@ class HostKeeper:
         """
         if host.scope is Scope.CONTROL_PLANE:
             peer_answers = talos.ask(reboots.etcd_peers(poll, host))
-            _withhold_if(reboots.why_etcd_needs_host(peer_answers))
+            _withhold_if(reboots.etcd_needs_host_reason(peer_answers))
 
         with closing(talos.connect_to(installation)) as channel:
             began_at = self.clock.now()
-            _withhold_if(reboots.why_host_must_stay_up(poll, host, boot_service_nodes(self.cluster)))
+            _withhold_if(reboots.host_must_stay_up_reason(poll, host, boot_service_nodes(self.cluster)))
             self._require_authority(poll)
             self._require_released(host)
             recorded_host = self._record_request(poll, host, installation)
@@ -217,34 +224,34 @@ class HostKeeper:
         try:
             self._require_released(host)
             if self.clock.now() - began_at > MAX_SNAPSHOT_AGE:
-                raise Withheld("the API server answers too slowly for current checks")
+                raise PermitWithheld("the API server answers too slowly for current checks")
             channel.reboot(RebootMode.FORCE)  # the default mode bypasses the firmware, and so the network boot
         except OutcomeUnknown:
             return host, f"{host} may be rebooting: it did not answer the request"
-        except (Withheld, TalosError, KubeError) as error:
-            host = replace(host, obstacle=printable(str(error), _MAX_OBSTACLE_LENGTH))
-            return host, f"{host} is not rebooted: {host.obstacle}"
+        except (PermitWithheld, TalosError, KubeError) as error:
+            host = replace(host, reboot_blocked_reason=printable(str(error), _MAX_OBSTACLE_LENGTH))
+            return host, f"{host} is not rebooted: {host.reboot_blocked_reason}"
         else:
-            return host, f"rebooted {host}, which {host.machine} has left, so that Sidero wipes it"
+            return host, f"rebooted {host}, which {host.machine_name} has left, so that Sidero wipes it"
 
     def _require_authority(self, poll: Poll) -> None:
         """Raise Withheld unless this run holds the Lease, its step still runs, and nothing on the Cluster stops it."""
         parameters = poll.parameters
-        _withhold_if(self.session.why_not_held)
-        OwnWorkflow(self.cluster, self.session).require_running()
+        _withhold_if(self.session.not_held_reason)
+        OwnWorkflowReader(self.cluster, self.session).require_running()
         cluster_object = self.cluster.get(CLUSTER, parameters.cluster_namespace, parameters.cluster_name)
         cluster = parse_cluster(cluster_object, self.cluster.served_version(CLUSTER))
-        _withhold_if(reboots.why_cluster_stopped(cluster))
+        _withhold_if(reboots.cluster_stopped_reason(cluster))
 
     def _require_released(self, host: FreedHost) -> None:
-        servers = read_servers(self.cluster, [host.server])
-        _withhold_if(reboots.why_not_released(servers.get(host.server)))
+        servers = read_servers(self.cluster, [host.server_name])
+        _withhold_if(reboots.not_released_reason(servers.get(host.server_name)))
 
-    def _record_request(self, poll: Poll, host: FreedHost, installation: Installation) -> FreedHost:
+    def _record_request(self, poll: Poll, host: FreedHost, installation: TalosInstallation) -> FreedHost:
         """Record the request before it is sent. The write is a compare-and-swap, so it fails without the Lease."""
         now = poll.snapshot.server_time
-        if host.reboots:
-            first_request_at = host.since
+        if host.reboot_count:
+            first_request_at = host.stage_since
             obstacle = "it has not acted on an earlier reboot request"
         else:
             first_request_at = now
@@ -253,15 +260,15 @@ class HostKeeper:
         recorded_host = replace(
             host,
             stage=HostStage.REBOOTED,
-            since=first_request_at,
-            reboots=host.reboots + 1,
-            rebooted_at=now,
+            stage_since=first_request_at,
+            reboot_count=host.reboot_count + 1,
+            reboot_requested_at=now,
             boot_time=installation.boot_time,
-            obstacle=obstacle,
+            reboot_blocked_reason=obstacle,
         )
         lease_state = self.session.build_lease_state(with_host(poll, recorded_host))
         if not self.session.store(lease_state):
-            raise Withheld("the request could not be recorded in the Lease")
+            raise PermitWithheld("the request could not be recorded in the Lease")
         return recorded_host
 
 
@@ -272,11 +279,11 @@ def _why_wipe_risks_data(poll: Poll, host: FreedHost) -> str:
     kubelet heartbeat is a reason: a dead machine's Node stays Ready for most of a minute.
     """
     risks = data_risks(poll, host)
-    return risks[0].text if risks else why_peers_may_be_dead(poll, host)
+    return risks[0].message if risks else missing_heartbeat_message(poll, host)
 
 
 def _have_risks_changed(poll: Poll, earlier: FreedHost) -> bool:
-    return earlier.storage_risks != poll.run_state.freed_hosts[earlier.server].storage_risks
+    return earlier.storage_risks != poll.run_state.freed_hosts[earlier.server_name].storage_risks
 
 
 def _has_hosts_to_follow(poll: Poll) -> bool:
@@ -286,7 +293,7 @@ def _has_hosts_to_follow(poll: Poll) -> bool:
 def _has_identified_host(poll: Poll) -> bool:
     """Return whether the run knows the Talos installation of a host that is still in use."""
     hosts = poll.run_state.freed_hosts.values()
-    return any(host.installation and host.stage is HostStage.IN_USE for host in hosts)
+    return any(host.installation_id and host.stage is HostStage.IN_USE for host in hosts)
 
 
 def _is_due(last_attempt_at: datetime | None, poll: Poll) -> bool:
@@ -295,4 +302,4 @@ def _is_due(last_attempt_at: datetime | None, poll: Poll) -> bool:
 
 def _withhold_if(reason: str | None) -> None:
     if reason:
-        raise Withheld(reason)
+        raise PermitWithheld(reason)

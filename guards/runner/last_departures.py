@@ -22,14 +22,14 @@ def record_last_departures(cluster: ManagementCluster, clock: Clock, parameters:
     """
     lock = LeaseLock(cluster, clock, parameters)
     try:
-        if not lock.is_ours():
+        if not lock.fetch_is_holder():
             return ""
         why_not_acquired = lock.acquire(first_pod=False)
         if why_not_acquired:
             return ""
 
-        run_state = lock.lease_state.progress
-        if run_state is None or all(host.permitted is not None for host in run_state.freed_hosts.values()):
+        run_state = lock.lease_state.run_state
+        if run_state is None or all(host.left_with_permit is not None for host in run_state.freed_hosts.values()):
             return ""
 
         snapshot = Observer(cluster, clock, parameters).poll()
@@ -37,9 +37,9 @@ def record_last_departures(cluster: ManagementCluster, clock: Clock, parameters:
         hosts = dict(run_state.freed_hosts)
         for server, host in run_state.freed_hosts.items():
             current_host = poll.run_state.freed_hosts.get(server)
-            if current_host and current_host.machine == host.machine:
-                hosts[server] = replace(host, permitted=current_host.permitted)
-        lock.write(replace(lock.lease_state, progress=replace(run_state, freed_hosts=hosts)))
+            if current_host and current_host.machine_name == host.machine_name:
+                hosts[server] = replace(host, left_with_permit=current_host.left_with_permit)
+        lock.write(replace(lock.lease_state, run_state=replace(run_state, freed_hosts=hosts)))
     except (KubeError, LeaseLost, UnreadableLease) as error:
         return f"a freed host may need a reboot by hand, because the last departure could not be recorded: {error}"
     return ""

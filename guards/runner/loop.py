@@ -2,7 +2,7 @@
 
 `decide` only computes a *verdict*, which says what to do at this poll and has an `exit` code if the step is over. The
 effects belong to other objects: the `Poller` reads the cluster, the `Session` keeps the run state, the `Gatekeeper`
-writes permits, the `HostKeeper` reboots freed hosts, and the `Remediator` acts on stuck machines. Watch mode has no
+writes permits, the `FreedHostTracker` reboots freed hosts, and the `Remediator` acts on stuck machines. Watch mode has no
 gatekeeper and no host keeper, so the phases skip their parts.
 """
 
@@ -26,7 +26,7 @@ from guards.exits import Exit
 from guards.runner.announcer import Announcer
 from guards.runner.forecaster import Forecaster
 from guards.runner.gatekeeper import Gatekeeper
-from guards.runner.host_keeper import HostKeeper
+from guards.runner.host_keeper import FreedHostTracker
 from guards.runner.notifier import Notifier
 from guards.runner.poller import Poller
 from guards.runner.session import LeaseSession, Session
@@ -54,7 +54,7 @@ def supervise(
             continue
         poll = phases.schedule_hooks_and_waits(poll)
         phases.log_machine_changes(poll)
-        verdict = decide(poll, session.step)
+        verdict = decide(poll, session.scope)
 
         verdict = phases.write_permits(poll, verdict)
         poll, verdict = phases.reboot_or_remediate(poll, verdict)
@@ -84,11 +84,11 @@ class _Phases:
         self._announcer = Announcer(poller)
         # Only a run in a Workflow and in enforce mode manages permits and hosts.
         self._gatekeeper: Gatekeeper | None = None
-        self._host_keeper: HostKeeper | None = None
+        self._host_keeper: FreedHostTracker | None = None
         if isinstance(session, LeaseSession) and session.parameters.enforce:
             cluster = poller.observer.cluster
             self._gatekeeper = Gatekeeper(cluster, poller.clock, poller.journal, session)
-            self._host_keeper = HostKeeper(
+            self._host_keeper = FreedHostTracker(
                 cluster, poller.clock, poller.journal, session, poller.prober, poller.read_without_probes
             )
 
@@ -96,27 +96,27 @@ class _Phases:
         """Update the run state from the snapshot, the Lease and the run's Workflow."""
         observer = self._poller.observer
         poll = build_poll(self._session.with_inherited_copies(run_state), snapshot, observer.parameters)
-        poll = self._forecaster.announce(poll)
-        if poll.run_state.progress != run_state.progress:
+        poll = self._forecaster.warn_about_limits(poll)
+        if poll.run_state.last_progress_by_scope != run_state.last_progress_by_scope:
             # Polls are rate-limited in case objects change constantly. Real progress lifts that limit.
             observer.rate_limiter.reset()
         if self._gatekeeper is not None:
-            poll = self._gatekeeper.with_workflow(poll)
+            poll = self._gatekeeper.with_workflow_state(poll)
         return poll
 
     def needs_fresh_preconditions(self, poll: Poll) -> bool:
         """Return whether hooks are about to start, which they must not do on cached preconditions."""
         if self._gatekeeper is None or not self._poller.prober:
             return False
-        return needs_current_preconditions(poll, self._session.step)
+        return needs_current_preconditions(poll, self._session.scope)
 
     def schedule_hooks_and_waits(self, poll: Poll) -> Poll:
         """Record which hooks are due, how far the freed hosts have come, and what the run waits for."""
         if self._gatekeeper is not None:
-            poll = with_rounds(poll, self._session.step)
+            poll = with_rounds(poll, self._session.scope)
         if self._host_keeper is not None:
             poll = self._host_keeper.track_hosts(poll)
-        return with_waits(poll, self._session.step)
+        return with_waits(poll, self._session.scope)
 
     def log_machine_changes(self, poll: Poll) -> None:
         self._announcer.log_machine_changes(poll)
@@ -138,7 +138,7 @@ class _Phases:
     def revoke_and_end(self, poll: Poll, verdict: Verdict) -> Result:
         if self._gatekeeper is not None:
             verdict = self._gatekeeper.finish(poll, verdict)
-        last_poll = with_rounds_ended(poll, verdict.sentence)
+        last_poll = with_rounds_ended(poll, verdict.message)
         self._session.renew_and_store(last_poll)
         self._announcer.log_verdict(poll, verdict)
         return end_step(verdict, self._session, last_poll, self._notifier)
@@ -150,26 +150,28 @@ class _Phases:
 
     def notify(self, poll: Poll, verdict: Verdict) -> Poll:
         """Create Events, send notifications, and record which of those were delivered."""
-        self._announcer.create_events(poll, attention_messages(poll, verdict, self._session.step))
+        self._announcer.create_events(poll, attention_messages(poll, verdict, self._session.scope))
         if self._notifier is None:
             return poll
         poll = self._notifier.send_for_poll(poll, verdict)
-        return self._forecaster.resend(poll)
+        return self._forecaster.resend_notifications(poll)
 
     def wait_and_read(self, poll: Poll, verdict: Verdict) -> Snapshot:
         """Sleep until the next poll is due or an object changes, and return the next snapshot."""
-        sleep_until_next_poll(self._poller, self._session, poll, verdict.poll_within)
+        sleep_until_next_poll(self._poller, self._session, poll, verdict.max_poll_interval)
         kinds_for_renewal = self._gatekeeper.renewal.kinds_to_relist() if self._gatekeeper else frozenset()
-        return self._poller.poll(whole=verdict.relist, also=kinds_for_renewal)
+        return self._poller.poll(whole=verdict.needs_relist, also=kinds_for_renewal)
 
 
 def end_step(verdict: Verdict, session: Session, poll: Poll, notifier: Notifier | None) -> Result:
     """Store the verdict that ends a step, notify, and return its result."""
     exit_code = Exit(verdict.exit or Exit.DONE)
-    result = Result(exit_code, verdict.sentence, seen_at=poll.now, commands=verdict.commands, causes=verdict.causes)
-    result = result.noting(session.summary_of_acts())
+    result = Result(
+        exit_code, verdict.message, seen_at=poll.now, commands=verdict.pause_commands, causes=verdict.causes
+    )
+    result = result.noting(session.remediation_summary())
 
-    if wait := verdict.suspension:
+    if wait := verdict.suspending_wait:
         if notifier:
             poll = notifier.flush_before_suspension(poll, verdict)
         session.suspend(poll, wait)
@@ -192,8 +194,8 @@ def sleep_until_next_poll(
     Also return early if `should_wake()` is true after a renewal. The workloads that the next poll needs are read during
     the sleep.
     """
-    if poller.workloads:
-        poller.workloads.ask(workload_queries(poll))
+    if poller.workload_source:
+        poller.workload_source.ask(workload_queries(poll))
 
     time_left = period
     while time_left > timedelta(0):

@@ -56,7 +56,12 @@ class Receiver:
 
     def send(self, message: Message) -> str | None:
         """Send the message. Return None if its delivery is confirmed, otherwise the reason why not."""
-        url = SecretUrl(service=self.form, secret=self.secret, folder=self.folder, timeout_seconds=SEND_TIMEOUT_SECONDS)
+        url = SecretUrl(
+            service_name=self.form,
+            secret_name=self.secret,
+            mount_path=self.folder,
+            timeout_seconds=SEND_TIMEOUT_SECONDS,
+        )
         return url.send("POST", partial(build_request, self.form, message=message))
 
 
@@ -88,8 +93,8 @@ class Notifier:
 
         Return the poll with a run state that records which were delivered.
         """
-        remediations = self._session.lock.lease_state.acts
-        messages = current_notifications(poll, verdict, self._session.step, remediations)
+        remediations = self._session.lock.lease_state.remediations
+        messages = current_notifications(poll, verdict, self._session.scope, remediations)
         return self.send_pending(poll, (*priority_messages, *messages))
 
     def send_pending(self, poll: Poll, messages: Iterable[Message]) -> Poll:
@@ -126,7 +131,7 @@ class Notifier:
 
     def _deliver(self, poll: Poll, message: Message) -> Poll:
         """Send one message unless it is already confirmed, and return the poll with the attempt recorded."""
-        confirmed_by_id = poll.run_state.told
+        confirmed_by_id = poll.run_state.notification_delivery
         if confirmed_by_id.get(message.id):
             self._refresh_alert(poll.now, message)
             return poll
@@ -162,11 +167,11 @@ class Notifier:
 
     def _record_delivery(self, poll: Poll, message: Message, *, is_confirmed: bool) -> Poll:
         """Note the message in the run state, and store that at once if this run holds the Lease."""
-        confirmed_by_id = {**poll.run_state.told, message.id: is_confirmed}
-        run_state = replace(poll.run_state, told=confirmed_by_id)
+        confirmed_by_id = {**poll.run_state.notification_delivery, message.id: is_confirmed}
+        run_state = replace(poll.run_state, notification_delivery=confirmed_by_id)
         lock = self._session.lock
         if lock.is_held:
-            lease_state = replace(lock.lease_state, progress=extract_persisted_state(run_state))
+            lease_state = replace(lock.lease_state, run_state=extract_persisted_state(run_state))
             self._session.store(lease_state)
         return replace(poll, run_state=run_state)
 
@@ -213,8 +218,8 @@ def send_final_notification(
 
 def _stored_deliveries(lease_state: LeaseState | None, parameters: Parameters) -> Mapping[str, bool]:
     """Return whether each message that this run's earlier steps attempted was confirmed, by message ID."""
-    if lease_state is None or lease_state.progress is None:
+    if lease_state is None or lease_state.run_state is None:
         return {}
-    if lease_state.progress_run != parameters.workflow_uid:
+    if lease_state.saved_by_run_uid != parameters.workflow_uid:
         return {}  # the state is that of another run
-    return lease_state.progress.told
+    return lease_state.run_state.notification_delivery

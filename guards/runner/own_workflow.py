@@ -10,26 +10,26 @@ from guards.core.rounds import RoundsStatus
 from guards.kube.access import WORKFLOW
 from guards.kube.argo.nodes import nodes_by_id
 from guards.kube.argo.rounds import read_rounds_state
-from guards.kube.argo.run_status import is_suspended, stops_after_machine, why_not_rolling, why_not_running
+from guards.kube.argo.run_status import is_suspended, not_rolling_reason, not_running_reason, stops_after_machine
 from guards.kube.argo.unstarted import describe_unscheduled_hook, explain_unstarted_pods, is_failed_hook
 from guards.kube.errors import KubeError
 from guards.kube.ports import ManagementCluster, Object
-from guards.runner.revocation import Withheld
+from guards.runner.revocation import PermitWithheld
 from guards.runner.session import LeaseSession
 
 
 @dataclass
-class OwnWorkflow:
+class OwnWorkflowReader:
     """A reader of the Workflow that this pod belongs to."""
 
     cluster: ManagementCluster
     session: LeaseSession
     is_unreadable: bool = False
-    """Whether the last `read_into` failed, so that the Workflow may be suspended without this run knowing it."""
-    has_ended: bool = False
-    """Whether the last successful `read_into` found that Argo no longer runs this step."""
+    """Whether the last `with_workflow_state` failed, so that the Workflow may be suspended without this run knowing it."""
+    has_step_ended: bool = False
+    """Whether the last successful `with_workflow_state` found that Argo no longer runs this step."""
 
-    def read_into(self, poll: Poll) -> Poll:
+    def with_workflow_state(self, poll: Poll) -> Poll:
         """Return the poll with the Workflow's current state, or unchanged if that cannot be read."""
         try:
             workflow = self._fetch_workflow()
@@ -39,12 +39,12 @@ class OwnWorkflow:
             return poll
 
         self.is_unreadable = False
-        self.has_ended = bool(why_not_running(workflow, poll.parameters, str(self.session.step)))
+        self.has_step_ended = bool(not_running_reason(workflow, poll.parameters, str(self.session.scope)))
         state = replace(
             poll.run_state.workflow,
-            suspended=is_suspended(workflow),
+            is_suspended=is_suspended(workflow),
             is_stopping=stops_after_machine(workflow),
-            display=rounds_status,
+            rounds_status=rounds_status,
         )
         if state == poll.run_state.workflow:
             return poll  # a new Poll would lose the results that are cached for this one
@@ -52,15 +52,15 @@ class OwnWorkflow:
 
     def require_running(self) -> None:
         """Raise Withheld unless Argo still runs this step. A pod can outlive its step."""
-        reason = why_not_running(self._fetch_workflow(), self.session.parameters, str(self.session.step))
+        reason = not_running_reason(self._fetch_workflow(), self.session.parameters, str(self.session.scope))
         if reason:
-            raise Withheld(reason)
+            raise PermitWithheld(reason)
 
     def require_rolling(self) -> None:
         """Raise Withheld unless the step may start on another machine. A suspended or stopping run may not."""
-        reason = why_not_rolling(self._fetch_workflow(), self.session.parameters, str(self.session.step))
+        reason = not_rolling_reason(self._fetch_workflow(), self.session.parameters, str(self.session.scope))
         if reason:
-            raise Withheld(reason)
+            raise PermitWithheld(reason)
 
     def _fetch_workflow(self) -> Object:
         parameters = self.session.parameters
@@ -70,9 +70,9 @@ class OwnWorkflow:
         """Return the state of the hooks as the Workflow's nodes show it, with the cause of any failure."""
         nodes = nodes_by_id(workflow)
         status = read_rounds_state(workflow, nodes)
-        if any(hook.failure for hook in status.hooks):
+        if any(hook.failure_message for hook in status.hook_runs):
             workflow_with_causes = explain_unstarted_pods(self.cluster, workflow, is_failed_hook)
             status = read_rounds_state(workflow, nodes_by_id(workflow_with_causes))
 
         unscheduled_hook = describe_unscheduled_hook(workflow, nodes, poll.snapshot.server_time)
-        return replace(status, unscheduled=unscheduled_hook)
+        return replace(status, unscheduled_hook_message=unscheduled_hook)

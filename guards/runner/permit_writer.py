@@ -25,17 +25,17 @@ from guards.core.history import PermitChanged
 from guards.core.invariants import find_permit_violations
 from guards.core.permits import Gate, Permit
 from guards.core.poll import Poll
-from guards.core.replacements import Records
+from guards.core.replacements import ReplacementRecords
 from guards.core.rollout.messages.machine_events import replacement_events
-from guards.kube.permits import MAX_MESSAGE_CHARS, is_stored, write_gate
+from guards.kube.permits import MAX_MESSAGE_CHARS, matches_stored_status, write_gate
 from guards.kube.ports import Clock, ManagementCluster
 from guards.output.journal import Journal
-from guards.runner.renewal import MAX_SNAPSHOT_AGE, Renewal
-from guards.runner.revocation import Withheld, qualified_run_name
+from guards.runner.renewal import MAX_SNAPSHOT_AGE, PermitRenewal
+from guards.runner.revocation import PermitWithheld, qualified_run_name
 from guards.runner.session import LeaseSession
 
 
-class TimedPermit(NamedTuple):
+class PermitGrant(NamedTuple):
     """One grant of a permit.
 
     A Machine that is updated in place stays, and can later get an equal permit. Only the time tells the two apart.
@@ -57,7 +57,7 @@ class PermitWriter:
     clock: Clock
     journal: Journal
     session: LeaseSession
-    renewal: Renewal
+    renewal: PermitRenewal
 
     def write(
         self, poll: Poll, permits: tuple[Permit, ...], sets: Mapping[str, str], *, awaiting_grant: bool = False
@@ -71,7 +71,7 @@ class PermitWriter:
         """
         old_gate = gate_of(poll.snapshot)
         new_gate = self._build_gate(poll, permits, sets, awaiting_grant=awaiting_grant)
-        if is_stored(new_gate):
+        if matches_stored_status(new_gate):
             return
         added_grants, revoked_grants = _compare_grants(old_gate, new_gate)
 
@@ -85,7 +85,7 @@ class PermitWriter:
         self.renewal.track(poll, permits)
         self.log_replacements(poll, new_gate.records)
         for permit in permits:
-            grant = TimedPermit(permit, permit.granted_at)
+            grant = PermitGrant(permit, permit.granted_at)
             if grant in added_grants:
                 self.log_permit(poll, permit, granted=True)
             elif grant in revoked_grants:
@@ -98,12 +98,16 @@ class PermitWriter:
         old_gate = gate_of(poll.snapshot)
         message = summarize_gate(poll, MAX_MESSAGE_CHARS)
         new_gate = replace(
-            old_gate, permits=permits, current_sets=sets, run=qualified_run_name(poll.parameters), message=message
+            old_gate,
+            permits=permits,
+            current_set_names=sets,
+            last_writer_workflow=qualified_run_name(poll.parameters),
+            message=message,
         )
-        sets_expire_at = self.renewal.tied_until(poll, permits, awaiting_grant=awaiting_grant)
+        sets_expire_at = self.renewal.current_sets_expiry(poll, permits, awaiting_grant=awaiting_grant)
         return replace(new_gate, records=self._records_to_store(poll, new_gate), current_sets_expire_at=sets_expire_at)
 
-    def _records_to_store(self, poll: Poll, new_gate: Gate) -> Records:
+    def _records_to_store(self, poll: Poll, new_gate: Gate) -> ReplacementRecords:
         old_gate = gate_of(poll.snapshot)
         if not self.lease_has_last_copies(poll):
             # The record of an open replacement can be the only evidence that a machine has the last copy of some
@@ -122,28 +126,28 @@ class PermitWriter:
         """Raise Withheld if the write grants or renews a permit while another pod of this run is writing the Lease."""
         added_grants, revoked_grants = _compare_grants(old_gate, new_gate)
         # Revoking this run's own permits is always safe, and must not be delayed by a slow read of the Lease.
-        if revoked_grants and not added_grants and old_gate.run == new_gate.run:
+        if revoked_grants and not added_grants and old_gate.last_writer_workflow == new_gate.last_writer_workflow:
             return
         if self.session.lock.confirm_unchanged():  # raises LeaseLost if this run no longer holds it
             return
         if added_grants or _has_new_expiry(old_gate, new_gate):
-            raise Withheld("another process of this run has just written the Lease")
+            raise PermitWithheld("another process of this run has just written the Lease")
 
     def _require_safe(self, poll: Poll, new_gate: Gate, permit: Permit) -> None:
         """Raise Withheld if a new permit must wait, or UnsafePermit if it violates an invariant."""
         if not self.lease_has_last_copies(poll):
-            raise Withheld("the Lease does not record yet which machines may hold a last copy")
+            raise PermitWithheld("the Lease does not record yet which machines may hold a last copy")
         if not self._lease_has_installations(poll):
-            raise Withheld("the Lease does not record yet which installation the run may reboot")
+            raise PermitWithheld("the Lease does not record yet which installation the run may reboot")
 
         violated_invariants = find_permit_violations(poll.snapshot, poll.parameters, new_gate, permit)
         if violated_invariants:
-            causes = "; ".join(f"{violation.invariant}: {violation.text}" for violation in violated_invariants)
+            causes = "; ".join(f"{violation.invariant}: {violation.message}" for violation in violated_invariants)
             raise UnsafePermit(f"the permit for {permit} was withheld, because it violates an invariant ({causes})")
         if self.clock.now() - poll.now > MAX_SNAPSHOT_AGE:
-            raise Withheld("the API server answers too slowly for current lists")
+            raise PermitWithheld("the API server answers too slowly for current lists")
 
-    def _with_revocation_times(self, gate: Gate, revoked_grants: set[TimedPermit]) -> Gate:
+    def _with_revocation_times(self, gate: Gate, revoked_grants: set[PermitGrant]) -> Gate:
         """Return the gate with `revoked_grants` marked as revoked now.
 
         The time of the poll may be long past, and using it would shorten their grace period.
@@ -151,34 +155,36 @@ class PermitWriter:
         now = self.clock.now() + self.clock.server_ahead()
         permits = []
         for permit in gate.permits:
-            is_revoked = TimedPermit(permit, permit.granted_at) in revoked_grants
+            is_revoked = PermitGrant(permit, permit.granted_at) in revoked_grants
             permits.append(replace(permit, revoked_at=now) if is_revoked else permit)
         return replace(gate, permits=tuple(permits))
 
     def lease_has_last_copies(self, poll: Poll) -> bool:
         """Return whether the Lease lists every machine that this run suspects of having the last copy of some data."""
-        return poll.run_state.last_copies <= self.session.lock.lease_state.last_copies
+        return poll.run_state.last_copy_names <= self.session.lock.lease_state.last_copy_names
 
     def _lease_has_installations(self, poll: Poll) -> bool:
         """Return whether the Lease lists every Talos installation that this run has identified for a later reboot."""
         hosts = poll.run_state.freed_hosts.values()
-        unsaved_installations = {host.installation for host in hosts if host.installation}
-        stored_state = self.session.lock.lease_state.progress
+        unsaved_installations = {host.installation_id for host in hosts if host.installation_id}
+        stored_state = self.session.lock.lease_state.run_state
         if stored_state:
-            unsaved_installations -= {host.installation for host in stored_state.freed_hosts.values()}
+            unsaved_installations -= {host.installation_id for host in stored_state.freed_hosts.values()}
         return not unsaved_installations
 
     def log_permit(self, poll: Poll, permit: Permit, *, granted: bool) -> None:
-        event = PermitChanged(at=poll.now, granted=granted, kind=permit.kind, name=permit.name, floor=permit.floor)
+        event = PermitChanged(
+            at=poll.now, granted=granted, kind=permit.kind, name=permit.name, floor=permit.min_replicas
+        )
         self.journal.log_line(poll.now, event.finding, event)
 
-    def log_replacements(self, poll: Poll, new_records: Records) -> None:
+    def log_replacements(self, poll: Poll, new_records: ReplacementRecords) -> None:
         old_records = gate_of(poll.snapshot).records
         for event in replacement_events(poll, old_records, new_records):
             self.journal.log_line(poll.now, event.finding, event)
 
 
-def _compare_grants(old_gate: Gate, new_gate: Gate) -> tuple[set[TimedPermit], set[TimedPermit]]:
+def _compare_grants(old_gate: Gate, new_gate: Gate) -> tuple[set[PermitGrant], set[PermitGrant]]:
     """Return the grants that `new_gate` adds, and those that it revokes."""
     old_grants = _active_grants(old_gate.permits)
     new_grants = _active_grants(new_gate.permits)
@@ -190,5 +196,5 @@ def _has_new_expiry(old_gate: Gate, new_gate: Gate) -> bool:
     return any(permit.expires_at not in old_expiries for permit in new_gate.permits)
 
 
-def _active_grants(permits: Iterable[Permit]) -> set[TimedPermit]:
-    return {TimedPermit(permit, permit.granted_at) for permit in permits if permit.revoked_at is None}
+def _active_grants(permits: Iterable[Permit]) -> set[PermitGrant]:
+    return {PermitGrant(permit, permit.granted_at) for permit in permits if permit.revoked_at is None}

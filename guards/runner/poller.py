@@ -51,10 +51,10 @@ class Poller:
 
     It is called after each failed attempt to read. Once it returns True, it is not called again during that outage.
     """
-    heartbeats: Callable[[], Heartbeats | None] = lambda: None
-    boot: Callable[[], Boot | None] = lambda: None
+    get_heartbeats: Callable[[], Heartbeats | None] = lambda: None
+    get_host_boot: Callable[[], Boot | None] = lambda: None
     """Returns the boot ID and time of this pod's host, with which jumps of the clock are detected."""
-    workloads: WorkloadSource | None = None
+    workload_source: WorkloadSource | None = None
     _changed_kinds: frozenset[Kind] = field(default_factory=frozenset)
     """The kinds that a watch has reported as changed since the last poll."""
     _unreachable_since: datetime | None = None
@@ -114,11 +114,11 @@ class Poller:
 
     def relist(self) -> Snapshot:
         """Relist all kinds and return the snapshot. Raises KubeError without retrying."""
-        return self._read(self.observer.kinds, fresh=True)
+        return self._read(self.observer.polled_kinds, fresh=True)
 
     def read_without_probes(self) -> Snapshot:
         """Relist the Machines, and return a snapshot without preconditions. Raises KubeError without retrying."""
-        return replace(self.observer.poll(), heartbeats=self.heartbeats())
+        return replace(self.observer.poll(), heartbeats=self.get_heartbeats())
 
     def _read(self, kinds: frozenset[Kind], *, fresh: bool = False) -> Snapshot:
         """Read one snapshot, with `kinds` listed again, and add the results of the probes and monitors."""
@@ -126,11 +126,11 @@ class Poller:
             snapshot = self._read_with_preconditions(self.prober, kinds, fresh=fresh)
         else:
             snapshot = self.observer.poll(kinds)
-        if self.workloads:
-            snapshot = replace(snapshot, workloads=self.workloads.readings())
-        if boot := self.boot():
-            snapshot = replace(snapshot, boot=boot)
-        if heartbeats := self.heartbeats():
+        if self.workload_source:
+            snapshot = replace(snapshot, workload_readings=self.workload_source.readings())
+        if boot := self.get_host_boot():
+            snapshot = replace(snapshot, host_boot=boot)
+        if heartbeats := self.get_heartbeats():
             snapshot = replace(snapshot, heartbeats=heartbeats)
         return snapshot
 
@@ -145,7 +145,7 @@ class Poller:
         began_at = self.clock.now()
         snapshot = prober.with_results(snapshot, fresh=fresh)
         probe_time = self.clock.now() - began_at
-        are_results_cached = snapshot.probed.at != snapshot.taken_at
+        are_results_cached = snapshot.probe_results.evaluated_at != snapshot.taken_at
         if are_results_cached:
             return snapshot  # cached results must keep their age, even if this pod has stalled meanwhile
 
@@ -155,12 +155,12 @@ class Poller:
         if probe_time > MAX_EVALUATION_TIME:
             return snapshot  # the results are too old, and the snapshot's age keeps a permit from being granted
 
-        kinds_to_relist = self.observer.kinds if snapshot.whole else kinds
+        kinds_to_relist = self.observer.polled_kinds if snapshot.is_full_read else kinds
         fresh_snapshot = self.observer.poll(kinds_to_relist)
         # The first snapshot is discarded. If a successor was Ready in it or shortly afterwards, it may have received
         # data without any rule noticing. So a change of readiness is reported as a gap in the run's observations.
-        has_gap = snapshot.after_failure or _has_readiness_changed(snapshot, fresh_snapshot)
-        return prober.carry_results_over(snapshot, replace(fresh_snapshot, after_failure=has_gap))
+        has_gap = snapshot.follows_observation_gap or _has_readiness_changed(snapshot, fresh_snapshot)
+        return prober.carry_results_over(snapshot, replace(fresh_snapshot, follows_observation_gap=has_gap))
 
     def _note_failure(self, error: KubeError) -> None:
         """Log the failed read, and raise OutageTooLong once the outage has reached its limit."""
@@ -181,7 +181,7 @@ def _has_readiness_changed(earlier: Snapshot, later: Snapshot) -> bool:
 
 
 def _ready_times_by_machine(snapshot: Snapshot) -> dict[str, datetime | None]:
-    return {machine.uid: machine.node_ready_since for machine in snapshot.machines if machine.node}
+    return {machine.uid: machine.node_ready_since for machine in snapshot.machines if machine.node_name}
 
 
 class OutageTooLong(KubeError):

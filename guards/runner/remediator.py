@@ -31,24 +31,24 @@ from guards.core.lease_state import (
     Action,
     ActionState,
     RemediationRecord,
-    find_unconfirmed_action,
-    with_action,
-    with_action_state,
-    without_action,
+    find_unconfirmed_remediation,
+    with_remediation,
+    with_remediation_state,
+    without_remediation,
 )
 from guards.core.model import Machine, Pool, Snapshot
 from guards.core.poll import Poll
 from guards.core.remediation.advice import RemediationOrder, decide_remediation, find_down_machines, list_talos_targets
-from guards.core.remediation.credential import why_credential_unusable
-from guards.core.remediation.invariants import Violated, assert_action_is_safe, is_evidence_too_old
+from guards.core.remediation.credential import unusable_credential_reason
+from guards.core.remediation.invariants import InvariantViolated, assert_action_is_safe, is_evidence_too_old
 from guards.core.remediation.proof import determine_action_state
-from guards.core.remediation.silence import record_silent_machines
+from guards.core.remediation.silence import record_unreachable_machines
 from guards.core.rollout.advance import build_poll
 from guards.core.run_state import RunState, record_action_as_progress
 from guards.core.verdict import Finding, Verdict
 from guards.exits import Exit
 from guards.kube.access import MACHINE, WORKFLOW
-from guards.kube.argo.run_status import why_not_rolling
+from guards.kube.argo.run_status import not_rolling_reason
 from guards.kube.capi.events import emit_remediation_event
 from guards.kube.capi.marks import recheck_before_remediation
 from guards.kube.errors import Conflict, Forbidden, Invalid, KubeError
@@ -87,9 +87,9 @@ class Remediator:
     session: LeaseSession
     relist: Callable[[], Snapshot]
     """A function that relists all kinds in a single attempt. Raises KubeError."""
-    _answers: TalosAnswers | None = None
+    _talos_answers: TalosAnswers | None = None
     """The machines' latest answers through the Talos API, which are reused for `TALOS_QUERY_INTERVAL`."""
-    _objections: tuple[Finding, ...] = ()
+    _blocking_findings: tuple[Finding, ...] = ()
     """The findings that forbade an action at the last poll, for the status message of a run that times out."""
 
     @property
@@ -97,9 +97,9 @@ class Remediator:
         return self.session.parameters
 
     @property
-    def step(self) -> Scope:
+    def scope(self) -> Scope:
         """The scope that this pod supervises. It is unrelated to `RemediationOrder.step`."""
-        return self.session.step
+        return self.session.scope
 
     def after_poll(self, poll: Poll, verdict: Verdict) -> tuple[Poll, Verdict]:
         """Remediate a stuck machine if that is allowed, and return the updated poll and verdict.
@@ -108,28 +108,28 @@ class Remediator:
         """
         if reason := credential_problem(self.talos, self.clock.now(), self.parameters):
             return self._report_disabled(poll, verdict, reason)
-        if verdict.exit is Exit.TIMED_OUT and self._objections:
-            return poll, verdict.with_findings(*self._objections)
-        down_machines = find_down_machines(poll.snapshot, self.step)
+        if verdict.exit is Exit.TIMED_OUT and self._blocking_findings:
+            return poll, verdict.with_findings(*self._blocking_findings)
+        down_machines = find_down_machines(poll.snapshot, self.scope)
         if verdict.exit is not None or not self._has_work(down_machines):
-            self._objections = ()
+            self._blocking_findings = ()
             return poll, verdict
         return self._decide_and_act(poll, verdict, down_machines)
 
     def _decide_and_act(self, poll: Poll, verdict: Verdict, down_machines: tuple[Machine, ...]) -> tuple[Poll, Verdict]:
         answers = self._query_machines(poll)
-        run_state = record_silent_machines(poll.run_state, answers, down_machines, poll.now)
+        run_state = record_unreachable_machines(poll.run_state, answers, down_machines, poll.now)
         poll = replace(poll, run_state=run_state)
         self._update_pending_action(poll, answers)
-        advice = decide_remediation(poll, self.session.lock.lease_state, self.step, answers)
+        advice = decide_remediation(poll, self.session.lock.lease_state, self.scope, answers)
         findings = advice.findings
         if advice.order is not None:
             poll, finding = self._attempt(advice.order, poll)
             findings = (finding,)
 
-        self._objections = findings
-        if advice.exhausted:
-            main_cause = replace(findings[0], subject=str(self.step))
+        self._blocking_findings = findings
+        if advice.is_exhausted:
+            main_cause = replace(findings[0], subject=str(self.scope))
             return poll, verdict.with_failure(Exit.REFUSED, main_cause, *findings[1:])
         return poll, replace(verdict, findings=(*verdict.findings, *findings))
 
@@ -137,17 +137,17 @@ class Remediator:
         """Return whether a machine is down, or the effect of an earlier action is not confirmed yet."""
         if down_machines:
             return True
-        return find_unconfirmed_action(self.session.lock.lease_state) is not None
+        return find_unconfirmed_remediation(self.session.lock.lease_state) is not None
 
     def _report_disabled(self, poll: Poll, verdict: Verdict, why: str) -> tuple[Poll, Verdict]:
         """Add a note to the verdict that remediation is disabled because the Talos credential is unusable.
 
         No machine is contacted. The note does not affect the step's exit code.
         """
-        self._answers = None
-        self._objections = ()
+        self._talos_answers = None
+        self._blocking_findings = ()
         no_answers = TalosAnswers(poll.now, {}, {})
-        poll = replace(poll, run_state=record_silent_machines(poll.run_state, no_answers, (), poll.now))
+        poll = replace(poll, run_state=record_unreachable_machines(poll.run_state, no_answers, (), poll.now))
         finding = Finding("credential", f"remediation is disabled: {why}")
         if verdict.exit is not None:
             return poll, verdict.with_findings(finding)
@@ -155,9 +155,9 @@ class Remediator:
         return poll, replace(verdict, findings=(*verdict.findings, finding))
 
     def _query_machines(self, poll: Poll) -> TalosAnswers:
-        if self._answers is None or poll.now - self._answers.begun_at >= TALOS_QUERY_INTERVAL:
-            self._answers = self.talos.ask(list_talos_targets(poll, self.step))
-        return self._answers
+        if self._talos_answers is None or poll.now - self._talos_answers.begun_at >= TALOS_QUERY_INTERVAL:
+            self._talos_answers = self.talos.ask(list_talos_targets(poll, self.scope))
+        return self._talos_answers
 
     def _update_pending_action(self, poll: Poll, answers: TalosAnswers) -> None:
         """Check whether the pending reboot or delete has taken effect, and store its new state in the Lease.
@@ -165,13 +165,13 @@ class Remediator:
         An earlier pod may have sent the action.
         """
         lease_state = self.session.lock.lease_state
-        act = find_unconfirmed_action(lease_state)
+        act = find_unconfirmed_remediation(lease_state)
         if act is None or not self.session.lock.is_held:
             return
         state = determine_action_state(act, poll, answers)
         if state is act.state:
             return
-        is_stored = self.session.store(with_action_state(lease_state, act, state))
+        is_stored = self.session.store(with_remediation_state(lease_state, act, state))
         if is_stored:
             self.journal.log_line(poll.now, Finding("act", str(replace(act, state=state))))
 
@@ -196,14 +196,14 @@ class Remediator:
         except (ActionWithheld, KubeError, LeaseLost, TalosError) as error:
             return poll, Finding("R-withheld", f"Machine {order.machine.name} is stuck, remediation deferred: {error}")
 
-        description = f"our {act.action} of {act.machine}"
+        description = f"our {act.action} of {act.machine_name}"
         run_state = record_action_as_progress(poll.run_state, order.machine.scope, self.clock.now(), description)
         lease_state = self.session.build_lease_state(replace(fresh_poll, run_state=run_state))
-        self.session.store(with_action_state(lease_state, act, state))
+        self.session.store(with_remediation_state(lease_state, act, state))
 
         updated_act = replace(act, state=state)
         emit_remediation_event(self.cluster, self.clock, self.parameters, fresh_poll.snapshot, updated_act)
-        return replace(poll, run_state=run_state), Finding("act", f"{updated_act}: {order.why}")
+        return replace(poll, run_state=run_state), Finding("act", f"{updated_act}: {order.evidence}")
 
     @contextmanager
     def _open_channel(self, order: RemediationOrder) -> Iterator[Channel | None]:
@@ -218,7 +218,7 @@ class Remediator:
             yield None
             return
 
-        answer = self._answers.machines.get(order.machine.uid) if self._answers else None
+        answer = self._talos_answers.machines.get(order.machine.uid) if self._talos_answers else None
         if not isinstance(answer, TalosAnswer):
             raise ActionWithheld("it has just stopped answering")
         channel = self.talos.connect(answer)
@@ -229,13 +229,13 @@ class Remediator:
 
     def _fresh_evidence(self, poll: Poll) -> tuple[Snapshot, TalosAnswers]:
         """Ask the machines, and reread the cluster."""
-        self._answers = self.talos.ask(list_talos_targets(poll, self.step))
+        self._talos_answers = self.talos.ask(list_talos_targets(poll, self.scope))
         began_at = self.clock.now()
         snapshot = self.relist()
         if snapshot.taken_at - began_at > SLOW_EVALUATION:
             # Reading the cluster was slow. Query Talos again, or its answers would be too old to act on.
-            self._answers = self.talos.ask(list_talos_targets(poll, self.step))
-        return snapshot, self._answers
+            self._talos_answers = self.talos.ask(list_talos_targets(poll, self.scope))
+        return snapshot, self._talos_answers
 
     def _confirm_order(
         self, order: RemediationOrder, run_state: RunState, snapshot: Snapshot, answers: TalosAnswers
@@ -245,8 +245,8 @@ class Remediator:
         Raise ActionWithheld if the decision has changed, or if the machine has rebooted meanwhile.
         """
         poll = build_poll(run_state, snapshot, self.parameters)
-        poll = replace(poll, run_state=record_silent_machines(poll.run_state, answers, (order.machine,), poll.now))
-        advice = decide_remediation(poll, self.session.lock.lease_state, self.step, answers)
+        poll = replace(poll, run_state=record_unreachable_machines(poll.run_state, answers, (order.machine,), poll.now))
+        advice = decide_remediation(poll, self.session.lock.lease_state, self.scope, answers)
 
         new_order = advice.order
         if new_order is None or not _is_same_action(new_order, order):
@@ -262,11 +262,11 @@ class Remediator:
         The action is also cancelled by any of these changes since the last poll: a paused Cluster or pool, a
         `capi-rollout/hold` annotation, or a change to the Machine.
         """
-        if self.session.why_not_held or not self.session.lock.confirm_unchanged():
-            problem = self.session.why_not_held or "the Lease has just been written by another process of this run"
+        if self.session.not_held_reason or not self.session.lock.confirm_unchanged():
+            problem = self.session.not_held_reason or "the Lease has just been written by another process of this run"
             raise ActionWithheld(problem)
         workflow = self.cluster.get(WORKFLOW, self.parameters.workflow_namespace, self.parameters.workflow_name)
-        if reason := why_not_rolling(workflow, self.parameters, str(self.step)):
+        if reason := not_rolling_reason(workflow, self.parameters, str(self.scope)):
             raise ActionWithheld(reason)
         if recent_change := recheck_before_remediation(self.cluster, self.parameters, order.machine, pool):
             raise ActionWithheld(recent_change)
@@ -279,17 +279,17 @@ class Remediator:
         """
         act = RemediationRecord(
             action=order.step.action,
-            machine=order.machine.name,
-            uid=order.machine.uid,
-            at=self.clock.now(),
-            run=self.parameters.workflow_uid,
-            pool=pool.uid,
-            generation=pool.generation,
+            machine_name=order.machine.name,
+            machine_uid=order.machine.uid,
+            recorded_at=self.clock.now(),
+            run_uid=self.parameters.workflow_uid,
+            pool_uid=pool.uid,
+            pool_generation=pool.generation,
             state=ActionState.INTENDED,
             boot_time=order.step.boot_time,
-            why=order.why,
+            evidence=order.evidence,
         )
-        if not self.session.store(with_action(self.session.build_lease_state(poll), act)):
+        if not self.session.store(with_remediation(self.session.build_lease_state(poll), act)):
             raise ActionWithheld("the action could not be recorded in the Lease")
         return act
 
@@ -306,7 +306,7 @@ class Remediator:
             raise ActionWithheld("the safety checks expired before the call")
         try:
             assert_action_is_safe(order, poll, answers, self.session.lock.lease_state)
-        except Violated:
+        except InvariantViolated:
             self._withdraw(act)
             raise
 
@@ -315,7 +315,7 @@ class Remediator:
 
         The write is a compare-and-swap. If it fails, the record stays and counts against the remediation budget.
         """
-        self.session.store(without_action(self.session.lock.lease_state, act))
+        self.session.store(without_remediation(self.session.lock.lease_state, act))
 
     def _send(self, order: RemediationOrder, act: RemediationRecord, channel: Channel | None) -> ActionState:
         """Send the reboot or delete request, and return whether it was sent, was refused or has an unknown outcome.
@@ -330,7 +330,7 @@ class Remediator:
                 namespace = self.parameters.cluster_namespace
                 self.cluster.delete(MACHINE, namespace, machine.name, machine.uid, machine.resource_version)
         except Forbidden:
-            self.session.store(with_action_state(self.session.lock.lease_state, act, ActionState.REFUSED))
+            self.session.store(with_remediation_state(self.session.lock.lease_state, act, ActionState.REFUSED))
             raise
         except (RequestRejected, Conflict, Invalid):
             return ActionState.REFUSED
@@ -345,13 +345,13 @@ def credential_problem(talos: TalosMachines, now: datetime, parameters: Paramete
     It is read each time, because the Secret can change.
     """
     try:
-        return why_credential_unusable(talos.credential(), now, parameters)
+        return unusable_credential_reason(talos.credential(), now, parameters)
     except (NoCredential, BadCredential) as error:
         return str(error)
 
 
 def _pool_of(machine: Machine, snapshot: Snapshot) -> Pool:
-    return next(pool for pool in snapshot.pools_of(machine.scope) if pool.name == machine.pool)
+    return next(pool for pool in snapshot.pools_in_scope(machine.scope) if pool.name == machine.pool)
 
 
 def _is_same_action(order: RemediationOrder, other: RemediationOrder) -> bool:

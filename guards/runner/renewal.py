@@ -8,8 +8,8 @@ from switching to another one, so that a permit cannot be used for a newer spec 
 written before the permit, and has an expiry of its own.
 
 Before a poll, the step's loop asks for `kinds_to_relist`. After it, the gatekeeper passes the stored permits to
-`track`, writes `renewed_permits`, and polls again within `poll_within`. Each write takes the tie's expiry from
-`tied_until`, and ends with another call of `track`.
+`track`, writes `renewed_permits`, and polls again within `max_poll_delay`. Each write takes the tie's expiry from
+`current_sets_expiry`, and ends with another call of `track`.
 """
 
 from collections.abc import Iterable, Iterator, Mapping
@@ -34,7 +34,7 @@ PENDING_TIE_LIFETIME = timedelta(minutes=3)
 
 
 @dataclass
-class Renewal:
+class PermitRenewal:
     """The expiries of one step's permits. Not thread-safe."""
 
     clock: Clock
@@ -52,7 +52,7 @@ class Renewal:
         """Note the permits that the RolloutPermit now has."""
         self._earliest_expiry = min(_expiries_of_usable(poll, permits), default=None)
 
-    def poll_within(self) -> timedelta:
+    def max_poll_delay(self) -> timedelta:
         """Return how soon the next poll is needed, to renew a permit or to revoke an expired one."""
         if self._earliest_expiry is None:
             return timedelta.max
@@ -84,7 +84,7 @@ class Renewal:
         if not (self.is_expiry_enforced and outstanding_permits(poll.snapshot)):
             return stored_permits
 
-        has_listed_every_kind = poll.snapshot.whole
+        has_listed_every_kind = poll.snapshot.is_full_read
         has_fresh_lists = has_listed_every_kind or self._has_requested_relist
         now = self._server_now
         should_extend = may_extend and has_fresh_lists and self._is_due
@@ -94,17 +94,17 @@ class Renewal:
         new_expiries = [permit.expires_at for permit in updated_permits]
         return stored_permits if new_expiries == old_expiries else updated_permits
 
-    def is_tied(self, poll: Poll, sets: Mapping[str, str]) -> bool:
+    def are_current_sets_stored(self, poll: Poll, sets: Mapping[str, str]) -> bool:
         """Return whether the pools were tied to `sets` before this poll, and stay so until a grant is stored."""
         gate = gate_of(poll.snapshot)
-        if sets != gate.current_sets:
+        if sets != gate.current_set_names:
             return False
         if not sets or gate.current_sets_expire_at is None:
             return True  # there is no tie that could expire
         needed_until = poll.snapshot.server_time + MAX_SNAPSHOT_AGE + WRITE_GRACE
         return gate.current_sets_expire_at > needed_until
 
-    def tied_until(self, poll: Poll, permits: Iterable[Permit], *, awaiting_grant: bool) -> datetime | None:
+    def current_sets_expiry(self, poll: Poll, permits: Iterable[Permit], *, awaiting_grant: bool) -> datetime | None:
         """Return the expiry of `currentSets`.
 
         The tie outlasts each permit by `WRITE_GRACE`, because a renewal that was admitted in time can take effect that

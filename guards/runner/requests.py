@@ -60,13 +60,13 @@ def with_missed_ending(
 
     Argo skips that step if the Workflow is terminated or deleted, or exceeds the size limit.
     """
-    if record.request is None or record.ending is not None:
+    if record.request is None or record.run_ending is not None:
         return record
 
     submission = record.request.submission
-    last_seen_at = record.request.began_at
-    if last_run and last_run.run == submission.uid:
-        last_seen_at = last_run.at
+    last_seen_at = record.request.started_at
+    if last_run and last_run.run_uid == submission.uid:
+        last_seen_at = last_run.recorded_at
 
     try:
         workflow = cluster.get(WORKFLOW, parameters.workflow_namespace, submission.name)
@@ -116,7 +116,7 @@ def _was_created_after_stop(workflow: Object, record: RequestRecord) -> bool:
     return record.stopped_at is not None and creation_time(workflow) > record.stopped_at
 
 
-def record_announcement(cluster: ManagementCluster, clock: Clock, parameters: Parameters) -> None:
+def record_failure_notified(cluster: ManagementCluster, clock: Clock, parameters: Parameters) -> None:
     """Record that the run's failure was notified. If this write fails, the backstop merely reminds too early."""
     _try_update_record(cluster, parameters, lambda record: with_notification(record, ENDED_TOPIC, _server_time(clock)))
 

@@ -70,19 +70,19 @@ A round's pod then checks whether that step is still running.
 
 
 @dataclass(frozen=True, slots=True)
-class Observation:
+class RoundsObservation:
     """The result of one poll by this pod.
 
     It shows how far each machine's replacement has come, and whether the `control-plane` or `workers` step has ended.
     """
 
     rounds: tuple[Round, ...]
-    step_phase: str
+    final_step_phase: str
     """The final Argo phase, such as Succeeded, of the step that supervises the rollout. Empty while that step runs."""
 
     @property
     def has_step_ended(self) -> bool:
-        return bool(self.step_phase)
+        return bool(self.final_step_phase)
 
     def find_round(self, number: int) -> Round | None:
         return next((round_ for round_ in self.rounds if round_.number == number), None)
@@ -103,20 +103,20 @@ def run_round(cluster: ManagementCluster, clock: Clock, journal: Journal, parame
 
 
 def _wait_for_next_round(
-    observations: Iterator[Observation], last_number: int, journal: Journal, parameters: RoundParameters
+    observations: Iterator[RoundsObservation], last_number: int, journal: Journal, parameters: RoundParameters
 ) -> Result:
     """Wait until a round after the number `last_number` begins, then write its details as Argo output parameters."""
     for observation in observations:
         for round_ in observation.rounds:
             if round_.number > last_number and not _ended_before_removal(round_, observation):
                 _write_outputs(round_, journal, parameters)
-                return Result(Exit.DONE, f"{round_.machine} is next")
+                return Result(Exit.DONE, f"{round_.machine_name} is next")
         if observation.has_step_ended:
             break
 
     if parameters.chained:
         journal.write_outputs({ROUND: NO_ROUND})
-    if observation.step_phase == "Succeeded":
+    if observation.final_step_phase == "Succeeded":
         return Result(Exit.DONE, "no further machine")
     return Result(Exit.REFUSED, f"the step {parameters.scope} has failed")
 
@@ -124,10 +124,10 @@ def _wait_for_next_round(
 def _write_outputs(round_: Round, journal: Journal, parameters: RoundParameters) -> None:
     """Write the output parameters from which Argo starts the round."""
     values = {
-        MACHINE_TEMPLATE: display_name(round_.machine),
+        MACHINE_TEMPLATE: display_name(round_.machine_name),
         NUMBER_INPUT: str(round_.number),
-        POOL_INPUT: round_.pool,
-        STAGES_INPUT: " ".join(round_.stages),
+        POOL_INPUT: round_.pool_key,
+        STAGES_INPUT: " ".join(round_.optional_stages),
         **_call_outputs(round_),
     }
     if parameters.chained:
@@ -139,14 +139,14 @@ def _write_outputs(round_: Round, journal: Journal, parameters: RoundParameters)
         journal.write_outputs(values)
 
 
-def _ended_before_removal(round_: Round, observation: Observation) -> bool:
+def _ended_before_removal(round_: Round, observation: RoundsObservation) -> bool:
     """Return whether the round ended in its PREPARE stage. Starting it would run hooks for a machine that stays."""
-    has_ended = bool(round_.abandoned) or observation.has_step_ended
+    has_ended = bool(round_.abandoned_reason) or observation.has_step_ended
     return has_ended and round_.stage.rank <= Stage.PREPARE.rank
 
 
 def _follow_round(
-    observations: Iterator[Observation], clock: Clock, journal: Journal, parameters: RoundParameters
+    observations: Iterator[RoundsObservation], clock: Clock, journal: Journal, parameters: RoundParameters
 ) -> Result:
     """Wait until the round has left this pod's stage. Fail if it is abandoned, or if the supervising step ends."""
     for observation in observations:
@@ -154,19 +154,19 @@ def _follow_round(
         if round_ is None:
             if observation.rounds:
                 return _not_complete("the step has started again")
-        elif round_.abandoned:
-            return _not_complete(round_.abandoned)
-        elif round_.finished and parameters.chained:
+        elif round_.abandoned_reason:
+            return _not_complete(round_.abandoned_reason)
+        elif round_.is_finished and parameters.chained:
             # This observation may already show the next round.
             return _hand_over(round_, chain([observation], observations), clock, journal, parameters)
         elif _has_left_stage(round_, parameters):
             journal.write_outputs(_call_outputs(round_))
-            return Result(Exit.DONE, f"{round_.machine}: {parameters.stage} has ended")
+            return Result(Exit.DONE, f"{round_.machine_name}: {parameters.stage} has ended")
 
         if observation.has_step_ended:
             break
         if round_ is not None:
-            journal.log_new_lines(clock.now(), f"{round_.machine}: {round_.stage}")
+            journal.log_new_lines(clock.now(), f"{round_.machine_name}: {round_.stage}")
     return _not_complete(f"the step {parameters.scope} has ended")
 
 
@@ -175,12 +175,16 @@ def _not_complete(reason: str) -> Result:
 
 
 def _hand_over(
-    completed: Round, observations: Iterator[Observation], clock: Clock, journal: Journal, parameters: RoundParameters
+    completed: Round,
+    observations: Iterator[RoundsObservation],
+    clock: Clock,
+    journal: Journal,
+    parameters: RoundParameters,
 ) -> Result:
     """Wait for the round after a completed one. The pod succeeds whether or not another round follows."""
-    journal.log_new_lines(clock.now(), f"{completed.machine}: complete; waiting for the next machine")
+    journal.log_new_lines(clock.now(), f"{completed.machine_name}: complete; waiting for the next machine")
     next_result = _wait_for_next_round(observations, completed.number, journal, parameters)
-    return Result(Exit.DONE, f"{completed.machine}: complete; {next_result.sentence}")
+    return Result(Exit.DONE, f"{completed.machine_name}: complete; {next_result.sentence}")
 
 
 def _has_left_stage(round_: Round, parameters: RoundParameters) -> bool:
@@ -196,12 +200,12 @@ def _has_left_stage(round_: Round, parameters: RoundParameters) -> bool:
 
 def _call_outputs(round_: Round) -> dict[str, str]:
     """Return the encoded hook arguments of each phase of the round, by the name of their output parameter."""
-    return {phase.template: call for phase, call in round_.calls.items()}
+    return {phase.template: call for phase, call in round_.hook_calls.items()}
 
 
 def _poll_lease(
     cluster: ManagementCluster, clock: Clock, journal: Journal, parameters: RoundParameters
-) -> Iterator[Observation]:
+) -> Iterator[RoundsObservation]:
     """Poll the Lease forever, and yield the rounds that it records."""
     began_at = clock.now()
     observer = _Observer(cluster, clock, parameters, renewal_seen_at=began_at)
@@ -230,19 +234,19 @@ class _Observer:
     last_renew_time: str = ""
     is_first_poll: bool = True
 
-    def observe(self) -> Observation:
+    def observe(self) -> RoundsObservation:
         lease = _read_lease(self.cluster, self.parameters)
         run_state = _read_run_state(lease, self.parameters)
         silence = self._track_silence(lease)
 
         phase = ""
-        if self.is_first_poll or run_state is None or run_state.rounds_ended or silence >= MAX_LEASE_SILENCE:
+        if self.is_first_poll or run_state is None or run_state.have_rounds_ended or silence >= MAX_LEASE_SILENCE:
             phase = _check_on_step(self.cluster, self.parameters)
         if phase:  # the step may have written its last rounds since the Lease was read
             run_state = _read_run_state(_read_lease(self.cluster, self.parameters), self.parameters)
 
         self.is_first_poll = False
-        return Observation(run_state.rounds if run_state else (), step_phase=phase)
+        return RoundsObservation(run_state.rounds if run_state else (), final_step_phase=phase)
 
     def _track_silence(self, lease: Object) -> timedelta:
         """Note whether the Lease has been renewed, and return the time since this pod last saw that happen."""
@@ -270,8 +274,8 @@ def _read_run_state(lease: Object, parameters: RoundParameters) -> RunState | No
     """Return this run's state from the Lease, or None if the Lease is malformed or has another run's state."""
     with suppress(Malformed):  # the supervising step reports a malformed Lease
         lease_state = parse_lease_state(lease)
-        if lease_state.progress_run == parameters.workflow_uid:
-            return lease_state.progress
+        if lease_state.saved_by_run_uid == parameters.workflow_uid:
+            return lease_state.run_state
     return None
 
 

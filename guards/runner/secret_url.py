@@ -5,7 +5,7 @@ from dataclasses import dataclass
 from pathlib import Path
 
 from guards.kube.api.endpoint import Endpoint
-from guards.kube.api.proxies import is_supported
+from guards.kube.api.proxies import is_supported_proxy
 from guards.kube.api.transport import Limits, Transport, describe_failure_kind
 from guards.kube.errors import KubeError
 from guards.runner.receivers import HttpRequest, build_ping_request
@@ -15,11 +15,11 @@ from guards.runner.receivers import HttpRequest, build_ping_request
 class SecretUrl:
     """An HTTP endpoint whose URL is read from a mounted Secret for each request."""
 
-    service: str
+    service_name: str
     """The endpoint's name in error messages, such as "slack"."""
-    secret: str
+    secret_name: str
     """The Secret's `namespace/name`, for error messages."""
-    folder: Path
+    mount_path: Path
     """The folder with the Secret's keys as files: `url`, and optionally `key` for signing and `proxy`."""
     timeout_seconds: float
     """The timeout for one request."""
@@ -34,27 +34,30 @@ class SecretUrl:
             key = self._read_key("key")
             proxy = self._read_key("proxy")
             if not url:
-                return f"Secret {self.secret} has no key url"
-            if proxy and not is_supported(proxy):
-                return f"key proxy of Secret {self.secret} is not a URL like http://HOST:PORT"
+                return f"Secret {self.secret_name} has no key url"
+            if proxy and not is_supported_proxy(proxy):
+                return f"key proxy of Secret {self.secret_name} is not a URL like http://HOST:PORT"
             return self._exchange(method, build(url, key), proxy)
         except (OSError, ValueError) as error:  # some of these errors quote the URL
-            return f"Secret {self.secret} holds no URL, or an invalid key ({type(error).__name__})"
+            return f"Secret {self.secret_name} holds no URL, or an invalid key ({type(error).__name__})"
 
     def _exchange(self, method: str, request: HttpRequest, proxy: str) -> str | None:
-        endpoint = Endpoint(request.url, proxy=proxy or None)
-        transport = Transport(endpoint, Limits(connect=self.timeout_seconds, read=self.timeout_seconds, body=1 << 20))
+        endpoint = Endpoint(request.url, proxy_url=proxy or None)
+        transport = Transport(
+            endpoint,
+            Limits(connect_seconds=self.timeout_seconds, read_seconds=self.timeout_seconds, max_body_bytes=1 << 20),
+        )
         try:
             response = transport.send(
                 method, request.url, request.headers, request.body or None, seconds=self.timeout_seconds
             )
         except KubeError as error:
             route = " through its proxy" if proxy else ""
-            return f"{self.service} cannot be reached{route} ({describe_failure_kind(error)})"
+            return f"{self.service_name} cannot be reached{route} ({describe_failure_kind(error)})"
         finally:
             transport.close()
-        return None if 200 <= response.status < 300 else f"{self.service} answered {response.status}"
+        return None if 200 <= response.status < 300 else f"{self.service_name} answered {response.status}"
 
     def _read_key(self, name: str) -> str:
-        path = self.folder / name
+        path = self.mount_path / name
         return path.read_text(encoding="utf-8").strip() if path.exists() else ""

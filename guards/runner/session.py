@@ -23,7 +23,7 @@ from guards.core.lease_state import (
     LeaseState,
     find_uncovered_failure,
     is_run_under_way,
-    prune_actions,
+    prune_remediations,
     with_history,
     with_run_result,
 )
@@ -31,7 +31,7 @@ from guards.core.model import Snapshot
 from guards.core.poll import Poll
 from guards.core.rollout.rules.spec_changes import supervised_generations
 from guards.core.rollout.tracking.timings import updated_paces
-from guards.core.run_state import RunState, Streak, WorkflowState, extend_streak, record_action_as_progress
+from guards.core.run_state import PollStreak, RunState, WorkflowState, extend_streak, record_action_as_progress
 from guards.core.verdict import Result, Wait
 from guards.exits import Exit
 from guards.kube.access import WORKFLOW
@@ -62,7 +62,7 @@ class _Absences:
     """Tracks for how long each Machine that was rebooted or deleted has been missing, so that its record can go."""
 
     def __init__(self) -> None:
-        self._by_uid: Mapping[str, Streak] = {}
+        self._by_uid: Mapping[str, PollStreak] = {}
         self._counted_at: datetime | None = None
 
     def count(self, snapshot: Snapshot, lease_state: LeaseState) -> None:
@@ -70,7 +70,7 @@ class _Absences:
             return
         self._counted_at = snapshot.taken_at
         present = {machine.uid for machine in snapshot.machines}
-        absent = {act.uid for act in lease_state.acts} - present
+        absent = {act.machine_uid for act in lease_state.remediations} - present
         self._by_uid = {uid: extend_streak(self._by_uid.get(uid), snapshot.taken_at) for uid in absent}
 
     def gone_uids(self, poll: Poll) -> list[str]:
@@ -95,8 +95,8 @@ class LeaseSession:
         self._clock = clock
         self._journal = journal
         self.parameters = parameters
-        self.step = step
-        self.workflow = WorkflowState()
+        self.scope = step
+        self.workflow_state = WorkflowState()
         self._renewal_tried_at: datetime | None = None
         self._stored_state: RunState | None = None
         self._absences = _Absences()
@@ -105,18 +105,18 @@ class LeaseSession:
         """The machines that the Lease listed as holding a last copy, until they are added to the run state."""
 
     @property
-    def why_not_held(self) -> str | None:
+    def not_held_reason(self) -> str | None:
         """Return why this run may not act now, or None if it holds the Lease."""
         if self.lock.is_held:
             return None
         return self.lock.lost_reason or self._last_logged_reason or "the Lease is not held"
 
-    def summary_of_acts(self) -> str:
+    def remediation_summary(self) -> str:
         """Return a note for the status message that lists this run's reboots and deletes. Empty if there were none."""
-        acts = [str(act) for act in self.lock.lease_state.acts if act.run == self.parameters.workflow_uid]
+        acts = [str(act) for act in self.lock.lease_state.remediations if act.run_uid == self.parameters.workflow_uid]
         return f"this run did: {', '.join(acts)}" if acts else ""
 
-    def inherit(self, stored: LeaseState) -> None:
+    def inherit_lease_state(self, stored: LeaseState) -> None:
         """Remember what the step has already read from the Lease. This must be called before `begin`.
 
         If `begin` cannot read the Lease, the run would otherwise start without the history of earlier runs, and
@@ -133,7 +133,7 @@ class LeaseSession:
 
     def begin(self, first_snapshot: Snapshot) -> RunState:
         """Return the RunState to start from: the one that an earlier pod of this run stored, or a new one."""
-        return replace(self._initial_state(first_snapshot), workflow=self.workflow)
+        return replace(self._initial_state(first_snapshot), workflow=self.workflow_state)
 
     def with_inherited_copies(self, run_state: RunState) -> RunState:
         """Return the run state for the next poll. Another run may have recorded last copies after this one began."""
@@ -141,7 +141,7 @@ class LeaseSession:
         self._inherited_last_copies = frozenset()
         if not inherited:
             return run_state
-        return replace(run_state, last_copies=run_state.last_copies | inherited)
+        return replace(run_state, last_copy_names=run_state.last_copy_names | inherited)
 
     def _initial_state(self, first_snapshot: Snapshot) -> RunState:
         """Acquire the Lease, and resume the run state in it if it is this run's. Otherwise start a new one.
@@ -156,22 +156,22 @@ class LeaseSession:
 
         # After `argo retry` the run is no longer under way, so its timeout starts anew.
         is_under_way = is_run_under_way(lease_state, self.parameters.workflow_uid)
-        if lease_state.progress is None or not is_under_way:
+        if lease_state.run_state is None or not is_under_way:
             return with_history(new_state, lease_state)
         if self.lock.renewed_at is None:  # it is unknown when an earlier pod last renewed the Lease
-            return RunState(started_at=first_snapshot.taken_at, forgetful=True)
+            return RunState(started_at=first_snapshot.taken_at, has_lost_state=True)
 
-        run_state = restore_run_state(lease_state.progress, self.lock.renewed_at, first_snapshot.taken_at)
-        if run_state.forgetful:
+        run_state = restore_run_state(lease_state.run_state, self.lock.renewed_at, first_snapshot.taken_at)
+        if run_state.has_lost_state:
             self._log_once(
                 "an earlier pod's state was too large for the Lease: G4 cannot use it, and remediation is disabled"
             )
 
-        if lease_state.progress_step == str(self.step) or not run_state.progress:
+        if lease_state.saved_by_step == str(self.scope) or not run_state.last_progress_by_scope:
             return run_state
         # The state comes from the run's previous step. The start of this step counts as progress.
         return record_action_as_progress(
-            run_state, self.step, first_snapshot.taken_at, f"waiting for {self.step} began"
+            run_state, self.scope, first_snapshot.taken_at, f"waiting for {self.scope} began"
         )
 
     def renew_and_store(self, poll: Poll) -> None:
@@ -199,7 +199,7 @@ class LeaseSession:
         Return a note for the status message if that failed, otherwise an empty string.
         """
         self._acquire()
-        final_state = replace(self.build_lease_state(poll), outcome=self._outcome(poll, result))
+        final_state = replace(self.build_lease_state(poll), last_run=self._outcome(poll, result))
         return self._store_with_retries(final_state)
 
     def suspend(self, poll: Poll, wait: Wait) -> None:
@@ -208,13 +208,13 @@ class LeaseSession:
         A suspended run keeps both the Lease and its Argo mutex.
         """
         run_state = state_for_suspension(poll.run_state, wait, poll.snapshot.server_time)
-        self._store_with_retries(replace(self.build_lease_state(poll), progress=run_state))
+        self._store_with_retries(replace(self.build_lease_state(poll), run_state=run_state))
 
     def _store_with_retries(self, final_state: LeaseState) -> str:
         """Store the state while the Lease is held. Return a note for the status message if time runs out, else ""."""
         deadline = self._clock.now() + OUTCOME_TIMEOUT
         while self.lock.is_held:
-            if self.store(replace(final_state, acts=self.lock.lease_state.acts)):
+            if self.store(replace(final_state, remediations=self.lock.lease_state.remediations)):
                 return ""
             if self._clock.now() >= deadline:
                 duration = format_duration(OUTCOME_TIMEOUT)
@@ -229,7 +229,7 @@ class LeaseSession:
         except (KubeError, LeaseLost) as error:
             self._log_once(f"{error}; remediation is suspended until it is acquired")
             return False
-        self._stored_state = lease_state.progress
+        self._stored_state = lease_state.run_state
         if not fits_in_lease(lease_state):
             self._log_once(
                 "the state is too large to persist: after a pod restart, G4 cannot use it and remediation is disabled"
@@ -240,13 +240,13 @@ class LeaseSession:
         """Return the state to store in the Lease, updated with the run state from this poll."""
         gone_uids = self._absences.gone_uids(poll)
         return replace(
-            prune_actions(self.lock.lease_state, poll.snapshot, gone_uids),
-            progress_run=self.parameters.workflow_uid,
-            progress_step=str(self.step),
-            progress=extract_persisted_state(poll.run_state),
-            outcome=self._outcome(poll, result=None),
-            paces=updated_paces(self.lock.lease_state.paces, poll),
-            last_copies=poll.run_state.last_copies | self._inherited_last_copies,
+            prune_remediations(self.lock.lease_state, poll.snapshot, gone_uids),
+            saved_by_run_uid=self.parameters.workflow_uid,
+            saved_by_step=str(self.scope),
+            run_state=extract_persisted_state(poll.run_state),
+            last_run=self._outcome(poll, result=None),
+            durations_by_pool=updated_paces(self.lock.lease_state.durations_by_pool, poll),
+            last_copy_names=poll.run_state.last_copy_names | self._inherited_last_copies,
         )
 
     def _outcome(self, poll: Poll, result: Result | None) -> LastRun:
@@ -256,17 +256,19 @@ class LeaseSession:
         """
         pool_uids = [pool.uid for pool in poll.pools]
         outcome = LastRun(
-            run=self.parameters.workflow_uid,
-            workflow=self.parameters.workflow_name,
-            generations=supervised_generations(poll, ended_by_hook=_is_hook_failure(result)),
+            run_uid=self.parameters.workflow_uid,
+            workflow_name=self.parameters.workflow_name,
+            pool_generations=supervised_generations(poll, ended_by_hook=_is_hook_failure(result)),
             exit=None,
-            sentence="it did not say how it ended",
-            at=self._clock.now(),
-            earlier=find_uncovered_failure(self.lock.lease_state.outcome, self.parameters.workflow_uid, pool_uids),
+            message="it did not say how it ended",
+            recorded_at=self._clock.now(),
+            earlier_failed_run=find_uncovered_failure(
+                self.lock.lease_state.last_run, self.parameters.workflow_uid, pool_uids
+            ),
         )
 
         scopes = poll.scopes_with_pools
-        is_last_step = bool(scopes) and scopes[-1] == self.step
+        is_last_step = bool(scopes) and scopes[-1] == self.scope
         if result and (result.exit is not Exit.DONE or is_last_step):
             return with_run_result(outcome, result)
         return outcome
@@ -290,7 +292,7 @@ class LeaseSession:
         if problem:
             self._log_once(f"{problem}; remediation is suspended until it is acquired")
         else:
-            self._inherited_last_copies = self.lock.lease_state.last_copies
+            self._inherited_last_copies = self.lock.lease_state.last_copy_names
 
     def _fetch_workflow(self) -> Object:
         parameters = self.parameters
@@ -310,14 +312,14 @@ def _is_hook_failure(result: Result | None) -> bool:
     return bool(causes) and causes[0].rule == "hook"
 
 
-class NoLease:
+class NoOpLeaseSession:
     """A no-op Lease session for use outside a Workflow: it stores and restores nothing."""
 
     renew_every = timedelta.max
     argo_deadline = timedelta(0)
 
     def __init__(self, step: Scope) -> None:
-        self.step = step
+        self.scope = step
 
     def begin(self, first_snapshot: Snapshot) -> RunState:
         return RunState(started_at=first_snapshot.taken_at)
@@ -331,14 +333,14 @@ class NoLease:
     def suspend(self, poll: Poll, wait: Wait) -> None:
         """Do nothing: this run is not part of an Argo Workflow, so it cannot be suspended."""
 
-    def summary_of_acts(self) -> str:
+    def remediation_summary(self) -> str:
         return ""
 
     def finish(self, poll: Poll, result: Result) -> str:
         return ""
 
 
-Session = LeaseSession | NoLease
+Session = LeaseSession | NoOpLeaseSession
 
 
 def release_lease(cluster: ManagementCluster, clock: Clock, parameters: Parameters, result: Result) -> str:
@@ -350,12 +352,12 @@ def release_lease(cluster: ManagementCluster, clock: Clock, parameters: Paramete
     outcome = None
     if result.exit is not Exit.BUG:  # otherwise the run's outcome is unknown
         this_run = LastRun(
-            run=parameters.workflow_uid,
-            workflow=parameters.workflow_name,
-            generations={},
+            run_uid=parameters.workflow_uid,
+            workflow_name=parameters.workflow_name,
+            pool_generations={},
             exit=None,
-            sentence="",
-            at=clock.now(),
+            message="",
+            recorded_at=clock.now(),
         )
         outcome = with_run_result(this_run, result)
 

@@ -16,7 +16,7 @@ from guards.kube.fields import get_label, get_str
 from guards.kube.ports import Clock, ManagementCluster, Object
 from guards.output.journal import Journal
 from guards.parameters import SubmitParameters
-from guards.runner.follower import Follower, UnfinishedResult
+from guards.runner.follower import UnfinishedResult, WorkflowFollower
 from guards.shared.cli_hints import cli_hint
 from guards.shared.naming import (
     INSTANCE_LABEL,
@@ -97,7 +97,7 @@ def _start_and_follow(
     def log(message: str) -> None:
         journal.log_line(clock.now(), message)
 
-    follower = Follower(cluster, clock, namespace, name, uid=get_str(run, "metadata", "uid"), on_wait=log)
+    follower = WorkflowFollower(cluster, clock, namespace, name, uid=get_str(run, "metadata", "uid"), on_wait=log)
     result = follower.wait_for_result(timeout=None)
     if result.exit is Exit.DONE and _was_superseded(follower.workflow):
         # A run that gives way to a newer one ends successfully, but the user's next step expects a finished rollout.
@@ -124,7 +124,7 @@ def _create_run(cluster: ManagementCluster, parameters: SubmitParameters, name: 
 def _require_mutex_free(cluster: ManagementCluster, parameters: SubmitParameters) -> None:
     """Refuse if the user's Workflow holds the cluster's mutex around this step, which would deadlock the run."""
     workflow = cluster.get(WORKFLOW, parameters.workflow_namespace, parameters.workflow_name)
-    if mutex.is_held_during_node(workflow, parameters.node, parameters.cluster_namespace, parameters.cluster_name):
+    if mutex.holds_mutex_during_node(workflow, parameters.node, parameters.cluster_namespace, parameters.cluster_name):
         cause = (
             f"Workflow {parameters.workflow_name} holds the mutex of {parameters.cluster_namespace}/"
             f"{parameters.cluster_name}, so the run would wait for it for ever"

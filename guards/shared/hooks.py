@@ -72,7 +72,7 @@ OTHER_RECORDS_INPUT = "other_records"
 CALL_PARAMETER = "call"
 """The name of the Argo parameter that carries the input values of all hooks in one phase, such as `beforeMachine`.
 
-It is the only input of that phase's template. `encode_call` builds its value.
+It is the only input of that phase's template. `encode_hook_inputs` builds its value.
 """
 MAX_HOOK_RESULT_BYTES = 4_096
 """The maximum size in bytes of a stored `beforeMachine` hook result. A longer one is not stored."""
@@ -115,7 +115,7 @@ def select_hook_names(text: str, phase: Phase, pools: Iterable[str]) -> tuple[st
     return tuple(ordered)
 
 
-def encode_call(
+def encode_hook_inputs(
     calls: Mapping[str, Mapping[str, str]], extra_inputs: Mapping[str, Mapping[str, str]] | None = None
 ) -> str:
     """Encode the hooks' input values as base64 JSON, so that Argo cannot mistake a value for a `{{…}}` template tag.
@@ -135,8 +135,8 @@ def encode_call(
     return base64.b64encode(text.encode()).decode()
 
 
-def decode_call(call: str) -> dict[str, dict[str, str]]:
-    """Return each hook's input values from a result of `encode_call`. Empty for any other text."""
+def decode_hook_inputs(call: str) -> dict[str, dict[str, str]]:
+    """Return each hook's input values from a result of `encode_hook_inputs`. Empty for any other text."""
     try:
         return _CALL_ADAPTER.validate_json(base64.b64decode(call))
     except ValueError:
@@ -144,13 +144,13 @@ def decode_call(call: str) -> dict[str, dict[str, str]]:
 
 
 def hook_names_in_call(call: str) -> tuple[str, ...]:
-    """Return the hook names in a result of `encode_call`. Empty for any other input."""
-    return tuple(decode_call(call))
+    """Return the hook names in a result of `encode_hook_inputs`. Empty for any other input."""
+    return tuple(decode_hook_inputs(call))
 
 
 def shared_inputs_in_call(call: str) -> dict[str, str]:
     """Return the input values of a call's first hook. Use it only for values that all hooks share, such as `run`."""
-    return next(iter(decode_call(call).values()), {})
+    return next(iter(decode_hook_inputs(call).values()), {})
 
 
 def pool_name(key: str) -> str:

@@ -17,21 +17,21 @@ class Selector:
     An empty selector matches every object. An expression with an unknown operator also matches every object.
     """
 
-    labels: Mapping[str, str]
-    expressions: tuple[tuple[str, str, tuple[str, ...]], ...] = ()
+    match_labels: Mapping[str, str]
+    match_expressions: tuple[tuple[str, str, tuple[str, ...]], ...] = ()
     """The selector's `matchExpressions`, each as (key, operator, values)."""
 
     def matches(self, labels: Mapping[str, str]) -> bool:
-        if any(labels.get(key) != value for key, value in self.labels.items()):
+        if any(labels.get(key) != value for key, value in self.match_labels.items()):
             return False
-        for key, operator, values in self.expressions:
+        for key, operator, values in self.match_expressions:
             if operator in SELECTOR_OPERATORS and not meets_expression(labels.get(key), operator, values):
                 return False
         return True
 
     def may_overlap(self, other: "Selector") -> bool:
         """Return whether both selectors could match the same object, judging by `matchLabels` only."""
-        return all(other.labels.get(key, value) == value for key, value in self.labels.items())
+        return all(other.match_labels.get(key, value) == value for key, value in self.match_labels.items())
 
 
 def meets_expression(value: str | None, operator: str, values: Collection[str]) -> bool:

@@ -147,7 +147,7 @@ def binding_name(namespace: str, cluster: str) -> str:
     return f"{policy_name(namespace)}.{cluster}"
 
 
-def settings_name(namespace: str, cluster: str) -> str:
+def settings_configmap_name(namespace: str, cluster: str) -> str:
     """Return the name of the ConfigMap that holds a Cluster's run parameters.
 
     The ConfigMap exists only in large installations. Small ones embed the parameters in the WorkflowTemplate.

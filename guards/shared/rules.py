@@ -54,13 +54,13 @@ class RuleTraits:
 
     ends_run: bool = False
     """Waiting cannot resolve this hold. The run ends, so that it releases the cluster's mutex for the next run."""
-    completes_machine: bool = False
+    ends_run_once_available: bool = False
     """In enforce mode, the run ends at this rule only after all machines are available again."""
-    waits_after_commit: bool = False
+    waits_after_spec_change: bool = False
     """The rule refuses a new run, but does not fail an active run that meets it after a change of the spec."""
     ends_repair_run: bool = False
     """A repair run ends at this hold too, although an ordinary run waits for the operator."""
-    needs_commit: bool = False
+    needs_spec_change: bool = False
     """Only a change of the spec can make this precondition pass."""
     triggers_alert: bool = False
     """This wait may never end unless an operator acts, so it counts toward the alert."""
@@ -80,9 +80,9 @@ class RuleTraits:
     """`status` and `explain` show this wait with its remedies once it is urgent or overdue."""
     headline: str = ""
     """The problem in one short sentence."""
-    waiting_for: str = ""
+    waiting_for_phrase: str = ""
     """The end of the sentence "The rollout is waiting for"."""
-    advice: str = ""
+    overdue_advice: str = ""
     """What to do about a wait that is overdue."""
 
 
@@ -105,13 +105,13 @@ REFUSAL_RULES = {
     "provider": RuleTraits(),
     "has-pools": RuleTraits(),
     "paused": RuleTraits(
-        waits_after_commit=True,  # pausing is itself a change of the spec
+        waits_after_spec_change=True,  # pausing is itself a change of the spec
         is_transient=True,
         may_be_caused_by_hooks=False,
     ),
     "hold": RuleTraits(
         ends_run=True,
-        completes_machine=True,
+        ends_run_once_available=True,
         is_warning=True,
         is_transient=True,
         headline="An operator has put the rollout on hold",
@@ -172,7 +172,7 @@ QUORUM_RULES = {
 """The etcd conditions that block remediating a control-plane machine, by rule ID."""
 INFO_RULES = {
     "newest-spec": RuleTraits(),
-    "window": RuleTraits(waiting_for="a maintenance window"),
+    "window": RuleTraits(waiting_for_phrase="a maintenance window"),
     "clock": RuleTraits(),
     "required-condition": RuleTraits(is_warning=True),
     "credential": RuleTraits(),
@@ -208,22 +208,22 @@ GATE_RULES = {
         is_warning=True,
         may_be_caused_by_hooks=False,
         headline="A machine is marked for maintenance",
-        waiting_for="the end of a host's maintenance",
+        waiting_for_phrase="the end of a host's maintenance",
     ),
     "soak": RuleTraits(
-        waiting_for="a soak time to end",
+        waiting_for_phrase="a soak time to end",
         may_be_caused_by_hooks=False,
     ),
     "check": RuleTraits(
         headline="A health check holds the rollout",
-        waiting_for="a health check",
-        advice="repair what the check reports, and the run continues",
+        waiting_for_phrase="a health check",
+        overdue_advice="repair what the check reports, and the run continues",
         has_wait_notice=True,
     ),
     "workload": RuleTraits(
         is_routine=True,
         headline="A workload does not work after a replacement",
-        waiting_for="the workloads of a replaced Node",
+        waiting_for_phrase="the workloads of a replaced Node",
         may_be_caused_by_hooks=False,
         has_wait_notice=True,
     ),
@@ -231,7 +231,7 @@ GATE_RULES = {
         is_routine=True,
         triggers_alert=True,
         headline="The workloads of the next machine cannot be read",
-        waiting_for="a read of the next machine's workloads",
+        waiting_for_phrase="a read of the next machine's workloads",
         may_be_caused_by_hooks=False,
         has_wait_notice=True,
     ),
@@ -241,26 +241,26 @@ GATE_RULES = {
     ),
     "downtime": RuleTraits(
         is_routine=True,
-        waiting_for="confirmation that a machine stays down",
+        waiting_for_phrase="confirmation that a machine stays down",
         may_be_caused_by_hooks=False,
     ),
     "recovery": RuleTraits(
         timer_may_restart=True,
         headline="A machine that may have a last copy holds the rollout",
-        waiting_for="confirmation that a machine stays Ready",
-        advice="if the five minutes keep restarting, check the machine's Ready condition, the lastTransitionTime of "
+        waiting_for_phrase="confirmation that a machine stays Ready",
+        overdue_advice="if the five minutes keep restarting, check the machine's Ready condition, the lastTransitionTime of "
         "each required condition, pauses, and Cluster API's connection to the workload cluster",
         may_be_caused_by_hooks=False,
         has_wait_notice=True,
     ),
     "hook": RuleTraits(
         headline="A hook holds the rollout",
-        waiting_for="a hook",
-        advice="find out why the hook does not finish, or why it has to repeat",
+        waiting_for_phrase="a hook",
+        overdue_advice="find out why the hook does not finish, or why it has to repeat",
         may_be_caused_by_hooks=False,
         has_wait_notice=True,
     ),
-    "approval": RuleTraits(triggers_alert=True, waiting_for="your approval", may_be_caused_by_hooks=False),
+    "approval": RuleTraits(triggers_alert=True, waiting_for_phrase="your approval", may_be_caused_by_hooks=False),
     "back-off": RuleTraits(),
     "unused-permit": RuleTraits(
         is_warning=True,
@@ -304,7 +304,7 @@ GATE_RULES = {
     "freed-host": RuleTraits(
         is_warning=True,
         headline="A freed host needs an operator",
-        waiting_for="a freed host to be wiped",
+        waiting_for_phrase="a freed host to be wiped",
         may_be_caused_by_hooks=False,
         has_wait_notice=True,
     ),
@@ -317,38 +317,38 @@ Messages cite these IDs, such as `[quorum]`, to explain why a permit is granted 
 PRECONDITION_RULES = {
     "minor-skip": RuleTraits(
         ends_run=True,
-        needs_commit=True,
+        needs_spec_change=True,
         is_warning=True,
         headline=_BAD_VERSION_HEADLINE,
     ),
     "downgrade": RuleTraits(
         ends_run=True,
-        needs_commit=True,
+        needs_spec_change=True,
         is_warning=True,
         headline=_BAD_VERSION_HEADLINE,
     ),
     "kubelet-skew": RuleTraits(
         ends_run=True,
-        needs_commit=True,
+        needs_spec_change=True,
         is_warning=True,
         headline=_BAD_VERSION_HEADLINE,
     ),
     "version-skew": RuleTraits(
         ends_run=True,
-        waits_after_commit=True,  # the workers of a commit can arrive one sync wave before its control plane
-        needs_commit=True,
+        waits_after_spec_change=True,  # the workers of a commit can arrive one sync wave before its control plane
+        needs_spec_change=True,
         is_warning=True,
         headline=_BAD_VERSION_HEADLINE,
     ),
     "talos-config": RuleTraits(
         ends_run=True,
-        needs_commit=True,
+        needs_spec_change=True,
         is_warning=True,
         headline="The Talos configuration is invalid",
     ),
     "removed-flag": RuleTraits(
         ends_run=True,
-        needs_commit=True,
+        needs_spec_change=True,
         is_warning=True,
         headline="A Kubernetes component would not start with its configuration",
     ),

@@ -12,11 +12,11 @@ from guards.shared.naming import KEY_PREFIX
 SCALE_DOWN_STEP_LABEL = f"{KEY_PREFIX}strict"
 """The label whose value is the number of machines that one scale-down of a held pool may remove."""
 HELD_POOLS_ANNOTATION = f"{KEY_PREFIX}held-pools"
-"""The annotation that lists the `HeldPools`."""
+"""The annotation that lists the `ScaleDownGatedPools`."""
 
 
 @dataclass(frozen=True, slots=True)
-class HeldPools:
+class ScaleDownGatedPools:
     """The MachineDeployments whose scale-down needs a permit: `a,b` means those two, and `*,!a,!b` all except them."""
 
     entries: tuple[str, ...] = ()

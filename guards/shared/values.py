@@ -27,7 +27,7 @@ class Reference:
     group: str
     kind: str
     name: str
-    version: str = field(default="", compare=False)
+    api_version: str = field(default="", compare=False)
     """The API version, if the reference has one, as an ObjectReference does. Ignored in comparisons."""
 
     def __str__(self) -> str:
@@ -51,21 +51,21 @@ class Boot:
 
 
 @dataclass(frozen=True, slots=True)
-class Installation:
+class TalosInstallation:
     """The identity that a Talos host reports at an address: its hardware, its installation and its current boot."""
 
     address: str
-    uuid: str
+    host_uuid: str
     """The host's UUID. Every installation on that host reports it."""
-    id: str
+    node_identity: str
     """Talos's node identity, which survives a reboot but not a wipe."""
-    version: str
+    talos_version: str
     boot_time: int
     """The kernel's boot time in Unix seconds."""
 
     def runs_on(self, server: str) -> bool:
         """Return whether this is the host of the Sidero Server with this name. A Server is named after its UUID."""
-        return self.uuid.lower() == server.lower()
+        return self.host_uuid.lower() == server.lower()
 
     def is_same_boot(self, boot_time: int) -> bool:
         """Return whether an earlier response with this `boot_time` came from the same boot."""
@@ -80,10 +80,10 @@ Each value is also a rule ID in messages.
 
 
 @dataclass(frozen=True, slots=True)
-class Deletion:
+class MachineDeletion:
     """The deletion state of one Machine whose provider removes the etcd member in a pre-terminate hook."""
 
-    machine: str
+    machine_name: str
     stage: DeletionStage | None
     """What the Machine's deletion is waiting for, such as `drain`.
 
@@ -92,5 +92,5 @@ class Deletion:
     detail: str
     unsafe_reason: str
     """The reason why deleting this Machine now would not remove its etcd member safely. Empty if it would."""
-    endless_drain: bool
+    drain_can_block_forever: bool
     """True if the Machine has a Node and no drain timeout, so that its drain can block indefinitely."""

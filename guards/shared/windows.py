@@ -25,45 +25,45 @@ _DAYS_BACK = MAX_WINDOW_DURATION.days
 _DAYS_AHEAD = 14
 
 
-class Opening(NamedTuple):
+class WindowOccurrence(NamedTuple):
     """One occurrence of a window, in the window's time zone."""
 
-    begin: datetime
-    end: datetime
+    starts_at: datetime
+    ends_at: datetime
 
 
 @dataclass(frozen=True, slots=True)
 class Window:
     """A maintenance window that recurs on one or more days of the week."""
 
-    days: tuple[int, ...]
+    weekdays: tuple[int, ...]
     """The weekdays on which the window starts, with Monday as 0."""
-    start: time
+    start_time: time
     duration: timedelta
-    zone: str
-    fixed_end: bool = False
+    time_zone_name: str
+    has_fixed_end: bool = False
     """Whether the window ends at a fixed local time instead of after a fixed duration.
 
     The two differ when daylight saving time starts or ends.
     """
 
-    def occurrences_around(self, now: datetime) -> Iterator[Opening]:
+    def occurrences_around(self, now: datetime) -> Iterator[WindowOccurrence]:
         """Yield the start and end of each occurrence of this window from a week ago until two weeks ahead.
 
         Raise ZoneInfoNotFoundError if the time zone is unknown.
         """
-        zone = time_zone(self.zone)
+        zone = time_zone(self.time_zone_name)
         today = now.astimezone(zone).date()
         for offset in range(-_DAYS_BACK, _DAYS_AHEAD + 1):
-            begin = datetime.combine(today + timedelta(days=offset), self.start, zone)
+            begin = datetime.combine(today + timedelta(days=offset), self.start_time, zone)
             end = self._end_after(begin)
             # A short window can vanish when the clocks go forward.
             has_length = begin.timestamp() < end.timestamp()
-            if begin.weekday() in self.days and has_length:
-                yield Opening(begin, end)
+            if begin.weekday() in self.weekdays and has_length:
+                yield WindowOccurrence(begin, end)
 
     def _end_after(self, begin: datetime) -> datetime:
-        if self.fixed_end:
+        if self.has_fixed_end:
             return begin + self.duration  # Python adds to the local time
         return _add_elapsed(begin, self.duration)
 
@@ -113,7 +113,9 @@ def _parse_words(words: list[str]) -> Window:
 
     start_time = (datetime.min + start).time()
     zone = _parse_zone_name(rest)
-    return Window(days=days, start=start_time, duration=duration, zone=zone, fixed_end=bool(dash))
+    return Window(
+        weekdays=days, start_time=start_time, duration=duration, time_zone_name=zone, has_fixed_end=bool(dash)
+    )
 
 
 def _duration_until(end_text: str, start: timedelta) -> timedelta:
@@ -186,20 +188,20 @@ def parse_windows(text: str) -> tuple[Window, ...]:
     return tuple(parse_window(part.strip()) for part in text.split(";") if part.strip())
 
 
-def upcoming_openings(windows: Iterable[Window], now: datetime) -> list[Opening]:
+def upcoming_occurrences(windows: Iterable[Window], now: datetime) -> list[WindowOccurrence]:
     """Return the current and upcoming maintenance periods in order, merging windows that touch or overlap."""
-    occurrences: list[Opening] = []
+    occurrences: list[WindowOccurrence] = []
     for window in windows:
         occurrences += window.occurrences_around(now)
     # Compare timestamps: within one zone, Python compares local times, which repeat when daylight saving time ends.
-    occurrences.sort(key=lambda opening: opening.begin.timestamp())
+    occurrences.sort(key=lambda opening: opening.starts_at.timestamp())
 
     merged = occurrences[:1]
     for opening in occurrences[1:]:
         previous = merged[-1]
-        if opening.begin.timestamp() <= previous.end.timestamp():
-            later_end = max(previous.end, opening.end, key=datetime.timestamp)
-            merged[-1] = Opening(previous.begin, later_end)
+        if opening.starts_at.timestamp() <= previous.ends_at.timestamp():
+            later_end = max(previous.ends_at, opening.ends_at, key=datetime.timestamp)
+            merged[-1] = WindowOccurrence(previous.starts_at, later_end)
         else:
             merged.append(opening)
-    return [opening for opening in merged if opening.end.timestamp() > now.timestamp()]
+    return [opening for opening in merged if opening.ends_at.timestamp() > now.timestamp()]

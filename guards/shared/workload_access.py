@@ -56,7 +56,7 @@ WORKLOAD_ACCESS = (
 """What `preconditions.workloads` needs."""
 
 
-def connected_key(namespace: str, cluster: str) -> str:
+def connected_marker_key(namespace: str, cluster: str) -> str:
     """Return the key in `KUBECONFIGS_SECRET` that records that `capi-rollout connect` has set up this cluster.
 
     If the key exists, runs require recent heartbeats from the cluster's Nodes.

@@ -16,7 +16,7 @@ Each gated write has its own method:
 - `admits_replicas`: Cluster API scales a MachineSet down. The permit names the MachineSet and a `floor`. With three
   replicas, a floor of two lets one worker go.
 - `admits_switch_to`: Cluster API starts to roll a pool out to another MachineSet.
-- `check_status`: the RolloutPermit's own status is written.
+- `validate_permit_status`: the RolloutPermit's own status is written.
 
 The methods for removals first decide whether the write needs a permit. If so, they look for an *entry*, a permit
 or an override, that covers it. `_apply_binding` has the last word. A `record` here is the simulator's form of a
@@ -30,7 +30,7 @@ from datetime import datetime
 
 from guards.kube.errors import Invalid
 from guards.kube.ports import Object
-from guards.shared.strict import HeldPools
+from guards.shared.strict import ScaleDownGatedPools
 from guards.simulator.records import MachineRecord, MachineSetRecord, ObjectRecord, PoolRecord
 
 ETCD_LEAVING_ANNOTATION = "controlplane.cluster.x-k8s.io/etcd-leaving"
@@ -46,9 +46,9 @@ class PermitRevision:
     `status` is None if the object was deleted.
     """
 
-    seconds: float
+    written_at_second: float
     """The simulated second of the write."""
-    version: int
+    resource_version: int
     """The resourceVersion."""
     status: Object | None
 
@@ -63,25 +63,25 @@ class Admission:
         """Take two clocks: the elapsed simulated seconds, and the API server's wall-clock time."""
         self._seconds = seconds
         self._wall_clock = wall
-        self.has_clock = True
+        self.is_expiry_enforced = True
         """False for the policy of an earlier release, which ignores every expiry."""
-        self.bound = False
+        self.has_binding = False
         """Whether the policy has a binding, and so is in effect."""
         self.gates_delete = False
         """Whether the simulated policy also gates Machine deletion, as it does for community Talos and kubeadm."""
         self.pre_terminate_hook = ETCD_HOOK
         """The pre-terminate hook of the provider whose DELETE is gated."""
-        self.exempt: set[str] = set()
+        self.exempt_pool_names: set[str] = set()
         """The names of the pools that the simulated admission policy does not gate."""
-        self.held = HeldPools()
+        self.held = ScaleDownGatedPools()
         """The pools whose scale-down needs a permit too."""
-        self.lag = 0.0
+        self.cache_lag_seconds = 0.0
         """Seconds until admission sees a write to the RolloutPermit."""
-        self.frozen: PermitRevision | None = None
+        self.frozen_revision: PermitRevision | None = None
         """The revision at which the API server's cache is stuck, or None. Assign `cached_revision` to freeze it."""
-        self.revisions: list[PermitRevision] = []
+        self.permit_revisions: list[PermitRevision] = []
         """Every write to the RolloutPermit, oldest first."""
-        self.deliver: Callable[[ObjectRecord], bool] = lambda record: True
+        self.should_store_write: Callable[[ObjectRecord], bool] = lambda record: True
         """Called when a write that needs a permit is admitted. Tests use it to delay the write.
 
         It returns whether the write is stored now.
@@ -89,17 +89,17 @@ class Admission:
 
     def store(self, version: int, status: Object | None) -> None:
         """Record a write to the RolloutPermit."""
-        self.revisions.append(PermitRevision(self._seconds(), version, deepcopy(status)))
+        self.permit_revisions.append(PermitRevision(self._seconds(), version, deepcopy(status)))
 
     @property
     def cached_revision(self) -> PermitRevision:
         """Return the API server's cached copy of the RolloutPermit, which may lag behind the latest write."""
-        if self.frozen:
-            return self.frozen
-        for revision in reversed(self.revisions):
-            if revision.seconds + self.lag <= self._seconds():
+        if self.frozen_revision:
+            return self.frozen_revision
+        for revision in reversed(self.permit_revisions):
+            if revision.written_at_second + self.cache_lag_seconds <= self._seconds():
                 return revision
-        return PermitRevision(seconds=0, version=0, status=None)
+        return PermitRevision(written_at_second=0, resource_version=0, status=None)
 
     def admits_leaving(self, machine: MachineRecord, *, delete: bool = False) -> bool:
         """Return whether the admission policy lets the provider take this control-plane Machine out of service.
@@ -109,7 +109,7 @@ class Admission:
         if machine.deleted is not None:
             return self._apply_binding(is_valid=True)
         if any(_is_unspent(entry, machine) for entry in self._entries_for(machine, delete=delete)):
-            return self._apply_binding(self.deliver(machine))
+            return self._apply_binding(self.should_store_write(machine))
         return self._apply_binding(self._is_ungated(machine.owner, delete=delete))
 
     def admits_delete(self, machine: MachineRecord) -> bool:
@@ -130,7 +130,7 @@ class Admission:
             return self._apply_binding(is_valid=True)
 
         if any(_covers_scale_down(entry, machine_set, replicas, ready) for entry in self._entries_for(machine_set)):
-            return self._apply_binding(self.deliver(machine_set))
+            return self._apply_binding(self.should_store_write(machine_set))
         return self._apply_binding(self._is_ungated(machine_set.owner))
 
     def _needs_permit_to_scale(self, machine_set: MachineSetRecord, replicas: int) -> bool:
@@ -162,7 +162,7 @@ class Admission:
         Without a binding every write is admitted. If the RolloutPermit is missing, the binding denies every write
         before the policy is evaluated, even in an exempt pool.
         """
-        if not self.bound:
+        if not self.has_binding:
             return True
         if self.cached_revision.status is None:
             return False
@@ -181,7 +181,7 @@ class Admission:
         return all(self._has_expired(expiry) for expiry in expiries)
 
     def _has_expired(self, expiry: str | None) -> bool:
-        if not self.has_clock or expiry is None:
+        if not self.is_expiry_enforced or expiry is None:
             return False
         return self._wall_clock() >= datetime.fromisoformat(expiry)
 
@@ -190,7 +190,7 @@ class Admission:
         status = self.cached_revision.status or {}
         in_effect = {}
         for target, entry in (status.get("overrides") or {}).items():
-            if delete and self.has_clock and "expiresAt" in entry:
+            if delete and self.is_expiry_enforced and "expiresAt" in entry:
                 continue
             if not self._has_expired(entry.get("expiresAt")):
                 in_effect[target] = entry
@@ -212,15 +212,15 @@ class Admission:
         """Return whether this owner, or one above it, is exempt or has an override."""
         overrides = self._active_overrides(delete=delete)
         while owner is not None:
-            is_exempt = isinstance(owner, PoolRecord) and owner.name in self.exempt
+            is_exempt = isinstance(owner, PoolRecord) and owner.name in self.exempt_pool_names
             if is_exempt or f"{owner.kind}/{owner.name}" in overrides:
                 return True
             owner = owner.owner
         return False
 
-    def check_status(self, status: Object, old: Object) -> None:
+    def validate_permit_status(self, status: Object, old: Object) -> None:
         """Raise Invalid if the policy rejects this write to the RolloutPermit's status."""
-        if not self.bound:
+        if not self.has_binding:
             return
 
         prefix = "ValidatingAdmissionPolicy denied request:"
@@ -244,9 +244,9 @@ class Admission:
 
     def _answer_to_probe(self, status: Object) -> str:
         """Return the denial from which a run learns that the gate is live, and what it can do."""
-        version = self.cached_revision.version
+        version = self.cached_revision.resource_version
         answer = f"capi-rollout gate is live at resourceVersion {version}. It ties each permit to a spec."
-        if self.has_clock and "currentSetsExpireAt" in status:
+        if self.is_expiry_enforced and "currentSetsExpireAt" in status:
             answer += f" Its clock reads {self._wall_clock():%Y-%m-%dT%H:%M:%SZ}."
         if self.gates_delete:
             answer += " It gates the DELETE of the control-plane provider."
@@ -269,12 +269,12 @@ def _is_unspent(entry: Object, machine: MachineRecord) -> bool:
     if not granted_at or not updating:
         return True
     # If an in-place update has begun or ended since the grant, that update has used the permit.
-    return updating.since < datetime.fromisoformat(granted_at)
+    return updating.last_transition_at < datetime.fromisoformat(granted_at)
 
 
 def _is_remediated(machine: MachineRecord) -> bool:
     """Return whether a MachineHealthCheck has handed the Machine to its owner."""
-    return machine.reports("HealthCheckSucceeded", "False") and machine.reports("OwnerRemediated", "False")
+    return machine.has_condition("HealthCheckSucceeded", "False") and machine.has_condition("OwnerRemediated", "False")
 
 
 def _unrevoked_permits(status: Object) -> list[Object]:

@@ -16,7 +16,7 @@ _MAX_DOUBLINGS = 20
 
 def back_off(world: ClusterState, pool: PoolRecord) -> None:
     """Count a failed reconcile of the pool, and schedule the next attempt."""
-    delay = _MIN_DELAY_SECONDS + _BASE_DELAY_SECONDS * 2 ** min(pool.failures, _MAX_DOUBLINGS)
-    pool.failures += 1
-    until_resync = RESYNC_SECONDS - world.engine.seconds % RESYNC_SECONDS
+    delay = _MIN_DELAY_SECONDS + _BASE_DELAY_SECONDS * 2 ** min(pool.failed_reconcile_count, _MAX_DOUBLINGS)
+    pool.failed_reconcile_count += 1
+    until_resync = RESYNC_SECONDS - world.engine.elapsed_seconds % RESYNC_SECONDS
     world.requeue(pool, min(delay, until_resync))

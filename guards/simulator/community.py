@@ -22,7 +22,7 @@ from guards.simulator import stored
 from guards.simulator.admission import ETCD_HOOK, ETCD_LEAVING_ANNOTATION
 from guards.simulator.control_plane import (
     PROVIDER_RETRY_SECONDS,
-    add_hooks,
+    add_pre_terminate_hooks,
     find_outdated,
     find_waiting_for_hook,
     is_etcd_healthy,
@@ -51,11 +51,11 @@ def reconcile_community(world: ClusterState, pool: PoolRecord) -> None:
 
     Do nothing, not even process the etcd pre-terminate hook, if the control plane is paused or the provider is down.
     """
-    if world.is_paused(pool) or world.provider_down:
+    if world.is_paused(pool) or world.is_provider_down:
         return
 
     machines = world.machines(pool)
-    add_hooks(world, machines, ETCD_HOOK)
+    add_pre_terminate_hooks(world, machines, ETCD_HOOK)
     _handle_pre_terminate_hook(world, machines)
     if all(machine.node_seen for machine in machines):
         world.etcd.remove_unknown_members({machine.hostname for machine in machines})
@@ -78,7 +78,7 @@ def _scale(world: ClusterState, pool: PoolRecord, machines: list[MachineRecord])
         failure = _preflight_failure(world, machines)
         if not failure:
             created = create_machine(world, pool, pool.template, owner=pool)
-            add_hooks(world, [created], ETCD_HOOK)
+            add_pre_terminate_hooks(world, [created], ETCD_HOOK)
             provision(world, created)
         return _format_scaling("up", pool, machines, failure)
 
@@ -89,7 +89,7 @@ def _scale(world: ClusterState, pool: PoolRecord, machines: list[MachineRecord])
 
     leaving = select_for_deletion(machines, outdated)
     failure = _preflight_failure(world, machines, leaving)
-    if not failure and all(machine.booted for machine in machines):
+    if not failure and all(machine.has_finished_boot for machine in machines):
         if world.admission.admits_delete(leaving):
             delete_machine(world, leaving)
         else:
@@ -119,7 +119,7 @@ def _try_update_in_place(world: ClusterState, machines: list[MachineRecord], out
     if not eligible:
         return False
 
-    oldest = min(eligible, key=lambda machine: machine.created)
+    oldest = min(eligible, key=lambda machine: machine.created_at)
     if is_etcd_healthy(world, machines):
         if world.admission.admits_leaving(oldest):
             start_update(world, oldest, oldest.pool.template)
@@ -138,7 +138,7 @@ def _preflight_failure(world: ClusterState, machines: list[MachineRecord], leavi
         if machine is not leaving and not machine.node_seen:
             failures.append(f'machine "{machine.name}" does not have a corresponding Node yet')
     if not is_etcd_healthy(world, machines):
-        running = sum(member.up for member in world.etcd.voters)
+        running = sum(member.is_up for member in world.etcd.voters)
         failures.append(f"etcd cluster is not healthy: expected to have {len(machines)} members, got {running}")
     return "; ".join(failures)
 
@@ -197,8 +197,8 @@ def _remove_member(world: ClusterState, leaving: MachineRecord, other_machines: 
 
 def _runs_etcd(world: ClusterState, machine: MachineRecord) -> bool:
     member = world.etcd.member_of(machine)
-    talos_api_answers = machine.apid.silence is None
-    return member is not None and member.up and talos_api_answers
+    talos_api_answers = machine.talos_api_faults.no_answer_reason is None
+    return member is not None and member.is_up and talos_api_answers
 
 
 def _give_up_if_overdue(world: ClusterState, leaving: MachineRecord) -> bool:
@@ -219,8 +219,8 @@ def _emit_warning(world: ClusterState, machine: MachineRecord, reason: str, note
         event = stored.StoredObject(
             kind="Event",
             name=name,
-            uid=world.uid("Event", name),
-            created=world.wall_clock(),
+            uid=world.make_uid("Event", name),
+            created_at=world.wall_clock(),
             namespace=world.namespace,
             body={},
         )

@@ -16,12 +16,12 @@ COMMUNITY_PARAMETERS = {"controlPlaneProvider": COMMUNITY}
 
 def stop_provider(world: World) -> None:
     """Stop the control-plane provider's pod."""
-    world.provider_down = True
+    world.is_provider_down = True
 
 
 def stop_etcd_during_drain(context: FaultContext) -> None:
     """Stop etcd on a second control-plane machine while the first machine to be replaced is draining."""
-    _while_draining(context, partial(etcd_faults.stop_etcd, context.world, context.neighbour))
+    _while_draining(context, partial(etcd_faults.stop_etcd, context.world, context.peer_name))
 
 
 def stop_provider_during_drain(context: FaultContext) -> None:
@@ -36,8 +36,8 @@ def enable_in_place_updates(context: FaultContext) -> None:
 
 def _while_draining(context: FaultContext, action: Callable[[], None]) -> None:
     """Run `action` as soon as the first machine to be replaced begins to drain."""
-    machine = faults.get_machine(context.world, context.leaving)
-    context.world.once(lambda: machine.drain_started is not None, action)
+    machine = faults.get_machine(context.world, context.first_replaced_name)
+    context.world.schedule_when(lambda: machine.drain_started_at is not None, action)
 
 
 def _hang_without_etcd_hook(context: FaultContext) -> None:
@@ -45,7 +45,7 @@ def _hang_without_etcd_hook(context: FaultContext) -> None:
 
     def remove_hook() -> None:
         stop_provider(context.world)
-        machine = faults.get_machine(context.world, context.newcomer)
+        machine = faults.get_machine(context.world, context.new_machine_name)
         del machine.annotations[ETCD_HOOK]
         context.world.touch(machine)
 
@@ -59,31 +59,31 @@ COMMUNITY_FAULTS = (
     _community_fault(
         name="quorum-hold",
         summary="another etcd member stops during a drain",
-        expected=Exit.TIMED_OUT,
+        expected_exit_code=Exit.TIMED_OUT,
         inject=stop_etcd_during_drain,
         rule="quorum-hold",
     ),
     _community_fault(
         name="unserved-hook",
         summary="the provider stops during a drain",
-        expected=Exit.TIMED_OUT,
+        expected_exit_code=Exit.TIMED_OUT,
         inject=stop_provider_during_drain,
         rule="unserved-hook",
     ),
     _community_fault(
         name="all-in-place",
         summary="the provider updates all its machines in place at once",
-        expected=Exit.REFUSED,
+        expected_exit_code=Exit.REFUSED,
         inject=enable_in_place_updates,
         rule="G2",
     ),
     _community_fault(
         name="no-etcd-hook",
         summary="a reboot does not help and it lacks the etcd hook",
-        expected=Exit.TIMED_OUT,
+        expected_exit_code=Exit.TIMED_OUT,
         inject=_hang_without_etcd_hook,
         rule="R-hook",
-        remediates=True,
+        allows_remediation=True,
         follows_hang=True,
     ),
 )

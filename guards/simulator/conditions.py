@@ -78,7 +78,7 @@ def _available_condition(machine: MachineRecord, ready: ConditionValue, now: dat
     """Return the Available condition, which is True once the Machine has been Ready for minReadySeconds."""
     if ready.status != "True":
         return ConditionValue("False", "NotReady")
-    ready_since = machine.conditions["Ready"].since if machine.ready() else now
+    ready_since = machine.conditions["Ready"].last_transition_at if machine.is_reported_ready() else now
     if machine.pool.min_ready and (now - ready_since).total_seconds() < machine.pool.min_ready:
         return ConditionValue("False", WAITING_FOR_MIN_READY)
     return ConditionValue("True", "Available")
@@ -106,7 +106,7 @@ def apply_transitions(
     new = {}
     for type_, (status, reason, message) in values.items():
         before = old.get(type_)
-        since = before.since if before and before.status == status else now
+        since = before.last_transition_at if before and before.status == status else now
         new[type_] = Condition(status, reason, message, since)
     return new
 
@@ -117,17 +117,17 @@ def pre_terminate_hooks(machine: MachineRecord) -> list[str]:
 
 
 def _deleting_condition(machine: MachineRecord) -> ConditionValue:
-    if not machine.deleting:
+    if not machine.deleting_reason:
         return ConditionValue("False", "NotDeleting")
-    if machine.deleting == "DrainingNode":
+    if machine.deleting_reason == "DrainingNode":
         node = machine.node.name if machine.node else ""
         return ConditionValue("True", "DrainingNode", f"Drain not completed yet (Node {node})")
-    if machine.deleting == WAITING_FOR_HOOK:
+    if machine.deleting_reason == WAITING_FOR_HOOK:
         hooks = ",".join(pre_terminate_hooks(machine))
         return ConditionValue("True", WAITING_FOR_HOOK, f"Waiting for pre-terminate hooks to succeed (hooks: {hooks})")
-    if machine.deleting == WAITING_FOR_WIPE:
+    if machine.deleting_reason == WAITING_FOR_WIPE:
         return ConditionValue("True", WAITING_FOR_WIPE, f"Waiting for {machine.infrastructure.kind} to be deleted")
-    return ConditionValue("True", machine.deleting)
+    return ConditionValue("True", machine.deleting_reason)
 
 
 def _updating_condition(machine: MachineRecord) -> ConditionValue:
@@ -143,18 +143,18 @@ def _updating_condition(machine: MachineRecord) -> ConditionValue:
 
 def _bootstrap_condition(machine: MachineRecord) -> ConditionValue:
     if machine.infrastructure_gone:
-        return ConditionValue("False", "Deleted", f"{machine.config.kind} has been deleted")
+        return ConditionValue("False", "Deleted", f"{machine.bootstrap_config.kind} has been deleted")
     if machine.bootstrap_ready:
         return ConditionValue("True", "Ready")
-    message = f"{machine.config.kind} status.initialization.dataSecretCreated is false"
+    message = f"{machine.bootstrap_config.kind} status.initialization.dataSecretCreated is false"
     return ConditionValue("False", "NotReady", message)
 
 
 def _infrastructure_condition(machine: MachineRecord) -> ConditionValue:
     if machine.infrastructure_gone:
         return ConditionValue("False", "Deleted", "MetalMachine has been deleted")
-    if machine.infrastructure_fault:
-        return ConditionValue("False", "NotReady", machine.infrastructure_fault)
+    if machine.infrastructure_error:
+        return ConditionValue("False", "NotReady", machine.infrastructure_error)
     if machine.infrastructure_ready:
         return ConditionValue("True", "Ready")
     return ConditionValue("False", "NotReady", "MetalMachine status.initialization.provisioned is false")
@@ -211,7 +211,7 @@ def _node_ready(node: Node) -> ConditionValue:
 
 
 def _node_healthy(node: Node) -> ConditionValue:
-    if node.status == "True" and node.pressure:
+    if node.status == "True" and node.has_disk_pressure:
         return ConditionValue("False", "NodeNotHealthy", "* Node.DiskPressure: kubelet has disk pressure")
     if node.status == "True":
         return ConditionValue("True", "NodeHealthy")
@@ -228,7 +228,7 @@ def up_to_date_condition(machine: MachineRecord) -> ConditionValue:
     if desired.version != actual.version:
         differences.append(f"* Version {actual.version}, {desired.version} required")
     if desired.config != actual.config:
-        differences.append(f"* {machine.config.kind} is not up-to-date")
+        differences.append(f"* {machine.bootstrap_config.kind} is not up-to-date")
     if desired.infrastructure != actual.infrastructure:
         differences.append("* MetalMachine is not up-to-date")
     if differences:
@@ -279,7 +279,7 @@ def component_lines(messages: dict[str, str]) -> list[str]:
 def _deletion_summary(machine: MachineRecord, now: datetime) -> str:
     overdue = machine.deleted is not None and now - machine.deleted > DELETION_OVERDUE
     since = " since more than 15m" if overdue else ""
-    return f"Machine deletion in progress{since}, stage: {machine.deleting}"
+    return f"Machine deletion in progress{since}, stage: {machine.deleting_reason}"
 
 
 def provider_id(machine: MachineRecord) -> str:

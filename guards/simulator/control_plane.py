@@ -62,10 +62,10 @@ def select_for_deletion(machines: list[MachineRecord], outdated: list[MachineRec
         or outdated
         or machines
     )
-    return min(eligible, key=lambda machine: machine.created)
+    return min(eligible, key=lambda machine: machine.created_at)
 
 
-def add_hooks(world: ClusterState, machines: list[MachineRecord], hook: str) -> None:
+def add_pre_terminate_hooks(world: ClusterState, machines: list[MachineRecord], hook: str) -> None:
     """Add a provider's pre-terminate hook to every Machine that is not deleting yet."""
     for machine in machines:
         if machine.deleted is None and hook not in machine.annotations:
@@ -82,7 +82,7 @@ def find_waiting_for_hook(machines: list[MachineRecord], hook: str) -> MachineRe
     if not deleting or any(hook not in machine.annotations for machine in deleting):
         return None
     oldest = min(deleting, key=lambda machine: (machine.deleted, machine.name))
-    return oldest if oldest.deleting == WAITING_FOR_HOOK else None
+    return oldest if oldest.deleting_reason == WAITING_FOR_HOOK else None
 
 
 def max_surge_of(pool: PoolRecord) -> int:
@@ -99,7 +99,7 @@ def _scale_down(world: ClusterState, machines: list[MachineRecord], outdated: li
     """Remove the next machine from etcd and delete it, once all machines have booted and the gate admits that."""
     if len(machines) == 1 or not world.workload_reachable:
         return
-    all_started = all(machine.booted and machine.node_seen for machine in machines)
+    all_started = all(machine.has_finished_boot and machine.node_seen for machine in machines)
     if not all_started or not is_etcd_healthy(world, machines):
         return
     if any(machine.deleted for machine in machines):
@@ -130,7 +130,7 @@ def _with_failing_component(machines: list[MachineRecord]) -> list[MachineRecord
     components = (*STATIC_POD_CONDITIONS, ETCD_MEMBER_HEALTHY)
     failing = []
     for machine in machines:
-        if any(machine.reports(component, "False") for component in components):
+        if any(machine.has_condition(component, "False") for component in components):
             failing.append(machine)
     return failing
 
@@ -145,13 +145,13 @@ def is_etcd_healthy(world: ClusterState, machines: list[MachineRecord]) -> bool:
     for machine in machines:
         if machine.deleted is None and ETCD_LEAVING_ANNOTATION not in machine.annotations:
             staying.add(machine.hostname)
-    running = {member.name for member in world.etcd.voters if member.up}
+    running = {member.name for member in world.etcd.voters if member.is_up}
     return running == staying and len(world.etcd.members) == len(staying)
 
 
 def write_status(world: ClusterState, pool: PoolRecord, machines: list[MachineRecord], **extra_fields: object) -> None:
     """Write the provider's status, with its quirks: `ready` counts Nodes, and `version` is the lowest Machine's."""
-    ready_nodes = sum(machine.node is not None and machine.node.serving for machine in machines)
+    ready_nodes = sum(machine.node is not None and machine.node.is_serving for machine in machines)
     ready = min(ready_nodes, pool.replicas) if world.workload_reachable else 0
     has_outdated = any(machine.deleted is None and not machine.up_to_date for machine in machines)
     status: dict[str, object] = {

@@ -37,8 +37,8 @@ def remove_finalizer(world: ClusterState, machine: MachineRecord) -> None:
     The deletion continues without a wipe, and the server does not return to its pool. If the object is not being
     deleted, its provider restores the finalizer and nothing changes.
     """
-    if machine.deleting == WAITING_FOR_WIPE:
-        machine.server = ""  # leaves no server to release
+    if machine.deleting_reason == WAITING_FOR_WIPE:
+        machine.server_address = ""  # leaves no server to release
         _remove_infrastructure(world, machine)
 
 
@@ -51,8 +51,8 @@ def _start_drain(world: ClusterState, machine: MachineRecord) -> None:
         _start_wipe(world, machine)
         return
 
-    machine.deleting = "DrainingNode"
-    machine.drain_started = world.wall_clock()
+    machine.deleting_reason = "DrainingNode"
+    machine.drain_started_at = world.wall_clock()
     update_machine_status(world, machine)
 
     drain_seconds = min(machine.plan.drain, machine.pool.drain_timeout)
@@ -64,42 +64,42 @@ def _start_drain(world: ClusterState, machine: MachineRecord) -> None:
 
 def _start_wipe(world: ClusterState, machine: MachineRecord) -> None:
     """Delete the infrastructure object, once the drain has ended and no pre-terminate hook is left."""
-    is_drain_blocked = machine.deleting == "DrainingNode" and not world.workload_reachable
+    is_drain_blocked = machine.deleting_reason == "DrainingNode" and not world.workload_reachable
     if world.is_paused(machine) or is_drain_blocked:
         world.engine.after(RETRY_SECONDS, lambda: _start_wipe(world, machine))
         return
 
     if pre_terminate_hooks(machine):
-        machine.deleting = WAITING_FOR_HOOK
-        if machine.hooks_started is None:
-            machine.hooks_started = world.wall_clock()
+        machine.deleting_reason = WAITING_FOR_HOOK
+        if machine.hook_wait_started_at is None:
+            machine.hook_wait_started_at = world.wall_clock()
         update_machine_status(world, machine)
         world.engine.after(RETRY_SECONDS, lambda: _start_wipe(world, machine))
         return
 
-    machine.deleting = WAITING_FOR_WIPE
+    machine.deleting_reason = WAITING_FOR_WIPE
     machine.infrastructure.deleted = world.wall_clock()
     machine.infrastructure.generation += 1
     world.touch(machine.infrastructure)
     machine.booted_at = None
     if machine.node is not None:
-        machine.node.off = True
+        machine.node.is_offline = True
     update_machine_status(world, machine)
     world.engine.after(machine.plan.shutdown, lambda: _finish_wipe(world, machine))
 
 
 def _finish_wipe(world: ClusterState, machine: MachineRecord) -> None:
     """End the wipe, unless the finalizer was removed meanwhile, or a fault has made the wipe hang."""
-    if machine.deleting == WAITING_FOR_WIPE and machine.plan.shutdown != NEVER:
+    if machine.deleting_reason == WAITING_FOR_WIPE and machine.plan.shutdown != NEVER:
         _remove_infrastructure(world, machine)
 
 
 def _remove_infrastructure(world: ClusterState, machine: MachineRecord) -> None:
     """Remove the infrastructure and bootstrap objects, free the server, and schedule the Machine's removal."""
     machine.infrastructure_gone = True
-    machine.deleting = "DeletingNode"
+    machine.deleting_reason = "DeletingNode"
     world.remove(machine.infrastructure)
-    world.remove(machine.config)
+    world.remove(machine.bootstrap_config)
     world.servers.release(machine)
     update_machine_status(world, machine)
     world.engine.after(machine.plan.finalize, lambda: _remove_machine(world, machine))

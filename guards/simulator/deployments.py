@@ -14,7 +14,7 @@ template. `reconcile_deployment` takes four steps:
 4. `_write_status` updates the MachineDeployment's counters.
 
 The gate (`world.admission`) can reject the writes of steps 1 and 2, which is how it holds a worker. The controller then
-backs off: it skips those steps until `pool.retry_at`, or until its objects differ from `pool.watched_state`, which
+backs off: it skips those steps until `pool.retry_at_second`, or until its objects differ from `pool.watched_state`, which
 describes them at the last attempt. `world.touch` gives a changed object a new resourceVersion.
 """
 
@@ -64,7 +64,7 @@ def reconcile_deployment(world: ClusterState, pool: PoolRecord) -> None:
 
 def machine_sets_of(world: ClusterState, pool: PoolRecord) -> list[MachineSetRecord]:
     """The MachineSets of a MachineDeployment, the oldest first."""
-    machine_sets = [record for record in world.all("MachineSet") if isinstance(record, MachineSetRecord)]
+    machine_sets = [record for record in world.records_of_kind("MachineSet") if isinstance(record, MachineSetRecord)]
     return [machine_set for machine_set in machine_sets if machine_set.deployment is pool]
 
 
@@ -79,7 +79,7 @@ def ensure_current_set(world: ClusterState, pool: PoolRecord) -> MachineSetRecor
     if current and _revision(current) == latest:
         return current
 
-    if not _begin_attempt(world, pool, [size_of(world, machine_set) for machine_set in sets]):
+    if not _begin_attempt(world, pool, [replica_counts_of(world, machine_set) for machine_set in sets]):
         return None
     if not world.admission.admits_switch_to(pool, _set_name(pool)):
         back_off(world, pool)
@@ -87,7 +87,7 @@ def ensure_current_set(world: ClusterState, pool: PoolRecord) -> MachineSetRecor
     pool.watched_state = None  # the admitted write ends the back-off
 
     if current is None:
-        return create_set(world, pool, replicas=0)
+        return create_machine_set(world, pool, replicas=0)
     current.annotations[REVISION_ANNOTATION] = str(latest + 1)
     world.touch(current)
     return current
@@ -102,15 +102,15 @@ def _set_name(pool: PoolRecord) -> str:
     return f"{pool.name}-{template_hash[:5]}"
 
 
-def create_set(world: ClusterState, pool: PoolRecord, replicas: int) -> MachineSetRecord:
+def create_machine_set(world: ClusterState, pool: PoolRecord, replicas: int) -> MachineSetRecord:
     """Create a MachineSet with the pool's current template and the next revision number."""
     name = _set_name(pool)
     labels = {"cluster.x-k8s.io/cluster-name": world.cluster.name, "cluster.x-k8s.io/deployment-name": pool.name}
     machine_set = MachineSetRecord(
         kind="MachineSet",
         name=name,
-        uid=world.uid("MachineSet", name),
-        created=world.wall_clock(),
+        uid=world.make_uid("MachineSet", name),
+        created_at=world.wall_clock(),
         labels=labels,
         owner=pool,
         deployment=pool,
@@ -130,14 +130,14 @@ def machines_of(world: ClusterState, machine_set: MachineSetRecord) -> list[Mach
 
 
 def _count_available(machines: list[MachineRecord]) -> int:
-    return sum(machine.available() for machine in machines)
+    return sum(machine.is_reported_available() for machine in machines)
 
 
 def _count_ready(machines: list[MachineRecord]) -> int:
-    return sum(machine.ready() for machine in machines)
+    return sum(machine.is_reported_ready() for machine in machines)
 
 
-def size_of(world: ClusterState, machine_set: MachineSetRecord) -> ReplicaCounts:
+def replica_counts_of(world: ClusterState, machine_set: MachineSetRecord) -> ReplicaCounts:
     machines = machines_of(world, machine_set)
     return ReplicaCounts(machine_set.replicas, len(machines), _count_available(machines))
 
@@ -147,7 +147,7 @@ def _rolling_update(world: ClusterState, pool: PoolRecord, current: MachineSetRe
     old_sets = machine_sets_of(world, pool)
     old_sets.remove(current)
     sets = [current, *old_sets]
-    sizes = [size_of(world, machine_set) for machine_set in sets]
+    sizes = [replica_counts_of(world, machine_set) for machine_set in sets]
     if not _begin_attempt(world, pool, sizes):
         return
 
@@ -161,7 +161,7 @@ def _rolling_update(world: ClusterState, pool: PoolRecord, current: MachineSetRe
             back_off(world, pool)
             return
         _set_replicas(world, machine_set, replicas)
-    pool.failures = 0
+    pool.failed_reconcile_count = 0
 
 
 def _begin_attempt(world: ClusterState, pool: PoolRecord, sizes: list[ReplicaCounts]) -> bool:
@@ -170,7 +170,7 @@ def _begin_attempt(world: ClusterState, pool: PoolRecord, sizes: list[ReplicaCou
     The back-off ends at the retry time or when a watched object changes.
     """
     watched = pool.generation, dict(pool.annotations), sizes
-    awaits_retry = pool.failures > 0 and world.engine.seconds < pool.retry_at
+    awaits_retry = pool.failed_reconcile_count > 0 and world.engine.elapsed_seconds < pool.retry_at_second
     if awaits_retry and watched == pool.watched_state:
         return False
     pool.watched_state = watched
@@ -218,7 +218,7 @@ def _deletion_sort_key(machine: MachineRecord) -> tuple[_DeletionPriority, int, 
     priority = _deletion_priority(machine)
     age_rank = 0  # unless the pool's policy applies, the name decides
     if priority is _DeletionPriority.HEALTHY:
-        created_at = int(machine.created.timestamp())
+        created_at = int(machine.created_at.timestamp())
         if machine.pool.deletion_order == "Oldest":
             age_rank = created_at
         elif machine.pool.deletion_order == "Newest":
@@ -247,7 +247,7 @@ def _write_status(world: ClusterState, pool: PoolRecord) -> None:
             updated += len(members)
 
     observed_before = pool.observed_generation
-    if not pool.failures:  # a failed reconcile leaves observedGeneration behind
+    if not pool.failed_reconcile_count:  # a failed reconcile leaves observedGeneration behind
         pool.observed_generation = pool.generation
     fields = replica_counters(machines) | {"updated": updated}
     _update_status(world, pool, fields, force=pool.observed_generation != observed_before)
@@ -255,7 +255,7 @@ def _write_status(world: ClusterState, pool: PoolRecord) -> None:
 
 def replica_counters(machines: list[MachineRecord]) -> dict[str, object]:
     """Return the replica counts of a pool or a MachineSet that has these machines."""
-    up_to_date = sum(machine.reports("UpToDate") for machine in machines)
+    up_to_date = sum(machine.has_condition("UpToDate") for machine in machines)
     return {
         "replicas": len(machines),
         "ready": _count_ready(machines),

@@ -16,21 +16,21 @@ class Engine:
 
     def __init__(self, start: datetime) -> None:
         self.start = start
-        self.seconds = 0.0
+        self.elapsed_seconds = 0.0
         """The simulated seconds since `start`."""
         self._queue: list[tuple[float, int, Action]] = []
         """A heap of (due second, sequence number, action)."""
         self._sequence_number = 0
 
     def now(self) -> datetime:
-        return self.start + timedelta(seconds=self.seconds)
+        return self.start + timedelta(seconds=self.elapsed_seconds)
 
     def after(self, seconds: float, action: Action) -> None:
         """Run `action` in `seconds`; an infinite delay means never."""
         if math.isinf(seconds):
             return
         self._sequence_number += 1
-        due_at = round(self.seconds + max(0.0, seconds), 3)
+        due_at = round(self.elapsed_seconds + max(0.0, seconds), 3)
         heapq.heappush(self._queue, (due_at, self._sequence_number, action))
 
     def advance(self, seconds: float, interrupted: Callable[[], bool]) -> None:
@@ -38,14 +38,14 @@ class Engine:
 
         Once `interrupted` returns true, run for a short while longer, to collect a burst of changes.
         """
-        deadline = round(self.seconds + seconds, 3)
+        deadline = round(self.elapsed_seconds + seconds, 3)
         stopping = False
         while True:
             if interrupted() and not stopping:  # called after every event, because it also records measurements
                 stopping = True
-                deadline = min(deadline, round(self.seconds + COALESCE_SECONDS, 3))
+                deadline = min(deadline, round(self.elapsed_seconds + COALESCE_SECONDS, 3))
             if not self._queue or self._queue[0][0] > deadline:
                 break
-            self.seconds, _, action = heapq.heappop(self._queue)
+            self.elapsed_seconds, _, action = heapq.heappop(self._queue)
             action()
-        self.seconds = deadline
+        self.elapsed_seconds = deadline

@@ -36,11 +36,11 @@ class EtcdMember:
     """The member's name. Empty until the member has started."""
     address: str
     """The peer address: the address that the machine had when the member was added."""
-    learner: bool = True
+    is_learner: bool = True
 
     @property
-    def up(self) -> bool:
-        return self.machine.powered and not self.machine.etcd_stopped
+    def is_up(self) -> bool:
+        return self.machine.is_talos_running and not self.machine.etcd_stopped
 
 
 @dataclass(frozen=True, slots=True)
@@ -48,9 +48,9 @@ class QuorumLoss:
     """The state of etcd when it first lost quorum. Members are identified by Machine UID."""
 
     at: datetime
-    voters: frozenset[str]
-    up: frozenset[str]
-    taken_down: frozenset[str]
+    voter_uids: frozenset[str]
+    running_uids: frozenset[str]
+    taken_down_uids: frozenset[str]
     """The Machine UIDs of the etcd voters that were healthy until an API client rebooted or deleted them.
 
     This includes voters that have since been removed from etcd.
@@ -62,13 +62,13 @@ class Etcd:
 
     def __init__(self, uid: Callable[[str, str], str], now: Callable[[], datetime]) -> None:
         self.members: list[EtcdMember] = []
-        self.leader = _NO_LEADER
+        self.leader_id = _NO_LEADER
         """The leader's member ID, or `_NO_LEADER`."""
         self.alarms: list[str] = []
         """Active alarms, such as `NOSPACE of member 1a2b`."""
-        self.loss: QuorumLoss | None = None
+        self.first_quorum_loss: QuorumLoss | None = None
         """The state at the first loss of quorum, or None if quorum was never lost."""
-        self.audited = True
+        self.removes_stale_members = True
         """Whether the simulated provider removes the etcd members of deleted machines. If False, they remain."""
         self._uid = uid
         self._now = now
@@ -80,18 +80,18 @@ class Etcd:
 
     @property
     def voters(self) -> list[EtcdMember]:
-        return [member for member in self.members if not member.learner]
+        return [member for member in self.members if not member.is_learner]
 
     @property
     def has_quorum(self) -> bool:
-        return sum(member.up for member in self.voters) >= quorum_size(len(self.voters))
+        return sum(member.is_up for member in self.voters) >= quorum_size(len(self.voters))
 
     # Membership
 
-    def add_founder(self, machine: MachineRecord) -> None:
+    def add_initial_voter(self, machine: MachineRecord) -> None:
         """Add the machine as a founding voter, without the checks that `join` makes."""
         member = self._add(machine)
-        member.learner = False
+        member.is_learner = False
 
     def join(self, machine: MachineRecord) -> bool:
         """Add the machine to etcd as a learner, provided that all voting members are running.
@@ -100,7 +100,7 @@ class Etcd:
         """
         if self.member_of(machine) is not None:
             return True
-        if not self.has_quorum or not all(member.up for member in self.voters):
+        if not self.has_quorum or not all(member.is_up for member in self.voters):
             return False
         self._add(machine)
         return True
@@ -120,15 +120,15 @@ class Etcd:
         if member is None:
             return False
         if self.has_quorum:
-            member.learner = False
-        return not member.learner
+            member.is_learner = False
+        return not member.is_learner
 
     def leave(self, machine: MachineRecord) -> bool:
         """Make the machine's etcd member leave gracefully, which requires it to be up. Return whether it is gone."""
         member = self.member_of(machine)
         if member is None:
             return True
-        if not member.up:
+        if not member.is_up:
             return False
         return self._remove(member)
 
@@ -144,7 +144,7 @@ class Etcd:
 
         This imitates the Talos control-plane provider (CACPPT), which audits the member list in the same way.
         """
-        if not self.audited:
+        if not self.removes_stale_members:
             return
         for member in list(self.members):
             if member.name and member.name not in names:
@@ -154,34 +154,36 @@ class Etcd:
         """Remove the member unless etcd refuses, as it does if the remaining voters would lack a quorum."""
         if not self.has_quorum:
             return False
-        if member.up and not member.learner:
+        if member.is_up and not member.is_learner:
             remaining = [voter for voter in self.voters if voter is not member]
-            if sum(voter.up for voter in remaining) < quorum_size(len(remaining)):
+            if sum(voter.is_up for voter in remaining) < quorum_size(len(remaining)):
                 return False
         self.members.remove(member)
         return True
 
     # Leadership and quorum tracking
 
-    def poll(self) -> None:
+    def update_leader_and_quorum(self) -> None:
         """Elect a leader if there is none, and record the first loss of quorum."""
         voters = self.voters
         if not self.has_quorum:
-            self.leader = _NO_LEADER
-            if self.loss is None and voters:
-                up = _uids([member for member in voters if member.up])
+            self.leader_id = _NO_LEADER
+            if self.first_quorum_loss is None and voters:
+                up = _uids([member for member in voters if member.is_up])
                 taken_down = frozenset(self._taken_down)
-                self.loss = QuorumLoss(at=self._now(), voters=_uids(voters), up=up, taken_down=taken_down)
-        elif not any(member.up and member.id == self.leader for member in voters):
-            self.leader = next(member.id for member in voters if member.up)
+                self.first_quorum_loss = QuorumLoss(
+                    at=self._now(), voter_uids=_uids(voters), running_uids=up, taken_down_uids=taken_down
+                )
+        elif not any(member.is_up and member.id == self.leader_id for member in voters):
+            self.leader_id = next(member.id for member in voters if member.is_up)
 
     def record_takedown(self, machine: MachineRecord) -> None:
         """Record that an API client reboots or deletes a healthy voter, for `was_quorum_lost_by`."""
         member = self.member_of(machine)
-        if member is not None and member.up and not member.learner:
+        if member is not None and member.is_up and not member.is_learner:
             self._taken_down.add(machine.uid)
 
-    def record_return(self, machine: MachineRecord) -> None:
+    def record_reboot_finished(self, machine: MachineRecord) -> None:
         """Record that the machine is back from its reboot."""
         self._taken_down.discard(machine.uid)
 
@@ -190,15 +192,15 @@ class Etcd:
 
         If `uids` is not empty, consider only the reboots and deletes of those Machines.
         """
-        if self.loss is None:
+        if self.first_quorum_loss is None:
             return False
-        taken_down = self.loss.taken_down
+        taken_down = self.first_quorum_loss.taken_down_uids
         if uids:
             taken_down = taken_down.intersection(uids)
 
         # Would etcd have kept its quorum if those members were still running voters?
-        running = self.loss.up | taken_down
-        voters = self.loss.voters | taken_down
+        running = self.first_quorum_loss.running_uids | taken_down
+        voters = self.first_quorum_loss.voter_uids | taken_down
         return len(running) >= quorum_size(len(voters))
 
 

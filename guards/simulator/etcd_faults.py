@@ -30,15 +30,17 @@ def leave_etcd(world: World, name: str) -> None:
 
 def demote_to_learner(world: World, name: str) -> None:
     """Make the machine's etcd member a learner until the machine is rebooted."""
-    member_of(world, name).learner = True
+    member_of(world, name).is_learner = True
     world.schedule_reconcile(world.control_plane)
 
 
 def add_stale_member(world: World, name: str, address: str = "10.90.250.1") -> None:
     """Add a leftover etcd voter from a deleted machine that had the same hostname as the machine `name`."""
     machine = get_machine(world, name)
-    deleted_machine = replace(machine, uid=world.uid("gone", name), address=address, server="", booted_at=None)
-    world.etcd.add_founder(deleted_machine)
+    deleted_machine = replace(
+        machine, uid=world.make_uid("gone", name), address=address, server_address="", booted_at=None
+    )
+    world.etcd.add_initial_voter(deleted_machine)
     world.schedule_reconcile(world.control_plane)
 
 
@@ -49,12 +51,12 @@ def raise_alarm(world: World, name: str, alarm: str = "NOSPACE") -> None:
 
 def report_no_leader(world: World, name: str, *, value: bool = True) -> None:
     """Make the etcd member report that it has no leader."""
-    get_machine(world, name).apid.leaderless = value
+    get_machine(world, name).talos_api_faults.reports_no_leader = value
 
 
 def omit_from_member_list(world: World, name: str, unlisted: str) -> None:
     """Omit the member `unlisted` from this machine's etcd member list. An empty string clears the fault."""
-    get_machine(world, name).apid.omitted_member = unlisted
+    get_machine(world, name).talos_api_faults.omitted_member_name = unlisted
 
 
 def member_of(world: World, name: str) -> EtcdMember:

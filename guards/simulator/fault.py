@@ -28,21 +28,21 @@ class FaultContext:
 
     world: Simulation
     pool: PoolRecord
-    stuck_after: float = 30 * MINUTE
+    stuck_after_seconds: float = 30 * MINUTE
     """The run's `stuckAfter` parameter, in seconds."""
 
     @property
-    def leaving(self) -> str:
+    def first_replaced_name(self) -> str:
         """The name of the pool's machine that the simulated rollout replaces first."""
         return f"{self.pool.name}-1"
 
     @property
-    def newcomer(self) -> str:
+    def new_machine_name(self) -> str:
         """The name of the first replacement machine."""
         return first_successor_name(self.pool.name, self.pool.replicas)
 
     @property
-    def neighbour(self) -> str:
+    def peer_name(self) -> str:
         """The name of the pool's original machine that the rollout replaces last.
 
         Raises ValueError if the pool has only one machine.
@@ -53,8 +53,8 @@ class FaultContext:
 
     def after_new_node(self, minutes: float, action: Callable[[], object]) -> None:
         """Schedule `action` for `minutes` after the first replacement machine registers its Node."""
-        has_node = node_registered_condition(self.world, self.newcomer)
-        self.world.once(has_node, lambda: self.world.engine.after(minutes * MINUTE, action))
+        has_node = node_registered_condition(self.world, self.new_machine_name)
+        self.world.schedule_when(has_node, lambda: self.world.engine.after(minutes * MINUTE, action))
 
 
 def first_successor_name(pool: str, replicas: int) -> str:
@@ -68,7 +68,7 @@ class Fault:
 
     name: str
     summary: str
-    expected: Exit
+    expected_exit_code: Exit
     """The exit code of a run with this fault on the example cluster."""
     inject: Callable[[FaultContext], object]
     """The function that injects the fault, called after the rollout starts and before the first poll."""
@@ -78,17 +78,17 @@ class Fault:
     """The scope that the fault applies to: control-plane or workers. Empty for either."""
     parameters: Mapping[str, str] = field(default_factory=dict)
     """Run parameters that the fault requires. `{newcomer}` stands for the first replacement machine's name."""
-    remediates: bool = False
+    allows_remediation: bool = False
     """True if the run may reboot and delete machines."""
     follows_hang: bool = False
     """True if the scenario first makes a new machine hang, and then injects this fault as well."""
-    replicas: int = 0
+    required_replicas: int = 0
     """The pool size that is needed to simulate this fault, or 0 if any size works."""
 
     @property
     def needs_talos(self) -> bool:
         """True if the fault is about remediation, which uses the Talos API, or about one of the Talos providers."""
-        return self.remediates or "controlPlaneProvider" in self.parameters
+        return self.allows_remediation or "controlPlaneProvider" in self.parameters
 
     @property
     def label(self) -> str:
@@ -131,6 +131,6 @@ def hang_on_first_boot(world: World, name: str, *, heals: bool) -> None:
     because an unready Node alone would not make the real provider stall the rollout.
     """
     world.plan(name, settle=NEVER, ready=NEVER)
-    world.once(joined_etcd_condition(world, name), lambda: etcd_faults.leave_etcd(world, name))
+    world.schedule_when(joined_etcd_condition(world, name), lambda: etcd_faults.leave_etcd(world, name))
     if not heals:
-        world.broken.add(name)
+        world.broken_machine_names.add(name)

@@ -21,7 +21,7 @@ PROBE_GRACE_SECONDS = 50.0
 """Seconds without contact until RemoteConnectionProbe turns False (--remote-connection-grace-period)."""
 
 
-def power_loss(world: World, name: str) -> None:
+def cut_power(world: World, name: str) -> None:
     """Cut the machine's power. It is down at once, and its Node turns Unknown after the grace period."""
     machine, _ = get_machine_and_node(world, name)
     machine.is_rebooting = False  # a reboot that is in progress never completes
@@ -44,22 +44,22 @@ def get_machine_and_node(world: World, name: str) -> tuple[MachineRecord, Node]:
 
 def fail_talos_api(world: World, name: str, why: NoAnswerReason | None) -> None:
     """Make the machine's Talos API fail for the given reason. None clears the fault."""
-    get_machine(world, name).apid.silence = why
+    get_machine(world, name).talos_api_faults.no_answer_reason = why
 
 
 def misreport_hostname(world: World, name: str, hostname: str) -> None:
     """Make the machine's Talos API report a different hostname."""
-    get_machine(world, name).apid.hostname = hostname
+    get_machine(world, name).talos_api_faults.hostname_override = hostname
 
 
 def set_talos_stage(world: World, name: str, stage: str) -> None:
     """Make Talos report this stage for the machine, such as `installing`. An empty string clears it."""
-    get_machine(world, name).apid.stage = stage
+    get_machine(world, name).talos_api_faults.stage_override = stage
 
 
 def set_reboot_fault(world: World, name: str, fault: RebootFault | None) -> None:
     """Make reboot requests to this machine fail in the given way. None clears the fault."""
-    get_machine(world, name).apid.reboot = fault
+    get_machine(world, name).talos_api_faults.reboot_fault = fault
 
 
 def get_machine(world: World, name: str) -> MachineRecord:
@@ -83,7 +83,7 @@ def cut_workload_api(world: World) -> None:
         is_same_outage = cluster.contact_lost_at == lost_at
         if is_same_outage:
             text = f"Remote connection probe failed, probe last succeeded at {lost_at:%Y-%m-%dT%H:%M:%SZ}"
-            cluster.probe = Condition("False", "ProbeFailed", text, world.wall_clock())
+            cluster.remote_connection_probe = Condition("False", "ProbeFailed", text, world.wall_clock())
             world.touch(cluster)
 
     world.engine.after(PROBE_GRACE_SECONDS, fail_probe)
@@ -95,8 +95,8 @@ def restore_workload_api(world: World) -> None:
     """Restore Cluster API's connection to the workload API."""
     cluster = world.cluster
     cluster.contact_lost_at = None
-    if cluster.probe.status != "True":
-        cluster.probe = Condition("True", "ProbeSucceeded", "", world.wall_clock())
+    if cluster.remote_connection_probe.status != "True":
+        cluster.remote_connection_probe = Condition("True", "ProbeSucceeded", "", world.wall_clock())
         world.touch(cluster)
     world.refresh_all()
 
@@ -106,7 +106,7 @@ def delete(world: World, name: str) -> None:
     deletion.delete_machine(world, get_machine(world, name))
 
 
-def stuck_deletion(world: World, name: str) -> None:
+def make_deletion_hang(world: World, name: str) -> None:
     """Make the machine's host die in its wipe, so that its infrastructure object keeps its finalizer.
 
     This does not start the deletion. The machine need not exist yet, and its wipe may have begun.
@@ -121,10 +121,10 @@ def remove_finalizer(world: World, name: str) -> None:
 
 def add_stuck_hook(world: World, name: str) -> None:
     """Add a pre-terminate hook to the Machine that is never removed."""
-    annotate(world, name, f"{PRE_TERMINATE_HOOK}/storage")
+    annotate_machine(world, name, f"{PRE_TERMINATE_HOOK}/storage")
 
 
-def annotate(world: World, name: str, key: str, value: str = "") -> None:
+def annotate_machine(world: World, name: str, key: str, value: str = "") -> None:
     """Set an annotation on a Machine."""
     machine = get_machine(world, name)
     machine.annotations[key] = value
@@ -140,7 +140,7 @@ def annotate_cluster(world: World, key: str, value: str) -> None:
 def break_infrastructure(world: World, name: str) -> None:
     """Make the provider report the machine's infrastructure as no longer ready."""
     machine = get_machine(world, name)
-    machine.infrastructure_fault = "the server is not in the inventory"
+    machine.infrastructure_error = "the server is not in the inventory"
     lifecycle.update_machine_status(world, machine)
 
 

@@ -4,7 +4,7 @@ from collections.abc import Mapping
 from dataclasses import replace
 
 from guards.simulator import lifecycle
-from guards.simulator.deployments import create_set
+from guards.simulator.deployments import create_machine_set
 from guards.simulator.records import ClusterRecord, Condition, ObjectRecord, PoolRecord, Template
 from guards.simulator.state import KUBEADM, ClusterState
 
@@ -19,11 +19,11 @@ def create_cluster(world: ClusterState, name: str, control_plane: str) -> Cluste
     cluster = ClusterRecord(
         kind="Cluster",
         name=name,
-        uid=world.uid("Cluster", name),
-        created=world.wall_clock(),
+        uid=world.make_uid("Cluster", name),
+        created_at=world.wall_clock(),
         control_plane=control_plane,
         control_plane_kind=kind,
-        probe=Condition("True", "ProbeSucceeded", "", world.wall_clock()),
+        remote_connection_probe=Condition("True", "ProbeSucceeded", "", world.wall_clock()),
     )
     cluster.labels["cluster.x-k8s.io/cluster-name"] = name
     world.add(cluster)
@@ -49,7 +49,7 @@ def create_workers(world: ClusterState, workers: Mapping[str, int], version: str
     for deployment, replicas in workers.items():
         template = replace(INITIAL_TEMPLATE, version=version, config=f"{deployment}-1")
         pool = _create_pool(world, kind="MachineDeployment", name=deployment, replicas=replicas, template=template)
-        machine_set = create_set(world, pool, replicas)
+        machine_set = create_machine_set(world, pool, replicas)
         _create_machines(world, pool, owner=machine_set)
 
 
@@ -59,13 +59,13 @@ def _create_pool(world: ClusterState, kind: str, name: str, replicas: int, templ
     pool = PoolRecord(
         kind=kind,
         name=name,
-        uid=world.uid(kind, name),
-        created=world.wall_clock(),
+        uid=world.make_uid(kind, name),
+        created_at=world.wall_clock(),
         labels=labels,
         owner=world.cluster,
         replicas=replicas,
         template=template,
-        bootstrap="KubeadmConfig" if world.provider == KUBEADM else "TalosConfig",
+        bootstrap_kind="KubeadmConfig" if world.provider == KUBEADM else "TalosConfig",
     )
     world.add(pool)
     world.add_templates(pool)
@@ -75,6 +75,6 @@ def _create_pool(world: ClusterState, kind: str, name: str, replicas: int, templ
 def _create_machines(world: ClusterState, pool: PoolRecord, owner: ObjectRecord) -> None:
     """Fill the pool with Ready machines. Their ages differ, because controllers replace the oldest first."""
     for _ in range(pool.replicas):
-        world.engine.seconds += CREATION_INTERVAL_SECONDS
+        world.engine.elapsed_seconds += CREATION_INTERVAL_SECONDS
         machine = lifecycle.create_machine(world, pool, pool.template, owner)
         lifecycle.put_into_service(world, machine)

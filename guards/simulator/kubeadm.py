@@ -14,7 +14,7 @@ from guards.simulator.admission import KUBEADM_HOOK
 from guards.simulator.back_off import back_off
 from guards.simulator.conditions import ETCD_MEMBER_HEALTHY, STATIC_POD_CONDITIONS, pre_terminate_hooks
 from guards.simulator.control_plane import (
-    add_hooks,
+    add_pre_terminate_hooks,
     find_outdated,
     find_waiting_for_hook,
     max_surge_of,
@@ -42,9 +42,9 @@ class ReconcileResult:
     """How a reconcile has ended."""
 
     failed: bool = False
-    retry_after: float = 0.0
+    requeue_after_seconds: float = 0.0
     """The seconds until the next reconcile, or 0 if none is requested."""
-    waits_for: tuple[str, ...] = ()
+    preflight_messages: tuple[str, ...] = ()
     """What the preflight checks wait for. Empty unless they have failed."""
 
 
@@ -58,17 +58,19 @@ def reconcile_kubeadm(world: ClusterState, pool: PoolRecord) -> None:
 
     machines = world.machines(pool)
     result = _reconcile(world, pool, machines)
-    write_status(world, pool, machines, result.waits_for, failed=result.failed)
+    write_status(world, pool, machines, result.preflight_messages, failed=result.failed)
 
-    rate_limit = PREFLIGHT_RATE_LIMIT_SECONDS if result.waits_for else RATE_LIMIT_SECONDS
-    pool.not_before = round(world.engine.seconds + rate_limit, 3)  # the engine counts in milliseconds
+    rate_limit = PREFLIGHT_RATE_LIMIT_SECONDS if result.preflight_messages else RATE_LIMIT_SECONDS
+    pool.rate_limited_until_second = round(
+        world.engine.elapsed_seconds + rate_limit, 3
+    )  # the engine counts in milliseconds
     if result.failed:
         back_off(world, pool)
         return
 
-    pool.failures = 0
-    if result.retry_after:
-        world.requeue(pool, result.retry_after)
+    pool.failed_reconcile_count = 0
+    if result.requeue_after_seconds:
+        world.requeue(pool, result.requeue_after_seconds)
     elif pool.conditions[COMPONENTS_HEALTHY].status == "False":
         world.requeue(pool, UNHEALTHY_RETRY_SECONDS)
 
@@ -79,8 +81,8 @@ def _begin_reconcile(world: ClusterState, pool: PoolRecord) -> bool:
     If it does, record the watched state. If only the rate limit prevents it, schedule a retry.
     See SetupWithManager, and reconcilerWrapper.Reconcile in util/controller for the rate limit.
     """
-    now = world.engine.seconds
-    resource_versions = [machine.version for machine in world.machines(pool)]
+    now = world.engine.elapsed_seconds
+    resource_versions = [machine.resource_version for machine in world.machines(pool)]
     watched = (
         pool.generation,
         dict(pool.annotations),
@@ -88,10 +90,10 @@ def _begin_reconcile(world: ClusterState, pool: PoolRecord) -> bool:
         world.workload_reachable,
         has_lost_contact(world),
     )
-    if watched == pool.watched_state and now < pool.retry_at:
+    if watched == pool.watched_state and now < pool.retry_at_second:
         return False
-    if now < pool.not_before:
-        world.requeue(pool, pool.not_before - now)
+    if now < pool.rate_limited_until_second:
+        world.requeue(pool, pool.rate_limited_until_second - now)
         return False
     pool.watched_state = watched
     return True
@@ -99,7 +101,7 @@ def _begin_reconcile(world: ClusterState, pool: PoolRecord) -> bool:
 
 def _reconcile(world: ClusterState, pool: PoolRecord, machines: list[MachineRecord]) -> ReconcileResult:
     """Take the next step of a rollout or of scaling (reconcile, rollingUpdate)."""
-    add_hooks(world, machines, KUBEADM_HOOK)
+    add_pre_terminate_hooks(world, machines, KUBEADM_HOOK)
     inspect_machines(world, pool, machines)
     if not world.workload_reachable:
         return ReconcileResult(failed=True)
@@ -122,9 +124,9 @@ def _reconcile(world: ClusterState, pool: PoolRecord, machines: list[MachineReco
 def _scale_up(world: ClusterState, pool: PoolRecord, machines: list[MachineRecord]) -> ReconcileResult:
     """Create a Machine, once all existing ones are healthy (scaleUpControlPlane)."""
     if waits_for := _unhealthy_components(machines):
-        return ReconcileResult(retry_after=PREFLIGHT_RETRY_SECONDS, waits_for=waits_for)
+        return ReconcileResult(requeue_after_seconds=PREFLIGHT_RETRY_SECONDS, preflight_messages=waits_for)
     created = create_machine(world, pool, pool.template, owner=pool)
-    add_hooks(world, [created], KUBEADM_HOOK)
+    add_pre_terminate_hooks(world, [created], KUBEADM_HOOK)
     provision(world, created)
     return ReconcileResult()
 
@@ -133,7 +135,7 @@ def _scale_down(world: ClusterState, machines: list[MachineRecord], victim: Mach
     """Delete the victim, once all other machines are healthy (scaleDownControlPlane)."""
     other_machines = [machine for machine in machines if machine is not victim]
     if waits_for := _unhealthy_components(other_machines):
-        return ReconcileResult(retry_after=PREFLIGHT_RETRY_SECONDS, waits_for=waits_for)
+        return ReconcileResult(requeue_after_seconds=PREFLIGHT_RETRY_SECONDS, preflight_messages=waits_for)
     if not world.admission.admits_delete(victim):
         return ReconcileResult(failed=True)
     delete_machine(world, victim)
@@ -145,7 +147,7 @@ def _unhealthy_components(machines: list[MachineRecord]) -> tuple[str, ...]:
     waits_for = []
     if not all(_has_healthy_pods(machine) for machine in machines):
         waits_for.append("control plane components")
-    if not all(machine.reports(ETCD_MEMBER_HEALTHY) for machine in machines):
+    if not all(machine.has_condition(ETCD_MEMBER_HEALTHY) for machine in machines):
         waits_for.append("etcd cluster")
     return tuple(waits_for)
 
@@ -155,7 +157,7 @@ def _handle_pre_terminate_hook(world: ClusterState, machines: list[MachineRecord
 
     Unlike the community Talos provider, it never gives up.
     """
-    retry_later = ReconcileResult(retry_after=DELETION_RETRY_SECONDS)
+    retry_later = ReconcileResult(requeue_after_seconds=DELETION_RETRY_SECONDS)
     victim = find_waiting_for_hook(machines, KUBEADM_HOOK)
     # Other hooks run first, because they may need the kubelet, which depends on the local etcd member.
     if victim is None or pre_terminate_hooks(victim) != [KUBEADM_HOOK]:
@@ -186,12 +188,12 @@ def _keeps_quorum(world: ClusterState, victim: MachineRecord) -> bool:
     It goes by EtcdMemberHealthy, which stays True for a member that is down. Only etcd itself then refuses.
     """
     staying = [member for member in world.etcd.members if member.machine is not victim]
-    if any(member.learner for member in staying):
+    if any(member.is_learner for member in staying):
         return False
     machines = [member.machine for member in staying if world.exists(member.machine)]
-    unhealthy = [machine for machine in machines if not machine.reports(ETCD_MEMBER_HEALTHY)]
+    unhealthy = [machine for machine in machines if not machine.has_condition(ETCD_MEMBER_HEALTHY)]
     return len(staying) - len(unhealthy) >= quorum_size(len(staying))
 
 
 def _has_healthy_pods(machine: MachineRecord) -> bool:
-    return all(machine.reports(condition_type) for condition_type in STATIC_POD_CONDITIONS)
+    return all(machine.has_condition(condition_type) for condition_type in STATIC_POD_CONDITIONS)

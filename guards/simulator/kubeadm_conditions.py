@@ -104,10 +104,10 @@ def _static_pod_conditions(machine: MachineRecord) -> dict[str, ConditionValue]:
         return dict.fromkeys(all_types, _inspection_failed(f"Node {node.name} does not exist"))
     if node.status == "Unknown":
         return dict.fromkeys(all_types, _inspection_failed(f"Node {node.name} is unreachable"))
-    if node.off:
+    if node.is_offline:
         return {}  # nothing updates the status of the pods until Kubernetes notices the silence
 
-    if not machine.booted:
+    if not machine.has_finished_boot:
         starting = ConditionValue("False", "Provisioning", "Waiting for startup or readiness probes")
         return labels_set | dict.fromkeys(STATIC_POD_CONDITIONS, starting)
 
@@ -132,7 +132,7 @@ def _etcd_member_condition(world: ClusterState, machine: MachineRecord) -> Condi
         return _inspection_failed(describe_awaited_node(machine))
     if member is None or not world.etcd.has_quorum:
         return _inspection_failed("Failed to get etcd members: context deadline exceeded")
-    if member.learner:
+    if member.is_learner:
         return ConditionValue("False", "NotHealthy", "Waiting for learner etcd member to be promoted")
 
     # An alarm reads like `NOSPACE of member 1a2b`.
@@ -158,7 +158,7 @@ def _summarize(machines: list[MachineRecord], types: tuple[str, ...], errors: li
     has_failure = bool(errors)
     names_by_message: dict[str, list[str]] = {}
     for machine in machines:
-        if any(machine.reports(type_, "False") for type_ in types):
+        if any(machine.has_condition(type_, "False") for type_ in types):
             has_failure = True
         unmet = _unmet_condition_messages(machine, types)
         if unmet:
@@ -181,7 +181,7 @@ def _unmet_condition_messages(machine: MachineRecord, types: tuple[str, ...]) ->
     messages = {}
     for type_ in types:
         # A machine that has no providerID yet does not make the summary Unknown.
-        is_unknown = machine.reports(type_, "Unknown") and machine.infrastructure_ready
-        if is_unknown or machine.reports(type_, "False"):
+        is_unknown = machine.has_condition(type_, "Unknown") and machine.infrastructure_ready
+        if is_unknown or machine.has_condition(type_, "False"):
             messages[type_] = machine.conditions[type_].message
     return messages

@@ -36,7 +36,7 @@ def write_status(
 
 def _rolling_out_condition(machines: list[MachineRecord]) -> ConditionValue:
     """Return the RollingOut condition, which lists why machines are outdated, with version changes first."""
-    outdated = [machine for machine in machines if machine.reports("UpToDate", "False")]
+    outdated = [machine for machine in machines if machine.has_condition("UpToDate", "False")]
     if not outdated:
         return ConditionValue("False", "NotRollingOut")
 

@@ -45,27 +45,27 @@ RETRY_SECONDS = 10.0
 
 def create_machine(world: ClusterState, pool: PoolRecord, template: Template, owner: ObjectRecord) -> MachineRecord:
     """Create a Machine with its bootstrap configuration and infrastructure machine. No server is assigned yet."""
-    name = world.next_name(pool)
+    name = world.next_machine_name(pool)
     labels = {"cluster.x-k8s.io/cluster-name": world.cluster.name} | _role_labels(pool, owner)
     # Cluster API gives all three objects one name. The Talos control-plane provider does not.
     config_name = infrastructure_name = name
     if pool.kind == "TalosControlPlane":
         config_name = f"{name}-config"
         infrastructure_name = f"{name}-metal"
-    config = world.new_record(pool.bootstrap, config_name, labels)
+    config = world.new_record(pool.bootstrap_kind, config_name, labels)
     infrastructure = world.new_record("MetalMachine", infrastructure_name, labels)
 
     machine = MachineRecord(
         kind="Machine",
         name=name,
-        uid=world.uid("Machine", name),
-        created=world.wall_clock(),
+        uid=world.make_uid("Machine", name),
+        created_at=world.wall_clock(),
         labels=labels,
         owner=owner,
         pool=pool,
         template=template,
-        plan=world.plans.get(name) or world.default_plan(name),
-        config=config,
+        plan=world.timings_by_machine.get(name) or world.default_machine_timings(name),
+        bootstrap_config=config,
         infrastructure=infrastructure,
         observed_generation=0,
         hostname=name,
@@ -114,7 +114,7 @@ def _start_bootstrap(world: ClusterState, machine: MachineRecord) -> None:
 
 def _finish_bootstrap(world: ClusterState, machine: MachineRecord) -> None:
     machine.bootstrap_ready = True
-    world.touch(machine.config)
+    world.touch(machine.bootstrap_config)
     update_machine_status(world, machine)
 
 
@@ -137,8 +137,8 @@ def _register_node(world: ClusterState, machine: MachineRecord) -> None:
 
 def _boot_id(world: ClusterState, machine: MachineRecord) -> str:
     if machine.reboot_count == 0:
-        return world.uid("boot", machine.name)
-    return world.uid("boot", f"{machine.name}/{machine.reboot_count}")
+        return world.make_uid("boot", machine.name)
+    return world.make_uid("boot", f"{machine.name}/{machine.reboot_count}")
 
 
 def _finish_boot(world: ClusterState, machine: MachineRecord) -> None:
@@ -146,12 +146,12 @@ def _finish_boot(world: ClusterState, machine: MachineRecord) -> None:
     if machine.pool.scope == "control-plane" and not world.etcd.promote(machine):
         _schedule(world, machine, RETRY_SECONDS, _finish_boot)
         return
-    machine.booted = True
+    machine.has_finished_boot = True
     world.schedule_reconcile(machine.pool)
 
 
 def _become_ready(world: ClusterState, machine: MachineRecord) -> None:
-    if machine.node is not None and not machine.node.off and machine.plan.ready != NEVER:
+    if machine.node is not None and not machine.node.is_offline and machine.plan.ready != NEVER:
         machine.node.status = "True"
         machine.node.message = ""
     update_machine_status(world, machine)
@@ -159,12 +159,12 @@ def _become_ready(world: ClusterState, machine: MachineRecord) -> None:
 
 def put_into_service(world: ClusterState, machine: MachineRecord) -> None:
     """Put a new Machine into service immediately, as is done for the cluster's initial machines."""
-    machine.server = machine.address = world.servers.allocate_address()
-    machine.bootstrap_ready = machine.infrastructure_ready = machine.booted = True
+    machine.server_address = machine.address = world.servers.allocate_address()
+    machine.bootstrap_ready = machine.infrastructure_ready = machine.has_finished_boot = True
     machine.booted_at = world.now()
     machine.node = Node(name=machine.hostname, boot_id=_boot_id(world, machine), status="True", message="")
     if machine.pool.scope == "control-plane":
-        world.etcd.add_founder(machine)
+        world.etcd.add_initial_voter(machine)
     update_machine_status(world, machine)
 
 
@@ -172,8 +172,8 @@ def reboot(world: ClusterState, machine: MachineRecord) -> None:
     """Reboot the machine: it is offline for a while, then boots again. This fixes it unless it is in `world.broken`."""
     machine.reboot_count += 1
     machine.is_rebooting = True
-    machine.booted = False
-    world.reboots.setdefault(machine.uid, []).append(world.now())
+    machine.has_finished_boot = False
+    world.reboot_times_by_uid.setdefault(machine.uid, []).append(world.now())
     stop_heartbeat(world, machine)
     _schedule(world, machine, machine.plan.reboot, _return_from_reboot)
 
@@ -182,12 +182,12 @@ def stop_heartbeat(world: ClusterState, machine: MachineRecord) -> None:
     """Stop the Node's heartbeat. It is down at once, and turns Unknown after the grace period."""
     world.schedule_reconcile(machine.pool)
     if machine.node is not None:
-        machine.node.off = True
+        machine.node.is_offline = True
         world.engine.after(NODE_GRACE_SECONDS, lambda: _mark_node_unknown(world, machine))
 
 
 def _mark_node_unknown(world: ClusterState, machine: MachineRecord) -> None:
-    if machine.node is not None and machine.node.off:
+    if machine.node is not None and machine.node.is_offline:
         machine.node.status = "Unknown"
         machine.node.message = "Kubelet stopped posting node status."
         update_machine_status(world, machine)
@@ -201,11 +201,11 @@ def _return_from_reboot(world: ClusterState, machine: MachineRecord) -> None:
     machine.is_rebooting = False
     machine.etcd_stopped = False
     machine.booted_at = world.now()
-    world.etcd.record_return(machine)
+    world.etcd.record_reboot_finished(machine)
 
-    healed = machine.name not in world.broken
+    healed = machine.name not in world.broken_machine_names
     if healed:
-        machine.plan = machine.plan.without_boot_hangs(world.default_plan(machine.name))
+        machine.plan = machine.plan.without_boot_hangs(world.default_machine_timings(machine.name))
     if machine.node is None:
         _schedule(world, machine, machine.plan.boot, _register_node)
         return
@@ -225,7 +225,7 @@ def update_machine_status(world: ClusterState, machine: MachineRecord) -> None:
     if world.is_paused(machine):
         _write_paused_condition(world, machine)
         return
-    if world.engine.seconds < machine.lag_until:
+    if world.engine.elapsed_seconds < machine.status_stale_until_second:
         return  # a test delays the controller, and has scheduled another update for when the delay ends
 
     values = machine_conditions(machine, world.wall_clock(), _observed_node_conditions(world, machine))

@@ -37,7 +37,9 @@ def find_preflight_failure(world: ClusterState, machine_set: MachineSetRecord) -
             "kubernetes version skew policy as MachineSet version is higher than ControlPlane version "
             '("KubernetesVersionSkew" preflight check failed)'
         )
-    if machine_set.deployment.bootstrap == "KubeadmConfig" and _minor(set_version) != _minor(control_plane_version):
+    if machine_set.deployment.bootstrap_kind == "KubeadmConfig" and _minor(set_version) != _minor(
+        control_plane_version
+    ):
         return (
             f"{versions} do not conform to kubeadm "
             "version skew policy as kubeadm only supports joining with the same major+minor version as the control "

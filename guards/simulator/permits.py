@@ -25,15 +25,15 @@ def install_gate(world: ClusterState) -> None:
         kind=ROLLOUT_PERMIT.name,
         name=name,
         # The version gives a reinstalled RolloutPermit a new UID.
-        uid=world.uid(ROLLOUT_PERMIT.name, f"{name}/{world.version}"),
-        created=world.wall_clock(),
+        uid=world.make_uid(ROLLOUT_PERMIT.name, f"{name}/{world.latest_resource_version}"),
+        created_at=world.wall_clock(),
         labels=dict(world.cluster.labels),
         namespace=world.namespace,
         body={},
     )
     world.add(record)
-    world.admission.store(record.version, status={})
-    world.admission.bound = True
+    world.admission.store(record.resource_version, status={})
+    world.admission.has_binding = True
 
 
 def update_status(world: ClusterState, record: StoredObject, body: Object, *, dry_run: bool) -> StoredObject:
@@ -41,7 +41,7 @@ def update_status(world: ClusterState, record: StoredObject, body: Object, *, dr
     stored.check_update(ROLLOUT_PERMIT, ROLLOUT_PERMIT.versions[0], record, body)
     status = body.get("status") or {}
     _validate(record, status)
-    world.admission.check_status(status, record.body.get("status") or {})
+    world.admission.validate_permit_status(status, record.body.get("status") or {})
 
     if dry_run:
         return replace(record, body={"status": status})
@@ -73,4 +73,4 @@ def write_status(world: ClusterState, record: StoredObject, status: Object) -> N
     if status != record.body.get("status"):
         record.body = {"status": deepcopy(status)}
         world.touch(record)
-        world.admission.store(record.version, status)
+        world.admission.store(record.resource_version, status)

@@ -12,19 +12,19 @@ from functools import partial
 from guards.exits import Exit
 from guards.simulator import etcd_faults, faults
 from guards.simulator.fault import Fault, FaultContext
-from guards.simulator.remediation_faults import SecondFault, hang_followed_by, on_neighbour
+from guards.simulator.remediation_faults import SecondFault, hang_followed_by, on_peer
 from guards.simulator.timing import NEVER
 
 
 def _omit_own_member(context: FaultContext) -> Callable[[], None]:
     """Return an action that makes the neighbour leave itself out of its etcd member list."""
-    return partial(etcd_faults.omit_from_member_list, context.world, context.neighbour, unlisted=context.neighbour)
+    return partial(etcd_faults.omit_from_member_list, context.world, context.peer_name, unlisted=context.peer_name)
 
 
 def _omit_another_member(context: FaultContext) -> Callable[[], None]:
     """Return an action that makes the neighbour's etcd member list differ from those of its peers."""
     second_machine = f"{context.pool.name}-2"
-    return partial(etcd_faults.omit_from_member_list, context.world, context.neighbour, unlisted=second_machine)
+    return partial(etcd_faults.omit_from_member_list, context.world, context.peer_name, unlisted=second_machine)
 
 
 def _hang_as_second_voter(context: FaultContext) -> None:
@@ -33,7 +33,7 @@ def _hang_as_second_voter(context: FaultContext) -> None:
     The other voter has no quorum without it.
     """
     world = context.world
-    name = context.newcomer
+    name = context.new_machine_name
     world.plan(name, settle=NEVER, ready=NEVER)
     context.after_new_node(minutes=1, action=lambda: world.etcd.promote(faults.get_machine(world, name)))
 
@@ -43,11 +43,11 @@ def _quorum_fault(name: str, rule: str, summary: str, second_fault: SecondFault)
     return Fault(
         name=name,
         summary=summary,
-        expected=Exit.TIMED_OUT,
+        expected_exit_code=Exit.TIMED_OUT,
         inject=hang_followed_by(second_fault),
         rule=rule,
         scope="control-plane",
-        remediates=True,
+        allows_remediation=True,
         follows_hang=True,
     )
 
@@ -57,13 +57,13 @@ QUORUM_FAULTS = (
         name="no-quorum",
         rule="Q-silent",
         summary="another machine's etcd is down",
-        second_fault=on_neighbour(etcd_faults.stop_etcd),
+        second_fault=on_peer(etcd_faults.stop_etcd),
     ),
     _quorum_fault(
         name="learner",
         rule="Q-learner",
         summary="another machine's etcd is still a learner",
-        second_fault=on_neighbour(etcd_faults.demote_to_learner),
+        second_fault=on_peer(etcd_faults.demote_to_learner),
     ),
     _quorum_fault(
         name="no-member",
@@ -75,13 +75,13 @@ QUORUM_FAULTS = (
         name="no-leader",
         rule="Q-leader",
         summary="another machine's etcd has no leader",
-        second_fault=on_neighbour(etcd_faults.report_no_leader),
+        second_fault=on_peer(etcd_faults.report_no_leader),
     ),
     _quorum_fault(
         name="etcd-alarm",
         rule="Q-alarm",
         summary="etcd has run out of space",
-        second_fault=on_neighbour(etcd_faults.raise_alarm),
+        second_fault=on_peer(etcd_faults.raise_alarm),
     ),
     _quorum_fault(
         name="split-lists",
@@ -93,18 +93,18 @@ QUORUM_FAULTS = (
         name="stale-member",
         rule="Q-unmatched",
         summary="a deleted machine is still an etcd member",
-        second_fault=on_neighbour(etcd_faults.add_stale_member),
+        second_fault=on_peer(etcd_faults.add_stale_member),
     ),
     Fault(
         name="one-of-two",
         summary="the control plane has only two machines",
-        expected=Exit.TIMED_OUT,
+        expected_exit_code=Exit.TIMED_OUT,
         inject=_hang_as_second_voter,
         rule="Q-voters",
         scope="control-plane",
         parameters={"allowTwoControlPlanes": "true"},
-        remediates=True,
+        allows_remediation=True,
         follows_hang=True,
-        replicas=2,
+        required_replicas=2,
     ),
 )

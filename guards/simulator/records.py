@@ -16,15 +16,15 @@ class ObjectRecord:
     kind: str
     name: str
     uid: str
-    created: datetime
+    created_at: datetime
     labels: dict[str, str] = field(default_factory=dict)
     annotations: dict[str, str] = field(default_factory=dict)
     owner: "ObjectRecord | None" = None
     generation: int = 1
     observed_generation: int = 1
-    version: int = 0
+    resource_version: int = 0
     """The object's resourceVersion."""
-    omitted_status: frozenset[str] = frozenset()
+    omitted_status_parts: frozenset[str] = frozenset()
     """Parts of the status that API responses omit, to simulate incomplete objects."""
     deleted: datetime | None = None
     """The object's deletionTimestamp."""
@@ -56,7 +56,7 @@ class Condition:
     status: str
     reason: str
     message: str
-    since: datetime
+    last_transition_at: datetime
 
 
 @dataclass(slots=True, kw_only=True, eq=False)
@@ -68,7 +68,7 @@ class ClusterRecord(ObjectRecord):
     paused: bool = False
     contact_lost_at: datetime | None = None
     """Time at which Cluster API lost contact with the workload cluster's API server. None while it is reachable."""
-    probe: Condition
+    remote_connection_probe: Condition
     """The Cluster's RemoteConnectionProbe condition."""
     control_plane_status: dict[str, int] = field(default_factory=dict)
     """The counters that the Cluster copies from its control plane."""
@@ -80,7 +80,7 @@ class PoolRecord(ObjectRecord):
 
     replicas: int
     template: Template
-    bootstrap: str = "TalosConfig"
+    bootstrap_kind: str = "TalosConfig"
     """The kind of its machines' bootstrap configuration: TalosConfig or KubeadmConfig."""
     max_surge: int | str | None = 0
     max_unavailable: int | str | None = 1
@@ -99,11 +99,11 @@ class PoolRecord(ObjectRecord):
     """When a commit last changed the spec."""
 
     # The state of the pool's controller
-    failures: int = 0
+    failed_reconcile_count: int = 0
     """Number of consecutive reconciles of this pool that have failed, as when the admission policy rejects a write."""
-    retry_at: float = -math.inf
+    retry_at_second: float = -math.inf
     """The simulated second of the controller's next retry."""
-    not_before: float = -math.inf
+    rate_limited_until_second: float = -math.inf
     """The simulated second until which the controller's rate limit defers a reconcile. KubeadmControlPlanes only."""
     watched_state: object = None
     """A snapshot of the objects that the pool's controller watches, taken at its last reconcile.
@@ -142,15 +142,15 @@ class Node:
     status: str = "False"
     """The status of the Node's Ready condition."""
     message: str = NETWORK_NOT_READY
-    off: bool = False
+    is_offline: bool = False
     removed: bool = False
     """True once the Node object has been deleted."""
-    pressure: bool = False
+    has_disk_pressure: bool = False
     """True if the kubelet reports disk pressure."""
 
     @property
-    def serving(self) -> bool:
-        return self.status == "True" and not self.off and not self.removed
+    def is_serving(self) -> bool:
+        return self.status == "True" and not self.is_offline and not self.removed
 
 
 class RebootFault(StrEnum):
@@ -169,19 +169,19 @@ class RebootFault(StrEnum):
 class TalosApiFaults:
     """Faults injected into one machine's Talos API responses. The defaults mean no fault."""
 
-    silence: NoAnswerReason | None = None
+    no_answer_reason: NoAnswerReason | None = None
     """Why the API does not answer, or None if it does."""
-    hostname: str = ""
+    hostname_override: str = ""
     """A wrong hostname to report. Empty to report the true one."""
-    clock: timedelta = timedelta(0)
+    clock_offset: timedelta = timedelta(0)
     """The machine's clock offset from true time, which also shifts its reported boot time."""
-    stage: str = ""
+    stage_override: str = ""
     """A Talos stage to report, such as `installing`. Empty to report the true one."""
-    reboot: RebootFault | None = None
-    leaderless: bool = False
+    reboot_fault: RebootFault | None = None
+    reports_no_leader: bool = False
     """True if the machine's etcd member reports no leader."""
     etcd_errors: tuple[str, ...] = ()
-    omitted_member: str = ""
+    omitted_member_name: str = ""
     """The name of a Machine to leave out when this machine lists the etcd members. Empty to list them all."""
 
 
@@ -193,12 +193,12 @@ class MachineRecord(ObjectRecord):
     template: Template
     plan: MachineTimings
     """How long each step of this machine's lifecycle takes."""
-    config: ObjectRecord
+    bootstrap_config: ObjectRecord
     """The Machine's bootstrap configuration object."""
     infrastructure: ObjectRecord
 
     # The host
-    server: str = ""
+    server_address: str = ""
     """The address of the physical server that the machine occupies.
 
     The server keeps this address for its next machine.
@@ -209,26 +209,26 @@ class MachineRecord(ObjectRecord):
     """Address of the machine's current or most recent server."""
     hostname: str = ""
     """Name of the machine's Node and etcd member. It is the Machine's name, unless the server keeps an earlier one."""
-    virtual: list[str] = field(default_factory=list)
+    virtual_ips: list[str] = field(default_factory=list)
     """Virtual IPs that appear before the machine's own IP in status.addresses, but are answered by other machines."""
     booted_at: datetime | None = None
     """Time of the last kernel start. None before Talos is installed and after shutdown."""
     reboot_count: int = 0
     """Number of times that this machine has rebooted."""
-    lag_until: float = -math.inf
+    status_stale_until_second: float = -math.inf
     """The simulated second until which the Machine controller does not update this machine."""
     is_rebooting: bool = False
     """True while the machine is offline for a reboot."""
     etcd_stopped: bool = False
     delete_fails: bool = False
     """True if the control-plane provider fails to delete this Machine after removing its etcd member."""
-    apid: TalosApiFaults = field(default_factory=TalosApiFaults)
+    talos_api_faults: TalosApiFaults = field(default_factory=TalosApiFaults)
     """The faults of the machine's Talos API, which the service apid provides."""
 
     # Provisioning
     bootstrap_ready: bool = False
     infrastructure_ready: bool = False
-    infrastructure_fault: str = ""
+    infrastructure_error: str = ""
     """The provider's message for infrastructure that is no longer ready. Empty if there is no fault."""
     infrastructure_gone: bool = False
     """True once a deletion has removed the infrastructure and bootstrap objects."""
@@ -236,14 +236,14 @@ class MachineRecord(ObjectRecord):
     node_seen: str = ""
     """The Node name in status.nodeRef. Empty until Cluster API has seen the Node."""
     node_seen_at: datetime | None = None
-    booted: bool = False
+    has_finished_boot: bool = False
     """True once the Talos boot sequence has finished and, on the control plane, the etcd member has joined."""
 
     # Deletion and in-place updates
-    deleting: str = ""
+    deleting_reason: str = ""
     """Reason of the Machine's Deleting condition. Empty until the Machine controller notices the deletion."""
-    drain_started: datetime | None = None
-    hooks_started: datetime | None = None
+    drain_started_at: datetime | None = None
+    hook_wait_started_at: datetime | None = None
     """When the deletion began to wait for pre-terminate hooks."""
     updating_reason: str = ""
     """The reason of the Machine's Updating condition. Empty unless that condition is True."""
@@ -253,30 +253,30 @@ class MachineRecord(ObjectRecord):
     conditions: dict[str, Condition] = field(default_factory=dict)
 
     @property
-    def serving(self) -> bool:
+    def is_serving(self) -> bool:
         """True if the machine's Node is actually Ready and the Machine is not being deleted."""
-        return self.deleted is None and self.node is not None and self.node.serving
+        return self.deleted is None and self.node is not None and self.node.is_serving
 
     @property
-    def powered(self) -> bool:
+    def is_talos_running(self) -> bool:
         """True if Talos is running on the machine, whether or not its Node is Ready."""
         if self.booted_at is None or self.is_rebooting:
             return False
-        return self.node is None or not self.node.off
+        return self.node is None or not self.node.is_offline
 
     @property
     def up_to_date(self) -> bool:
         return self.template == self.pool.template
 
-    def reports(self, condition_type: str, status: str = "True") -> bool:
+    def has_condition(self, condition_type: str, status: str = "True") -> bool:
         """Return whether the Machine has this condition, with this status."""
         condition = self.conditions.get(condition_type)
         return condition is not None and condition.status == status
 
-    def ready(self) -> bool:
+    def is_reported_ready(self) -> bool:
         """Return whether the API reports the Machine as Ready, which may differ from its true state."""
-        return self.reports("Ready")
+        return self.has_condition("Ready")
 
-    def available(self) -> bool:
+    def is_reported_available(self) -> bool:
         """Return whether the API reports the Machine as Ready for at least minReadySeconds."""
-        return self.ready() and self.conditions["Available"].status == "True"
+        return self.is_reported_ready() and self.conditions["Available"].status == "True"

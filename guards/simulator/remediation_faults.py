@@ -28,11 +28,11 @@ It picks the machine to affect, and returns another function that injects the fa
 
 
 def hang_until_reboot(context: FaultContext) -> None:
-    hang_on_first_boot(context.world, context.newcomer, heals=True)
+    hang_on_first_boot(context.world, context.new_machine_name, heals=True)
 
 
 def hang_permanently(context: FaultContext) -> None:
-    hang_on_first_boot(context.world, context.newcomer, heals=False)
+    hang_on_first_boot(context.world, context.new_machine_name, heals=False)
 
 
 def hang_followed_by(second_fault: SecondFault) -> Callable[[FaultContext], None]:
@@ -45,14 +45,14 @@ def hang_followed_by(second_fault: SecondFault) -> Callable[[FaultContext], None
     return inject
 
 
-def on_newcomer(fault: Callable[..., None], *arguments: object) -> SecondFault:
+def on_new_machine(fault: Callable[..., None], *arguments: object) -> SecondFault:
     """Apply a function of `faults` to the machine that hangs."""
-    return lambda context: partial(fault, context.world, context.newcomer, *arguments)
+    return lambda context: partial(fault, context.world, context.new_machine_name, *arguments)
 
 
-def on_neighbour(fault: Callable[..., None], *arguments: object) -> SecondFault:
+def on_peer(fault: Callable[..., None], *arguments: object) -> SecondFault:
     """Apply a function of `faults` or `etcd_faults` to another machine of the pool."""
-    return lambda context: partial(fault, context.world, context.neighbour, *arguments)
+    return lambda context: partial(fault, context.world, context.peer_name, *arguments)
 
 
 def _delete_with_stuck_hook(world: Simulation, name: str) -> None:
@@ -68,7 +68,7 @@ def _hang_before_the_run(context: FaultContext) -> None:
     """Hang the replacement machine, and let more than `stuckAfter` pass before the run starts."""
     hang_until_reboot(context)
     time_to_reach_the_hang = 45 * MINUTE  # ample for the old machine to leave, and the new one to boot
-    context.world.advance(context.stuck_after + time_to_reach_the_hang)
+    context.world.advance(context.stuck_after_seconds + time_to_reach_the_hang)
 
 
 def _hang_during_an_outage(context: FaultContext) -> None:
@@ -77,19 +77,21 @@ def _hang_during_an_outage(context: FaultContext) -> None:
     The API comes back 30 s after the machine has been down for `stuckAfter`, the time after which it counts as stuck.
     """
     hang_until_reboot(context)
-    outage_seconds = min(context.stuck_after, 8 * MINUTE)
-    minutes_until_outage = (context.stuck_after - outage_seconds) / MINUTE
+    outage_seconds = min(context.stuck_after_seconds, 8 * MINUTE)
+    minutes_until_outage = (context.stuck_after_seconds - outage_seconds) / MINUTE
     start_outage = partial(faults.cut_management_api, context.world, outage_seconds + 30)
     context.after_new_node(minutes_until_outage, start_outage)
 
 
 def _hang_and_lose_the_server(context: FaultContext) -> None:
     hang_permanently(context)
-    context.after_new_node(minutes=1, action=partial(faults.break_infrastructure, context.world, context.newcomer))
+    context.after_new_node(
+        minutes=1, action=partial(faults.break_infrastructure, context.world, context.new_machine_name)
+    )
 
 
 def _prepare_newcomer_pause(context: FaultContext) -> Callable[[], None]:
-    return partial(faults.pause, context.world, "Machine", context.newcomer)
+    return partial(faults.pause, context.world, "Machine", context.new_machine_name)
 
 
 def _prepare_cluster_hold(context: FaultContext) -> Callable[[], None]:
@@ -98,7 +100,7 @@ def _prepare_cluster_hold(context: FaultContext) -> Callable[[], None]:
 
 def _prepare_backup_restore(context: FaultContext) -> Callable[[], None]:
     def restore() -> None:
-        context.world.restored = "a resourceVersion went back from 5000 to 1200"
+        context.world.simulated_restore_evidence = "a resourceVersion went back from 5000 to 1200"
 
     return restore
 
@@ -109,31 +111,35 @@ def _prepare_lease_takeover(context: FaultContext) -> Callable[[], None]:
 
 
 # If a rule blocks the remediation, the run usually times out.
-_remediation_fault = partial(Fault, expected=Exit.TIMED_OUT, remediates=True, follows_hang=True)
+_remediation_fault = partial(Fault, expected_exit_code=Exit.TIMED_OUT, allows_remediation=True, follows_hang=True)
 
 REMEDIATION_FAULTS = (
     _remediation_fault(
         name="held-by-hook",
         summary="a hook blocks the deletion of an old machine; this is never remediated",
-        inject=lambda context: faults.add_stuck_hook(context.world, context.leaving),
+        inject=lambda context: faults.add_stuck_hook(context.world, context.first_replaced_name),
         follows_hang=False,
     ),
     _remediation_fault(
-        name="reboot-heals", summary="a reboot fixes it", rule="act", inject=hang_until_reboot, expected=Exit.DONE
+        name="reboot-heals",
+        summary="a reboot fixes it",
+        rule="act",
+        inject=hang_until_reboot,
+        expected_exit_code=Exit.DONE,
     ),
     _remediation_fault(
         name="delete-after-reboot",
         summary="a reboot does not help, so it is deleted",
         rule="act",
         inject=hang_permanently,
-        expected=Exit.DONE,
+        expected_exit_code=Exit.DONE,
     ),
     _remediation_fault(
         name="budget-spent",
         summary="a reboot does not help and uses up maxRemediations",
         rule="R-budget",
         inject=hang_permanently,
-        expected=Exit.REFUSED,
+        expected_exit_code=Exit.REFUSED,
         parameters={"maxRemediations": "1"},
     ),
     _remediation_fault(
@@ -141,28 +147,28 @@ REMEDIATION_FAULTS = (
         summary="a reboot does not help and deletes are disabled",
         rule="R-ladder",
         inject=hang_permanently,
-        expected=Exit.REFUSED,
+        expected_exit_code=Exit.REFUSED,
         parameters={"remediate": "reboot"},
     ),
     _remediation_fault(
         name="neighbour-down",
         summary="another machine is down too",
         rule="R-others",
-        inject=hang_followed_by(on_neighbour(faults.not_ready)),
+        inject=hang_followed_by(on_peer(faults.not_ready)),
         parameters=BUDGET_OF_TWO,
     ),
     _remediation_fault(
         name="neighbour-updating",
         summary="another machine is being updated in place",
         rule="R-updating",
-        inject=hang_followed_by(on_neighbour(faults.annotate, UPDATE_IN_PROGRESS)),
+        inject=hang_followed_by(on_peer(faults.annotate_machine, UPDATE_IN_PROGRESS)),
         parameters=BUDGET_OF_TWO,
     ),
     _remediation_fault(
         name="neighbour-deleting",
         summary="a hook blocks the deletion of another machine",
         rule="R-deleting",
-        inject=hang_followed_by(on_neighbour(_delete_with_stuck_hook)),
+        inject=hang_followed_by(on_peer(_delete_with_stuck_hook)),
         parameters=BUDGET_OF_TWO,
     ),
     _remediation_fault(
@@ -175,8 +181,8 @@ REMEDIATION_FAULTS = (
         name="reboot-refused",
         summary="Talos refuses to reboot it",
         rule="R-refused",
-        inject=hang_followed_by(on_newcomer(faults.set_reboot_fault, RebootFault.REFUSED)),
-        expected=Exit.REFUSED,
+        inject=hang_followed_by(on_new_machine(faults.set_reboot_fault, RebootFault.REFUSED)),
+        expected_exit_code=Exit.REFUSED,
     ),
     _remediation_fault(
         name="orphan",
@@ -188,7 +194,7 @@ REMEDIATION_FAULTS = (
         name="hands-off",
         summary="it is annotated with skip-remediation",
         rule="R-hands-off",
-        inject=hang_followed_by(on_newcomer(faults.annotate, SKIP_REMEDIATION)),
+        inject=hang_followed_by(on_new_machine(faults.annotate_machine, SKIP_REMEDIATION)),
     ),
     _remediation_fault(
         name="machine-paused",
@@ -221,31 +227,31 @@ REMEDIATION_FAULTS = (
         summary="the management API has only just recovered",
         rule="R-sight",
         inject=_hang_during_an_outage,
-        expected=Exit.DONE,
+        expected_exit_code=Exit.DONE,
     ),
     _remediation_fault(
         name="neighbour-silent",
         summary="another machine does not answer the Talos API",
         rule="R-silence",
-        inject=hang_followed_by(on_neighbour(faults.fail_talos_api, NoAnswerReason.UNREACHABLE)),
+        inject=hang_followed_by(on_peer(faults.fail_talos_api, NoAnswerReason.UNREACHABLE)),
     ),
     _remediation_fault(
         name="wrong-machine",
         summary="another machine answers at its address",
         rule="R-identity",
-        inject=hang_followed_by(on_newcomer(faults.misreport_hostname, "somebody-else")),
+        inject=hang_followed_by(on_new_machine(faults.misreport_hostname, "somebody-else")),
     ),
     _remediation_fault(
         name="maintenance",
         summary="its disk is wiped, it waits for a configuration",
         rule="R-maintenance",
-        inject=hang_followed_by(on_newcomer(faults.fail_talos_api, NoAnswerReason.UNKNOWN_AUTHORITY)),
+        inject=hang_followed_by(on_new_machine(faults.fail_talos_api, NoAnswerReason.UNKNOWN_AUTHORITY)),
     ),
     _remediation_fault(
         name="installing",
         summary="Talos is still installing",
         rule="R-stage",
-        inject=hang_followed_by(on_newcomer(faults.set_talos_stage, "installing")),
+        inject=hang_followed_by(on_new_machine(faults.set_talos_stage, "installing")),
     ),
     _remediation_fault(
         name="no-infrastructure",

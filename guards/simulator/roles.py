@@ -9,8 +9,8 @@ from guards.kube.access import (
     READ_VERBS,
     Kind,
     RbacRule,
-    cluster_rules,
-    rules_for,
+    cluster_rbac_rules,
+    rbac_rules_for,
 )
 from guards.shared.naming import attention_lease_name, lease_name, permit_name
 from guards.simulator.state import COMMUNITY, KUBEADM
@@ -27,15 +27,15 @@ def cluster_namespace_rules(world: World, provider: str, *, remediator: bool) ->
     `provider` is the `controlPlaneProvider` for which the Role was exported. If `remediator` is true, the run uses the
     ServiceAccount that may also delete Machines.
     """
-    leases = tuple(lease_name(cluster.name) for cluster in world.all("Cluster"))
+    leases = tuple(lease_name(cluster.name) for cluster in world.records_of_kind("Cluster"))
     permits: tuple[str, ...] = ()
     if world.enforce:
         leases += (attention_lease_name(world.cluster.name),)
         permits = (permit_name(world.cluster.name),)
 
-    build_rules = partial(cluster_rules, INFRASTRUCTURE_MACHINES, leases, remediator=remediator, permits=permits)
+    build_rules = partial(cluster_rbac_rules, INFRASTRUCTURE_MACHINES, leases, remediator=remediator, permits=permits)
     if provider == KUBEADM:
         return build_rules(providers=(KUBEADM_CONTROL_PLANE,))
     if provider == COMMUNITY:
-        return build_rules() + rules_for((EVENT,), READ_VERBS)  # this provider reports a held deletion in an Event
+        return build_rules() + rbac_rules_for((EVENT,), READ_VERBS)  # this provider reports a held deletion in an Event
     return build_rules()

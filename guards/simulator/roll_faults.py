@@ -12,23 +12,23 @@ from guards.simulator.fault import MINUTE, Fault, FaultContext
 from guards.simulator.timing import NEVER
 
 
-def power_off_neighbour(context: FaultContext) -> None:
+def power_off_peer(context: FaultContext) -> None:
     """Power off another machine of the pool two minutes after the first replacement machine is created."""
     world = context.world
-    power_off = partial(faults.power_loss, world, context.neighbour)
+    power_off = partial(faults.cut_power, world, context.peer_name)
 
     def newcomer_exists() -> bool:
-        return world.machine(context.newcomer) is not None
+        return world.machine(context.new_machine_name) is not None
 
-    world.once(newcomer_exists, lambda: world.engine.after(2 * MINUTE, power_off))
+    world.schedule_when(newcomer_exists, lambda: world.engine.after(2 * MINUTE, power_off))
 
 
 def prevent_boot(context: FaultContext) -> None:
-    context.world.plan(context.newcomer, boot=NEVER)
+    context.world.plan(context.new_machine_name, boot=NEVER)
 
 
 def prevent_drain(context: FaultContext) -> None:
-    context.world.plan(context.leaving, drain=NEVER)
+    context.world.plan(context.first_replaced_name, drain=NEVER)
 
 
 def delay_readiness(seconds: float, context: FaultContext) -> None:
@@ -54,22 +54,22 @@ ROLL_FAULTS = (
     Fault(
         name="second-failure",
         summary="another machine dies while one is being replaced",
-        expected=Exit.REFUSED,
-        inject=power_off_neighbour,
+        expected_exit_code=Exit.REFUSED,
+        inject=power_off_peer,
         rule="G2",
     ),
-    Fault(name="stuck", summary="a new machine never boots", expected=Exit.TIMED_OUT, inject=prevent_boot),
+    Fault(name="stuck", summary="a new machine never boots", expected_exit_code=Exit.TIMED_OUT, inject=prevent_boot),
     Fault(
         name="stuck-drain",
         summary="an old machine never drains",
-        expected=Exit.TIMED_OUT,
+        expected_exit_code=Exit.TIMED_OUT,
         inject=prevent_drain,
         scope="workers",
     ),
     Fault(
         name="late-nodes",
         summary="new machines are Ready 55 s after their Node",
-        expected=Exit.DONE,
+        expected_exit_code=Exit.DONE,
         inject=partial(delay_readiness, 55.0),
         rule="G3",
         scope="control-plane",
@@ -77,7 +77,7 @@ ROLL_FAULTS = (
     Fault(
         name="too-late-nodes",
         summary="new machines are Ready 5 min after their Node",
-        expected=Exit.REFUSED,
+        expected_exit_code=Exit.REFUSED,
         inject=partial(delay_readiness, 5 * MINUTE),
         rule="G2",
         scope="control-plane",
@@ -85,20 +85,20 @@ ROLL_FAULTS = (
     Fault(
         name="blind",
         summary="the workload API is unreachable from minute 8 to 15",
-        expected=Exit.DONE,
+        expected_exit_code=Exit.DONE,
         inject=schedule_workload_outage,
         rule="G4",
     ),
     Fault(
         name="outage",
         summary="the management API is unreachable from minute 5 to 9",
-        expected=Exit.DONE,
+        expected_exit_code=Exit.DONE,
         inject=schedule_management_outage,
     ),
     Fault(
         name="long-outage",
         summary="the management API is unreachable for 20 min",
-        expected=Exit.UNREACHABLE,
+        expected_exit_code=Exit.UNREACHABLE,
         inject=partial(schedule_management_outage, minutes=20),
     ),
 )

@@ -13,7 +13,7 @@ from guards.simulator.records import PoolRecord
 class ReplicaCounts(NamedTuple):
     """A MachineSet's spec.replicas, status.replicas and status.availableReplicas."""
 
-    spec: int
+    desired: int
     existing: int
     available: int
 
@@ -34,7 +34,9 @@ def planned_replicas(pool: PoolRecord, new: ReplicaCounts, old: list[ReplicaCoun
     old_replicas = _scale_down(old, removable=staying - min_available, spare_available=available - min_available)
 
     planned = [new_replicas, *old_replicas]
-    is_idle = all(size.spec == size.existing == replicas for size, replicas in zip([new, *old], planned, strict=True))
+    is_idle = all(
+        size.desired == size.existing == replicas for size, replicas in zip([new, *old], planned, strict=True)
+    )
     if is_idle and new.available >= new.existing:
         return [new_replicas, *_break_deadlock(old)]
     return planned
@@ -43,23 +45,23 @@ def planned_replicas(pool: PoolRecord, new: ReplicaCounts, old: list[ReplicaCoun
 def _scale_up(new: ReplicaCounts, old: list[ReplicaCounts], *, desired: int, max_surge: int) -> int:
     """Return the replicas of the new MachineSet, which grows into all the room that maxSurge leaves."""
     # A deleting machine still takes up room.
-    occupied = sum(max(size.spec, size.existing) for size in [new, *old])
+    occupied = sum(max(size.desired, size.existing) for size in [new, *old])
     room = max(desired + max_surge - occupied, 0)
-    return min(new.spec + room, desired)
+    return min(new.desired + room, desired)
 
 
 def _count_staying(new: ReplicaCounts, old: list[ReplicaCounts], new_replicas: int) -> int:
     """Count the old replicas and the available new ones, less the deletions that are still pending."""
-    old_replicas = sum(size.spec for size in old)
-    new_available = min(new.spec, new.available)
-    old_leaving = sum(size.surplus_over(size.spec) for size in old)
-    new_leaving = new.surplus_over(min(new.spec, new_replicas))
+    old_replicas = sum(size.desired for size in old)
+    new_available = min(new.desired, new.available)
+    old_leaving = sum(size.surplus_over(size.desired) for size in old)
+    new_leaving = new.surplus_over(min(new.desired, new_replicas))
     return old_replicas + new_available - old_leaving - new_leaving
 
 
 def _break_deadlock(old: list[ReplicaCounts]) -> list[int]:
     """Take one replica from the oldest MachineSet that has an unavailable machine, ignoring maxUnavailable."""
-    replicas = [size.spec for size in old]
+    replicas = [size.desired for size in old]
     for index, size in enumerate(old):
         if size.available < size.existing:
             replicas[index] -= 1
@@ -70,7 +72,7 @@ def _break_deadlock(old: list[ReplicaCounts]) -> list[int]:
 def _scale_down(old: list[ReplicaCounts], removable: int, spare_available: int) -> list[int]:
     """Scale down the old MachineSets, unavailable replicas first, and return their new replica counts."""
     budget = _ScaleDownBudget(removable, spare_available)
-    first_pass = [budget.shrink(size, size.spec, floor=size.available) for size in old]
+    first_pass = [budget.shrink(size, size.desired, floor=size.available) for size in old]
     return [budget.shrink(size, replicas, floor=0) for size, replicas in zip(old, first_pass, strict=True)]
 
 

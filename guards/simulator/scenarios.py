@@ -30,7 +30,7 @@ class Scenario:
 
     name: str
     summary: str
-    expected: Exit
+    expected_exit_code: Exit
     prepare: Callable[[Simulation], None]
     workers: int = 3
     parameters: Mapping[str, str] = field(default_factory=dict)
@@ -54,8 +54,8 @@ class Scenario:
 
 def upgrade_all_pools(world: World) -> None:
     """Change the Kubernetes version of the control plane and the workers at once, as a single Git commit would."""
-    world.change(CONTROL_PLANE, version=NEW_VERSION)
-    world.change(WORKERS, version=NEW_VERSION)
+    world.change_pool_spec(CONTROL_PLANE, version=NEW_VERSION)
+    world.change_pool_spec(WORKERS, version=NEW_VERSION)
 
 
 def _upgrade_pools_in_turn(world: World) -> None:
@@ -64,15 +64,15 @@ def _upgrade_pools_in_turn(world: World) -> None:
     Each new control-plane Node becomes Ready before the next old machine is deleted, so two machines are never down
     together, even briefly.
     """
-    world.change(CONTROL_PLANE, version=NEW_VERSION)
+    world.change_pool_spec(CONTROL_PLANE, version=NEW_VERSION)
     for number in range(4, 7):  # the successors of machines 1 to 3
         world.plan(f"{CONTROL_PLANE}-{number}", ready=4.0)
 
     def control_plane_is_done() -> bool:
         is_up_to_date = all(machine.up_to_date for machine in world.machines(world.control_plane))
-        return is_up_to_date and world.count_down("control-plane") == 0
+        return is_up_to_date and world.count_down_replicas("control-plane") == 0
 
-    world.once(control_plane_is_done, partial(world.change, WORKERS, version=NEW_VERSION))
+    world.schedule_when(control_plane_is_done, partial(world.change_pool_spec, WORKERS, version=NEW_VERSION))
 
 
 def _change_nothing(world: World) -> None:
@@ -83,7 +83,7 @@ def _upgrade_workers(inject: Callable[[FaultContext], None]) -> Callable[[Simula
     """Return a setup function that starts an upgrade of the workers, and injects a fault into it."""
 
     def prepare(world: Simulation) -> None:
-        world.change(WORKERS, version=NEW_VERSION)
+        world.change_pool_spec(WORKERS, version=NEW_VERSION)
         inject(FaultContext(world, world.pool(WORKERS)))
 
     return prepare
@@ -95,26 +95,26 @@ def _community_scenario(
     """Build a scenario for the community Talos provider, in which the control plane's `imageFactory` changes."""
 
     def prepare(world: Simulation) -> None:
-        world.change(CONTROL_PLANE, extension="siderolabs/nvme-cli")
+        world.change_pool_spec(CONTROL_PLANE, extension="siderolabs/nvme-cli")
         if inject:
             inject(FaultContext(world, world.control_plane))
 
     return Scenario(
         name=name,
         summary=f"talos-community: {summary}",
-        expected=expected,
+        expected_exit_code=expected,
         prepare=prepare,
         parameters=COMMUNITY_PARAMETERS,
     )
 
 
 def _commit_with_surge(world: World) -> None:
-    world.change(CONTROL_PLANE, version=NEW_VERSION, max_surge=1)
+    world.change_pool_spec(CONTROL_PLANE, version=NEW_VERSION, max_surge=1)
 
 
 def _upgrade_with_late_nodes(seconds: float, world: Simulation) -> None:
     """Upgrade the control plane, whose new Nodes become Ready `seconds` after they register."""
-    world.change(CONTROL_PLANE, version=NEW_VERSION)
+    world.change_pool_spec(CONTROL_PLANE, version=NEW_VERSION)
     roll_faults.delay_readiness(seconds, FaultContext(world, world.control_plane))
 
 
@@ -129,129 +129,129 @@ def _add_volume(context: FaultContext) -> None:
 
 
 def _commit_and_pause(world: World) -> None:
-    world.change(WORKERS, config=f"{WORKERS}-2")
+    world.change_pool_spec(WORKERS, config=f"{WORKERS}-2")
     faults.pause(world, "MachineDeployment", WORKERS)
 
 
 def _pause_and_resume(world: World) -> None:
-    world.change(CONTROL_PLANE, version=NEW_VERSION)
+    world.change_pool_spec(CONTROL_PLANE, version=NEW_VERSION)
     world.at(3 * MINUTE, partial(faults.pause, world, "TalosControlPlane", CONTROL_PLANE))
     world.at(25 * MINUTE, partial(faults.resume, world, "TalosControlPlane", CONTROL_PLANE))
 
 
 def _commit_twice(world: World) -> None:
-    world.change(WORKERS, version=NEW_VERSION)
-    world.at(10 * MINUTE, partial(world.change, WORKERS, version="v1.35.2"))
+    world.change_pool_spec(WORKERS, version=NEW_VERSION)
+    world.at(10 * MINUTE, partial(world.change_pool_spec, WORKERS, version="v1.35.2"))
 
 
 def _commit_and_scale(world: World) -> None:
-    world.change(WORKERS, version=NEW_VERSION)
-    world.at(10 * MINUTE, partial(world.change, WORKERS, replicas=2))
+    world.change_pool_spec(WORKERS, version=NEW_VERSION)
+    world.at(10 * MINUTE, partial(world.change_pool_spec, WORKERS, replicas=2))
 
 
 SCENARIO_LIST = (
     Scenario(
         name="healthy",
         summary="3 control-plane machines and 3 workers roll one by one",
-        expected=Exit.DONE,
+        expected_exit_code=Exit.DONE,
         prepare=upgrade_all_pools,
     ),
     Scenario(
         name="one-by-one",
         summary="a commit for the control plane, then one for the workers",
-        expected=Exit.DONE,
+        expected_exit_code=Exit.DONE,
         prepare=_upgrade_pools_in_turn,
     ),
     Scenario(
         name="thirteen",
         summary="3 control-plane machines and 10 workers roll one by one",
-        expected=Exit.DONE,
+        expected_exit_code=Exit.DONE,
         prepare=upgrade_all_pools,
         workers=10,
     ),
-    Scenario(name="converged", summary="nothing to do", expected=Exit.DONE, prepare=_change_nothing),
+    Scenario(name="converged", summary="nothing to do", expected_exit_code=Exit.DONE, prepare=_change_nothing),
     Scenario(
         name="late-nodes",
         summary="Nodes are Ready 55 s late: G3 in watch mode",
-        expected=Exit.DONE,
+        expected_exit_code=Exit.DONE,
         prepare=partial(_upgrade_with_late_nodes, 55.0),
     ),
     Scenario(
         name="too-late-nodes",
         summary="Nodes are Ready 5 min late: two are down in watch mode",
-        expected=Exit.REFUSED,
+        expected_exit_code=Exit.REFUSED,
         prepare=partial(_upgrade_with_late_nodes, 5 * MINUTE),
     ),
     Scenario(
         name="slow-nodes",
         summary="a Kubernetes upgrade; each new Node takes 12 min to be Ready",
-        expected=Exit.REFUSED,
+        expected_exit_code=Exit.REFUSED,
         prepare=_upgrade_with_slow_nodes,
     ),
     Scenario(
         name="storage-rebuild",
         summary="a volume takes 30 min to rebuild after each wipe",
-        expected=Exit.DONE,
+        expected_exit_code=Exit.DONE,
         prepare=_upgrade_workers(_add_volume),
     ),
     Scenario(
         name="second-failure",
         summary="another worker dies while one is being replaced",
-        expected=Exit.REFUSED,
-        prepare=_upgrade_workers(roll_faults.power_off_neighbour),
+        expected_exit_code=Exit.REFUSED,
+        prepare=_upgrade_workers(roll_faults.power_off_peer),
     ),
     Scenario(
         name="stuck",
         summary="a new worker never boots: no progress for workersTimeout",
-        expected=Exit.TIMED_OUT,
+        expected_exit_code=Exit.TIMED_OUT,
         prepare=_upgrade_workers(roll_faults.prevent_boot),
     ),
     Scenario(
         name="stuck-drain",
         summary="an old worker never drains: no progress for workersTimeout",
-        expected=Exit.TIMED_OUT,
+        expected_exit_code=Exit.TIMED_OUT,
         prepare=_upgrade_workers(roll_faults.prevent_drain),
     ),
     Scenario(
         name="refusal",
         summary="maxSurge is 1: preflight fails and prints the pause commands",
-        expected=Exit.REFUSED,
+        expected_exit_code=Exit.REFUSED,
         prepare=_commit_with_surge,
     ),
     Scenario(
         name="paused",
         summary="the MachineDeployment is paused: preflight fails",
-        expected=Exit.REFUSED,
+        expected_exit_code=Exit.REFUSED,
         prepare=_commit_and_pause,
     ),
     Scenario(
         name="brake",
         summary="an operator pauses the rollout and resumes it",
-        expected=Exit.DONE,
+        expected_exit_code=Exit.DONE,
         prepare=_pause_and_resume,
     ),
     Scenario(
         name="blind",
         summary="the workload API is unreachable for 7 min: G4 waits",
-        expected=Exit.DONE,
+        expected_exit_code=Exit.DONE,
         prepare=_upgrade_workers(roll_faults.schedule_workload_outage),
     ),
     Scenario(
         name="outage",
         summary="the management API is unreachable for 4 min",
-        expected=Exit.DONE,
+        expected_exit_code=Exit.DONE,
         prepare=_upgrade_workers(roll_faults.schedule_management_outage),
     ),
     Scenario(
         name="second-commit",
         summary="a newer commit arrives mid-run: watch mode follows it",
-        expected=Exit.DONE,
+        expected_exit_code=Exit.DONE,
         prepare=_commit_twice,
     ),
     Scenario(
         name="scaled",
         summary="replicas change mid-run: watch mode fails, enforce mode follows",
-        expected=Exit.REFUSED,
+        expected_exit_code=Exit.REFUSED,
         prepare=_commit_and_scale,
     ),
     _community_scenario(name="etcd-hook", summary="each machine is drained, then leaves etcd", expected=Exit.DONE),

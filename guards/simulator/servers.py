@@ -14,7 +14,7 @@ class Servers:
         self._free: dict[str, list[str]] = {}
         self._waiting: dict[str, list[MachineRecord]] = {}
         self._hostname_by_address: dict[str, str] = {}
-        self.named = False
+        self.keeps_hostnames = False
         """True if a reused server keeps its hostname and gets a new address. By default it keeps only its address."""
 
     def claim(self, machine: MachineRecord) -> None:
@@ -24,10 +24,10 @@ class Servers:
 
     def release(self, machine: MachineRecord) -> None:
         """Return the machine's wiped server to its pool. Do nothing if it has no server."""
-        if machine.server:
-            address = machine.server
-            machine.server = ""
-            if self.named:
+        if machine.server_address:
+            address = machine.server_address
+            machine.server_address = ""
+            if self.keeps_hostnames:
                 address = self.allocate_address()
                 self._hostname_by_address[address] = machine.hostname
             self._mark_free(machine.pool.name, address)
@@ -53,6 +53,6 @@ class Servers:
         while waiting and free:
             machine = waiting.pop(0)
             if machine.deleted is None:
-                machine.server = machine.address = free.pop(0)
-                machine.hostname = self._hostname_by_address.pop(machine.server, machine.hostname)
+                machine.server_address = machine.address = free.pop(0)
+                machine.hostname = self._hostname_by_address.pop(machine.server_address, machine.hostname)
                 self._power_on(machine)

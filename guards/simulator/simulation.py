@@ -68,21 +68,21 @@ class Simulation(World):
         """
         if api not in ("v1beta2", "v1beta1"):
             raise ValueError(f"api={api!r}: expected v1beta2 or v1beta1")
-        self.api = api
-        self.remediator = remediator
+        self.capi_version = api
+        self.has_remediator_role = remediator
         self.reachable = True
-        self.revoked: set[tuple[str, str]] = set()
+        self.revoked_permissions: set[tuple[str, str]] = set()
         """The (verb, plural) permissions that have been removed from the Role."""
-        self.restored = ""
+        self.simulated_restore_evidence = ""
         """The simulated evidence that the management cluster was restored from a backup.
 
         Empty if no restore is simulated.
         """
-        self.requests = 0
+        self.request_count = 0
         """Number of API requests so far, excluding discovery, which the real client caches."""
         self.boot_id = "management"
         """The boot ID of the host on which the next pod runs."""
-        self.lag = 0.0
+        self.wait_lag_seconds = 0.0
         """The seconds by which each wait ends late. A step then sees several changes in one poll."""
         self.volume: Volume | None = None
         self._watched: dict[str, Kind] = {}
@@ -90,19 +90,19 @@ class Simulation(World):
         """The latest rendering of each record, by UID."""
 
         super().__init__(**world_options)
-        self.exported_for = self.provider
+        self.rbac_provider = self.provider
         """The `controlPlaneProvider` setting for which the simulated RBAC Role was generated."""
-        self.at_v1beta1 = set(TALOS_KINDS if self.provider == COMMUNITY else ())
+        self.talos_kinds_at_v1beta1 = set(TALOS_KINDS if self.provider == COMMUNITY else ())
         """The Talos kinds that are served at v1beta1 as well as at v1alpha3."""
         self._provider_kinds = METAL_KINDS | (KUBEADM_KINDS if self.provider == KUBEADM else TALOS_KINDS)
 
     # Clock
 
     def server_ahead(self) -> timedelta:
-        return self.ahead
+        return self.wall_clock_offset
 
     def boot(self) -> Boot | None:
-        return Boot(self.boot_id, self.now() - timedelta(seconds=self.engine.seconds))
+        return Boot(self.boot_id, self.now() - timedelta(seconds=self.engine.elapsed_seconds))
 
     def wait(self, seconds: float) -> frozenset[Kind]:
         """Advance the simulation by up to `seconds`. Return early with the watched kinds that changed."""
@@ -111,8 +111,8 @@ class Simulation(World):
             return self.reachable and not self.changed.isdisjoint(self._watched)
 
         self.advance(seconds, has_watch_event)
-        if self.lag:
-            self.advance(self.lag)
+        if self.wait_lag_seconds:
+            self.advance(self.wait_lag_seconds)
         if not self.reachable:
             return frozenset()
         changed_kinds = frozenset(kind for name, kind in self._watched.items() if name in self.changed)
@@ -123,16 +123,16 @@ class Simulation(World):
         """Mark every watched kind as changed, because a reconnected watch may have missed events."""
         self.changed |= self._watched.keys()
 
-    def serve(self, api: str) -> None:
+    def serve_capi_version(self, api: str) -> None:
         """Switch the version at which Cluster API's own kinds are served (v1beta2 or v1beta1)."""
-        self.api = api
+        self.capi_version = api
         self._render_cache.clear()
         self.resync()
 
     def upgrade_provider(self) -> None:
         """Replace the siderolabs Talos providers with the community ones, without regenerating the admission policy."""
         self.provider = COMMUNITY
-        self.at_v1beta1 = set(TALOS_KINDS)
+        self.talos_kinds_at_v1beta1 = set(TALOS_KINDS)
         self.schedule_reconcile(self.control_plane)
 
     # ManagementCluster
@@ -144,7 +144,7 @@ class Simulation(World):
     def discovered(self, group: str, name: str) -> Kind:
         """Look up a provider's kind by its group and name, as API discovery would."""
         self._require_reachable()
-        served_group, version = api_version(name, self.api).split("/")
+        served_group, version = api_version(name, self.capi_version).split("/")
         if name not in self._provider_kinds or group != served_group:
             raise NotServed(f"{name}: {group} is served without this kind")
         return Kind(name, group, pluralize_kind(name), (version,))
@@ -155,7 +155,7 @@ class Simulation(World):
 
     def list(self, kind: Kind, namespace: str, labels: str, read: Callable[[Object], T]) -> list[T]:
         version = self._admit_request("list", kind, namespace)
-        records = [record for record in self.all(kind.name) if _matches_selector(record.labels, labels)]
+        records = [record for record in self.records_of_kind(kind.name) if _matches_selector(record.labels, labels)]
         records.sort(key=lambda record: record.name)
         return [read(self._render_at_version(record, version)) for record in records]
 
@@ -165,7 +165,7 @@ class Simulation(World):
 
     def went_back(self) -> str:
         """Return the evidence of a restore from a backup, or "" if there was none."""
-        return self.restored
+        return self.simulated_restore_evidence
 
     def create(self, kind: Kind, namespace: str, body: Object) -> Object:
         version = self._admit_request("create", kind, namespace)
@@ -194,9 +194,9 @@ class Simulation(World):
 
         subject = f"{kind} {name}"
         _check_precondition(subject, "UID", expected=uid, actual=record.uid)
-        _check_precondition(subject, "ResourceVersion", expected=resource_version, actual=str(record.version))
+        _check_precondition(subject, "ResourceVersion", expected=resource_version, actual=str(record.resource_version))
 
-        self.deletes_by_api.append(uid)
+        self.api_deleted_uids.append(uid)
         self.etcd.record_takedown(record)
         deletion.delete_machine(self, record)
 
@@ -209,8 +209,8 @@ class Simulation(World):
         """Return the objects in the Cluster's namespace, without making a request."""
         objects = []
         for kind in sorted({*CAPI_KINDS, *self._provider_kinds, "Lease", "RolloutPermit"}):
-            for record in self.all(kind):
-                if kind in self.at_v1beta1:
+            for record in self.records_of_kind(kind):
+                if kind in self.talos_kinds_at_v1beta1:
                     objects.append(self._render_at_version(record, wire_community.VERSION))
                 else:
                     objects.append(self._render(record))
@@ -226,7 +226,7 @@ class Simulation(World):
         record = self.find("Workflow", name)
         if not isinstance(record, StoredObject) or record.uid != uid:
             record = StoredObject(
-                kind="Workflow", name=name, uid=uid, created=self.wall_clock(), namespace=RUN_NAMESPACE, body={}
+                kind="Workflow", name=name, uid=uid, created_at=self.wall_clock(), namespace=RUN_NAMESPACE, body={}
             )
         status = {"phase": phase, "nodes": dict(nodes or {})}
         stored.store(self, record, {"metadata": {}, "spec": {}, "status": status})
@@ -258,7 +258,7 @@ class Simulation(World):
         return record
 
     def _count_request(self) -> None:
-        self.requests += 1
+        self.request_count += 1
         self._require_reachable()
 
     def _require_reachable(self) -> None:
@@ -271,7 +271,7 @@ class Simulation(World):
         Raise NotServed if the client accepts no such version.
         """
         group, version = self._default_group_version(kind.name)
-        if kind.name in self.at_v1beta1:
+        if kind.name in self.talos_kinds_at_v1beta1:
             # Two versions are served, so the client gets the one that it lists first.
             served = (version, wire_community.VERSION)
             version = next((accepted for accepted in kind.versions if accepted in served), version)
@@ -286,12 +286,12 @@ class Simulation(World):
         if kind_name == "RolloutPermit" and not self.enforce:
             return None, None  # its CRD is installed only in enforce mode
         if kind_name in CAPI_KINDS | self._provider_kinds:
-            group, version = api_version(kind_name, self.api).split("/")
+            group, version = api_version(kind_name, self.capi_version).split("/")
             return group, version
         return UNMANAGED_KIND_VERSIONS.get(kind_name, (None, None))
 
     def _is_permitted(self, verb: str, group: str, resource: str, namespace: str, name: str) -> bool:
-        if (verb, resource) in self.revoked:
+        if (verb, resource) in self.revoked_permissions:
             return False
         return any(rule.allows(verb, group, resource, name) for rule in self._rules(namespace))
 
@@ -299,7 +299,7 @@ class Simulation(World):
         """Return the rules of the Roles that `export` writes for this namespace."""
         rules: tuple[RbacRule, ...] = ()
         if namespace == self.namespace:
-            rules += cluster_namespace_rules(self, self.exported_for, remediator=self.remediator)
+            rules += cluster_namespace_rules(self, self.rbac_provider, remediator=self.has_remediator_role)
         if namespace == RUN_NAMESPACE:
             rules += RUN_RULES
         return rules
@@ -321,13 +321,13 @@ class Simulation(World):
             return render_stored(record, f"{group}/{version}")
 
         cached = self._render_cache.get(record.uid)
-        if cached is not None and cached.resource_version == record.version:
+        if cached is not None and cached.resource_version == record.resource_version:
             rendered = cached.body
         else:
-            rendered = render(record, self.api, self.namespace)
-            if record.omitted_status:
-                rendered = gaps.omit_status_parts(rendered, record.omitted_status, self.api)
-            self._render_cache[record.uid] = _CachedObject(record.version, rendered)
+            rendered = render(record, self.capi_version, self.namespace)
+            if record.omitted_status_parts:
+                rendered = gaps.omit_status_parts(rendered, record.omitted_status_parts, self.capi_version)
+            self._render_cache[record.uid] = _CachedObject(record.resource_version, rendered)
         return {key: dict(value) if isinstance(value, dict) else value for key, value in rendered.items()}
 
 

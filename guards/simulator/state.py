@@ -19,7 +19,7 @@ from guards.simulator.engine import Engine
 from guards.simulator.etcd import Etcd
 from guards.simulator.records import ClusterRecord, MachineRecord, ObjectRecord, PoolRecord
 from guards.simulator.servers import Servers
-from guards.simulator.timing import MachineTimings, Timings, sample_plan
+from guards.simulator.timing import MachineTimings, Timings, sample_machine_timings
 
 PAUSED_ANNOTATION = "cluster.x-k8s.io/paused"
 SIDEROLABS = "talos"
@@ -43,29 +43,29 @@ class ClusterState(ABC):
         self.namespace = namespace
         self._timings_by_pool = timings_by_pool
         self.engine = Engine(start)
-        self.ahead = timedelta(0)
+        self.wall_clock_offset = timedelta(0)
         """How far the clocks of the management cluster are ahead of true time."""
-        self.plans: dict[str, MachineTimings] = {}
+        self.timings_by_machine: dict[str, MachineTimings] = {}
         """The durations that a test or a fault has set for individual machines, by Machine name."""
         self.changed: set[str] = set()
         """The kinds of objects that have changed since `Simulation.wait` last reported changes."""
 
-        self.etcd = Etcd(self.uid, self.now)
-        self.admission = Admission(lambda: self.engine.seconds, self.wall_clock)
+        self.etcd = Etcd(self.make_uid, self.now)
+        self.admission = Admission(lambda: self.engine.elapsed_seconds, self.wall_clock)
         self.provider = SIDEROLABS
-        self.provider_down = False
+        self.is_provider_down = False
         """True while the simulated sidero-community control-plane provider is stopped and does not reconcile."""
 
-        self.broken: set[str] = set()
+        self.broken_machine_names: set[str] = set()
         """Names of existing or future Machines that a reboot does not fix."""
-        self.virtual: dict[str, str] = {}
+        self.virtual_ip_holders: dict[str, str] = {}
         """Maps each virtual IP address to the name of the Machine that currently holds it."""
-        self.reboots: dict[str, list[datetime]] = {}
+        self.reboot_times_by_uid: dict[str, list[datetime]] = {}
         """When each machine really rebooted, by Machine UID."""
-        self.deletes_by_api: list[str] = []
+        self.api_deleted_uids: list[str] = []
         """UIDs of the Machines that were deleted through the API, once for every accepted request."""
 
-        self.version = 1000
+        self.latest_resource_version = 1000
         """The highest resourceVersion of any object."""
         self.servers = Servers(self.power_on)
         self._records: dict[str, dict[str, ObjectRecord]] = {}
@@ -91,11 +91,11 @@ class ClusterState(ABC):
 
     def requeue(self, pool: PoolRecord, seconds: float) -> None:
         """Retry a failed reconcile after `seconds`. This replaces a pending retry."""
-        due = round(self.engine.seconds + seconds, ndigits=3)
-        pool.retry_at = due
+        due = round(self.engine.elapsed_seconds + seconds, ndigits=3)
+        pool.retry_at_second = due
 
         def retry() -> None:
-            if pool.retry_at == due:  # otherwise a later call has replaced this retry
+            if pool.retry_at_second == due:  # otherwise a later call has replaced this retry
                 self.reconcile(pool)
 
         self.engine.after(seconds, retry)
@@ -119,9 +119,9 @@ class ClusterState(ABC):
 
     def wall_clock(self) -> datetime:
         """Return the management cluster's wall-clock time, which is used for all object timestamps."""
-        return self.engine.now() + self.ahead
+        return self.engine.now() + self.wall_clock_offset
 
-    def uid(self, kind: str, name: str) -> str:
+    def make_uid(self, kind: str, name: str) -> str:
         """Return a UID that depends only on the seed, the kind and the name."""
         digest = hashlib.sha256(f"{self.seed}/{kind}/{name}".encode()).digest()
         return str(uuid.UUID(bytes=digest[:16]))
@@ -129,10 +129,10 @@ class ClusterState(ABC):
     def new_record(self, kind: str, name: str, labels: dict[str, str]) -> ObjectRecord:
         """Return a new object with a deterministic UID. It is not stored until it is passed to `add`."""
         return ObjectRecord(
-            kind=kind, name=name, uid=self.uid(kind, name), created=self.wall_clock(), labels=dict(labels)
+            kind=kind, name=name, uid=self.make_uid(kind, name), created_at=self.wall_clock(), labels=dict(labels)
         )
 
-    def next_name(self, pool: PoolRecord) -> str:
+    def next_machine_name(self, pool: PoolRecord) -> str:
         """Return the pool's next machine name, such as homelab-workers-4.
 
         Real names end in five random characters, but numbers make a timeline easier to read.
@@ -141,14 +141,14 @@ class ClusterState(ABC):
         self._last_machine_numbers[pool.name] = number
         return f"{pool.name}-{number}"
 
-    def default_plan(self, machine: str) -> MachineTimings:
+    def default_machine_timings(self, machine: str) -> MachineTimings:
         """Return how long each lifecycle step of a simulated machine takes by default. The machine need not exist yet.
 
         If its pool has its own timings, those are used.
         """
         pool_name = machine.rpartition("-")[0]
         timings = self._timings_by_pool.get(pool_name, self.timings)
-        return sample_plan(timings, self.seed, machine)
+        return sample_machine_timings(timings, self.seed, machine)
 
     def add(self, record: ObjectRecord) -> None:
         self._records.setdefault(record.kind, {})[record.name] = record
@@ -158,15 +158,15 @@ class ClusterState(ABC):
         """Create the templates that the pool refers to, unless they exist."""
         names_by_kind = {"MetalMachineTemplate": pool.template.infrastructure}
         if pool.scope == "workers":  # a control plane has its bootstrap configuration inline
-            names_by_kind[f"{pool.bootstrap}Template"] = pool.template.config
+            names_by_kind[f"{pool.bootstrap_kind}Template"] = pool.template.config
         for kind, name in names_by_kind.items():
             if self.find(kind, name) is None:
                 self.add(self.new_record(kind, name, {}))
 
     def touch(self, record: ObjectRecord) -> None:
         """Mark the object as changed: assign a new resourceVersion and queue a watch event for its kind."""
-        self.version += 1
-        record.version = self.version
+        self.latest_resource_version += 1
+        record.resource_version = self.latest_resource_version
         self.changed.add(record.kind)
 
     def remove(self, record: ObjectRecord) -> None:
@@ -176,7 +176,7 @@ class ClusterState(ABC):
     def exists(self, record: ObjectRecord) -> bool:
         return self._records.get(record.kind, {}).get(record.name) is record
 
-    def all(self, kind: str) -> list[ObjectRecord]:
+    def records_of_kind(self, kind: str) -> list[ObjectRecord]:
         """Every record of a kind, in the order of their creation."""
         return list(self._records.get(kind, {}).values())
 
@@ -185,7 +185,7 @@ class ClusterState(ABC):
 
     def machines(self, pool: PoolRecord | None = None) -> list[MachineRecord]:
         """The Machines, deleting ones included, in the order of their creation."""
-        machines = [record for record in self.all("Machine") if isinstance(record, MachineRecord)]
+        machines = [record for record in self.records_of_kind("Machine") if isinstance(record, MachineRecord)]
         if pool is None:
             return machines
         return [machine for machine in machines if machine.pool is pool]
@@ -195,7 +195,7 @@ class ClusterState(ABC):
         return record if isinstance(record, MachineRecord) else None
 
     def pools(self) -> list[PoolRecord]:
-        records = [*self.all(self.cluster.control_plane_kind), *self.all("MachineDeployment")]
+        records = [*self.records_of_kind(self.cluster.control_plane_kind), *self.records_of_kind("MachineDeployment")]
         return [pool for pool in records if isinstance(pool, PoolRecord)]
 
     def pool(self, name: str) -> PoolRecord:

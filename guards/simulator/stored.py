@@ -98,8 +98,8 @@ def render_stored(record: StoredObject, api_version: str) -> Object:
         "name": record.name,
         "namespace": record.namespace,
         "uid": record.uid,
-        "resourceVersion": str(record.version),
-        "creationTimestamp": format_timestamp(record.created),
+        "resourceVersion": str(record.resource_version),
+        "creationTimestamp": format_timestamp(record.created_at),
     }
     if record.labels:
         metadata["labels"] = dict(record.labels)
@@ -120,8 +120,8 @@ def create(world: ClusterState, kind: Kind, version: str, namespace: str, body: 
     record = StoredObject(
         kind=kind.name,
         name=name,
-        uid=world.uid(kind.name, f"{name}/{world.version}"),  # a recreated object gets a new UID
-        created=world.wall_clock(),
+        uid=world.make_uid(kind.name, f"{name}/{world.latest_resource_version}"),  # a recreated object gets a new UID
+        created_at=world.wall_clock(),
         namespace=namespace,
         body={},
     )
@@ -131,7 +131,7 @@ def create(world: ClusterState, kind: Kind, version: str, namespace: str, body: 
 def _generate_name(world: ClusterState, metadata: Object) -> str | None:
     """Return `generateName` plus a suffix, or None if it is not set. Unlike a real suffix, this one is not random."""
     prefix = metadata.get("generateName")
-    return f"{prefix}{world.version:05x}" if prefix else None
+    return f"{prefix}{world.latest_resource_version:05x}" if prefix else None
 
 
 def update(world: ClusterState, kind: Kind, version: str, record: StoredObject, body: Object) -> StoredObject:
@@ -152,8 +152,10 @@ def check_update(kind: Kind, version: str, record: StoredObject, body: Object) -
     uid = metadata.get("uid", record.uid)
     if uid != record.uid:
         raise Conflict(f"{kind} {record.name}: UID in precondition: {uid}, UID in object meta: {record.uid}")
-    if sent_version != str(record.version):
-        raise Conflict(f"{kind} {record.name}: the object has been modified ({sent_version} is not {record.version})")
+    if sent_version != str(record.resource_version):
+        raise Conflict(
+            f"{kind} {record.name}: the object has been modified ({sent_version} is not {record.resource_version})"
+        )
 
 
 def store(world: ClusterState, record: StoredObject, body: Object) -> StoredObject:

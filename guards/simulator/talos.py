@@ -13,9 +13,9 @@ from datetime import timedelta
 
 from guards.core.evidence import (
     Credential,
+    EtcdMemberInfo,
     EtcdView,
     FailedQuery,
-    Member,
     NoAnswerReason,
     TalosAnswer,
     TalosAnswers,
@@ -56,13 +56,13 @@ class SimulatedTalos:
     def __init__(self, world: World) -> None:
         self.roles: tuple[str, ...] = ("os:operator",)
         self.not_after = world.now() + timedelta(days=365)
-        self.unusable: TalosError | None = None
+        self.credential_error: TalosError | None = None
         """A NoCredential or BadCredential error for `credential` to raise. None if there is no such fault."""
         self._world = world
 
     def credential(self) -> Credential:
-        if self.unusable is not None:
-            raise self.unusable
+        if self.credential_error is not None:
+            raise self.credential_error
         if self.not_after <= self._world.now():
             raise BadCredential(
                 f"talosconfig: the client certificate has expired at {self.not_after:%Y-%m-%dT%H:%M:%SZ}"
@@ -79,7 +79,7 @@ class SimulatedTalos:
                 answers[target.uid] = responder
             else:
                 answers[target.uid] = self._build_answer(address, responder)
-            if target.control_plane:
+            if target.is_control_plane:
                 etcd_views[target.uid] = self._etcd_view(address, responder)
         return TalosAnswers(begun_at=self._world.now(), machines=answers, etcd=etcd_views)
 
@@ -88,7 +88,7 @@ class SimulatedTalos:
         address = machine.address
         responder = self._responder_at(address)
         if isinstance(responder, FailedQuery):
-            raise NotConnected(responder.text)
+            raise NotConnected(responder.message)
         answer = self._build_answer(address, responder)
         if (answer.hostname, answer.boot_time) != (machine.hostname, machine.boot_time):
             raise NotConnected(f"{address}: {answer.hostname} answers here now, expected {machine.hostname}")
@@ -96,9 +96,9 @@ class SimulatedTalos:
 
     def reboot(self, address: str, machine: MachineRecord) -> None:
         """Reboot the simulated machine, unless an injected fault or its current Talos stage prevents it."""
-        if not machine.powered:
+        if not machine.is_talos_running:
             raise OutcomeUnknown(f"{address}: Reboot: connection reset")
-        match machine.apid.reboot:
+        match machine.talos_api_faults.reboot_fault:
             case RebootFault.REFUSED:
                 raise RequestRejected(f"{address}: Reboot: PermissionDenied")
             case RebootFault.LOST_BEFORE:
@@ -110,7 +110,7 @@ class SimulatedTalos:
 
         self._world.etcd.record_takedown(machine)
         lifecycle.reboot(self._world, machine)
-        if machine.apid.reboot is RebootFault.LOST_AFTER:
+        if machine.talos_api_faults.reboot_fault is RebootFault.LOST_AFTER:
             raise OutcomeUnknown(f"{address}: no answer to Reboot: connection reset")
 
     # One machine
@@ -136,11 +136,11 @@ class SimulatedTalos:
         machine = self._machine_at(address)
         if machine is None:
             return _no_answer(address, NoAnswerReason.UNREACHABLE)
-        has_lost_power = machine.booted_at is not None and not machine.powered
+        has_lost_power = machine.booted_at is not None and not machine.is_talos_running
         if machine.is_rebooting or has_lost_power:
             return _no_answer(address, NoAnswerReason.UNREACHABLE)
-        if machine.apid.silence is not None:
-            return _no_answer(address, machine.apid.silence)
+        if machine.talos_api_faults.no_answer_reason is not None:
+            return _no_answer(address, machine.talos_api_faults.no_answer_reason)
         if machine.booted_at is None:  # being wiped or installed, so it is not part of this cluster
             reason = NoAnswerReason.UNREACHABLE if machine.deleted else NoAnswerReason.UNKNOWN_AUTHORITY
             return _no_answer(address, reason)
@@ -148,24 +148,24 @@ class SimulatedTalos:
 
     def _machine_at(self, address: str) -> MachineRecord | None:
         """Return the machine that currently has this address, or None."""
-        virtual_ip_holder = self._world.virtual.get(address)
+        virtual_ip_holder = self._world.virtual_ip_holders.get(address)
         for machine in self._world.machines():
-            if machine.name == virtual_ip_holder or machine.server == address:
+            if machine.name == virtual_ip_holder or machine.server_address == address:
                 return machine
         return None
 
     def _build_answer(self, address: str, machine: MachineRecord) -> TalosAnswer:
         assert machine.booted_at is not None
-        reported_boot_time = machine.booted_at + machine.apid.clock  # the machine's clock may be off
+        reported_boot_time = machine.booted_at + machine.talos_api_faults.clock_offset  # the machine's clock may be off
         is_node_ready = machine.node is not None and machine.node.status == "True"
         return TalosAnswer(
             address=address,
-            hostname=machine.apid.hostname or machine.hostname,
+            hostname=machine.talos_api_faults.hostname_override or machine.hostname,
             version=TALOS_VERSION,
             boot_time=int(reported_boot_time.timestamp()),
-            up_for=self._world.now() - machine.booted_at,
+            uptime=self._world.now() - machine.booted_at,
             stage=_talos_stage(machine),
-            ready=machine.booted and is_node_ready,
+            ready=machine.has_finished_boot and is_node_ready,
         )
 
     def _etcd_view(self, address: str, machine: MachineRecord | FailedQuery) -> EtcdView | FailedQuery:
@@ -173,17 +173,17 @@ class SimulatedTalos:
         if isinstance(machine, FailedQuery):
             return machine
         etcd = self._world.etcd
-        etcd.poll()
+        etcd.update_leader_and_quorum()
         member = etcd.member_of(machine)
-        if member is None or not member.up:
+        if member is None or not member.is_up:
             return _no_answer(address, NoAnswerReason.UNREACHABLE, "its etcd does not answer")
         return EtcdView(
             member_id=member.id,
-            leader=_NO_LEADER_ID if machine.apid.leaderless else etcd.leader,
-            learner=member.learner,
-            errors=machine.apid.etcd_errors,
+            leader_id=_NO_LEADER_ID if machine.talos_api_faults.reports_no_leader else etcd.leader_id,
+            is_learner=member.is_learner,
+            errors=machine.talos_api_faults.etcd_errors,
             alarms=tuple(etcd.alarms),
-            members=_member_list(etcd.members, machine.apid.omitted_member),
+            members=_member_list(etcd.members, machine.talos_api_faults.omitted_member_name),
         )
 
 
@@ -202,20 +202,20 @@ class SimulatedChannel:
         pass
 
 
-def _member_list(members: list[EtcdMember], omitted_machine: str) -> tuple[Member, ...]:
+def _member_list(members: list[EtcdMember], omitted_machine: str) -> tuple[EtcdMemberInfo, ...]:
     """Return the members in the order of their IDs, without the member of the Machine named `omitted_machine`."""
     listed = []
     for member in sorted(members, key=lambda member: member.id):
         if member.machine.name != omitted_machine:
             peer_urls = (f"https://{member.address}:{_ETCD_PEER_PORT}",)
-            listed.append(Member(member.id, member.name, member.learner, peer_urls))
+            listed.append(EtcdMemberInfo(member.id, member.name, member.is_learner, peer_urls))
     return tuple(listed)
 
 
 def _talos_stage(machine: MachineRecord) -> str:
-    if machine.apid.stage:  # set by an injected fault
-        return machine.apid.stage
-    return "running" if machine.booted else "booting"
+    if machine.talos_api_faults.stage_override:  # set by an injected fault
+        return machine.talos_api_faults.stage_override
+    return "running" if machine.has_finished_boot else "booting"
 
 
 def _no_answer(address: str, why: NoAnswerReason, detail: str = "") -> FailedQuery:

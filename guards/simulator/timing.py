@@ -138,7 +138,7 @@ class MachineTimings:
         return replace(self, **durations)
 
 
-def sample_plan(timings: Timings, seed: int, machine: str) -> MachineTimings:
+def sample_machine_timings(timings: Timings, seed: int, machine: str) -> MachineTimings:
     """Return one machine's durations, which depend only on the timings, the seed and its name."""
     random = Random(f"{seed}/{machine}")  # noqa: S311 - a rehearsal, not a secret; a str seed ignores PYTHONHASHSEED
     durations = {}

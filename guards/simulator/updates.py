@@ -23,7 +23,7 @@ def start_update(world: ClusterState, machine: MachineRecord, template: Template
     machine.template = template
     machine.generation += 1
 
-    for record in (machine, machine.config, machine.infrastructure):
+    for record in (machine, machine.bootstrap_config, machine.infrastructure):
         world.touch(record)
     world.schedule_reconcile(machine.pool)
     world.engine.after(machine.plan.notice, lambda: _report_update(world, machine))

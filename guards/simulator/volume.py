@@ -20,21 +20,21 @@ class Volume:
         self._rebuild_seconds = rebuild_seconds
         self._copy_holders = world.machines(pool)
         self._known_machines = {machine.name for machine in self._copy_holders}
-        self.wanted = self.fewest = len(self._copy_holders)
+        self.desired_copy_count = self.lowest_copy_count = len(self._copy_holders)
         world.event_callbacks.append(self._track_copies)
 
     @property
-    def degradation(self) -> str:
+    def degraded_message(self) -> str:
         """What a health check reports while a copy is missing. Empty if none is."""
         copies = len(self._copy_holders)
-        return f"{copies} of {self.wanted} copies are complete" if copies < self.wanted else ""
+        return f"{copies} of {self.desired_copy_count} copies are complete" if copies < self.desired_copy_count else ""
 
     def _track_copies(self) -> None:
         """Drop the copies of deleted machines, and start a rebuild on each new machine that is in service."""
         self._copy_holders = [machine for machine in self._copy_holders if machine.deleted is None]
-        self.fewest = min(self.fewest, len(self._copy_holders))
+        self.lowest_copy_count = min(self.lowest_copy_count, len(self._copy_holders))
         for machine in self._world.machines(self._pool):
-            if machine.serving and machine.name not in self._known_machines:
+            if machine.is_serving and machine.name not in self._known_machines:
                 self._known_machines.add(machine.name)
                 self._world.engine.after(self._rebuild_seconds, partial(self._finish_rebuild, machine))
 

@@ -63,9 +63,9 @@ def _metadata(record: ObjectRecord, capi: str, namespace: str) -> Object:
         "name": record.name,
         "namespace": namespace,
         "uid": record.uid,
-        "resourceVersion": str(record.version),
+        "resourceVersion": str(record.resource_version),
         "generation": record.generation,
-        "creationTimestamp": format_timestamp(record.created),
+        "creationTimestamp": format_timestamp(record.created_at),
     }
     if record.labels:
         metadata["labels"] = dict(record.labels)
@@ -104,7 +104,7 @@ def render_conditions(by_type: dict[str, Condition], generation: int) -> list[Ob
             "observedGeneration": generation,
             "reason": condition.reason,
             "message": condition.message,
-            "lastTransitionTime": format_timestamp(condition.since),
+            "lastTransitionTime": format_timestamp(condition.last_transition_at),
         }
         for type_, condition in sorted(by_type.items())
     ]

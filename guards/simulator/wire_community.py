@@ -48,7 +48,7 @@ def _control_plane_status(record: PoolRecord, old_status: Object) -> Object:
     for condition in old_status["conditions"]:
         type_ = condition["type"].removesuffix("Condition")
         reason = condition.get("reason", condition["type"])  # a metav1.Condition must have one
-        by_type[type_] = Condition(condition["status"], reason, condition.get("message", ""), record.created)
+        by_type[type_] = Condition(condition["status"], reason, condition.get("message", ""), record.created_at)
     by_type["Resized"] = _resized_condition(record)
 
     status = {key: old_status[key] for key in _UNCHANGED_STATUS_FIELDS}
@@ -61,6 +61,6 @@ def _resized_condition(record: PoolRecord) -> Condition:
     """Return the Resized condition, which is False while the provider's last reconcile left a scaling message."""
     message = str(record.status.get("resized", ""))
     if not message:
-        return Condition("True", "Resized", "", record.created)
+        return Condition("True", "Resized", "", record.created_at)
     reason = "ScalingUp" if message.startswith("Scaling up") else "ScalingDown"
-    return Condition("False", reason, message, record.created)
+    return Condition("False", reason, message, record.created_at)

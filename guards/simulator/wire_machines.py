@@ -41,7 +41,9 @@ def template_spec(template: Template, bootstrap: str, cluster: str, capi: str, n
 
 
 def _machine_spec(record: MachineRecord, capi: str, namespace: str) -> Object:
-    bootstrap: Object = {"configRef": object_reference(record.config.kind, record.config.name, capi, namespace)}
+    bootstrap: Object = {
+        "configRef": object_reference(record.bootstrap_config.kind, record.bootstrap_config.name, capi, namespace)
+    }
     if record.bootstrap_ready:
         bootstrap["dataSecretName"] = f"{record.name}-bootstrap-data"
     spec: Object = {
@@ -101,14 +103,14 @@ def _v1beta1_conditions(record: MachineRecord) -> list[Object]:
     infrastructure = record.conditions["InfrastructureReady"]
     node = record.conditions["NodeHealthy"]
     is_ready = record.bootstrap_ready and record.infrastructure_ready
-    ready_since = max(bootstrap.since, infrastructure.since)
+    ready_since = max(bootstrap.last_transition_at, infrastructure.last_transition_at)
     ready = v1beta1_condition("Ready", "True" if is_ready else "False", ready_since, reason="Waiting")
     return [
-        v1beta1_condition("BootstrapReady", bootstrap.status, bootstrap.since, "WaitingForDataSecret"),
+        v1beta1_condition("BootstrapReady", bootstrap.status, bootstrap.last_transition_at, "WaitingForDataSecret"),
         v1beta1_condition(
-            "InfrastructureReady", infrastructure.status, infrastructure.since, "WaitingForInfrastructure"
+            "InfrastructureReady", infrastructure.status, infrastructure.last_transition_at, "WaitingForInfrastructure"
         ),
-        v1beta1_condition("NodeHealthy", node.status, node.since, "NodeProvisioning", node.message),
+        v1beta1_condition("NodeHealthy", node.status, node.last_transition_at, "NodeProvisioning", node.message),
         ready,
     ]
 
@@ -121,7 +123,7 @@ def _node_status(record: MachineRecord, capi: str) -> Object:
     if capi != "v1beta2":
         node_ref |= {"apiVersion": "v1", "kind": "Node", "uid": record.node.boot_id}
 
-    is_talos = record.config.kind == "TalosConfig"
+    is_talos = record.bootstrap_config.kind == "TalosConfig"
     return {
         "nodeRef": node_ref,
         "nodeInfo": {
@@ -143,7 +145,7 @@ def _addresses(record: MachineRecord) -> Object:
     """Return status.addresses, which the infrastructure provides long before there is a Node."""
     if not record.infrastructure_ready:
         return {}
-    ips = [*record.virtual, record.address]  # any virtual IPs, then the machine's own
+    ips = [*record.virtual_ips, record.address]  # any virtual IPs, then the machine's own
     addresses = [{"type": "InternalIP", "address": ip} for ip in ips]
     if record.node_seen:
         addresses.append({"type": "Hostname", "address": record.node_seen})
@@ -152,10 +154,10 @@ def _addresses(record: MachineRecord) -> Object:
 
 def _deletion_status(record: MachineRecord) -> Object:
     deletion = {}
-    if record.drain_started:
-        deletion["nodeDrainStartTime"] = format_timestamp(record.drain_started)
-    if record.hooks_started:
-        deletion["waitForPreTerminateHookStartTime"] = format_timestamp(record.hooks_started)
+    if record.drain_started_at:
+        deletion["nodeDrainStartTime"] = format_timestamp(record.drain_started_at)
+    if record.hook_wait_started_at:
+        deletion["waitForPreTerminateHookStartTime"] = format_timestamp(record.hook_wait_started_at)
     return {"deletion": deletion} if deletion else {}
 
 

@@ -19,9 +19,9 @@ from guards.simulator.wire_machines import talos_spec, template_spec
 
 def render_cluster(record: ClusterRecord, capi: str, namespace: str) -> Object:
     conditions_by_type = {
-        "ControlPlaneInitialized": Condition("True", "Initialized", "", record.created),
-        "InfrastructureReady": Condition("True", "Ready", "", record.created),
-        "RemoteConnectionProbe": record.probe,
+        "ControlPlaneInitialized": Condition("True", "Initialized", "", record.created_at),
+        "InfrastructureReady": Condition("True", "Ready", "", record.created_at),
+        "RemoteConnectionProbe": record.remote_connection_probe,
     }
     v1beta2_conditions = render_conditions(conditions_by_type, record.generation)
     spec: Object = {
@@ -37,7 +37,7 @@ def render_cluster(record: ClusterRecord, capi: str, namespace: str) -> Object:
         status |= {"conditions": v1beta2_conditions, "controlPlane": dict(record.control_plane_status)}
     else:
         status |= {"infrastructureReady": True, "controlPlaneReady": True}
-        status["conditions"] = [v1beta1_condition("ControlPlaneInitialized", "True", record.created)]
+        status["conditions"] = [v1beta1_condition("ControlPlaneInitialized", "True", record.created_at)]
         status["v1beta2"] = {"conditions": v1beta2_conditions, "controlPlane": dict(record.control_plane_status)}
     return build_object(record, capi, namespace, spec, status)
 
@@ -64,7 +64,7 @@ def render_control_plane(record: PoolRecord, capi: str, namespace: str) -> Objec
 def _control_plane_status(record: PoolRecord) -> Object:
     """Return the TalosControlPlane's v1alpha3 status, which is empty before the first reconcile."""
     controller_status = record.status
-    since = record.created
+    since = record.created_at
     if not controller_status:
         return {}
 
@@ -134,7 +134,7 @@ def _shared_spec(record: PoolRecord | MachineSetRecord, capi: str, namespace: st
         "selector": {"matchLabels": labels},
         "template": {
             "metadata": {"labels": labels},
-            "spec": template_spec(record.template, pool.bootstrap, cluster_name, capi, namespace),
+            "spec": template_spec(record.template, pool.bootstrap_kind, cluster_name, capi, namespace),
         },
     }
     if capi == "v1beta2":
@@ -170,7 +170,7 @@ def _replica_status(record: PoolRecord | MachineSetRecord, capi: str) -> Object:
     conditions_by_type = {}
     if cause := controller_status.get("blocked"):
         message = f"Scaling up from {replicas} to {record.replicas} replicas is blocked because:\n* {cause}"
-        conditions_by_type["ScalingUp"] = Condition("True", "ScalingUp", message, record.created)
+        conditions_by_type["ScalingUp"] = Condition("True", "ScalingUp", message, record.created_at)
     v1beta2["conditions"] = render_conditions(conditions_by_type, record.observed_generation)
 
     status: Object = {"replicas": replicas, "observedGeneration": record.observed_generation}

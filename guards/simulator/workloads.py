@@ -26,7 +26,7 @@ class SimulatedWorkloads:
         self._old_machines = set(world.machines())
 
     def has_new_node(self) -> bool:
-        return any(machine.serving and machine not in self._old_machines for machine in self._world.machines())
+        return any(machine.is_serving and machine not in self._old_machines for machine in self._world.machines())
 
     def list(self, kind: Kind, namespace: str, labels: str, read: Callable[[Object], T]) -> list[T]:
         """List by kind and field selector. All pods have the same namespace and labels, so those are ignored."""

@@ -9,7 +9,7 @@ from guards.shared.naming import NUDGE_ANNOTATION
 from guards.simulator import lifecycle, permits
 from guards.simulator.admission import ETCD_HOOK, KUBEADM_HOOK
 from guards.simulator.community import reconcile_community
-from guards.simulator.control_plane import add_hooks, reconcile_control_plane
+from guards.simulator.control_plane import add_pre_terminate_hooks, reconcile_control_plane
 from guards.simulator.deployments import machine_sets_of, reconcile_deployment
 from guards.simulator.engine import Action
 from guards.simulator.founding import (
@@ -70,7 +70,7 @@ class World(ClusterState):
         creation_seconds = CREATION_INTERVAL_SECONDS * (control_planes + sum(workers.values()))
         settled_seconds = MIN_AGE_SECONDS / 2  # even in a large cluster, the newest machine is this old
         age_seconds = max(MIN_AGE_SECONDS, creation_seconds + settled_seconds)
-        self.engine.seconds = -age_seconds
+        self.engine.elapsed_seconds = -age_seconds
 
         self.event_callbacks: list[Action] = []
         """Callbacks that run after every simulated event.
@@ -87,7 +87,7 @@ class World(ClusterState):
         create_workers(self, workers, version)
 
         if provider in PRE_TERMINATE_HOOKS:
-            add_hooks(self, self.machines(self.control_plane), PRE_TERMINATE_HOOKS[provider])
+            add_pre_terminate_hooks(self, self.machines(self.control_plane), PRE_TERMINATE_HOOKS[provider])
             self.admission.gates_delete = True
             self.admission.pre_terminate_hook = PRE_TERMINATE_HOOKS[provider]
         if provider == KUBEADM:
@@ -96,7 +96,7 @@ class World(ClusterState):
         if enforce:
             permits.install_gate(self)
 
-        self.advance(-self.engine.seconds)
+        self.advance(-self.engine.elapsed_seconds)
         self.changed.clear()
 
     # Time and controllers
@@ -115,15 +115,15 @@ class World(ClusterState):
         for condition, action in due:
             self._triggers.remove((condition, action))
             action()
-        self.etcd.poll()
+        self.etcd.update_leader_and_quorum()
         for action in self.event_callbacks:
             action()
 
     def at(self, seconds: float, action: Action) -> None:
         """Schedule `action` for `seconds` after the simulation's start."""
-        self.engine.after(seconds - self.engine.seconds, action)
+        self.engine.after(seconds - self.engine.elapsed_seconds, action)
 
-    def once(self, condition: Callable[[], bool], action: Action) -> None:
+    def schedule_when(self, condition: Callable[[], bool], action: Action) -> None:
         """Run `action` once, as soon as `condition` is true."""
         self._triggers.append((condition, action))
 
@@ -145,7 +145,7 @@ class World(ClusterState):
 
     # Controls for tests and scenarios
 
-    def change(self, name: str, **spec: Any) -> None:
+    def change_pool_spec(self, name: str, **spec: Any) -> None:
         """Change a pool's spec, as a commit would.
 
         Keys: version, config, infrastructure, replicas, max_surge, max_unavailable, strategy, paused, deletion_order,
@@ -175,10 +175,10 @@ class World(ClusterState):
         _, longest_notice = self.timings.notice
         self.engine.after(longest_notice, self.refresh_all)
 
-    def nudge(self, name: str) -> None:
+    def trigger_reconcile(self, name: str) -> None:
         """Change an annotation on the pool, so that its controller reconciles without waiting for its back-off."""
         pool = self.pool(name)
-        pool.annotations[NUDGE_ANNOTATION] = str(self.version)
+        pool.annotations[NUDGE_ANNOTATION] = str(self.latest_resource_version)
         self.touch(pool)
         self.schedule_reconcile(pool)
 
@@ -189,30 +189,30 @@ class World(ClusterState):
         """
         machine = self.machine(name)
         if machine is None:
-            plan = self.plans.get(name) or self.default_plan(name)
-            self.plans[name] = replace(plan, **durations)
+            plan = self.timings_by_machine.get(name) or self.default_machine_timings(name)
+            self.timings_by_machine[name] = replace(plan, **durations)
         else:
             machine.plan = replace(machine.plan, **durations)
-            self.plans[name] = machine.plan
+            self.timings_by_machine[name] = machine.plan
 
     # True state, regardless of what the API reports
 
     @property
     def etcd_quorum_lost(self) -> bool:
         """True if the simulated etcd has lost quorum at any time."""
-        self.etcd.poll()
-        return self.etcd.loss is not None
+        self.etcd.update_leader_and_quorum()
+        return self.etcd.first_quorum_loss is not None
 
-    def etcd_lost_by(self, *uids: str) -> bool:
+    def was_quorum_lost_by(self, *uids: str) -> bool:
         """Return whether etcd lost quorum because a client rebooted or deleted one of these Machines.
 
         Without `uids`, every Machine counts.
         """
-        self.etcd.poll()
+        self.etcd.update_leader_and_quorum()
         return self.etcd.was_quorum_lost_by(uids)
 
-    def count_down(self, scope: str) -> int:
+    def count_down_replicas(self, scope: str) -> int:
         """Return how many replicas of the control plane or of the workers are down, whatever the API reports."""
         replicas = sum(pool.replicas for pool in self.pools() if pool.scope == scope)
         machines = [machine for machine in self.machines() if machine.pool.scope == scope]
-        return replicas - sum(machine.serving for machine in machines)
+        return replicas - sum(machine.is_serving for machine in machines)

@@ -9,9 +9,9 @@ from guards.core.lease_state import LeaseState, collect_run_metrics
 from guards.core.undone import (
     CONTINUE_ROLLOUT_TEXT,
     FINISH_MACHINE_TEXT,
-    describe_undone_steps,
+    describe_unfinished_steps,
     describe_unused_preparations,
-    with_undone_steps,
+    with_unfinished_steps,
 )
 from guards.core.verdict import Decision, Result
 from guards.exits import Exit
@@ -29,11 +29,11 @@ from guards.kube.ports import Object
 from guards.parameters import Parameters
 from guards.runner.last_departures import record_last_departures
 from guards.runner.notifier import send_final_notification
-from guards.runner.requests import record_announcement, record_ending
+from guards.runner.requests import record_ending, record_failure_notified
 from guards.runner.revocation import revoke_all
 from guards.runner.session import release_lease
 from guards.shared.cli_hints import cli_hint
-from guards.shared.hooks import CALL_PARAMETER, Phase, encode_call, select_hook_names
+from guards.shared.hooks import CALL_PARAMETER, Phase, encode_hook_inputs, select_hook_names
 from guards.shared.remedies import inspection_remedy, new_run_remedy, safe_remedy
 from guards.shared.storage import storage_step_inputs
 from guards.steps.environment import Environment
@@ -60,7 +60,7 @@ def run_conclude(environment: Environment, parameters: Parameters) -> Result:
         "outcome": _outcome_for_hooks(result, workflow),
     }
     inputs_by_hook = dict.fromkeys(hook_names, hook_inputs)
-    call = encode_call(inputs_by_hook, storage_step_inputs(parameters.storage, {}))
+    call = encode_hook_inputs(inputs_by_hook, storage_step_inputs(parameters.storage, {}))
     environment.journal.write_outputs({CALL_PARAMETER: call})
 
     hook_list = ", ".join(hook_names) or "none"
@@ -114,7 +114,7 @@ def run_report(environment: Environment, parameters: Parameters) -> Result:
     metrics = collect_run_metrics(lease_state or LeaseState(), parameters.workflow_uid)
     environment.journal.write_counters(metrics)
     if has_valid_parameters and lease_state is not None:
-        problems.append(record_ending(cluster, clock, parameters, result, lease_state.outcome))
+        problems.append(record_ending(cluster, clock, parameters, result, lease_state.last_run))
 
     problems.append(_notify(environment, parameters, result, lease_state))
     return result.noting(*problems)
@@ -130,7 +130,7 @@ def _notify(environment: Environment, parameters: Parameters, result: Result, le
     # After a lost pod or a crash, this notification has no command to offer, so the reminder must come at once.
     has_failed = result.exit not in (Exit.DONE, Exit.USAGE)
     if has_failed and _offers_a_command(result) and not delivery_problem:
-        record_announcement(environment.cluster, environment.clock, parameters)
+        record_failure_notified(environment.cluster, environment.clock, parameters)
     return delivery_problem
 
 
@@ -151,16 +151,16 @@ def _with_unfinished_work(environment: Environment, parameters: Parameters, stop
     except KubeError as error:
         explain_command = cli_hint("explain", cluster_name, namespace, namespace_flag)
         remedy = inspection_remedy("see what is undone", explain_command)
-        return with_undone_steps(stop, [f"its open replacements could not be read: {error}"], [remedy])
+        return with_unfinished_steps(stop, [f"its open replacements could not be read: {error}"], [remedy])
 
     lease_state = _read_lease_state(environment, parameters) or LeaseState()
-    run_state = lease_state.progress
+    run_state = lease_state.run_state
     freed_hosts = list(run_state.freed_hosts.values()) if run_state else []
     preparations = run_state.preparations if run_state else {}
 
-    undone = describe_undone_steps(parameters, replacements, freed_hosts)
+    undone = describe_unfinished_steps(parameters, replacements, freed_hosts)
     for record in replacements:
-        if not record.departed_at:
+        if not record.removal_started_at:
             undone.append(f"{record.name} had a permit, and may have left")
     undone += describe_unused_preparations(preparations)
 
@@ -170,13 +170,13 @@ def _with_unfinished_work(environment: Environment, parameters: Parameters, stop
         remedies.append(safe_remedy(FINISH_MACHINE_TEXT, finish_command))
     submit_command = cli_hint("submit", cluster_name, namespace, format_rerun_flags(parameters), namespace_flag)
     remedies.append(new_run_remedy(submit_command, text=CONTINUE_ROLLOUT_TEXT))
-    return with_undone_steps(stop, undone, remedies)
+    return with_unfinished_steps(stop, undone, remedies)
 
 
 def _read_lease_state(environment: Environment, parameters: Parameters) -> LeaseState | None:
     """Return the state stored in the Lease, or None if it cannot be read."""
     try:
-        lease_state, _holder = LeaseLock(environment.cluster, environment.clock, parameters).peek()
+        lease_state, _holder = LeaseLock(environment.cluster, environment.clock, parameters).read_without_acquiring()
     except (KubeError, UnreadableLease):
         return None
     return lease_state

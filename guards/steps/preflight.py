@@ -27,7 +27,7 @@ from guards.kube.errors import NotFound
 from guards.kube.fields import get_str
 from guards.kube.lease.holder import FINISHED_PHASES
 from guards.parameters import Parameters, Scope
-from guards.runner.gatekeeper import why_gate_is_inactive
+from guards.runner.gatekeeper import gate_inactive_reason
 from guards.runner.requests import admit_run
 from guards.shared.hooks import CALL_PARAMETER
 from guards.shared.naming import triggered_workflow_name
@@ -67,7 +67,7 @@ def run_preflight(environment: Environment, parameters: Parameters) -> Result:
         # If another run holds the Lease, this run cannot start, and must not overwrite that run's recorded request.
         if needs_admission and not holder:
             needs_admission = False
-            admit = partial(admit_run, environment.cluster, poll, lease_state.outcome)
+            admit = partial(admit_run, environment.cluster, poll, lease_state.last_run)
             if refusal := poller.call_with_retries(admit):
                 return refusal
 
@@ -118,13 +118,13 @@ def _refuse_if_gate_is_inactive(environment: Environment, poll: Poll, result: Re
     """
     if not poll.parameters.enforce or result.decision not in (Decision.ROLL, Decision.REFUSED):
         return result
-    problem = why_gate_is_inactive(environment.cluster, environment.clock, poll.parameters, tries=GATE_TRIES)
+    problem = gate_inactive_reason(environment.cluster, environment.clock, poll.parameters, tries=GATE_TRIES)
     return refuse_without_gate(poll, problem) if problem else result
 
 
 def _describe_newer_run(environment: Environment, parameters: Parameters, snapshot: Snapshot) -> str | None:
     """Describe the unfinished Workflow that a later control-plane change has triggered. None if there is none."""
-    pools = snapshot.pools_of(Scope.CONTROL_PLANE)
+    pools = snapshot.pools_in_scope(Scope.CONTROL_PLANE)
     if not parameters.tcp_generation or not parameters.workflow_namespace or not pools:
         return None
     control_plane = pools[0]

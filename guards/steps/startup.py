@@ -27,7 +27,7 @@ from guards.kube.api.permissions import (
     used_kinds,
 )
 from guards.kube.argo import suspensions
-from guards.kube.argo.nodes import nodes_by_id, queue_nodes, was_retried
+from guards.kube.argo.nodes import find_queue_nodes, nodes_by_id, was_retried
 from guards.kube.argo.rounds import read_rounds_state
 from guards.kube.argo.run_status import stops_after_machine
 from guards.kube.capi.control_planes import registry
@@ -68,9 +68,9 @@ def new_poller(environment: Environment, parameters: Parameters) -> Poller:
     poller = Poller(observer, environment.clock, environment.journal, prober)
 
     if parameters.enforce:
-        poller.heartbeats = environment.heartbeats
-        poller.boot = environment.clock.boot
-        poller.workloads = environment.workloads
+        poller.get_heartbeats = environment.heartbeats
+        poller.get_host_boot = environment.clock.boot
+        poller.workload_source = environment.workloads
     if grants_permits(parameters):
         poller.on_outage = partial(try_revoke, environment.cluster, environment.clock, parameters)
     return poller
@@ -129,7 +129,9 @@ def has_lease(environment: Environment, parameters: Parameters, poller: Poller, 
 
 def peek_lease(environment: Environment, parameters: Parameters, poller: Poller) -> tuple[LeaseState, str | None]:
     """Return the state stored in the Lease, and any other run that holds it, without acquiring the Lease."""
-    return poller.call_with_retries(LeaseLock(environment.cluster, environment.clock, parameters).peek)
+    return poller.call_with_retries(
+        LeaseLock(environment.cluster, environment.clock, parameters).read_without_acquiring
+    )
 
 
 def require_permissions(
@@ -162,11 +164,11 @@ def read_workflow_state(environment: Environment, parameters: Parameters, poller
     workflow = poller.call_with_retries(lambda: environment.cluster.get(WORKFLOW, namespace, name))
     nodes = nodes_by_id(workflow)
     return WorkflowState(
-        approved=suspensions.read_given_approvals(workflow),
+        granted_approval_ids=suspensions.read_given_approvals(workflow),
         can_suspend=suspensions.can_suspend(workflow),
         is_stopping=stops_after_machine(workflow),
-        has_slot=bool(queue_nodes(nodes.values())),
-        display=read_rounds_state(workflow, nodes),
+        holds_semaphore=bool(find_queue_nodes(nodes.values())),
+        rounds_status=read_rounds_state(workflow, nodes),
     )
 
 
@@ -174,7 +176,7 @@ def stored_result(
     environment: Environment, parameters: Parameters, step: str, lease_state: LeaseState
 ) -> Result | None:
     """Return the result that an earlier pod of this step stored in the Lease before it died, or None."""
-    last_run = lease_state.outcome
+    last_run = lease_state.last_run
     if last_run is None or last_run.exit is None:
         return None
     if not has_run_ended(lease_state, parameters.workflow_uid):

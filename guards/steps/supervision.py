@@ -34,7 +34,7 @@ from guards.runner.loop import supervise
 from guards.runner.notifier import Notifier
 from guards.runner.poller import Poller
 from guards.runner.revocation import grants_permits
-from guards.runner.session import LeaseSession, NoLease
+from guards.runner.session import LeaseSession, NoOpLeaseSession
 from guards.runner.standby import WaitSession, fetch_own_workflow, run_wait_loop, waiting_scope
 from guards.shared.durations import format_duration
 from guards.shared.suspension import WAIT_STEP
@@ -82,9 +82,9 @@ def run_wait(environment: Environment, parameters: Parameters) -> Result:
         return earlier_result
 
     under_way = is_run_under_way(lease_state, parameters.workflow_uid)
-    scope = Scope(lease_state.progress_step) if under_way else waiting_scope(workflow)
+    scope = Scope(lease_state.saved_by_step) if under_way else waiting_scope(workflow)
     session = WaitSession(environment.cluster, environment.clock, environment.journal, parameters, scope)
-    session.inherit(lease_state)
+    session.inherit_lease_state(lease_state)
     if under_way:
         poller.call_with_retries(session.reacquire)
     return run_wait_loop(poller, first_snapshot, session, _new_notifier(environment, session))
@@ -114,13 +114,13 @@ def _run_scope(environment: Environment, parameters: Parameters, scope: Scope) -
     if isinstance(startup, Result):
         return startup
     if not parameters.workflow_uid:  # started outside a Workflow
-        return supervise(poller, startup.snapshot, NoLease(scope))
+        return supervise(poller, startup.snapshot, NoOpLeaseSession(scope))
 
     session = _open_session(environment, parameters, scope, poller, startup)
     remediator = None
     if not why_no_remediation:
         remediator = _new_remediator(environment, poller, session, startup)
-    session.workflow = read_workflow_state(environment, parameters, poller)
+    session.workflow_state = read_workflow_state(environment, parameters, poller)
     return supervise(poller, startup.snapshot, session, remediator, _new_notifier(environment, session))
 
 
@@ -134,7 +134,7 @@ def _start_or_early_result(
     uses_lease = has_lease(environment, parameters, poller, lease_verbs)
 
     are_pools_optional = parameters.scope is Scope.ALL and scope is Scope.WORKERS
-    if are_pools_optional and not first_snapshot.pools_of(scope):
+    if are_pools_optional and not first_snapshot.pools_in_scope(scope):
         message = f"Cluster {first_snapshot.cluster.name} has no MachineDeployment: no workers to wait for"
         return Result(Exit.DONE, message)
 
@@ -175,7 +175,7 @@ def _open_session(
 ) -> LeaseSession:
     """Create the step's Lease session, and reacquire the Lease if the run is already under way."""
     session = LeaseSession(environment.cluster, environment.clock, environment.journal, parameters, scope)
-    session.inherit(startup.lease_state)
+    session.inherit_lease_state(startup.lease_state)
     if not startup.has_lease:
         session.lock.lost_reason = "the Cluster has no Lease"  # the session then never tries to acquire one
     if is_run_under_way(startup.lease_state, parameters.workflow_uid):
@@ -199,8 +199,8 @@ def _new_remediator(
     """
     from guards.runner.remediator import Remediator
 
-    if startup.snapshot.no_remediation:
-        environment.journal.log_line(environment.clock.now(), startup.snapshot.no_remediation)
+    if startup.snapshot.no_remediation_reason:
+        environment.journal.log_line(environment.clock.now(), startup.snapshot.no_remediation_reason)
         return None
     if not startup.has_lease:
         return None

@@ -20,24 +20,24 @@ from guards.storage.steps import Refused
 
 
 @dataclass(frozen=True, slots=True)
-class Accounts:
+class WorkloadClientFactory:
     """Opens clients for one workload cluster, and verifies their permissions."""
 
-    values: Mapping[str, str]
+    hook_inputs: Mapping[str, str]
     """The values that the run passes to a hook. `cluster` and `namespace` select the kubeconfig."""
-    secrets: SecretReader
-    folder: Path
+    secret_reader: SecretReader
+    certificate_dir: Path
     """Where the certificates are written."""
     sleep: Callable[[float], None]
 
-    def client(self, secret: str) -> Client:
+    def open_client(self, secret: str) -> Client:
         """Return a client for this cluster's kubeconfig in a Secret. Raises Refused if it is missing or invalid."""
         source = self._describe_source(secret)
-        folder = self.folder / secret
+        folder = self.certificate_dir / secret
         folder.mkdir(exist_ok=True)
 
         try:
-            kubeconfig = self.secrets(secret, self._kubeconfig_key)
+            kubeconfig = self.secret_reader(secret, self._kubeconfig_key)
             if not kubeconfig:
                 raise UnusableCredential(f"{source} is missing")
             endpoint = endpoint_from_kubeconfig(kubeconfig, source, folder)
@@ -47,7 +47,7 @@ class Accounts:
         # The connection needs no default namespace, because every request of a storage step names its own.
         return Client(Connection(self._kubeconfig_key, "", lambda: endpoint), sleep=self.sleep)
 
-    def require(self, client: Client, secret: str, grants: Iterable[AccessRule]) -> None:
+    def require_permissions(self, client: Client, secret: str, grants: Iterable[AccessRule]) -> None:
         """Raise Refused unless the client's account has all of these permissions, apart from advisory ones."""
         for grant in grants:
             if grant.advisory:
@@ -60,13 +60,13 @@ class Accounts:
 
     def make_refusal(self, cause: str) -> Refused:
         """Return an error that ends the step without retries, and tells the user to connect the cluster again."""
-        connect = cli_hint("connect", self.values["cluster"], self.values["namespace"])
+        connect = cli_hint("connect", self.hook_inputs["cluster"], self.hook_inputs["namespace"])
         return Refused(cause, final=True, command=connect)
 
     @property
     def _kubeconfig_key(self) -> str:
         """The cluster's key in a Secret. Kubeconfigs are stored under the same key as talosconfigs."""
-        return talosconfig_key(self.values["namespace"], self.values["cluster"])
+        return talosconfig_key(self.hook_inputs["namespace"], self.hook_inputs["cluster"])
 
     def _describe_source(self, secret: str) -> str:
         return f"key {self._kubeconfig_key} of Secret {secret}"

@@ -38,12 +38,12 @@ class Node:
 class AffinityTerm:
     """A term of a node affinity. An empty one selects no Node."""
 
-    labels: tuple[Requirement, ...]
-    fields: tuple[Requirement, ...]
+    match_expressions: tuple[Requirement, ...]
+    match_fields: tuple[Requirement, ...]
 
     def selects(self, node: Node) -> bool:
-        met = [_is_met(requirement, node.labels) for requirement in self.labels]
-        met += [_is_met(requirement, {"metadata.name": node.name}) for requirement in self.fields]
+        met = [_is_met(requirement, node.labels) for requirement in self.match_expressions]
+        met += [_is_met(requirement, {"metadata.name": node.name}) for requirement in self.match_fields]
         return bool(met) and all(met)
 
 
@@ -78,7 +78,7 @@ def _literal_node_names(terms: tuple[AffinityTerm, ...]) -> set[str]:
     """Return the value of each `In` requirement that has only one value, which may be the name of a deleted Node."""
     names = set()
     for term in terms:
-        for _, operator, values in (*term.labels, *term.fields):
+        for _, operator, values in (*term.match_expressions, *term.match_fields):
             if operator == "In" and len(values) == 1:
                 names.add(values[0])
     return names
@@ -90,7 +90,7 @@ def _candidate_nodes(
     """Return the Nodes that meet the term's narrowest `In`, so that not every volume is compared with every Node."""
     narrowest: Iterable[Node] = nodes
     fewest = len(nodes)
-    for key, operator, values in (*term.fields, *term.labels):
+    for key, operator, values in (*term.match_fields, *term.match_expressions):
         if operator != "In":
             continue
         groups = [by_label.get((key, value), []) for value in values]

@@ -20,13 +20,13 @@ class Capacity:
 
     unit: str
     """The plural of what is counted, and where, such as `OSDs running on Node a`."""
-    found: int
+    usable_count: int
     """The number that is usable now. The health checks, not this rule, wait for the data to fill them."""
-    wanted: int
+    expected_count: int
     """The expected number, which is usually what the old machine had."""
-    causes: tuple[Remedy, ...]
+    shortage_remedies: tuple[Remedy, ...]
     """What to do about each likely cause of a shortage, the likeliest first."""
-    lowering: Remedy | None = None
+    lower_expected_remedy: Remedy | None = None
     """How to lower `wanted`, if it is a setting of the system."""
     evidence: str = ""
     """What the system itself says about a shortage."""
@@ -56,23 +56,27 @@ def find_capacity_shortage(
     accepted = _accepted_count(annotations.get(key, ""), machine)
 
     for capacity in capacities:
-        wanted = capacity.wanted
+        wanted = capacity.expected_count
         # The annotation cannot lower a setting of the system, such as the instances of a PostgreSQL Cluster, because
         # the system's health check would keep failing.
-        if accepted is not None and not capacity.lowering:
+        if accepted is not None and not capacity.lower_expected_remedy:
             wanted = min(wanted, accepted)
-        if capacity.found >= wanted:
+        if capacity.usable_count >= wanted:
             continue
 
-        cause = f"the storage of {machine} has not come back: there are {capacity.found} of {wanted} {capacity.unit}"
+        cause = (
+            f"the storage of {machine} has not come back: there are {capacity.usable_count} of {wanted} {capacity.unit}"
+        )
         if capacity.evidence:
             cause += f"; {capacity.evidence}"
 
-        command = f"kubectl annotate --overwrite node {values['successor_node']} {key}={machine}:{capacity.found}"
-        advice = f"if you removed a disk on purpose, accept {capacity.found}"
+        command = (
+            f"kubectl annotate --overwrite node {values['successor_node']} {key}={machine}:{capacity.usable_count}"
+        )
+        advice = f"if you removed a disk on purpose, accept {capacity.usable_count}"
         accept_fewer = Remedy(advice, command, Risk.SAFEGUARDS)
-        last_resort = capacity.lowering or accept_fewer
-        return CapacityShortage(cause, remedies=(*capacity.causes, last_resort))
+        last_resort = capacity.lower_expected_remedy or accept_fewer
+        return CapacityShortage(cause, remedies=(*capacity.shortage_remedies, last_resort))
     return None
 
 

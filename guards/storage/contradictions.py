@@ -9,7 +9,7 @@ from dataclasses import dataclass
 
 from guards.shared.remedies import Remedy, safe_remedy
 from guards.shared.storage import Disks, StorageEntry
-from guards.storage.profile import profile_of
+from guards.storage.profile import load_storage_profile
 
 
 @dataclass(frozen=True, slots=True)
@@ -26,12 +26,12 @@ class DiskErasure:
 class RemovalCircumstances:
     """How a machine with data can be removed."""
 
-    erasure: DiskErasure | None = None
+    disk_erasure: DiskErasure | None = None
     """None for a provider of which nothing is known."""
     is_drained: bool = True
-    remediation_deletes: bool = False
+    remediation_may_delete: bool = False
     """Whether the run's remediation may delete the Machine, and not only reboot it."""
-    health_checks: tuple[str, ...] = ()
+    machine_health_check_names: tuple[str, ...] = ()
     """The MachineHealthChecks that select it."""
 
 
@@ -39,7 +39,7 @@ class RemovalCircumstances:
 class Contradiction:
     """One way in which a `storage` entry does not match how a machine would be removed."""
 
-    name: str
+    waiver_name: str
     """The name by which it is waived."""
     text: str
     remedies: tuple[Remedy, ...] = ()
@@ -52,7 +52,7 @@ SIDERO_ERASURE = DiskErasure(Disks.WIPED, "Sidero erases every disk of a host")
 
 def find_contradictions(entry: StorageEntry, circumstances: RemovalCircumstances) -> Iterator[Contradiction]:
     """Yield each way in which the removal of one machine with data would contradict the entry."""
-    erasure = circumstances.erasure
+    erasure = circumstances.disk_erasure
     if erasure and erasure.disks is not entry.disks:
         text = f"the {entry.kind} entry has disks: {entry.disks}, but {erasure.text}"
         advice = f"set disks: {erasure.disks} in the {entry.kind} entry, and run `capi-rollout install`"
@@ -61,21 +61,21 @@ def find_contradictions(entry: StorageEntry, circumstances: RemovalCircumstances
         # if nothing erases the old disks, it is correct when the successor gets another host.
         holds = entry.disks is Disks.KEPT
         yield Contradiction(
-            name=f"{entry.kind}/{entry.disks}",
+            waiver_name=f"{entry.kind}/{entry.disks}",
             text=text,
             remedies=(correct_entry, *erasure.remedies),
             holds_machine=holds,
         )
 
-    if not circumstances.is_drained and (effect := profile_of(entry).without_drain):
+    if not circumstances.is_drained and (effect := load_storage_profile(entry).skipped_drain_message):
         text = f"the Talos provider removes a control-plane Node without a drain, so {effect}"
         yield Contradiction(f"{entry.kind}/drain", text)
 
-    if circumstances.remediation_deletes:
+    if circumstances.remediation_may_delete:
         text = "remediation may delete a Machine before its copies are recorded, and the storage step then fails"
         yield Contradiction("remediation", text, (safe_remedy("set parameters: {remediate: reboot}"),))
 
-    for name in circumstances.health_checks:
+    for name in circumstances.machine_health_check_names:
         text = f"MachineHealthCheck {name} may delete a machine without a permit, even if it has the last copy"
         fix = safe_remedy(f"leave the machines with data out of the selector of MachineHealthCheck {name}")
         yield Contradiction(f"health-check/{name}", text, (fix,))

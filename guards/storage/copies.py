@@ -18,8 +18,8 @@ from guards.shared.storage import StorageEntry
 class NodeHold:
     """Data that would have no copy left if one Node's disks were wiped, or another reason to hold that Node."""
 
-    node: str
-    name: str
+    node_name: str
+    waiver_name: str
     """The name by which it is waived: `NAMESPACE/CLAIM` if it has a claim."""
     text: str
     """The object and the cause. It stays the same while the cause lasts."""
@@ -28,19 +28,19 @@ class NodeHold:
     """`storage-setup` if nothing would be lost, but the Node's drain or steps could not finish."""
     only_blocks_drain: bool = False
     """If true, the hold does not apply to a Machine that skips its drain or has a drain timeout."""
-    only_if_node_goes_at_once: bool = False
+    only_if_node_deleted_early: bool = False
     """If true, the hold applies only where the provider deletes the Node before any deletion hook has run."""
-    unless_annotated: str = ""
+    exempting_annotation: str = ""
     """If set, the hold does not apply to a Machine that has this annotation."""
 
 
 @dataclass(frozen=True, slots=True)
-class Shortage:
+class ReplicaShortage:
     """Data of which fewer copies are alive than configured."""
 
     text: str
     """The object and what it lacks, in the system's own terms."""
-    look: Remedy
+    remedy: Remedy
     """How the operator can investigate or end the shortage."""
 
 
@@ -48,23 +48,23 @@ class Shortage:
 class StorageReport:
     """What one storage system reports to the preconditions."""
 
-    covered: frozenset[str] = frozenset()
+    covered_claim_names: frozenset[str] = frozenset()
     """The claims, as `NAMESPACE/NAME`, whose node-local volumes this system looks after."""
-    last: tuple[NodeHold, ...] = ()
+    node_holds: tuple[NodeHold, ...] = ()
     """The reasons to hold Nodes: last copies, and settings under which a replacement could not finish."""
-    lifted: frozenset[str] = frozenset()
+    operator_managed_pdb_names: frozenset[str] = frozenset()
     """The PodDisruptionBudgets, as `NAMESPACE/NAME`, that the system's operator lifts during a drain.
 
     Most systems use a name pattern in `Profile.waivers` instead. CloudNativePG names its budgets after the user's
     databases, so they must be listed here.
     """
-    missing: tuple[Shortage, ...] = ()
+    replica_shortages: tuple[ReplicaShortage, ...] = ()
     """The data that lacks a copy. This is for reports only, because the health checks already hold the rollout."""
-    unchecked: tuple[tuple[str, str], ...] = ()
+    unreadable_objects: tuple[tuple[str, str], ...] = ()
     """The name of each object that `storage-setup` lacks the right to read, and what is therefore unknown."""
     warnings: tuple[tuple[str, str], ...] = ()
     """The name and the text of each risky setting that is reported, but holds no machine."""
-    data_nodes: frozenset[str] = frozenset()
+    data_node_names: frozenset[str] = frozenset()
     """The Nodes on whose own disks the system keeps data."""
 
 
@@ -75,17 +75,17 @@ def copies_of(entry: StorageEntry, reader: Client) -> StorageReport:
 
 
 @dataclass(frozen=True, slots=True)
-class Wipe:
+class HostWipe:
     """The erasure of every disk of a host whose Machine is gone, whatever an entry's `disks` says."""
 
-    node: str
+    node_name: str
     """The name of its Node, which has usually been deleted."""
-    leaving_nodes: frozenset[str]
+    leaving_node_names: frozenset[str]
     """The Nodes of all hosts that are to be wiped."""
-    departed_at: datetime
+    removal_started_at: datetime
     """When the removal of the host's machine began."""
 
 
-def find_wipe_losses(wipe: Wipe, entry: StorageEntry, reader: Client) -> list[NodeHold]:
+def find_wipe_losses(wipe: HostWipe, entry: StorageEntry, reader: Client) -> list[NodeHold]:
     """Return the data whose last good copy may be on the host. Raises KubeError."""
     return list(import_module(f"guards.storage.{entry.kind}.freed").find_wipe_losses(wipe, entry, reader))

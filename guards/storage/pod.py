@@ -36,11 +36,11 @@ from guards.shared.remedies import in_workload_cluster
 from guards.shared.storage import ACCESS_ARGUMENT, TRIAL_ARGUMENT, StorageEntry, parse_storage
 from guards.shared.text import printable
 from guards.shared.workload_access import KUBECONFIGS_SECRET, storage_secret_name
-from guards.storage.accounts import Accounts
-from guards.storage.profile import profile_of, retry_timeout_seconds
+from guards.storage.accounts import WorkloadClientFactory
+from guards.storage.profile import load_storage_profile, retry_timeout_seconds
 from guards.storage.retry import retry
 from guards.storage.sequence import StepSequence
-from guards.storage.steps import Refused, StepContext, system_of
+from guards.storage.steps import Refused, StepContext, load_storage_system
 from guards.storage.trial import run_storage_trial
 
 MAX_MESSAGE_LENGTH = 1_200
@@ -63,8 +63,8 @@ def _sleep(seconds: float) -> None:
 class StepPod:
     """The files and the clock of a step's pod."""
 
-    secrets: Path = Path(SECRETS_FOLDER)
-    outputs: Path = OUTPUTS_FOLDER
+    secrets_dir: Path = Path(SECRETS_FOLDER)
+    outputs_dir: Path = OUTPUTS_FOLDER
     termination_log: Path = TERMINATION_LOG
     sleep: Callable[[float], None] = _sleep
     monotonic: Callable[[], float] = monotonic_seconds
@@ -97,8 +97,13 @@ class StepPod:
         _log(f"{entry.name} {verb}: done")
         return Exit.DONE
 
-    def _make_accounts(self, values: Mapping[str, str], folder: Path) -> Accounts:
-        return Accounts(values=values, secrets=mounted_secret_reader(self.secrets), folder=folder, sleep=self.sleep)
+    def _make_accounts(self, values: Mapping[str, str], folder: Path) -> WorkloadClientFactory:
+        return WorkloadClientFactory(
+            hook_inputs=values,
+            secret_reader=mounted_secret_reader(self.secrets_dir),
+            certificate_dir=folder,
+            sleep=self.sleep,
+        )
 
     def _run_trial(self, entry: StorageEntry, phase: Phase, values: Mapping[str, str]) -> str:
         with TemporaryDirectory() as folder:
@@ -107,13 +112,13 @@ class StepPod:
 
     def _run_phase(self, entry: StorageEntry, phase: Phase, values: Mapping[str, str], *, only_access: bool) -> str:
         """Verify the permissions, run the phase and return the hook's result. With `only_access`, only verify."""
-        profile = profile_of(entry)
+        profile = load_storage_profile(entry)
         writer_secret = storage_secret_name(entry.kind)
         if phase not in profile.steps:
             raise Refused(f"{entry.name} has no {phase} step in this image; next: capi-rollout export, then sync")
 
         deadline = self.monotonic() + retry_timeout_seconds(entry, phase)
-        may_change = profile.steps[phase].changes
+        may_change = profile.steps[phase].needs_write_access
 
         with ExitStack() as stack:
             folder = Path(stack.enter_context(TemporaryDirectory()))
@@ -121,7 +126,7 @@ class StepPod:
 
             @cache
             def open_client(secret: str) -> Client:
-                return stack.enter_context(closing(accounts.client(secret)))
+                return stack.enter_context(closing(accounts.open_client(secret)))
 
             def open_writer() -> Client:
                 """Return the client that may change the storage system, if this step is allowed to."""
@@ -134,16 +139,16 @@ class StepPod:
 
             context = StepContext(
                 entry=entry,
-                values=values,
+                hook_values=values,
                 reader=open_client(KUBECONFIGS_SECRET),
-                changer=open_writer,
+                get_write_client=open_writer,
                 sleep=self.sleep,
-                say=_log,
+                log=_log,
             )
             retry(context, self.monotonic, verify_permissions, deadline)
             if only_access:
                 return ""
-            sequence = StepSequence(phase, context, system_of(entry), profile, self.monotonic)
+            sequence = StepSequence(phase, context, load_storage_system(entry), profile, self.monotonic)
             return sequence.run(deadline)
 
     def _report_refusal(self, refusal: Refused, values: Mapping[str, str], *, is_trial: bool) -> None:
@@ -162,8 +167,8 @@ class StepPod:
 
     def _write_output(self, result: str, name: str = "result") -> None:
         if result:
-            self.outputs.mkdir(parents=True, exist_ok=True)
-            (self.outputs / name).write_text(result)
+            self.outputs_dir.mkdir(parents=True, exist_ok=True)
+            (self.outputs_dir / name).write_text(result)
 
     def _report_failure(self, text: str) -> None:
         _log(text)
@@ -172,26 +177,31 @@ class StepPod:
 
 
 def _verify_accounts(
-    entry: StorageEntry, phase: Phase, accounts: Accounts, open_client: Callable[[str], Client], *, only_access: bool
+    entry: StorageEntry,
+    phase: Phase,
+    accounts: WorkloadClientFactory,
+    open_client: Callable[[str], Client],
+    *,
+    only_access: bool,
 ) -> None:
     """Raise Refused if the reader is not read-only, or if an account lacks a permission before the removal."""
-    profile = profile_of(entry)
+    profile = load_storage_profile(entry)
     writer_secret = storage_secret_name(entry.kind)
-    may_change = profile.steps[phase].changes
+    may_change = profile.steps[phase].needs_write_access
 
     # A missing permission must be found while the machine is still there.
     is_before_removal = phase is Phase.BEFORE_MACHINE
     has_writer_secret = only_access or may_change
-    if is_before_removal and has_writer_secret and profile.changes_anything:
-        accounts.require(open_client(writer_secret), writer_secret, profile.changes)
+    if is_before_removal and has_writer_secret and profile.needs_write_access:
+        accounts.require_permissions(open_client(writer_secret), writer_secret, profile.write_access_rules)
 
     reader = open_client(KUBECONFIGS_SECRET)
     _require_read_only_account(reader, accounts)
     if is_before_removal and not only_access:
-        accounts.require(reader, KUBECONFIGS_SECRET, profile.reads)
+        accounts.require_permissions(reader, KUBECONFIGS_SECRET, profile.read_access_rules)
 
 
-def _require_read_only_account(reader: Client, accounts: Accounts) -> None:
+def _require_read_only_account(reader: Client, accounts: WorkloadClientFactory) -> None:
     """Raise Refused if the account for reading may delete Nodes or pods, or list Secrets, across the cluster."""
     try:
         require_read_only(reader, f"the kubeconfig in Secret {KUBECONFIGS_SECRET}")

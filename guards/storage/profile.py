@@ -1,7 +1,7 @@
 """What a `storage` entry of rollout.yaml expands to.
 
 One line such as `{kind: rook, disks: wiped}` stands for health checks, hooks, waivers and permissions in the workload
-cluster. Each system's `profile` module returns them as a `Profile`.
+cluster. Each system's `profile` module returns them as a `StorageProfile`.
 """
 
 from collections.abc import Mapping
@@ -27,32 +27,32 @@ class StepProfile:
 
     summary: str
     """What it does, in a few words for `plan`."""
-    changes: bool = False
+    needs_write_access: bool = False
     """Whether it gets the kubeconfig that may change the storage system, besides the read-only one."""
 
 
 @dataclass(frozen=True, slots=True)
-class Profile:
+class StorageProfile:
     """The health checks, steps, waivers and permissions that one `storage` entry stands for."""
 
     checks: tuple[Check, ...]
     steps: Mapping[Phase, StepProfile] = field(default_factory=dict)
-    waivers: tuple[str, ...] = ()
+    pdb_waivers: tuple[str, ...] = ()
     """Waivers for the PodDisruptionBudgets that the system's operator lifts by itself."""
-    reads: tuple[AccessRule, ...] = ()
+    read_access_rules: tuple[AccessRule, ...] = ()
     """What the read-only account needs, besides the objects of `checks`."""
-    changes: tuple[AccessRule, ...] = ()
+    write_access_rules: tuple[AccessRule, ...] = ()
     """What the account of the steps that change something needs."""
-    tested: str = ""
+    testing_caveat: str = ""
     """How far the system was tested, if not completely. Shown wherever it is offered."""
-    manual: str = ""
+    manual_cleanup_message: str = ""
     """The instructions for cleaning up by hand, if a machine was removed before its data was recorded."""
-    without_drain: str = ""
+    skipped_drain_message: str = ""
     """What happens if a Node with data is deleted without a drain. Empty if the system does not rely on one."""
 
     @property
-    def changes_anything(self) -> bool:
-        return any(step.changes for step in self.steps.values())
+    def needs_write_access(self) -> bool:
+        return any(step.needs_write_access for step in self.steps.values())
 
 
 def retry_timeout_seconds(entry: StorageEntry, phase: Phase) -> int:
@@ -62,7 +62,7 @@ def retry_timeout_seconds(entry: StorageEntry, phase: Phase) -> int:
     return _RETRY_SECONDS
 
 
-def profile_of(entry: StorageEntry) -> Profile:
+def load_storage_profile(entry: StorageEntry) -> StorageProfile:
     """Load the `profile` module of the entry's storage system, and return the entry's profile."""
-    profile: Profile = import_module(f"guards.storage.{entry.kind}.profile").profile(entry)
+    profile: StorageProfile = import_module(f"guards.storage.{entry.kind}.profile").profile(entry)
     return profile

@@ -39,7 +39,7 @@ class Receipt:
     retried: bool = False
     """Whether the machine was a successor that did not work. The next successor inherits nothing from it."""
 
-    def text(self) -> str:
+    def to_json(self) -> str:
         """Return the receipt as JSON, compressed only if it must be. Raises Refused if the run would not store it."""
         fields = asdict(self)
         if not self.retried:

@@ -27,15 +27,15 @@ def retry(call: StepContext, monotonic: Callable[[], float], attempt: Callable[[
             refusal = error
         except Forbidden as error:
             denials += 1
-            connect = cli_hint("connect", call.values["cluster"], call.values["namespace"])
+            connect = cli_hint("connect", call.hook_values["cluster"], call.hook_values["namespace"])
             refusal = Refused(f"{error}; next: {connect}", final=denials >= MAX_DENIALS)
         except KubeError as error:
             denials = 0
             refusal = Refused(str(error))
 
-        if refusal.final or monotonic() + RETRY_PAUSE_SECONDS > deadline:
+        if refusal.is_final or monotonic() + RETRY_PAUSE_SECONDS > deadline:
             raise refusal
         if str(refusal) != last_logged:
             last_logged = str(refusal)
-            call.say(f"waiting: {refusal}")
+            call.log(f"waiting: {refusal}")
         call.sleep(RETRY_PAUSE_SECONDS)

@@ -35,7 +35,7 @@ class ReplacementNodes:
 
     old: NodeState | None
     new: NodeState | None
-    first_seen: datetime
+    new_first_seen_at: datetime
     """When the step first saw `new` in this state. A later timestamp on it comes from a clock that is ahead."""
 
 
@@ -64,7 +64,7 @@ def find_discard_objection(
         if nodes.new is None or nodes.new.ready_since is None:
             return f"the Node of the successor {values['successor']} is not Ready"
         grace_starts = max(grace_starts, nodes.new.ready_since)
-    grace_starts = min(grace_starts, nodes.first_seen)  # a clock that is ahead must not prolong the wait
+    grace_starts = min(grace_starts, nodes.new_first_seen_at)  # a clock that is ahead must not prolong the wait
 
     grace_ends = grace_starts + timedelta(seconds=entry.grace_seconds)
     if now < grace_ends:

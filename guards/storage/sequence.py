@@ -27,7 +27,7 @@ from guards.kube.fields import creation_time, get_list, get_metadata_map, get_st
 from guards.shared.hooks import Phase
 from guards.storage.capacity import find_capacity_shortage
 from guards.storage.conditions import ready_condition
-from guards.storage.profile import Profile
+from guards.storage.profile import StorageProfile
 from guards.storage.receipt import VERSION, Receipt, read_other_receipts, read_receipt, receipt_owner
 from guards.storage.retry import retry
 from guards.storage.rules import NodeState, ReplacementNodes, expects_disks_back, find_discard_objection
@@ -54,10 +54,10 @@ class StepSequence:
     """One run of the step, for one phase and one machine."""
 
     phase: Phase
-    call: StepContext
+    context: StepContext
     """The inputs of this call: the `entry` under `storage`, the hook's `values`, API clients, and the log."""
     system: StorageSystem
-    profile: Profile
+    profile: StorageProfile
     monotonic: Callable[[], float]
 
     def run(self, deadline: float) -> str:
@@ -73,12 +73,12 @@ class StepSequence:
     def _run_before_machine(self, deadline: float) -> str:
         """Record what the system keeps on the machine, prepare the system, and return the receipt's text."""
         receipt = self._retry(self._make_receipt, deadline)
-        result = receipt.text()  # first, so that nothing is prepared if the run cannot store the receipt
+        result = receipt.to_json()  # first, so that nothing is prepared if the run cannot store the receipt
         if not receipt.record:
             return result
 
         try:
-            other_receipts = read_other_receipts(self.call.entry, self.call.values)
+            other_receipts = read_other_receipts(self.context.entry, self.context.hook_values)
             step = self._for_machine(receipt, other_receipts)
             self._retry(lambda: step._apply_actions(self.system.prepare, receipt.record), deadline)
         except Refused as refusal:
@@ -86,13 +86,13 @@ class StepSequence:
         return result
 
     def _make_receipt(self) -> Receipt:
-        name = self.call.values["node"]  # empty if the machine has no Node
+        name = self.context.hook_values["node"]  # empty if the machine has no Node
         node = self._read_node(name) or NodeState(uid="", boot_id="", is_reporting=False, ready_since=None)
-        record = self.system.record(self.call) if name else {}
-        self.call.say(f"recorded on Node {name or '(none)'}: {record or 'nothing'}")
+        record = self.system.record(self.context) if name else {}
+        self.context.log(f"recorded on Node {name or '(none)'}: {record or 'nothing'}")
 
-        retried = bool(read_other_receipts(self.call.entry, self.call.values))
-        owner = receipt_owner(self.call.entry, self.call.values)
+        retried = bool(read_other_receipts(self.context.entry, self.context.hook_values))
+        owner = receipt_owner(self.context.entry, self.context.hook_values)
         return Receipt(
             version=VERSION,
             entry=owner.entry,
@@ -107,20 +107,20 @@ class StepSequence:
 
     def _run_after_machine(self, deadline: float) -> None:
         """Discard or await the recorded copies, wait for the successor's capacity, and undo the preparation."""
-        entry, values = self.call.entry, self.call.values
+        entry, values = self.context.entry, self.context.hook_values
         try:
             receipt = read_receipt(entry, values)
         except Refused as refusal:
-            manual_steps = self.profile.manual or "see docs/storage.md"
+            manual_steps = self.profile.manual_cleanup_message or "see docs/storage.md"
             with_advice = Refused(f"{refusal}; nothing was discarded. By hand: {manual_steps}")
             raise self._release_after_refusal(with_advice, record=None) from refusal
         if not receipt.record:
-            self.call.say(f"{entry.kind} kept nothing on {receipt.machine}")
+            self.context.log(f"{entry.kind} kept nothing on {receipt.machine}")
             return
 
         try:
             if expects_disks_back(entry, values):
-                self._retry(partial(self.system.await_return, self.call, receipt.record), deadline)
+                self._retry(partial(self.system.await_return, self.context, receipt.record), deadline)
             else:
                 self._discard_all(receipt, deadline)
             # If this machine was itself a failed successor, the step of the original machine waits for the capacity.
@@ -135,18 +135,20 @@ class StepSequence:
 
     def _for_machine(self, receipt: Receipt, receipts: Iterable[Receipt]) -> "StepSequence":
         """Return the step for one of a replacement's machines, with the records of the others."""
-        values = {**self.call.values, "machine": receipt.machine, "node": receipt.node}
+        values = {**self.context.hook_values, "machine": receipt.machine, "node": receipt.node}
         other_records = tuple(other.record for other in receipts if other is not receipt)
-        call = replace(self.call, values=values, other_records=other_records, retried=receipt.retried)
-        return replace(self, call=call)
+        call = replace(
+            self.context, hook_values=values, other_records=other_records, is_failed_successor=receipt.retried
+        )
+        return replace(self, context=call)
 
     def _discard_all(self, receipt: Receipt, deadline: float) -> None:
         """Discard the copies of this machine, and of every other machine that the replacement has removed."""
         receipts = [receipt]
         # An earlier successor that did not work can have left objects behind, such as Ceph OSDs, which would keep the
         # current successor from getting its disks.
-        for other in read_other_receipts(self.call.entry, self.call.values):
-            if other.machine != self.call.values["successor"]:
+        for other in read_other_receipts(self.context.entry, self.context.hook_values):
+            if other.machine != self.context.hook_values["successor"]:
                 receipts.append(other)
 
         for removed in receipts:
@@ -161,17 +163,17 @@ class StepSequence:
 
         def remaining_actions(call: StepContext, record: StorageRecord) -> list[StorageAction]:
             old_node = self._read_node(receipt.node)
-            new_node = self._read_node(call.values["successor_node"])
+            new_node = self._read_node(call.hook_values["successor_node"])
             now = call.reader.now()
             first_seen.setdefault(new_node, now)
-            nodes = ReplacementNodes(old=old_node, new=new_node, first_seen=first_seen[new_node])
-            if reason := find_discard_objection(call.entry, call.values, receipt, nodes, now):
+            nodes = ReplacementNodes(old=old_node, new=new_node, new_first_seen_at=first_seen[new_node])
+            if reason := find_discard_objection(call.entry, call.hook_values, receipt, nodes, now):
                 raise Refused(reason)
             return self.system.discard(call, record)
 
         applied = self._apply_actions(remaining_actions, receipt.record)
         if applied:  # the next attempt reads the system again, to see whether the actions worked and more are left
-            raise Refused(f"not yet confirmed: {applied[-1].text}")
+            raise Refused(f"not yet confirmed: {applied[-1].description}")
 
     def _await_capacity(self, record: StorageRecord, deadline: float) -> None:
         """Wait until the capacity is back. If that takes long, make the system look at the new disks once more."""
@@ -180,7 +182,7 @@ class StepSequence:
         try:
             self._retry(require_capacity, prompt_at)
         except Refused as refusal:
-            if refusal.final:
+            if refusal.is_final:
                 raise
             self._prompt_system(record)
             self._retry(require_capacity, deadline)
@@ -188,21 +190,21 @@ class StepSequence:
     def _prompt_system(self, record: StorageRecord) -> None:
         """Make the system rescan the new disks. A failure is only logged, because the capacity may still come."""
         try:
-            self._apply_actions(self.system.prompt, record)
+            self._apply_actions(self.system.plan_disk_rescan, record)
         except (Refused, KubeError) as error:
-            self.call.say(f"not done: {error}")
+            self.context.log(f"not done: {error}")
 
     def _require_capacity(self, record: StorageRecord) -> None:
-        call = self.call
+        call = self.context
         capacities = self.system.capacity(call, record)
-        successor_node = find_node(call, call.values["successor_node"]) or {}
+        successor_node = find_node(call, call.hook_values["successor_node"]) or {}
         annotations = get_metadata_map(successor_node, "annotations")
-        if shortage := find_capacity_shortage(call.entry, call.values, capacities, annotations):
+        if shortage := find_capacity_shortage(call.entry, call.hook_values, capacities, annotations):
             raise Refused(shortage.cause, remedies=shortage.remedies)
 
     def _release(self, record: StorageRecord | None, deadline: float) -> None:
         """Undo the preparation for this record, or for all machines if `record` is None."""
-        has_write_access = self.profile.steps[self.phase].changes
+        has_write_access = self.profile.steps[self.phase].needs_write_access
         if has_write_access:
             self._retry(lambda: self._apply_actions(self.system.release, record), deadline)
 
@@ -219,21 +221,21 @@ class StepSequence:
     def _apply_actions(self, decide: Callable[[StepContext, T], list[StorageAction]], record: T) -> list[StorageAction]:
         """Apply and return the actions of `decide`. Raises Refused once the state that it read is too old."""
         started_at = self.monotonic()
-        actions = decide(self.call, record)
+        actions = decide(self.context, record)
         for action in actions:
             if self.monotonic() - started_at > MAX_EVIDENCE_AGE_SECONDS:
                 raise Refused(
-                    f"the evidence is older than {MAX_EVIDENCE_AGE_SECONDS:.0f}s, so this was not done: {action.text}"
+                    f"the evidence is older than {MAX_EVIDENCE_AGE_SECONDS:.0f}s, so this was not done: {action.description}"
                 )
-            self.call.say(action.text)
+            self.context.log(action.description)
             action.apply()
         return actions
 
     def _retry(self, attempt: Callable[[], T], deadline: float) -> T:
-        return retry(self.call, self.monotonic, attempt, deadline)
+        return retry(self.context, self.monotonic, attempt, deadline)
 
     def _read_node(self, name: str) -> NodeState | None:
-        node = find_node(self.call, name)
+        node = find_node(self.context, name)
         if node is None:
             return None
 

@@ -20,11 +20,11 @@ import guards.storage.rook.profile
 import guards.storage.rook.steps
 from guards.kube.api.client import Client
 from guards.shared.storage import StorageEntry
-from guards.storage.copies import NodeHold, StorageReport, Wipe
-from guards.storage.profile import Profile
+from guards.storage.copies import HostWipe, NodeHold, StorageReport
+from guards.storage.profile import StorageProfile
 from guards.storage.steps import StorageSystem
 
-PROFILES: list[Callable[[StorageEntry], Profile]] = [
+PROFILES: list[Callable[[StorageEntry], StorageProfile]] = [
     guards.storage.cloudnativepg.profile.profile,
     guards.storage.linstor.profile.profile,
     guards.storage.longhorn.profile.profile,
@@ -36,7 +36,7 @@ COPIES: list[Callable[[StorageEntry, Client], StorageReport]] = [
     guards.storage.longhorn.copies.copies,
     guards.storage.rook.copies.copies,
 ]
-LOSSES: list[Callable[[Wipe, StorageEntry, Client], Iterable[NodeHold]]] = [
+LOSSES: list[Callable[[HostWipe, StorageEntry, Client], Iterable[NodeHold]]] = [
     guards.storage.cloudnativepg.freed.find_wipe_losses,
     guards.storage.linstor.freed.find_wipe_losses,
     guards.storage.longhorn.freed.find_wipe_losses,

@@ -34,7 +34,7 @@ class Refused(Exception):
 
     def __init__(self, text: str, *, final: bool = False, command: str = "", remedies: Iterable[Remedy] = ()) -> None:
         self.cause = text
-        self.final = final
+        self.is_final = final
         self.command = command
         self.remedies = tuple(remedies)
         super().__init__(sentences.format_with_remedies(text, [safe_remedy("", command)] if command else self.remedies))
@@ -48,18 +48,18 @@ class StepContext:
     """
 
     entry: StorageEntry
-    values: Mapping[str, str]
+    hook_values: Mapping[str, str]
     """The values of a hook, such as `node` and `successor_node`."""
     reader: Client
     """The read-only client for the workload cluster."""
-    changer: Callable[[], Client]
+    get_write_client: Callable[[], Client]
     """Returns the client that may change the system. Only steps with `StepProfile.changes` have it."""
     sleep: Callable[[float], None]
-    say: Callable[[str], None]
+    log: Callable[[str], None]
     """Writes a line to the step's log."""
     other_records: tuple["StorageRecord", ...] = ()
     """In a retry, the records of the replacement's other machines. Those are gone, so their copies count as lost."""
-    retried: bool = False
+    is_failed_successor: bool = False
     """Whether the record is that of a successor that did not work. The next successor inherits nothing from it."""
 
 
@@ -67,7 +67,7 @@ class StepContext:
 class StorageAction:
     """One change to a storage system. It names its object by identity, and is safe to repeat."""
 
-    text: str
+    description: str
     apply: Callable[[], None]
 
 
@@ -100,7 +100,7 @@ class StorageSystem(Protocol):
     def capacity(self, call: StepContext, record: StorageRecord) -> list[Capacity]:
         """After `discard` or `await_return`: count the successor's usable disks. Not called after a scale-down."""
 
-    def prompt(self, call: StepContext, record: StorageRecord) -> list[StorageAction]:
+    def plan_disk_rescan(self, call: StepContext, record: StorageRecord) -> list[StorageAction]:
         """If capacity stays missing: return actions that make the system rescan the new disks. Called at most once."""
 
     def release(self, call: StepContext, record: StorageRecord | None) -> list[StorageAction]:
@@ -110,7 +110,7 @@ class StorageSystem(Protocol):
         """
 
 
-def system_of(entry: StorageEntry) -> StorageSystem:
+def load_storage_system(entry: StorageEntry) -> StorageSystem:
     """Load the `steps` module of the entry's storage system."""
     return cast(StorageSystem, import_module(f"guards.storage.{entry.kind}.steps"))
 

@@ -16,38 +16,40 @@ from guards.shared.hooks import Phase
 from guards.shared.storage import Disks, StorageEntry
 from guards.shared.trials import NODES_INPUT
 from guards.shared.workload_access import KUBECONFIGS_SECRET
-from guards.storage.accounts import Accounts
-from guards.storage.profile import profile_of
-from guards.storage.steps import Refused, StepContext, StorageSystem, system_of
+from guards.storage.accounts import WorkloadClientFactory
+from guards.storage.profile import load_storage_profile
+from guards.storage.steps import Refused, StepContext, StorageSystem, load_storage_system
 
 MAX_DRILL_NODES = 30
 """The number of Nodes that a drill reads. Each takes several requests."""
 
 
-def run_storage_trial(entry: StorageEntry, phase: Phase, accounts: Accounts, log: Callable[[str], None]) -> str:
+def run_storage_trial(
+    entry: StorageEntry, phase: Phase, accounts: WorkloadClientFactory, log: Callable[[str], None]
+) -> str:
     """Run the trial, and return what the step would destroy on the Nodes that a drill names. Raises Refused.
 
     A run names no Nodes, and its trial sends no request. Otherwise an unreachable workload cluster would fail the run,
     which should wait for it instead.
     """
-    system = system_of(entry)
-    nodes = accounts.values.get(NODES_INPUT, "")
-    with closing(accounts.client(KUBECONFIGS_SECRET)) as reader:
+    system = load_storage_system(entry)
+    nodes = accounts.hook_inputs.get(NODES_INPUT, "")
+    with closing(accounts.open_client(KUBECONFIGS_SECRET)) as reader:
         if not nodes:
             return ""
 
         try:
             require_read_only(reader, f"the kubeconfig in Secret {KUBECONFIGS_SECRET}")
-            accounts.require(reader, KUBECONFIGS_SECRET, profile_of(entry).reads)
+            accounts.require_permissions(reader, KUBECONFIGS_SECRET, load_storage_profile(entry).read_access_rules)
             if phase is not Phase.AFTER_MACHINE:  # no other phase destroys anything
                 return ""
             context = StepContext(
                 entry=entry,
-                values=accounts.values,
+                hook_values=accounts.hook_inputs,
                 reader=reader,
-                changer=_refuse_changes,
+                get_write_client=_refuse_changes,
                 sleep=accounts.sleep,
-                say=log,
+                log=log,
             )
             return "\n".join(describe_data_at_stake(context, system, nodes.split(",")))
         except (Forbidden, UnusableCredential) as error:
@@ -58,13 +60,13 @@ def run_storage_trial(entry: StorageEntry, phase: Phase, accounts: Accounts, log
 
 def describe_data_at_stake(context: StepContext, system: StorageSystem, nodes: list[str]) -> Iterator[str]:
     """Yield a line for each Node on which the system keeps something."""
-    destroys = context.entry.disks is Disks.WIPED and profile_of(context.entry).changes_anything
+    destroys = context.entry.disks is Disks.WIPED and load_storage_profile(context.entry).needs_write_access
     verb = "destroy" if destroys else "destroy nothing, and wait for"
 
     records = {}
     for node in nodes[:MAX_DRILL_NODES]:
-        node_values = {**context.values, "node": node}
-        records[node] = system.record(replace(context, values=node_values))
+        node_values = {**context.hook_values, "node": node}
+        records[node] = system.record(replace(context, hook_values=node_values))
 
     for node, record in records.items():
         if record:

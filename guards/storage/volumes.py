@@ -54,11 +54,11 @@ class VolumeSource:
 
     driver: str = "unknown"
     """The name of the CSI or FlexVolume driver, or of the in-tree source's field."""
-    server: str = ""
+    nfs_server: str = ""
     """For NFS, the address of the server."""
     is_exported_by_a_pod: bool = False
     """Whether it has the annotation of the NFS provisioner that is its own server, at the IP address of a Service."""
-    cluster_id: str = ""
+    ceph_cluster_id: str = ""
     """For Ceph, the attribute `clusterID`."""
     secret_namespace: str = ""
     """The namespace of the Secret with which a Node mounts it."""
@@ -72,16 +72,16 @@ class Volume:
 
     name: str
     uid: str
-    version: str
+    resource_version: str
     """Its `metadata.resourceVersion`."""
-    deleting: bool
-    claim: str
+    is_deleting: bool
+    claim_key: str
     """The claim that has or had it, as `NAMESPACE/NAME`. Empty if there is none."""
     claim_uid: str
-    bound: bool
-    is_path: bool
+    is_bound: bool
+    is_local_or_host_path: bool
     """Whether it is a `local` or `hostPath` volume, and so is on a Node whatever its affinity says."""
-    terms: tuple[AffinityTerm, ...]
+    node_affinity_terms: tuple[AffinityTerm, ...]
     """The terms of its required node affinity."""
     storage_class: str = ""
     source: VolumeSource = VolumeSource()
@@ -91,7 +91,7 @@ class Volume:
 class LocalVolume:
     """A node-local volume, and the name of the Node that has its data."""
 
-    node: str
+    node_name: str
     volume: Volume
 
 
@@ -102,7 +102,11 @@ def read_local_volumes(reader: Client, nodes: Collection[Node] | None = None) ->
     their pod, are left out.
     """
     all_volumes = reader.list(VOLUME, CLUSTER_WIDE, ANY_LABELS, read_volume)
-    volumes = [volume for volume in all_volumes if volume.bound and (volume.is_path or volume.terms)]
+    volumes = [
+        volume
+        for volume in all_volumes
+        if volume.is_bound and (volume.is_local_or_host_path or volume.node_affinity_terms)
+    ]
     if not volumes:
         return []
 
@@ -114,7 +118,7 @@ def read_local_volumes(reader: Client, nodes: Collection[Node] | None = None) ->
     local: list[LocalVolume] = []
     for volume in volumes:
         local += (LocalVolume(node, volume) for node in volume_nodes[volume.name])
-    return sorted(local, key=lambda placement: (placement.volume.claim, placement.node))
+    return sorted(local, key=lambda placement: (placement.volume.claim_key, placement.node_name))
 
 
 def read_ephemeral_claims(reader: Client) -> set[str]:
@@ -126,7 +130,7 @@ def read_ephemeral_claims(reader: Client) -> set[str]:
 def nodes_by_volume(reader: Client, volumes: Collection[Volume], nodes: Collection[Node]) -> dict[str, set[str]]:
     """Return the Nodes that have each volume, by its name. A volume that is not node-local has none."""
     by_label = index_by_label(nodes)
-    affinities = {volume.terms for volume in volumes}
+    affinities = {volume.node_affinity_terms for volume in volumes}
     pinned = {terms: find_pinned_nodes(terms, nodes, by_label) for terms in affinities}
     volume_nodes: dict[str, set[str]] = {}
     for volume in volumes:
@@ -134,21 +138,21 @@ def nodes_by_volume(reader: Client, volumes: Collection[Volume], nodes: Collecti
             # The affinity of an external volume names a zone, which may have only one Node.
             volume_nodes[volume.name] = set()
         else:
-            volume_nodes[volume.name] = pinned[volume.terms]
+            volume_nodes[volume.name] = pinned[volume.node_affinity_terms]
 
     # A `local` or `hostPath` volume that no affinity pins is on whichever Node mounts it.
-    unpinned_paths = [volume for volume in volumes if volume.is_path and not volume_nodes[volume.name]]
+    unpinned_paths = [volume for volume in volumes if volume.is_local_or_host_path and not volume_nodes[volume.name]]
     return volume_nodes | _read_mounting_nodes(reader, unpinned_paths)
 
 
 def _read_mounting_nodes(reader: Client, volumes: Collection[Volume]) -> dict[str, set[str]]:
     """Return the Nodes whose pods mount each volume, by the volume's name."""
-    namespaces = {volume.claim.partition("/")[0] for volume in volumes}
+    namespaces = {volume.claim_key.partition("/")[0] for volume in volumes}
     nodes_by_claim: dict[str, set[str]] = {}
     for mounts in list_pods_in(reader, namespaces, _parse_mounts):
         for claim, node_name in mounts:
             nodes_by_claim.setdefault(claim, set()).add(node_name)
-    return {volume.name: nodes_by_claim.get(volume.claim, set()) for volume in volumes}
+    return {volume.name: nodes_by_claim.get(volume.claim_key, set()) for volume in volumes}
 
 
 def list_pods_in(reader: Client, namespaces: Set[str], read: Callable[[Object], T]) -> list[T]:
@@ -189,13 +193,13 @@ def read_volume(manifest: Object) -> Volume:
     return Volume(
         name=require_str(manifest, "metadata", "name"),
         uid=require_str(manifest, "metadata", "uid"),
-        version=get_str(manifest, "metadata", "resourceVersion"),
-        deleting=is_deleting(manifest),
-        claim=claim,
+        resource_version=get_str(manifest, "metadata", "resourceVersion"),
+        is_deleting=is_deleting(manifest),
+        claim_key=claim,
         claim_uid=get_str(manifest, "spec", "claimRef", "uid"),
-        bound=bool(claim) and get_str(manifest, "status", "phase") not in _UNBOUND_PHASES,
-        is_path=is_path,
-        terms=tuple(map(parse_affinity_term, terms)),
+        is_bound=bool(claim) and get_str(manifest, "status", "phase") not in _UNBOUND_PHASES,
+        is_local_or_host_path=is_path,
+        node_affinity_terms=tuple(map(parse_affinity_term, terms)),
         storage_class=get_str(manifest, "spec", "storageClassName"),
         source=_parse_source(manifest),
     )
@@ -215,9 +219,9 @@ def _parse_source(volume: Object) -> VolumeSource:
         if isinstance(source, dict) and field not in _NOT_A_SOURCE:
             return VolumeSource(
                 driver=get_str(source, "driver") or field,
-                server=get_str(source, "server") or get_str(source, "volumeAttributes", "server"),
+                nfs_server=get_str(source, "server") or get_str(source, "volumeAttributes", "server"),
                 is_exported_by_a_pod=get_annotation(volume, "EXPORT_block") is not None,
-                cluster_id=get_str(source, "volumeAttributes", "clusterID"),
+                ceph_cluster_id=get_str(source, "volumeAttributes", "clusterID"),
                 secret_namespace=get_str(source, "nodeStageSecretRef", "namespace"),
                 has_one_replica=_has_one_replica(get_dict(source, "volumeAttributes")),
             )

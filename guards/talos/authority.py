@@ -24,7 +24,7 @@ async def inspect_certificate(connection: Connection, failure: FailedQuery) -> F
     """
     async with Connection(connection.address, connection.port, _unverified_context(), connection.limits) as probe:
         wants_client_cert = await _open_without_client_certificate(probe)
-        diagnosis = _classify(probe.certificate, wants_client_cert)
+        diagnosis = _classify(probe.server_certificate, wants_client_cert)
 
     if diagnosis is None:
         return failure

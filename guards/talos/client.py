@@ -19,14 +19,14 @@ from typing import Any, TypeVar
 
 from guards.core.evidence import Credential, FailedQuery, NoAnswerReason, TalosAnswer, TalosAnswers, TalosTarget
 from guards.parameters import RebootMode
-from guards.talos.connection import Connection, Limits, with_timeout
+from guards.talos.connection import Connection, TalosTimeouts, with_timeout
 from guards.talos.methods import REBOOT
 from guards.talos.no_answer import classify_failure, is_explicit_rejection
 from guards.talos.ports import BadCredential, NoCredential, NotConnected, OutcomeUnknown, RequestRejected
 from guards.talos.questions import query_hostname_and_boot_time
 from guards.talos.rounds import query_all_machines
 from guards.talos.talos_pb2 import RebootRequest
-from guards.talos.talosconfig import Login, load_talosconfig
+from guards.talos.talosconfig import TalosLogin, load_talosconfig
 from guards.talos.versions import parse_minor_version
 
 T = TypeVar("T")
@@ -58,13 +58,13 @@ class TalosClient:
         self,
         talosconfig: Path,
         now: Callable[[], datetime],
-        limits: Limits | None = None,
+        limits: TalosTimeouts | None = None,
         port: int = APID_PORT,
         stop: threading.Event | None = None,
     ) -> None:
         self._file = talosconfig
         self._now = now
-        self._limits = limits or Limits()
+        self._limits = limits or TalosTimeouts()
         self._port = port
         self._stop = stop or threading.Event()
 
@@ -75,7 +75,7 @@ class TalosClient:
         """Query all targets in parallel. Without a valid credential, each target is reported as not asked."""
         begun_at = self._now()
         targets = tuple(targets)
-        control_plane_uids = [target.uid for target in targets if target.control_plane]
+        control_plane_uids = [target.uid for target in targets if target.is_control_plane]
         try:
             login = self._login()
         except (NoCredential, BadCredential) as error:
@@ -83,7 +83,7 @@ class TalosClient:
             unanswered = {target.uid: not_asked for target in targets}
             return TalosAnswers(begun_at, unanswered, dict.fromkeys(control_plane_uids, not_asked))
 
-        responses = run_coroutine(query_all_machines(targets, login.tls, self._port, self._limits))
+        responses = run_coroutine(query_all_machines(targets, login.ssl_context, self._port, self._limits))
         machines = {uid: response.machine for uid, response in responses.items()}
         etcd = {uid: responses[uid].etcd for uid in control_plane_uids}
         return TalosAnswers(begun_at, machines, etcd)
@@ -105,10 +105,12 @@ class TalosClient:
             raise NotConnected(f"{address}: {error}") from error
 
         # Allow a reboot request more time than a query, because after a timeout its outcome would be unknown.
-        limits = replace(self._limits, call=self._limits.machine)
-        return OpenChannel(version, lambda: Connection(address, self._port, login.tls, limits), verify, self._stop)
+        limits = replace(self._limits, call_seconds=self._limits.per_machine_seconds)
+        return OpenChannel(
+            version, lambda: Connection(address, self._port, login.ssl_context, limits), verify, self._stop
+        )
 
-    def _login(self) -> Login:
+    def _login(self) -> TalosLogin:
         """Load the credential. It is reread each time, because the kubelet renews the file."""
         return load_talosconfig(self._file, self._now())
 
@@ -145,7 +147,7 @@ class OpenChannel:
         try:
             await REBOOT(self._connection, RebootRequest(mode=REBOOT_MODES[mode]))
         except Exception as error:
-            text = classify_failure(error, self._connection).text
+            text = classify_failure(error, self._connection).message
             if is_explicit_rejection(error):
                 raise RequestRejected(f"not rebooted: {text}") from error
             raise OutcomeUnknown(f"whether it reboots is unknown: {text}") from error
@@ -164,14 +166,14 @@ async def _connect(new_connection: Callable[[], Connection], verify: IdentityChe
     """Connect to a machine in the running event loop. Raises NotConnected."""
     connection = new_connection()
     try:
-        await with_timeout(connection.limits.machine, _open_and_verify(connection, verify))
+        await with_timeout(connection.limits.per_machine_seconds, _open_and_verify(connection, verify))
     except BaseException as error:
         await connection.__aexit__(None, None, None)
         if not isinstance(error, Exception):
             raise  # a cancellation or Ctrl-C
         if isinstance(error, NotConnected):
             raise
-        raise NotConnected(classify_failure(error, connection).text) from error
+        raise NotConnected(classify_failure(error, connection).message) from error
     return connection
 
 

@@ -39,22 +39,22 @@ A server may send larger frames only if the client allows it (RFC 9113, 4.2).
 
 
 @dataclass(frozen=True, slots=True)
-class Limits:
+class TalosTimeouts:
     """Timeouts for the Talos API, in seconds."""
 
-    connect: float = 3
+    connect_seconds: float = 3
     """Timeout for the TCP connection to one address."""
-    handshake: float = 3
+    handshake_seconds: float = 3
     """Timeout for the TLS handshake and the HTTP/2 greeting after it."""
-    call: float = 4
+    call_seconds: float = 4
     """Timeout for one API call."""
-    machine: float = 8
+    per_machine_seconds: float = 8
     """Timeout for querying one machine at all its addresses in parallel, and for one reboot request."""
-    round: float = 10
+    all_machines_seconds: float = 10
     """Total timeout in seconds for one round of Talos API queries, which covers all machines."""
 
 
-class NotSent(ConnectionResetError):
+class RequestNotSent(ConnectionResetError):
     """The connection was lost before this request could be sent."""
 
 
@@ -65,7 +65,7 @@ class NotHttp2(Exception):
 class Connection(Channel):
     """A single-use connection to one machine. Enter it with `async with`, and await `open()` before any request."""
 
-    def __init__(self, address: str, port: int, tls: ssl.SSLContext, limits: Limits) -> None:
+    def __init__(self, address: str, port: int, tls: ssl.SSLContext, limits: TalosTimeouts) -> None:
         super().__init__(address, port, ssl=tls)
         self.address = address
         self.port = port
@@ -76,12 +76,12 @@ class Connection(Channel):
         self._opened = False
 
     @property
-    def lost(self) -> BaseException | None:
+    def disconnect_error(self) -> BaseException | None:
         """The error with which the machine or the network ended the connection, or None."""
         return self._http2.lost
 
     @property
-    def certificate(self) -> bytes | None:
+    def server_certificate(self) -> bytes | None:
         """The server's certificate in DER form, verified or not. None until the handshake has finished."""
         return self._http2.certificate
 
@@ -94,11 +94,11 @@ class Connection(Channel):
 
     async def _create_connection(self) -> H2Protocol:
         if self._opened:
-            raise NotSent("the connection was lost")
+            raise RequestNotSent("the connection was lost")
         self._opened = True
-        plain = await with_timeout(self.limits.connect, _connect_socket(self.address, self.port))
+        plain = await with_timeout(self.limits.connect_seconds, _connect_socket(self.address, self.port))
         self.operation = HANDSHAKE
-        await with_timeout(self.limits.handshake, self._handshake(plain))
+        await with_timeout(self.limits.handshake_seconds, self._handshake(plain))
         return self._http2
 
     async def _handshake(self, plain: socket.socket) -> None:

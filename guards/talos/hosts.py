@@ -10,7 +10,7 @@ from collections.abc import Mapping, Sequence
 from ssl import SSLContext
 
 from guards.core.evidence import FailedQuery, NoAnswerReason, is_ip
-from guards.shared.values import Installation
+from guards.shared.values import TalosInstallation
 from guards.talos.client import OpenChannel, TalosClient, run_coroutine
 from guards.talos.connection import Connection, with_timeout
 from guards.talos.no_answer import classify_failure
@@ -27,28 +27,31 @@ The hosts are queried during a poll, and a run grants a permit only if its poll 
 class HostClient(TalosClient):
     """A Talos client that identifies a host by its UUID and installation, which needs no Machine."""
 
-    def identify(self, addresses: Mapping[str, Sequence[str]]) -> dict[str, list[Installation | FailedQuery]]:
+    def identify(self, addresses: Mapping[str, Sequence[str]]) -> dict[str, list[TalosInstallation | FailedQuery]]:
         """Return, for each host, the installation or the failure at each of its IP addresses."""
         try:
             login = self._login()
         except (NoCredential, BadCredential) as error:
             return {host: [FailedQuery(NoAnswerReason.NOT_ASKED, str(error))] for host in addresses}
-        return run_coroutine(self._identify_all(addresses, login.tls))
+        return run_coroutine(self._identify_all(addresses, login.ssl_context))
 
-    def connect_to(self, expected: Installation) -> OpenChannel:
+    def connect_to(self, expected: TalosInstallation) -> OpenChannel:
         """Open a connection for a reboot. Raise NotConnected unless the expected installation and boot answer."""
 
         async def require_same_boot(connection: Connection) -> None:
             answer = await query_installation(connection)
-            is_same_installation = (answer.uuid, answer.id) == (expected.uuid, expected.id)
+            is_same_installation = (answer.host_uuid, answer.node_identity) == (
+                expected.host_uuid,
+                expected.node_identity,
+            )
             if not is_same_installation or not answer.is_same_boot(expected.boot_time):
                 raise NotConnected(f"{expected.address}: another host, installation or boot answers here now")
 
-        return self._channel(expected.address, expected.version, require_same_boot)
+        return self._channel(expected.address, expected.talos_version, require_same_boot)
 
     async def _identify_all(
         self, addresses: Mapping[str, Sequence[str]], tls: SSLContext
-    ) -> dict[str, list[Installation | FailedQuery]]:
+    ) -> dict[str, list[TalosInstallation | FailedQuery]]:
         tasks = {}
         for host, candidates in addresses.items():
             distinct_addresses = dict.fromkeys(candidates)
@@ -60,8 +63,8 @@ class HostClient(TalosClient):
             answers[host] = [await task for task in host_tasks]
         return answers
 
-    async def _identify(self, address: str, tls: SSLContext) -> Installation | FailedQuery:
-        async def ask(connection: Connection) -> Installation:
+    async def _identify(self, address: str, tls: SSLContext) -> TalosInstallation | FailedQuery:
+        async def ask(connection: Connection) -> TalosInstallation:
             await connection.open()
             return await query_installation(connection)
 

@@ -20,22 +20,22 @@ class InvalidResponse(Exception):
 
 
 @dataclass(frozen=True, slots=True)
-class Method(Generic[RequestT, ReplyT]):
+class GrpcMethod(Generic[RequestT, ReplyT]):
     """A unary gRPC call, sent once with a timeout.
 
     Raises `InvalidResponse`, TimeoutError, or socket, TLS and grpclib errors.
     """
 
     path: str
-    request: type[RequestT]
-    reply: type[ReplyT]
+    request_type: type[RequestT]
+    reply_type: type[ReplyT]
 
     async def __call__(self, connection: Connection, request: RequestT) -> ReplyT:
         connection.operation = self.path.rpartition("/")[2]
-        return await with_timeout(connection.limits.call, self._answer(connection, request))
+        return await with_timeout(connection.limits.call_seconds, self._answer(connection, request))
 
     async def _answer(self, connection: Connection, request: RequestT) -> ReplyT:
-        async with connection.request(self.path, Cardinality.UNARY_UNARY, self.request, self.reply) as stream:
+        async with connection.request(self.path, Cardinality.UNARY_UNARY, self.request_type, self.reply_type) as stream:
             await stream.send_message(request)  # a unary call has one message, so this ends the request
             reply = await stream.recv_message()
         if reply is None:
@@ -43,13 +43,13 @@ class Method(Generic[RequestT, ReplyT]):
         return reply
 
 
-VERSION = Method("/machine.MachineService/Version", Empty, talos.VersionResponse)
-HOSTNAME = Method("/machine.MachineService/Hostname", Empty, talos.HostnameResponse)
-SYSTEM_STAT = Method("/machine.MachineService/SystemStat", Empty, talos.SystemStatResponse)
-REBOOT = Method("/machine.MachineService/Reboot", talos.RebootRequest, talos.RebootResponse)
-ETCD_STATUS = Method("/machine.MachineService/EtcdStatus", Empty, talos.EtcdStatusResponse)
-ETCD_ALARM_LIST = Method("/machine.MachineService/EtcdAlarmList", Empty, talos.EtcdAlarmListResponse)
-ETCD_MEMBER_LIST = Method(
+VERSION = GrpcMethod("/machine.MachineService/Version", Empty, talos.VersionResponse)
+HOSTNAME = GrpcMethod("/machine.MachineService/Hostname", Empty, talos.HostnameResponse)
+SYSTEM_STAT = GrpcMethod("/machine.MachineService/SystemStat", Empty, talos.SystemStatResponse)
+REBOOT = GrpcMethod("/machine.MachineService/Reboot", talos.RebootRequest, talos.RebootResponse)
+ETCD_STATUS = GrpcMethod("/machine.MachineService/EtcdStatus", Empty, talos.EtcdStatusResponse)
+ETCD_ALARM_LIST = GrpcMethod("/machine.MachineService/EtcdAlarmList", Empty, talos.EtcdAlarmListResponse)
+ETCD_MEMBER_LIST = GrpcMethod(
     "/machine.MachineService/EtcdMemberList", talos.EtcdMemberListRequest, talos.EtcdMemberListResponse
 )
-GET_RESOURCE = Method("/cosi.resource.State/Get", cosi.GetRequest, cosi.GetResponse)
+GET_RESOURCE = GrpcMethod("/cosi.resource.State/Get", cosi.GetRequest, cosi.GetResponse)

@@ -13,7 +13,7 @@ from grpclib.exceptions import GRPCError, StreamTerminatedError
 
 from guards.core.evidence import FailedQuery, NoAnswerReason
 from guards.shared.text import printable
-from guards.talos.connection import HANDSHAKE, Connection, NotHttp2, NotSent
+from guards.talos.connection import HANDSHAKE, Connection, NotHttp2, RequestNotSent
 from guards.talos.methods import InvalidResponse
 
 _DENIED_STATUSES = frozenset({Status.PERMISSION_DENIED, Status.UNAUTHENTICATED})
@@ -59,7 +59,7 @@ def classify_failure(error: Exception, connection: Connection) -> FailedQuery:
 
     Unexpected errors count as BROKEN, because UNREACHABLE can lead to a reboot or deletion of the machine.
     """
-    category, detail = _classify(_underlying_error(error, connection.lost), connection.operation)
+    category, detail = _classify(_underlying_error(error, connection.disconnect_error), connection.operation)
     return build_failed_query(connection, category, detail)
 
 
@@ -88,7 +88,7 @@ def requires_client_certificate(error: Exception) -> bool:
 
 def _underlying_error(error: Exception, connection_error: BaseException | None) -> BaseException:
     """Return the error that ended the connection, if known. grpclib reports only that the connection is gone."""
-    if connection_error is not None and isinstance(error, StreamTerminatedError | NotSent):
+    if connection_error is not None and isinstance(error, StreamTerminatedError | RequestNotSent):
         return connection_error
     return error
 

@@ -6,7 +6,7 @@ from typing import Protocol
 from guards.core.evidence import Credential, FailedQuery, TalosAnswer, TalosAnswers, TalosTarget
 from guards.exits import Exit
 from guards.parameters import RebootMode
-from guards.shared.values import Installation
+from guards.shared.values import TalosInstallation
 
 
 class TalosError(Exception):
@@ -77,10 +77,10 @@ class TalosMachines(Protocol):
 class TalosHosts(TalosMachines, Protocol):
     """The Talos API of hosts, which outlive their Machines."""
 
-    def identify(self, addresses: Mapping[str, Sequence[str]]) -> dict[str, list[Installation | FailedQuery]]:
+    def identify(self, addresses: Mapping[str, Sequence[str]]) -> dict[str, list[TalosInstallation | FailedQuery]]:
         """Ask at every IP address of each host what runs there, in parallel and within a few seconds."""
         ...
 
-    def connect_to(self, expected: Installation) -> Channel:
+    def connect_to(self, expected: TalosInstallation) -> Channel:
         """Connect to the installation that gave this answer. Raise NotConnected unless the same boot of it answers."""
         ...

@@ -9,9 +9,9 @@ from typing import TypeVar
 
 from google.protobuf.empty_pb2 import Empty
 
-from guards.core.evidence import EtcdView, Member, TalosAnswer
+from guards.core.evidence import EtcdMemberInfo, EtcdView, TalosAnswer
 from guards.shared.text import printable
-from guards.shared.values import Installation
+from guards.shared.values import TalosInstallation
 from guards.talos.connection import Connection
 from guards.talos.cosi_pb2 import GetRequest, IdentitySpec, MachineStatusSpec, SystemInformationSpec
 from guards.talos.methods import (
@@ -61,7 +61,7 @@ async def query_machine(connection: Connection) -> TalosAnswer:
         hostname=hostname,
         version=version,
         boot_time=boot_time,
-        up_for=uptime,
+        uptime=uptime,
         stage=stage,
         ready=ready,
     )
@@ -77,7 +77,7 @@ async def query_hostname_and_boot_time(connection: Connection) -> tuple[str, int
     return hostname, boot_time
 
 
-async def query_installation(connection: Connection) -> Installation:
+async def query_installation(connection: Connection) -> TalosInstallation:
     """Query which host, installation and boot answer on this connection.
 
     Raises `InvalidResponse` for an invalid response, or socket, TLS and grpclib errors.
@@ -89,7 +89,9 @@ async def query_installation(connection: Connection) -> Installation:
 
     uuid = printable(_require_value("UUID", uuid), _MAX_UUID_CHARS)
     node_id = printable(_require_value("node identity", node_id), _MAX_NODE_ID_CHARS)
-    return Installation(address=connection.address, uuid=uuid, id=node_id, version=version, boot_time=boot_time)
+    return TalosInstallation(
+        address=connection.address, host_uuid=uuid, node_identity=node_id, talos_version=version, boot_time=boot_time
+    )
 
 
 async def query_etcd(connection: Connection) -> EtcdView:
@@ -110,8 +112,8 @@ async def query_etcd(connection: Connection) -> EtcdView:
 
     return EtcdView(
         member_id=status.member_id,
-        leader=status.leader,
-        learner=status.is_learner,
+        leader_id=status.leader,
+        is_learner=status.is_learner,
         errors=tuple(printable(error, _MAX_ERROR_CHARS) for error in status.errors),
         alarms=tuple(f"{_alarm_name(alarm)} of member {alarm.member_id:x}" for alarm in alarms),
         members=_parse_members(members),
@@ -169,7 +171,7 @@ async def _query_status(connection: Connection) -> tuple[str, bool]:
     return stage, is_ready
 
 
-def _parse_members(rows: Sequence[EtcdMember]) -> tuple[Member, ...]:
+def _parse_members(rows: Sequence[EtcdMember]) -> tuple[EtcdMemberInfo, ...]:
     """Return etcd's members, sorted by ID. Raise `InvalidResponse` for an empty list, or a missing or repeated ID."""
     ids = sorted(row.id for row in rows)
     has_duplicates = len(set(ids)) < len(ids)
@@ -181,10 +183,10 @@ def _parse_members(rows: Sequence[EtcdMember]) -> tuple[Member, ...]:
     return tuple(_parse_member(row) for row in ordered)
 
 
-def _parse_member(row: EtcdMember) -> Member:
+def _parse_member(row: EtcdMember) -> EtcdMemberInfo:
     hostname = printable(row.hostname, _MAX_HOSTNAME_CHARS)
     peer_urls = tuple(printable(url, _MAX_URL_CHARS) for url in row.peer_urls)
-    return Member(row.id, hostname, row.is_learner, peer_urls)
+    return EtcdMemberInfo(row.id, hostname, row.is_learner, peer_urls)
 
 
 def _alarm_name(row: EtcdMemberAlarm) -> str:

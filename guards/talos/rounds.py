@@ -11,7 +11,7 @@ from typing import Any, NamedTuple, TypeVar
 
 from guards.core.evidence import EtcdView, FailedQuery, NoAnswerReason, TalosAnswer, TalosTarget, is_ip, is_same_host
 from guards.talos.authority import inspect_certificate
-from guards.talos.connection import Connection, Limits, with_timeout
+from guards.talos.connection import Connection, TalosTimeouts, with_timeout
 from guards.talos.no_answer import classify_failure
 from guards.talos.questions import query_etcd, query_machine
 
@@ -40,7 +40,7 @@ class Responses(NamedTuple):
 
 
 async def query_all_machines(
-    targets: Sequence[TalosTarget], tls: SSLContext, port: int, limits: Limits
+    targets: Sequence[TalosTarget], tls: SSLContext, port: int, limits: TalosTimeouts
 ) -> dict[str, Responses]:
     """Query all the given machines in parallel over the Talos API, and return the results by Machine UID.
 
@@ -52,9 +52,9 @@ async def query_all_machines(
         query = _Query(target, targets, tls, port, limits)
         tasks[target.uid] = asyncio.create_task(query.run())
     if tasks:  # asyncio.wait rejects an empty collection
-        await asyncio.wait(tasks.values(), timeout=limits.round)  # does not wait for tasks that time out
+        await asyncio.wait(tasks.values(), timeout=limits.all_machines_seconds)  # does not wait for tasks that time out
 
-    message = f"no complete response within {limits.round:.3g} s, expected one from each machine"
+    message = f"no complete response within {limits.all_machines_seconds:.3g} s, expected one from each machine"
     timeout = FailedQuery(NoAnswerReason.UNREACHABLE, message)
     timed_out = Responses(machine=timeout, etcd=timeout)
     responses = {}
@@ -72,7 +72,7 @@ class _Query:
     """All machines that are being queried, to recognize a response from one of the others."""
     tls: SSLContext
     port: int
-    limits: Limits
+    limits: TalosTimeouts
 
     async def run(self) -> Responses:
         """Query all addresses of the target machine in parallel, so that a slow one cannot use up the timeout.
@@ -80,7 +80,7 @@ class _Query:
         Return the machine's own response, or else a failure, or else a different machine's response. A failure is
         preferred because a hung machine's virtual IP moves to another machine, whose response would hide the hang.
         """
-        deadline = _loop_time() + self.limits.machine
+        deadline = _loop_time() + self.limits.per_machine_seconds
         addresses = filter(is_ip, self.target.addresses)
         tasks = [asyncio.create_task(self._ask_at(address, deadline)) for address in addresses]
 
@@ -116,7 +116,7 @@ class _Query:
                 return Responses(machine=failure, etcd=failure)
             if not self._is_target(machine):
                 return Responses(machine, etcd=_wrong_machine_failure(machine, self.target))
-            if not self.target.control_plane:
+            if not self.target.is_control_plane:
                 no_etcd = FailedQuery(NoAnswerReason.NOT_ASKED, f"{address}: a worker, expected no etcd member")
                 return Responses(machine, no_etcd)
 
@@ -133,9 +133,9 @@ class _Query:
         The hostname in the response must match the queried machine's Node name. If that machine has no Node yet, any
         hostname is accepted except another machine's Node name.
         """
-        if self.target.node:
-            return is_same_host(machine.hostname, self.target.node)
-        return not any(is_same_host(machine.hostname, other.node) for other in self.targets if other.node)
+        if self.target.node_name:
+            return is_same_host(machine.hostname, self.target.node_name)
+        return not any(is_same_host(machine.hostname, other.node_name) for other in self.targets if other.node_name)
 
 
 async def _result_or_failure(connection: Connection, deadline: float, query: Coroutine[Any, Any, T]) -> T | FailedQuery:
@@ -151,7 +151,7 @@ async def _result_or_failure(connection: Connection, deadline: float, query: Cor
 
 async def _diagnose(connection: Connection, deadline: float, failure: FailedQuery) -> FailedQuery:
     """Refine an unknown-CA failure by inspecting the server's certificate. Return any other failure unchanged."""
-    if failure.why is not NoAnswerReason.UNKNOWN_AUTHORITY:
+    if failure.reason is not NoAnswerReason.UNKNOWN_AUTHORITY:
         return failure
     try:
         return await with_timeout(deadline - _loop_time(), inspect_certificate(connection, failure))
@@ -164,8 +164,8 @@ def _merge_failures(failures: Sequence[FailedQuery]) -> FailedQuery:
 
     It keeps all their messages and the most informative reason, such as DENIED over UNREACHABLE.
     """
-    ordered = sorted(failures, key=lambda failure: _PRECEDENCE.index(failure.why))
-    return FailedQuery(ordered[0].why, "; ".join(failure.text for failure in ordered))
+    ordered = sorted(failures, key=lambda failure: _PRECEDENCE.index(failure.reason))
+    return FailedQuery(ordered[0].reason, "; ".join(failure.message for failure in ordered))
 
 
 def _loop_time() -> float:
@@ -173,7 +173,7 @@ def _loop_time() -> float:
 
 
 def _wrong_machine_failure(machine: TalosAnswer, target: TalosTarget) -> FailedQuery:
-    expected = target.node or "a machine that is not another Node"
+    expected = target.node_name or "a machine that is not another Node"
     message = f"{machine.address}: {machine.hostname} answers here, expected {expected}"
     return FailedQuery(NoAnswerReason.BROKEN, message)
 

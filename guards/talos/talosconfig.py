@@ -24,26 +24,26 @@ _MAX_ROLE_CHARS = 60
 
 
 @dataclass(frozen=True, slots=True)
-class Login:
+class TalosLogin:
     """The client credential and TLS context from a valid talosconfig. Only `tls` holds the private key."""
 
     credential: Credential
-    tls: ssl.SSLContext
+    ssl_context: ssl.SSLContext
     """Presents the client certificate, and accepts only what this cluster's CA issued for the dialed address."""
 
 
-def load_talosconfig(path: Path, now: datetime) -> Login:
+def load_talosconfig(path: Path, now: datetime) -> TalosLogin:
     """Read and validate a talosconfig file. Raises NoCredential or BadCredential."""
     return validate_talosconfig(path, _read_file(path), now)
 
 
-def validate_talosconfig(path: Path, content: bytes, now: datetime) -> Login:
+def validate_talosconfig(path: Path, content: bytes, now: datetime) -> TalosLogin:
     """Validate the content of a talosconfig. `path` is used only in messages. Raises BadCredential."""
     context = _parse_current_context(path, content)
     ca = _decode_pem(path, context, "ca")
     crt = _decode_pem(path, context, "crt")
     key = _decode_pem(path, context, "key")
-    return Login(_validate_certificate(path, crt, now), _build_tls_context(path, ca, crt, key))
+    return TalosLogin(_validate_certificate(path, crt, now), _build_tls_context(path, ca, crt, key))
 
 
 def client_certificate(content: bytes) -> bytes:

@@ -4,7 +4,7 @@
         rejection = talosctl.find_rejection(BaseConfig("worker", "v1.9"), patches)
 
 This generates the base configuration (`talosctl gen config`), applies the patches (`machineconfig patch`), and checks
-the result (`validate`). There are three outcomes: None if it is valid, a `Rejection` if it is not, and the exception
+the result (`validate`). There are three outcomes: None if it is valid, a `PatchRejection` if it is not, and the exception
 `TalosctlUnavailable` if talosctl gives no verdict. A rejection's message can quote secrets, so show it only through
 `causes.describe_rejection`.
 """
@@ -49,14 +49,14 @@ class BaseConfig:
     machine_type: str
     talos_version: str
     kubernetes_version: str = ""
-    data: str = field(default="", repr=False)
+    config_text: str = field(default="", repr=False)
     """The text of a complete Talos configuration to patch. If empty, a configuration is generated."""
-    bare_metal: bool = True
+    is_bare_metal: bool = True
     """Whether to validate for bare metal. A missing install disk is not reported, because Sidero may add it."""
 
 
 @dataclass(frozen=True, slots=True)
-class Rejection:
+class PatchRejection:
     """Why talosctl rejects a patched configuration, and which patch is to blame."""
 
     patch_index: int
@@ -89,14 +89,14 @@ class Talosctl:
             raise TalosctlUnavailable(f"{self._program} printed no version")
         return match[0]
 
-    def find_rejection(self, base: BaseConfig, patches: Sequence[str]) -> Rejection | None:
+    def find_rejection(self, base: BaseConfig, patches: Sequence[str]) -> PatchRejection | None:
         """Return why Talos rejects this configuration with these patches, or None."""
         message = self._validation_error(base, patches)
         if not message:
             return None
 
         # If talosctl rejects even its own unpatched configuration, its error says nothing about the patches.
-        generated_config = replace(base, data="")
+        generated_config = replace(base, config_text="")
         if self._validation_error(generated_config, patches=()):
             raise TalosctlUnavailable(
                 f"talosctl {self.version} rejects a configuration that it generated; use another version"
@@ -106,7 +106,7 @@ class Talosctl:
         culprit = len(patches) - 1
         while culprit >= 0 and self._validation_error(base, patches[:culprit]) == message:
             culprit -= 1
-        return Rejection(culprit, message)
+        return PatchRejection(culprit, message)
 
     def knows_all_keys(self, document: str) -> bool:
         """Return whether talosctl recognizes every key in a Talos config document. Invalid values are ignored."""
@@ -117,8 +117,8 @@ class Talosctl:
         """Return the name of the file with the unpatched configuration, which is created on first use."""
         if base not in self._base_files:
             name = f"base-{len(self._base_files)}.yaml"
-            if base.data:
-                self._write(name, base.data)
+            if base.config_text:
+                self._write(name, base.config_text)
             else:
                 self._generate(base, name)
             self._base_files[base] = name
@@ -154,7 +154,7 @@ class Talosctl:
 
         process = self._run("machineconfig", "patch", self._base_file(base), *flags, "--output", "patched.yaml")
         if process.returncode == _EXIT_VALID:
-            mode = "metal" if base.bare_metal else "cloud"
+            mode = "metal" if base.is_bare_metal else "cloud"
             process = self._run("validate", "--mode", mode, "--config", "patched.yaml")
 
         has_crashed = process.returncode not in (_EXIT_VALID, _EXIT_INVALID)

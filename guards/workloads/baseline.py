@@ -13,7 +13,7 @@ What is expected afterwards depends on the owner, and `Workload.ready` holds the
 from dataclasses import replace
 from datetime import timedelta
 
-from guards.core.workloads import Baseline, Workload
+from guards.core.workloads import Workload, WorkloadBaseline
 from guards.workloads.controllers import CONTROLLER_KINDS, DAEMON_SET, Controller, controller_of
 from guards.workloads.needs import HOSTNAME_LABEL, NodeCapabilities, NodeRequirements, label_key
 from guards.workloads.pods import Pod
@@ -27,7 +27,7 @@ MIN_READY_TIME = timedelta(seconds=10)
 """How long a pod must have been Ready to count as working. A newer pod may be about to crash."""
 
 
-def read_node_baseline(view: WorkloadView, node_name: str) -> Baseline:
+def read_node_baseline(view: WorkloadView, node_name: str) -> WorkloadBaseline:
     """Return the Node's baseline, with the DaemonSets first."""
     node = view.node(node_name)
     pods_by_owner: dict[tuple[str, str, str], list[Pod]] = {}
@@ -48,36 +48,38 @@ def read_node_baseline(view: WorkloadView, node_name: str) -> Baseline:
         by_name[name] = workload
 
     workloads = sorted(by_name.values(), key=lambda workload: (workload.kind != DAEMON_SET, str(workload)))
-    return Baseline(
-        node=node_name,
+    return WorkloadBaseline(
+        node_name=node_name,
         hostname=node.labels.get(HOSTNAME_LABEL, ""),
         read_at=view.now.replace(microsecond=0),
         workloads=tuple(workloads[:MAX_WORKLOADS]),
-        omitted=len(workloads[MAX_WORKLOADS:]),
+        omitted_count=len(workloads[MAX_WORKLOADS:]),
     )
 
 
 def _is_reliably_ready(pod: Pod) -> bool:
-    if not pod.works:
+    if not pod.is_healthy:
         return False
-    if pod.ready_for is None:  # it is Ready, but does not say since when
+    if pod.ready_duration is None:  # it is Ready, but does not say since when
         return True
-    # If the Node's clock is ahead, `ready_for` is negative. Such a pod must not be left out of the baseline.
-    return abs(pod.ready_for) >= MIN_READY_TIME
+    # If the Node's clock is ahead, `ready_duration` is negative. Such a pod must not be left out of the baseline.
+    return abs(pod.ready_duration) >= MIN_READY_TIME
 
 
 def _build_workload(view: WorkloadView, node: NodeCapabilities, pods: list[Pod]) -> Workload | None:
     """Return what is expected of the owner of these pods, or None if nothing is."""
     needs = NodeRequirements()
     for pod in pods:
-        needs |= pod.needs
+        needs |= pod.node_requirements
 
-    pod = max(pods, key=lambda pod: pod.is_recreated)  # prefer a long-running pod to one that only does a job
+    pod = max(
+        pods, key=lambda pod: pod.is_recreated_on_eviction
+    )  # prefer a long-running pod to one that only does a job
     owner = Workload(kind=pod.owner_kind, namespace=pod.namespace, name=pod.owner_name)
     owner = _with_needs(owner, needs, node)
-    if not pod.is_recreated:
+    if not pod.is_recreated_on_eviction:
         # A pod such as a Job's need not come back, but its next run needs the same labels and resources.
-        if owner.labels or owner.resources:
+        if owner.required_node_labels or owner.extended_resource_names:
             return owner
         return None
 
@@ -93,7 +95,7 @@ def _build_workload(view: WorkloadView, node: NodeCapabilities, pods: list[Pod])
     selector = _owner_selector(pod)
     peers = pods_of_owner(view, owner.kind, owner.namespace, owner.name, selector)
     ready = sum(map(_is_reliably_ready, peers))
-    return replace(owner, ready=ready, broken=len(peers) - ready, selector=selector)
+    return replace(owner, required_ready_count=ready, previously_broken_count=len(peers) - ready, pod_selector=selector)
 
 
 def _build_controller_workload(
@@ -102,8 +104,10 @@ def _build_controller_workload(
     """Return the baseline entry for a DaemonSet, Deployment or StatefulSet."""
     if controller.kind == DAEMON_SET:
         # Kubernetes replaces the node affinity of a DaemonSet's pod, so only the template has the original.
-        needs |= controller.needs
-        is_for_this_node_only = controller.needs.names_node(node.name) or _is_tied_to_node(node, needs)
+        needs |= controller.node_requirements
+        is_for_this_node_only = controller.node_requirements.selects_node_by_name(node.name) or _is_tied_to_node(
+            node, needs
+        )
         ready = 0 if is_for_this_node_only else 1  # the number of its pods that the successor must have
         broken = 0
     else:
@@ -114,9 +118,9 @@ def _build_controller_workload(
         kind=controller.kind,
         namespace=controller.namespace,
         name=controller.name,
-        ready=ready,
-        broken=broken,
-        template=controller.template,
+        required_ready_count=ready,
+        previously_broken_count=broken,
+        node_selection_hash=controller.scheduling_digest,
     )
     return _with_needs(workload, needs, node)
 
@@ -132,9 +136,9 @@ def _count_working_replicas(view: WorkloadView, node: NodeCapabilities, controll
     else:
         pods = pods_of_controller_on(view, controller, node.name)
 
-    ready = controller.ready
+    ready = controller.ready_replicas
     for pod in pods:
-        is_reported_ready = pod.ready_for is not None
+        is_reported_ready = pod.ready_duration is not None
         if is_reported_ready and not _is_reliably_ready(pod):
             ready -= 1
     ready = min(ready, controller.replicas)  # the extra pods of a rolling update need not come back
@@ -145,7 +149,7 @@ def _is_tied_to_node(node: NodeCapabilities, needs: NodeRequirements) -> bool:
     """Return whether these needs select the Node by a value that its successor is not expected to have."""
     for requirement in needs.labels:
         requires_value = "=" in requirement
-        if requires_value and node.has_label(requirement) and node.is_volatile(label_key(requirement)):
+        if requires_value and node.has_label(requirement) and node.is_volatile_label(label_key(requirement)):
             return True
     return False
 
@@ -159,17 +163,19 @@ def _with_needs(workload: Workload, needs: NodeRequirements, node: NodeCapabilit
     for requirement in needs.labels:
         key = label_key(requirement)
         if key != HOSTNAME_LABEL and node.has_label(requirement):
-            labels.add(key if node.is_volatile(key) else requirement)
+            labels.add(key if node.is_volatile_label(key) else requirement)
 
-    resources = needs.resources & node.resources
-    return replace(workload, labels=tuple(sorted(labels)), resources=tuple(sorted(resources)))
+    resources = needs.resource_names & node.resource_names
+    return replace(
+        workload, required_node_labels=tuple(sorted(labels)), extended_resource_names=tuple(sorted(resources))
+    )
 
 
 def _merge_needs(workload: Workload, other: Workload) -> Workload:
     """Return the workload with the labels and resources of both entries."""
-    labels = sorted({*workload.labels, *other.labels})
-    resources = sorted({*workload.resources, *other.resources})
-    return replace(workload, labels=tuple(labels), resources=tuple(resources))
+    labels = sorted({*workload.required_node_labels, *other.required_node_labels})
+    resources = sorted({*workload.extended_resource_names, *other.extended_resource_names})
+    return replace(workload, required_node_labels=tuple(labels), extended_resource_names=tuple(resources))
 
 
 def _owner_selector(pod: Pod) -> str:

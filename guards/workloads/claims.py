@@ -6,7 +6,7 @@ and its pod stays Pending. Such a claim is "stranded".
 
 from dataclasses import dataclass
 
-from guards.core.workloads import Baseline
+from guards.core.workloads import WorkloadBaseline
 from guards.storage.affinity import AffinityTerm
 from guards.storage.unguarded.decision import BoundVolume, VolumePolicy, may_be_lost
 from guards.storage.unguarded.drivers import CephLocations, DataLocation, identify_backend
@@ -20,7 +20,7 @@ class StrandedClaim:
     """A PersistentVolumeClaim that is bound to a local volume of the replaced Node."""
 
     name: str
-    node: str
+    old_node_name: str
     """The replaced Node."""
     may_be_deleted: bool
     """Whether the config file declares its data disposable, or waives its loss."""
@@ -29,39 +29,41 @@ class StrandedClaim:
 
 
 def find_stranded_claims(
-    view: WorkloadView, baseline: Baseline, successor: NodeCapabilities, pod: Pod, policy: VolumePolicy
+    view: WorkloadView, baseline: WorkloadBaseline, successor: NodeCapabilities, pod: Pod, policy: VolumePolicy
 ) -> list[StrandedClaim]:
     """Return the Pending pod's claims whose volumes are pinned to the baseline's Node."""
     if not pod.awaits_volumes:
         return []
 
     # If the pod is scheduled, its Node matches the volumes' affinity, and so may still have their data.
-    may_be_intact = successor.name == baseline.node or bool(pod.node)
+    may_be_intact = successor.name == baseline.node_name or bool(pod.node_name)
     stranded = []
-    for claim in pod.claims:
+    for claim in pod.claim_names:
         # A successor can have the old Node's name, and a claim that was created for it has new data.
         volume = view.volume_of(pod.namespace, claim, created_before=baseline.read_at)
-        if volume is None or not volume.terms:
+        if volume is None or not volume.node_affinity_terms:
             continue
-        if not all(_selects_only_the_old_node(term, baseline) for term in volume.terms):
+        if not all(_selects_only_the_old_node(term, baseline) for term in volume.node_affinity_terms):
             continue
-        if not pod.node and successor.matches_any_term(volume.terms):
+        if not pod.node_name and successor.matches_any_term(volume.node_affinity_terms):
             continue  # the volume fits the successor, so the pod is unscheduled for another reason
 
         backend = identify_backend(volume.source, node_addresses=set(), cephs=CephLocations())
-        if backend.place is DataLocation.EXTERNAL:
+        if backend.data_location is DataLocation.EXTERNAL:
             continue  # the data is on external storage, in a zone that happens to have the Node's name
 
-        bound = BoundVolume(volume, backend, frozenset({baseline.node}), is_located=True)
+        bound = BoundVolume(volume, backend, frozenset({baseline.node_name}), is_on_existing_node=True)
         may_be_deleted = may_be_lost(bound, policy)
-        stranded.append(StrandedClaim(claim, baseline.node, may_be_deleted=may_be_deleted, may_be_intact=may_be_intact))
+        stranded.append(
+            StrandedClaim(claim, baseline.node_name, may_be_deleted=may_be_deleted, may_be_intact=may_be_intact)
+        )
     return stranded
 
 
-def _selects_only_the_old_node(term: AffinityTerm, baseline: Baseline) -> bool:
+def _selects_only_the_old_node(term: AffinityTerm, baseline: WorkloadBaseline) -> bool:
     """Return whether a term of a volume's node affinity requires the old Node's name or hostname."""
-    old_names = (baseline.node, baseline.hostname)
-    for _key, operator, values in (*term.labels, *term.fields):
+    old_names = (baseline.node_name, baseline.hostname)
+    for _key, operator, values in (*term.match_expressions, *term.match_fields):
         if operator == "In" and len(values) == 1 and values[0] in old_names:
             return True
     return False

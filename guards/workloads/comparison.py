@@ -20,7 +20,7 @@ from collections.abc import Iterable, Iterator
 from dataclasses import dataclass
 from itertools import islice
 
-from guards.core.workloads import Baseline, Comparison, Regression, Workload
+from guards.core.workloads import BaselineComparison, Regression, Workload, WorkloadBaseline
 from guards.shared.preconditions import is_waived
 from guards.storage.unguarded.decision import VolumePolicy
 from guards.workloads import messages
@@ -39,7 +39,7 @@ class _Context:
     """The inputs of one comparison."""
 
     view: WorkloadView
-    baseline: Baseline
+    baseline: WorkloadBaseline
     successor: NodeCapabilities
     policy: VolumePolicy
 
@@ -47,9 +47,13 @@ class _Context:
         return is_waived(self.policy.waivers, "workload", name)
 
 
-def find_regressions(view: WorkloadView, comparison: Comparison, policy: VolumePolicy) -> tuple[Regression, ...]:
+def find_regressions(
+    view: WorkloadView, comparison: BaselineComparison, policy: VolumePolicy
+) -> tuple[Regression, ...]:
     """Return the first few regressions that are not waived, beginning with the DaemonSets."""
-    context = _Context(view, baseline=comparison.baseline, successor=view.node(comparison.node), policy=policy)
+    context = _Context(
+        view, baseline=comparison.baseline, successor=view.node(comparison.successor_node_name), policy=policy
+    )
     return tuple(islice(_distinct_regressions(context), MAX_REGRESSIONS))
 
 
@@ -60,8 +64,8 @@ def _distinct_regressions(context: _Context) -> Iterator[Regression]:
         if context.waives(f"{workload.namespace}/{workload.name}"):
             continue
         for regression in _check_workload(context, workload):
-            if regression.name not in reported and not context.waives(regression.name):
-                reported.add(regression.name)
+            if regression.waiver_name not in reported and not context.waives(regression.waiver_name):
+                reported.add(regression.waiver_name)
                 yield regression
 
 
@@ -86,7 +90,7 @@ def _check_workload(context: _Context, workload: Workload) -> Iterator[Regressio
 
 def _must_run_again(workload: Workload) -> bool:
     """Return whether the baseline expects Ready pods. It expects none of a Job, or of a DaemonSet for one Node."""
-    return bool(workload.ready)
+    return bool(workload.required_ready_count)
 
 
 def _is_for_old_node_only(context: _Context, workload: Workload, controller: Controller) -> bool:
@@ -106,19 +110,19 @@ def _find_renamed_controllers(context: _Context, workload: Workload) -> list[Con
 def _check_daemon_set(context: _Context, workload: Workload, daemon_set: Controller) -> Iterator[Regression]:
     """Yield a regression if the DaemonSet should have a working pod on the successor, and has none."""
     pods = _daemon_pods(context, daemon_set)
-    if any(pod.works for pod in pods):
+    if any(pod.is_healthy for pod in pods):
         return
     if pods:
-        yield messages.broken_pod(daemon_set, "does not work on the new Node", pods[0], claims=[])
+        yield messages.broken_pod_regression(daemon_set, "does not work on the new Node", pods[0], claims=[])
         return
     if not _must_run_again(workload):
         return  # it was meant for the old Node alone
-    has_new_placement = daemon_set.template != workload.template
+    has_new_placement = daemon_set.scheduling_digest != workload.node_selection_hash
     if has_new_placement and daemon_set.has_all_pods:
         return  # an update has taken it off this Node
-    if any(_lacks_a_waived_label(context, label) for label in workload.labels):
+    if any(_lacks_a_waived_label(context, label) for label in workload.required_node_labels):
         return  # the user has accepted the loss of a label without which it cannot run here
-    yield messages.missing_daemon(daemon_set, context.successor)
+    yield messages.missing_daemon_regression(daemon_set, context.successor)
 
 
 def _daemon_pods(context: _Context, daemon_set: Controller) -> list[Pod]:
@@ -127,7 +131,11 @@ def _daemon_pods(context: _Context, daemon_set: Controller) -> list[Pod]:
     if pods:
         return pods
     unscheduled = context.view.unscheduled_pods(daemon_set.namespace)
-    return [pod for pod in unscheduled if daemon_set.owns(pod) and pod.needs.names_node(context.successor.name)]
+    return [
+        pod
+        for pod in unscheduled
+        if daemon_set.owns(pod) and pod.node_requirements.selects_node_by_name(context.successor.name)
+    ]
 
 
 def _lacks_a_waived_label(context: _Context, label: str) -> bool:
@@ -138,24 +146,24 @@ def _check_replicas(context: _Context, workload: Workload, controller: Controlle
     """Yield a regression if a Deployment or StatefulSet has fewer working pods than in the baseline."""
     # After a scale-down, the pods that were broken already may be among those that remain.
     # If 4 of 5 pods worked and `replicas` is now 3, the broken pod may be one of the 3, so only 2 must work.
-    healthy_replicas = max(controller.replicas - workload.broken, 1)
-    expected = min(workload.ready, controller.replicas, healthy_replicas)
+    healthy_replicas = max(controller.replicas - workload.previously_broken_count, 1)
+    expected = min(workload.required_ready_count, controller.replicas, healthy_replicas)
 
-    ready = controller.ready
+    ready = controller.ready_replicas
     for pod in pods_of_controller_on(context.view, controller, context.successor.name):
-        is_reported_ready = pod.ready_for is not None
-        if is_reported_ready and not pod.works:
+        is_reported_ready = pod.ready_duration is not None
+        if is_reported_ready and not pod.is_healthy:
             ready = max(ready - 1, 0)  # the status counts a pod between two crashes as Ready
 
     if ready >= expected:
         return
 
     problem = messages.describe_ready_count(ready, expected)
-    broken = [pod for pod in pods_of_controller(context.view, controller) if not pod.works]
+    broken = [pod for pod in pods_of_controller(context.view, controller) if not pod.is_healthy]
     if broken:
         yield _report_broken_pod(context, controller, problem, broken)
     else:
-        yield messages.missing_replica(controller, problem)
+        yield messages.missing_replica_regression(controller, problem)
 
 
 def _check_other_owner(context: _Context, workload: Workload) -> Iterator[Regression]:
@@ -163,58 +171,63 @@ def _check_other_owner(context: _Context, workload: Workload) -> Iterator[Regres
     if not _must_run_again(workload):
         # A Job may have finished, but its next run needs the same labels and resources.
         recorded = NodeRequirements(
-            mandatory_labels=frozenset(workload.labels), resources=frozenset(workload.resources)
+            mandatory_labels=frozenset(workload.required_node_labels),
+            resource_names=frozenset(workload.extended_resource_names),
         )
         yield from _check_node_requirements(context, workload, [recorded])
         return
 
-    pods = pods_of_owner(context.view, workload.kind, workload.namespace, workload.name, workload.selector)
-    yield from _check_node_requirements(context, workload, [pod.needs for pod in pods])
-    broken = [pod for pod in pods if not pod.works]
+    pods = pods_of_owner(context.view, workload.kind, workload.namespace, workload.name, workload.pod_selector)
+    yield from _check_node_requirements(context, workload, [pod.node_requirements for pod in pods])
+    broken = [pod for pod in pods if not pod.is_healthy]
     ready = len(pods) - len(broken)
 
     # The owner's desired replicas are unknown. If fewer pods are Ready but no more are broken, assume a scale-down.
-    if ready < workload.ready and len(broken) > workload.broken:
-        yield _report_broken_pod(context, workload, messages.describe_ready_count(ready, workload.ready), broken)
+    if ready < workload.required_ready_count and len(broken) > workload.previously_broken_count:
+        yield _report_broken_pod(
+            context, workload, messages.describe_ready_count(ready, workload.required_ready_count), broken
+        )
 
 
 def _report_broken_pod(context: _Context, owner: Workload | Controller, problem: str, broken: list[Pod]) -> Regression:
     """Name the pod that the replacement has most likely broken: one on the successor, or else an unscheduled one."""
-    on_successor = [pod for pod in broken if pod.node == context.successor.name]
-    unscheduled = [pod for pod in broken if not pod.node]
+    on_successor = [pod for pod in broken if pod.node_name == context.successor.name]
+    unscheduled = [pod for pod in broken if not pod.node_name]
     suspects = on_successor or unscheduled or broken
     pod = min(suspects, key=lambda pod: pod.name)
     claims = find_stranded_claims(context.view, context.baseline, context.successor, pod, context.policy)
-    return messages.broken_pod(owner, problem, pod, claims)
+    return messages.broken_pod_regression(owner, problem, pod, claims)
 
 
 def _current_needs(context: _Context, controller: Controller) -> Iterator[NodeRequirements]:
     """Yield the requirements of the pod template, and then of each pod, since an admission webhook may add some."""
-    yield controller.needs
+    yield controller.node_requirements
     # A DaemonSet can have too many pods to list, and its pod on the successor is checked anyway.
     if controller.kind != DAEMON_SET:
         for pod in pods_of_controller(context.view, controller):
-            yield pod.needs
+            yield pod.node_requirements
 
 
 def _check_node_requirements(
     context: _Context, workload: Workload, current_needs: Iterable[NodeRequirements]
 ) -> Iterator[Regression]:
     """Yield a regression for each recorded label or resource that the successor lacks and the workload still needs."""
-    lost_labels = [label for label in workload.labels if not context.successor.has_label(label)]
-    lost_resources = [resource for resource in workload.resources if resource not in context.successor.resources]
+    lost_labels = [label for label in workload.required_node_labels if not context.successor.has_label(label)]
+    lost_resources = [
+        resource for resource in workload.extended_resource_names if resource not in context.successor.resource_names
+    ]
     if not lost_labels and not lost_resources:
         return  # this saves the request for the current needs
 
     unmet_keys: set[str] = set()
     requested: set[str] = set()
     for needs in current_needs:
-        unmet_keys |= needs.unmet_keys(context.successor)
-        requested |= needs.resources
+        unmet_keys |= needs.missing_label_keys(context.successor)
+        requested |= needs.resource_names
 
     for label in lost_labels:
         if label_key(label) in unmet_keys:
-            yield messages.lost_label(workload, context.successor, label)
+            yield messages.lost_label_regression(workload, context.successor, label)
     for resource in lost_resources:
         if resource in requested:
-            yield messages.lost_resource(workload, context.successor, resource)
+            yield messages.lost_resource_regression(workload, context.successor, resource)

@@ -40,16 +40,16 @@ class Controller:
     is_deleting: bool
     replicas: int
     """`spec.replicas`. Not meaningful for a DaemonSet."""
-    ready: int
+    ready_replicas: int
     """`status.readyReplicas`. Not meaningful for a DaemonSet."""
     has_all_pods: bool
     """For a DaemonSet, whether every Node that its current spec selects has a pod."""
     selector: Selector
-    template: str
+    scheduling_digest: str
     """A digest of the fields of the pod template that select its Nodes."""
-    needs: NodeRequirements
+    node_requirements: NodeRequirements
     """What the pod template requires of a Node."""
-    failure: str
+    pod_creation_error: str
     """Why it cannot create a pod, if its status has a reason."""
 
     def __str__(self) -> str:
@@ -83,12 +83,12 @@ def read_controller(manifest: Object, kind: str) -> Controller:
         created_at=get_time(manifest, "metadata", "creationTimestamp"),
         is_deleting=is_deleting(manifest),
         replicas=get_replicas(manifest, "spec", "replicas"),
-        ready=get_int(status, "readyReplicas") or 0,
+        ready_replicas=get_int(status, "readyReplicas") or 0,
         has_all_pods=is_observed and has_all_pods,
         selector=get_selector(manifest, "spec", "selector"),
-        template=_digest_placement(pod_spec),
-        needs=read_node_requirements(pod_spec),
-        failure=failure,
+        scheduling_digest=_digest_placement(pod_spec),
+        node_requirements=read_node_requirements(pod_spec),
+        pod_creation_error=failure,
     )
 
 

@@ -19,18 +19,20 @@ def describe_ready_count(ready: int, expected: int) -> str:
     return f"has {ready} of {expected} pods Ready"
 
 
-def broken_pod(owner: Workload | Controller, problem: str, pod: Pod, claims: Sequence[StrandedClaim]) -> Regression:
+def broken_pod_regression(
+    owner: Workload | Controller, problem: str, pod: Pod, claims: Sequence[StrandedClaim]
+) -> Regression:
     """Return the regression for a pod that is not Ready, with a remedy for each of its stranded claims."""
-    state = f"on Node {pod.node} is not Ready" if pod.node else "is not scheduled"
-    text = f"{owner} {problem}; pod {pod.name} {state} ({printable(pod.reason, MAX_QUOTE_CHARS)})"
+    state = f"on Node {pod.node_name} is not Ready" if pod.node_name else "is not scheduled"
+    text = f"{owner} {problem}; pod {pod.name} {state} ({printable(pod.unhealthy_reason, MAX_QUOTE_CHARS)})"
     remedies = [_suggest_kubectl_describe("pod", pod.name, pod.namespace)]
     for claim in claims:
-        text += f", and its claim {pod.namespace}/{claim.name} is bound to a volume of the replaced Node {claim.node}"
+        text += f", and its claim {pod.namespace}/{claim.name} is bound to a volume of the replaced Node {claim.old_node_name}"
         remedies.append(_claim_remedy(pod, claim))
-    return Regression(f"{owner.namespace}/{owner.name}", text, node=pod.node, remedies=tuple(remedies))
+    return Regression(f"{owner.namespace}/{owner.name}", text, node_name=pod.node_name, remedies=tuple(remedies))
 
 
-def missing_daemon(daemon_set: Controller, node: NodeCapabilities) -> Regression:
+def missing_daemon_regression(daemon_set: Controller, node: NodeCapabilities) -> Regression:
     """Return the regression for a DaemonSet without a pod on the new Node. Taints are a likely cause."""
     text = f"{daemon_set} has no pod on Node {node.name}"
     if node.taints:
@@ -38,18 +40,18 @@ def missing_daemon(daemon_set: Controller, node: NodeCapabilities) -> Regression
     return _controller_regression(daemon_set, text)
 
 
-def missing_replica(controller: Controller, problem: str) -> Regression:
+def missing_replica_regression(controller: Controller, problem: str) -> Regression:
     """Return the regression for a controller that has not created enough pods."""
-    cause = printable(controller.failure, MAX_QUOTE_CHARS) or "no further pod has been created"
+    cause = printable(controller.pod_creation_error, MAX_QUOTE_CHARS) or "no further pod has been created"
     return _controller_regression(controller, f"{controller} {problem}: {cause}")
 
 
-def lost_label(workload: Workload, node: NodeCapabilities, label: str) -> Regression:
+def lost_label_regression(workload: Workload, node: NodeCapabilities, label: str) -> Regression:
     text = f"Node {node.name} lacks the label {printable(label, MAX_QUOTE_CHARS)}, which {workload} required"
     return Regression(f"label/{label_key(label)}", text, remedies=(_suggest_kubectl_describe("node", node.name),))
 
 
-def lost_resource(workload: Workload, node: NodeCapabilities, resource: str) -> Regression:
+def lost_resource_regression(workload: Workload, node: NodeCapabilities, resource: str) -> Regression:
     text = f"Node {node.name} offers no {resource}, which {workload} used"
     return Regression(f"resource/{resource}", text, remedies=(_suggest_kubectl_describe("node", node.name),))
 

@@ -18,8 +18,8 @@ from guards.checks.session import WorkloadCluster
 from guards.core.workloads import (
     COMPARISON_STABLE_FOR,
     MAX_READING_AGE,
+    BaselineComparison,
     BaselineReading,
-    Comparison,
     ComparisonReading,
     WorkloadQueries,
     WorkloadReadings,
@@ -61,14 +61,14 @@ class WorkloadMonitor:
     The step's thread calls `ask` and `readings`, and one other thread calls `refresh`.
     """
 
-    sessions: SessionFactory
+    session_factory: SessionFactory
     parameters: Parameters
     clock: Clock
-    wake: Callable[[], object] = lambda: None
+    on_new_reading: Callable[[], object] = lambda: None
     """Called when an answer arrives that can change a decision."""
     _queries: WorkloadQueries = field(default_factory=WorkloadQueries)
     _baselines: dict[str, BaselineReading] = field(default_factory=dict)
-    _comparisons: dict[Comparison, ComparisonReading] = field(default_factory=dict)
+    _comparisons: dict[BaselineComparison, ComparisonReading] = field(default_factory=dict)
 
     def ask(self, queries: WorkloadQueries) -> None:
         """Replace the queries that the background thread answers."""
@@ -91,15 +91,15 @@ class WorkloadMonitor:
         queries = self._queries
         for comparison in self._comparisons.keys() - set(queries.comparisons):
             del self._comparisons[comparison]
-        for node in self._baselines.keys() - set(queries.nodes):
+        for node in self._baselines.keys() - set(queries.baseline_node_names):
             del self._baselines[node]
 
         for comparison in queries.comparisons:
             self._refresh_comparison(comparison)
-        for node in queries.nodes:
+        for node in queries.baseline_node_names:
             self._refresh_baseline(node)
 
-    def _refresh_comparison(self, comparison: Comparison) -> None:
+    def _refresh_comparison(self, comparison: BaselineComparison) -> None:
         """Repeat the comparison if it is due, and wake the step if the result has changed."""
         previous = self._comparisons.get(comparison)
         if previous and self.clock.now() < _next_read_time(previous):
@@ -109,14 +109,14 @@ class WorkloadMonitor:
         result = self._read(partial(find_regressions, comparison=comparison, policy=policy))
         now = self.clock.now()
         if isinstance(result, str):
-            reading = ComparisonReading(read_at=now, since=now, error=result)
+            reading = ComparisonReading(read_at=now, same_result_since=now, error=result)
         else:
-            reading = ComparisonReading(read_at=now, since=now, regressions=result)
+            reading = ComparisonReading(read_at=now, same_result_since=now, regressions=result)
 
         reading = reading.merge_with_previous(previous)
         self._comparisons[comparison] = reading
         if previous is None or _decision_inputs(previous) != _decision_inputs(reading):
-            self.wake()
+            self.on_new_reading()
 
     def _refresh_baseline(self, node: str) -> None:
         """Read the Node's baseline if that is due. A failed read is repeated sooner than a successful one."""
@@ -135,12 +135,12 @@ class WorkloadMonitor:
 
         self._baselines[node] = reading
         if previous is None or _has_usability_changed(previous, reading):
-            self.wake()
+            self.on_new_reading()
 
     def _read(self, evaluate: Callable[[WorkloadView], T]) -> T | str:
         """Call `evaluate` with a fresh view of the cluster. Return its result, or an error message."""
         try:
-            with self.sessions() as client:
+            with self.session_factory() as client:
                 server_time = self.clock.now() + self.clock.server_ahead()
                 return evaluate(WorkloadReader(client, server_time))
         except Exception as error:  # a bug must hold the rollout, not end the thread unnoticed
@@ -149,10 +149,10 @@ class WorkloadMonitor:
 
 def _next_read_time(reading: ComparisonReading) -> datetime:
     """Return when to repeat a comparison: soon after a change, and as soon as it can count as stable."""
-    if reading.read_at - reading.since >= SLOW_DOWN_AFTER:
+    if reading.read_at - reading.same_result_since >= SLOW_DOWN_AFTER:
         return reading.read_at + LONG_PAUSE
-    if reading.passes and not reading.is_stable:
-        return min(reading.read_at + SHORT_PAUSE, reading.since + COMPARISON_STABLE_FOR)
+    if reading.is_passing and not reading.is_stable:
+        return min(reading.read_at + SHORT_PAUSE, reading.same_result_since + COMPARISON_STABLE_FOR)
     return reading.read_at + SHORT_PAUSE
 
 
@@ -164,4 +164,4 @@ def _has_usability_changed(previous: BaselineReading, current: BaselineReading) 
 
 def _decision_inputs(reading: ComparisonReading) -> object:
     """Return the parts of a reading whose change can alter the gate's decision."""
-    return reading.since, reading.is_stable, [regression.name for regression in reading.regressions]
+    return reading.same_result_since, reading.is_stable, [regression.waiver_name for regression in reading.regressions]

@@ -22,7 +22,7 @@ class NodeCapabilities:
 
     name: str
     labels: Mapping[str, str]
-    resources: frozenset[str]
+    resource_names: frozenset[str]
     """The names of its extended resources and huge pages, such as `nvidia.com/gpu`."""
     taints: tuple[str, ...]
 
@@ -38,7 +38,7 @@ class NodeCapabilities:
         node = Node(self.name, self.labels, ready=True)
         return any(term.selects(node) for term in terms)
 
-    def is_volatile(self, key: str) -> bool:
+    def is_volatile_label(self, key: str) -> bool:
         """Return whether a successor is expected to have another value for this label of the Node."""
         is_node_name = self.labels[key] in (self.name, self.labels.get(HOSTNAME_LABEL))
         return is_node_name or bool(_VOLATILE_KEY.search(key))
@@ -50,38 +50,38 @@ class NodeRequirements:
 
     mandatory_labels: frozenset[str] = frozenset()
     """The labels that the Node must have in any case, each as `KEY` or `KEY=VALUE`."""
-    terms: tuple[AffinityTerm, ...] = ()
+    node_affinity_terms: tuple[AffinityTerm, ...] = ()
     """The alternatives of the required node affinity."""
-    resources: frozenset[str] = frozenset()
+    resource_names: frozenset[str] = frozenset()
     """The names of the extended resources and huge pages that the pod requests."""
 
     def __or__(self, other: "NodeRequirements") -> "NodeRequirements":
         return NodeRequirements(
             mandatory_labels=self.mandatory_labels | other.mandatory_labels,
-            terms=self.terms + other.terms,
-            resources=self.resources | other.resources,
+            node_affinity_terms=self.node_affinity_terms + other.node_affinity_terms,
+            resource_names=self.resource_names | other.resource_names,
         )
 
     @property
     def labels(self) -> frozenset[str]:
         """The mandatory labels and those of all alternatives, each as `KEY`, or as `KEY=VALUE|VALUE`."""
         labels = set(self.mandatory_labels)
-        for term in self.terms:
-            for key, operator, values in term.labels:
+        for term in self.node_affinity_terms:
+            for key, operator, values in term.match_expressions:
                 if operator == "In":
                     labels.add(f"{key}={'|'.join(values)}")
                 elif operator in ("Exists", "Gt", "Lt"):
                     labels.add(key)
         return frozenset(labels)
 
-    def names_node(self, name: str) -> bool:
+    def selects_node_by_name(self, name: str) -> bool:
         """Return whether the node affinity selects this Node by its name."""
-        return any(("metadata.name", "In", (name,)) in term.fields for term in self.terms)
+        return any(("metadata.name", "In", (name,)) in term.match_fields for term in self.node_affinity_terms)
 
-    def unmet_keys(self, node: NodeCapabilities) -> set[str]:
+    def missing_label_keys(self, node: NodeCapabilities) -> set[str]:
         """Return the keys of the missing labels that keep the pod from being scheduled on this Node."""
         labels = self.labels
-        if node.matches_any_term(self.terms):
+        if node.matches_any_term(self.node_affinity_terms):
             labels = self.mandatory_labels  # one alternative is met, so the others do not matter
         return {label_key(label) for label in labels if not node.has_label(label)}
 
@@ -95,7 +95,7 @@ def read_node_capabilities(node: Object) -> NodeCapabilities:
     return NodeCapabilities(
         name=require_str(node, "metadata", "name"),
         labels=get_metadata_map(node, "labels"),
-        resources=frozenset(_special_resources(get_dict(node, "status", "allocatable"))),
+        resource_names=frozenset(_special_resources(get_dict(node, "status", "allocatable"))),
         taints=tuple(f"{get_str(taint, 'key')}:{get_str(taint, 'effect')}" for taint in taints),
     )
 
@@ -109,8 +109,8 @@ def read_node_requirements(pod_spec: Object) -> NodeRequirements:
     terms = get_list(pod_spec, "affinity", "nodeAffinity", _REQUIRED_AFFINITY, "nodeSelectorTerms")
     return NodeRequirements(
         mandatory_labels=frozenset(_mandatory_labels(pod_spec)),
-        terms=tuple(map(parse_affinity_term, terms)),
-        resources=frozenset(resources),
+        node_affinity_terms=tuple(map(parse_affinity_term, terms)),
+        resource_names=frozenset(resources),
     )
 
 

@@ -43,25 +43,25 @@ class Pod:
 
     namespace: str
     name: str
-    node: str
+    node_name: str
     labels: Mapping[str, str]
     owner_kind: str
     """In the form of `Workload.kind`. A pod without a controller is its own owner, of kind `Pod`."""
     owner_name: str
-    is_recreated: bool
+    is_recreated_on_eviction: bool
     """Whether it is meant to keep running, and its owner creates another one after an eviction."""
     has_ended: bool
     """Whether it has finished, or is being deleted."""
-    works: bool
+    is_healthy: bool
     """Whether it is Ready, has not ended, and has no container in a crash loop."""
-    ready_for: timedelta | None
+    ready_duration: timedelta | None
     """How long it has been Ready. None if it is not Ready, or the time is unknown."""
     awaits_volumes: bool
     """Whether it may be waiting for a volume: it is unscheduled, or has not started a container yet."""
-    reason: str
+    unhealthy_reason: str
     """Kubernetes' explanation of why it does not work, for messages."""
-    needs: NodeRequirements
-    claims: tuple[str, ...]
+    node_requirements: NodeRequirements
+    claim_names: tuple[str, ...]
     """The names of its PersistentVolumeClaims."""
 
 
@@ -86,18 +86,18 @@ def read_pod(pod: Object, now: datetime) -> Pod:
     return Pod(
         namespace=require_str(pod, "metadata", "namespace"),
         name=name,
-        node=get_str(pod, "spec", "nodeName"),
+        node_name=get_str(pod, "spec", "nodeName"),
         labels=get_metadata_map(pod, "labels"),
         owner_kind=owner_kind,
         owner_name=owner_name,
-        is_recreated=is_recreated,
+        is_recreated_on_eviction=is_recreated,
         has_ended=has_ended,
-        works=works,
-        ready_for=now - ready_since if ready_since else None,
+        is_healthy=works,
+        ready_duration=now - ready_since if ready_since else None,
         awaits_volumes=phase == "Pending" and is_being_set_up,
-        reason=_explain_status(pod, now),
-        needs=read_node_requirements(get_dict(pod, "spec")),
-        claims=tuple(filter(None, claims)),
+        unhealthy_reason=_explain_status(pod, now),
+        node_requirements=read_node_requirements(get_dict(pod, "spec")),
+        claim_names=tuple(filter(None, claims)),
     )
 
 

@@ -40,7 +40,7 @@ class WorkloadReader:
 
     def pods_on(self, node: str) -> list[Pod]:
         pods = self._list_pods(POD.where("spec.nodeName", node), CLUSTER_WIDE, ANY_LABELS)
-        return [pod for pod in pods if pod.node == node]
+        return [pod for pod in pods if pod.node_name == node]
 
     def unscheduled_pods(self, namespace: str) -> list[Pod]:
         return self._list_pods(POD.where("spec.nodeName", ""), namespace, ANY_LABELS)

@@ -35,7 +35,7 @@ class WorkloadView(Protocol):
 
 def pods_of_controller(view: WorkloadView, controller: Controller) -> list[Pod]:
     """Return the controller's pods on all Nodes, except those that have finished or are being deleted."""
-    selector = ",".join(f"{key}={value}" for key, value in controller.selector.labels.items())
+    selector = ",".join(f"{key}={value}" for key, value in controller.selector.match_labels.items())
     pods = view.pods_in(controller.namespace, selector)
     return [pod for pod in pods if controller.owns(pod) and not pod.has_ended]
 
@@ -50,6 +50,6 @@ def pods_of_owner(view: WorkloadView, kind: str, namespace: str, name: str, sele
     pods = []
     for pod in view.pods_in(namespace, selector):
         is_owned = (pod.owner_kind, pod.owner_name) == (kind, name)
-        if is_owned and pod.is_recreated and not pod.has_ended:
+        if is_owned and pod.is_recreated_on_eviction and not pod.has_ended:
             pods.append(pod)
     return pods

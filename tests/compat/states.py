@@ -18,7 +18,7 @@ from guards.shared.naming import lease_name, permit_name
 from guards.simulator import LAB, Simulation
 from guards.simulator.simulation import RUN_NAMESPACE
 from guards.storage.receipt import VERSION, Receipt
-from guards.storage.steps import StepContext, system_of
+from guards.storage.steps import StepContext, load_storage_system
 from tests.guards.storage.longhorn.world import World as Longhorn
 from tests.guards.storage.rook.scripted import Scripted
 from tests.rollouts.hosts.scenes import Scene
@@ -60,7 +60,7 @@ def _lose_pod(cluster: Cluster, seconds: float) -> None:
 
 def _open_gate(cluster: Cluster) -> None:
     """Write a gate override for one worker into the RolloutPermit, as `gate open --machine` does."""
-    old = next(each for each in cluster.all("MachineSet") if each.replicas)
+    old = next(each for each in cluster.records_of_kind("MachineSet") if each.replicas)
     target = Permit(MACHINE_SET, old.name, old.uid, old.generation, old.replicas - 1)
     body = with_gate_opened(
         read_gate(cluster, "default", "homelab"), (target,), Author("alice", "failing disk", cluster.now())
@@ -73,7 +73,7 @@ def revoked() -> Cluster:
     cluster = Checked("w")
     cluster.back_off()
     cluster.healthy = lambda: not cluster.grants
-    cluster.once(lambda: cluster.grants, partial(_lose_pod, cluster, 20))
+    cluster.schedule_when(lambda: cluster.grants, partial(_lose_pod, cluster, 20))
     cluster.checked()
     return cluster
 
@@ -120,10 +120,10 @@ def over_budget() -> Simulation:
 def deadlocked() -> Simulation:
     """Simulate a finished run in enforce mode whose first new worker failed, and that printed the ways out."""
     cluster = Person(enforce=True, timings=LAB, control_plane="cp", workers={"w": 3})
-    cluster.change("w", config="w-2")
+    cluster.change_pool_spec("w", config="w-2")
     cluster.advance(3)
-    cluster.once(
-        lambda: (new := cluster.machine("w-4")) and new.ready(),
+    cluster.schedule_when(
+        lambda: (new := cluster.machine("w-4")) and new.is_reported_ready(),
         lambda: cluster.engine.after(3, partial(extra_faults.pressure, cluster, "w-4")),
     )
     with TemporaryDirectory() as outputs:
@@ -191,8 +191,8 @@ def storage_calls() -> dict[str, StepContext]:
 
 
 def _receipt(call: StepContext) -> str:
-    owner = call.entry.name, "default/homelab", "w-1", call.values["node"]
-    return Receipt(VERSION, *owner, "uid", "boot", system_of(call.entry).record(call)).text()
+    owner = call.entry.name, "default/homelab", "w-1", call.hook_values["node"]
+    return Receipt(VERSION, *owner, "uid", "boot", load_storage_system(call.entry).record(call)).to_json()
 
 
 def _objects(cluster: Simulation) -> dict[str, object]:

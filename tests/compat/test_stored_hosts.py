@@ -6,7 +6,7 @@ import pytest
 
 from guards.flags import read_parameters
 from guards.kube.lease.annotations import encode_lease_state, parse_lease_state
-from guards.kube.permits import is_stored, parse_gate
+from guards.kube.permits import matches_stored_status, parse_gate
 from guards.shared.volumes import parse_volumes
 from tests.compat.test_stored_retries import ENFORCED, leaves
 from tests.compat.test_stored_state import at, ledger, stored, values
@@ -27,31 +27,31 @@ def test_lease_is_written_back_with_every_value(name):
 
 @pytest.mark.parametrize("name", STATES)
 def test_rollout_permit_is_written_back_unchanged(name):
-    assert is_stored(parse_gate(stored(name, RELEASE)["RolloutPermit"]))
+    assert matches_stored_status(parse_gate(stored(name, RELEASE)["RolloutPermit"]))
 
 
 def test_released_host_keeps_its_identity_and_its_open_replacement():
-    memory = ledger("host_released", RELEASE).progress
+    memory = ledger("host_released", RELEASE).run_state
     host = memory.freed_hosts[SERVER]
     assert values(host, "server machine node scope addresses") == (SERVER, "w-1", "w-1", "workers", ("10.90.1.2",))
     assert values(host, "stage since installation") == ("released", at("00:00:06.477"), INSTALLATION)
     assert values(host, "permitted marked down_before reboots") == (True, False, (), 0)
-    assert host.obstacle.startswith("Sidero's controller is not ready")
+    assert host.reboot_blocked_reason.startswith("Sidero's controller is not ready")
     assert memory.host_awaited_at == at("00:00:47")
     (record,) = parse_gate(stored("host_released", RELEASE)["RolloutPermit"]).records.replacements
     assert values(record, "departed gone_at successor") == ("w-1", at("00:00:06"), "w-2")
 
 
 def test_rebooted_host_keeps_its_request_and_the_boot_that_got_it():
-    host = ledger("host_rebooted", RELEASE).progress.freed_hosts[SERVER]
+    host = ledger("host_rebooted", RELEASE).run_state.freed_hosts[SERVER]
     assert values(host, "stage reboots rebooted_at boot_time") == ("rebooted", 1, at("00:00:18.108"), 1767486000)
 
 
 def test_stopped_run_keeps_its_result_and_its_revoked_permit():
     objects = stored("stopped", RELEASE)
-    assert values(parse_lease_state(objects["Lease"]).outcome, "workflow exit at") == ("run-1", 75, at("00:01:01.959"))
+    assert values(parse_lease_state(objects["Lease"]).last_run, "workflow exit at") == ("run-1", 75, at("00:01:01.959"))
     (permit,) = parse_gate(objects["RolloutPermit"]).permits
-    assert values(permit, "name floor revoked_at") == ("a-47bc2", 2, at("00:01:01"))
+    assert values(permit, "name min_replicas revoked_at") == ("a-47bc2", 2, at("00:01:01"))
 
 
 def test_parameters_keep_the_lines_about_volumes_and_the_reboot():

@@ -7,7 +7,7 @@ import pytest
 from guards.core.history import Ended
 from guards.kube.argo.history import read_history
 from guards.kube.lease.annotations import encode_lease_state, parse_lease_state
-from guards.kube.permits import is_stored, parse_gate
+from guards.kube.permits import matches_stored_status, parse_gate
 from tests.compat.test_stored_state import DEPARTURE, WITH_RECORDS, WITH_RETRIES, at, stored, values
 from tests.support.status.ended import report
 
@@ -38,14 +38,14 @@ def test_lease_is_written_back_with_every_value(name):
 
 @pytest.mark.parametrize("name", ENFORCED)
 def test_rollout_permit_is_written_back_unchanged(name):
-    assert is_stored(parse_gate(stored(name, WITH_RETRIES)["RolloutPermit"]))
+    assert matches_stored_status(parse_gate(stored(name, WITH_RETRIES)["RolloutPermit"]))
 
 
 def test_retried_replacement_keeps_its_name_and_the_pending_hooks_of_both_machines():
     (record,) = parse_gate(stored("retried", WITH_RETRIES)["RolloutPermit"]).records.replacements
     assert values(record, "name departed successor") == ("a-1", "a-3", "a-4")
     assert values(record, "opened_at departed_at") == (at("00:01:02"), at("00:02:29"))
-    assert [values(departure, DEPARTURE) for departure in record.pending] == [
+    assert [values(departure, DEPARTURE) for departure in record.departures_awaiting_hooks] == [
         ("a-1", "a-1", "10.90.1.4", "v1.35.0", {"prepare": "disk of a-1"}),
         ("a-3", "a-3", "10.90.1.4", "v1.35.0", {"prepare": "disk of a-3"}),
     ]
@@ -54,12 +54,14 @@ def test_retried_replacement_keeps_its_name_and_the_pending_hooks_of_both_machin
 def test_stored_skip_command_still_identifies_its_record():
     objects = stored("retry_offered", WITH_RETRIES)
     (record,) = parse_gate(objects["RolloutPermit"]).records.replacements
-    (cause,) = parse_lease_state(objects["Lease"]).outcome.causes
-    assert cause.remedies[-1].command.endswith(f"--replacement {record.name} --hooks-of a-1 --since {record.since}")
+    (cause,) = parse_lease_state(objects["Lease"]).last_run.causes
+    assert cause.remedies[-1].command.endswith(
+        f"--replacement {record.name} --hooks-of a-1 --since {record.started_at_rfc3339}"
+    )
 
 
 def test_lease_keeps_the_offer_of_a_retry_and_what_it_can_lose():
-    (cause,) = parse_lease_state(stored("retry_offered", WITH_RETRIES)["Lease"]).outcome.causes
+    (cause,) = parse_lease_state(stored("retry_offered", WITH_RETRIES)["Lease"]).last_run.causes
     assert (RETRY, "data") in [values(remedy, "command loss") for remedy in cause.remedies]
 
 

@@ -5,7 +5,7 @@
 
 import base64
 import json
-from dataclasses import fields
+from dataclasses import fields, is_dataclass
 from datetime import datetime, timedelta
 from pathlib import Path
 from typing import Any
@@ -18,13 +18,14 @@ from guards.core.rounds import Round
 from guards.core.run_state import RunState
 from guards.kube.argo.history import read_history
 from guards.kube.lease.annotations import parse_lease_state
-from guards.kube.lease.holder import Holder
-from guards.kube.permits import is_stored, parse_gate, permit_entry
+from guards.kube.lease.holder import HolderIdentity
+from guards.kube.permits import matches_stored_status, parse_gate, permit_entry
 from guards.shared.canary import canary_settings_for
 from guards.shared.check_specs import Check, ObjectCheck, PrometheusCheck, decode_checks
 from guards.shared.storage import parse_storage
+from guards.shared.stored import stored_key
 from guards.storage.receipt import read_receipt
-from guards.storage.steps import system_of
+from guards.storage.steps import load_storage_system
 from tests.compat.states import storage_calls
 from tests.support.status.ended import report
 from workflows.site import Site
@@ -36,7 +37,7 @@ WITH_EXPIRY, WITH_FINDINGS, WITH_RETRIES = "a48d4e8e", "0559dfb7", "ca08c55c"
 CLUSTER = "3480c0a8-6748-0185-12ed-41124c530a14"
 CP, W = "221ca685-61d4-80b0-9d6b-9f1dafaa31a5", "a24b5351-3d6e-45d0-8aa7-222a388e12c5"
 CP_1 = "ddd8ff84-069c-611d-a65c-4abc33daa86a"
-PERMIT = "kind name uid generation floor granted_at revoked_at"
+PERMIT = "kind name uid generation min_replicas granted_at revoked_at"
 DEPARTURE = "machine node addresses version prepared"
 WAIT = "rule reason seen until suspends key pool before"
 
@@ -58,17 +59,16 @@ def seconds(*values: int) -> tuple[timedelta, ...]:
 
 
 def values(record: object, names: str) -> tuple[Any, ...]:
-    """Return the record's values for these space-separated field names, so that fields added later
-    do not break a test.
-    """
-    return tuple(getattr(record, name) for name in names.split())
+    """Return the values of these space-separated stored keys or attributes, so that a new field breaks no test."""
+    attributes = {stored_key(field): field.name for field in fields(record)} if is_dataclass(record) else {}
+    return tuple(getattr(record, attributes.get(name, name)) for name in names.split())
 
 
 @pytest.mark.parametrize("name", STATES)
 def test_no_run_state_field_that_an_earlier_release_stored_has_been_renamed_or_removed(name: str) -> None:
     """Unknown keys are ignored, so a renamed field would silently read as its default."""
     progress = json.loads(stored(name)["Lease"]["metadata"]["annotations"]["capi-rollout/progress"])
-    assert progress["memory"].keys() - {field.name for field in fields(RunState)} == set()
+    assert progress["memory"].keys() - {stored_key(field) for field in fields(RunState)} == set()
 
 
 @pytest.mark.parametrize("name", STATES)
@@ -79,39 +79,43 @@ def test_permits_stored_by_the_earlier_release_are_written_back_unchanged(name: 
 
 def test_lease_written_by_an_earlier_release_is_parsed_without_losing_its_holder_or_run_state() -> None:
     held = ledger("held")
-    assert Holder.parse(stored("held")["Lease"]["spec"]["holderIdentity"]) == Holder("argo", "run-2", "run-2")
-    assert values(held, "progress_run progress_step acts") == ("run-2", "control-plane", ())
-    assert values(held.outcome, "run workflow generations exit at") == (
+    assert HolderIdentity.parse(stored("held")["Lease"]["spec"]["holderIdentity"]) == HolderIdentity(
+        "argo", "run-2", "run-2"
+    )
+    assert values(held, "saved_by_run_uid saved_by_step remediations") == ("run-2", "control-plane", ())
+    assert values(held.last_run, "run workflow generations exit at") == (
         ("run-2", "run-2", {CP: 2, W: 3}, None, at("00:35:05"))
     )
-    assert values(held.paces["MachineDeployment w"], "turn starting machines") == (*seconds(195, 12), 3)
-    assert values(held.progress, "started_at cluster_uid forgetful") == (at("00:11:58"), CLUSTER, False)
-    assert held.progress.replacement_times == {
+    assert values(held.durations_by_pool["MachineDeployment w"], "turn starting machines") == (*seconds(195, 12), 3)
+    assert values(held.run_state, "started_at cluster_uid forgetful") == (at("00:11:58"), CLUSTER, False)
+    assert held.run_state.replacement_durations == {
         "TalosControlPlane cp": seconds(16),
         "MachineDeployment w": seconds(15, 16, 15),
     }
-    assert values(held.progress, "replaced most_down sizes") == (1, 1, {CP: 3, W: 3})
+    assert values(held.run_state, "replaced most_down sizes") == (1, 1, {CP: 3, W: 3})
     told = "a4ac217152abdfb4 0dcd4b97351147b6 151944d0d0c795f6 476fbd1220c47289 768f135a64674023"
-    assert held.progress.told == dict.fromkeys(told.split(), True)
+    assert held.run_state.notification_delivery == dict.fromkeys(told.split(), True)
 
 
 def test_lease_written_by_an_earlier_release_is_parsed_with_its_pools_and_their_progress_intact() -> None:
-    memory = ledger("held").progress
-    assert {uid: values(pin, "kind name scope generation replicas template") for uid, pin in memory.pinned.items()} == {
+    memory = ledger("held").run_state
+    assert {
+        uid: values(pin, "kind name scope generation replicas template") for uid, pin in memory.pinned_pools.items()
+    } == {
         CP: ("TalosControlPlane", "cp", "control-plane", 2, 3, ""),
         W: ("MachineDeployment", "w", "workers", 3, 3, "94eec1e6011941318d395613ec6a0aa0"),
     }
-    assert values(memory.pinned[W].strategy, "type max_surge max_unavailable") == ("RollingUpdate", 0, 1)
-    assert {uid: values(each, "revision backlog") for uid, each in memory.attempts.items()} == {
+    assert values(memory.pinned_pools[W].strategy, "type max_surge max_unavailable") == ("RollingUpdate", 0, 1)
+    assert {uid: values(each, "revision backlog") for uid, each in memory.attempts_by_pool.items()} == {
         CP: ("2", 4),
         W: ("3/w-f1a5c", 6),
     }
-    assert {scope: values(each, "at what") for scope, each in memory.progress.items()} == {
+    assert {scope: values(each, "at what") for scope, each in memory.last_progress_by_scope.items()} == {
         "control-plane": (at("00:25:00.338"), "cp-4 Ready"),
         "workers": (at("00:24:44"), "the wait since 00:11:58 UTC ended"),
     }
-    assert memory.good_at == at("00:34:35")
-    assert memory.was_ready == {
+    assert memory.last_reachable_at == at("00:34:35")
+    assert memory.ever_ready_uids == {
         "69b79235-07f7-aa37-3f15-5b34008e77c3",
         "1ff3751c-3c56-4751-0b16-6d8602aa43cc",
         "f0c533fd-92ca-b6e0-1061-3d468a2262bc",
@@ -119,7 +123,7 @@ def test_lease_written_by_an_earlier_release_is_parsed_with_its_pools_and_their_
 
 
 def test_pending_soak_and_failing_check_that_an_earlier_release_stored_in_the_lease_are_restored() -> None:
-    memory = ledger("held").progress
+    memory = ledger("held").run_state
     soak, check = memory.waits
     assert values(soak, WAIT) == (
         "soak", "TalosControlPlane cp soaks for 15m", "its last replacement became available at 00:25:00 UTC",
@@ -138,27 +142,29 @@ def test_rollout_permit_written_by_an_earlier_release_is_parsed_with_its_permit_
     assert [values(each, PERMIT) for each in gate.permits] == [
         ("Machine", "cp-1", CP_1, None, None, at("00:24:44"), None)
     ]
-    assert [values(each, "kind name uid generation floor by reason at") for each in gate.overrides] == [
+    assert [
+        values(each, "kind name uid generation min_replicas created_by reason created_at") for each in gate.overrides
+    ] == [
         ("MachineSet", "w-4efbc", "d98263ed-5dd9-b1a2-4d53-033839454af2", 4, 2, "alice", "failing disk", at("00:34:34"))
     ]
-    assert gate.run == "argo/run-2"
+    assert gate.last_writer_workflow == "argo/run-2"
     assert gate.message.endswith("cp-2 is held: check storage does not pass (rebuilding) [check]")
 
 
 def test_revoked_worker_permit_stored_by_an_earlier_release_is_parsed_with_all_its_fields() -> None:
-    gate, memory = parse_gate(stored("revoked")["RolloutPermit"]), ledger("revoked").progress
+    gate, memory = parse_gate(stored("revoked")["RolloutPermit"]), ledger("revoked").run_state
     assert [values(each, PERMIT) for each in gate.permits] == [
         ("MachineSet", "w-f3a78", "f548aa2f-77d2-31ed-13a2-70d70b637831", 1, 1, at("00:32:13"), at("00:32:43"))
     ]
-    assert {uid: pin.idle for uid, pin in memory.pinned.items()} == {CP: True, W: False}
-    assert memory.unconfirmed == {W}
+    assert {uid: pin.is_idle for uid, pin in memory.pinned_pools.items()} == {CP: True, W: False}
+    assert memory.unconfirmed_pool_uids == {W}
 
 
 def test_lease_written_by_an_earlier_release_still_shows_that_a_suspended_run_awaits_approval() -> None:
     suspended = ledger("suspended")
-    memory = suspended.progress
-    assert values(suspended, "progress_run progress_step") == ("run-1", "control-plane")
-    assert values(suspended.outcome, "run generations exit") == ("run-1", {CP: 2, W: 2}, None)
+    memory = suspended.run_state
+    assert values(suspended, "saved_by_run_uid saved_by_step") == ("run-1", "control-plane")
+    assert values(suspended.last_run, "run generations exit") == ("run-1", {CP: 2, W: 2}, None)
     assert [values(each, WAIT) for each in memory.waits] == [(
         "approval", "waiting for approval of spec 57af4265fbd2",
         "TalosControlPlane cp: cp-4 has the new spec (v1.35.0)",
@@ -168,12 +174,17 @@ def test_lease_written_by_an_earlier_release_still_shows_that_a_suspended_run_aw
     assert values(memory, "suspensions suspended_until") == (1, at("00:17:26", day=19))
     assert values(memory, "started_at waiting_since waited") == (at("00:00:03"), at("00:02:31"), *seconds(125))
     assert values(memory, "cluster_uid unconfirmed replaced most_down sizes") == (CLUSTER, {CP, W}, 1, 1, {CP: 3, W: 2})
-    assert memory.replacement_times == {"TalosControlPlane cp": seconds(15)}
-    assert {uid: values(pin, "generation template") for uid, pin in memory.pinned.items()} == {
+    assert memory.replacement_durations == {"TalosControlPlane cp": seconds(15)}
+    assert {uid: values(pin, "generation template") for uid, pin in memory.pinned_pools.items()} == {
         CP: (2, ""),
         W: (2, "bb67c0f27fb01f97cca7cb7e4d323867"),
     }
-    assert list(memory.told) == ["2351e6a255fff096", "31241366b95ecac8", "cb4a0bc857b6995b", "6903fadd77255fd4"]
+    assert list(memory.notification_delivery) == [
+        "2351e6a255fff096",
+        "31241366b95ecac8",
+        "cb4a0bc857b6995b",
+        "6903fadd77255fd4",
+    ]
 
 
 def test_revoked_permit_written_by_an_earlier_release_is_parsed_with_all_its_fields() -> None:
@@ -181,7 +192,7 @@ def test_revoked_permit_written_by_an_earlier_release_is_parsed_with_all_its_fie
     assert [values(each, PERMIT) for each in gate.permits] == [
         ("Machine", "cp-1", CP_1, None, None, at("00:02:08"), at("00:17:26"))
     ]
-    assert values(gate, "run overrides") == ("argo/run-1", ())
+    assert values(gate, "last_writer_workflow overrides") == ("argo/run-1", ())
 
 
 def test_run_parameters_written_by_an_earlier_release_keep_their_meaning() -> None:
@@ -217,7 +228,7 @@ def test_health_checks_parameter_is_encoded_exactly_as_in_the_earlier_release(tm
 @pytest.mark.parametrize("name", WITH_RECORDS)
 def test_rollout_permit_with_replacement_records_is_written_back_unchanged(name: str) -> None:
     gate = parse_gate(stored(name, LATER)["RolloutPermit"])
-    assert is_stored(gate)
+    assert matches_stored_status(gate)
     assert {each.expires_at for each in (*gate.permits, *gate.overrides)} | {gate.current_sets_expire_at} == {None}
 
 
@@ -226,13 +237,13 @@ def test_rollout_permit_with_replacement_records_is_written_back_unchanged(name:
 def test_no_field_of_a_stored_round_has_been_renamed_or_removed(name: str, release: str) -> None:
     progress = json.loads(stored(name, release)["Lease"]["metadata"]["annotations"]["capi-rollout/progress"])
     keys = {key for each in progress["memory"].get("rounds", ()) for key in each}
-    assert keys - {field.name for field in fields(Round)} == set()
-    assert progress["memory"].keys() - {field.name for field in fields(RunState)} == set()
+    assert keys - {stored_key(field) for field in fields(Round)} == set()
+    assert progress["memory"].keys() - {stored_key(field) for field in fields(RunState)} == set()
 
 
 def test_unused_permit_keeps_its_round_its_spec_and_the_result_of_its_hook() -> None:
-    gate, memory = parse_gate(stored("permitted", LATER)["RolloutPermit"]), ledger("permitted", LATER).progress
-    assert [values(each, f"{PERMIT} ready") for each in gate.permits] == [
+    gate, memory = parse_gate(stored("permitted", LATER)["RolloutPermit"]), ledger("permitted", LATER).run_state
+    assert [values(each, f"{PERMIT} required_ready_replicas") for each in gate.permits] == [
         ("MachineSet", "w-f3a78", "f548aa2f-77d2-31ed-13a2-70d70b637831", 1, 2, at("00:31:02"), None, 3)
     ]
     (record,) = gate.records.replacements
@@ -243,8 +254,17 @@ def test_unused_permit_keeps_its_round_its_spec_and_the_result_of_its_hook() -> 
         at("00:31:02"),
         None,
     )
-    assert values(record.permitted, DEPARTURE) == ("w-1", "w-1", "10.90.1.4", "v1.35.0", {"prepare": "disk of w-1"})
-    assert (gate.current_sets, gate.records.roster["workers/w"]) == ({"w": "w-4efbc"}, {"w-1", "w-2", "w-3"})
+    assert values(record.permitted_departure, DEPARTURE) == (
+        "w-1",
+        "w-1",
+        "10.90.1.4",
+        "v1.35.0",
+        {"prepare": "disk of w-1"},
+    )
+    assert (gate.current_set_names, gate.records.machine_names_by_pool["workers/w"]) == (
+        {"w": "w-4efbc"},
+        {"w-1", "w-2", "w-3"},
+    )
     assert [values(each, "number machine pool stage since stages") for each in memory.rounds] == [
         (1, "w-1", "workers/w", "replace", at("00:31:02.950"), ("become-available",))
     ]
@@ -255,21 +275,21 @@ def test_running_after_hook_keeps_its_record_and_its_inputs() -> None:
     assert values(record, "departed departed_at gone_at successor was_ready available_at") == (
         ("w-1", at("00:00:56"), at("00:00:59"), "w-4", True, at("00:01:16"))
     )
-    assert [values(each, DEPARTURE) for each in record.pending] == [
+    assert [values(each, DEPARTURE) for each in record.departures_awaiting_hooks] == [
         ("w-1", "w-1", "10.90.1.4", "v1.35.0", {"prepare": "disk of w-1"})
     ]
-    (running,) = ledger("hook_pending", LATER).progress.rounds
-    assert values(running, "machine stage record finished") == ("w-1", "finish", "w-1", False)
-    inputs = json.loads(base64.b64decode(running.calls["afterMachine"]))["purge"]
+    (running,) = ledger("hook_pending", LATER).run_state.rounds
+    assert values(running, "machine stage record is_finished") == ("w-1", "finish", "w-1", False)
+    inputs = json.loads(base64.b64decode(running.hook_calls["afterMachine"]))["purge"]
     assert (inputs["successor"], inputs["prepared"]) == ("w-4", "disk of w-1")
 
 
 def test_failed_after_hook_stays_pending_and_its_run_stays_failed() -> None:
     failed, item = ledger("hook_failed", LATER), stored("hook_failed", LATER)["RolloutPermit"]
     (record,) = parse_gate(item).records.replacements
-    assert (record.successor, [each.machine for each in record.pending]) == ("w-5", ["w-2"])
-    assert values(failed.outcome, "run exit at") == ("run-1", 3, at("00:02:08"))
-    assert [values(each, "number machine finished") for each in failed.progress.rounds] == [(2, "w-2", True)]
+    assert (record.successor_name, [each.machine_name for each in record.departures_awaiting_hooks]) == ("w-5", ["w-2"])
+    assert values(failed.last_run, "run exit at") == ("run-1", 3, at("00:02:08"))
+    assert [values(each, "number machine is_finished") for each in failed.run_state.rounds] == [(2, "w-2", True)]
 
 
 def test_soaking_replacement_and_unused_override_keep_their_records() -> None:
@@ -278,7 +298,9 @@ def test_soaking_replacement_and_unused_override_keep_their_records() -> None:
         ("cp-1", "permit", "cp-4", at("00:14:20")),
         ("w-4", "unpermitted", "", None),
     ]
-    assert [values(each, "name generation floor by") for each in gate.overrides] == [("w-4efbc", 4, 2, "alice")]
+    assert [values(each, "name generation min_replicas created_by") for each in gate.overrides] == [
+        ("w-4efbc", 4, 2, "alice")
+    ]
 
 
 @pytest.mark.thorough
@@ -298,13 +320,13 @@ def test_report_reads_a_finished_workflow_with_rounds_and_hooks() -> None:
 @pytest.mark.parametrize("release", [WITH_EXPIRY, WITH_FINDINGS])
 @pytest.mark.parametrize("name", [*WITH_RECORDS, "deadlocked"])
 def test_rollout_permit_with_expiry_times_is_written_back_unchanged(name: str, release: str) -> None:
-    assert is_stored(parse_gate(stored(name, release)["RolloutPermit"]))
+    assert matches_stored_status(parse_gate(stored(name, release)["RolloutPermit"]))
 
 
 def test_unused_permit_and_its_current_sets_keep_their_expiry() -> None:
     gate = parse_gate(stored("permitted", WITH_EXPIRY)["RolloutPermit"])
-    assert [values(each, "name floor expires_at") for each in gate.permits] == [("w-f3a78", 2, at("00:32:27"))]
-    assert values(gate, "current_sets current_sets_expire_at") == ({"w": "w-4efbc"}, at("00:32:27"))
+    assert [values(each, "name min_replicas expires_at") for each in gate.permits] == [("w-f3a78", 2, at("00:32:27"))]
+    assert values(gate, "current_set_names current_sets_expire_at") == ({"w": "w-4efbc"}, at("00:32:27"))
 
 
 def test_storage_parameter_keeps_its_entries() -> None:
@@ -322,10 +344,10 @@ def test_storage_parameter_keeps_its_entries() -> None:
 @pytest.mark.parametrize("release", [WITH_EXPIRY, WITH_RETRIES])
 def test_storage_receipt_still_identifies_the_copies_on_its_machine(kind: str, copies: str, release: str) -> None:
     call, prepared = storage_calls()[kind], stored("receipts", release)[kind]
-    given = {**call.values, "namespace": "default", "cluster": "homelab", "machine": "w-1", "prepared": prepared}
+    given = {**call.hook_values, "namespace": "default", "cluster": "homelab", "machine": "w-1", "prepared": prepared}
     receipt = read_receipt(call.entry, given)
     assert values(receipt, "node_uid boot_id") == ("uid", "boot")
-    assert copies in system_of(call.entry).describe(receipt.record)
+    assert copies in load_storage_system(call.entry).describe(receipt.record)
 
 
 BRAKE = tuple(
@@ -349,9 +371,9 @@ FAILURES = pytest.mark.parametrize(
 def test_failed_runs_result_in_the_lease_keeps_its_advice(
     name: str, code: int, words: str, commands: tuple[str, ...]
 ) -> None:
-    outcome = ledger(name, WITH_EXPIRY).outcome
+    outcome = ledger(name, WITH_EXPIRY).last_run
     assert values(outcome, "workflow exit commands") == ("capi-homelab-x7k2p", code, commands)
-    assert words in outcome.sentence
+    assert words in outcome.message
 
 
 @FAILURES
@@ -368,14 +390,14 @@ def test_failed_workflow_keeps_its_advice_in_its_events_and_its_report(
 
 def test_machine_that_may_hold_a_last_copy_stays_recorded_with_its_downtime() -> None:
     state = ledger("last_copy", WITH_FINDINGS)
-    assert state.last_copies == {"a-2"}
-    assert state.progress.last_copies == {"a-2"}
-    (downtime,) = state.progress.downtimes.values()
+    assert state.last_copy_names == {"a-2"}
+    assert state.run_state.last_copy_names == {"a-2"}
+    (downtime,) = state.run_state.downtimes.values()
     assert values(downtime, "since seen") == (at("00:00:03"), timedelta(minutes=5, seconds=21.336))
 
 
 def test_findings_in_the_lease_keep_their_remedies_and_what_each_can_lose() -> None:
-    (cause,) = ledger("last_copy", WITH_FINDINGS).outcome.causes
+    (cause,) = ledger("last_copy", WITH_FINDINGS).last_run.causes
     assert values(cause, "rule subject") == ("repair", "MachineDeployment a")
     repair = "capi-rollout submit --cluster homelab --cluster-namespace default --repair --machine a-2"
     assert [values(each, "command loss purpose") for each in cause.remedies] == [

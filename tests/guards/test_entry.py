@@ -152,7 +152,7 @@ def environment_of(verb: str, stop: threading.Event, monkeypatch: pytest.MonkeyP
         return SimpleNamespace(exit=0)
 
     monkeypatch.setattr("guards.start.run_step", run_step)
-    command: Any = SimpleNamespace(verb=verb, parameters=parameters(**given))
+    command: Any = SimpleNamespace(subcommand=verb, parameters=parameters(**given))
     client: Any = SimpleNamespace(now=None)
     assert start._run_verb(command, client, Journal(), stop) == 0
     return found[0]

@@ -155,9 +155,9 @@ def test_help_shows_value_default_and_environment_variable_of_each_flag(
 
 def test_kubeconfig_and_context_flags_are_parsed_and_default_to_none() -> None:
     command = read_command(["workers", "--cluster-name", "x", "--kubeconfig", "k", "--context", "c"], {})
-    assert (command.verb, command.kubeconfig, command.context) == ("workers", "k", "c")
+    assert (command.subcommand, command.kubeconfig, command.context) == ("workers", "k", "c")
     command = read_command(["preflight", "--cluster-name", "x"], {})
-    assert (command.verb, command.kubeconfig, command.context) == ("preflight", None, None)
+    assert (command.subcommand, command.kubeconfig, command.context) == ("preflight", None, None)
 
 
 @pytest.mark.parametrize(

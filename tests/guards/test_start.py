@@ -38,7 +38,7 @@ class Pod:
 @pytest.mark.parametrize(("code", "left"), [(Exit.DONE, "1/1"), (Exit.REFUSED, ESTIMATE)])
 def test_only_a_failed_step_keeps_its_estimate(monkeypatch, verb, reports, code, left):
     monkeypatch.setenv("ARGO_NODE_ID", "node-1")
-    pod, command = Pod(), SimpleNamespace(verb=verb, parameters=SimpleNamespace(workflow_namespace="argo"))
+    pod, command = Pod(), SimpleNamespace(subcommand=verb, parameters=SimpleNamespace(workflow_namespace="argo"))
     _end_progress(command, code, client=pod, journal=pod, stop=pod)
     if reports:
         pod.report()

@@ -3,7 +3,7 @@
 from copy import deepcopy
 from datetime import UTC, datetime, timedelta
 
-from guards.core.workloads import Comparison
+from guards.core.workloads import BaselineComparison
 from guards.storage.unguarded.decision import VolumePolicy
 from guards.workloads.baseline import read_node_baseline
 from guards.workloads.comparison import find_regressions
@@ -155,11 +155,11 @@ def baseline(objects, old=None):
 
 def compare(before, after, old=None, new=None, **policy):
     new = new or node(NEW)
-    comparison = Comparison(baseline(before, old), new["metadata"]["name"], AFTER)
+    comparison = BaselineComparison(baseline(before, old), new["metadata"]["name"], AFTER)
     return find_regressions(
         WorkloadReader(Listing([new, node(OTHER), *after]), AFTER), comparison, VolumePolicy(**policy)
     )
 
 
 def losses(before, after, old=None, new=None, **policy):
-    return [regression.name for regression in compare(before, after, old, new, **policy)]
+    return [regression.waiver_name for regression in compare(before, after, old, new, **policy)]

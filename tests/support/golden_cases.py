@@ -9,6 +9,29 @@ from pathlib import Path
 from guards.shared.remedies import Remedy
 
 FOLDER = Path(__file__).parents[1] / "guards/golden"
+LABELS = {
+    "shortage_remedies": "causes",
+    "usable_count": "found",
+    "lower_expected_remedy": "lowering",
+    "expected_count": "wanted",
+    "node_name": "node",
+    "waiver_name": "name",
+    "only_if_node_deleted_early": "only_if_node_goes_at_once",
+    "exempting_annotation": "unless_annotated",
+    "remedy": "look",
+    "covered_claim_names": "covered",
+    "node_holds": "last",
+    "replica_shortages": "missing",
+    "data_node_names": "data_nodes",
+    "needs_write_access": "changes",
+    "pdb_waivers": "waivers",
+    "read_access_rules": "reads",
+    "write_access_rules": "changes",
+    "testing_caveat": "tested",
+    "manual_cleanup_message": "manual",
+    "skipped_drain_message": "without_drain",
+}
+"""The fields that have a shorter name in the golden files."""
 
 
 def assert_golden(file: str, case: str, value: object) -> None:
@@ -29,7 +52,7 @@ def _lines(value: object) -> Iterator[str]:
         yield f"[loses {value.loss.value}] {'; then '.join(steps)}"
     elif is_dataclass(value):
         chosen = [field.name for field in fields(value) if getattr(value, field.name) != field.default]
-        yield from _lines({name: getattr(value, name) for name in chosen})
+        yield from _lines({LABELS.get(name, name): getattr(value, name) for name in chosen})
     elif isinstance(value, Mapping):
         for key, member in value.items():
             lines = list(_lines(member))

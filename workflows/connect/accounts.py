@@ -16,8 +16,8 @@ from guards.shared.workload_access import (
     AccessRule,
     storage_secret_name,
 )
-from guards.storage.profile import STEP_READ_GRANTS, profile_of
-from workflows.manifests.hook_access import hook_kubeconfig_secret
+from guards.storage.profile import STEP_READ_GRANTS, load_storage_profile
+from workflows.manifests.hook_access import hook_kubeconfig_secret_name
 from workflows.site import Cluster, Site
 from workflows.site.check_levels import collect_cluster_checks
 from workflows.site.hook_levels import hooks_parameter
@@ -35,7 +35,7 @@ class Account:
 
     name: str
     """The name of the ServiceAccount, and of its token, roles and bindings."""
-    secret: str
+    kubeconfig_secret_name: str
     """The Secret in `argo.namespace` that holds its kubeconfig."""
     grants: tuple[AccessRule, ...]
 
@@ -49,7 +49,7 @@ def required_accounts(site: Site, cluster: Cluster) -> tuple[Account, ...]:
     grants_by_secret: dict[str, list[AccessRule]] = {}
     for entry in cluster_storage_entries(site, cluster):
         secret = storage_secret_name(entry.kind)
-        write_grants = profile_of(entry).changes
+        write_grants = load_storage_profile(entry).write_access_rules
         grants_by_secret.setdefault(secret, []).extend(write_grants)
     if site.enforces(cluster):
         grants_by_secret |= _hook_grants(site, cluster)
@@ -57,7 +57,7 @@ def required_accounts(site: Site, cluster: Cluster) -> tuple[Account, ...]:
     accounts = [Account(READER_ACCOUNT, KUBECONFIGS_SECRET, _distinct(_reader_grants(site, cluster)))]
     for secret, grants in grants_by_secret.items():
         if grants:
-            accounts.append(Account(name=secret, secret=secret, grants=_distinct(grants)))
+            accounts.append(Account(name=secret, kubeconfig_secret_name=secret, grants=_distinct(grants)))
     return tuple(accounts)
 
 
@@ -74,7 +74,7 @@ def _hook_grants(site: Site, cluster: Cluster) -> dict[str, list[AccessRule]]:
             grants: list[AccessRule] = []
             for rule in hook.workload_rules:
                 grants += rule.grants()
-            grants_by_secret[hook_kubeconfig_secret(phase, hook)] = grants
+            grants_by_secret[hook_kubeconfig_secret_name(phase, hook)] = grants
     return grants_by_secret
 
 
@@ -103,8 +103,8 @@ def _reader_grants(site: Site, cluster: Cluster) -> Iterator[AccessRule]:
             yield from _grants_for_check(check.source)
 
     for entry in cluster_storage_entries(site, cluster):
-        profile = profile_of(entry)
-        yield from profile.reads
+        profile = load_storage_profile(entry)
+        yield from profile.read_access_rules
         if profile.steps:
             yield from STEP_READ_GRANTS
 

@@ -30,19 +30,19 @@ from guards.shared.workload_access import KUBECONFIGS_SECRET
 from workflows.connect import objects, proof
 from workflows.connect.accounts import ACCOUNT_NAMESPACE, Account
 from workflows.connect.kubeconfigs import STORE_LABEL, KubeconfigStore
-from workflows.connect.objects import ACCESS_LABEL, ACCOUNT_KINDS, ObjectRef, Write
+from workflows.connect.objects import ACCESS_LABEL, ACCOUNT_KINDS, ObjectRef, WriteRequest
 from workflows.connect.workload import WorkloadCluster
 from workflows.terminal.problem import CommandError
 
 
 @dataclass(frozen=True, slots=True)
-class Preview:
+class ConnectPreview:
     """What `connect` has read before its first write."""
 
     store: KubeconfigStore
-    desired: list[Object]
+    desired_objects: list[Object]
     """The objects that the accounts need in the workload cluster."""
-    live: dict[ObjectRef, Object] = field(repr=False)
+    live_objects: dict[ObjectRef, Object] = field(repr=False)
     """The accounts' objects that exist there now."""
     warnings: list[str]
     """What the operator must agree to."""
@@ -52,33 +52,33 @@ class Preview:
 class Connector:
     """Makes the changes for one workload cluster, and records them."""
 
-    workload: WorkloadCluster
+    workload_cluster: WorkloadCluster
     runs_namespace: str
     """The namespace of the runs (`argo.namespace`), in which the kubeconfigs are stored."""
     confirm: Callable[[list[str]], None]
     """Called with the warnings, if there are any. It raises unless the operator accepts them."""
-    report: Callable[[str], None]
+    report_progress: Callable[[str], None]
     """Called with each change when it is made, and with each note."""
     may_lack_hooks: bool = False
     """Whether a Python program may have exported hooks that the config file lacks.
 
     Their accounts would look obsolete, so the operator is asked before any account is removed.
     """
-    changes: list[str] = field(default_factory=list, init=False)
+    change_messages: list[str] = field(default_factory=list, init=False)
 
-    def preview_changes(self, client: Client, accounts: tuple[Account, ...], *, store_only: bool) -> Preview:
+    def preview_changes(self, client: Client, accounts: tuple[Account, ...], *, store_only: bool) -> ConnectPreview:
         """Read what `connect` would change. Raises `CommandError` if it would refuse."""
-        management = self.workload.management
+        management = self.workload_cluster.management_client
         _require_namespaces(management, {self.runs_namespace}, where="the management cluster, for argo.namespace")
-        secrets = [account.secret for account in accounts]
+        secrets = [account.kubeconfig_secret_name for account in accounts]
         store = self._read_store(secrets)
 
         namespaces: set[str] = set()
         for account in accounts:
             namespaces.update(grant.namespace for grant in account.grants if grant.namespace)
-        _require_namespaces(client, namespaces, f"cluster {self.workload}, where the config file needs rights")
+        _require_namespaces(client, namespaces, f"cluster {self.workload_cluster}, where the config file needs rights")
         if store_only:
-            return Preview(store, desired=[], live={}, warnings=list(store.warnings(secrets)))
+            return ConnectPreview(store, desired_objects=[], live_objects={}, warnings=list(store.warnings(secrets)))
 
         desired = objects.build_account_objects(accounts)
         live = _read_account_objects(client, desired)
@@ -87,26 +87,26 @@ class Connector:
         if self.may_lack_hooks:
             warnings += _removal_warnings(desired, live)
         warnings += store.warnings(secrets)
-        return Preview(store, desired, live, warnings)
+        return ConnectPreview(store, desired, live, warnings)
 
     def connect(self, client: Client, accounts: tuple[Account, ...], server: str | None, *, store_only: bool) -> str:
         """Create the accounts, test them, and store their kubeconfigs. Return the API server URL in the kubeconfigs."""
         preview = self.preview_changes(client, accounts, store_only=store_only)
         # An address that the operator chose, now or earlier, is remembered. The default is not.
-        chosen_server = server or preview.store.stored_server()
-        server = chosen_server or self.workload.endpoint()
+        chosen_server = server or preview.store.stored_server_url()
+        server = chosen_server or self.workload_cluster.endpoint()
         if preview.warnings:
             self.confirm(preview.warnings)
-        self._apply(client, objects.plan_upserts(preview.desired, preview.live))
+        self._apply(client, objects.plan_upserts(preview.desired_objects, preview.live_objects))
 
         kubeconfigs, why_unreachable = self._build_tested_kubeconfigs(client, accounts, server)
 
         # The old accounts go last, so that a failure leaves no stored kubeconfig without its account.
         store_writes = preview.store.plan_writes(kubeconfigs, chosen_server)
-        self._apply(self.workload.management, store_writes, cluster="management")
-        self._apply(client, objects.plan_deletions(preview.desired, preview.live))
+        self._apply(self.workload_cluster.management_client, store_writes, cluster="management")
+        self._apply(client, objects.plan_deletions(preview.desired_objects, preview.live_objects))
         if why_unreachable:
-            self.report(
+            self.report_progress(
                 f"warning: {server} does not answer this machine ({why_unreachable}). "
                 "Runs wait unless their pods reach it; to store another address, pass --server URL"
             )
@@ -116,13 +116,15 @@ class Connector:
         """Remove the Cluster's kubeconfigs and, given a client of the workload cluster, its accounts."""
         live = _read_account_objects(client, desired=()) if client else {}
         store_writes = self._read_store([KUBECONFIGS_SECRET]).plan_writes(kubeconfigs={})
-        self._apply(self.workload.management, store_writes, cluster="management")
+        self._apply(self.workload_cluster.management_client, store_writes, cluster="management")
         if client:
             self._apply(client, objects.plan_deletions(desired=(), live=live))
 
         unmanaged = [str(ref) for ref, resource in live.items() if not objects.is_managed_by_connect(resource)]
         if unmanaged:
-            self.report(f"connect did not create these, so remove them where they come from: {', '.join(unmanaged)}")
+            self.report_progress(
+                f"connect did not create these, so remove them where they come from: {', '.join(unmanaged)}"
+            )
 
     def _build_tested_kubeconfigs(
         self, client: Client, accounts: tuple[Account, ...], server: str
@@ -135,30 +137,34 @@ class Connector:
         why_unreachable = ""
         for account in accounts:
             credential = proof.read_credential(client, account.name)
-            kubeconfig = credential.to_kubeconfig(self.workload.name, server)
+            kubeconfig = credential.to_kubeconfig(self.workload_cluster.name, server)
             if not why_unreachable:  # each further attempt would wait for the same timeout
                 why_unreachable = proof.try_kubeconfig(account, kubeconfig)
             if why_unreachable:
                 proof.try_at_operator_address(client, account, credential)
-            kubeconfigs[account.secret] = kubeconfig
+            kubeconfigs[account.kubeconfig_secret_name] = kubeconfig
         return kubeconfigs, why_unreachable
 
     def _read_store(self, names: Iterable[str]) -> KubeconfigStore:
         refs = [ObjectRef("Secret", self.runs_namespace, name) for name in names]
-        live = _read_objects(self.workload.management, [SECRET], self.runs_namespace, label=STORE_LABEL, refs=refs)
+        live = _read_objects(
+            self.workload_cluster.management_client, [SECRET], self.runs_namespace, label=STORE_LABEL, refs=refs
+        )
         secrets = {ref.name: secret for ref, secret in live.items()}
-        return KubeconfigStore(self.runs_namespace, self.workload.namespace, self.workload.name, secrets)
+        return KubeconfigStore(
+            self.runs_namespace, self.workload_cluster.namespace, self.workload_cluster.name, secrets
+        )
 
-    def _apply(self, client: Client, writes: Iterable[Write], cluster: str = "workload") -> None:
+    def _apply(self, client: Client, writes: Iterable[WriteRequest], cluster: str = "workload") -> None:
         for write in writes:
             with _explain_failure(write):
                 _send(client, write)
             change = f"{cluster} cluster: {write}"
-            self.changes.append(change)
-            self.report(change)
+            self.change_messages.append(change)
+            self.report_progress(change)
 
 
-def _send(client: Client, write: Write) -> None:
+def _send(client: Client, write: WriteRequest) -> None:
     ref = objects.object_ref(write.body)
     kind = ACCOUNT_KINDS[ref.kind]
     if write.verb == "create":
@@ -182,7 +188,7 @@ def _removal_warnings(desired: list[Object], live: Mapping[ObjectRef, Object]) -
 
 
 @contextmanager
-def _explain_failure(write: Write) -> Iterator[None]:
+def _explain_failure(write: WriteRequest) -> Iterator[None]:
     """Add the next step to a failed write. For a Secret, omit the answer: a webhook or proxy may quote the request."""
     try:
         yield

@@ -13,7 +13,7 @@ from guards.kube.access import ANY_LABELS, CLUSTER_WIDE, Kind
 from guards.kube.api.client import Client
 from guards.kube.errors import KubeError, NotServed
 from guards.shared.storage import DEFAULT_NAMESPACES, Disks, StorageEntry, StorageKind
-from guards.storage.profile import profile_of
+from guards.storage.profile import load_storage_profile
 from guards.storage.unguarded.decision import VolumePolicy
 from guards.storage.unguarded.signs import MARKER_KINDS, namespace_with_data
 from workflows.connect.volumes import NEW_CONFIG_POLICY, VolumeQuestion, VolumeSurvey, survey_volumes
@@ -30,9 +30,9 @@ _LINSTOR_CONTROLLER_LABEL = "app.kubernetes.io/component=linstor-controller"
 class DetectedStorage:
     """The storage of a workload cluster that the config file does not cover."""
 
-    systems: tuple[StorageEntry, ...] = ()
+    proposed_entries: tuple[StorageEntry, ...] = ()
     """A proposed `storage` entry for each system that has none. Its `disks` is a placeholder for the user's choice."""
-    claims: tuple[str, ...] = ()
+    local_volume_claims: tuple[str, ...] = ()
     """The claims with a node-local volume that no system looks after."""
     read_errors: tuple[str, ...] = ()
     """Why the result may be incomplete."""
@@ -41,19 +41,19 @@ class DetectedStorage:
 
     def notes(self, *, held: bool) -> Iterator[str]:
         """Yield what to tell the user. `held` is whether `preconditions.localVolumes` applies."""
-        for entry in self.systems:
-            test_limits = profile_of(entry).tested  # empty for a fully tested system
+        for entry in self.proposed_entries:
+            test_limits = load_storage_profile(entry).testing_caveat  # empty for a fully tested system
             caveat = f" ({test_limits.rstrip('.')})" if test_limits else ""
             yield (
                 f"{entry.kind} is in use, but has no `storage` entry{caveat}. Next: add this one to the cluster, "
                 f"choose {DISKS_CHOICE_HINT}, and run `connect`\n  {format_storage_entry(entry)}"
             )
         for question in self.questions:
-            lines = [f"{question.text}. Next, one of:"]
-            lines += [f"  {answer.text}" for answer in question.answers]
+            lines = [f"{question.message}. Next, one of:"]
+            lines += [f"  {answer.text}" for answer in question.remedies]
             yield "\n".join(lines)
-        if self.claims:
-            yield local_claims_note(self.claims, held=held)
+        if self.local_volume_claims:
+            yield local_claims_note(self.local_volume_claims, held=held)
         for error in self.read_errors:
             yield f"its storage could not be detected: {error}"
 
@@ -83,7 +83,7 @@ def detect(client: Client, policy: VolumePolicy = NEW_CONFIG_POLICY, pools: Coll
     read_errors = []
     for kind in MARKER_KINDS:
         try:
-            proposed += _missing_entries(kind, _namespaces_in_use(client, kind), policy.entries)
+            proposed += _missing_entries(kind, _namespaces_in_use(client, kind), policy.storage_entries)
         except KubeError as error:
             read_errors.append(str(error))
 
@@ -93,7 +93,10 @@ def detect(client: Client, policy: VolumePolicy = NEW_CONFIG_POLICY, pools: Coll
         read_errors.append(str(error))
 
     return DetectedStorage(
-        systems=tuple(proposed), claims=volumes.claims, read_errors=tuple(read_errors), questions=volumes.questions
+        proposed_entries=tuple(proposed),
+        local_volume_claims=volumes.local_volume_claims,
+        read_errors=tuple(read_errors),
+        questions=volumes.questions,
     )
 
 

@@ -12,8 +12,8 @@ from dataclasses import dataclass, field
 from guards.kube.fields import get_dict, get_list
 from guards.kube.ports import Object
 from guards.shared.naming import KEY_PREFIX, talosconfig_key
-from guards.shared.workload_access import KUBECONFIGS_SECRET, connected_key
-from workflows.connect.objects import CONNECT_MANAGER, MANAGED_BY, Write, is_managed_by_connect, with_labels
+from guards.shared.workload_access import KUBECONFIGS_SECRET, connected_marker_key
+from workflows.connect.objects import CONNECT_MANAGER, MANAGED_BY, WriteRequest, is_managed_by_connect, with_labels
 from workflows.manifests.metadata import build_manifest, build_metadata
 from workflows.yamls import plain as yamls
 
@@ -27,8 +27,8 @@ _FIRST_LINE = b"# Written by capi-rollout connect.\n"
 class Credential:
     """The token of a ServiceAccount, and the CA with which to verify its cluster."""
 
-    account: str
-    authority: str
+    account_name: str
+    ca_data: str
     """The cluster's CA certificates, as base64 of PEM."""
     token: str = field(repr=False)
 
@@ -36,11 +36,9 @@ class Credential:
         document = {
             "apiVersion": "v1",
             "kind": "Config",
-            "clusters": [
-                {"name": cluster, "cluster": {"server": server, "certificate-authority-data": self.authority}}
-            ],
-            "users": [{"name": self.account, "user": {"token": self.token}}],
-            "contexts": [{"name": cluster, "context": {"cluster": cluster, "user": self.account}}],
+            "clusters": [{"name": cluster, "cluster": {"server": server, "certificate-authority-data": self.ca_data}}],
+            "users": [{"name": self.account_name, "user": {"token": self.token}}],
+            "contexts": [{"name": cluster, "context": {"cluster": cluster, "user": self.account_name}}],
             "current-context": cluster,
         }
         return _FIRST_LINE + yamls.dump(document).encode()
@@ -54,23 +52,23 @@ class KubeconfigStore:
     """The namespace of the Secrets."""
     cluster_namespace: str
     """The namespace of the Cluster."""
-    cluster: str
+    cluster_name: str
     secrets: Mapping[str, Object] = field(repr=False)
 
     @property
-    def key(self) -> str:
+    def data_key(self) -> str:
         """The Cluster's key in each Secret, NAMESPACE.CLUSTER. The Secret of the talosconfigs uses the same keys."""
-        return talosconfig_key(self.cluster_namespace, self.cluster)
+        return talosconfig_key(self.cluster_namespace, self.cluster_name)
 
     @property
     def _mark_key(self) -> str:
-        return connected_key(self.cluster_namespace, self.cluster)
+        return connected_marker_key(self.cluster_namespace, self.cluster_name)
 
     def kubeconfig(self, secret_name: str) -> bytes:
         """Return the Cluster's kubeconfig in this Secret. It is empty if there is none."""
-        return self._decode_value(secret_name, self.key)
+        return self._decode_value(secret_name, self.data_key)
 
-    def stored_server(self) -> str:
+    def stored_server_url(self) -> str:
         """Return the API server URL that the operator last passed with --server, or "" if they never did."""
         mark = self._decode_value(KUBECONFIGS_SECRET, self._mark_key)
         if not mark.startswith(b"https://"):
@@ -84,11 +82,11 @@ class KubeconfigStore:
                 continue
             subject = f"Secret {self.runs_namespace}/{name}"
             if self.kubeconfig(name):
-                yield f"key {self.key} of {subject} was not written by connect, and will be replaced"
+                yield f"key {self.data_key} of {subject} was not written by connect, and will be replaced"
             for owner in get_list(self.secrets.get(name, {}), "metadata", "ownerReferences"):
                 yield f"{subject} belongs to {owner['kind']} {owner['name']}, which may undo the change"
 
-    def plan_writes(self, kubeconfigs: Mapping[str, bytes], server: str = "") -> Iterator[Write]:
+    def plan_writes(self, kubeconfigs: Mapping[str, bytes], server: str = "") -> Iterator[WriteRequest]:
         """Yield the writes that store `kubeconfigs` (by Secret name), and remove the others that `connect` wrote.
 
         The mark that the Cluster is connected is written together with the read-only kubeconfig. It remembers `server`,
@@ -98,22 +96,22 @@ class KubeconfigStore:
         for name in secret_names:
             data = self._data_without_our_keys(name)
             if name in kubeconfigs:
-                data[self.key] = _encode(kubeconfigs[name])
+                data[self.data_key] = _encode(kubeconfigs[name])
                 if name == KUBECONFIGS_SECRET:
                     mark = server or _MARK_WITHOUT_SERVER
                     data[self._mark_key] = _encode(mark.encode())
             if data != self._data(name):
                 yield self._plan_secret_write(name, data)
 
-    def _plan_secret_write(self, name: str, data: Object) -> Write:
+    def _plan_secret_write(self, name: str, data: Object) -> WriteRequest:
         """Return the write that gives a Secret this data. A Secret that `connect` created is deleted once empty."""
         secret = self.secrets.get(name)
         if secret is None:
             manifest = build_manifest("v1", "Secret", build_metadata(name, self.runs_namespace), data=data)
-            return Write("create", with_labels(manifest, {STORE_LABEL: "true", MANAGED_BY: CONNECT_MANAGER}))
+            return WriteRequest("create", with_labels(manifest, {STORE_LABEL: "true", MANAGED_BY: CONNECT_MANAGER}))
         if not data and is_managed_by_connect(secret):
-            return Write("delete", secret)
-        return Write("update", with_labels(secret | {"data": data}, {STORE_LABEL: "true"}))
+            return WriteRequest("delete", secret)
+        return WriteRequest("update", with_labels(secret | {"data": data}, {STORE_LABEL: "true"}))
 
     def _data(self, secret_name: str) -> Object:
         return get_dict(self.secrets.get(secret_name, {}), "data")
@@ -126,7 +124,7 @@ class KubeconfigStore:
         data = dict(self._data(secret_name))
         data.pop(self._mark_key, None)
         if self._has_our_kubeconfig(secret_name):
-            del data[self.key]
+            del data[self.data_key]
         return data
 
     def _has_our_kubeconfig(self, secret_name: str) -> bool:

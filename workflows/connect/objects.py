@@ -45,7 +45,7 @@ class ObjectRef(NamedTuple):
 
 
 @dataclass(frozen=True, slots=True)
-class Write:
+class WriteRequest:
     """A request to create, update or delete one object."""
 
     verb: Literal["create", "update", "delete"]
@@ -119,26 +119,26 @@ def find_unmanaged(desired: Iterable[Object], live: Mapping[ObjectRef, Object]) 
     return [ref for ref in existing_refs if not is_managed_by_connect(live[ref])]
 
 
-def plan_upserts(desired: Iterable[Object], live: Mapping[ObjectRef, Object]) -> Iterator[Write]:
+def plan_upserts(desired: Iterable[Object], live: Mapping[ObjectRef, Object]) -> Iterator[WriteRequest]:
     """Yield the writes that create or update the desired objects. The caller has checked that `connect` owns them."""
     for manifest in desired:
         body = with_labels(manifest, {MANAGED_BY: CONNECT_MANAGER})
         current = live.get(object_ref(body))
         if current is None:
-            yield Write("create", body)
+            yield WriteRequest("create", body)
         elif current.get("roleRef") != body.get("roleRef") or "aggregationRule" in current:
             # A roleRef is immutable, and Kubernetes overwrites the rules of an aggregated role.
-            yield Write("delete", current)
-            yield Write("create", body)
+            yield WriteRequest("delete", current)
+            yield WriteRequest("create", body)
         else:
             # Keep the live metadata, which has the resourceVersion and other tools' labels.
             content = {key: value for key, value in body.items() if key != "metadata"}
             updated = with_labels(current | content, body["metadata"]["labels"])
             if updated != current:
-                yield Write("update", updated)
+                yield WriteRequest("update", updated)
 
 
-def plan_deletions(desired: Iterable[Object], live: Mapping[ObjectRef, Object]) -> list[Write]:
+def plan_deletions(desired: Iterable[Object], live: Mapping[ObjectRef, Object]) -> list[WriteRequest]:
     """Return the deletions of what `connect` created and is no longer wanted, bindings first."""
     desired_refs = {object_ref(manifest) for manifest in desired}
     unwanted = [ref for ref in live if ref not in desired_refs]
@@ -146,7 +146,7 @@ def plan_deletions(desired: Iterable[Object], live: Mapping[ObjectRef, Object]) 
 
     creation_order = list(ACCOUNT_KINDS)
     to_delete.sort(key=lambda ref: creation_order.index(ref.kind), reverse=True)
-    return [Write("delete", live[ref]) for ref in to_delete]
+    return [WriteRequest("delete", live[ref]) for ref in to_delete]
 
 
 def admin_warnings(accounts: Iterable[Account], live: Mapping[ObjectRef, Object]) -> Iterator[str]:

@@ -24,7 +24,7 @@ from guards.kube.fields import get_str
 from guards.shared.workload_access import HEARTBEAT_ACCESS
 from workflows.connect.accounts import ACCOUNT_NAMESPACE, READER_ACCOUNT, Account
 from workflows.connect.kubeconfigs import Credential
-from workflows.connect.rights import missing_rights
+from workflows.connect.rights import find_missing_permissions
 from workflows.connect.workload import WORKLOAD_LIMITS, open_kubeconfig_client
 from workflows.terminal.problem import CommandError
 
@@ -74,7 +74,7 @@ def try_kubeconfig(account: Account, kubeconfig: bytes) -> str:
 
     Return "" if it works, or the connection error if its address cannot be reached from this machine.
     """
-    with open_kubeconfig_client(kubeconfig, account.secret) as client:
+    with open_kubeconfig_client(kubeconfig, account.kubeconfig_secret_name) as client:
         try:
             _verify_account(client, account)
         except Unreachable as error:
@@ -82,7 +82,7 @@ def try_kubeconfig(account: Account, kubeconfig: bytes) -> str:
                 message = f"{error}. No kubeconfig was stored. Next: pass --server URL"
                 raise CommandError(Exit.REFUSED, message) from error
             # Drop the address from the error, because the caller's warning already names it.
-            _, _, reason = str(error).rpartition(f"{client.connection.server}: ")
+            _, _, reason = str(error).rpartition(f"{client.connection.server_url}: ")
             return reason
     return ""
 
@@ -90,7 +90,7 @@ def try_kubeconfig(account: Account, kubeconfig: bytes) -> str:
 def try_at_operator_address(operator: Client, account: Account, credential: Credential) -> None:
     """Test an account's token at the address that the operator uses, with none of the operator's credentials."""
     token = bearer_authorization(credential.token, f"Secret {ACCOUNT_NAMESPACE}/{account.name}")
-    endpoint = replace(operator.connection.endpoint, authorization=token, certificate=None, key=None, headers=())
+    endpoint = replace(operator.connection.endpoint, get_auth_header=token, cert_file=None, key_file=None, headers=())
     connection = Connection(context=account.name, namespace="", load=lambda: endpoint)
     with closing(Client(connection, WORKLOAD_LIMITS)) as client:
         _verify_account(client, account)
@@ -117,14 +117,14 @@ def _wait_for_rights(client: Client, account: Account) -> None:
 def _find_fault(client: Client, account: Account) -> str:
     """Return a phrase such as "may not list nodes", or an empty string if the account has all its rights."""
     try:
-        missing = missing_rights(client, account.grants)
+        missing = find_missing_permissions(client, account.grants)
     except Unauthenticated:  # another API server may not know the token yet
         return _rejection_fault(client)
     return f"may not {'; '.join(missing)}" if missing else ""
 
 
 def _rejection_fault(client: Client) -> str:
-    return f"is not accepted by {client.connection.server}"
+    return f"is not accepted by {client.connection.server_url}"
 
 
 def _verify_reader(client: Client) -> None:

@@ -46,10 +46,10 @@ class ConnectRequest:
     site: Site
     runs_namespace: str
     """The namespace of the runs."""
-    namespace: str
+    cluster_namespace: str
     """The namespace of the Cluster."""
-    name: str
-    cluster: Cluster | None
+    cluster_name: str
+    cluster_config: Cluster | None
     """The Cluster's part of the config file. None to undo, which also works once that part is gone."""
     may_lack_hooks: bool = False
     """Whether a Python program has exported the manifests, and may have added hooks that `site` lacks."""
@@ -60,29 +60,29 @@ class ConnectRequest:
         namespace = target.parameters.cluster_namespace
         name = target.parameters.cluster_name
         if undo:
-            return cls(site, target.namespace, namespace, name, cluster=None)
+            return cls(site, target.namespace, namespace, name, cluster_config=None)
 
         for cluster in site.clusters:
             if cluster.namespace == namespace and cluster.name == name:
-                return cls(site, target.namespace, namespace, name, cluster=cluster)
+                return cls(site, target.namespace, namespace, name, cluster_config=cluster)
 
-        cause = target.warning or f"{namespace}/{name} is not in the config file"
+        cause = target.unlisted_cluster_warning or f"{namespace}/{name} is not in the config file"
         cause = cause.rstrip("?")  # the warning may end with "did you mean ...?"
         raise CommandError(Exit.USAGE, f"{cause}. Next: add it to `clusters`, or name another cluster")
 
     @property
     def _is_undo(self) -> bool:
-        return self.cluster is None
+        return self.cluster_config is None
 
     @property
     def accounts(self) -> tuple[Account, ...]:
-        return required_accounts(self.site, self.cluster) if self.cluster else ()
+        return required_accounts(self.site, self.cluster_config) if self.cluster_config else ()
 
     def storage_notes(self, workload: Client) -> list[str]:
         """Return the notes on storage in the workload cluster that the config file does not cover."""
-        if self.cluster is None or not self.site.enforces(self.cluster):
+        if self.cluster_config is None or not self.site.enforces(self.cluster_config):
             return []
-        detected = detect(workload, volume_policy(self.site, self.cluster), list_pool_keys(self.cluster))
+        detected = detect(workload, volume_policy(self.site, self.cluster_config), list_pool_keys(self.cluster_config))
         return list(detected.notes(held=self.site.preconditions.local_volumes))
 
     def run(  # noqa: PLR0913 - the flags of the command
@@ -102,9 +102,9 @@ class ConnectRequest:
         unless the operator accepts them. `report` receives each line of progress.
         """
         require_url(server)
-        workload = WorkloadCluster(management, self.namespace, self.name)
+        workload = WorkloadCluster(management, self.cluster_namespace, self.cluster_name)
         connector = Connector(
-            workload, self.runs_namespace, confirm=confirm, report=report, may_lack_hooks=self.may_lack_hooks
+            workload, self.runs_namespace, confirm=confirm, report_progress=report, may_lack_hooks=self.may_lack_hooks
         )
 
         if self._is_undo:
@@ -122,11 +122,11 @@ class ConnectRequest:
     def _build_document(self, connector: Connector, server: str | None, notes: list[str]) -> dict[str, Any]:
         accounts = [_describe_account(account) for account in self.accounts]
         return {
-            "cluster": str(connector.workload),
+            "cluster": str(connector.workload_cluster),
             "connected": bool(accounts),
             "server": server if accounts else "",
             "accounts": accounts,
-            "changes": connector.changes,
+            "changes": connector.change_messages,
             "notes": notes,
         }
 
@@ -138,7 +138,7 @@ class ConnectRequest:
         # The hint about --store-only fits a cluster that cannot be reached, but not a deletion that fails.
         with ExitStack() as stack:
             try:
-                client = stack.enter_context(connector.workload.open_client(*access))
+                client = stack.enter_context(connector.workload_cluster.open_client(*access))
             except CommandError as error:
                 raise CommandError(error.exit, f"{error}. If the cluster is gone, add --store-only") from error
             connector.undo(client)
@@ -146,4 +146,4 @@ class ConnectRequest:
 
 def _describe_account(account: Account) -> dict[str, Any]:
     rights = [describe_grant(grant) for grant in account.grants]
-    return {"name": account.name, "secret": account.secret, "rights": rights}
+    return {"name": account.name, "secret": account.kubeconfig_secret_name, "rights": rights}

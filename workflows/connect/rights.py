@@ -9,7 +9,7 @@ from guards.shared.workload_access import AccessRule
 from workflows.connect.accounts import describe_grant
 
 
-def missing_rights(account: Reviewer, grants: Iterable[AccessRule]) -> list[str]:
+def find_missing_permissions(account: Reviewer, grants: Iterable[AccessRule]) -> list[str]:
     """Return each request that a required grant should allow and the account may not make. Raises KubeError."""
     missing = []
     for grant in grants:

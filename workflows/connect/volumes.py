@@ -21,7 +21,7 @@ from guards.storage.unguarded.decision import UNGUARDED_RULE, VolumePolicy, hold
 from guards.storage.unguarded.reading import read_inventory
 from workflows.site import Cluster, Site
 
-NEW_CONFIG_POLICY = VolumePolicy(local_volumes=True, all_volumes=True)
+NEW_CONFIG_POLICY = VolumePolicy(guards_local_volumes=True, guards_all_volumes=True)
 """The policy for a cluster that has no config file yet: every volume must be accounted for."""
 _VOLUME_PARAMETERS = ("preconditions", "allVolumes", "storage", "volumes", "checks", "waive")
 
@@ -30,8 +30,8 @@ _VOLUME_PARAMETERS = ("preconditions", "allVolumes", "storage", "volumes", "chec
 class VolumeQuestion:
     """Volumes that the config file does not account for, and the lines that would."""
 
-    text: str
-    answers: tuple[Remedy, ...]
+    message: str
+    remedies: tuple[Remedy, ...]
     blocks_runs: bool
     """Whether runs wait until the config file has an answer."""
 
@@ -41,7 +41,7 @@ class VolumeSurvey:
     """The volumes of one cluster that need the operator's attention."""
 
     questions: tuple[VolumeQuestion, ...] = ()
-    claims: tuple[str, ...] = ()
+    local_volume_claims: tuple[str, ...] = ()
     """The other claims with a node-local volume. Such a claim blocks the removal of only the machine that it is on."""
 
 
@@ -66,20 +66,20 @@ def survey_volumes(workload: Client, policy: VolumePolicy, pools: Collection[str
     """Return the volumes that the config file neither accounts for nor waives. Raises KubeError."""
     inventory = read_inventory(workload, policy)
     unguarded = inventory.find_unguarded(policy)
-    if unguarded.local and policy.entries:
+    if unguarded.local_volumes and policy.storage_entries:
         # A configured storage system may replicate the data of some node-local volumes.
         covered: frozenset[str] = frozenset()
-        for entry in policy.entries:
-            covered |= copies_of(entry, workload).covered
+        for entry in policy.storage_entries:
+            covered |= copies_of(entry, workload).covered_claim_names
         unguarded = inventory.find_unguarded(policy, covered)
 
     questions = []
     for question in unguarded.questions:
-        if is_waived(policy.waivers, UNGUARDED_RULE, question.name):
+        if is_waived(policy.waivers, UNGUARDED_RULE, question.waiver_name):
             continue
         blocks_runs = holds_rollout(question, policy, pools)
         effect = "Runs wait before the first machine" if blocks_runs else "Runs do not wait for that"
-        if not policy.local_volumes:
+        if not policy.guards_local_volumes:
             effect += " until you set preconditions.allVolumes: true"
         text = f"{advice.describe_question(question)}. {effect} [{UNGUARDED_RULE}]"
         answers = advice.question_remedies(question, policy)
@@ -87,6 +87,6 @@ def survey_volumes(workload: Client, policy: VolumePolicy, pools: Collection[str
 
     # A node-local volume that a question already covers is not reported a second time.
     other_local_volumes = unguarded.local_volumes_outside(unguarded.questions, policy)
-    claims = [local.volume.claim for local in other_local_volumes]
+    claims = [local.volume.claim_key for local in other_local_volumes]
     unwaived = [claim for claim in claims if not is_waived(policy.waivers, "local-volume", claim)]
     return VolumeSurvey(tuple(questions), tuple(unwaived))

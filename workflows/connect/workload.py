@@ -29,7 +29,7 @@ from guards.shared.resources import MACHINES
 from guards.storage.volumes import NODE
 from workflows.terminal.problem import CommandError
 
-WORKLOAD_LIMITS = Limits(connect=3, total=15, tries=1)
+WORKLOAD_LIMITS = Limits(connect_seconds=3, total_seconds=15, max_attempts=1)
 """A workload cluster is often out of reach of the operator's machine, so a request gives up soon."""
 _DEFAULT_API_PORT = 6443
 ACCESS_HINT = "pass --workload-context NAME or --workload-kubeconfig FILE"
@@ -47,7 +47,7 @@ class _Identity(NamedTuple):
 class WorkloadCluster:
     """A Cluster, and the management cluster that holds it."""
 
-    management: Client
+    management_client: Client
     namespace: str
     name: str
 
@@ -56,7 +56,7 @@ class WorkloadCluster:
 
     def endpoint(self) -> str:
         """Return the URL of the Cluster's `controlPlaneEndpoint`, which the Cluster API controllers use too."""
-        cluster = self.management.get(CLUSTER, self.namespace, self.name)
+        cluster = self.management_client.get(CLUSTER, self.namespace, self.name)
         host = get_str(cluster, "spec", "controlPlaneEndpoint", "host")
         if not host:
             raise CommandError(Exit.REFUSED, f"Cluster {self} has no controlPlaneEndpoint. Next: pass --server URL")
@@ -74,7 +74,7 @@ class WorkloadCluster:
         and otherwise Cluster API's kubeconfig.
         """
         selector = f"{CLUSTER_LABEL}={self.name}"
-        identities = self.management.list(MACHINE, self.namespace, selector, _machine_identity)
+        identities = self.management_client.list(MACHINE, self.namespace, selector, _machine_identity)
         machines = {identity for identity in identities if identity is not None}
         if not machines:
             command = f"kubectl -n {self.namespace} get {MACHINES} -l {selector}"
@@ -85,7 +85,7 @@ class WorkloadCluster:
                 connection = _connection_from_flags(kubeconfig, context)
                 client = stack.enter_context(closing(Client(connection, WORKLOAD_LIMITS)))
             elif self._manages_itself(machines):
-                client = self.management
+                client = self.management_client
             else:
                 secret_name = admin_secret_name(self.name)
                 client = stack.enter_context(open_kubeconfig_client(self._admin_kubeconfig(), secret_name))
@@ -95,14 +95,14 @@ class WorkloadCluster:
     def _manages_itself(self, machines: set[_Identity]) -> bool:
         """Return whether a Node of the management cluster is known to belong to one of `machines`."""
         try:
-            nodes = self.management.list(NODE, CLUSTER_WIDE, ANY_LABELS, _node_identity)
+            nodes = self.management_client.list(NODE, CLUSTER_WIDE, ANY_LABELS, _node_identity)
         except Forbidden:
             return False
         return any(node in machines for node in nodes)
 
     def _admin_kubeconfig(self) -> bytes:
         try:
-            secret = self.management.get(SECRET, self.namespace, admin_secret_name(self.name))
+            secret = self.management_client.get(SECRET, self.namespace, admin_secret_name(self.name))
         except (Forbidden, NotFound) as error:
             raise CommandError(error.exit, f"no access to cluster {self}: {error}. Next: {ACCESS_HINT}") from error
         return base64.b64decode(get_str(secret, "data", "value"))
@@ -115,7 +115,7 @@ class WorkloadCluster:
         if machines.isdisjoint(nodes):
             raise CommandError(
                 Exit.REFUSED,
-                f"{client.connection.server} is not cluster {self}: none of its Nodes belongs to one of that Cluster's "
+                f"{client.connection.server_url} is not cluster {self}: none of its Nodes belongs to one of that Cluster's "
                 f"Machines. Next: {ACCESS_HINT} with access to {self.name}",
             )
 

@@ -16,9 +16,9 @@ from guards.checks.session import require_read_only
 from guards.kube.api.client import Client
 from guards.kube.errors import KubeError, Unauthenticated
 from guards.shared.naming import talosconfig_key
-from guards.shared.workload_access import HEARTBEAT_ACCESS, KUBECONFIGS_SECRET, connected_key
+from guards.shared.workload_access import HEARTBEAT_ACCESS, KUBECONFIGS_SECRET, connected_marker_key
 from workflows.connect.accounts import READER_ACCOUNT, Account, required_accounts
-from workflows.connect.rights import missing_rights
+from workflows.connect.rights import find_missing_permissions
 from workflows.connect.workload import open_kubeconfig_client
 from workflows.live.checks import MAX_PARALLEL_CHECKS, make_secret_reader
 from workflows.site import Cluster, Site
@@ -30,7 +30,7 @@ class AccountReview:
     """The result of testing one account. It passed if both messages are empty."""
 
     account: Account
-    fault: str = ""
+    unusable_reason: str = ""
     """Why runs cannot use the account."""
     read_error: str = ""
     """The error that prevented the review, such as an unreachable workload cluster."""
@@ -41,8 +41,8 @@ class ClusterAccess:
     """Whether one cluster is connected, and the review of each account that its runs use."""
 
     cluster: Cluster
-    connected: bool = False
-    reviews: tuple[AccountReview, ...] = ()
+    is_connected: bool = False
+    account_reviews: tuple[AccountReview, ...] = ()
     read_error: str = ""
     """Why the Secrets could not be read."""
 
@@ -62,7 +62,7 @@ def find_unconnected_clusters(client: Client, site: Site) -> list[Cluster]:
         key = _kubeconfig_key(cluster)
         with suppress(KubeError):  # the check `connection` reports unreadable Secrets
             accounts = _accounts_in_use(site, cluster, connected=False)
-            if not all(read_secret(account.secret, key) for account in accounts):
+            if not all(read_secret(account.kubeconfig_secret_name, key) for account in accounts):
                 clusters.append(cluster)
     return clusters
 
@@ -77,10 +77,10 @@ def _review_cluster(read_secret: SecretReader, site: Site, cluster: Cluster) -> 
     key = _kubeconfig_key(cluster)
     try:
         # `connect` writes this key to mark the cluster as connected.
-        mark_key = connected_key(cluster.namespace, cluster.name)
+        mark_key = connected_marker_key(cluster.namespace, cluster.name)
         connected = bool(read_secret(KUBECONFIGS_SECRET, mark_key))
         accounts = _accounts_in_use(site, cluster, connected=connected)
-        kubeconfigs = {account: read_secret(account.secret, key) for account in accounts}
+        kubeconfigs = {account: read_secret(account.kubeconfig_secret_name, key) for account in accounts}
     except KubeError as error:
         return ClusterAccess(cluster, read_error=str(error))
 
@@ -106,17 +106,17 @@ def _accounts_in_use(site: Site, cluster: Cluster, *, connected: bool) -> Iterat
 def _review_account(account: Account, kubeconfig: bytes | None) -> AccountReview:
     """Log in with the kubeconfig, and check the account's rights. The read-only account must be unable to write."""
     if not kubeconfig:
-        return AccountReview(account, fault="is missing")
+        return AccountReview(account, unusable_reason="is missing")
     try:
-        with open_kubeconfig_client(kubeconfig, account.secret) as client:
-            missing = missing_rights(client, account.grants)
+        with open_kubeconfig_client(kubeconfig, account.kubeconfig_secret_name) as client:
+            missing = find_missing_permissions(client, account.grants)
             if account.name == READER_ACCOUNT:
                 require_read_only(client, "it")  # "it" is the subject of the error message
     except (CommandError, Unauthenticated, UnusableCredential) as error:
-        return AccountReview(account, fault=f"is unusable: {error}")
+        return AccountReview(account, unusable_reason=f"is unusable: {error}")
     except KubeError as error:
         return AccountReview(account, read_error=str(error))
 
     if missing:
-        return AccountReview(account, fault=f"may not {'; '.join(missing)}")
+        return AccountReview(account, unusable_reason=f"may not {'; '.join(missing)}")
     return AccountReview(account)

@@ -62,19 +62,19 @@ class DoctorCheck:
     """One requirement of an installation, and the function that verifies it."""
 
     name: str
-    expected: str
+    requirement: str
     """The requirement that the check verifies."""
     inspect_command: str
     """A command with which the user can inspect this manually."""
     evaluate: Callable[[DoctorFacts], Iterator[ResultRow]]
-    may_need_time: bool = False
+    may_fail_during_startup: bool = False
     """Whether the check may fail just after an installation, until a cache is filled or a pod has started."""
     is_prerequisite: bool = False
     """Whether the requirement must be met before an installation, so that `init` and `install` check it too.
 
     Such a check may only use the stored objects, because no probe has been sent and no permission reviewed by then.
     """
-    prerequisite_part: Callable[[DoctorFacts], Iterator[ResultRow]] | None = None
+    evaluate_prerequisite: Callable[[DoctorFacts], Iterator[ResultRow]] | None = None
     """The function to run before an installation, if only a part of the requirement is a prerequisite."""
 
 
@@ -116,14 +116,14 @@ _LIST_DEPLOYMENTS = "kubectl get deployments -A -o wide"
 CHECKS = (
     DoctorCheck(
         name="context",
-        expected="every program uses the context that kubectl uses",
+        requirement="every program uses the context that kubectl uses",
         inspect_command="kubectl config get-contexts",
         evaluate=around.check_context,
         is_prerequisite=True,
     ),
     DoctorCheck(
         name="clusters",
-        expected="each Cluster in rollout.yaml exists, and its control plane is that of controlPlaneProvider",
+        requirement="each Cluster in rollout.yaml exists, and its control plane is that of controlPlaneProvider",
         inspect_command=(
             f"kubectl get {CLUSTERS} -A -o custom-columns=NAME:.metadata.name,KIND:.spec.controlPlaneRef.kind"
         ),
@@ -132,15 +132,15 @@ CHECKS = (
     ),
     DoctorCheck(
         name="cluster-api",
-        expected="Cluster API 1.11 or newer",
+        requirement="Cluster API 1.11 or newer",
         inspect_command=_LIST_DEPLOYMENTS,
         evaluate=programs.check_cluster_api,
-        may_need_time=True,
+        may_fail_during_startup=True,
         is_prerequisite=True,
     ),
     DoctorCheck(
         name="talos-providers",
-        expected=(
+        requirement=(
             "with Talos: the providers serve the API version of controlPlaneProvider; talosctl is not newer than theirs"
         ),
         inspect_command=f"kubectl api-resources --api-group {CONTROL_PLANE_GROUP}",
@@ -149,7 +149,7 @@ CHECKS = (
     ),
     DoctorCheck(
         name="gates",
-        expected=(
+        requirement=(
             "feature gates: if a control-plane provider enables InPlaceUpdates, Cluster API enables it too; "
             "with `storage`, InPlaceUpdates is a warning"
         ),
@@ -159,14 +159,14 @@ CHECKS = (
     ),
     DoctorCheck(
         name="namespaces",
-        expected="the namespaces of the runs, the EventBus and the Clusters exist",
+        requirement="the namespaces of the runs, the EventBus and the Clusters exist",
         inspect_command="kubectl get namespaces",
         evaluate=installed.check_namespaces,
         is_prerequisite=True,
     ),
     DoctorCheck(
         name="argo-workflows",
-        expected=(
+        requirement=(
             f"Argo Workflows {', '.join(map(format_version, programs.ARGO_RELEASES))} or a later patch, serving "
             "argo.namespace and argo.instanceID; a newer minor release is a warning"
         ),
@@ -176,100 +176,100 @@ CHECKS = (
     ),
     DoctorCheck(
         name="argo-instance",
-        expected="the applied WorkflowTemplate, Sensor and CronWorkflow carry argo.instanceID",
+        requirement="the applied WorkflowTemplate, Sensor and CronWorkflow carry argo.instanceID",
         inspect_command=f"kubectl get {WORKFLOW_TEMPLATES},{CRON_WORKFLOWS} -A -L {INSTANCE_LABEL}",
         evaluate=argo.check_instance_labels,
     ),
     DoctorCheck(
         name="argo-defaults",
-        expected="no setting of the workflow controller changes an outcome or shortens retention",
+        requirement="no setting of the workflow controller changes an outcome or shortens retention",
         inspect_command=_LIST_DEPLOYMENTS,
         evaluate=argo_defaults.check_defaults,
         is_prerequisite=True,
     ),
     DoctorCheck(
         name="pod-security",
-        expected="Argo's executor and a generated EventBus meet Pod Security `restricted`, if their namespace has it",
+        requirement="Argo's executor and a generated EventBus meet Pod Security `restricted`, if their namespace has it",
         inspect_command=f"kubectl get namespaces -L {pod_security.LABEL_PREFIX}/enforce",
         evaluate=pod_security.check_pod_security,
         is_prerequisite=True,
     ),
     DoctorCheck(
         name="argo-events",
-        expected="Argo Events 1.9.6 or newer, or events.enabled: false",
+        requirement="Argo Events 1.9.6 or newer, or events.enabled: false",
         inspect_command=_LIST_DEPLOYMENTS,
         evaluate=programs.check_argo_events,
         is_prerequisite=True,
     ),
     DoctorCheck(
         name="health-override",
-        expected="Argo CD does not wait for MachineDeployments",
+        requirement="Argo CD does not wait for MachineDeployments",
         inspect_command=f"kubectl get configmaps -A --field-selector metadata.name={ARGO_CD_CONFIG_MAP}",
         evaluate=around.check_health_override,
         is_prerequisite=True,
     ),
     DoctorCheck(
         name="accounts",
-        expected="each ServiceAccount exists and has the permissions of the exported Roles",
+        requirement="each ServiceAccount exists and has the permissions of the exported Roles",
         inspect_command="kubectl get rolebindings -A -l app.kubernetes.io/part-of=capi-rollout",
         evaluate=_check_accounts,
-        may_need_time=True,
+        may_fail_during_startup=True,
     ),
     DoctorCheck(
         name="template",
-        expected=(
+        requirement=(
             "the WorkflowTemplate and its ConfigMaps match what this release exports from rollout.yaml; "
             "each `templateRef` hook exists and uses none of the orchestrator's ServiceAccounts"
         ),
         inspect_command=f"kubectl get {WORKFLOW_TEMPLATES} -A",
         evaluate=_check_template,
-        prerequisite_part=referenced.check_templates,
+        evaluate_prerequisite=referenced.check_templates,
     ),
     DoctorCheck(
         name="admission-gate",
-        expected=(
+        requirement=(
             "enforce mode: Kubernetes 1.30 or newer; CRD, RolloutPermit, policy and binding are installed and in effect"
         ),
         inspect_command="kubectl get validatingadmissionpolicies,validatingadmissionpolicybindings",
         evaluate=gate.for_enforced_clusters(
             gate.check_policy, gate.check_namespace_label, gate.check_template_mode, gate.check_probe
         ),
-        may_need_time=True,
+        may_fail_during_startup=True,
     ),
     DoctorCheck(
         name="gate-provider",
-        expected="enforce mode: the gate holds the provider's release, or its ServiceAccount and hook",
+        requirement="enforce mode: the gate holds the provider's release, or its ServiceAccount and hook",
         inspect_command=_LIST_DEPLOYMENTS,
         evaluate=_check_gate_provider,
         is_prerequisite=True,
     ),
     DoctorCheck(
         name="protect",
-        expected=(
+        requirement=(
             "`protect`: its policies are applied as exported and in effect, and admit Cluster API's core controller; "
             "with `strict`, no autoscaler or MachineHealthCheck acts on a held pool"
         ),
         inspect_command="kubectl get validatingadmissionpolicies,validatingadmissionpolicybindings",
         evaluate=protection.check_protection,
-        prerequisite_part=protection.check_prerequisites,
-        may_need_time=True,
+        evaluate_prerequisite=protection.check_prerequisites,
+        may_fail_during_startup=True,
     ),
     DoctorCheck(
         name="gate-overrides",
-        expected="enforce mode: no override is open",
+        requirement="enforce mode: no override is open",
         inspect_command=f"kubectl get {ROLLOUT_PERMITS} -A -o wide",
         evaluate=gate.for_enforced_clusters(gate.check_overrides),
     ),
     DoctorCheck(
         name="gate-leftovers",
-        expected="a cluster in watch mode has no binding",
+        requirement="a cluster in watch mode has no binding",
         inspect_command="kubectl get validatingadmissionpolicybindings",
         evaluate=gate.check_leftover_bindings,
         is_prerequisite=True,
     ),
     DoctorCheck(
         name="sync-period",
-        expected=(
+        requirement=(
             "enforce mode, recommended: the core and kubeadm controllers run with --sync-period=1m, and"
             " syncPeriod matches"
         ),
@@ -278,68 +278,68 @@ CHECKS = (
     ),
     DoctorCheck(
         name="exempt",
-        expected="each MachineDeployment under `exempt` exists",
+        requirement="each MachineDeployment under `exempt` exists",
         inspect_command=f"kubectl get {MACHINE_DEPLOYMENTS} -A",
         evaluate=exempt.check_exempt_pools,
         is_prerequisite=True,
     ),
     DoctorCheck(
         name="self-managed",
-        expected="in a cluster that manages itself, neither Argo, a provider nor the steps are tied to one Node",
+        requirement="in a cluster that manages itself, neither Argo, a provider nor the steps are tied to one Node",
         inspect_command="kubectl describe nodes",
         evaluate=scheduling.check_self_managed,
         is_prerequisite=True,
     ),
     DoctorCheck(
         name="pull-secrets",
-        expected="each Secret of podTemplate.imagePullSecrets exists, and holds a registry login",
+        requirement="each Secret of podTemplate.imagePullSecrets exists, and holds a registry login",
         inspect_command="kubectl get secrets -A",
         evaluate=image.check_pull_secrets,
         is_prerequisite=True,
     ),
     DoctorCheck(
         name="image",
-        expected="a pod has run the step image",
+        requirement="a pod has run the step image",
         inspect_command="kubectl get pods -A -o wide",
         evaluate=image.check_step_image,
-        may_need_time=True,
+        may_fail_during_startup=True,
     ),
     DoctorCheck(
         name="trigger",
-        expected="EventBus, Sensor and EventSource are ready",
+        requirement="EventBus, Sensor and EventSource are ready",
         inspect_command=f"kubectl get {EVENT_BUSES},{SENSORS},{EVENT_SOURCES},pods -A",
         evaluate=trigger.check_trigger_objects,
-        may_need_time=True,
+        may_fail_during_startup=True,
     ),
     DoctorCheck(
         name="last-event",
-        expected="the latest change of each control plane has started its run",
+        requirement="the latest change of each control plane has started its run",
         inspect_command=f"kubectl get {WORKFLOWS} -A -l capi-rollout/cluster",
         evaluate=trigger.check_last_event,
-        may_need_time=True,
+        may_fail_during_startup=True,
     ),
     DoctorCheck(
         name="credentials",
-        expected="with remediation or hosts.rebootFreed: an os:operator talosconfig for each Cluster",
+        requirement="with remediation or hosts.rebootFreed: an os:operator talosconfig for each Cluster",
         inspect_command="kubectl get secrets -A",
         evaluate=credentials.check_talosconfigs,
         is_prerequisite=True,
     ),
     DoctorCheck(
         name="connection",
-        expected="enforce mode: each cluster is connected, and its accounts have the rights that rollout.yaml needs",
+        requirement="enforce mode: each cluster is connected, and its accounts have the rights that rollout.yaml needs",
         inspect_command="kubectl get secrets -A -l capi-rollout/kubeconfigs",
         evaluate=connection.check_accounts,
     ),
     DoctorCheck(
         name="volumes",
-        expected="`storage` or `volumes` accounts for every bound volume (docs/storage.md)",
+        requirement="`storage` or `volumes` accounts for every bound volume (docs/storage.md)",
         inspect_command="capi-rollout plan",
         evaluate=volumes.check_volumes,
     ),
     DoctorCheck(
         name="workloads",
-        expected=(
+        requirement=(
             "enforce mode, recommended: preconditions.workloads is set, and the RolloutPermit CRD is new enough for it"
         ),
         inspect_command=f"kubectl explain {ROLLOUT_PERMITS} --recursive",
@@ -347,7 +347,7 @@ CHECKS = (
     ),
     DoctorCheck(
         name="undrained",
-        expected=(
+        requirement=(
             "with Sidero Labs' Talos provider: no application runs on the control plane, where PodDisruptionBudgets do "
             "not apply and databases do not switch over"
         ),
@@ -356,39 +356,39 @@ CHECKS = (
     ),
     DoctorCheck(
         name="hooks",
-        expected="the Secrets of each hook exist, and its claims are bound",
+        requirement="the Secrets of each hook exist, and its claims are bound",
         inspect_command="kubectl get secrets,persistentvolumeclaims -A",
         evaluate=hooks.check_claims_and_secrets,
         is_prerequisite=True,
     ),
     DoctorCheck(
         name="health-checks",
-        expected="each of the `checks` passes now (docs/checks.md)",
+        requirement="each of the `checks` passes now (docs/checks.md)",
         inspect_command="capi-rollout plan",
         evaluate=health.report_health_checks,
     ),
     DoctorCheck(
         name="notify",
-        expected="somebody is notified about each cluster; the Secrets of notify and backstopPing have a URL",
+        requirement="somebody is notified about each cluster; the Secrets of notify and backstopPing have a URL",
         inspect_command="kubectl get secrets -A",
         evaluate=around.receivers,
         is_prerequisite=True,
     ),
     DoctorCheck(
         name="backstop",
-        expected="recommended: `backstop` is set, and its CronWorkflow is scheduled",
+        requirement="recommended: `backstop` is set, and its CronWorkflow is scheduled",
         inspect_command=f"kubectl get {CRON_WORKFLOWS} -A",
         evaluate=unattended.check_backstop,
     ),
     DoctorCheck(
         name="expiry",
-        expected="no Talos credential, workload kubeconfig or control-plane certificate expires within 14 days",
+        requirement="no Talos credential, workload kubeconfig or control-plane certificate expires within 14 days",
         inspect_command="kubectl get secrets -A",
         evaluate=unattended.check_expiries,
     ),
     DoctorCheck(
         name="runs",
-        expected="no stalled or suspended run blocks the next one",
+        requirement="no stalled or suspended run blocks the next one",
         inspect_command=f"kubectl get {WORKFLOWS},leases -A",
         evaluate=runs.check_blocking_runs,
         is_prerequisite=True,

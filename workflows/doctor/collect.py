@@ -56,12 +56,12 @@ def collect_facts(client: Client, site: Site) -> DoctorFacts:
             account: _result_or_error(_find_missing_permissions, client, site, account)
             for account in expected.required_accounts(site)
         },
-        access=access.review_access(client, site),
-        volumes=volumes.survey_clusters(client, site),
-        undrained=undrained.survey_control_planes(client, facts),
-        health_checks=_try_health_checks(client, site),
-        gate_proofs=_probe_clusters(client, site.enforced, proofs.prove_gate),
-        protection_proofs=_probe_clusters(client, protected_clusters, proofs.prove_protection),
+        cluster_access=access.review_access(client, site),
+        volume_surveys=volumes.survey_clusters(client, site),
+        undrained_workloads=undrained.survey_control_planes(client, facts),
+        health_check_results=_try_health_checks(client, site),
+        gate_test_results=_probe_clusters(client, site.enforced, proofs.prove_gate),
+        protection_test_results=_probe_clusters(client, protected_clusters, proofs.prove_protection),
     )
 
 
@@ -95,13 +95,13 @@ def collect_stored_objects(client: Client, site: Site, template: Object | None =
     facts = DoctorFacts(
         site=site,
         now=client.now(),
-        context=client.connection.context,
-        overridden_contexts=client.connection.overruled,
+        context_name=client.connection.context,
+        overridden_contexts=client.connection.overridden_contexts,
         served_versions=_discover_versions(client, site),
         objects_by_key=objects,
         listed_objects=lists,
         missing_permissions={},
-        gate_proofs={},
+        gate_test_results={},
     )
     with suppress(KubeError):  # the check `self-managed` meets the same error, and reports it
         if facts.self_managed_cluster():
@@ -176,15 +176,15 @@ def _result_or_error(request: Callable[P, T], *args: P.args, **kwargs: P.kwargs)
 
 def _find_missing_permissions(client: Client, site: Site, account: str) -> list[str]:
     """Return the permissions that the exported Roles grant this ServiceAccount, but that it lacks in the cluster."""
-    reviewer = client.reviewer_for(f"{rbac.account_namespace(site, account)}:{account}")
+    reviewer = client.reviewer_for(f"{rbac.service_account_namespace(site, account)}:{account}")
     missing: list[str] = []
     for role in rbac.list_bound_roles(site):
-        if account not in role.accounts:
+        if account not in role.service_account_names:
             continue
         for rule in role.rules:
             # An access review needs only the group and the resource, not a kind's name or versions.
             kinds = [Kind("", rule.group, resource, ()) for resource in rule.resources]
-            names = rule.names or (_ANY_NAME,)
+            names = rule.resource_names or (_ANY_NAME,)
             for name in names:
                 missing += missing_permissions(reviewer, kinds, role.namespace, rule.verbs, name)
     return missing

@@ -45,7 +45,7 @@ def doctor(
 
     failed_checks = checks_with_severity(results, Severity.BAD)
     print_output(
-        {"context": client.connection.context, "server": client.connection.server, "checks": to_document(results)},
+        {"context": client.connection.context, "server": client.connection.server_url, "checks": to_document(results)},
         output,
         table=colour_lines(render_table(results, readable_width())),
         name="\n".join(failed_checks),

@@ -24,22 +24,22 @@ class ArgoController:
 
     @property
     def instance_id(self) -> str:
-        value = self.setting("instanceID")
+        value = self.get_setting("instanceID")
         return "" if value is None else str(value)
 
     @property
-    def namespace(self) -> str:
+    def watched_namespace(self) -> str:
         """The only namespace that the controller watches. Empty if it watches all."""
         if from_flags := managed_namespace(self.deployment):
             return from_flags
-        return str(self.setting("namespace") or "")
+        return str(self.get_setting("namespace") or "")
 
-    def variable(self, name: str) -> str:
+    def get_env_var(self, name: str) -> str:
         """Return the value of one of the controller's environment variables, or "" if it is unset."""
         container = find_container(self.deployment, CONTROLLER_IMAGE) or {}
         return read_env_var(self.deployment, container, name)
 
-    def setting(self, name: str) -> object:
+    def get_setting(self, name: str) -> object:
         """Return one top-level setting from the Argo controller's ConfigMap, or None.
 
         A setting can be its own key in the ConfigMap. Argo's Helm chart instead nests all settings under the single key
@@ -52,9 +52,9 @@ class ArgoController:
         value = _get_ignoring_case(data, name)
         return None if value is None else self._parse_yaml(str(value))
 
-    def section(self, name: str) -> Object:
+    def get_config_section(self, name: str) -> Object:
         """Return a setting that is a mapping; {} if it is absent."""
-        return self._require_mapping(name, self.setting(name))
+        return self._require_mapping(name, self.get_setting(name))
 
     def _require_mapping(self, name: str, value: object) -> Object:
         if value is not None and not isinstance(value, dict):

@@ -48,7 +48,7 @@ def required_accounts(site: Site) -> tuple[str, ...]:
     """Return the ServiceAccounts that the exported Roles are bound to."""
     accounts: list[str] = []
     for role in rbac.list_bound_roles(site):
-        accounts += role.accounts
+        accounts += role.service_account_names
     return tuple(dict.fromkeys(accounts))
 
 

@@ -34,7 +34,7 @@ class DoctorFacts:
 
     site: Site
     now: datetime
-    context: str
+    context_name: str
     """The name of the kubeconfig context in use."""
     overridden_contexts: tuple[str, ...]
     """The `current-context` values of later files in $KUBECONFIG, which the first file overrides."""
@@ -46,22 +46,22 @@ class DoctorFacts:
     """The results of list requests, or their errors, keyed by (kind, namespace)."""
     missing_permissions: Mapping[str, list[str] | KubeError]
     """The required RBAC permissions that each ServiceAccount lacks, keyed by its name."""
-    gate_proofs: Mapping[tuple[str, str], PolicyTestResult | KubeError]
+    gate_test_results: Mapping[tuple[str, str], PolicyTestResult | KubeError]
     """For each Cluster in enforce mode, the result of testing whether its admission policy is active.
 
     The test sends a dry-run write that an active policy rejects. Keyed by (namespace, name).
     """
-    access: tuple[ClusterAccess, ...] = ()
+    cluster_access: tuple[ClusterAccess, ...] = ()
     """For each workload cluster, whether it is connected and whether its accounts work."""
-    awaited_secrets: frozenset[str] = frozenset()
+    pending_secret_names: frozenset[str] = frozenset()
     """During an installation, the Secrets that `connect` has yet to write."""
-    volumes: Mapping[str, VolumeSurvey | str] = field(default_factory=dict)
+    volume_surveys: Mapping[str, VolumeSurvey | str] = field(default_factory=dict)
     """By NAMESPACE/NAME, each Cluster's volumes that the config file does not cover, or the read error."""
-    health_checks: tuple[CheckEvaluation, ...] = ()
+    health_check_results: tuple[CheckEvaluation, ...] = ()
     """The current result of each configured health check."""
-    protection_proofs: Mapping[tuple[str, str], PolicyTestResult | KubeError] = field(default_factory=dict)
+    protection_test_results: Mapping[tuple[str, str], PolicyTestResult | KubeError] = field(default_factory=dict)
     """For each Cluster that has `protect`, the result of testing that admission policy. Keyed by (namespace, name)."""
-    undrained: Mapping[str, ControlPlaneWorkloads] = field(default_factory=dict)
+    undrained_workloads: Mapping[str, ControlPlaneWorkloads] = field(default_factory=dict)
     """What runs on the control-plane Nodes of each Cluster whose provider skips the drain, by NAMESPACE/NAME."""
     local_volumes: list[LocalVolume] | KubeError = field(default_factory=list)
     """The management cluster's node-local volumes. Read only if it manages itself, and a controller has a claim."""
@@ -82,13 +82,13 @@ class DoctorFacts:
 
     def nodes_with_claim(self, claim: str) -> list[str]:
         """Return the Nodes whose disks have the claim NAMESPACE/NAME. Empty if it is not node-local."""
-        return [local.node for local in _unwrap(self.local_volumes) if local.volume.claim == claim]
+        return [local.node_name for local in _unwrap(self.local_volumes) if local.volume.claim_key == claim]
 
-    def gate_proof(self, cluster: Cluster) -> PolicyTestResult:
-        return _unwrap(self.gate_proofs[cluster.namespace, cluster.name])
+    def gate_test_result(self, cluster: Cluster) -> PolicyTestResult:
+        return _unwrap(self.gate_test_results[cluster.namespace, cluster.name])
 
-    def protection_proof(self, cluster: Cluster) -> PolicyTestResult:
-        return _unwrap(self.protection_proofs[cluster.namespace, cluster.name])
+    def protection_test_result(self, cluster: Cluster) -> PolicyTestResult:
+        return _unwrap(self.protection_test_results[cluster.namespace, cluster.name])
 
     def served_version(self, kind: Kind) -> str:
         return _unwrap(self.served_versions[kind])
@@ -109,7 +109,7 @@ class DoctorFacts:
         config_maps = _unwrap(self.listed_objects.get((CONFIG_MAP, self.site.argo.namespace), []))
         return {get_str(config_map, "metadata", "name"): config_map for config_map in config_maps}
 
-    def missing_rights(self, account: str) -> list[str]:
+    def missing_permissions_of(self, account: str) -> list[str]:
         return _unwrap(self.missing_permissions[account])
 
 

@@ -14,7 +14,7 @@ REQUIRED_AFFINITY = "requiredDuringSchedulingIgnoredDuringExecution"
 class Placement(NamedTuple):
     """The Nodes on which a pod may run."""
 
-    nodes: list[Object]
+    eligible_nodes: list[Object]
     constraints: list[str]
     """A description of each constraint that excludes other Nodes, such as "its nodeSelector"."""
 

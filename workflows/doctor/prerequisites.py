@@ -18,7 +18,7 @@ _CHECKS_SHOWN_AS_NOTES = ("clusters", "gate-provider")
 class UnmetPrerequisites:
     """The prerequisites that the management cluster does not meet."""
 
-    upgrades: tuple[str, ...]
+    upgrade_messages: tuple[str, ...]
     """How to upgrade each controller that is too old. Cluster API comes before its provider, as clusterctl needs."""
     is_unsupported: bool
     """Whether the config file cannot work without those upgrades. Watch mode works with a provider that is too old."""
@@ -34,20 +34,20 @@ def find_unmet_prerequisites(facts: DoctorFacts) -> UnmetPrerequisites:
     warnings = []
     is_unsupported = False
     for check, row in merge_across_clusters(results):
-        if row.mark is Severity.GOOD or row == NOTHING_TO_CHECK:
+        if row.severity is Severity.GOOD or row == NOTHING_TO_CHECK:
             continue
-        if row.upgrade:
-            upgrades.append(row.upgrade)
-            if row.mark is Severity.BAD:
+        if row.upgrade_message:
+            upgrades.append(row.upgrade_message)
+            if row.severity is Severity.BAD:
                 is_unsupported = True
-        elif row.mark is Severity.BAD or check.name not in _CHECKS_SHOWN_AS_NOTES:
+        elif row.severity is Severity.BAD or check.name not in _CHECKS_SHOWN_AS_NOTES:
             warnings.append(format_warning(check, row))
 
     if trigger.is_event_bus_missing(facts):
         bus = f"EventBus {facts.site.trigger_namespace}/{facts.site.events.event_bus.name}"
         warnings.append(f"warning: {bus} does not exist, so commits start no runs. Next: {trigger.MISSING_BUS_ADVICE}")
     return UnmetPrerequisites(
-        upgrades=tuple(dict.fromkeys(upgrades)), is_unsupported=is_unsupported, warnings=tuple(warnings)
+        upgrade_messages=tuple(dict.fromkeys(upgrades)), is_unsupported=is_unsupported, warnings=tuple(warnings)
     )
 
 
@@ -55,7 +55,7 @@ def _select_prerequisite_checks() -> list[DoctorCheck]:
     """Return the checks that need no installation, and then the parts of other checks that need none."""
     checks = [check for check in CHECKS if check.is_prerequisite]
     for check in CHECKS:
-        if part := check.prerequisite_part:
+        if part := check.evaluate_prerequisite:
             partial_check = replace(check, evaluate=part)
             checks.append(partial_check)
     return checks

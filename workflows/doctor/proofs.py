@@ -27,12 +27,14 @@ def prove_gate(client: Client, namespace: str, name: str) -> PolicyTestResult:
         return proof
 
     expiry_proof = check_policy(client, namespace, name, lambda _, gate: _expiry_problem(client, gate))
-    return PolicyTestResult(Liveness.LIVE, expiry_proof.reason) if expiry_proof.state is Liveness.DOWN else proof
+    return (
+        PolicyTestResult(Liveness.LIVE, expiry_proof.failure_reason) if expiry_proof.state is Liveness.DOWN else proof
+    )
 
 
 def _expiry_problem(client: Client, gate: Gate) -> PolicyProblem | None:
     """Return why the installed policy would accept an expired permit, or None if it enforces expiries."""
-    reason = probe_enforcement(client, client, gate).expiry_problem
+    reason = probe_enforcement(client, client, gate).no_expiry_reason
     return PolicyProblem(reason) if reason else None
 
 
@@ -43,8 +45,8 @@ def prove_protection(client: Client, namespace: str, name: str) -> PolicyTestRes
 
 def _probe_protection(cluster: ManagementCluster, gate: Gate) -> PolicyProblem | None:
     """Send a dry-run write that the `protect` policy must reject. Return None if it is rejected, else the problem."""
-    if gate.missing:
-        return PolicyProblem(gate.missing)
+    if gate.not_found_message:
+        return PolicyProblem(gate.not_found_message)
 
     body = with_status(gate, {"message": protection.PROBE_MESSAGE})
     try:

@@ -59,7 +59,7 @@ class ListRequest(NamedTuple):
 
     kind: Kind
     namespace: str
-    labels: str = ""
+    label_selector: str = ""
 
 
 def kinds_to_discover(site: Site) -> set[Kind]:
@@ -75,14 +75,14 @@ def list_requests(site: Site) -> Iterator[ListRequest]:
     """Yield the list requests that follow from the config file alone."""
     yield ListRequest(DEPLOYMENT, ALL_NAMESPACES)
     # Argo CD itself requires this label on its ConfigMaps.
-    yield ListRequest(CONFIG_MAP, ALL_NAMESPACES, labels="app.kubernetes.io/part-of=argocd")
+    yield ListRequest(CONFIG_MAP, ALL_NAMESPACES, label_selector="app.kubernetes.io/part-of=argocd")
     if site.max_concurrent_clusters or settings.needs_config_maps(site):
-        yield ListRequest(CONFIG_MAP, site.argo.namespace, labels="app.kubernetes.io/part-of=capi-rollout")
+        yield ListRequest(CONFIG_MAP, site.argo.namespace, label_selector="app.kubernetes.io/part-of=capi-rollout")
 
     yield ListRequest(POD, site.argo.namespace)
     if site.events.enabled and site.trigger_namespace != site.argo.namespace:
         yield ListRequest(POD, site.trigger_namespace)
-    yield ListRequest(WORKFLOW, site.argo.namespace, labels="capi-rollout/cluster")
+    yield ListRequest(WORKFLOW, site.argo.namespace, label_selector="capi-rollout/cluster")
     yield from _cluster_api_requests(site)
     yield ListRequest(NODE, ALL_NAMESPACES)
 
@@ -136,7 +136,7 @@ def object_keys(site: Site) -> Iterator[ObjectKey]:
         yield ObjectKey(NAMESPACE, ALL_NAMESPACES, namespace)
 
     for account in required_accounts(site):
-        yield ObjectKey(SERVICE_ACCOUNT, rbac.account_namespace(site, account), account)
+        yield ObjectKey(SERVICE_ACCOUNT, rbac.service_account_namespace(site, account), account)
     for cluster in site.enforced:
         if provider_account := site.service_account_of(cluster):
             namespace, _, name = provider_account.partition("/")
@@ -194,9 +194,9 @@ def _secret_names(site: Site) -> Iterator[str | None]:
     """Yield the names of the Secrets with the runs' credentials and notification URLs."""
     kubeconfigs: set[str] = set()
     for cluster in site.clusters:
-        kubeconfigs.update(backstop.kubeconfig_secrets(site, cluster))
+        kubeconfigs.update(backstop.kubeconfig_secret_names(site, cluster))
 
-    yield from backstop.talos_secrets(site)
+    yield from backstop.talos_secret_names(site)
     yield from kubeconfigs
     yield from site.notify_secrets
     yield site.backstop_ping

@@ -17,7 +17,7 @@ class Severity(StrEnum):
 class ResultRow:
     """One result of a check. A check can have several, such as one for each cluster."""
 
-    mark: Severity
+    severity: Severity
     message: str
     """What the check observed."""
     next_command: str = ""
@@ -25,17 +25,17 @@ class ResultRow:
 
     If empty, the check's default inspection command is shown.
     """
-    upgrade: str = ""
+    upgrade_message: str = ""
     """If a controller is too old: to which release to upgrade it, and how."""
-    cluster: str = ""
+    cluster_name: str = ""
     """The cluster that the row concerns, which is also the prefix of `message`. Only `for_cluster` sets it."""
 
     def for_cluster(self, cluster: str) -> "ResultRow":
         """Return this row for one cluster. The table merges the warnings that differ only in their cluster."""
-        return replace(self, message=f"{cluster}: {self.message}", cluster=cluster)
+        return replace(self, message=f"{cluster}: {self.message}", cluster_name=cluster)
 
     def without_cluster(self) -> "ResultRow":
-        return replace(self, message=self.message.removeprefix(f"{self.cluster}: "), cluster="")
+        return replace(self, message=self.message.removeprefix(f"{self.cluster_name}: "), cluster_name="")
 
 
 def good(message: str) -> ResultRow:
@@ -59,4 +59,4 @@ def upgrade_row(message: str, upgrade: str) -> ResultRow:
     An upgrade can set off a pending rollout, so the row points to the documented procedure and not to a bare command.
     """
     next_step = "follow docs/migrating.md#upgrade-the-controllers"
-    return ResultRow(Severity.BAD, message, next_command=next_step, upgrade=upgrade)
+    return ResultRow(Severity.BAD, message, next_command=next_step, upgrade_message=upgrade)

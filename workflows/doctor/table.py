@@ -35,18 +35,18 @@ def render_table(results: CheckResults, width: int) -> Iterator[ColouredLine]:
         name = "" if check.name == previous_name else check.name
         previous_name = check.name
 
-        colour = COLOURS[row.mark]
+        colour = COLOURS[row.severity]
         first_line, *more_lines = _wrap(row.message, width)
-        yield f"{SYMBOLS[row.mark]} {name:<{NAME_WIDTH}}  {first_line}", colour
+        yield f"{SYMBOLS[row.severity]} {name:<{NAME_WIDTH}}  {first_line}", colour
         for line in more_lines:
             yield MARGIN + line, colour
-        if row.mark is not Severity.GOOD:
+        if row.severity is not Severity.GOOD:
             yield from _advice_lines(check, row, width)
 
 
 def _advice_lines(check: DoctorCheck, row: ResultRow, width: int) -> Iterator[ColouredLine]:
     """Yield the lines below a failure or warning: the requirement, and the command to run next."""
-    for line in _wrap(f"expected: {check.expected}", width):
+    for line in _wrap(f"expected: {check.requirement}", width):
         yield MARGIN + line, NO_COLOUR
 
     commands = program.with_invoked_name(next_command(check, row)).split("\n")
@@ -62,8 +62,8 @@ def merge_across_clusters(results: CheckResults) -> Iterator[tuple[DoctorCheck, 
     clusters_by_row: dict[tuple[DoctorCheck, ResultRow], list[str]] = {}
     for check, row in results:
         clusters = clusters_by_row.setdefault((check, row.without_cluster()), [])
-        if row.cluster:
-            clusters.append(row.cluster)
+        if row.cluster_name:
+            clusters.append(row.cluster_name)
 
     for (check, row), clusters in clusters_by_row.items():
         if clusters:
@@ -80,7 +80,7 @@ def _wrap(text: str, width: int) -> list[str]:
 
 def checks_with_severity(results: CheckResults, mark: Severity) -> list[str]:
     """Return the names of the checks that have a row with this mark."""
-    return list(dict.fromkeys(check.name for check, row in results if row.mark is mark))
+    return list(dict.fromkeys(check.name for check, row in results if row.severity is mark))
 
 
 def format_summary(results: list[tuple[DoctorCheck, ResultRow]]) -> str:
@@ -101,10 +101,10 @@ def to_document(results: CheckResults) -> list[dict[str, Any]]:
     return [
         {
             "check": check.name,
-            "result": row.mark.value,
+            "result": row.severity.value,
             "seen": row.message,
-            "expected": check.expected,
-            "next": "" if row.mark is Severity.GOOD else next_command(check, row),
+            "expected": check.requirement,
+            "next": "" if row.severity is Severity.GOOD else next_command(check, row),
         }
         for check, row in results
     ]

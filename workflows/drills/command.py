@@ -53,8 +53,8 @@ def drill(
 
     max_wait = parse_timeout(timeout) if timeout is not None else None
     target = options.resolve_target()
-    if target.warning:
-        print_message(f"warning: {target.warning}")
+    if target.unlisted_cluster_warning:
+        print_message(f"warning: {target.unlisted_cluster_warning}")
 
     server = select_argo_server(options.kubeconfig, options.context)
     with closing(server) if server else options.connect() as backend:

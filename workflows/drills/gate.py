@@ -23,7 +23,7 @@ def gate_rows(client: Client, target: Target) -> Iterator[DrillRow]:
         yield DrillRow("gate", "unknown", f"not checked: {error}", DOCTOR_COMMAND)
         return
 
-    if reason := gate_of(situation.poll.snapshot).missing:
+    if reason := gate_of(situation.poll.snapshot).not_found_message:
         yield DrillRow("gate", "bad", f"the gate is not live: {reason}", DOCTOR_COMMAND)
-    for gap in situation.gate_faults:
-        yield DrillRow("gate", "bad", f"{gap}; {gap.fix}", DOCTOR_COMMAND)
+    for gap in situation.unintended_gate_gaps:
+        yield DrillRow("gate", "bad", f"{gap}; {gap.fix_message}", DOCTOR_COMMAND)

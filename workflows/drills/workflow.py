@@ -61,7 +61,7 @@ def _build_drill_workflow(target: Target) -> Object:
     body = build_submission(target)
     metadata = body["metadata"]
     metadata.update(drill_metadata(target.parameters.cluster_name, target.parameters.cluster_namespace))
-    metadata["labels"] = metadata["labels"] | instance_labels(target.instance_id)
+    metadata["labels"] = metadata["labels"] | instance_labels(target.argo_instance_id)
     metadata["generateName"] = metadata["generateName"].replace("capi-", "drill-", 1)
     body["spec"]["workflowTemplateRef"] = {"name": DRILL_TEMPLATE}
     return body

@@ -166,9 +166,9 @@ def export_to(  # noqa: PLR0913 - the flags of the command
         changes=changes_on_disk,
         todos=todos,
         notes=notes,
-        validation=patch_report.validation,
+        validation=patch_report.validation_message,
         placeholder="\n".join(image_warnings),
-        not_checked=tuple(patch_report.not_checked),
+        not_checked=tuple(patch_report.skipped_check_messages),
         has_image=not step_warning,
     )
 

@@ -39,14 +39,14 @@ def missing_module_warnings(site: Site, hook: Hook, template: Manifest) -> Itera
 
     image = template.get("script", {}).get("image", "")
     for imported in find_imports(template):
-        if imported.need is ImportNeed.OPTIONAL:
+        if imported.requirement_level is ImportNeed.OPTIONAL:
             continue
         if image == site.image.reference:
-            cause = _why_not_in_step_image(imported.module)
+            cause = _why_not_in_step_image(imported.module_name)
         else:
-            cause = _why_not_in_other_image(imported.module, image, folder)
+            cause = _why_not_in_other_image(imported.module_name, image, folder)
         if cause:
-            yield f"it imports {imported.module}, {cause}. Next: {CUSTOM_IMAGE_ADVICE}"
+            yield f"it imports {imported.module_name}, {cause}. Next: {CUSTOM_IMAGE_ADVICE}"
 
 
 def _why_not_in_step_image(module: str) -> str:

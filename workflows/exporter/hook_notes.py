@@ -26,7 +26,7 @@ from workflows.manifests.hook_tags import tag_warnings
 from workflows.manifests.hook_values import format_phases_with_value, is_always_empty
 from workflows.manifests.metadata import Manifest
 from workflows.site import Site
-from workflows.site.hook_levels import find_hook_phases, merge_phase_hooks, pools_without_prepared
+from workflows.site.hook_levels import find_hook_phases, merge_phase_hooks, pools_lacking_prepared_input
 from workflows.site.hooks import Hook
 
 _MAY_PRINT = re.compile(r"print|stdout|subprocess|\bos\.|importlib")
@@ -120,7 +120,7 @@ def _parameters_without_default(signature: ast.arguments) -> Iterator[str]:
 
 def _missing_result_warnings(site: Site, hook: Hook, templates: dict[str, Manifest]) -> Iterator[str]:
     """Warn if no `beforeMachine` hook has a result for a hook that uses `prepared`."""
-    pools = [pool for pool, _ in pools_without_prepared(site, hook.name)]
+    pools = [pool for pool, _ in pools_lacking_prepared_input(site, hook.name)]
     if pools:
         yield f"it uses prepared, which is always empty in {pools[0]}. Next: add a beforeMachine hook named {hook.name}"
 

@@ -18,7 +18,7 @@ from operator import itemgetter
 from pathlib import PurePosixPath
 
 from guards.kube.capi.control_planes.adapter import Adapter
-from guards.kube.capi.control_planes.talos import TALOS, Talos
+from guards.kube.capi.control_planes.talos import TALOS, TalosAdapter
 from workflows import template
 from workflows.manifests import argocd, backstop, hooks, kustomize, monitoring, rbac, settings, sizes
 from workflows.manifests import cluster as pool_manifests
@@ -172,7 +172,7 @@ def _argo_workflows_files(site: Site) -> Iterator[_File]:
 
 def _capi_rollout_files(site: Site) -> Iterator[_File]:
     """Yield what runs need around them: RBAC, the gate, settings, triggers and monitoring."""
-    yield "capi-rollout/rbac.yaml", rbac.build(site)
+    yield "capi-rollout/rbac.yaml", rbac.build_manifests(site)
     for name, documents in objects.build_gate_files(site).items():
         yield f"capi-rollout/{name}", documents
     if semaphore := settings.semaphore_manifests(site):
@@ -184,7 +184,7 @@ def _capi_rollout_files(site: Site) -> Iterator[_File]:
     if site.backstop:
         yield f"capi-rollout/{BACKSTOP_FILE}", [backstop.cron_workflow(site)]
     if site.monitoring:
-        yield from _files_by_kind(MONITORING_FILES, monitoring.build(site))
+        yield from _files_by_kind(MONITORING_FILES, monitoring.build_manifests(site))
 
 
 def _files_by_kind(file_name_by_kind: dict[str, str], documents: Iterable[Manifest]) -> Iterator[_File]:
@@ -197,7 +197,7 @@ def _cluster_files(cluster: Cluster, adapter: Adapter | None) -> Iterator[_File]
     """Yield the files with a cluster's pools, or nothing if the cluster sets no `overlay`."""
     if not (cluster.overlay and cluster.control_plane):
         return
-    talos = adapter if isinstance(adapter, Talos) else TALOS
+    talos = adapter if isinstance(adapter, TalosAdapter) else TALOS
     worker_configs = [pool_manifests.talos_config_template(cluster, pool, talos) for pool in cluster.workers]
     worker_pools = [pool_manifests.machine_deployment(cluster, pool) for pool in cluster.workers]
     control_plane = pool_manifests.talos_control_plane(cluster, cluster.control_plane, talos)

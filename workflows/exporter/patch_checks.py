@@ -24,7 +24,7 @@ from workflows.exporter.successors import build_successor
 from workflows.site import Cluster, Pool, Site, SiteError
 from workflows.site.patch_source import KEEP_BOM_KEY, PatchSource
 from workflows.site.patch_values import find_altered_scalars
-from workflows.yamls.input_files import BOM, MIB, OverLimit, parse
+from workflows.yamls.input_files import BOM, MIB, InputLimitExceeded, parse
 from workflows.yamls.located import SourceLocation
 from workflows.yamls.reading import InvalidYaml
 
@@ -83,9 +83,9 @@ class PatchReport(NamedTuple):
     """What `export` tells the user about patches that have no error."""
 
     warnings: list[str]
-    validation: str
+    validation_message: str
     """A message on whether talosctl has validated the patches. Empty if there are none."""
-    not_checked: list[str]
+    skipped_check_messages: list[str]
 
 
 def check_patches(site: Site, read_exported: ExportedPatchReader, only: str | None = None) -> PatchReport:
@@ -103,8 +103,8 @@ def check_patches(site: Site, read_exported: ExportedPatchReader, only: str | No
         raise BadPatches(_format_messages(findings.errors))
     return PatchReport(
         warnings=[f"warning: {line}" for line in _format_messages(findings.warnings)],
-        validation=talosctl_note if patched_pools else "",
-        not_checked=_summarize_unchecked(findings.not_checked),
+        validation_message=talosctl_note if patched_pools else "",
+        skipped_check_messages=_summarize_unchecked(findings.not_checked),
     )
 
 
@@ -124,8 +124,8 @@ def _summarize_unchecked(findings: Sequence[RuleFinding]) -> list[str]:
 
     Findings with a `topic` are normal for an offline check, and share the last line. The others are given in full.
     """
-    lines = list(summarize_unchecked(finding for finding in findings if not finding.topic))
-    topics = ", ".join(dict.fromkeys(finding.topic for finding in findings if finding.topic))
+    lines = list(summarize_unchecked(finding for finding in findings if not finding.unchecked_summary))
+    topics = ", ".join(dict.fromkeys(finding.unchecked_summary for finding in findings if finding.unchecked_summary))
     if topics:
         lines.append(
             f"Not checked offline: {topics}.\nThis is normal; docs/checks.md#preconditions says what checks them."
@@ -164,7 +164,7 @@ def _parse_program_patch(text: str, name: str) -> PatchSource:
     """Parse a patch that has no file. In messages, `name` takes the place of the path."""
     try:
         documents = tuple(parse(text, name))
-    except (InvalidYaml, OverLimit) as error:
+    except (InvalidYaml, InputLimitExceeded) as error:
         raise BadPatches([f"{name}:{error.place.line}: the patch cannot be read: {error}"]) from error
     return PatchSource(text, SourceLocation(name, line=1), documents)
 
@@ -192,9 +192,9 @@ def _check_unquoted_values(patches: _PoolPatches, findings: _Findings) -> None:
             continue  # its text reaches Talos unchanged
         for value in find_altered_scalars(source.documents[0]):
             text = (
-                f"{value.key}: unquoted {value.original} would reach Talos as {value.serialized}. "
-                f"To keep a pool as earlier releases exported it, write {value.serialized}. "
-                f'To pass the text, write "{value.original}"; that replaces the machines of an existing pool'
+                f"{value.dotted_path}: unquoted {value.original_text} would reach Talos as {value.serialized_text}. "
+                f"To keep a pool as earlier releases exported it, write {value.serialized_text}. "
+                f'To pass the text, write "{value.original_text}"; that replaces the machines of an existing pool'
             )
             findings.add(patches.pool, value.place, text)
 
@@ -234,7 +234,7 @@ def _apply_rules(site: Site, pools: Sequence[_PoolPatches], findings: _Findings)
         try:
             session = stack.enter_context(talosctl.talosctl_session())
             talosctl_note = f"Talos patches validated with talosctl {session.version}" if pools else ""
-            capabilities = Capabilities(talosctl=lambda: session, may_have_placeholders=True)
+            capabilities = Capabilities(get_talosctl=lambda: session, may_have_placeholders=True)
         except talosctl.TalosctlUnavailable as reason:
             capabilities = Capabilities(may_have_placeholders=True)
             talosctl_note = (
@@ -248,11 +248,11 @@ def _apply_rules(site: Site, pools: Sequence[_PoolPatches], findings: _Findings)
             for rule, finding in judge(successor):
                 level, text = format_for_offline(rule, finding, waivers)
                 if rule.name == rejected_by_talosctl.__name__:
-                    if capabilities.talosctl is None:
+                    if capabilities.get_talosctl is None:
                         continue  # `talosctl_note` says so once for all pools
                     talosctl_note = ""
                 if level is RuleLevel.NOT_CHECKED:
                     findings.not_checked.append(finding)
                 else:
-                    findings.add(patches.pool, finding.node.place, text, error=level is RuleLevel.ERROR)
+                    findings.add(patches.pool, finding.yaml_node.place, text, error=level is RuleLevel.ERROR)
     return talosctl_note

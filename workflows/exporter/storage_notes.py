@@ -28,7 +28,7 @@ def storage_conflict_warnings(site: Site) -> Iterator[str]:
     for contradiction, clusters in affected_clusters.items():
         text = f"warning: in {join_truncated(sorted(clusters))}, {contradiction.text}"
         if contradiction.holds_machine:
-            text += f". Runs hold its machines with data, unless storage-setup/{contradiction.name} is waived"
+            text += f". Runs hold its machines with data, unless storage-setup/{contradiction.waiver_name} is waived"
         yield format_with_remedies(text, contradiction.remedies)
 
 
@@ -38,6 +38,6 @@ def _erasure_circumstances(site: Site, cluster: Cluster) -> RemovalCircumstances
     remediates = site.remediation.enabled and int(parameters.get("maxRemediations", "1")) > 0
     uses_sidero = any(provider.machines == "MetalMachine" for provider in cluster.infrastructure)
     return RemovalCircumstances(
-        erasure=SIDERO_ERASURE if uses_sidero else None,
-        remediation_deletes=remediates and parameters.get("remediate") != Remediate.REBOOT,
+        disk_erasure=SIDERO_ERASURE if uses_sidero else None,
+        remediation_may_delete=remediates and parameters.get("remediate") != Remediate.REBOOT,
     )

@@ -8,7 +8,7 @@ from collections.abc import Sequence
 from dataclasses import replace
 
 from guards.judge.successor import Capabilities, ConfigObject, Successor, parse_patch_text
-from guards.kube.capi.control_planes.talos import TALOS, Talos
+from guards.kube.capi.control_planes.talos import TALOS, TalosAdapter
 from workflows.manifests import cluster as manifests
 from workflows.site import Cluster, ControlPlane, Pool, Site
 from workflows.site.patch_source import PatchSource
@@ -41,7 +41,7 @@ def build_successor(
     `capabilities` holds the tools that the rules may use, such as talosctl.
     """
     adapter = site.adapter_of(cluster)
-    talos = adapter if isinstance(adapter, Talos) else TALOS
+    talos = adapter if isinstance(adapter, TalosAdapter) else TALOS
     if isinstance(pool, ControlPlane):
         pool_manifest = manifests.talos_control_plane(cluster, pool, talos)
         bootstrap_manifest = pool_manifest  # a TalosControlPlane contains its own Talos configuration
@@ -66,7 +66,7 @@ def build_successor(
         bootstrap_kind=talos.bootstrap.name,
         bootstrap=ConfigObject(bootstrap_manifest["kind"], bootstrap_manifest["metadata"]["name"], bootstrap_spec),
         infrastructure_kind=cluster.infrastructure[0].templates,
-        provider=talos.provider,
+        control_plane_provider=talos.provider,
         capabilities=replace(capabilities, parse_documents=user_patches.parse_documents),
     )
     if is_control_plane or cluster.control_plane is None:

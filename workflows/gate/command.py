@@ -137,7 +137,12 @@ def skip(  # noqa: PLR0913 - a parameter is a flag
             Exit.USAGE, "--workloads and --hooks-of exclude each other. Next: run the command once for each"
         )
 
-    request = SkipRequest(replacement=replacement, hooks_of=hooks_of or "", since=since or "", only_workloads=workloads)
+    request = SkipRequest(
+        replacement_name=replacement,
+        hooks_machine_name=hooks_of or "",
+        expected_since=since or "",
+        only_workloads=workloads,
+    )
     confirm = partial(print_and_confirm, yes=yes or dry_run)
     with _gate_editor(options, reason="") as editor:
         _print_lines(editor.skip(request, confirm, dry_run=dry_run))
@@ -156,7 +161,7 @@ def approve(
     """
     from guards.shared.text import printable
     from workflows.gate import approval
-    from workflows.live.insight import subject_and_cause
+    from workflows.live.insight import format_subject_and_cause
     from workflows.terminal.person import whoami
 
     target = options.resolve_target()
@@ -167,8 +172,8 @@ def approve(
     # Repeat the run's request, so that the operator sees what they have approved.
     lines = []
     for wait in situation.poll.run_state.waits:
-        if wait.rule == "approval" and wait.key == request.key:
-            lines.append(printable(subject_and_cause(wait.finding), _MAX_APPROVAL_TEXT_CHARS))
+        if wait.rule == "approval" and wait.key == request.wait_key:
+            lines.append(printable(format_subject_and_cause(wait.finding), _MAX_APPROVAL_TEXT_CHARS))
             break
     lines.append(f"approved spec {request.spec_hash}; the run continues")
     _print_lines(lines)
@@ -185,7 +190,9 @@ def _gate_editor(options: ClusterOptions, reason: str) -> "Iterator[GateEditor]"
         )
     target = options.resolve_target()
     with options.connect() as client:
-        yield GateEditor(cluster=client, clock=client, poll=lambda: create_reader(client, target).poll(), reason=reason)
+        yield GateEditor(
+            cluster=client, clock=client, read_situation=lambda: create_reader(client, target).poll(), reason=reason
+        )
 
 
 def _print_lines(lines: Iterable[str]) -> None:

@@ -49,8 +49,8 @@ def require_enforced_expiry(
 def _find_obstacle(cluster: ManagementCluster, clock: Clock, gate: Gate, override_plan: OverridePlan) -> str | None:
     """Return why the override would outlast its expiry, with the next step, or None if it would end on time."""
     policy = probe_enforcement(cluster, clock, gate)
-    if policy.expiry_problem:
-        return f"{policy.expiry_problem}. Next: {DOCTOR_COMMAND}, or {_CLOSE_BY_HAND}"
+    if policy.no_expiry_reason:
+        return f"{policy.no_expiry_reason}. Next: {DOCTOR_COMMAND}, or {_CLOSE_BY_HAND}"
     if policy.gates_delete and override_plan.pool.scope is Scope.CONTROL_PLANE:
         cause = f"{override_plan.pool} is held at a DELETE, for which the admission policy has no clock"
         return f"{cause}. Next: {_CLOSE_BY_HAND}"
@@ -77,7 +77,7 @@ def _protection_ignores_expiring_overrides(cluster: ManagementCluster, gate: Gat
 
 def _is_protected(gate: Gate) -> bool:
     """Return whether the cluster has `protect` turned on, which puts this label on its RolloutPermit."""
-    return bool(get_label(dict(gate.stored), BUDGET_LABEL))
+    return bool(get_label(dict(gate.raw_object), BUDGET_LABEL))
 
 
 def _is_whole_pool(override_plan: OverridePlan) -> bool:
@@ -88,7 +88,7 @@ def _is_whole_pool(override_plan: OverridePlan) -> bool:
 def with_expiry_notes(poll: Poll, override_plan: OverridePlan, expires_at: datetime) -> OverridePlan:
     """Return the plan with the effect and the warnings of an override that expires at `expires_at`."""
     expiry_text = f"{expires_at:%Y-%m-%d %H:%M:%S} UTC"
-    effect = f"{override_plan.effect}\nThe override expires at {expiry_text}."
+    effect = f"{override_plan.effect_message}\nThe override expires at {expiry_text}."
     if _is_whole_pool(override_plan):
         effect = f"It rolls out without permits, order or budget until {expiry_text}, even after later commits."
         if _is_protected(gate_of(poll.snapshot)):
@@ -100,4 +100,4 @@ def with_expiry_notes(poll: Poll, override_plan: OverridePlan, expires_at: datet
     delay = max_retry_delay(poll, override_plan.pool)
     if expires_at - poll.snapshot.server_time < delay:
         warnings += (f"the controller may back off for {format_duration(delay)}, past the expiry [back-off]",)
-    return replace(override_plan, effect=effect, warnings=warnings)
+    return replace(override_plan, effect_message=effect, warnings=warnings)

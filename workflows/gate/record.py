@@ -19,13 +19,13 @@ MAX_HISTORY_ENTRIES = 20
 class Author:
     """The user, reason and time recorded with a change to the gate."""
 
-    by: str
+    user: str
     reason: str
-    at: datetime
+    changed_at: datetime
 
     @property
-    def fields(self) -> Object:
-        return {"by": self.by, "reason": self.reason, "at": f"{self.at:%Y-%m-%dT%H:%M:%SZ}"}
+    def status_fields(self) -> Object:
+        return {"by": self.user, "reason": self.reason, "at": f"{self.changed_at:%Y-%m-%dT%H:%M:%SZ}"}
 
 
 def with_gate_opened(gate: Gate, targets: tuple[Permit, ...], author: Author, until: datetime | None = None) -> Object:
@@ -33,8 +33,8 @@ def with_gate_opened(gate: Gate, targets: tuple[Permit, ...], author: Author, un
 
     An override lets machines be removed without a permit from a run, indefinitely or `until` it expires.
     """
-    overrides = dict(get_dict(dict(gate.stored), "status", "overrides"))
-    fields = author.fields
+    overrides = dict(get_dict(dict(gate.raw_object), "status", "overrides"))
+    fields = author.status_fields
     if until:
         fields["expiresAt"] = format_timestamp(until)
 
@@ -57,10 +57,10 @@ def with_gate_closed(gate: Gate, abandoned: tuple[Permit, ...], author: Author, 
     overrides = [override.as_permit for override in gate.overrides]
     single_use_overrides = [permit for permit in overrides if permit.uid and permit.kind in (MACHINE, MACHINE_SET)]
     permits_to_keep = [permit for permit in gate.permits if permit not in abandoned]
-    permits = revoke_permits(gate.permits, author.at, keep=permits_to_keep)
-    permits += revoke_permits(single_use_overrides, author.at)
+    permits = revoke_permits(gate.permits, author.changed_at, keep=permits_to_keep)
+    permits += revoke_permits(single_use_overrides, author.changed_at)
 
-    history = _extend_history(gate, "close", (*overrides, *abandoned), author.fields)
+    history = _extend_history(gate, "close", (*overrides, *abandoned), author.status_fields)
     fields = {"overrides": {}, "permits": list(map(permit_entry, permits)), "overrideHistory": history}
     if not release_sets:
         return with_status(gate, fields)
@@ -77,8 +77,8 @@ def _override_limits(target: Permit) -> Object:
         limits["uid"] = target.uid
     if target.generation is not None:
         limits["generation"] = target.generation
-    if target.floor is not None:
-        limits["floor"] = target.floor
+    if target.min_replicas is not None:
+        limits["floor"] = target.min_replicas
     return limits
 
 
@@ -88,7 +88,7 @@ def _override_key(target: Permit) -> str:
 
 def _extend_history(gate: Gate, action: str, targets: Iterable[Permit], fields: Object) -> list[Object]:
     """Return `status.overrideHistory` with an entry added for each target, and without the oldest beyond the limit."""
-    history = list(get_list(dict(gate.stored), "status", "overrideHistory"))
+    history = list(get_list(dict(gate.raw_object), "status", "overrideHistory"))
     for target in targets:
         history.append({"action": action, "target": _override_key(target), **fields})
     return history[-MAX_HISTORY_ENTRIES:]

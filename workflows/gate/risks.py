@@ -52,7 +52,7 @@ def overridden_rule_warnings(situation: Situation, pool: Pool, removals: Sequenc
     reasons = [sentences.format_with_rule(finding) for finding in findings if finding.rule not in _GATE_STATE_RULES]
     failure = last_failure(situation)
     if failure and failure.exit != Exit.INTERRUPTED:
-        reasons += [f"run {failure.run} failed: {cause}" for cause in failure.causes]
+        reasons += [f"run {failure.run_name} failed: {cause}" for cause in failure.cause_messages]
 
     for reason in dict.fromkeys(reasons):
         yield f"a run would not permit this: {printable(reason, _MAX_REASON_CHARS)}"
@@ -63,7 +63,7 @@ def _blocking_findings(poll: Poll, pool: Pool, removal: Removal) -> Iterator[Fin
     yield from all_holds(poll, pool, removal)
     if removal.loss is not Loss.NOTHING:
         for record in find_blocking_replacements(poll, pool, removal):
-            yield Finding("replacement", f"{record} is open, and waits for {record.waiting_for}")
+            yield Finding("replacement", f"{record} is open, and waits for {record.wait_message}")
 
     for wait in _stored_and_predicted_waits(poll, pool, removal):
         if wait.rule != "deadlock":  # a deadlock is stored as a wait, but only reports that the rollout is stuck
@@ -72,7 +72,7 @@ def _blocking_findings(poll: Poll, pool: Pool, removal: Removal) -> Iterator[Fin
 
 def _stored_and_predicted_waits(poll: Poll, pool: Pool, removal: Removal) -> list[Wait]:
     pool_waits = [wait for wait in poll.run_state.waits if wait.pool == pool.reference]
-    waits = [wait for wait in pool_waits if wait.before == removal.key]
+    waits = [wait for wait in pool_waits if wait.delayed_machines_text == removal.key]
     is_permitted = any(permit.uid == removal.permit.uid for permit in outstanding_permits(poll.snapshot))
     if not is_permitted:
         known_rules = {wait.rule for wait in waits}  # what a run has stored is more exact than a prediction
@@ -113,7 +113,7 @@ def quorum_risks(poll: Poll, pool: Pool, targets: tuple[Permit, ...]) -> Iterato
     if pool.scope is not Scope.CONTROL_PLANE:
         return
 
-    members = max(pool.replicas, len(poll.snapshot.machines_in(pool)))
+    members = max(pool.replicas, len(poll.snapshot.machines_in_pool(pool)))
     permits_afterwards = (*usable_permits(poll), *targets)
     available = count_stable_machines(poll, pool, permits_afterwards)
     needed = quorum_size(members)
@@ -121,5 +121,5 @@ def quorum_risks(poll: Poll, pool: Pool, targets: tuple[Permit, ...]) -> Iterato
         yield f"only {available} of {members} control-plane machines would stay available, and etcd needs {needed}"
     if not pool.etcd_healthy:
         yield "the provider does not report etcd as healthy"
-    if poll.snapshot.cluster.remote_connection is not Ready.TRUE:
+    if poll.snapshot.cluster.remote_connection_status is not Ready.TRUE:
         yield "the workload cluster is unreachable, so machine health is unknown"

@@ -19,7 +19,7 @@ from guards.kube.ports import Object
 from guards.shared.remedies import Risk
 
 
-class NotApplicable(Exception):
+class SkipNotApplicable(Exception):
     """Raised when the RolloutPermit does not have what the operator asks to skip."""
 
 
@@ -27,14 +27,14 @@ class NotApplicable(Exception):
 class SkipRequest:
     """The flags of one `gate skip` command."""
 
-    replacement: str
+    replacement_name: str
     """The name of the open replacement, which is normally that of its old Machine."""
-    hooks_of: str = ""
+    hooks_machine_name: str = ""
     """The machine whose `afterMachine` hooks are skipped.
 
     If neither this nor `only_workloads` is set, the whole replacement is closed.
     """
-    since: str = ""
+    expected_since: str = ""
     """The `Replacement.since` that the operator has seen. If empty, any is accepted."""
     only_workloads: bool = False
     """Whether only the record's baseline is dropped."""
@@ -43,25 +43,29 @@ class SkipRequest:
 def find_record_to_skip(gate: Gate, request: SkipRequest) -> Replacement:
     """Return the stored record that the command is about. Raises NotApplicable."""
     records = {record.name: record for record in gate.records.replacements}
-    record = records.get(request.replacement)
+    record = records.get(request.replacement_name)
     if record is None:
         open_names = join_truncated(records) or "none"
-        raise NotApplicable(f"no replacement named {request.replacement} is open (open: {open_names})")
+        raise SkipNotApplicable(f"no replacement named {request.replacement_name} is open (open: {open_names})")
 
-    if request.since and request.since != record.since:
-        raise NotApplicable(f"{record} has changed: its latest removal began at {record.since}, not at {request.since}")
-    if request.hooks_of and not record.has_pending_hooks(request.hooks_of):
-        pending = join_truncated(hooks.machine for hooks in record.pending) or "none"
-        raise NotApplicable(f"{record} has no pending afterMachine hooks of {request.hooks_of} (pending: {pending})")
-    if request.only_workloads and not (record.baseline and record.departed_at):
-        raise NotApplicable(f"{record} does not wait for workloads")
+    if request.expected_since and request.expected_since != record.started_at_rfc3339:
+        raise SkipNotApplicable(
+            f"{record} has changed: its latest removal began at {record.started_at_rfc3339}, not at {request.expected_since}"
+        )
+    if request.hooks_machine_name and not record.has_pending_hooks(request.hooks_machine_name):
+        pending = join_truncated(hooks.machine_name for hooks in record.departures_awaiting_hooks) or "none"
+        raise SkipNotApplicable(
+            f"{record} has no pending afterMachine hooks of {request.hooks_machine_name} (pending: {pending})"
+        )
+    if request.only_workloads and not (record.workload_baseline and record.removal_started_at):
+        raise SkipNotApplicable(f"{record} does not wait for workloads")
     return record
 
 
 def skip_prompt(poll: Poll, record: Replacement, request: SkipRequest) -> str:
     """Return what the operator must confirm, in the words of the remedy that offers it."""
-    if request.hooks_of:
-        remedy = skip_hooks_remedy(poll, record, request.hooks_of)
+    if request.hooks_machine_name:
+        remedy = skip_hooks_remedy(poll, record, request.hooks_machine_name)
         effect = "No run repeats those hooks. Any soak time and checks still follow."
     elif request.only_workloads:
         remedy = skip_workloads_remedy(poll, record)
@@ -72,18 +76,20 @@ def skip_prompt(poll: Poll, record: Replacement, request: SkipRequest) -> str:
 
     data_warning = " This can lose data." if remedy.loss is Risk.DATA else ""
     cluster = poll.snapshot.cluster
-    subject = f"Cluster {cluster.namespace}/{cluster.name}, replacement {record.name} since {record.since}"
+    subject = f"Cluster {cluster.namespace}/{cluster.name}, replacement {record.name} since {record.started_at_rfc3339}"
     return f"{subject}: {remedy.text}.\n{effect}{data_warning}"
 
 
 def apply_skip(gate: Gate, request: SkipRequest) -> Object:
     """Return the RolloutPermit as `gate skip` writes it. Raises NotApplicable."""
     name = find_record_to_skip(gate, request).name
-    entries = dict(get_dict(dict(gate.stored), "status", "replacements"))
-    if request.hooks_of:
+    entries = dict(get_dict(dict(gate.raw_object), "status", "replacements"))
+    if request.hooks_machine_name:
         # Without `availableAt`, the soak time and `stableFor` start afterwards, as they do after a hook.
         entry = _without_key(entries[name], "availableAt")
-        entry["pending"] = [hooks for hooks in get_list(entry, "pending") if hooks["machine"] != request.hooks_of]
+        entry["pending"] = [
+            hooks for hooks in get_list(entry, "pending") if hooks["machine"] != request.hooks_machine_name
+        ]
         entries[name] = entry
     elif request.only_workloads:
         entries[name] = _without_key(entries[name], "baseline")
@@ -98,8 +104,8 @@ def _without_key(entry: Object, omitted_key: str) -> Object:
 
 def skip_success_message(record: Replacement, request: SkipRequest) -> str:
     """Return what the command prints once it has written the RolloutPermit."""
-    if request.hooks_of:
-        return f"Skipped the afterMachine hooks of {request.hooks_of}"
+    if request.hooks_machine_name:
+        return f"Skipped the afterMachine hooks of {request.hooks_machine_name}"
     if request.only_workloads:
         return f"Skipped the wait for workloads after {record}"
     return f"Closed {record}"

@@ -63,61 +63,63 @@ class GateEvidence:
     """Why the policy is not in effect."""
     configured_providers: tuple[str, ...] = ()
     """The `controlPlaneProvider` of the config file and of the WorkflowTemplate, in that order."""
-    exempt: tuple[str, ...] | None = None
+    exempt_pool_keys: tuple[str, ...] | None = None
     """The keys of the pools that are configured as exempt. None if they are unknown."""
     policy: GatePolicy | None = None
     controllers: tuple[ProviderController, ...] = ()
     is_account_missing: bool = False
     """Whether the ServiceAccount that the policy names is known not to exist."""
-    annotations: Mapping[str, frozenset[str]] = field(default_factory=dict)
+    annotation_keys_by_machine: Mapping[str, frozenset[str]] = field(default_factory=dict)
     """The keys of the annotations of each control-plane Machine that is not being deleted."""
 
 
 @dataclass(frozen=True, slots=True)
-class Gap:
+class GateGap:
     """A pool that the gate does not hold, and why."""
 
     pool: GatedPool
     cause: str
-    fix: str = ""
+    fix_message: str = ""
     """Empty if the pool is meant to go without permits."""
-    upgrade: str = ""
+    upgrade_message: str = ""
     """If the provider is too old: to which release to upgrade it, and how."""
 
     @property
-    def is_fault(self) -> bool:
+    def contradicts_config(self) -> bool:
         """Whether the gap contradicts the configuration."""
-        return bool(self.fix)
+        return bool(self.fix_message)
 
     def __str__(self) -> str:
         return f"the gate does not hold {self.pool}: {self.cause}"
 
 
-def find_gap(pool: GatedPool, evidence: GateEvidence) -> Gap | None:
+def find_gap(pool: GatedPool, evidence: GateEvidence) -> GateGap | None:
     """Return why the gate cannot hold the pool, or None if nothing shows that."""
     key = pool_key(pool.scope, pool.name)
     policy = evidence.policy
     if pool.scope is Scope.WORKERS and pool.kind != MACHINE_DEPLOYMENT.name:
-        return Gap(pool, "only the workers of a MachineDeployment need permits")
-    if evidence.exempt and key in evidence.exempt:
-        return Gap(pool, "it is exempt")
+        return GateGap(pool, "only the workers of a MachineDeployment need permits")
+    if evidence.exempt_pool_keys and key in evidence.exempt_pool_keys:
+        return GateGap(pool, "it is exempt")
 
     if evidence.inactive_reason:
-        return Gap(pool, evidence.inactive_reason, fix="restore the gate, or set enforce: false for this cluster")
+        return GateGap(
+            pool, evidence.inactive_reason, fix_message="restore the gate, or set enforce: false for this cluster"
+        )
     if policy and not policy.selects_cluster:
-        return Gap(pool, "the admission policy does not list its cluster", EXPORT_AGAIN_HINT)
-    if policy and key in policy.exempt:
+        return GateGap(pool, "the admission policy does not list its cluster", EXPORT_AGAIN_HINT)
+    if policy and key in policy.exempt_pool_keys:
         cause = "the admission policy exempts it"
-        if evidence.exempt is None:  # nothing shows that the exemption is unintended
-            return Gap(pool, cause)
-        return Gap(pool, cause, fix=EXPORT_AGAIN_HINT)  # the configuration does not exempt it
+        if evidence.exempt_pool_keys is None:  # nothing shows that the exemption is unintended
+            return GateGap(pool, cause)
+        return GateGap(pool, cause, fix_message=EXPORT_AGAIN_HINT)  # the configuration does not exempt it
 
     if pool.scope is Scope.CONTROL_PLANE:
         return _control_plane_gap(pool, evidence)
     return None
 
 
-def _control_plane_gap(pool: GatedPool, evidence: GateEvidence) -> Gap | None:
+def _control_plane_gap(pool: GatedPool, evidence: GateEvidence) -> GateGap | None:
     """Return the gap of a control plane: first a wrongly configured provider, then one of the provider itself."""
     candidates = pool.providers or (registry.OTHER_PROVIDER,)
     for provider in evidence.configured_providers:
@@ -125,19 +127,19 @@ def _control_plane_gap(pool: GatedPool, evidence: GateEvidence) -> Gap | None:
             continue
         is_config_file_right = evidence.configured_providers[0] in candidates
         if is_config_file_right:  # only the WorkflowTemplate is out of date
-            return Gap(pool, f"the manifests were exported for {provider}", "run capi-rollout export, and apply")
+            return GateGap(pool, f"the manifests were exported for {provider}", "run capi-rollout export, and apply")
         cause = f"its provider is {' or '.join(candidates)}, but controlPlaneProvider is {provider}"
-        return Gap(pool, cause, f"set controlPlaneProvider: {' or '.join(candidates)} {_APPLY_HINT}")
+        return GateGap(pool, cause, f"set controlPlaneProvider: {' or '.join(candidates)} {_APPLY_HINT}")
 
     if not pool.providers:
-        return Gap(pool, "its kind is not supported")
+        return GateGap(pool, "its kind is not supported")
 
     if evidence.configured_providers:
         return _gap_under_every_provider(pool, [evidence.configured_providers[0]], evidence)
     return _gap_under_every_provider(pool, candidates, evidence)
 
 
-def _gap_under_every_provider(pool: GatedPool, providers: Iterable[str], evidence: GateEvidence) -> Gap | None:
+def _gap_under_every_provider(pool: GatedPool, providers: Iterable[str], evidence: GateEvidence) -> GateGap | None:
     """Return the gap under the first provider that may run the pool, or None if one of them would have no gap.
 
     A TalosControlPlane in git can fit several forks of the Talos provider. If no setting says which one is installed,
@@ -155,53 +157,53 @@ def _gap_under_every_provider(pool: GatedPool, providers: Iterable[str], evidenc
     return gaps[0] if gaps else None
 
 
-def _provider_gap(pool: GatedPool, adapter: Adapter, evidence: GateEvidence) -> Gap | None:
+def _provider_gap(pool: GatedPool, adapter: Adapter, evidence: GateEvidence) -> GateGap | None:
     """Return the gap that the control plane has if the adapter's provider runs it."""
     # A policy that was exported for an annotation gate names no hook annotation.
     hook = adapter.gate.hook if isinstance(adapter.gate, DeleteGate) else ""
     if adapter.gate is None:
-        return Gap(pool, f"the provider {adapter.provider} cannot be gated", f"set enforce: false {_APPLY_HINT}")
-    if evidence.policy and evidence.policy.hook != hook:
+        return GateGap(pool, f"the provider {adapter.provider} cannot be gated", f"set enforce: false {_APPLY_HINT}")
+    if evidence.policy and evidence.policy.hook_annotation != hook:
         if evidence.configured_providers:
             fix = EXPORT_AGAIN_HINT
         else:
             fix = f"set controlPlaneProvider: {adapter.provider} {_APPLY_HINT}"
-        return Gap(pool, f"the admission policy was not exported for its provider, {adapter.provider}", fix)
+        return GateGap(pool, f"the admission policy was not exported for its provider, {adapter.provider}", fix)
     if isinstance(adapter.gate, DeleteGate):
         return _delete_gate_gap(pool, hook, evidence)
     return _annotation_gate_gap(pool, adapter.gate, evidence)
 
 
-def _delete_gate_gap(pool: GatedPool, hook: str, evidence: GateEvidence) -> Gap | None:
+def _delete_gate_gap(pool: GatedPool, hook: str, evidence: GateEvidence) -> GateGap | None:
     """Return the gap of a delete gate, which matches only one ServiceAccount, and only Machines with the `hook`."""
-    if without_hook := [machine for machine, keys in evidence.annotations.items() if hook not in keys]:
+    if without_hook := [machine for machine, keys in evidence.annotation_keys_by_machine.items() if hook not in keys]:
         fix = "run a release of the provider that sets it (docs/providers.md)"
-        return Gap(pool, f"the annotation {hook} is missing on {join_truncated(without_hook)}", fix)
+        return GateGap(pool, f"the annotation {hook} is missing on {join_truncated(without_hook)}", fix)
 
     if evidence.policy is None:
         return None
-    account = evidence.policy.account
+    account = evidence.policy.gated_service_account
     for controller in evidence.controllers:
         if controller.service_account and controller.service_account != account:
             cause = f"{controller.name} runs as {controller.service_account}, but the policy matches only {account}"
-            return Gap(pool, cause, f"set controlPlaneServiceAccount: {controller.service_account} {_APPLY_HINT}")
+            return GateGap(pool, cause, f"set controlPlaneServiceAccount: {controller.service_account} {_APPLY_HINT}")
     if evidence.is_account_missing and not evidence.controllers:
         cause = f"the policy matches only ServiceAccount {account}, which does not exist"
-        return Gap(pool, cause, f"set controlPlaneServiceAccount {_APPLY_HINT}")
+        return GateGap(pool, cause, f"set controlPlaneServiceAccount {_APPLY_HINT}")
     return None
 
 
-def _annotation_gate_gap(pool: GatedPool, gate: AnnotationGate, evidence: GateEvidence) -> Gap | None:
+def _annotation_gate_gap(pool: GatedPool, gate: AnnotationGate, evidence: GateEvidence) -> GateGap | None:
     """Return the gap of an annotation gate. Only some releases and forks write `etcd-leaving` before they act."""
     annotation_keys: set[str] = set()
-    for machine_keys in evidence.annotations.values():
+    for machine_keys in evidence.annotation_keys_by_machine.values():
         annotation_keys.update(machine_keys)
 
     # Forks of a provider share its kind. A fork that needs a delete gate shows itself by its hook annotation.
     fix = "run a supported provider, and name it in controlPlaneProvider (docs/providers.md)"
     for fork in registry.adapters_for_kind(pool.kind):
         if isinstance(fork.gate, DeleteGate) and fork.gate.hook in annotation_keys:
-            return Gap(pool, "its provider deletes a Machine before it sets etcd-leaving", fix)
+            return GateGap(pool, "its provider deletes a Machine before it sets etcd-leaving", fix)
 
     oldest, first_unknown = gate.releases
     for controller in evidence.controllers:
@@ -211,17 +213,17 @@ def _annotation_gate_gap(pool: GatedPool, gate: AnnotationGate, evidence: GateEv
         if version < oldest:
             return _outdated_provider_gap(pool, installed=format_version(version), required=format_version(oldest))
         if version >= first_unknown:
-            return Gap(pool, f"provider {format_version(version)} is not known to set etcd-leaving first", fix)
+            return GateGap(pool, f"provider {format_version(version)} is not known to set etcd-leaving first", fix)
     return None
 
 
-def _outdated_provider_gap(pool: GatedPool, *, installed: str, required: str) -> Gap:
+def _outdated_provider_gap(pool: GatedPool, *, installed: str, required: str) -> GateGap:
     command = f"clusterctl upgrade apply --control-plane talos:v{required}"
-    return Gap(
+    return GateGap(
         pool,
         cause=f"provider {installed} removes the etcd member before any API write and cannot be gated; {required} can",
-        fix=UPGRADE_HINT,
-        upgrade=f"Upgrade the Talos control-plane provider from {installed} to {required}: {command}",
+        fix_message=UPGRADE_HINT,
+        upgrade_message=f"Upgrade the Talos control-plane provider from {installed} to {required}: {command}",
     )
 
 

@@ -31,11 +31,11 @@ class GatePolicy:
     """The settings of an admission policy that concern one cluster."""
 
     selects_cluster: bool = True
-    account: str = ""
+    gated_service_account: str = ""
     """The ServiceAccount whose DELETE of a Machine is held, as NAMESPACE/NAME. Empty if no DELETE is held."""
-    hook: str = ""
+    hook_annotation: str = ""
     """The annotation that such a Machine must have."""
-    exempt: tuple[str, ...] = ()
+    exempt_pool_keys: tuple[str, ...] = ()
     """The keys of the exempt pools, such as `control-plane` or `workers/NAME`."""
 
 
@@ -54,5 +54,7 @@ def read_policy(policy: Object, cluster: str) -> GatePolicy:
         applies_to_cluster = not is_listed if clause["negated"] else is_listed
         if applies_to_cluster:
             account = clause["account"].replace(":", "/")
-            return GatePolicy(selects_cluster, account=account, hook=clause["hook"], exempt=exempt)
-    return GatePolicy(selects_cluster, exempt=exempt)
+            return GatePolicy(
+                selects_cluster, gated_service_account=account, hook_annotation=clause["hook"], exempt_pool_keys=exempt
+            )
+    return GatePolicy(selects_cluster, exempt_pool_keys=exempt)

@@ -68,7 +68,9 @@ def decide_enforce_mode(
     name = get_str(control_plane, "metadata", "name")
     pool = GatedPool(adapter.kind.name, name, Scope.CONTROL_PLANE, providers=(adapter.provider,))
     provider_controllers = tuple(read_controller(deployment, adapter) for deployment in controllers)
-    evidence = GateEvidence(controllers=provider_controllers, annotations=collect_annotation_keys(machines))
+    evidence = GateEvidence(
+        controllers=provider_controllers, annotation_keys_by_machine=collect_annotation_keys(machines)
+    )
     gap = find_gap(pool, evidence)
 
     obstacles = [f"its {adapter.kind}: {gap.cause}"] if gap else []
@@ -85,7 +87,7 @@ def decide_enforce_mode(
     notes = [
         f"enforce mode, but {row.message}"
         for row in report_controllers(adapter, provider_controllers)
-        if row.mark is Severity.UNKNOWN
+        if row.severity is Severity.UNKNOWN
     ]
     if isinstance(adapter.gate, DeleteGate) and not controllers:
         notes.append(f"set controlPlaneServiceAccount unless its provider runs as {adapter.gate.service_account}")

@@ -47,7 +47,7 @@ def detect_settings(client: Client, deployments: list[Object], namespace: str | 
     bus, bus_note = event_bus.choose_event_bus(client, deployments, namespace)
     if bus_note:
         notes.append(bus_note)
-    return Runs(namespace, instance_id=instance.instance_id or None, bus=bus, notes=tuple(notes))
+    return Runs(namespace, instance_id=instance.instance_id or None, event_bus=bus, notes=tuple(notes))
 
 
 def _choose_namespace(client: Client, instance: _Instance) -> str:
@@ -73,7 +73,7 @@ def _read_instances(client: Client, deployments: list[Object]) -> set[_Instance]
 
 def _instance_of(controller: ArgoController) -> _Instance:
     return _Instance(
-        watched_namespace=controller.namespace,
+        watched_namespace=controller.watched_namespace,
         instance_id=controller.instance_id,
         controller_namespace=get_str(controller.deployment, "metadata", "namespace"),
     )

@@ -93,7 +93,7 @@ def init(  # noqa: PLR0913 - a parameter is a flag
         )
 
     secrets = validate_pull_secrets(image_pull_secret)
-    draft = config_file.Draft(site, _choose_image(image), secrets)
+    draft = config_file.ConfigDraft(site, _choose_image(image), secrets)
 
     if machines is None:
         with connect_management_cluster(kubeconfig, context, OFFLINE_EXAMPLE) as client:
@@ -117,7 +117,7 @@ def _next_steps(path: Path, config: "CreatedConfig") -> str:
         return f"Next, before you apply anything, {config.upgrade_steps}"
 
     site_flag = f"--site {shlex.quote(str(path))}"
-    enforced = [cluster for cluster in config.clusters if cluster.enforce]
+    enforced = [cluster for cluster in config.clusters if cluster.is_enforced]
     commands = [f"capi-rollout connect {site_flag} --cluster {cluster}" for cluster in enforced]
     commands.append(f"capi-rollout export {site_flag}")
     if config.has_bundle:
@@ -131,14 +131,14 @@ def _choose_image(reference: str | None) -> "Image":
     from workflows.init import image
 
     if reference is not None:
-        return image.parse(reference)
+        return image.parse_image_reference(reference)
     if released := image.read_released_image():
         return released
     if is_interactive():
-        return image.parse(
+        return image.parse_image_reference(
             typer.prompt("Step image that you pushed (NAME:TAG)", default=image.EXAMPLE_REFERENCE, err=True)
         )
-    return image.parse(image.EXAMPLE_REFERENCE)
+    return image.parse_image_reference(image.EXAMPLE_REFERENCE)
 
 
 def _cluster_from_flags(cluster: str | None, namespace: str, machines: str, provider: str | None) -> "Cluster":
@@ -164,4 +164,4 @@ def _cluster_from_flags(cluster: str | None, namespace: str, machines: str, prov
     # An unsupported control plane has no adapter, but its workers can still be gated.
     can_gate = adapter is None or adapter.gate is not None
     kinds = (infrastructure_kind(kind, INFRA_GROUP, version),)
-    return Cluster(namespace, name, kinds, enforce=can_gate, notes=notes, provider=provider)
+    return Cluster(namespace, name, kinds, is_enforced=can_gate, notes=notes, provider=provider)

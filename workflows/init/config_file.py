@@ -22,7 +22,7 @@ from workflows.terminal.problem import CommandError
 
 
 @dataclass(frozen=True, slots=True)
-class Draft:
+class ConfigDraft:
     """The parts of a new config file that come from flags."""
 
     path: Path
@@ -42,7 +42,7 @@ class CreatedConfig:
     """The numbered steps that upgrade the controllers which are too old. Empty if none is."""
 
 
-def create_offline(draft: Draft, cluster: Cluster, runs_namespace: str) -> CreatedConfig:
+def create_offline(draft: ConfigDraft, cluster: Cluster, runs_namespace: str) -> CreatedConfig:
     """Write the file for one cluster with default Argo settings, without contacting the management cluster."""
     argo_settings = Runs(runs_namespace)
     content = text.site(argo_settings, [cluster], draft.image, bundle=False, pull_secrets=draft.pull_secrets)
@@ -51,7 +51,7 @@ def create_offline(draft: Draft, cluster: Cluster, runs_namespace: str) -> Creat
 
 
 def create_from_cluster(
-    client: Client, draft: Draft, cluster_name: str | None, runs_namespace: str | None, *, install_crd: bool
+    client: Client, draft: ConfigDraft, cluster_name: str | None, runs_namespace: str | None, *, install_crd: bool
 ) -> CreatedConfig:
     """Write the file from what the management cluster has. Without a `cluster_name`, it lists every Cluster."""
     controllers = management.list_deployments(client)
@@ -59,7 +59,7 @@ def create_from_cluster(
     argo_settings = argo.detect_settings(client, controllers, runs_namespace)
     # kubectl can apply the bundle in one go only if the RolloutPermit CRD exists by then.
     bundle = install_crd or register.is_crd_established(client)
-    gated_providers = [cluster.provider for cluster in clusters if cluster.enforce]
+    gated_providers = [cluster.provider for cluster in clusters if cluster.is_enforced]
     period = sync_period.detect_sync_period(controllers, gated_providers)
 
     content = text.site(
@@ -74,7 +74,7 @@ def _upgrade_steps(client: Client, path: Path) -> str:
     """Return instructions for upgrading the controllers that are too old for the new config file, or ""."""
     site = load_site(path)
     facts = collect.collect_stored_objects(client, site)
-    upgrades = prerequisites.find_unmet_prerequisites(facts).upgrades
+    upgrades = prerequisites.find_unmet_prerequisites(facts).upgrade_messages
     if not upgrades:
         return ""
     last_step = f"Delete {path}, and repeat this command: it gates a cluster only if the provider allows that."

@@ -38,7 +38,7 @@ class Cluster:
 
     Empty for an unsupported Cluster.
     """
-    enforce: bool = True
+    is_enforced: bool = True
     notes: tuple[str, ...] = ()
     """Notes on why the Cluster is unsupported or cannot be gated, and on the edits that its manifests need."""
     provider: str = registry.DEFAULT_PROVIDER
@@ -47,12 +47,12 @@ class Cluster:
 
     None if it is the provider's default, or if the admission gate does not need it.
     """
-    talos: talosctl.Release = talosctl.TESTED_RELEASE
+    talos_release: talosctl.Release = talosctl.TESTED_RELEASE
     """The newest Talos version of this Cluster, used to choose the talosctl image tag.
 
     Ignored if it does not use Talos.
     """
-    storage: tuple[StorageEntry, ...] = ()
+    storage_entries: tuple[StorageEntry, ...] = ()
     """The storage systems that were detected in the workload cluster."""
 
     def __str__(self) -> str:
@@ -65,7 +65,7 @@ class Runs:
 
     namespace: str
     instance_id: str | None = None
-    bus: EventBus | None = field(default_factory=EventBus)
+    event_bus: EventBus | None = field(default_factory=EventBus)
     """None if there is none that the trigger can use."""
     notes: tuple[str, ...] = ()
 
@@ -98,7 +98,7 @@ class _ClusterReader:
     def __init__(self, client: Client, controllers: list[Object], site: Site | None) -> None:
         self._client = client
         self._controllers = controllers
-        self._can_gate = management.can_gate(client)
+        self._can_gate = management.supports_admission_policies(client)
         self._reboots_hosts = site is not None and site.hosts.reboot_freed
         configured = site.clusters if site else ()
         self._exemptions = {(cluster.namespace, cluster.name): cluster.exempt for cluster in configured}
@@ -138,11 +138,11 @@ class _ClusterReader:
         return Cluster(
             namespace,
             name,
-            enforce=enforce,
+            is_enforced=enforce,
             notes=tuple(notes),
             provider=adapter.provider,
             service_account=advice.custom_service_account(adapter, provider_deployments),
-            talos=talosctl.find_newest_release(adapter, control_plane, machines),
+            talos_release=talosctl.find_newest_release(adapter, control_plane, machines),
             machine_kinds=self._machine_kinds(templates),
         )
 
@@ -154,7 +154,7 @@ class _ClusterReader:
         notes += _worker_strategy_notes(cluster, workers, exempt, enforce=self._can_gate)
         kinds = self._machine_kinds(templates)
         return Cluster(
-            namespace, name, kinds, enforce=self._can_gate, notes=tuple(notes), provider=registry.OTHER_PROVIDER
+            namespace, name, kinds, is_enforced=self._can_gate, notes=tuple(notes), provider=registry.OTHER_PROVIDER
         )
 
     def _list_members(self, kind: Kind, namespace: str, cluster_name: str) -> list[Object]:

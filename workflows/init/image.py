@@ -19,10 +19,10 @@ def read_released_image() -> Image | None:
     """Return the image of this release, or None in a build from source."""
     if not RELEASED_IMAGE_FILE.exists():
         return None
-    return parse(RELEASED_IMAGE_FILE.read_text(encoding="utf-8").strip())
+    return parse_image_reference(RELEASED_IMAGE_FILE.read_text(encoding="utf-8").strip())
 
 
-def parse(reference: str) -> Image:
+def parse_image_reference(reference: str) -> Image:
     """Parse NAME:TAG[@DIGEST]. Raise CommandError if the reference is invalid."""
     parts = re.fullmatch(r"([^@]+):([^:/@]+)(?:@(.+))?", reference)
     try:

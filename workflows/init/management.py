@@ -22,7 +22,7 @@ def has_argo(client: Client) -> bool:
     return _is_served(client, WORKFLOW, DEFAULT_NAMESPACE)
 
 
-def can_gate(client: Client) -> bool:
+def supports_admission_policies(client: Client) -> bool:
     """Return whether Kubernetes is new enough to have ValidatingAdmissionPolicies."""
     return _is_served(client, POLICY, ALL_NAMESPACES)
 

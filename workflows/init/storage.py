@@ -26,11 +26,13 @@ def add_detected_storage(management: Client, clusters: Sequence[Cluster], access
 
 def _detect_storage(management: Client, access: WorkloadAccess, cluster: Cluster) -> Cluster:
     """Add the storage systems of a Cluster in enforce mode. If it cannot be reached, only add a note."""
-    if not cluster.enforce:
+    if not cluster.is_enforced:
         return cluster
     try:
         with WorkloadCluster(management, cluster.namespace, cluster.name).open_client(*access) as client:
             detected = detect(client)
     except (KubeError, CommandError):
         return replace(cluster, notes=(*cluster.notes, UNREACHABLE_NOTE))
-    return replace(cluster, storage=detected.systems, notes=(*cluster.notes, *detected.notes(held=True)))
+    return replace(
+        cluster, storage_entries=detected.proposed_entries, notes=(*cluster.notes, *detected.notes(held=True))
+    )

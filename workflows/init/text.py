@@ -97,7 +97,7 @@ def site(  # noqa: PLR0913 - a parameter is a part of the file
         kinds += cluster.machine_kinds
     has_host_inventory = any((kind.group, f"{kind.name}Template") in INVENTORY_READERS for kind in kinds)
     uses_sidero = any(kind.name == "MetalMachine" for kind in kinds)
-    is_any_enforced = any(cluster.enforce for cluster in clusters)
+    is_any_enforced = any(cluster.is_enforced for cluster in clusters)
 
     # An optional key without a value is written as a comment, which shows the user how to set it.
     instance_line = "# instanceID: NAME"
@@ -124,8 +124,8 @@ def site(  # noqa: PLR0913 - a parameter is a part of the file
         talosctl=_render_talosctl(clusters),
         bundle=json.dumps(bundle),
         clusters="".join(map(_render_cluster, clusters)),
-        events=json.dumps(argo.bus is not None),
-        bus=_render_bus(argo.bus or EventBus()),
+        events=json.dumps(argo.event_bus is not None),
+        bus=_render_bus(argo.event_bus or EventBus()),
     )
 
 
@@ -148,7 +148,7 @@ def _render_talosctl(clusters: Sequence[Cluster]) -> str:
     for cluster in clusters:
         adapter = registry.adapter_for_provider(cluster.provider)
         if adapter and adapter.uses_talos:
-            releases.append(cluster.talos)
+            releases.append(cluster.talos_release)
     if not releases:
         return ""
     setting = f"talosctl: {{tag: {talosctl.format_image_tag(releases)}}}"
@@ -161,7 +161,7 @@ def _cluster_lines(cluster: Cluster) -> Iterator[str]:
     yield f"    controlPlaneProvider: {cluster.provider}  # the gate holds no other: docs/providers.md"
     if cluster.service_account:
         yield f"    controlPlaneServiceAccount: {json.dumps(cluster.service_account)}"
-    if not cluster.enforce:
+    if not cluster.is_enforced:
         yield "    enforce: false           # cannot be gated"
 
     yield "    infrastructure:          # machine kinds that a run may read"
@@ -169,10 +169,10 @@ def _cluster_lines(cluster: Cluster) -> Iterator[str]:
         api = f"group: {kind.group}, version: {kind.versions[0]}"
         yield f"      - {{{api}, machines: {kind.name}, templates: {kind.name}Template}}"
 
-    if cluster.enforce:
-        hint = "detected; choose disks and uncomment" if cluster.storage else "storage systems on the machines"
+    if cluster.is_enforced:
+        hint = "detected; choose disks and uncomment" if cluster.storage_entries else "storage systems on the machines"
         yield f"    storage:                 # {hint}: docs/storage.md"
-        for entry in cluster.storage:
+        for entry in cluster.storage_entries:
             yield f"    #   {format_storage_entry(entry)}"
         yield "    volumes:                 # what protects other volumes; `capi-rollout doctor` prints the lines"
 

@@ -13,7 +13,7 @@ from guards.kube.api.client import Client
 from guards.kube.errors import KubeError
 from workflows.connect import objects
 from workflows.connect.accounts import describe_grant
-from workflows.connect.connection import Connector, Preview
+from workflows.connect.connection import Connector, ConnectPreview
 from workflows.connect.request import ConnectRequest, require_url
 from workflows.connect.workload import WorkloadCluster
 from workflows.install.steps import InstallStep
@@ -81,9 +81,9 @@ def connect_step(
     request = ConnectRequest(
         site,
         runs_namespace=site.argo.namespace,
-        namespace=cluster.namespace,
-        name=cluster.name,
-        cluster=cluster,
+        cluster_namespace=cluster.namespace,
+        cluster_name=cluster.name,
+        cluster_config=cluster,
         may_lack_hooks=may_lack_hooks,
     )
     preview, storage_notes = _preview_request(client, request, route)
@@ -98,12 +98,12 @@ def connect_step(
     return step, [ClusterNote(name, note) for note in (*warnings, *storage_notes)]
 
 
-def _describe_changes(request: ConnectRequest, preview: Preview) -> tuple[str, ...]:
+def _describe_changes(request: ConnectRequest, preview: ConnectPreview) -> tuple[str, ...]:
     details = []
     for account in request.accounts:
         details += [f"{account.name} may {describe_grant(grant)}" for grant in account.grants]
-    details += map(str, objects.plan_deletions(preview.desired, preview.live))
-    secrets = ", ".join(f"{request.runs_namespace}/{account.secret}" for account in request.accounts)
+    details += map(str, objects.plan_deletions(preview.desired_objects, preview.live_objects))
+    secrets = ", ".join(f"{request.runs_namespace}/{account.kubeconfig_secret_name}" for account in request.accounts)
     details.append(f"store each account's kubeconfig on the management cluster: Secret {secrets}")
     return tuple(details)
 
@@ -115,27 +115,27 @@ def disconnect_step(
     request = ConnectRequest(
         site,
         runs_namespace=site.argo.namespace,
-        namespace=cluster.namespace,
-        name=cluster.name,
-        cluster=None,  # makes it a request to disconnect
+        cluster_namespace=cluster.namespace,
+        cluster_name=cluster.name,
+        cluster_config=None,  # makes it a request to disconnect
     )
     details = [f"delete its kubeconfigs in namespace {request.runs_namespace}"]
     if not store_only:
         preview, _ = _preview_request(client, request, route)
-        deletions = objects.plan_deletions((), preview.live)  # no object is desired any more
+        deletions = objects.plan_deletions((), preview.live_objects)  # no object is desired any more
         details += [f"workload cluster: {deletion}" for deletion in deletions]
     change = _AccessChange(client, request, route, store_only=store_only)
     return InstallStep(f"Remove the access to cluster {cluster.namespace}/{cluster.name}", change.run, tuple(details))
 
 
-def _preview_request(client: Client, request: ConnectRequest, route: WorkloadRoute) -> tuple[Preview, list[str]]:
+def _preview_request(client: Client, request: ConnectRequest, route: WorkloadRoute) -> tuple[ConnectPreview, list[str]]:
     """Return what `connect` would change, and its notes on the cluster's storage."""
-    workload = WorkloadCluster(client, request.namespace, request.name)
+    workload = WorkloadCluster(client, request.cluster_namespace, request.cluster_name)
     connector = Connector(
         workload,
         request.runs_namespace,
         confirm=_reject_warnings,  # a preview asks for no confirmation
-        report=print_message,
+        report_progress=print_message,
         may_lack_hooks=request.may_lack_hooks,
     )
     try:

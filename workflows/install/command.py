@@ -84,7 +84,7 @@ def install(  # noqa: PLR0913 - a parameter is a flag
     Shows these changes first, and asks. Repeat it after a failure, and after you change rollout.yaml or a hook.
     """
     from workflows.connect.request import resolve_workload_access
-    from workflows.init.image import parse, validate_pull_secrets
+    from workflows.init.image import parse_image_reference, validate_pull_secrets
     from workflows.install import access, config, setup, steps
 
     if not site.parent.is_dir():
@@ -94,15 +94,15 @@ def install(  # noqa: PLR0913 - a parameter is a flag
     if not connects:
         print_warnings(unused_flag_warnings("with --no-connect", server=server))
 
-    step_image = None if image is None else parse(image)
+    step_image = None if image is None else parse_image_reference(image)
     flags = config.InstallFlags(
-        path=site,
+        config_path=site,
         image=step_image,
-        cluster=cluster,
+        cluster_name=cluster,
         namespace=namespace,
         applies_manifests=applies,
         shortens_sync_period=shortens,
-        access=(route.kubeconfig, route.context),
+        workload_access=(route.kubeconfig, route.context),
         pull_secrets=validate_pull_secrets(image_pull_secret),
     )
 

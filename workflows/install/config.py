@@ -36,14 +36,14 @@ and repeat this command with --image "$IMAGE". If the management cluster runs on
 class InstallFlags:
     """The flags of `install` that determine a new config file, or that an existing file must agree with."""
 
-    path: Path
+    config_path: Path
     image: Image | None
-    cluster: str | None
+    cluster_name: str | None
     namespace: str | None
     applies_manifests: bool
     """Whether `install` applies the manifests itself. False with --no-apply."""
     shortens_sync_period: bool
-    access: WorkloadAccess = (None, None)
+    workload_access: WorkloadAccess = (None, None)
     """The kubeconfig and the context with which to read the workload cluster."""
     pull_secrets: tuple[str, ...] = ()
 
@@ -64,10 +64,10 @@ def prepare_new(client: Client, controllers: list[Object], flags: InstallFlags) 
     if step_image is None:
         raise CommandError(Exit.USAGE, NO_IMAGE_MESSAGE)
 
-    clusters = config_file.choose_clusters(client, controllers, flags.cluster, flags.access)
+    clusters = config_file.choose_clusters(client, controllers, flags.cluster_name, flags.workload_access)
     argo_settings = argo.detect_settings(client, controllers, flags.namespace)
 
-    gated_providers = [cluster.provider for cluster in clusters if cluster.enforce]
+    gated_providers = [cluster.provider for cluster in clusters if cluster.is_enforced]
     period = sync_period.detect_sync_period(controllers, gated_providers)
     if period and flags.shortens_sync_period and gated_providers:
         # The file states the period that the controllers will have after the installation.
@@ -81,14 +81,14 @@ def prepare_new(client: Client, controllers: list[Object], flags: InstallFlags) 
 
     # Nothing may be written into the user's folder before they have agreed.
     with TemporaryDirectory() as folder:
-        draft = Path(folder, flags.path.name)
+        draft = Path(folder, flags.config_path.name)
         draft.write_text(content, encoding="utf-8")
         site = load_site(draft, for_export=True)
 
-    write = partial(config_file.write_config, flags.path, content)
+    write = partial(config_file.write_config, flags.config_path, content)
     facts = collect_stored_objects(client, site)
     details = (*_summarize_config(facts), text.BACKSTOP_NOTE)
-    step = InstallStep(f"Write {flags.path}", write, details)
+    step = InstallStep(f"Write {flags.config_path}", write, details)
     return PreparedConfig(site, steps=(step,), notes=(*found.collect_notes(clusters), *argo_settings.notes))
 
 
@@ -119,18 +119,18 @@ def _describe_mode(facts: DoctorFacts, cluster: Cluster) -> str:
 
 def load_existing(client: Client, controllers: list[Object], flags: InstallFlags) -> PreparedConfig:
     """Return the config file as it is. It is the user's, so a flag that contradicts it is an error."""
-    site = load_site(flags.path, for_export=True)
+    site = load_site(flags.config_path, for_export=True)
     if conflict := next(_find_conflicts(site, flags), None):
-        raise CommandError(Exit.USAGE, f"{flags.path} {conflict}")
+        raise CommandError(Exit.USAGE, f"{flags.config_path} {conflict}")
 
     listed_clusters = {(cluster.namespace, cluster.name) for cluster in site.clusters}
     facts = collect_stored_objects(client, site)
-    notes: list[Note] = [f"{flags.path}: {line}" for line in _summarize_config(facts)]
+    notes: list[Note] = [f"{flags.config_path}: {line}" for line in _summarize_config(facts)]
     for cluster in found.discover_clusters(client, controllers, site):
         if (cluster.namespace, cluster.name) in listed_clusters:
             notes += found.collect_notes([cluster])
         else:
-            notes.append(ClusterNote(str(cluster), f"left out: {flags.path} does not list it"))
+            notes.append(ClusterNote(str(cluster), f"left out: {flags.config_path} does not list it"))
     return PreparedConfig(site, steps=(), notes=tuple(notes))
 
 
@@ -152,8 +152,8 @@ def _find_conflicts(site: Site, flags: InstallFlags) -> Iterator[str]:
     cluster_names = []
     for cluster in site.clusters:
         cluster_names += [cluster.name, f"{cluster.namespace}/{cluster.name}"]
-    if flags.cluster and flags.cluster not in cluster_names:
-        yield f"does not list the cluster {flags.cluster}. Next: add it to `clusters`, or omit --cluster"
+    if flags.cluster_name and flags.cluster_name not in cluster_names:
+        yield f"does not list the cluster {flags.cluster_name}. Next: add it to `clusters`, or omit --cluster"
     if flags.namespace and flags.namespace != site.argo.namespace:
         yield f"has argo.namespace {site.argo.namespace}. Next: change that key, or omit --namespace"
 

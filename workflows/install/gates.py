@@ -124,17 +124,17 @@ def _require_held_control_plane(client: Client, facts: DoctorFacts, cluster: Clu
         gap = find_control_plane_gap(facts, cluster, applied=False)
     except KubeError:  # the summary of the config file already tells the operator that this is unknown
         return
-    if gap is None or not gap.is_fault:
+    if gap is None or not gap.contradicts_config:
         return
 
     situation = create_reader(client, cluster_target(facts.site, cluster)).poll()
-    is_ungated_already = any(existing.pool.scope is gap.pool.scope for existing in situation.gaps)
+    is_ungated_already = any(existing.pool.scope is gap.pool.scope for existing in situation.gate_gaps)
     if is_ungated_already:
         return
     if reasons := describe_pending_changes(situation.poll.snapshot):
         cause = f"with this config file, {gap}. {cluster.namespace}/{cluster.name} is not at rest"
         lines = "\n  ".join([f"{cause}, so its machines could go at once:", *reasons])
-        raise CommandError(Exit.REFUSED, f"{lines}\nNothing was changed. Next: {gap.fix}")
+        raise CommandError(Exit.REFUSED, f"{lines}\nNothing was changed. Next: {gap.fix_message}")
 
 
 def cluster_target(site: Site, cluster: Cluster) -> Target:

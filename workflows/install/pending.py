@@ -17,7 +17,7 @@ def describe_pending_changes(snapshot: Snapshot) -> list[str]:
 
     paused_objects = ["the Cluster"] if snapshot.cluster.paused else []
     for pool in snapshot.pools:
-        paused_objects += pool.paused
+        paused_objects += pool.paused_object_names
         if pool.deleting:
             reasons.append(f"{pool} is being deleted")
 

@@ -65,7 +65,7 @@ def plan_uninstall(client: Client, site: Site, route: access.WorkloadRoute | Non
     steps += [_plan_disconnection(client, site, cluster, route) for cluster in site.clusters]
 
     if not foreign_permits:  # installations share the CRD and the controllers
-        steps += sync_period.plan_restoration(client, management.list_deployments(client))
+        steps += sync_period.plan_sync_period_restore(client, management.list_deployments(client))
         if objects.get_if_exists(client, PERMIT_CRD):
             steps.append(InstallStep(f"Delete the CRD {crd.NAME}", partial(_delete_crd, client)))
     return steps

@@ -73,14 +73,14 @@ def plan_install(
         raise CommandError(Exit.REFUSED, NO_ARGO_MESSAGE)
 
     controllers = management.list_deployments(client)
-    if flags.path.exists():
+    if flags.config_path.exists():
         config_file = config.load_existing(client, controllers, flags)
     else:
         config_file = config.prepare_new(client, controllers, flags)
     site = config_file.site
-    root = flags.path.parent
+    root = flags.config_path.parent
 
-    export_steps, export_notes = manifests.export_steps(site, flags.path, applies=flags.applies_manifests)
+    export_steps, export_notes = manifests.export_steps(site, flags.config_path, applies=flags.applies_manifests)
     template = build_template(site) if site.has_hooks else None
     facts = collect_stored_objects(client, site, template)
     warnings = _require_installable(client, facts, flags, connects=route is not None)
@@ -97,7 +97,7 @@ def plan_install(
     if flags.applies_manifests:
         steps.append(manifests.apply_step(client, facts, root, kubeconfig))
     if flags.shortens_sync_period:
-        steps += sync_period.plan_shortening(client, controllers, site)
+        steps += sync_period.plan_shorter_sync_periods(client, controllers, site)
 
     unconnected_clusters: list[Cluster] = []
     if not route:
@@ -113,14 +113,14 @@ def _require_installable(
     """Raise `CommandError` if the installation could not work, or would damage one that exists. Return the warnings."""
     site = facts.site
     facts_before_connecting = unconnected.postpone_access_checks(facts, site.enforced)
-    version_warnings = _require_supported_versions(facts_before_connecting, flags.path)
-    if site.enforced and not management.can_gate(client):
+    version_warnings = _require_supported_versions(facts_before_connecting, flags.config_path)
+    if site.enforced and not management.supports_admission_policies(client):
         raise CommandError(Exit.REFUSED, OLD_KUBERNETES_MESSAGE)
 
     gate_warnings = gates.require_safe_apply(client, facts)
     _require_namespaces(client, site, flags, connects=connects)
     _reject_foreign_sensor(client, site)
-    template_warnings = _check_existing_template(client, site, flags.path)
+    template_warnings = _check_existing_template(client, site, flags.config_path)
     return [*version_warnings, *template_warnings, *gate_warnings]
 
 
@@ -129,7 +129,7 @@ def _require_namespaces(client: Client, site: Site, flags: config.InstallFlags, 
 
     kubectl would otherwise apply the gate but fail on the WorkflowTemplate, so no run could grant a permit.
     """
-    if flags.applies_manifests and not manifests.may_create_a_namespace(flags.path.parent):
+    if flags.applies_manifests and not manifests.may_create_a_namespace(flags.config_path.parent):
         required_namespaces = expected_namespaces(site)
     elif connects and site.enforced:
         required_namespaces = [site.argo.namespace]
@@ -146,14 +146,14 @@ def _require_supported_versions(facts: DoctorFacts, path: Path) -> list[str]:
     site = facts.site
     unmet = prerequisites.find_unmet_prerequisites(facts)
     if unmet.is_unsupported:
-        steps = prerequisites.format_upgrade_steps(site, unmet.upgrades, "Repeat this command.")
+        steps = prerequisites.format_upgrade_steps(site, unmet.upgrade_messages, "Repeat this command.")
         cause = "the management cluster's controllers are too old"
         raise CommandError(Exit.REFUSED, f"{cause}. Nothing was changed. Next, {steps}")
 
-    if not unmet.upgrades:
+    if not unmet.upgrade_messages:
         return list(unmet.warnings)
     last_step = f"Enable `enforce` in {path}, and repeat this command."
-    steps = prerequisites.format_upgrade_steps(site, unmet.upgrades, last_step)
+    steps = prerequisites.format_upgrade_steps(site, unmet.upgrade_messages, last_step)
     return [*unmet.warnings, f"To gate the clusters, {steps}"]
 
 
@@ -199,7 +199,7 @@ def check_installation(
     while True:
         facts = unconnected.postpone_access_checks(collect_facts(client, site), unconnected_clusters)
         results = list(run_checks(facts))
-        is_starting = any(check.may_need_time and row.mark is Severity.BAD for check, row in results)
+        is_starting = any(check.may_fail_during_startup and row.severity is Severity.BAD for check, row in results)
         if not is_starting or client.now() > deadline:
             return results
         client.wait(POLL_INTERVAL_SECONDS)
@@ -211,8 +211,8 @@ def select_rows_to_show(
     """Return the failures, and the warnings that were not among the notes before the installation."""
     rows = []
     for doctor_check, row in merge_across_clusters(results):
-        if row.mark is Severity.GOOD:
+        if row.severity is Severity.GOOD:
             continue
-        if row.mark is Severity.BAD or prerequisites.format_warning(doctor_check, row) not in notes:
+        if row.severity is Severity.BAD or prerequisites.format_warning(doctor_check, row) not in notes:
             rows.append((doctor_check, row))
     return rows

@@ -22,7 +22,7 @@ from guards.shared.naming import KEY_PREFIX
 from workflows.doctor.checks.sync_period import (
     find_controllers,
     gated_providers,
-    is_slow,
+    has_long_sync_period,
 )
 from workflows.doctor.checks.sync_period_patches import (
     RECOMMENDED_PERIOD,
@@ -48,7 +48,7 @@ PeriodEdit = Callable[[Object, str], Object]
 """A function that takes a holder and the controller's image name, and returns the edited holder."""
 
 
-def plan_shortening(client: Client, controllers: list[Object], site: Site) -> list[InstallStep]:
+def plan_shorter_sync_periods(client: Client, controllers: list[Object], site: Site) -> list[InstallStep]:
     """Return a step for each controller whose period is too long, unless the config file asks for a longer one."""
     if site.sync_period and parse_duration(site.sync_period) > parse_duration(RECOMMENDED_PERIOD):
         return []
@@ -60,7 +60,7 @@ def plan_shortening(client: Client, controllers: list[Object], site: Site) -> li
     )
     steps = []
     for deployment, image in find_controllers(controllers, gated_providers(site)):
-        if is_slow(deployment, image):
+        if has_long_sync_period(deployment, image):
             kind, namespace, name = _find_holder(client, deployment)
             run = partial(_shorten, client, deployment, image)
             details = (effect, describe_how_to_persist(deployment, image))
@@ -69,7 +69,7 @@ def plan_shortening(client: Client, controllers: list[Object], site: Site) -> li
     return steps
 
 
-def plan_restoration(client: Client, controllers: list[Object]) -> list[InstallStep]:
+def plan_sync_period_restore(client: Client, controllers: list[Object]) -> list[InstallStep]:
     """Return a step for each controller whose period `install` has changed."""
     steps = []
     for deployment, image in find_controllers(controllers, registry.PROVIDERS):
@@ -96,7 +96,7 @@ def _shorten(client: Client, deployment: Object, image: str) -> None:
     namespace = get_str(deployment, "metadata", "namespace")
     name = get_str(deployment, "metadata", "name")
     for _ in range(OPERATOR_WAIT_SECONDS):
-        if not is_slow(client.get(DEPLOYMENT, namespace, name), image):
+        if not has_long_sync_period(client.get(DEPLOYMENT, namespace, name), image):
             return
         client.wait(1)
 

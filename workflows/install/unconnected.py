@@ -24,23 +24,27 @@ def postpone_access_checks(facts: DoctorFacts, clusters: Sequence[Cluster]) -> D
     unconnected_names = qualified_names(clusters)
     secrets: set[str] = set()
     for cluster in clusters:
-        secrets.update(account.secret for account in required_accounts(facts.site, cluster))
+        secrets.update(account.kubeconfig_secret_name for account in required_accounts(facts.site, cluster))
 
     accesses = []
-    for access in facts.access:
+    for access in facts.cluster_access:
         if access.cluster in clusters:
-            accesses.append(replace(access, reviews=(), read_error="it awaits `connect`"))
+            accesses.append(replace(access, account_reviews=(), read_error="it awaits `connect`"))
         else:
             accesses.append(access)
 
     health_checks = [
-        result for result in facts.health_checks if f"{result.namespace}/{result.cluster}" not in unconnected_names
+        result
+        for result in facts.health_check_results
+        if f"{result.namespace}/{result.cluster_name}" not in unconnected_names
     ]
     return replace(
         facts,
-        awaited_secrets=frozenset(secrets),
-        access=tuple(accesses),
-        health_checks=tuple(health_checks),
-        volumes={name: survey for name, survey in facts.volumes.items() if name not in unconnected_names},
-        undrained={name: survey for name, survey in facts.undrained.items() if name not in unconnected_names},
+        pending_secret_names=frozenset(secrets),
+        cluster_access=tuple(accesses),
+        health_check_results=tuple(health_checks),
+        volume_surveys={name: survey for name, survey in facts.volume_surveys.items() if name not in unconnected_names},
+        undrained_workloads={
+            name: survey for name, survey in facts.undrained_workloads.items() if name not in unconnected_names
+        },
     )

@@ -131,7 +131,7 @@ def submit(  # noqa: PLR0913 - the flags of the command
     return Run(
         name=name,
         namespace=target.namespace,
-        server=backend.connection.server,
+        server=backend.connection.server_url,
         dry_run=dry_run,
         manifest=created,
         _connect=open_backend,

@@ -15,13 +15,13 @@ from workflows.live.situation import Situation
 
 def certificate_notices(situation: Situation) -> Iterator[Insight]:
     """Yield a notice if the gate holds a rotation. Its level rises as the expiry comes closer."""
-    rotation = find_held_rotation(situation.scoped_poll)
+    rotation = find_held_rotation(situation.poll_with_run_scope)
     if rotation is None:
         return
 
-    poll = with_acknowledge_flag(situation, situation.scoped_poll)
+    poll = with_acknowledge_flag(situation, situation.poll_with_run_scope)
     run = situation.active_run
-    is_not_progressing = run is None or run.suspended_in_argo or bool(run.queued_since)
+    is_not_progressing = run is None or run.is_suspended_in_argo or bool(run.queued_since)
     if rotation.is_late:
         level = Level.ERROR
     elif endangers_certificates(poll, rotation) or (rotation.is_due and is_not_progressing):
@@ -31,4 +31,4 @@ def certificate_notices(situation: Situation) -> Iterator[Insight]:
 
     impact = "" if level is Level.INFO else "With expired certificates, a machine's API server and etcd member fail."
     finding = rotation_finding(poll, rotation, active=bool(run))
-    yield notice_from_finding(level, finding, impact=impact, headline=rotation.text)
+    yield notice_from_finding(level, finding, impact=impact, headline=rotation.message)

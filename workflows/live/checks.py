@@ -24,12 +24,12 @@ class CheckEvaluation:
     """The outcome of one evaluation of a cluster's health check."""
 
     namespace: str
-    cluster: str
+    cluster_name: str
     check: Check
     outcome: CheckOutcome
 
     @property
-    def text(self) -> str:
+    def message(self) -> str:
         verb = {
             CheckState.PASSING: "passes now",
             CheckState.FAILING: "does not pass",
@@ -63,7 +63,7 @@ def evaluate_checks_once(
     def evaluate(request: tuple[str, str, Check]) -> CheckEvaluation:
         namespace, cluster, check = request
         evaluator = Evaluator(check, namespace, cluster, client.connection, secrets)
-        return CheckEvaluation(namespace=namespace, cluster=cluster, check=check, outcome=evaluator())
+        return CheckEvaluation(namespace=namespace, cluster_name=cluster, check=check, outcome=evaluator())
 
     with ThreadPoolExecutor(MAX_PARALLEL_CHECKS) as threads:
         return tuple(threads.map(evaluate, checks))

@@ -23,7 +23,7 @@ from guards.exits import Exit
 from guards.shared.remedies import Purpose, Remedy, Risk, inspection_remedy, safe_remedy
 from guards.shared.rules import look_up_rule
 from guards.shared.text import printable
-from workflows.live.idle import DO_NOT_SUBMIT_YET, can_progress, unavailable_clause
+from workflows.live.idle import DO_NOT_SUBMIT_YET, can_progress, format_unavailable_suffix
 from workflows.live.insight import Insight, Level
 from workflows.live.last_failure import RunFailure, can_submit, last_failure
 from workflows.live.next_run import cli_command, unacknowledged_failures
@@ -39,25 +39,25 @@ def failed_run_notices(situation: Situation) -> Iterator[Insight]:
     if failure is None:
         return
 
-    was_stopped = failure.result.is_stop and "hook" not in failure.rules
+    was_stopped = failure.result.is_stop and "hook" not in failure.refusal_rule_ids
     verb = "was stopped" if was_stopped else _failure_verb(failure)
     is_harmless = was_stopped or failure.exit is Exit.INTERRUPTED
-    causes = tuple(printable(cause, _MAX_CAUSE_LENGTH) for cause in failure.causes[:_MAX_CAUSES_SHOWN])
+    causes = tuple(printable(cause, _MAX_CAUSE_LENGTH) for cause in failure.cause_messages[:_MAX_CAUSES_SHOWN])
     rule = _rule_to_cite(situation, failure)
 
     if was_stopped and len(failure.result.causes) == 1:  # `stop_notices` reports the details of a stop
-        yield Insight(level=Level.INFO, rule=rule, what=f"Run {failure.run} was stopped")
+        yield Insight(level=Level.INFO, rule=rule, what=f"Run {failure.run_name} was stopped")
         return
 
     needs_attention = has_work_left(situation.poll) and not is_harmless
     yield Insight(
         level=Level.WARNING if needs_attention else Level.INFO,
         rule=rule,
-        what=f"Run {failure.run} {verb}: {'; '.join(causes)}",
+        what=f"Run {failure.run_name} {verb}: {'; '.join(causes)}",
         impact=_failure_impact(situation, failure),
         commands=(_diagnosis_command(situation, failure),),
         headline=f"The last run {verb}{_headline_suffix(situation.poll, failure)}",
-        details=(f"Run {failure.run} {verb} at {failure.failed_at:%Y-%m-%d %H:%M} UTC", *causes),
+        details=(f"Run {failure.run_name} {verb} at {failure.failed_at:%Y-%m-%d %H:%M} UTC", *causes),
         remedies=() if is_harmless else _failure_remedies(situation, failure),
         avoid=(DO_NOT_SUBMIT_YET,) if failure.needs_commit else (),
     )
@@ -65,10 +65,10 @@ def failed_run_notices(situation: Situation) -> Iterator[Insight]:
 
 def _rule_to_cite(situation: Situation, failure: RunFailure) -> str:
     """Return the rule that refused the run, or `last-run` if none did or the obstacle is a missing --acknowledge."""
-    if not failure.rules:
+    if not failure.refusal_rule_ids:
         return "last-run"
     if failure.needs_commit or not unacknowledged_failures(situation):
-        return failure.rules[0]
+        return failure.refusal_rule_ids[0]
     return "last-run"
 
 
@@ -80,12 +80,12 @@ def _failure_verb(failure: RunFailure) -> str:
 
 def _headline_suffix(poll: Poll, failure: RunFailure) -> str:
     """Return what follows "The last run failed" in the headline."""
-    if "hook" in failure.rules:
+    if "hook" in failure.refusal_rule_ids:
         return ": a hook did not succeed"
-    for rule in failure.rules:
+    for rule in failure.refusal_rule_ids:
         if headline := look_up_rule(rule).headline:
             return f": {headline[0].lower()}{headline[1:]}"
-    if clause := unavailable_clause(poll):
+    if clause := format_unavailable_suffix(poll):
         return clause
     return ", and the rollout is unfinished" if has_work_left(poll) else ""
 
@@ -105,7 +105,7 @@ def _diagnosis_command(situation: Situation, failure: RunFailure) -> str:
     if failure.exit in (Exit.FORBIDDEN, Exit.CONTRACT):
         return DOCTOR_COMMAND
     if situation.run:
-        return f"argo logs -n {situation.namespace} {failure.run}"
+        return f"argo logs -n {situation.run_namespace} {failure.run_name}"
     return cli_command("runs", situation)  # without the Workflow, there are no logs
 
 
@@ -125,7 +125,7 @@ def _failure_remedies(situation: Situation, failure: RunFailure) -> tuple[Remedy
         verification = Remedy("check that a run can start", command, Risk.NOTHING, purpose=Purpose.RERUN)
         return (*stored_remedies, verification)
     # Repairing machines does not help after a failed hook, or after an error such as a missing permission.
-    if "hook" in failure.rules or failure.exit not in (Exit.REFUSED, Exit.TIMED_OUT):
+    if "hook" in failure.refusal_rule_ids or failure.exit not in (Exit.REFUSED, Exit.TIMED_OUT):
         return stored_remedies or (inspection_remedy("find the cause and fix it", command),)
 
     current_remedies = list(suggest_remedies(situation.poll))

@@ -20,10 +20,10 @@ from guards.kube.ports import ManagementCluster
 from guards.parameters import Parameters, Scope
 from guards.shared.naming import CLUSTER_LABEL, policy_name
 from workflows.holding.deployments import SERVICE_ACCOUNT, find_provider_deployments, read_controller
-from workflows.holding.gaps import Gap, GatedPool, GateEvidence, collect_annotation_keys, find_gap
+from workflows.holding.gaps import GatedPool, GateEvidence, GateGap, collect_annotation_keys, find_gap
 from workflows.holding.policy import POLICY, read_policy
 from workflows.live.feature_gates import DEPLOYMENT
-from workflows.live.gate import exempt_deployments, is_gate_active
+from workflows.live.gate import exempt_deployment_names, is_gate_active
 
 MACHINE_POOL = "MachinePool"
 _NO_NAMESPACE = ""
@@ -47,7 +47,7 @@ class GapReader:
     _machine_pools: tuple[str, ...] = ()
     _read_at: datetime | None = None
 
-    def find_gaps(self, snapshot: Snapshot) -> tuple[Gap, ...]:
+    def find_gaps(self, snapshot: Snapshot) -> tuple[GateGap, ...]:
         """Return the pools that the gate does not hold. The caller must have checked that the policy is active."""
         is_fresh = self._read_at is not None and snapshot.taken_at - self._read_at < EVIDENCE_TTL
         if self._evidence is None or not is_fresh:
@@ -56,29 +56,29 @@ class GapReader:
 
         ungated_reasons = {}
         if _trusts_parameters(self._evidence):
-            ungated_reasons = {(pool.kind, pool.name): pool.ungated for pool in snapshot.pools}
+            ungated_reasons = {(pool.kind, pool.name): pool.ungated_reason for pool in snapshot.pools}
 
         gaps = []
         for pool in self._all_pools(snapshot):
             if gap := find_gap(pool, self._evidence):
                 gaps.append(gap)
             elif reason := ungated_reasons.get((pool.kind, pool.name)):  # the snapshot is newer than the evidence
-                gaps.append(Gap(pool, reason, "see docs/providers.md"))
+                gaps.append(GateGap(pool, reason, "see docs/providers.md"))
 
-        if any(gap.is_fault for gap in gaps):
+        if any(gap.contradicts_config for gap in gaps):
             self._read_at = None  # so that the next poll sees a correction
         return tuple(gaps)
 
     def _all_pools(self, snapshot: Snapshot) -> Iterator[GatedPool]:
         """Yield every pool of the Cluster, including the unsupported and exempt ones that the snapshot omits."""
         reference = snapshot.cluster.control_plane_ref
-        if reference and not snapshot.pools_of(Scope.CONTROL_PLANE):
+        if reference and not snapshot.pools_in_scope(Scope.CONTROL_PLANE):
             providers = dict.fromkeys(adapter.provider for adapter in registry.adapters_for_kind(reference.kind))
             yield GatedPool(reference.kind, reference.name, Scope.CONTROL_PLANE, tuple(providers))
         for pool in snapshot.pools:
             pool_providers = (pool.provider,) if pool.provider else ()
             yield GatedPool(pool.kind, pool.name, pool.scope, pool_providers)
-        for name in exempt_deployments(self.parameters):
+        for name in exempt_deployment_names(self.parameters):
             yield GatedPool(MACHINE_DEPLOYMENT.name, name, Scope.WORKERS)
         for name in self._machine_pools:
             yield GatedPool(MACHINE_POOL, name, Scope.WORKERS)
@@ -96,7 +96,7 @@ class GapReader:
 
     def _read_policy_evidence(self, namespace: str, name: str) -> GateEvidence:
         provider = self.parameters.control_plane_provider
-        evidence = GateEvidence(configured_providers=(provider,), exempt=self.parameters.exempt)
+        evidence = GateEvidence(configured_providers=(provider,), exempt_pool_keys=self.parameters.exempt)
         with self._tolerate_read_errors("the admission policy"):
             policy = read_policy(self.cluster.get(POLICY, _NO_NAMESPACE, policy_name(namespace)), name)
             if self.has_installed_parameters:
@@ -129,7 +129,7 @@ class GapReader:
 
         with self._tolerate_read_errors("Machines"):
             machines = self.cluster.list(MACHINE, namespace, labels, dict)
-            evidence = replace(evidence, annotations=collect_annotation_keys(machines))
+            evidence = replace(evidence, annotation_keys_by_machine=collect_annotation_keys(machines))
         with self._tolerate_read_errors("the provider's Deployment"):
             all_deployments = self.cluster.list(DEPLOYMENT, _NO_NAMESPACE, _ANY_LABELS, dict)
             deployments = find_provider_deployments(adapter, all_deployments, namespace)
@@ -137,7 +137,7 @@ class GapReader:
             evidence = replace(evidence, controllers=controllers)
 
         # If no controller was found, at least check that the ServiceAccount which the policy names exists.
-        account = evidence.policy.account if evidence.policy else None
+        account = evidence.policy.gated_service_account if evidence.policy else None
         if account and not evidence.controllers:
             with self._tolerate_read_errors("the provider's ServiceAccount"):
                 evidence = replace(evidence, is_account_missing=self._is_account_missing(account))
@@ -167,13 +167,13 @@ def _trusts_parameters(evidence: GateEvidence) -> bool:
     return bool(evidence.configured_providers)
 
 
-def mark_ungated_pools(snapshot: Snapshot, gaps: tuple[Gap, ...]) -> Snapshot:
+def mark_ungated_pools(snapshot: Snapshot, gaps: tuple[GateGap, ...]) -> Snapshot:
     """Mark the pools that escape the gate, so that no rule counts on their being held, and the brake covers them."""
     if not is_gate_active(snapshot):
         return snapshot
-    causes = {(gap.pool.kind, gap.pool.name): gap.cause for gap in gaps if gap.is_fault}
+    causes = {(gap.pool.kind, gap.pool.name): gap.cause for gap in gaps if gap.contradicts_config}
     pools = []
     for pool in snapshot.pools:
         cause = causes.get((pool.kind, pool.name), "")  # a pool that the gate holds has none
-        pools.append(replace(pool, ungated=cause))
+        pools.append(replace(pool, ungated_reason=cause))
     return replace(snapshot, pools=tuple(pools))

@@ -2,7 +2,7 @@
 
 The gate can fail as a whole, for example because the RolloutPermit does not exist. It is then not *live*, and
 `Gate.missing` has the reason. It can also work in general, but fail to match the removals of one pool. Such gaps are in
-`Situation.gate_faults`. Both are errors, and come with any commands that pause the rollout instead.
+`Situation.unintended_gate_gaps`. Both are errors, and come with any commands that pause the rollout instead.
 
 If the CLI could not test the policy, or could not read everything that would reveal a gap, that is only a note.
 """
@@ -22,12 +22,14 @@ from workflows.live.situation import Situation
 def gate_health_notices(situation: Situation) -> Iterator[Insight]:
     """Yield `status` notices if the admission gate is not enforcing, is misconfigured or could not be tested."""
     snapshot = situation.poll.snapshot
-    if situation.mode.warning:
-        yield Insight(level=Level.WARNING, rule="gate", what=situation.mode.warning, remedies=(CHECK_INSTALLATION,))
+    if situation.mode.warning_message:
+        yield Insight(
+            level=Level.WARNING, rule="gate", what=situation.mode.warning_message, remedies=(CHECK_INSTALLATION,)
+        )
 
-    if reason := gate_of(snapshot).missing:
+    if reason := gate_of(snapshot).not_found_message:
         impact = "Runs grant no permits, and Cluster API may replace machines without them."
-        if not gate_of(snapshot).stored:  # the RolloutPermit does not exist
+        if not gate_of(snapshot).raw_object:  # the RolloutPermit does not exist
             impact += " If the binding still exists, it rejects every Machine and MachineSet update instead."
         remedies = [CHECK_INSTALLATION]
         if commands_to_pause := pause_commands(snapshot):
@@ -40,29 +42,29 @@ def gate_health_notices(situation: Situation) -> Iterator[Insight]:
             headline="The gate is not live, so machines may be replaced without permits",
             remedies=tuple(remedies),
         )
-    elif situation.policy_test and situation.policy_test.state is Liveness.UNVERIFIED:
-        message = f"The gate could not be probed: {situation.policy_test.reason}"
+    elif situation.policy_test_result and situation.policy_test_result.state is Liveness.UNVERIFIED:
+        message = f"The gate could not be probed: {situation.policy_test_result.failure_reason}"
         yield Insight(level=Level.INFO, rule="gate", what=message, impact="This output assumes that it is live.")
     yield from _gap_notices(situation)
 
 
 def _gap_notices(situation: Situation) -> Iterator[Insight]:
     """Yield an error for each pool that the gate should hold but does not, and a note if that was not fully checked."""
-    for gap in situation.gate_faults:
+    for gap in situation.unintended_gate_gaps:
         headline = f"The gate does not hold {gap.pool}"
-        remedies = [safe_remedy(gap.fix), CHECK_INSTALLATION]
+        remedies = [safe_remedy(gap.fix_message), CHECK_INSTALLATION]
         if commands_to_pause := pause_commands(situation.poll.snapshot):
             remedies.insert(0, pause_remedy(commands_to_pause))
         yield Insight(
             level=Level.ERROR,
             rule="gate",
             what=f"{headline}: {gap.cause}",
-            impact=f"A change can replace its machines without a run. To correct that, {gap.fix}.",
+            impact=f"A change can replace its machines without a run. To correct that, {gap.fix_message}.",
             headline=headline,
             remedies=tuple(remedies),
         )
 
-    if situation.unreadable_evidence:
-        sources = join_truncated(situation.unreadable_evidence)
+    if situation.unreadable_gap_sources:
+        sources = join_truncated(situation.unreadable_gap_sources)
         message = f"Whether the gate holds every pool is not fully checked: could not read {sources}"
         yield Insight(level=Level.INFO, rule="gate", what=message)

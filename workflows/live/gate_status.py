@@ -2,9 +2,9 @@
 
 from datetime import datetime
 
-from guards.core.gate.plan import Turn, plan
+from guards.core.gate.plan import PoolGatePlan, plan
 from guards.core.poll import Poll
-from workflows.holding.gaps import Gap
+from workflows.holding.gaps import GateGap
 from workflows.live.base_document import Document
 from workflows.live.gate import Admission, active_overrides, admission_state, is_gate_active
 from workflows.live.mode import Liveness
@@ -102,38 +102,38 @@ def build_gate_status(situation: Situation, poll: Poll) -> GateStatus | None:
 
     `poll` must be limited to the scope (control plane, workers or both) of the run being described.
     """
-    if situation.policy_test is None:
+    if situation.policy_test_result is None:
         return None
     turns = plan(poll) if is_gate_active(poll.snapshot) else ()
     overrides = active_overrides(poll.snapshot)
     records = known_open_replacements(situation)
 
-    state = situation.policy_test.state
-    reason = situation.policy_test.reason
-    if situation.gate_faults:  # the policy misses a pool that it should hold
+    state = situation.policy_test_result.state
+    reason = situation.policy_test_result.failure_reason
+    if situation.unintended_gate_gaps:  # the policy misses a pool that it should hold
         state = Liveness.DOWN
-        reason = "; ".join(str(fault) for fault in situation.gate_faults)
+        reason = "; ".join(str(fault) for fault in situation.unintended_gate_gaps)
 
     return GateStatus(
         state=state,
         reason=reason,
-        ungated=tuple(_ungated_pool(gap) for gap in situation.gaps),
+        ungated=tuple(_ungated_pool(gap) for gap in situation.gate_gaps),
         pending=tuple(_next_removal(poll, turn) for turn in turns),
         overrides=tuple(OverrideStatus.model_validate(override, from_attributes=True) for override in overrides),
         replacements=tuple(ReplacementStatus.model_validate(record, from_attributes=True) for record in records),
     )
 
 
-def _ungated_pool(gap: Gap) -> UngatedPool:
-    return UngatedPool(kind=gap.pool.kind, pool=gap.pool.name, reason=gap.cause, intended=not gap.is_fault)
+def _ungated_pool(gap: GateGap) -> UngatedPool:
+    return UngatedPool(kind=gap.pool.kind, pool=gap.pool.name, reason=gap.cause, intended=not gap.contradicts_config)
 
 
-def _next_removal(poll: Poll, turn: Turn) -> NextRemoval:
+def _next_removal(poll: Poll, turn: PoolGatePlan) -> NextRemoval:
     """Describe the removals that the plan allows now or, if there are none, the pending ones and their hold."""
     removals = turn.removals
-    hold = turn.hold
-    if turn.allowed:
-        removals = turn.allowed
+    hold = turn.blocking_finding
+    if turn.allowed_removals:
+        removals = turn.allowed_removals
         hold = None
 
     names = []

@@ -17,7 +17,7 @@ from guards.kube.errors import KubeError
 from guards.kube.fields import get_dict
 from guards.kube.ports import ManagementCluster
 from guards.shared.text import printable
-from guards.shared.workload_access import KUBECONFIGS_SECRET, connected_key
+from guards.shared.workload_access import KUBECONFIGS_SECRET, connected_marker_key
 from workflows.live.checks import make_secret_reader
 
 
@@ -26,7 +26,7 @@ class HeartbeatReader:
     """Estimates the heartbeats from one read, and reuses the estimate for as long as a run would use a result."""
 
     cluster: ManagementCluster
-    namespace: str
+    run_namespace: str
     """The namespace of the runs."""
     _read_at: datetime | None = None
     _latest: Heartbeats | None = None
@@ -44,14 +44,14 @@ class HeartbeatReader:
     def _fetch(self, snapshot: Snapshot) -> Heartbeats | None:
         namespace, name = snapshot.cluster.namespace, snapshot.cluster.name
         try:
-            kubeconfigs = get_dict(self.cluster.get(SECRET, self.namespace, KUBECONFIGS_SECRET), "data")
+            kubeconfigs = get_dict(self.cluster.get(SECRET, self.run_namespace, KUBECONFIGS_SECRET), "data")
         except KubeError:
             return None
 
-        if connected_key(namespace, name) not in kubeconfigs:
+        if connected_marker_key(namespace, name) not in kubeconfigs:
             return None
         try:
-            leases = list_leases(WorkloadCluster(namespace, name, make_secret_reader(self.cluster, self.namespace)))
+            leases = list_leases(WorkloadCluster(namespace, name, make_secret_reader(self.cluster, self.run_namespace)))
         except LEASE_READ_ERRORS as error:
             return Heartbeats(error=printable(str(error), MAX_OUTCOME_LENGTH))
         return estimate_heartbeats(leases, snapshot.taken_at)

@@ -6,7 +6,7 @@ A run cannot pass the log on without publishing it: Argo copies the message of e
 from typing import NamedTuple, Protocol
 from urllib.parse import quote, urlencode
 
-from guards.kube.argo.unstarted import Lister
+from guards.kube.argo.unstarted import EventLister
 from guards.kube.errors import KubeError
 from guards.kube.fields import get_annotation, get_dict, get_list, get_str
 from guards.kube.ports import Object
@@ -23,7 +23,7 @@ _TAIL_QUERY = {"tailLines": 10 * MAX_LOG_LINES, "limitBytes": _MAX_LOG_BYTES}
 """The request asks for more lines than are shown, because blank lines and those of Argo's executor are dropped."""
 
 
-class LogSource(Lister, Protocol):
+class LogSource(EventLister, Protocol):
     """An API client that can list pods and fetch their logs."""
 
     def get_raw(self, path: str) -> bytes: ...
@@ -49,10 +49,10 @@ class _StepPod(NamedTuple):
 
 def read_hook_log(cluster: LogSource, namespace: str, run: Run | None) -> HookLog | None:
     """Return the log of the first hook that failed in the run. None if none did, or if it has printed nothing."""
-    if run is None or run.failed_hook is None:
+    if run is None or run.failed_hook_and_node_id is None:
         return None
 
-    hook, node_id = run.failed_hook
+    hook, node_id = run.failed_hook_and_node_id
     try:
         pods = cluster.list(POD, namespace, f"workflows.argoproj.io/workflow={run.name}", _read_pod)
         pod = next((pod for pod in pods if pod.node_id == node_id), None)

@@ -13,20 +13,20 @@ from workflows.live.situation import Situation
 
 def unclaimed_freed_hosts(situation: Situation) -> list[FreedHost]:
     """Return the recorded hosts that no other Machine has taken since."""
-    progress = situation.lease_state.progress
+    progress = situation.lease_state.run_state
     if progress is None:
         return []
 
-    machine_by_server = {machine.server: machine.name for machine in situation.poll.snapshot.machines}
+    machine_by_server = {machine.server_name: machine.name for machine in situation.poll.snapshot.machines}
     unclaimed = []
     for host in progress.freed_hosts.values():
-        current_machine = machine_by_server.get(host.server)
-        if current_machine is None or current_machine == host.machine:  # the old Machine may still be deleting
+        current_machine = machine_by_server.get(host.server_name)
+        if current_machine is None or current_machine == host.machine_name:  # the old Machine may still be deleting
             unclaimed.append(host)
     return unclaimed
 
 
-def awaits_a_freed_host(situation: Situation, machine: Machine) -> bool:
+def is_waiting_for_freed_host(situation: Situation, machine: Machine) -> bool:
     """Return whether this new machine has no host yet, while a freed Sidero host has not been taken again."""
     is_without_host = machine_phase(machine) is Phase.INSTALLING and not machine.has_host
     return is_without_host and can_read_servers(situation.poll) and bool(unclaimed_freed_hosts(situation))
@@ -34,4 +34,4 @@ def awaits_a_freed_host(situation: Situation, machine: Machine) -> bool:
 
 def describe_machine_state(situation: Situation, machine: Machine) -> str:
     """Return the machine's phase in words. Nothing is being installed while a freed host awaits its reboot."""
-    return "waiting for a host" if awaits_a_freed_host(situation, machine) else machine_phase(machine).value
+    return "waiting for a host" if is_waiting_for_freed_host(situation, machine) else machine_phase(machine).value

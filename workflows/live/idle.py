@@ -16,7 +16,7 @@ from collections.abc import Iterable, Iterator
 from guards.core.explain.remedies import suggest_remedies
 from guards.core.gate.conditions.hooks import find_successor
 from guards.core.gate.conditions.records import needs_run_to_complete
-from guards.core.gate.plan import Turn, plan
+from guards.core.gate.plan import PoolGatePlan, plan
 from guards.core.poll import Poll, is_available
 from guards.core.rollout.rules.budget import find_budget_violations
 from guards.core.rollout.rules.deadlock import STEP_IS_IDLE
@@ -27,8 +27,8 @@ from guards.core.verdict import Finding
 from guards.core.wording import join_truncated
 from guards.shared.remedies import Remedy, inspection_remedy, suggest_rerun
 from guards.shared.rules import look_up_rule
-from workflows.live.gate import Admission, admission_state, is_gated
-from workflows.live.insight import Insight, Level, cluster_command, notice_from_finding, subject_and_cause
+from workflows.live.gate import Admission, admission_state, are_all_pools_gated
+from workflows.live.insight import Insight, Level, cluster_command, format_subject_and_cause, notice_from_finding
 from workflows.live.last_failure import can_submit
 from workflows.live.left_open import open_replacement_notice
 from workflows.live.next_run import cli_command, predict_refusals, submit_command, unacknowledged_failures
@@ -61,13 +61,13 @@ def deadlock_notices(situation: Situation) -> Iterator[Insight]:
     else:
         return
 
-    offered_remedies = list(suggest_remedies(situation.scoped_poll, active=bool(situation.active_run)))
+    offered_remedies = list(suggest_remedies(situation.poll_with_run_scope, active=bool(situation.active_run)))
     for wait in reported_deadlocks:
         offered_remedies += wait.remedies
     if not offered_remedies:
         offered_remedies.append(inspection_remedy("look for the cause", cluster_command("status", poll.snapshot)))
 
-    headline_suffix = unavailable_clause(poll) or " and needs an operator"
+    headline_suffix = format_unavailable_suffix(poll) or " and needs an operator"
     yield Insight(
         level=Level.WARNING,
         rule="deadlock",
@@ -84,7 +84,7 @@ def _would_deadlock(situation: Situation) -> bool:
     """Return whether a new run would pass preflight, and then have nothing to permit or to wait for."""
     poll = situation.poll
     for pool in poll.snapshot.pools:
-        if pool.changed_at and poll.snapshot.server_time - pool.changed_at < STEP_IS_IDLE.period:
+        if pool.spec_changed_at and poll.snapshot.server_time - pool.spec_changed_at < STEP_IS_IDLE.min_duration:
             return False  # its controller may not have reacted yet
 
     if not _awaits_a_run(situation) or can_progress(poll):
@@ -97,10 +97,10 @@ def _would_deadlock(situation: Situation) -> bool:
 
 def can_progress(poll: Poll) -> bool:
     """Return whether a run would permit a removal, at once or after a wait."""
-    return any(turn.allowed or turn.waits for turn in plan(poll))
+    return any(turn.allowed_removals or turn.waits for turn in plan(poll))
 
 
-def unavailable_clause(poll: Poll) -> str:
+def format_unavailable_suffix(poll: Poll) -> str:
     """Return the end of a headline that names the unavailable machines, or "" if there is none."""
     staying = [machine for machine in poll.snapshot.machines if machine.deleting_since is None]
     down = [machine.name for machine in staying if not is_available(machine)]
@@ -118,7 +118,7 @@ def refusal_notices(situation: Situation) -> Iterator[Insight]:
 
     findings: list[Finding] = []
     # With an unsupported control plane, the advised run covers only the workers.
-    if situation.active_run or not poll.snapshot.unsupported_control_plane:
+    if situation.active_run or not poll.snapshot.control_plane_kind_error:
         findings += check_configuration(poll)
     if not situation.active_run:
         findings += predict_refusals(situation)
@@ -133,9 +133,9 @@ def _rules_with_other_notices(situation: Situation) -> set[str]:
     """Return the IDs of the rules that `status` already reports, as a budget violation or as a hold of the gate."""
     poll = situation.poll
     rules: set[str] = {violation.rule for violation in find_budget_violations(poll)}
-    if is_gated(poll.snapshot):
-        rules.update(turn.hold.rule for turn in plan(poll) if turn.hold and turn.ends_run)
-    if situation.gate_faults:
+    if are_all_pools_gated(poll.snapshot):
+        rules.update(turn.blocking_finding.rule for turn in plan(poll) if turn.blocking_finding and turn.ends_run)
+    if situation.unintended_gate_gaps:
         rules.add("provider")  # `gate_health_notices` has the cause and its remedy
     return rules
 
@@ -150,15 +150,15 @@ def _refusal_notice(situation: Situation, finding: Finding) -> Insight:
         return notice_from_finding(
             Level.WARNING,
             finding,
-            what=subject_and_cause(finding),
+            what=format_subject_and_cause(finding),
             impact=f"{impact} To list the remedies:",
             commands=(cli_command("explain", situation),),
             headline="A run cannot start while a failed machine uses up the budget",
-            details=(subject_and_cause(finding.brief),),  # the lines about the machines give their conditions
+            details=(format_subject_and_cause(finding.brief),),  # the lines about the machines give their conditions
             avoid=avoid,
         )
 
-    headline = look_up_rule(finding.rule).headline or f"A run cannot start: {subject_and_cause(finding)}"
+    headline = look_up_rule(finding.rule).headline or f"A run cannot start: {format_subject_and_cause(finding)}"
     return notice_from_finding(Level.WARNING, finding, impact=impact, headline=headline, avoid=avoid)
 
 
@@ -176,19 +176,19 @@ def pending_work_notices(situation: Situation) -> Iterator[Insight]:
         yield _held_rollout_notice(held_turns, submit_remedies)
         submit_remedies = ()  # the same run closes the replacements
     for record in known_open_replacements(situation):
-        if record.departed_at:
+        if record.removal_started_at:
             yield open_replacement_notice(situation, record, submit_remedies)
 
 
-def _held_turns(poll: Poll) -> list[Turn]:
+def _held_turns(poll: Poll) -> list[PoolGatePlan]:
     """Return the pending removals of each pool that the gate is blocking now."""
     return [turn for turn in plan(poll) if admission_state(poll.snapshot, turn.pool) is Admission.HELD]
 
 
-def _held_rollout_notice(held_turns: list[Turn], submit_remedies: tuple[Remedy, ...]) -> Insight:
+def _held_rollout_notice(held_turns: list[PoolGatePlan], submit_remedies: tuple[Remedy, ...]) -> Insight:
     message = f"The rollout of {join_truncated(turn.pool.name for turn in held_turns)} is held: no run is active"
     details = [message]
-    next_removals = [turn.allowed[0] for turn in held_turns if turn.allowed]
+    next_removals = [turn.allowed_removals[0] for turn in held_turns if turn.allowed_removals]
     if next_removals:
         impact = f"{next_removals[0]} goes next, once a run permits it."
         details.append(impact)
@@ -204,8 +204,8 @@ def _start_remedies(situation: Situation) -> tuple[Remedy, ...]:
         successor = find_successor(situation.poll, record)
         # The operator may expect a newer commit to replace a successor on which a hook has failed. The run does not
         # do that, so the remedy says so.
-        has_pending_hooks = bool(record.pending)
-        if successor and successor.outdated and has_pending_hooks:
+        has_pending_hooks = bool(record.departures_awaiting_hooks)
+        if successor and successor.outdated_reasons and has_pending_hooks:
             text += f", which keeps {successor.name} until the afterMachine hooks have succeeded on it"
             break
     command = submit_command(situation, scope_for_next_run(situation.poll))
@@ -215,10 +215,10 @@ def _start_remedies(situation: Situation) -> tuple[Remedy, ...]:
 def _awaits_a_run(situation: Situation) -> bool:
     """Return whether a removal or an open replacement waits for a run."""
     poll = situation.poll
-    if not is_gated(poll.snapshot):
+    if not are_all_pools_gated(poll.snapshot):
         return False
     for record in known_open_replacements(situation):
-        if not record.departed_at:
+        if not record.removal_started_at:
             continue  # its permit is unused, so no machine has left
         # Without the WorkflowTemplate, any pool may have a soak time, a check or a hook.
         if needs_run_to_complete(poll, record) or not situation.mode.has_template:

@@ -122,7 +122,7 @@ def notice_from_finding(level: Level, finding: Finding, **overrides: Any) -> Ins
     The notice's text refers to its commands, which `status` prints below it.
     """
     message, commands = sentences.separate_commands(finding)
-    cause = f"{finding.machine} {finding.text}" if finding.machine else subject_and_cause(finding)
+    cause = f"{finding.machine} {finding.text}" if finding.machine else format_subject_and_cause(finding)
     defaults: dict[str, Any] = {
         "what": message,
         "commands": commands,
@@ -150,6 +150,6 @@ def cluster_command(verb: str, snapshot: Snapshot, *flags: str) -> str:
     return cli_hint(verb, cluster.name, namespace, *flags)
 
 
-def subject_and_cause(finding: Finding) -> str:
+def format_subject_and_cause(finding: Finding) -> str:
     """Return "SUBJECT: TEXT", or only the text if the finding has no subject."""
     return ": ".join(filter(None, (finding.subject, finding.text)))

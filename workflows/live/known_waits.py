@@ -28,10 +28,10 @@ def with_known_waits(poll: Poll, lease_state: LeaseState, run: Run | None) -> Po
     active_run = run if run and run.is_active else None
     stored_waits: list[Wait] = []
     permitted_uids: set[str] = set()
-    if active_run and is_run_under_way(lease_state, active_run.uid) and lease_state.progress:
+    if active_run and is_run_under_way(lease_state, active_run.uid) and lease_state.run_state:
         # The Workflow is the better source for an `argo suspend`. A run stores that wait late, and not at all while
         # it has no pod.
-        stored_waits = [wait for wait in lease_state.progress.waits if wait.rule != "suspended"]
+        stored_waits = [wait for wait in lease_state.run_state.waits if wait.rule != "suspended"]
         permitted_uids = {permit.uid for permit in outstanding_permits(poll.snapshot)}
 
     poll = _poll_as_seen_by_observer(poll, active_run)
@@ -50,8 +50,8 @@ def _poll_as_seen_by_observer(poll: Poll, active_run: Run | None) -> Poll:
     For an observer, the gate repeats `run_state.waits` instead of computing the waits.
     """
     approval_ids = active_run.approval_ids if active_run else frozenset[str]()
-    workflow = replace(poll.run_state.workflow, approved=approval_ids)
-    run_state = replace(poll.run_state, workflow=workflow, observes=True, waits=())
+    workflow = replace(poll.run_state.workflow, granted_approval_ids=approval_ids)
+    run_state = replace(poll.run_state, workflow=workflow, is_read_only=True, waits=())
     return replace(poll, run_state=run_state)
 
 
@@ -72,11 +72,16 @@ def _unstored_waits(
         return
 
     # `wait.before` is the key of the removal that the wait delays.
-    delayed_removals = {(wait.pool, wait.before) for wait in stored_waits if _delays_removal(wait)}
+    delayed_removals = {(wait.pool, wait.delayed_machines_text) for wait in stored_waits if _delays_removal(wait)}
     for pool in poll.snapshot.pools:
         for removal in predict_removals(poll, pool):
-            if active_run and active_run.suspended_in_argo:
-                yield Wait("suspended", "the Workflow is suspended in Argo", pool=pool.reference, before=removal.key)
+            if active_run and active_run.is_suspended_in_argo:
+                yield Wait(
+                    "suspended",
+                    "the Workflow is suspended in Argo",
+                    pool=pool.reference,
+                    delayed_machines_text=removal.key,
+                )
             has_stored_wait = (pool.reference, removal.key) in delayed_removals
             if not has_stored_wait and removal.permit.uid not in permitted_uids:
                 yield from predict_waits(poll, pool, removal)
@@ -106,7 +111,7 @@ def predict_waits(poll: Poll, pool: Pool, removal: Removal) -> list[Wait]:
 def _poll_that_computes_waits(poll: Poll) -> Poll:
     """Return the poll as the rules would get it from a run, and not from an observer such as the CLI."""
     # The cluster is not assumed to be connected, because the operator may be unable to read its kubeconfig Secret.
-    run_state = replace(poll.run_state, observes=False, connected=False)
+    run_state = replace(poll.run_state, is_read_only=False, was_cluster_connected=False)
     return replace(poll, run_state=run_state)
 
 
@@ -117,22 +122,26 @@ def _reword_if_unknown(poll: Poll, wait: Wait) -> Wait | None:
     not conclude that the check is failing.
     """
     if wait.rule == "check":
-        return replace(wait, reason=f"whether {wait.about} passes is {UNKNOWN_UNTIL_RUN}", remedies=())
+        return replace(wait, reason=f"whether {wait.awaited_description} passes is {UNKNOWN_UNTIL_RUN}", remedies=())
     if wait.rule == "workload":
-        return replace(wait, reason=f"whether {wait.about} work again is {UNKNOWN_UNTIL_RUN}")
+        return replace(wait, reason=f"whether {wait.awaited_description} work again is {UNKNOWN_UNTIL_RUN}")
     if wait.rule == "downtime":
-        return replace(wait, reason=f"whether {wait.about} is {UNKNOWN_UNTIL_RUN}", until=None, key=ROUTINE_WAIT_KEY)
+        return replace(
+            wait, reason=f"whether {wait.awaited_description} is {UNKNOWN_UNTIL_RUN}", until=None, key=ROUTINE_WAIT_KEY
+        )
 
     heartbeats = poll.snapshot.heartbeats
     if wait.rule == "heartbeat" and heartbeats and heartbeats.error:
         reason = f"whether the heartbeats are fresh is {UNKNOWN_UNTIL_RUN}"
         return replace(
-            wait, reason=reason, seen=f"from this machine: {heartbeats.error}", key=ROUTINE_WAIT_KEY, remedies=()
+            wait, reason=reason, detail=f"from this machine: {heartbeats.error}", key=ROUTINE_WAIT_KEY, remedies=()
         )
 
     probes = parse_probes(poll.parameters.preconditions)
-    unprobed = [probe for probe in probes if probe not in poll.snapshot.probed.outcomes]
+    unprobed = [probe for probe in probes if probe not in poll.snapshot.probe_results.outcomes_by_probe]
     if any(wait.rule in RULES_BY_PROBE[probe] for probe in unprobed):
         reason = f"whether the preconditions ({', '.join(unprobed)}) are met is {UNKNOWN_UNTIL_RUN}"
-        return Wait("unknown", reason, key=ROUTINE_WAIT_KEY, pool=wait.pool, before=wait.before)
+        return Wait(
+            "unknown", reason, key=ROUTINE_WAIT_KEY, pool=wait.pool, delayed_machines_text=wait.delayed_machines_text
+        )
     return None

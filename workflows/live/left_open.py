@@ -59,12 +59,12 @@ def open_replacement_notice(situation: Situation, record: Replacement, submit_re
 
 def _awaited_host(situation: Situation, record: Replacement) -> FreedHost | None:
     """Return the host that this replacement has freed, if no run has seen its wipe and a Machine waits for a host."""
-    progress = situation.lease_state.progress
+    progress = situation.lease_state.run_state
     if not (progress and can_read_servers(situation.poll) and is_any_host_awaited(situation.poll)):
         return None
 
     hosts = progress.freed_hosts.values()
-    return next((host for host in hosts if host.machine in (record.departed, record.name)), None)
+    return next((host for host in hosts if host.machine_name in (record.removed_machine_name, record.name)), None)
 
 
 def _awaiting_run_notice(situation: Situation, record: Replacement, submit_remedies: tuple[Remedy, ...]) -> Insight:
@@ -109,15 +109,15 @@ def _offer_to_skip(situation: Situation, record: Replacement) -> _SkipOffer:
         return _SkipOffer(remedies, skip_workloads_remedy(situation.poll, record).commands)
 
     close_remedy = remedies[-1]  # the partial skips come before it
-    caution = f"Closing it by hand discards {record.discarded_by_closing}."
+    caution = f"Closing it by hand discards {record.skip_warning_message}."
     return _SkipOffer(remedies, close_remedy.commands, (caution,))
 
 
 def _describe_last_wait(situation: Situation, record: Replacement) -> list[str]:
     """Return a sentence on what the last run waited for, if that differs from the current wait."""
     stored_record = find_stored_record(situation.poll, record)
-    if stored_record and stored_record.available_at and stored_record.waiting_for != record.waiting_for:
-        return [f"The last run waited for {stored_record.waiting_for}."]
+    if stored_record and stored_record.available_at and stored_record.wait_message != record.wait_message:
+        return [f"The last run waited for {stored_record.wait_message}."]
     return []
 
 
@@ -127,7 +127,7 @@ def _workload_fixes(wait: Wait) -> list[Remedy]:
 
 def _last_workload_wait(situation: Situation, record: Replacement) -> Wait | None:
     """Return what the last run reported about the replacement's workloads, if they did not work."""
-    progress = situation.lease_state.progress
+    progress = situation.lease_state.run_state
     if progress is None or not needs_workload_comparison(situation.poll, record):
         return None
     return next((wait for wait in progress.waits if wait.rule == "workload" and wait.key == record.name), None)

@@ -15,7 +15,7 @@ from guards.core.verdict import Finding
 from guards.core.wording import names_with_verb
 from guards.shared.durations import format_duration
 from guards.shared.remedies import Remedy, inspection_remedy
-from workflows.live.hosts import awaits_a_freed_host, describe_machine_state
+from workflows.live.hosts import describe_machine_state, is_waiting_for_freed_host
 from workflows.live.insight import Insight, Level, notice_from_finding
 from workflows.live.next_run import cli_command, unacknowledged_failures
 from workflows.live.progress import (
@@ -72,7 +72,7 @@ def late_machine_notices(situation: Situation) -> Iterator[Insight]:
     already_reported = _machines_with_other_notices(situation)
 
     for pool in situation.poll.pools:
-        for machine in situation.poll.snapshot.machines_in(pool):
+        for machine in situation.poll.snapshot.machines_in_pool(pool):
             typical_duration = typical_phase_duration(situation.pool_timings, machine)
             delay = classify_delay(machine, situation.poll, typical_duration)
             if delay is not Delay.NONE and machine.name not in already_reported:
@@ -89,7 +89,7 @@ def _machines_with_other_notices(situation: Situation) -> set[str]:
     # After a stop, a new machine may wait for a host that nobody has rebooted. The notice about the stop says so.
     is_stopped = any(stop_notices(situation)) and not situation.active_run
     if is_stopped and not unacknowledged_failures(situation):
-        names.update(machine.name for machine in poll.machines if awaits_a_freed_host(situation, machine))
+        names.update(machine.name for machine in poll.machines if is_waiting_for_freed_host(situation, machine))
     return names
 
 
@@ -97,7 +97,7 @@ def _delay_notice(situation: Situation, machine: Machine, delay: Delay, typical_
     """Return the warning for a slow or stalled machine. Only a stalled one gets remedies beyond inspecting it."""
     poll = situation.poll
     # A machine that ran before and is now not Ready has failed. Calling it slow to start would mislead.
-    was_running = machine.outdated or machine.node_ready is Ready.UNKNOWN
+    was_running = machine.outdated_reasons or machine.node_ready_status is Ready.UNKNOWN
     if delay is Delay.SLOW and was_running and machine_phase(machine) is Phase.NOT_READY:
         summary = headline = f"{machine.name} is {Phase.NOT_READY}"
     else:

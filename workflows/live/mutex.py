@@ -37,11 +37,11 @@ def read_mutex_notices(cluster: ManagementCluster, situation: Situation) -> Iter
         return get_str(workflow, "metadata", "name") if is_holder else ""
 
     try:
-        names = cluster.list(WORKFLOW, situation.namespace, UNFINISHED_SELECTOR, name_if_holder)
+        names = cluster.list(WORKFLOW, situation.run_namespace, UNFINISHED_SELECTOR, name_if_holder)
     except (Forbidden, NotServed, Malformed):
         return  # the runs could not be listed either, and `status` says that
     for name in filter(None, names):
-        yield _mutex_notice(f"{situation.namespace}/{name}", "a run would wait for it")
+        yield _mutex_notice(f"{situation.run_namespace}/{name}", "a run would wait for it")
 
 
 def _mutex_notice(holder: str, effect: str) -> Insight:

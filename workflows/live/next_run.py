@@ -25,8 +25,8 @@ def cli_command(verb: str, situation: Situation, *flags: str) -> str:
     Unlike `cluster_command`, it also names the namespace of the runs if that is not the default.
     """
     namespace_flag = ""
-    if situation.namespace != ARGO_NAMESPACE:
-        namespace_flag = f"-n {situation.namespace}"
+    if situation.run_namespace != ARGO_NAMESPACE:
+        namespace_flag = f"-n {situation.run_namespace}"
     return cluster_command(verb, situation.poll.snapshot, namespace_flag, *flags)
 
 
@@ -46,7 +46,7 @@ def continue_command(situation: Situation) -> str:
     If only the control plane was requested and it is unfinished, the command does not add the workers.
     """
     request = situation.request_record.request
-    requested_only_control_plane = request is not None and request.asked_scope is Scope.CONTROL_PLANE
+    requested_only_control_plane = request is not None and request.requested_scope is Scope.CONTROL_PLANE
     if requested_only_control_plane and Scope.CONTROL_PLANE in scopes_with_work(situation.poll):
         return submit_command(situation, Scope.CONTROL_PLANE)
     return submit_command(situation, scope_for_next_run(situation.poll))

@@ -10,7 +10,7 @@ for which the policy has no clock.
 
 from collections.abc import Iterator
 
-from guards.core.gate.commands import nudge_controller
+from guards.core.gate.commands import trigger_reconcile
 from guards.core.gate.machines.accounting import find_pool_able_to_use, outstanding_permits
 from guards.core.permits import MACHINE_SET
 from guards.core.poll import Poll
@@ -31,7 +31,7 @@ def override_notices(poll: Poll) -> Iterator[Insight]:
         remedies = []
         if pool := find_pool_able_to_use(override.as_permit, poll.snapshot):
             impact = "It admits one removal and is unused. Make the controller retry now, or close it."
-            remedies.append(safe_remedy("to make the controller use the override now", nudge_controller(poll, pool)))
+            remedies.append(safe_remedy("to make the controller use the override now", trigger_reconcile(poll, pool)))
         else:
             impact = "Its machines are replaced without permits until it is closed."
         close = cluster_command("gate close", poll.snapshot)
@@ -40,12 +40,12 @@ def override_notices(poll: Poll) -> Iterator[Insight]:
         )
 
         subject = f"{override.kind} {override.name}"
-        message = f"{subject} was opened{override.until} by {override.by}: {override.reason}"
+        message = f"{subject} was opened{override.expiry_suffix} by {override.created_by}: {override.reason}"
         yield Insight(
             level=Level.WARNING,
             rule="override",
             what=printable(message, _MAX_OVERRIDE_TEXT_LENGTH),
-            since=override.at,
+            since=override.created_at,
             impact=impact,
             headline=f"An override has opened the gate for {subject}",
             remedies=tuple(remedies),
@@ -66,7 +66,7 @@ def abandoned_permit_notices(situation: Situation) -> Iterator[Insight]:
         impact = f"It has expired, but a gated DELETE ignores that. {impact}"
     elif all(permit.expires_at and permit.kind == MACHINE_SET for permit in permits):
         impact = "That removal can start until the permit expires, without any check."
-    if snapshot.cluster.hold is not None:
+    if snapshot.cluster.hold_annotation is not None:
         impact += " The hold annotation does not stop it."
 
     message = f"{join_truncated(map(str, permits))} still has a permit, and no run is active"

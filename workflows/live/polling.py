@@ -39,14 +39,14 @@ from workflows.live.gaps import GapReader, mark_ungated_pools
 from workflows.live.gate import is_gate_active
 from workflows.live.heartbeats import HeartbeatReader
 from workflows.live.known_waits import with_known_waits
-from workflows.live.mode import Liveness, Mode, PolicyTestResult, check_policy
-from workflows.live.run import Run, read_run
+from workflows.live.mode import DetectedMode, Liveness, PolicyTestResult, check_policy
+from workflows.live.run import Run, parse_run
 from workflows.live.run_view import (
     initial_run_state,
     merge_run_parameters,
     with_pinned_pools,
     with_pinned_templates,
-    with_timers,
+    with_wait_start_times,
 )
 from workflows.live.situation import LeaseHolder, Situation
 
@@ -72,13 +72,13 @@ class SituationReader:
 
     It uses the same unavailability budgets and timeouts as the Cluster's next run.
     """
-    namespace: str
+    run_namespace: str
     """The namespace of the Workflows."""
     run_name: str = ""
     """The name of the Workflow to report on. If empty, the Cluster's latest run is used."""
     rate_limiters: tuple[RateLimiter, ...] = ()
     """The rate limiters that apply to this reader's requests."""
-    mode: Mode = field(default_factory=Mode)
+    mode: DetectedMode = field(default_factory=DetectedMode)
     _policy_verified_at: datetime | None = None
     """When a dry run last showed the admission policy to be active. None if the latest one did not."""
     _run_state: RunState | None = None
@@ -102,7 +102,7 @@ class SituationReader:
         if holder and _has_ended(holder, runs):
             holder = None  # a run that is terminated leaves its Lease behind
 
-        last_ended_at = lease_state.outcome.at if lease_state.outcome else None
+        last_ended_at = lease_state.last_run.recorded_at if lease_state.last_run else None
         snapshot, policy_test = self._probe_gate(snapshot, holder, last_ended_at)
         gaps = self._gap_reader.find_gaps(snapshot) if is_gate_active(snapshot) else ()
         snapshot = mark_ungated_pools(snapshot, gaps)
@@ -112,20 +112,20 @@ class SituationReader:
         if run and run.is_active:
             request_record = self._request_record
         else:
-            request_record = self.request_record_with_ending(lease_state, holder)
+            request_record = self.request_record_with_outcome(lease_state, holder)
 
         return Situation(
             poll=poll,
             lease_state=lease_state,
             lease_holder=holder,
             run=run,
-            namespace=self.namespace,
+            run_namespace=self.run_namespace,
             read_errors=tuple(self._read_errors.values()),
             queued_runs=queued,
             mode=self.mode,
-            policy_test=policy_test,
-            gaps=gaps,
-            unreadable_evidence=self._gap_reader.unreadable_sources,
+            policy_test_result=policy_test,
+            gate_gaps=gaps,
+            unreadable_gap_sources=self._gap_reader.unreadable_sources,
             request_record=request_record,
         )
 
@@ -139,14 +139,14 @@ class SituationReader:
         # To pin is to record a pool's spec or template, against which the rules detect later changes.
         run_state = with_pinned_pools(run_state, snapshot, parameters, is_first_poll=self._run_state is None)
         run_state = with_pinned_templates(run_state, snapshot, lease_state, run)
-        run_state_with_timers = with_timers(run_state, lease_state, run)
+        run_state_with_timers = with_wait_start_times(run_state, lease_state, run)
 
         poll = build_poll(run_state_with_timers, snapshot, parameters)
         poll = with_known_waits(poll, lease_state, run)
         self._run_state = poll.run_state
 
         # The rate limits only throttle the polling of a rollout that stands still, so progress resets them.
-        if poll.run_state.progress != run_state.progress:
+        if poll.run_state.last_progress_by_scope != run_state.last_progress_by_scope:
             for limiter in self.rate_limiters:
                 limiter.reset()
         return poll
@@ -157,18 +157,18 @@ class SituationReader:
         if run and (run.is_active or self.run_name):
             followed_run = run
         parameters = merge_run_parameters(self.parameters, followed_run)
-        return parameters.model_copy(update={"workflow_namespace": self.namespace})
+        return parameters.model_copy(update={"workflow_namespace": self.run_namespace})
 
-    def request_record_with_ending(self, lease_state: LeaseState, holder: LeaseHolder | None) -> RequestRecord:
+    def request_record_with_outcome(self, lease_state: LeaseState, holder: LeaseHolder | None) -> RequestRecord:
         """Return the record that `read_lease` has read, completed if its run was terminated or deleted.
 
         Such a run had no chance to write to the Lease how it ended.
         """
-        if holder and not holder.identity.startswith(f"{self.namespace}/"):
+        if holder and not holder.identity.startswith(f"{self.run_namespace}/"):
             return self._request_record  # its Workflow is not gone, but in another namespace
-        parameters = self.parameters.model_copy(update={"workflow_namespace": self.namespace})
+        parameters = self.parameters.model_copy(update={"workflow_namespace": self.run_namespace})
         try:
-            return with_missed_ending(self.cluster, parameters, self._request_record, lease_state.outcome)
+            return with_missed_ending(self.cluster, parameters, self._request_record, lease_state.last_run)
         except KubeError:
             return self._request_record
 
@@ -178,11 +178,11 @@ class SituationReader:
 
     @cached_property
     def _heartbeat_reader(self) -> HeartbeatReader:
-        return HeartbeatReader(self.cluster, self.namespace)
+        return HeartbeatReader(self.cluster, self.run_namespace)
 
     def with_heartbeats(self, snapshot: Snapshot) -> Snapshot:
         """Add the heartbeats in enforce mode, while a rollout is pending."""
-        if snapshot.gate is None or not any(machine.outdated for machine in snapshot.machines):
+        if snapshot.gate is None or not any(machine.outdated_reasons for machine in snapshot.machines):
             return snapshot
         return replace(snapshot, heartbeats=self._heartbeat_reader.read(snapshot))
 
@@ -192,39 +192,39 @@ class SituationReader:
         """Test the admission policy. If it is down, the returned snapshot marks the gate as missing."""
         if snapshot.gate is None:  # watch mode has no policy to test
             return snapshot, None
-        if snapshot.gate.missing:
-            return snapshot, PolicyTestResult(Liveness.DOWN, snapshot.gate.missing)
+        if snapshot.gate.not_found_message:
+            return snapshot, PolicyTestResult(Liveness.DOWN, snapshot.gate.not_found_message)
         if self._policy_verified_at and snapshot.taken_at - self._policy_verified_at < POLICY_TEST_TTL:
             return snapshot, PolicyTestResult(Liveness.LIVE)
 
         test_result = check_policy(self.cluster, snapshot.cluster.namespace, snapshot.cluster.name)
-        if test_result.is_lagging and _was_run_just_active(snapshot.server_time, holder, ended_at):
+        if test_result.is_cache_stale and _was_run_just_active(snapshot.server_time, holder, ended_at):
             # The policy's cache is expected to lag just after a run has written, so this is no sign of a broken gate.
-            test_result = PolicyTestResult(Liveness.UNVERIFIED, test_result.reason)
+            test_result = PolicyTestResult(Liveness.UNVERIFIED, test_result.failure_reason)
 
         self._policy_verified_at = snapshot.taken_at if test_result.state is Liveness.LIVE else None
         if test_result.state is Liveness.DOWN:
-            snapshot = replace(snapshot, gate=replace(snapshot.gate, missing=test_result.reason))
+            snapshot = replace(snapshot, gate=replace(snapshot.gate, not_found_message=test_result.failure_reason))
         return snapshot, test_result
 
-    def watch(self) -> None:
+    def watch_workflows(self) -> None:
         """Start watching the Cluster's Workflows, so that a change to a run triggers a poll.
 
         Also switch to the API rate limits for interactive commands.
         """
         for limiter in self.rate_limiters:
-            limiter.allow(*INTERACTIVE_RATE)
+            limiter.set_rate(*INTERACTIVE_RATE)
         if WORKFLOW.name not in self._read_errors:
-            self.cluster.watch([WORKFLOW], self.namespace, run_label_selector(self.parameters))
+            self.cluster.watch([WORKFLOW], self.run_namespace, run_label_selector(self.parameters))
 
     def _read_runs(self) -> list[Run]:
         """Return the selected run, or else all runs of the Cluster. A failure to list them is recorded, not raised."""
         if self.run_name:
-            return [read_run(self.cluster.get(WORKFLOW, self.namespace, self.run_name))]
+            return [parse_run(self.cluster.get(WORKFLOW, self.run_namespace, self.run_name))]
         try:
-            runs = self.cluster.list(WORKFLOW, self.namespace, run_label_selector(self.parameters), read_run)
+            runs = self.cluster.list(WORKFLOW, self.run_namespace, run_label_selector(self.parameters), parse_run)
         except (Forbidden, NotServed, Malformed) as error:
-            self._read_errors[WORKFLOW.name] = f"the runs in namespace {self.namespace}: {error}"
+            self._read_errors[WORKFLOW.name] = f"the runs in namespace {self.run_namespace}: {error}"
             return []
         self._read_errors.pop(WORKFLOW.name, None)
         return runs
@@ -250,7 +250,7 @@ class SituationReader:
 
 
 def _has_ended(holder: LeaseHolder, runs: Sequence[Run]) -> bool:
-    return any(holder.is_run(run) for run in runs if not run.is_active)
+    return any(holder.matches_run(run) for run in runs if not run.is_active)
 
 
 def _was_run_just_active(now: datetime, holder: LeaseHolder | None, ended_at: datetime | None) -> bool:
@@ -265,7 +265,7 @@ def select_current_run(runs: Sequence[Run]) -> Run | None:
     active_runs = [run for run in runs if run.is_active]
     if active_runs:
         # Prefer a run that has started, then one that is not being stopped, then the oldest.
-        return min(active_runs, key=lambda run: (run.phase == "Pending", bool(run.shutdown), run.created_at))
+        return min(active_runs, key=lambda run: (run.phase == "Pending", bool(run.shutdown_strategy), run.created_at))
     return select_latest_run(runs)
 
 

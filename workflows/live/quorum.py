@@ -14,9 +14,9 @@ from datetime import timedelta
 from guards.core.gate.commands import describe_machines
 from guards.core.gate.machines.health import ready_condition_age
 from guards.core.model import Machine, Ready
-from guards.core.poll import Poll, is_hidden, may_be_starting
+from guards.core.poll import Poll, is_state_unknown, may_be_starting
 from guards.core.remediation.quorum import quorum_size
-from guards.core.rollout.tracking.connectivity import counts_as_down, is_unreachable
+from guards.core.rollout.tracking.connectivity import counts_as_down, is_cluster_unreachable
 from guards.core.wording import join_machine_names
 from guards.parameters import Scope
 from guards.shared.remedies import inspection_remedy, safe_remedy
@@ -34,7 +34,7 @@ def lost_quorum_notices(situation: Situation) -> Iterator[Insight]:
     """Yield an error if most etcd members are down, or if the API went away while etcd could not spare a member."""
     poll = situation.poll
     members = _voting_members(poll)
-    if not members or any(machine.unread for machine in poll.snapshot.machines):
+    if not members or any(machine.has_only_legacy_conditions for machine in poll.snapshot.machines):
         return
 
     down_members = [machine for machine in members if _is_member_down(machine, poll)]
@@ -46,7 +46,7 @@ def lost_quorum_notices(situation: Situation) -> Iterator[Insight]:
         suspects = down_members
         names = join_machine_names(down_members)
         reason = f"{len(down_members)} of {len(members)} etcd members are down or unknown ({names})"
-    elif failure_tolerance == 0 and is_unreachable(poll.snapshot) and alive_count < _desired_replicas(poll):
+    elif failure_tolerance == 0 and is_cluster_unreachable(poll.snapshot) and alive_count < _desired_replicas(poll):
         suspects = members
         reason = "the workload cluster's API went away while etcd could not spare another member"
     else:
@@ -61,9 +61,9 @@ def _count_still_voting(down_members: list[Machine], poll: Poll) -> int:
     A kubelet that reports NotReady is itself running. If the provider also finds etcd healthy, so is the member.
     """
     is_etcd_healthy = any(pool.etcd_healthy for pool in poll.snapshot.pools)
-    if not is_etcd_healthy or is_unreachable(poll.snapshot):
+    if not is_etcd_healthy or is_cluster_unreachable(poll.snapshot):
         return 0
-    with_running_kubelet = [machine for machine in down_members if machine.node_ready is Ready.FALSE]
+    with_running_kubelet = [machine for machine in down_members if machine.node_ready_status is Ready.FALSE]
     return sum(not _reports_etcd_problem(machine) for machine in with_running_kubelet)
 
 
@@ -95,13 +95,13 @@ def _voting_members(poll: Poll) -> list[Machine]:
     if not poll.snapshot.cluster.control_plane_initialized:
         return []
 
-    machines = poll.snapshot.machines_of(Scope.CONTROL_PLANE)
+    machines = poll.snapshot.machines_in_scope(Scope.CONTROL_PLANE)
     newest = max(machines, key=lambda machine: machine.created_at, default=None)
     members = []
     for machine in machines:
-        has_joined = bool(machine.node)
-        is_leaving = machine.deleting_since is not None or machine.leaving
-        belongs_to_no_pool = bool(machine.foreign)
+        has_joined = bool(machine.node_name)
+        is_leaving = machine.deleting_since is not None or machine.is_leaving_etcd
+        belongs_to_no_pool = bool(machine.orphan_reason)
         if not has_joined or is_leaving or belongs_to_no_pool:
             continue
         if machine is newest and may_be_starting(machine, poll) and counts_as_down(machine, poll):
@@ -114,28 +114,28 @@ def _is_member_down(machine: Machine, poll: Poll) -> bool:
     """Return whether the machine's etcd member may be down. Disk pressure or a readiness gate does not stop it."""
     if not counts_as_down(machine, poll):
         return False
-    if is_hidden(machine):
-        return is_unreachable(poll.snapshot) or ready_condition_age(machine, poll) >= UNKNOWN_HEALTH_GRACE
+    if is_state_unknown(machine):
+        return is_cluster_unreachable(poll.snapshot) or ready_condition_age(machine, poll) >= UNKNOWN_HEALTH_GRACE
     if _reports_etcd_problem(machine):
         return True
 
-    is_node_ready = machine.node_ready is Ready.TRUE
-    if is_unreachable(poll.snapshot):
-        return not is_node_ready or bool(machine.updating)
-    if may_be_starting(machine, poll) and machine.node_ready is Ready.FALSE:
+    is_node_ready = machine.node_ready_status is Ready.TRUE
+    if is_cluster_unreachable(poll.snapshot):
+        return not is_node_ready or bool(machine.in_place_update_message)
+    if may_be_starting(machine, poll) and machine.node_ready_status is Ready.FALSE:
         return False  # etcd starts before the Node's network
     return not is_node_ready
 
 
 def _reports_etcd_problem(machine: Machine) -> bool:
     """Return whether an etcd condition, such as EtcdMemberHealthy, is a reason why the machine is not Ready."""
-    return "Etcd" in machine.cause
+    return "Etcd" in machine.not_ready_message
 
 
 def _desired_replicas(poll: Poll) -> int:
     """Return the control plane's size according to its pool, or else its Cluster, or else its Machines."""
     snapshot = poll.snapshot
-    replicas = sum(pool.replicas for pool in snapshot.pools_of(Scope.CONTROL_PLANE))
+    replicas = sum(pool.replicas for pool in snapshot.pools_in_scope(Scope.CONTROL_PLANE))
     if replicas:
         return replicas
-    return snapshot.cluster.control_plane_replicas or len(snapshot.machines_of(Scope.CONTROL_PLANE))
+    return snapshot.cluster.control_plane_replicas or len(snapshot.machines_in_scope(Scope.CONTROL_PLANE))

@@ -33,7 +33,7 @@ def create_reader(client: "Client", target: "Target", name: str = "") -> "Situat
     return SituationReader(
         cluster=client,
         poller=poller,
-        namespace=target.namespace,
+        run_namespace=target.namespace,
         run_name=name,
         rate_limiters=(client.read_limiter, poller.observer.rate_limiter),
         mode=mode,

@@ -40,7 +40,7 @@ def unfinished_revert_notices(situation: Situation) -> Iterator[Insight]:
     for record in known_open_replacements(situation):
         for retry in retry_remedies(situation, record):
             if retry.finishes_a_revert:
-                text = f"The revert is not finished until {record.successor} is replaced"
+                text = f"The revert is not finished until {record.successor_name} is replaced"
                 finding = Finding("retry", text, remedies=(retry,), key=record.name)
                 yield notice_from_finding(Level.WARNING, finding, details=())
 
@@ -85,13 +85,13 @@ def _has_unrelated_failure(situation: Situation) -> bool:
 
 def _successor_seemed_healthy(situation: Situation, record: Replacement) -> bool:
     """Return whether the last run only waited for time to pass, so that an ordinary run can finish a revert."""
-    if record.pending:  # its afterMachine hooks have yet to succeed
+    if record.departures_awaiting_hooks:  # its afterMachine hooks have yet to succeed
         return False
-    outcome = situation.lease_state.outcome
+    outcome = situation.lease_state.last_run
     if outcome and any(cause.key == NO_FAILING_CHECK for cause in outcome.result.causes):
         return True
 
-    progress = situation.lease_state.progress
+    progress = situation.lease_state.run_state
     if progress is None:
         return False
     has_timed_wait = any(wait.until for wait in progress.waits)
@@ -102,15 +102,15 @@ def _may_need_a_retry(situation: Situation, record: Replacement) -> bool:
     """Return whether a hook or a check has failed on the successor, or a commit has outdated it before they passed."""
     poll = situation.poll
     successor = find_successor(poll, record)
-    checks = checks_for_pools(poll, [record.pool])
-    has_pending_hooks = bool(record.pending)
-    if successor and successor.outdated:
+    checks = checks_for_pools(poll, [record.pool_key])
+    has_pending_hooks = bool(record.departures_awaiting_hooks)
+    if successor and successor.outdated_reasons:
         return has_pending_hooks or bool(checks) or needs_workload_comparison(poll, record)
 
     for check in checks:
-        reading = poll.snapshot.readings.get(check)
+        reading = poll.snapshot.check_readings.get(check)
         if reading and reading.passing_since is None:
             return True
     failure = last_failure(situation)
-    has_hook_failed = failure is not None and "hook" in failure.rules
+    has_hook_failed = failure is not None and "hook" in failure.refusal_rule_ids
     return has_pending_hooks and has_hook_failed

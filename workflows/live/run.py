@@ -1,13 +1,13 @@
 """Parsing of the orchestrator's Workflows into the run details that the CLI shows.
 
-`read_run` is the entry point. A *node* here is Argo's record of a step or a pod in the Workflow's status, and never a
+`parse_run` is the entry point. A *node* here is Argo's record of a step or a pod in the Workflow's status, and never a
 Kubernetes Node. An active run can stand still in several ways, which `Run` keeps apart:
 
 - Another Workflow holds its mutex (`mutex_holder`).
 - Other clusters use up `maxConcurrentClusters` (`queued_since`).
-- A pod cannot start, for example because its image cannot be pulled (`blocked_reason`, `cannot_start`).
+- A pod cannot start, for example because its image cannot be pulled (`blocked_reason`, `has_pod_start_failure`).
 - The run has suspended itself until an approval, a window or a check lets it continue (`suspension`).
-- Somebody has suspended the Workflow (`suspended_in_argo`).
+- Somebody has suspended the Workflow (`is_suspended_in_argo`).
 """
 
 import re
@@ -71,37 +71,37 @@ class Run:
     name: str
     uid: str
     scope: str
-    generation: str
+    trigger_generation: str
     """The control-plane generation that triggered the run. Empty if it was submitted manually."""
-    creator: str
+    submitted_by: str
     """The user who submitted the run. Empty if unknown."""
     created_at: datetime
-    began_at: datetime | None
+    started_at: datetime | None
     """The time when the run stopped waiting in Argo's queue and began to execute, or None if it has not yet."""
     ended_at: datetime | None
     phase: str
     """The Workflow's Argo phase. It is also "Pending" if Argo has not processed it yet."""
-    step: str
+    current_step_name: str
     """The step that is running or waiting for its pod. Empty if there is none."""
     blocked_reason: str
     """Argo's message on why the run is blocked, such as the lock, the image or scheduling. Empty if it is not."""
     result: Result | None
     """The run's result, or None if it has not ended."""
-    replaced: int | None
+    replaced_count: int | None
     """The number of machines replaced. None if the run has not ended or recorded no count."""
     parameters: Mapping[str, str]
     """The run's arguments, plus the WorkflowTemplate's defaults once Argo has processed the Workflow."""
-    updated: int = 0
+    updated_in_place_count: int = 0
     """The number of machines that were updated in place."""
     suspension: suspensions.Suspension | None = None
     """The wait for an approval, a window or a check for which the run has suspended itself, or None."""
     queued_since: datetime | None = None
     """The time when the run began waiting for the `maxConcurrentClusters` semaphore, or None."""
-    suspended_in_argo: bool = False
+    is_suspended_in_argo: bool = False
     """True if `spec.suspend` is set. This is independent of `suspension`, a wait that the run itself requested."""
-    shutdown: str = ""
+    shutdown_strategy: str = ""
     """The Workflow's `spec.shutdown`: Stop or Terminate, or empty if no shutdown was requested."""
-    cannot_start: bool = False
+    has_pod_start_failure: bool = False
     """True if the pod of an essential step fails to start.
 
     Hook pods and the pods that only show a machine's progress are not essential.
@@ -112,11 +112,11 @@ class Run:
     """When the run's last step ended, or else began. None if it has no step."""
     mutex_holder: str = ""
     """The Workflow that holds the mutex for which this run waits, as NAMESPACE/NAME. Empty if it does not wait."""
-    failed_hook: tuple[str, str] | None = None
+    failed_hook_and_node_id: tuple[str, str] | None = None
     """The hook that failed, and the ID of its pod's Argo node. None unless the run has failed."""
     failed_step: StepResult | None = None
     """The step that has failed, and that Argo will not retry. The Workflow may still be running."""
-    lost_step: StepResult | None = None
+    step_with_lost_pod: StepResult | None = None
     """The step that has lost its pod, until Argo creates the next."""
     origin: Origin = Origin.PERSON
     stops_after_machine: bool = False
@@ -130,18 +130,18 @@ class Run:
         return self.result is None
 
     @property
-    def has_pod(self) -> bool:
+    def has_monitoring_pod(self) -> bool:
         """Return whether the run keeps a pod that monitors the cluster.
 
         False only for a run that is suspended without such a pod, which happens only with the WorkflowTemplates of
         earlier releases.
         """
-        return self.suspension is None or self.suspension.watched
+        return self.suspension is None or self.suspension.is_monitored
 
     @property
     def suspended_for(self) -> SuspendedFor | None:
         """The reason why the run is suspended, or None if it is not."""
-        if self.suspended_in_argo:
+        if self.is_suspended_in_argo:
             return SuspendedFor.MANUAL
         if self.suspension is None:
             return None
@@ -150,7 +150,7 @@ class Run:
         return SuspendedFor.CHECK if self.suspension.rule == "check" else SuspendedFor.WINDOW
 
 
-def read_run(workflow: Object) -> Run:
+def parse_run(workflow: Object) -> Run:
     """Parse a Workflow into a Run. Raises Malformed."""
     phase = get_str(workflow, "status", "phase") or "Pending"
     steps = read_steps(workflow)
@@ -177,32 +177,32 @@ def read_run(workflow: Object) -> Run:
         name=require_str(workflow, "metadata", "name"),
         uid=require_str(workflow, "metadata", "uid"),
         scope=get_label(workflow, "capi-rollout/scope") or "",
-        generation=generation,
-        creator=_creator(workflow),
+        trigger_generation=generation,
+        submitted_by=_creator(workflow),
         created_at=creation_time(workflow),
-        began_at=get_time(workflow, "status", "startedAt"),
+        started_at=get_time(workflow, "status", "startedAt"),
         ended_at=get_time(workflow, "status", "finishedAt"),
         phase=phase,
-        step=_current_step(steps, suspension, queued_since),
+        current_step_name=_current_step(steps, suspension, queued_since),
         blocked_reason=_blocking_message(workflow, phase, blocked_nodes),
         result=result,
-        replaced=count_replaced_machines(workflow) if result else None,
+        replaced_count=count_replaced_machines(workflow) if result else None,
         parameters=parameters,
-        updated=count_updated_machines(workflow),
+        updated_in_place_count=count_updated_machines(workflow),
         suspension=suspension,
         queued_since=queued_since,
-        suspended_in_argo=result is None and is_suspended(workflow),
-        shutdown=get_str(workflow, "spec", "shutdown"),
+        is_suspended_in_argo=result is None and is_suspended(workflow),
+        shutdown_strategy=get_str(workflow, "spec", "shutdown"),
         origin=read_origin(workflow, generation),
         stops_after_machine=stops_after_machine(workflow),
         is_no_op=_did_nothing(workflow, steps),
-        cannot_start=bool(blocked_essential_steps),
+        has_pod_start_failure=bool(blocked_essential_steps),
         approval_ids=frozenset() if result else suspensions.read_given_approvals(workflow),
         last_step_at=_last_activity(steps),
         mutex_holder=find_blocking_workflow(workflow, cluster_namespace, cluster_name),
-        failed_hook=first_failed_hook(nodes_by_id(workflow)) if has_failed else None,
+        failed_hook_and_node_id=first_failed_hook(nodes_by_id(workflow)) if has_failed else None,
         failed_step=next(filter(has_failed_permanently, steps), None),
-        lost_step=next(filter(awaits_retry, steps), None),
+        step_with_lost_pod=next(filter(awaits_retry, steps), None),
     )
 
 
@@ -224,7 +224,7 @@ def _current_step(
 ) -> str:
     """Return the name of the step in which the run is suspended, running or queued, or "" if there is none."""
     if suspension:
-        return suspension.step
+        return suspension.template_name
     for step in reversed(steps):
         if step.phase in ("Running", "Pending"):
             return step.name
@@ -243,7 +243,7 @@ def _last_activity(steps: list[StepResult]) -> datetime | None:
     times = []
     for step in steps:
         for key in _TIMESTAMP_KEYS:
-            if time := get_time(step.node, key):
+            if time := get_time(step.argo_node, key):
                 times.append(time)
     return max(times, default=None)
 

@@ -49,7 +49,7 @@ def unmonitored_rollout_notices(situation: Situation) -> Iterator[Insight]:
 
 def _stopped_polling_notices(situation: Situation, run: Run) -> Iterator[Insight]:
     """Warn if the active run has stopped renewing its Lease for no known reason."""
-    if run.suspended_in_argo:
+    if run.is_suspended_in_argo:
         return  # no poll is expected, because Argo starts no pod while the run is suspended
     if any(failed_step_notices(situation)):
         return  # the notice about the failed step or the lost pod already explains it
@@ -74,10 +74,10 @@ def _unmonitored_since(situation: Situation) -> datetime | None:
     """
     activity_times = []
     for pool in unpaused_rolling_pools(situation.poll.snapshot):
-        machines = situation.poll.snapshot.machines_in(pool)
+        machines = situation.poll.snapshot.machines_in_pool(pool)
         activity_times += [machine.deleting_since for machine in machines if machine.deleting_since]
         # A machine that is newer than every outdated one was created by this rollout.
-        newest_outdated = max((machine.created_at for machine in machines if machine.outdated), default=None)
+        newest_outdated = max((machine.created_at for machine in machines if machine.outdated_reasons), default=None)
         if newest_outdated:
             activity_times += [machine.created_at for machine in machines if machine.created_at > newest_outdated]
 
@@ -96,7 +96,7 @@ def queue_notices(situation: Situation) -> Iterator[Insight]:
     if run.queued_since:
         ongoing_wait = QueuePeriod(run.queued_since, None)
         impact = "No timeout runs, and the gate holds the rollout."
-        if situation.gate_faults or gate_of(situation.poll.snapshot).missing:
+        if situation.unintended_gate_gaps or gate_of(situation.poll.snapshot).not_found_message:
             impact = "No timeout runs."
         yield Insight(
             level=Level.INFO,
@@ -136,4 +136,4 @@ def pending_pod_notices(situation: Situation) -> Iterator[Insight]:
 
 
 def _pods_command(verb: str, situation: Situation, run: Run) -> str:
-    return f"kubectl -n {situation.namespace} {verb} pods -l workflows.argoproj.io/workflow={run.name}"
+    return f"kubectl -n {situation.run_namespace} {verb} pods -l workflows.argoproj.io/workflow={run.name}"

@@ -30,21 +30,21 @@ def _exceeded_limits(situation: Situation, deadline: timedelta | None = None) ->
     of the installed WorkflowTemplate.
     """
     run_state = with_history(situation.poll.run_state, situation.lease_state)
-    poll = replace(situation.scoped_poll, run_state=run_state)
+    poll = replace(situation.poll_with_run_scope, run_state=run_state)
     snapshot = poll.snapshot
     run = situation.active_run
-    progress = situation.lease_state.progress
+    progress = situation.lease_state.run_state
 
-    time_used = snapshot.server_time - run.began_at if run and run.began_at else timedelta(0)
+    time_used = snapshot.server_time - run.started_at if run and run.started_at else timedelta(0)
     machines_replaced = 0
-    if run and progress and situation.lease_state.progress_run == run.uid:
-        time_used -= progress.waited  # deliberate waits do not count against the deadline
+    if run and progress and situation.lease_state.saved_by_run_uid == run.uid:
+        time_used -= progress.total_wait_duration  # deliberate waits do not count against the deadline
         if progress.waiting_since:
             time_used -= snapshot.taken_at - progress.waiting_since
-        machines_replaced = progress.replaced
+        machines_replaced = progress.replaced_count
 
-    estimate = estimate_time_left(situation.scoped_poll, situation.pool_timings)
-    time_limit = poll.parameters.deadline or deadline or situation.mode.deadline
+    estimate = estimate_time_left(situation.poll_with_run_scope, situation.pool_timings)
+    time_limit = poll.parameters.deadline or deadline or situation.mode.run_timeout
     yield from deadline_warnings(poll, time_limit, time_used, estimate.remaining if estimate else None)
     yield from workflow_size_warnings(poll, machines_replaced)
 

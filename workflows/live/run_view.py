@@ -9,7 +9,7 @@ At each poll, the CLI calls `merge_run_parameters`, and then builds the run stat
 1. `initial_run_state`, at the first poll only. Later polls continue from the CLI's own previous state.
 2. `with_pinned_pools`, so that a pool that is added or resized does not end the watching.
 3. `with_pinned_templates`, which puts the run's own templates back into those pins.
-4. `with_timers`, so that the run's waits do not count against a timeout.
+4. `with_wait_start_times`, so that the run's waits do not count against a timeout.
 """
 
 from dataclasses import replace
@@ -20,7 +20,7 @@ from guards.core.lease_state import LeaseState, is_run_under_way, with_history
 from guards.core.model import Pool, Snapshot
 from guards.core.poll import is_ready
 from guards.core.rollout.advance import build_poll
-from guards.core.rollout.tracking.pools import create_pin
+from guards.core.rollout.tracking.pools import create_pinned_pool
 from guards.core.run_state import RunState
 from guards.flags import BadInput, read_parameters
 from guards.parameters import USER_PARAMETER_SPECS, Parameters
@@ -31,7 +31,7 @@ from workflows.live.run import Run
 def _stored_state_of(run: Run | None, lease_state: LeaseState) -> RunState | None:
     """Return the run state in the Lease, if it is this run's and the Lease does not record the run's end."""
     if run is not None and is_run_under_way(lease_state, run.uid):
-        return lease_state.progress
+        return lease_state.run_state
     return None
 
 
@@ -53,7 +53,7 @@ def initial_run_state(
 
     # After a long gap between polls, a resumed step measures anew how long each machine has been stable. The CLI may
     # poll only once, and would see every machine as unstable, so it keeps the run's stored starting point.
-    return replace(run_state, ages_since=stored.ages_since)
+    return replace(run_state, last_clock_jump_at=stored.last_clock_jump_at)
 
 
 def with_pinned_pools(
@@ -70,18 +70,18 @@ def with_pinned_pools(
     if is_first_poll:
         fresh_poll = build_poll(RunState(started_at=snapshot.taken_at), snapshot, parameters)
         # The pins that the run has stored take precedence.
-        return replace(run_state, pinned={**fresh_poll.run_state.pinned, **run_state.pinned})
+        return replace(run_state, pinned_pools={**fresh_poll.run_state.pinned_pools, **run_state.pinned_pools})
 
-    pins = dict(run_state.pinned)
+    pins = dict(run_state.pinned_pools)
     for pool in snapshot.pools:
         if _are_all_replicas_ready(pool, snapshot):
             # An `idle` pool counts as having had no machine to replace so far.
-            pins[pool.uid] = replace(create_pin(pool), idle=True)
-    return replace(run_state, pinned=pins)
+            pins[pool.uid] = replace(create_pinned_pool(pool), is_idle=True)
+    return replace(run_state, pinned_pools=pins)
 
 
 def _are_all_replicas_ready(pool: Pool, snapshot: Snapshot) -> bool:
-    return sum(map(is_ready, snapshot.machines_in(pool))) == pool.replicas
+    return sum(map(is_ready, snapshot.machines_in_pool(pool))) == pool.replicas
 
 
 def with_pinned_templates(
@@ -95,20 +95,20 @@ def with_pinned_templates(
     if is_watch_mode:
         return run_state
 
-    templates = {pool.uid: pool.template for pool in snapshot.pools}
+    templates = {pool.uid: pool.template_fingerprint for pool in snapshot.pools}
     stored = _stored_state_of(run, lease_state)
     if stored and run and run.is_active:
-        for uid, stored_pin in stored.pinned.items():
-            templates[uid] = stored_pin.template
+        for uid, stored_pin in stored.pinned_pools.items():
+            templates[uid] = stored_pin.template_fingerprint
 
     pins = {}
-    for uid, pin in run_state.pinned.items():
+    for uid, pin in run_state.pinned_pools.items():
         template = templates.get(uid, "")  # a deleted pool has none
-        pins[uid] = replace(pin, template=template)
-    return replace(run_state, pinned=pins)
+        pins[uid] = replace(pin, template_fingerprint=template)
+    return replace(run_state, pinned_pools=pins)
 
 
-def with_timers(run_state: RunState, lease_state: LeaseState, run: Run | None) -> RunState:
+def with_wait_start_times(run_state: RunState, lease_state: LeaseState, run: Run | None) -> RunState:
     """Return the run state with the times since which the active run has been waiting, from the Lease.
 
     `waiting_since` is the start of the current wait, and `held_since` the start of one that may need an operator.
@@ -121,10 +121,17 @@ def with_timers(run_state: RunState, lease_state: LeaseState, run: Run | None) -
         return replace(run_state, waiting_since=None, held_since=None)
 
     # Waiting does not count against a timeout. If the run has waited since the last poll, its progress times win.
-    if stored.waited != run_state.waited:
-        progress_times = {**run_state.progress, **stored.progress}
-        run_state = replace(run_state, waited=stored.waited, progress=progress_times)
-    return replace(run_state, waiting_since=stored.waiting_since, held_since=stored.held_since, damage=stored.damage)
+    if stored.total_wait_duration != run_state.total_wait_duration:
+        progress_times = {**run_state.last_progress_by_scope, **stored.last_progress_by_scope}
+        run_state = replace(
+            run_state, total_wait_duration=stored.total_wait_duration, last_progress_by_scope=progress_times
+        )
+    return replace(
+        run_state,
+        waiting_since=stored.waiting_since,
+        held_since=stored.held_since,
+        repair_target_uids=stored.repair_target_uids,
+    )
 
 
 def merge_run_parameters(local: Parameters, run: Run | None) -> Parameters:
@@ -142,7 +149,7 @@ def merge_run_parameters(local: Parameters, run: Run | None) -> Parameters:
         if value := run.parameters.get(spec.name):
             arguments[spec.name] = value
         else:
-            local_fields[spec.field] = getattr(local, spec.field)
+            local_fields[spec.field_name] = getattr(local, spec.field_name)
 
     arguments["clusterName"] = local.cluster_name
     arguments["clusterNamespace"] = local.cluster_namespace

@@ -10,7 +10,7 @@ from dataclasses import replace
 
 from guards.core.gate.conditions.preconditions import is_outcome_waived, pools_to_replace
 from guards.core.gate.machines.accounting import gate_of
-from guards.core.outcomes import Outcome, Status
+from guards.core.outcomes import PreconditionOutcome, Status
 from guards.core.verdict import Finding
 from guards.kube.capi.control_planes import registry
 from guards.kube.fields import get_label
@@ -37,7 +37,7 @@ class Safeguards(Document):
 
 def summarize_safeguards(situation: Situation) -> Safeguards | None:
     """Return the safeguards that are off and the storage entries, or None if the WorkflowTemplate is unreadable."""
-    installed = situation.mode.installed
+    installed = situation.mode.installed_parameters
     if installed is None:
         return None
     if not installed.enforce:
@@ -45,11 +45,11 @@ def summarize_safeguards(situation: Situation) -> Safeguards | None:
 
     disabled_keys = []
     # The level of `protect` is read from the labels that it puts on the RolloutPermit.
-    permit = dict(gate_of(situation.poll.snapshot).stored)
+    permit = dict(gate_of(situation.poll.snapshot).raw_object)
     if permit and get_label(permit, SCALE_DOWN_STEP_LABEL) is None:
         has_basic_protection = get_label(permit, BUDGET_LABEL) is not None
         disabled_keys.append("protect: strict" if has_basic_protection else "protect")
-    if installed.hooks and not situation.mode.tries_hooks:
+    if installed.hooks and not situation.mode.has_hook_trials:
         disabled_keys.append("tryHooks")
     disabled_keys += _disabled_preconditions(installed)
 
@@ -81,7 +81,7 @@ def unaccounted_volume_notices(cluster: ManagementCluster, situation: Situation)
     """Yield the questions about volumes that the next run would ask. An active run reports its own."""
     for outcome in _volume_outcomes(cluster, situation, every_pool=True):
         if outcome.status is Status.UNKNOWN:
-            yield Insight(level=Level.INFO, what=f"Whether every volume is accounted for is unknown: {outcome.text}")
+            yield Insight(level=Level.INFO, what=f"Whether every volume is accounted for is unknown: {outcome.message}")
         elif outcome.rule == "unguarded-volume":
             yield unguarded_volume_notice(Level.WARNING, outcome)
 
@@ -102,20 +102,22 @@ def blocking_volume_notices(cluster: ManagementCluster, situation: Situation) ->
     return [unguarded_volume_notice(Level.WARNING, question) for question in questions]
 
 
-def unguarded_volume_notice(level: Level, outcome: Outcome) -> Insight:
+def unguarded_volume_notice(level: Level, outcome: PreconditionOutcome) -> Insight:
     """Return the notice that asks how to treat some volumes, with the possible lines of rollout.yaml as choices."""
     is_blocking = outcome.status is Status.FAILED
     effect = "Runs wait before the first machine" if is_blocking else "Runs do not wait for that"
     return notice_from_finding(
         level,
-        Finding(outcome.rule, outcome.text, remedies=outcome.remedies, key=outcome.name),
+        Finding(outcome.rule, outcome.message, remedies=outcome.remedies, key=outcome.object_name),
         headline="Nothing in rollout.yaml accounts for some volumes",
         impact=f"{effect}. Add one line to rollout.yaml, and repeat `install`.",
         choices=tuple(remedy.text for remedy in outcome.remedies),
     )
 
 
-def _volume_outcomes(cluster: ManagementCluster, situation: Situation, *, every_pool: bool) -> Iterator[Outcome]:
+def _volume_outcomes(
+    cluster: ManagementCluster, situation: Situation, *, every_pool: bool
+) -> Iterator[PreconditionOutcome]:
     """Evaluate the precondition `localVolumes` in the CLI, unless it is off or a run is active.
 
     `every_pool` includes the pools that have no pending rollout.
@@ -129,10 +131,10 @@ def _volume_outcomes(cluster: ManagementCluster, situation: Situation, *, every_
     if situation.active_run or not situation.mode.has_template or not is_enabled:
         return
 
-    tools = ProbeTools(secrets=make_secret_reader(cluster, situation.namespace))
-    prober = Prober(cluster, poll.parameters, (Probe.LOCAL_VOLUMES,), tools, every_pool=every_pool)
-    outcomes = prober.with_results(poll.snapshot).probed.outcomes[Probe.LOCAL_VOLUMES]
+    tools = ProbeTools(secrets=make_secret_reader(cluster, situation.run_namespace))
+    prober = Prober(cluster, poll.parameters, (Probe.LOCAL_VOLUMES,), tools, evaluates_all_pools=every_pool)
+    outcomes = prober.with_results(poll.snapshot).probe_results.outcomes_by_probe[Probe.LOCAL_VOLUMES]
 
     # Every pool reports the same volumes, so outcomes with the same text are merged.
-    outcomes_by_text = {outcome.text: outcome for outcome in outcomes if not is_outcome_waived(poll, outcome)}
+    outcomes_by_text = {outcome.message: outcome for outcome in outcomes if not is_outcome_waived(poll, outcome)}
     yield from outcomes_by_text.values()

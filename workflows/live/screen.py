@@ -44,7 +44,7 @@ def render_status(status: Status, width: int, *, wide: bool = False) -> Iterator
     yield from _replacement_table(status, width)
     for insight in status.insights:
         yield _BLANK_LINE
-        yield from insight_lines(insight, status.looked_at, width)
+        yield from render_notice(insight, status.looked_at, width)
 
 
 def _styled(lines: Sequence[str], style: str = _PLAIN_STYLE) -> list[StyledLine]:
@@ -197,7 +197,7 @@ def _table(rows: Sequence[tuple[str, ...]], styles: Sequence[str], width: int) -
         yield from _styled(lines, style)
 
 
-def insight_lines(insight: Insight, now: datetime | None, width: int) -> Iterator[StyledLine]:
+def render_notice(insight: Insight, now: datetime | None, width: int) -> Iterator[StyledLine]:
     """Yield a notice's message, impact, choices and commands. With `now`, the message says how long it has lasted."""
     mark, style = LEVEL_MARKS[insight.level]
     message = printable(insight.cause if insight.choices else insight.what, _MAX_MESSAGE_CHARS)

@@ -14,7 +14,7 @@ from guards.core.gate.conditions.maintenance import machines_in_maintenance
 from guards.core.gate.machines.order import outdated_in_deletion_order, pools_in_order
 from guards.core.gate.machines.versions import parse_version_numbers
 from guards.core.model import Machine, Pool, Ready, Snapshot
-from guards.core.poll import Poll, budget_of, is_available
+from guards.core.poll import Poll, is_available, max_unavailable_in
 from guards.core.rollout.tracking.completion import describe_machine_wait, is_outdated
 from guards.core.verdict import Result
 from guards.shared import sentences
@@ -49,7 +49,7 @@ def build_status(situation: Situation, volume_notices: Iterable[Insight] = ()) -
 
     run_status = None
     if situation.run:
-        run_status = build_run_status(situation.run, situation.namespace, situation.lease_holder)
+        run_status = build_run_status(situation.run, situation.run_namespace, situation.lease_holder)
 
     pools = pools_in_order(situation.poll) if snapshot.gate else snapshot.pools
     rotation = find_held_rotation(situation.poll)
@@ -65,7 +65,7 @@ def build_status(situation: Situation, volume_notices: Iterable[Insight] = ()) -
         machines=tuple(_machine_status(situation, machine) for machine in _sorted_machines(situation.poll)),
         insights=sort_by_severity((*collect_notices(situation), *volume_notices)),
         safeguards=summarize_safeguards(situation),
-        gate=build_gate_status(situation, situation.scoped_poll),
+        gate=build_gate_status(situation, situation.poll_with_run_scope),
         certificates_expire_at=rotation.expires_at if rotation else None,
         explain=cli_command("explain", situation),
     )
@@ -77,7 +77,7 @@ def _old_and_target_versions(snapshot: Snapshot) -> tuple[tuple[str, ...], tuple
     target_versions = sort_versions(pool.version for pool in target_pools)
     running_versions: list[str] = []
     for pool in rolling_pools:
-        running_versions += [machine.version for machine in snapshot.machines_in(pool)]
+        running_versions += [machine.version for machine in snapshot.machines_in_pool(pool)]
     old_versions = [version for version in sort_versions(running_versions) if version not in target_versions]
     return tuple(old_versions), target_versions
 
@@ -104,7 +104,7 @@ def build_run_status(run: Run, namespace: str, lease_holder: LeaseHolder | None 
     """Build the part of the `status` output that describes one run."""
     result = run.result
     looked_at = None
-    if lease_holder and lease_holder.is_run(run) and run.has_pod:
+    if lease_holder and lease_holder.matches_run(run) and run.has_monitoring_pod:
         looked_at = lease_holder.renewed_at
 
     if result:
@@ -115,22 +115,22 @@ def build_run_status(run: Run, namespace: str, lease_holder: LeaseHolder | None 
         sentence = reason = run.blocked_reason
         gist = printable(run.blocked_reason, MAX_SUMMARY_LENGTH)
 
-    is_stop_requested = bool(run.shutdown) or run.stops_after_machine
+    is_stop_requested = bool(run.shutdown_strategy) or run.stops_after_machine
     return RunStatus(
         name=run.name,
         namespace=namespace,
         scope=run.scope,
-        by_change=bool(run.generation),  # only a triggered run records the control plane's generation
-        creator=run.creator,
+        by_change=bool(run.trigger_generation),  # only a triggered run records the control plane's generation
+        creator=run.submitted_by,
         phase=run.phase,
-        step=run.step,
+        step=run.current_step_name,
         created_at=run.created_at,
-        began_at=run.began_at,
+        began_at=run.started_at,
         ended_at=run.ended_at,
         looked_at=looked_at,
         exit=int(result.exit) if result else None,
-        replaced=run.replaced,
-        updated=run.updated,
+        replaced=run.replaced_count,
+        updated=run.updated_in_place_count,
         sentence=sentence,
         reason=reason,
         commands=result.commands if result else (),
@@ -157,19 +157,19 @@ def summarize_result(result: Result) -> str:
 
 
 def _pool_status(situation: Situation, pool: Pool) -> PoolStatus:
-    machines = situation.poll.snapshot.machines_in(pool)
-    up_to_date = sum(not machine.outdated and machine.deleting_since is None for machine in machines)
+    machines = situation.poll.snapshot.machines_in_pool(pool)
+    up_to_date = sum(not machine.outdated_reasons and machine.deleting_since is None for machine in machines)
     available_count = sum(is_available(machine) for machine in machines)
     return PoolStatus(
         kind=pool.kind,
         name=pool.name,
         scope=pool.scope,
         replicas=pool.replicas,
-        ready=sum(machine.ready is Ready.TRUE for machine in machines),
-        updated=up_to_date - pool.left_to_delete,  # with the OnDelete strategy, these await deletion by hand
+        ready=sum(machine.ready_status is Ready.TRUE for machine in machines),
+        updated=up_to_date - pool.manual_delete_count,  # with the OnDelete strategy, these await deletion by hand
         deleting=sum(machine.deleting_since is not None for machine in machines),
         down=max(0, pool.replicas - available_count),
-        allowed=budget_of(situation.poll, pool.scope),
+        allowed=max_unavailable_in(situation.poll, pool.scope),
     )
 
 

@@ -21,13 +21,13 @@ from guards.core.rollout.rules.outlook import has_work_left
 from guards.core.undone import (
     CONTINUE_ROLLOUT_TEXT,
     FINISH_MACHINE_TEXT,
-    describe_undone_steps,
+    describe_unfinished_steps,
     describe_unused_preparations,
 )
 from guards.exits import Exit
 from guards.shared.naming import run_name_prefix
 from guards.shared.remedies import Remedy, new_run_remedy, safe_remedy
-from workflows.live.gate import is_gated
+from workflows.live.gate import are_all_pools_gated
 from workflows.live.hosts import unclaimed_freed_hosts
 from workflows.live.insight import Insight, Level
 from workflows.live.last_failure import can_submit, last_failure
@@ -39,7 +39,7 @@ from workflows.live.situation import Situation
 def stop_notices(situation: Situation) -> Iterator[Insight]:
     """Yield a notice if the active run stops after its current machine, or if a stop has left work unfinished."""
     if situation.active_run:
-        if situation.active_run.stops_after_machine and not situation.active_run.shutdown:
+        if situation.active_run.stops_after_machine and not situation.active_run.shutdown_strategy:
             message = f"Run {situation.active_run.name} stops after the current machine"
             yield Insight(level=Level.INFO, rule="stopped", what=message, impact="It grants no further permit.")
         return
@@ -48,8 +48,8 @@ def stop_notices(situation: Situation) -> Iterator[Insight]:
     if stopped_at is None or not has_work_left(situation.poll):
         return
 
-    undone_steps = list_undone_steps(situation)
-    change_times = [pool.changed_at for pool in situation.poll.snapshot.pools if pool.changed_at]
+    undone_steps = list_unfinished_steps(situation)
+    change_times = [pool.spec_changed_at for pool in situation.poll.snapshot.pools if pool.spec_changed_at]
     has_newer_spec = any(changed_at > stopped_at for changed_at in change_times)
     if has_newer_spec and not undone_steps:
         return  # the pending work comes from a later commit, not from the stop
@@ -57,7 +57,7 @@ def stop_notices(situation: Situation) -> Iterator[Insight]:
 
 
 def _stop_notice(situation: Situation, stopped_at: datetime, undone_steps: list[str]) -> Insight:
-    is_held = is_gated(situation.poll.snapshot)
+    is_held = are_all_pools_gated(situation.poll.snapshot)
     subject = "The rollout" if is_held else "The last run"  # without the gate, the rollout goes on
     details = (f"{subject} was stopped at {stopped_at:%Y-%m-%d %H:%M} UTC", *undone_steps)
     headline = "The rollout was stopped"
@@ -88,7 +88,7 @@ def _stopped_at(situation: Situation) -> datetime | None:
     """
     run_stopped_at = _workflow_stopped_at(situation)
     request_record = situation.request_record
-    if request_record.ending is not Ending.STOPPED or request_record.stopped_at is None:
+    if request_record.run_ending is not Ending.STOPPED or request_record.stopped_at is None:
         return run_stopped_at
     if run_stopped_at is None and _is_stop_superseded(situation, request_record.stopped_at):
         return None
@@ -104,8 +104,8 @@ def _workflow_stopped_at(situation: Situation) -> datetime | None:
 
 def _is_stop_superseded(situation: Situation, stopped_at: datetime) -> bool:
     """Return whether a run has ended since the stop, and either succeeded or was from an earlier release."""
-    last_outcome = situation.lease_state.outcome
-    if last_outcome is None or last_outcome.at <= stopped_at:
+    last_outcome = situation.lease_state.last_run
+    if last_outcome is None or last_outcome.recorded_at <= stopped_at:
         return False
     return last_outcome.exit == Exit.DONE or not supports_stop_after_machine(situation)
 
@@ -118,14 +118,14 @@ def finishable_replacements(situation: Situation) -> list[Replacement]:
     return [record for record in known_open_replacements(situation) if not awaits_control_plane(situation.poll, record)]
 
 
-def list_undone_steps(situation: Situation) -> list[str]:
+def list_unfinished_steps(situation: Situation) -> list[str]:
     """Return the steps that a stop has left out, and the preparations of machines that did not go."""
     staying_names = {machine.name for machine in situation.poll.snapshot.machines if not is_departing(machine)}
-    run_state = situation.lease_state.progress
+    run_state = situation.lease_state.run_state
     preparations = run_state.preparations if run_state else {}
     unused = {name: preparation for name, preparation in preparations.items() if name in staying_names}
 
-    steps = describe_undone_steps(
+    steps = describe_unfinished_steps(
         situation.poll.parameters, known_open_replacements(situation), unclaimed_freed_hosts(situation)
     )
     return [*steps, *describe_unused_preparations(unused)]
@@ -145,7 +145,7 @@ def remedies_after_stop(situation: Situation) -> tuple[Remedy, ...]:
     whole_rollout = new_run_remedy(continue_command(situation), text=text)
 
     # The operator may have stopped the run for a repair, and an ordinary run would only wait for that again.
-    repair_runs = offered_repair_runs(situation.poll) if is_gated(situation.poll.snapshot) else []
+    repair_runs = offered_repair_runs(situation.poll) if are_all_pools_gated(situation.poll.snapshot) else []
     repairs = [repair for repair in repair_runs if not repair.is_last_resort]
 
     if can_finish_machine(situation):
@@ -157,7 +157,7 @@ def remedies_after_stop(situation: Situation) -> tuple[Remedy, ...]:
 def can_finish_machine(situation: Situation) -> bool:
     """Return whether `stop --after-machine` has a machine to finish, and can start a run for it."""
     return (
-        is_gated(situation.poll.snapshot)
+        are_all_pools_gated(situation.poll.snapshot)
         and bool(finishable_replacements(situation))
         and supports_stop_after_machine(situation)
         and not unacknowledged_failures(situation)
@@ -176,12 +176,12 @@ def supports_stop_after_machine(situation: Situation) -> bool:
     record no request in the Lease.
     """
     request = situation.request_record.request
-    last_outcome = situation.lease_state.outcome
+    last_outcome = situation.lease_state.last_run
     if request is None:
         return False
-    if last_outcome is None or last_outcome.run == request.submission.uid:
+    if last_outcome is None or last_outcome.run_uid == request.submission.uid:
         return True  # the last run has recorded the request itself
-    if last_outcome.at <= request.began_at:
+    if last_outcome.recorded_at <= request.started_at:
         return True  # no run has ended since the request
     # A run that only finishes a machine records no request. Any other run without one means a downgrade.
-    return last_outcome.workflow.startswith(finishing_run_prefix(situation))
+    return last_outcome.workflow_name.startswith(finishing_run_prefix(situation))

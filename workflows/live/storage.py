@@ -10,7 +10,7 @@ from guards.shared.remedies import in_workload_cluster
 from guards.shared.storage import StorageEntry, parse_storage
 from guards.shared.text import printable
 from guards.shared.workload_access import KUBECONFIGS_SECRET
-from guards.storage.copies import Shortage, copies_of
+from guards.storage.copies import ReplicaShortage, copies_of
 from workflows.live.checks import make_secret_reader
 from workflows.live.insight import Insight, Level
 from workflows.live.situation import Situation
@@ -26,11 +26,11 @@ def missing_copy_notices(cluster: ManagementCluster, situation: Situation) -> It
     run has failed.
     """
     target = situation.poll.snapshot.cluster
-    workload = WorkloadCluster(target.namespace, target.name, make_secret_reader(cluster, situation.namespace))
+    workload = WorkloadCluster(target.namespace, target.name, make_secret_reader(cluster, situation.run_namespace))
     for entry in parse_storage(situation.poll.parameters.storage):
         try:
             with workload.session(KUBECONFIGS_SECRET, CHECK_TIMEOUT_SECONDS) as client:
-                missing = copies_of(entry, client).missing
+                missing = copies_of(entry, client).replica_shortages
         except (KubeError, OSError, UnusableCredential, ValueError) as error:
             message = f"Whether {entry.name} has all its copies is unknown: {printable(str(error), MAX_OUTCOME_LENGTH)}"
             yield Insight(level=Level.INFO, what=message, details=(message,))
@@ -39,14 +39,14 @@ def missing_copy_notices(cluster: ManagementCluster, situation: Situation) -> It
             yield _shortage_warning(entry, missing)
 
 
-def _shortage_warning(entry: StorageEntry, missing: tuple[Shortage, ...]) -> Insight:
+def _shortage_warning(entry: StorageEntry, missing: tuple[ReplicaShortage, ...]) -> Insight:
     details = [shortage.text for shortage in missing[:MAX_LISTED_SHORTAGES]]
     if len(missing) > MAX_LISTED_SHORTAGES:
         details.append(f"{len(missing) - MAX_LISTED_SHORTAGES} more objects of {entry.name} lack copies")
     return Insight(
         level=Level.WARNING,
         what=f"Fewer copies are alive than configured: {missing[0].text}",
-        remedies=(in_workload_cluster(missing[0].look),),
+        remedies=(in_workload_cluster(missing[0].remedy),),
         avoid=("Do not remove or reboot another machine with data until the copies are back.",),
         details=tuple(details),
     )

@@ -19,7 +19,7 @@ from guards.core.model import Machine, Pool, Snapshot
 from guards.core.poll import Poll
 from guards.core.rollout.tracking.attention import overdue_waits
 from guards.parameters import Scope
-from workflows.live.gate import is_gated
+from workflows.live.gate import are_all_pools_gated
 from workflows.live.progress import Delay, Phase, Source, TimingsByPool, classify_delay, machine_phase, phase_started_at
 
 
@@ -43,7 +43,7 @@ def estimate_time_left(poll: Poll, timings_by_pool: TimingsByPool) -> TimeEstima
 
     unfinished = [pool for pool in poll.snapshot.pools if _is_unfinished(poll.snapshot, pool)]
     estimates = {pool: _pool_time_left(poll, timings_by_pool, pool) for pool in unfinished}
-    if is_gated(poll.snapshot):
+    if are_all_pools_gated(poll.snapshot):
         return _sequential_time_left(poll, estimates)
     return _parallel_time_left(poll, estimates)
 
@@ -78,7 +78,7 @@ def _sequential_time_left(poll: Poll, estimates: Mapping[Pool, TimeEstimate | No
 
 
 def _is_unfinished(snapshot: Snapshot, pool: Pool) -> bool:
-    machines = snapshot.machines_in(pool)
+    machines = snapshot.machines_in_pool(pool)
     if len(machines) < pool.replicas:
         return True
     return any(machine_phase(machine) is not Phase.DONE for machine in machines)
@@ -105,9 +105,9 @@ def _pool_time_left(poll: Poll, timings_by_pool: TimingsByPool, pool: Pool) -> T
     Return None if its typical replacement time is unknown, or while a machine is stalled.
     """
     timings = timings_by_pool[pool.scope, pool.name]
-    machines = poll.snapshot.machines_in(pool)
-    replacement_time = timings.pace.turn
-    startup_time = timings.pace.starting
+    machines = poll.snapshot.machines_in_pool(pool)
+    replacement_time = timings.typical_durations.replacement_duration
+    startup_time = timings.typical_durations.startup_duration
     if replacement_time is None or startup_time is None:
         return None
     for machine in machines:
@@ -119,7 +119,7 @@ def _pool_time_left(poll: Poll, timings_by_pool: TimingsByPool, pool: Pool) -> T
     remaining = missing_count * startup_time
     for machine in machines:
         remaining += _machine_time_left(machine, poll.snapshot, replacement_time, startup_time)
-    return TimeEstimate(remaining, sample_size=timings.pace.machines, source=timings.source)
+    return TimeEstimate(remaining, sample_size=timings.typical_durations.sample_size, source=timings.source)
 
 
 def _machine_time_left(

@@ -23,7 +23,7 @@ LOST_POD_KEY = "lost-pod"
 def failed_step_notices(situation: Situation) -> Iterator[Insight]:
     """Warn if the active run's step has failed for good, or waits for Argo to retry it."""
     run = situation.active_run
-    if run is None or run.shutdown:  # a stop also ends the pod, but is no accident
+    if run is None or run.shutdown_strategy:  # a stop also ends the pod, but is no accident
         return
 
     watch_command = cli_command("watch", situation)
@@ -34,11 +34,13 @@ def failed_step_notices(situation: Situation) -> Iterator[Insight]:
         yield _step_warning(
             key=RUN_ENDING_KEY, step=run.failed_step, headline=headline, impact=impact, remedy=wait_remedy
         )
-    elif run.lost_step and not run.suspended_in_argo:
-        headline = f"Run {run.name} has lost the pod of its step {run.lost_step.name}"
+    elif run.step_with_lost_pod and not run.is_suspended_in_argo:
+        headline = f"Run {run.name} has lost the pod of its step {run.step_with_lost_pod.name}"
         impact = "Nothing monitors the cluster until Argo starts another pod."
         wait_remedy = inspection_remedy("wait for Argo to retry the step, which can take 20 minutes", watch_command)
-        yield _step_warning(key=LOST_POD_KEY, step=run.lost_step, headline=headline, impact=impact, remedy=wait_remedy)
+        yield _step_warning(
+            key=LOST_POD_KEY, step=run.step_with_lost_pod, headline=headline, impact=impact, remedy=wait_remedy
+        )
 
 
 def adapt_notice_for_watch(notice: Insight) -> Insight:
@@ -53,8 +55,8 @@ def _step_warning(key: str, step: StepResult, headline: str, impact: str, remedy
     return Insight(
         level=Level.WARNING,
         key=key,
-        what=f"{headline}: {printable(step.message, 200) or 'no message'}",
-        since=get_time(step.node, "finishedAt"),
+        what=f"{headline}: {printable(step.argo_message, 200) or 'no message'}",
+        since=get_time(step.argo_node, "finishedAt"),
         headline=headline,
         impact=impact,
         remedies=(remedy,),

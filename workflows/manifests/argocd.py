@@ -126,14 +126,16 @@ def sync_windows_patch(windows: Iterable[str]) -> Manifest:
 
 
 def _sync_window(window: Window) -> Manifest:
-    cron_days = [str((day + 1) % len(DAYS)) for day in window.days]  # day 0 is Monday in a Window, but Sunday in cron
-    is_daily = len(set(window.days)) == len(DAYS)
+    cron_days = [
+        str((day + 1) % len(DAYS)) for day in window.weekdays
+    ]  # day 0 is Monday in a Window, but Sunday in cron
+    is_daily = len(set(window.weekdays)) == len(DAYS)
     days = "*" if is_daily else ",".join(cron_days)
     return {
         "kind": "allow",
-        "schedule": f"{window.start.minute} {window.start.hour} * * {days}",
+        "schedule": f"{window.start_time.minute} {window.start_time.hour} * * {days}",
         "duration": format_duration(window.duration),
-        "timeZone": window.zone,
+        "timeZone": window.time_zone_name,
         "applications": ["*"],
         "manualSync": True,
         "syncOverrun": True,  # otherwise a closing window halts a sync between the workers and the control plane

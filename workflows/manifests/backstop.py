@@ -25,7 +25,7 @@ from workflows.manifests.key_order import move_name_keys_first, sort_for_reading
 from workflows.manifests.metadata import BACKSTOP_NAME, PART_OF_LABELS, Manifest
 from workflows.manifests.pinning import pin_workflow_defaults
 from workflows.manifests.settings import MAX_MOUNTED_SECRETS
-from workflows.manifests.sizes import MAX_OBJECT_BYTES, describe_exceeded_limit, name_batches, split_by_size
+from workflows.manifests.sizes import MAX_OBJECT_BYTES, assign_batch_names, describe_exceeded_limit, split_by_size
 from workflows.manifests.step_volumes import backstop_volumes
 from workflows.manifests.steps import build_guards_script, file_output, shared_pod_settings, summary_output
 from workflows.site import Cluster, Site
@@ -90,7 +90,7 @@ def exported_templates(site: Site) -> list[Manifest]:
     script_batches = split_by_size([(script, script) for script in scripts], MAX_OBJECT_BYTES)
 
     step_manifests = []
-    for name, templates in name_batches(f"{BACKSTOP_NAME}-steps", script_batches):
+    for name, templates in assign_batch_names(f"{BACKSTOP_NAME}-steps", script_batches):
         metadata = unsplit["metadata"] | {"name": name}
         step_manifests.append(unsplit | {"metadata": metadata, "spec": {"templates": templates}})
         _redirect_calls(entrypoint, templates, owner=name)
@@ -127,14 +127,14 @@ def cron_workflow(site: Site) -> Manifest:
     return manifest
 
 
-def talos_secrets(site: Site) -> list[str]:
+def talos_secret_names(site: Site) -> list[str]:
     """Return the Secret with the Talos credentials, if runs use it."""
     if site.remediation.enabled or site.hosts.reboot_freed:
         return [site.remediation.talos_secret]
     return []
 
 
-def kubeconfig_secrets(site: Site, cluster: Cluster) -> set[str]:
+def kubeconfig_secret_names(site: Site, cluster: Cluster) -> set[str]:
     """Return the Secrets with a cluster's read-only kubeconfigs, whose expiry the backstop watches.
 
     The kubeconfigs that may change the cluster need no watching: they have the same CA, and a lasting token.
@@ -158,7 +158,7 @@ def _clusters_by_step(site: Site) -> list[list[Cluster]]:
     cluster_batches: list[list[Cluster]] = []
     mounted_secrets: set[str] = set()
     for cluster in site.clusters:
-        secrets = kubeconfig_secrets(site, cluster)
+        secrets = kubeconfig_secret_names(site, cluster)
         if notify_secret := site.notify_secret_of(cluster):
             secrets.add(notify_secret)
 
@@ -178,7 +178,7 @@ def _clusters_by_step(site: Site) -> list[list[Cluster]]:
 def _add_parallel_steps(site: Site, cluster_batches: list[list[Cluster]]) -> None:
     """Add an entrypoint to the open Hera context that checks the batches in parallel, and then pings."""
     scripts = {}
-    for name, clusters in name_batches(BACKSTOP_COMMAND, cluster_batches):
+    for name, clusters in assign_batch_names(BACKSTOP_COMMAND, cluster_batches):
         scripts[name] = _build_step(site, name, clusters, ping_secret=None)
     ping = None
     if site.backstop_ping:
@@ -200,11 +200,11 @@ def _build_step(site: Site, name: str, clusters: Sequence[Cluster], ping_secret:
     for cluster in clusters:
         if notify_secret := site.notify_secret_of(cluster):
             url_secrets.append(notify_secret)
-        kubeconfigs |= kubeconfig_secrets(site, cluster)
+        kubeconfigs |= kubeconfig_secret_names(site, cluster)
     if ping_secret:
         url_secrets.append(ping_secret)
 
-    talos = talos_secrets(site) if clusters else []  # a step without clusters only pings
+    talos = talos_secret_names(site) if clusters else []  # a step without clusters only pings
     volumes = backstop_volumes(dict.fromkeys(url_secrets), sorted(kubeconfigs), talos)
 
     inputs = _build_inputs(site, clusters, ping_secret)

@@ -147,7 +147,7 @@ def is_reserved_template_name(name: str) -> bool:
     return _comment_for(name, _COMMENTS) != _CUSTOM_COMMENT
 
 
-def legend_lines(manifest: Manifest) -> list[str]:
+def header_comment_lines(manifest: Manifest) -> list[str]:
     """Return the lines of the comment at the top of an exported WorkflowTemplate."""
     names = {template["name"] for template in manifest["spec"]["templates"]}
     lines = [

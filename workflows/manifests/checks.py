@@ -12,7 +12,7 @@ from workflows.site.storage_expansion import cluster_storage_entries
 ROLE_NAME = "capi-rollout-checks"
 
 
-def required_secrets(site: Site, *, include_checks: bool = True) -> list[str]:
+def required_secret_names(site: Site, *, include_checks: bool = True) -> list[str]:
     """Return the names of the Secrets that the health checks and the preconditions use.
 
     If `include_checks` is false, leave out those of the health checks.
@@ -46,11 +46,11 @@ def rbac_rules_by_namespace(site: Site) -> dict[str, tuple[RbacRule, ...]]:
         namespace_rules = by_namespace.setdefault(source.namespace or namespace, [])
         group = source.api_version.rpartition("/")[0]
         if source.name:
-            namespace_rules.append(RbacRule(group, (source.resource,), verbs=("get",), names=(source.name,)))
+            namespace_rules.append(RbacRule(group, (source.resource,), verbs=("get",), resource_names=(source.name,)))
         else:
             namespace_rules.append(RbacRule(group, (source.resource,), verbs=("list",)))
         if source.allow_empty and source.namespace:
-            namespace_rules.append(RbacRule("", ("namespaces",), verbs=("get",), names=(source.namespace,)))
+            namespace_rules.append(RbacRule("", ("namespaces",), verbs=("get",), resource_names=(source.namespace,)))
     return {namespace: tuple(dict.fromkeys(namespace_rules)) for namespace, namespace_rules in by_namespace.items()}
 
 

@@ -9,7 +9,7 @@ import hashlib
 import json
 
 from guards.kube.access import BOOTSTRAP_GROUP, MACHINE_DEPLOYMENT, TALOS_CONFIG_TEMPLATE, Kind
-from guards.kube.capi.control_planes.talos import TALOS, Talos
+from guards.kube.capi.control_planes.talos import TALOS, TalosAdapter
 from guards.shared.naming import CLUSTER_LABEL
 from workflows.manifests.metadata import SYNC_WAVE, Manifest, build_manifest
 from workflows.site import Cluster, ControlPlane, Pool
@@ -19,7 +19,7 @@ ARGOCD_PREFIX = "argocd.argoproj.io"
 _NAME_HASH_CHARS = 8
 
 
-def talos_config_template(cluster: Cluster, pool: Pool, adapter: Talos = TALOS) -> Manifest:
+def talos_config_template(cluster: Cluster, pool: Pool, adapter: TalosAdapter = TALOS) -> Manifest:
     """Return a worker pool's TalosConfigTemplate, in sync wave -2.
 
     It is immutable, so its name includes a content hash, and old ones are not pruned because MachineSets may refer to
@@ -76,7 +76,7 @@ def machine_deployment(cluster: Cluster, pool: Pool) -> Manifest:
     )
 
 
-def talos_control_plane(cluster: Cluster, pool: ControlPlane, adapter: Talos = TALOS) -> Manifest:
+def talos_control_plane(cluster: Cluster, pool: ControlPlane, adapter: TalosAdapter = TALOS) -> Manifest:
     """Return the TalosControlPlane manifest.
 
     Its sync wave (0) comes after the workers', because changing it starts the run.
@@ -95,14 +95,14 @@ def talos_control_plane(cluster: Cluster, pool: ControlPlane, adapter: Talos = T
     )
 
 
-def _infrastructure_reference(cluster: Cluster, pool: ControlPlane, adapter: Talos) -> Manifest:
+def _infrastructure_reference(cluster: Cluster, pool: ControlPlane, adapter: TalosAdapter) -> Manifest:
     """Return the part of a TalosControlPlane's spec that refers to its infrastructure machine template.
 
     The Talos providers differ in the fields of this reference and in its path, and `adapter` supplies both.
     """
     provider = cluster.infrastructure[0]
     reference: Manifest
-    if "apiVersion" in adapter.reference_fields:
+    if "apiVersion" in adapter.required_reference_fields:
         reference = {
             "apiVersion": f"{provider.group}/{provider.version}",
             "kind": provider.templates,

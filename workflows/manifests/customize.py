@@ -13,7 +13,7 @@ from workflows.manifests.hook_source import UserCodeError
 from workflows.manifests.isolated import WorkflowTemplate
 from workflows.manifests.key_order import copy_key_order
 from workflows.manifests.metadata import Manifest
-from workflows.manifests.user_code import UserFiles
+from workflows.manifests.user_code import UserCodeLoader
 from workflows.site import Site, SiteError
 
 _MAX_ERROR_CHARS = 400
@@ -25,7 +25,7 @@ def apply_customize(site: Site, generated: Manifest) -> Manifest:
         return generated
 
     try:
-        files = UserFiles(site.hook_files.folder, site.image.reference)
+        files = UserCodeLoader(site.hook_files.folder, site.image.reference)
         customized = _call_customize(files, site.customize, generated)
         _require_safe_changes(site, generated, customized)
     except UserCodeError as error:
@@ -45,7 +45,7 @@ def _require_safe_changes(site: Site, generated: Manifest, customized: Manifest)
         raise UserCodeError(cause, advice)
 
 
-def _call_customize(files: UserFiles, location: str, generated: Manifest) -> Manifest:
+def _call_customize(files: UserCodeLoader, location: str, generated: Manifest) -> Manifest:
     """Call the function at `location` (FILE:NAME) on the template, and return the resulting manifest."""
     template = _to_hera(generated)
     known_attributes = set(vars(template))

@@ -14,7 +14,7 @@ KUBECONFIG_FOLDER = "/var/run/capi-rollout/workload"
 _CLUSTER_KEY = "{{workflow.parameters.clusterNamespace}}.{{workflow.parameters.clusterName}}"
 
 
-def hook_kubeconfig_secret(phase: Phase, hook: Hook) -> str:
+def hook_kubeconfig_secret_name(phase: Phase, hook: Hook) -> str:
     """Return the Secret in which `connect` stores a hook's kubeconfig for each cluster."""
     return f"capi-rollout-{phase.template_of(hook.name)}"
 
@@ -38,7 +38,10 @@ def with_kubeconfig(phase: Phase, hook: Hook, template: Manifest) -> Manifest:
         advice = "use a Script, Container or ContainerSet"
         raise UserCodeError("it has workloadRules, but no container of its own", advice)
 
-    secret = {"secretName": hook_kubeconfig_secret(phase, hook), "items": [{"key": _CLUSTER_KEY, "path": "kubeconfig"}]}
+    secret = {
+        "secretName": hook_kubeconfig_secret_name(phase, hook),
+        "items": [{"key": _CLUSTER_KEY, "path": "kubeconfig"}],
+    }
     volumes = [*template.get("volumes", []), {"name": KUBECONFIG_VOLUME, "secret": secret}]
     return template | container_fields | {"volumes": volumes}
 

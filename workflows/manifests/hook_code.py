@@ -24,7 +24,7 @@ from workflows.manifests.hook_imports import require_importable
 from workflows.manifests.hook_source import UserCodeError, build_hook_program, resolve_annotation
 from workflows.manifests.isolated import isolate_hera_context
 from workflows.manifests.metadata import Manifest
-from workflows.manifests.user_code import UserFiles
+from workflows.manifests.user_code import UserCodeLoader
 from workflows.site.hooks import Hook
 
 _NO_RUNNER_MESSAGE = "a hook does not use Hera's runner, which needs Hera and the hook's file in the image"
@@ -39,7 +39,7 @@ class PythonHookLoader:
     """
 
     def __init__(self, folder: Path, image: str) -> None:
-        self._files = UserFiles(folder, image)
+        self._files = UserCodeLoader(folder, image)
         self._image = image
 
     @isolate_hera_context

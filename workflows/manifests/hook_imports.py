@@ -17,7 +17,7 @@ from dataclasses import dataclass
 
 from workflows.manifests import step_image
 from workflows.manifests.hook_source import UserCodeError
-from workflows.manifests.import_needs import HOOK_WRAPPER, ImportNeed, collect_needs
+from workflows.manifests.import_needs import HOOK_WRAPPER, ImportNeed, collect_requirement_levels
 from workflows.manifests.metadata import Manifest
 
 CUSTOM_IMAGE_ADVICE = "name an image that has it with @script(image=...)"
@@ -31,10 +31,10 @@ _POD_CHANGES_PATH = re.compile(r"PYTHON(PATH|HOME|USERBASE)|envFrom|/opt/capi-ro
 
 
 @dataclass(frozen=True, slots=True)
-class Import:
-    module: str
+class ScriptImport:
+    module_name: str
     """The dotted name. That of a relative import starts with a dot."""
-    need: ImportNeed
+    requirement_level: ImportNeed
 
 
 def parse_script(template: Manifest) -> ast.Module | None:
@@ -52,13 +52,13 @@ def parse_script(template: Manifest) -> ast.Module | None:
         return None
 
 
-def find_imports(template: Manifest) -> list[Import]:
+def find_imports(template: Manifest) -> list[ScriptImport]:
     """Return what a template's Python script imports, with statements or with literal names in calls."""
     if (program := parse_script(template)) is None:
         return []
     highest_need = ImportNeed.SOMETIMES if _may_add_modules(template, program) else ImportNeed.ALWAYS
-    needs = collect_needs(program, highest_need, _imported_modules)
-    return [Import(module, need) for module, need in needs.items()]
+    needs = collect_requirement_levels(program, highest_need, _imported_modules)
+    return [ScriptImport(module, need) for module, need in needs.items()]
 
 
 def find_undefined_names(template: Manifest) -> dict[str, ImportNeed]:
@@ -85,7 +85,7 @@ def find_undefined_names(template: Manifest) -> dict[str, ImportNeed]:
         return [node.id] if isinstance(node, ast.Name) and node.id in undefined else []
 
     user_code = [statement for statement in program.body if getattr(statement, "name", "") != HOOK_WRAPPER]
-    return collect_needs(ast.Module(user_code, []), ImportNeed.ALWAYS, find_undefined)
+    return collect_requirement_levels(ast.Module(user_code, []), ImportNeed.ALWAYS, find_undefined)
 
 
 def require_importable(template: Manifest, *, in_step_image: bool) -> None:
@@ -93,7 +93,9 @@ def require_importable(template: Manifest, *, in_step_image: bool) -> None:
 
     `in_step_image` says that the script runs in the standard step image, whose modules are known.
     """
-    required_modules = [imported.module for imported in find_imports(template) if imported.need is ImportNeed.ALWAYS]
+    required_modules = [
+        imported.module_name for imported in find_imports(template) if imported.requirement_level is ImportNeed.ALWAYS
+    ]
     relative = [module for module in required_modules if module.startswith(".")]
     if relative:
         raise UserCodeError(

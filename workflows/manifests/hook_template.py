@@ -46,7 +46,7 @@ from workflows.manifests.template_fields import (
     result_output,
 )
 from workflows.site import Site, SiteError
-from workflows.site.hook_levels import find_hook_phases, pools_without_prepared
+from workflows.site.hook_levels import find_hook_phases, pools_lacking_prepared_input
 from workflows.site.hooks import RESERVED_ACCOUNTS, Hook
 from workflows.site.storage_expansion import StorageHook
 
@@ -234,7 +234,7 @@ def _may_expect_empty_value(site: Site, phase: Phase, hook: Hook, name: str) -> 
 
 def _require_prepared_supplier(site: Site, hook: Hook) -> None:
     """Raise `UserCodeError` for the first pool in which no beforeMachine hook supplies the value `prepared`."""
-    for pool, before_hooks in pools_without_prepared(site, hook.name):
+    for pool, before_hooks in pools_lacking_prepared_input(site, hook.name):
         if before_hooks:
             problem = f"several beforeMachine hooks ({', '.join(before_hooks)}) and none of this name"
         else:

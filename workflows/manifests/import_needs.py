@@ -6,7 +6,7 @@
     with suppress(ImportError):
         import yaml          # OPTIONAL
 
-`collect_needs` walks down the tree. Each step from a node to its child can lower the need (`_need_of_child`), and none
+`collect_requirement_levels` walks down the tree. Each step from a node to its child can lower the need (`_need_of_child`), and none
 can raise it. A function's body counts as a branch, unless the block that defines the function also calls it
 unconditionally. The same walk rates the use of an undefined name.
 """
@@ -37,7 +37,9 @@ class ImportNeed(IntEnum):
     ALWAYS = 2
 
 
-def collect_needs(node: ast.AST, need: ImportNeed, find_names: Callable[[ast.AST], list[str]]) -> dict[str, ImportNeed]:
+def collect_requirement_levels(
+    node: ast.AST, need: ImportNeed, find_names: Callable[[ast.AST], list[str]]
+) -> dict[str, ImportNeed]:
     """Return how much the code depends on each name that `find_names` sees in it.
 
     `need` is the need of `node` itself, which nothing inside it can exceed. A name that occurs several times gets its
@@ -46,7 +48,7 @@ def collect_needs(node: ast.AST, need: ImportNeed, find_names: Callable[[ast.AST
     needs = dict.fromkeys(find_names(node), need)
     for child in ast.iter_child_nodes(node):
         highest_need = min(need, _need_of_child(node, child))
-        for name, child_need in collect_needs(child, highest_need, find_names).items():
+        for name, child_need in collect_requirement_levels(child, highest_need, find_names).items():
             needs[name] = max(child_need, needs.get(name, child_need))
     return needs
 

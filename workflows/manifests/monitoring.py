@@ -30,7 +30,7 @@ from workflows.manifests.metrics import (
     RUNS_METRIC,
 )
 from workflows.manifests.monitoring_queries import ARGO_PREFIX, LEASE_AGE, MACHINES_IN_TRANSITION, NAME
-from workflows.manifests.sizes import MAX_OBJECT_BYTES, name_batches, split_by_size
+from workflows.manifests.sizes import MAX_OBJECT_BYTES, assign_batch_names, split_by_size
 from workflows.site import Cluster, Site
 
 MONITORING_OBJECT_NAME = f"{NAME}-monitoring"
@@ -51,7 +51,7 @@ It does not count the dry-run requests that test the admission gate. It cannot b
 """
 
 
-def build(site: Site) -> Iterator[Manifest]:
+def build_manifests(site: Site) -> Iterator[Manifest]:
     """Yield the PrometheusRules with the alerts, and then the ConfigMap with the dashboard."""
     unless_queued = _queue_full_clause(site)
     alerts = list(_general_alerts())
@@ -61,7 +61,7 @@ def build(site: Site) -> Iterator[Manifest]:
 
     # A large fleet has more alerts than fit into one PrometheusRule.
     alert_batches = split_by_size(((alert, alert) for alert in alerts), MAX_OBJECT_BYTES)
-    for name, rules in name_batches(MONITORING_OBJECT_NAME, alert_batches):
+    for name, rules in assign_batch_names(MONITORING_OBJECT_NAME, alert_batches):
         spec = {"groups": [{"name": NAME, "rules": rules}]}
         metadata = build_metadata(name, site.argo.namespace)
         yield build_manifest("monitoring.coreos.com/v1", "PrometheusRule", metadata, spec=spec)

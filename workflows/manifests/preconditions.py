@@ -41,7 +41,7 @@ def rbac_rules_by_namespace(site: Site) -> dict[str, tuple[RbacRule, ...]]:
 
 def _cluster_rules(site: Site, cluster: Cluster) -> Iterator[tuple[str, RbacRule]]:
     """Yield (namespace or CLUSTER_WIDE, rule) for each permission that one cluster's probes need."""
-    for rule in template_rules(site, cluster):
+    for rule in template_rbac_rules(site, cluster):
         yield cluster.namespace, rule
     if site.preconditions_of(cluster).hosts:
         yield from _host_rules(cluster)
@@ -53,11 +53,13 @@ def _cluster_rules(site: Site, cluster: Cluster) -> Iterator[tuple[str, RbacRule
     adapter = site.adapter_of(cluster)
     if site.preconditions.talosctl and adapter and adapter.uses_talos:
         # The rule is cluster-wide, because the Talos provider's namespace differs between installations.
-        rule = RbacRule(TALOS_PROVIDER.group, (TALOS_PROVIDER.plural,), verbs=("get",), names=(TALOS_PROVIDER_NAME,))
+        rule = RbacRule(
+            TALOS_PROVIDER.group, (TALOS_PROVIDER.plural,), verbs=("get",), resource_names=(TALOS_PROVIDER_NAME,)
+        )
         yield CLUSTER_WIDE, rule
 
 
-def template_rules(site: Site, cluster: Cluster) -> Iterator[RbacRule]:
+def template_rbac_rules(site: Site, cluster: Cluster) -> Iterator[RbacRule]:
     """Yield the RBAC rules for listing a cluster's bootstrap and infrastructure templates, which all preconditions
     need.
 

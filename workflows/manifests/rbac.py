@@ -37,9 +37,9 @@ from guards.kube.access import (
     SUBMITTER_RULES,
     Kind,
     RbacRule,
-    backstop_rules,
-    cluster_rules,
-    rules_for,
+    backstop_rbac_rules,
+    cluster_rbac_rules,
+    rbac_rules_for,
     select_read_only_rules,
 )
 from guards.kube.argo.applied import CONFIG_MAP
@@ -49,7 +49,7 @@ from guards.shared.naming import (
     attention_lease_name,
     lease_name,
     permit_name,
-    settings_name,
+    settings_configmap_name,
 )
 from workflows.manifests import checks, preconditions, settings, talosctl
 from workflows.manifests.metadata import (
@@ -63,7 +63,7 @@ from workflows.manifests.metadata import (
     build_manifest,
     build_metadata,
 )
-from workflows.manifests.sizes import name_batches, split_by_count
+from workflows.manifests.sizes import assign_batch_names, split_by_count
 from workflows.site import Cluster, Site
 from workflows.site.hooks import HOOK_ACCOUNT
 
@@ -87,20 +87,20 @@ class BoundRole(NamedTuple):
     namespace: str
     """Empty for a ClusterRole."""
     rules: tuple[RbacRule, ...]
-    accounts: tuple[str, ...]
+    service_account_names: tuple[str, ...]
 
 
-def build(site: Site) -> list[Manifest]:
+def build_manifests(site: Site) -> list[Manifest]:
     """Return the objects of rbac.yaml: the ServiceAccounts first, then the Roles and their bindings."""
     accounts: list[str] = []
     roles: list[Manifest] = []
     for role in list_bound_roles(site):
-        accounts += role.accounts
+        accounts += role.service_account_names
         roles += _role_and_binding(site, role)
 
     service_accounts = []
     for account in dict.fromkeys(accounts):
-        if account not in user_managed_accounts(site):
+        if account not in user_service_account_names(site):
             service_accounts.append(_service_account(site, account))
     return service_accounts + roles
 
@@ -110,19 +110,19 @@ def _service_account(site: Site, name: str) -> Manifest:
 
     Kubernetes gives them to each of the account's pods that names none, such as a step of a user's Workflow.
     """
-    account = build_manifest("v1", "ServiceAccount", build_metadata(name, account_namespace(site, name)))
+    account = build_manifest("v1", "ServiceAccount", build_metadata(name, service_account_namespace(site, name)))
     secrets = site.pod_template.image_pull_secrets
     if secrets and name not in (SENSOR_ACCOUNT, EVENT_SOURCE_ACCOUNT):  # those two run the image of Argo Events
         account["imagePullSecrets"] = [{"name": secret.name} for secret in secrets]
     return account
 
 
-def account_namespace(site: Site, account: str) -> str:
+def service_account_namespace(site: Site, account: str) -> str:
     """Return the namespace of a ServiceAccount, which is that of its pods."""
     return site.trigger_namespace if account in (SENSOR_ACCOUNT, EVENT_SOURCE_ACCOUNT) else site.argo.namespace
 
 
-def user_managed_accounts(site: Site) -> tuple[str, ...]:
+def user_service_account_names(site: Site) -> tuple[str, ...]:
     """Return the hook ServiceAccounts that the user must create. `export` generates only their RoleBinding."""
     generated = [HOOK_ACCOUNT]
     if "guards" in site.service_accounts:
@@ -136,21 +136,21 @@ def list_bound_roles(site: Site) -> Iterator[BoundRole]:
     run_rules: tuple[RbacRule, ...] = RUN_RULES
     if site.has_hooks or talosctl.sidecar_image(site):
         run_rules += POD_EVENT_RULES
-    yield BoundRole(RUN_ROLE, site.argo.namespace, run_rules, accounts=step_accounts)
+    yield BoundRole(RUN_ROLE, site.argo.namespace, run_rules, service_account_names=step_accounts)
     if site.has_hooks:
-        hook_accounts = (HOOK_ACCOUNT, *user_managed_accounts(site))
-        yield BoundRole(HOOK_ACCOUNT, site.argo.namespace, HOOK_RULES, accounts=hook_accounts)
+        hook_accounts = (HOOK_ACCOUNT, *user_service_account_names(site))
+        yield BoundRole(HOOK_ACCOUNT, site.argo.namespace, HOOK_RULES, service_account_names=hook_accounts)
 
     readers = (*step_accounts, DRILL_ACCOUNT)
     for namespace, rules in checks.rbac_rules_by_namespace(site).items():
-        yield BoundRole(checks.ROLE_NAME, namespace, rules, accounts=readers)
+        yield BoundRole(checks.ROLE_NAME, namespace, rules, service_account_names=readers)
     for namespace, rules in preconditions.rbac_rules_by_namespace(site).items():
-        yield BoundRole(preconditions.ROLE_NAME, namespace, rules, accounts=readers)
+        yield BoundRole(preconditions.ROLE_NAME, namespace, rules, service_account_names=readers)
 
     for namespace in site.namespaces:
         yield from _step_roles(site, namespace, step_accounts)
         yield from _trigger_roles(site, namespace)
-    yield BoundRole(f"{DRILL_ACCOUNT}-run", site.argo.namespace, DRILL_RULES, accounts=(DRILL_ACCOUNT,))
+    yield BoundRole(f"{DRILL_ACCOUNT}-run", site.argo.namespace, DRILL_RULES, service_account_names=(DRILL_ACCOUNT,))
     yield from _optional_account_roles(site)
 
 
@@ -166,23 +166,23 @@ def _step_roles(site: Site, namespace: str, accounts: tuple[str, ...]) -> Iterat
             leases = tuple(lease_name(cluster.name) for cluster in clusters)
             leases += tuple(attention_lease_name(cluster.name) for cluster in enforced)
             permits = tuple(permit_name(cluster.name) for cluster in enforced)
-            rules = cluster_rules(
+            rules = cluster_rbac_rules(
                 machine_resources, leases, remediator=is_remediator, permits=permits, providers=provider_kinds
             )
-            yield BoundRole(name, namespace, rules, accounts=(account,))
+            yield BoundRole(name, namespace, rules, service_account_names=(account,))
 
     drill_rules = _read_only_rules(site, namespace)
     if any(map(site.enforces, site.clusters_in(namespace))):
-        drill_rules += rules_for((ROLLOUT_PERMIT,), ("get",))
-    yield BoundRole(DRILL_ACCOUNT, namespace, drill_rules, accounts=(DRILL_ACCOUNT,))
+        drill_rules += rbac_rules_for((ROLLOUT_PERMIT,), ("get",))
+    yield BoundRole(DRILL_ACCOUNT, namespace, drill_rules, service_account_names=(DRILL_ACCOUNT,))
 
 
 def _trigger_roles(site: Site, namespace: str) -> Iterator[BoundRole]:
     """Yield the Roles with which the triggers read the control planes of a namespace."""
     control_planes = tuple(adapter.kind for adapter in site.adapters_in(namespace))
     if control_planes and site.events.enabled:
-        rules = rules_for(control_planes, EVENT_SOURCE_VERBS)
-        yield BoundRole(EVENT_SOURCE_ACCOUNT, namespace, rules, accounts=(EVENT_SOURCE_ACCOUNT,))
+        rules = rbac_rules_for(control_planes, EVENT_SOURCE_VERBS)
+        yield BoundRole(EVENT_SOURCE_ACCOUNT, namespace, rules, service_account_names=(EVENT_SOURCE_ACCOUNT,))
     if site.backstop:
         yield from _backstop_roles(site, namespace)
 
@@ -198,19 +198,23 @@ def _backstop_roles(site: Site, namespace: str) -> Iterator[BoundRole]:
     for name, clusters in _split_into_roles(BACKSTOP_NAME, site.clusters_in(namespace)):
         leases = tuple(lease_name(cluster.name) for cluster in clusters)
         permits = tuple(permit_name(cluster.name) for cluster in clusters if site.enforces(cluster))
-        rules = backstop_rules(tuple(provider_kinds), leases, permits)
-        yield BoundRole(name, namespace, rules, accounts=(BACKSTOP_NAME,))
+        rules = backstop_rbac_rules(tuple(provider_kinds), leases, permits)
+        yield BoundRole(name, namespace, rules, service_account_names=(BACKSTOP_NAME,))
 
 
 def _optional_account_roles(site: Site) -> Iterator[BoundRole]:
     """Yield the Roles of the ServiceAccounts that exist only if the config file enables them."""
     if site.has_trigger:
-        yield BoundRole(SENSOR_ACCOUNT, site.argo.namespace, SENSOR_RULES, accounts=(SENSOR_ACCOUNT,))
+        yield BoundRole(SENSOR_ACCOUNT, site.argo.namespace, SENSOR_RULES, service_account_names=(SENSOR_ACCOUNT,))
     if site.backstop:
-        yield BoundRole(f"{BACKSTOP_NAME}-run", site.argo.namespace, BACKSTOP_RUN_RULES, accounts=(BACKSTOP_NAME,))
+        yield BoundRole(
+            f"{BACKSTOP_NAME}-run", site.argo.namespace, BACKSTOP_RUN_RULES, service_account_names=(BACKSTOP_NAME,)
+        )
         yield from _settings_roles(site, BACKSTOP_NAME)
     if "submitter" in site.service_accounts:
-        yield BoundRole(SUBMITTER_ACCOUNT, site.argo.namespace, SUBMITTER_RULES, accounts=(SUBMITTER_ACCOUNT,))
+        yield BoundRole(
+            SUBMITTER_ACCOUNT, site.argo.namespace, SUBMITTER_RULES, service_account_names=(SUBMITTER_ACCOUNT,)
+        )
     if "guards" in site.service_accounts:
         yield from _guard_roles(site)
 
@@ -219,40 +223,40 @@ def _settings_roles(site: Site, account: str) -> Iterator[BoundRole]:
     """Yield the Roles that let an account read the clusters' settings ConfigMaps, if those are exported."""
     if settings.needs_config_maps(site):
         for name, clusters in _split_into_roles(f"{account}-settings", site.clusters):
-            names = tuple(settings_name(cluster.namespace, cluster.name) for cluster in clusters)
-            rule = RbacRule(_CORE_GROUP, (CONFIG_MAP.plural,), verbs=("get",), names=names)
-            yield BoundRole(name, site.argo.namespace, (rule,), accounts=(account,))
+            names = tuple(settings_configmap_name(cluster.namespace, cluster.name) for cluster in clusters)
+            rule = RbacRule(_CORE_GROUP, (CONFIG_MAP.plural,), verbs=("get",), resource_names=names)
+            yield BoundRole(name, site.argo.namespace, (rule,), service_account_names=(account,))
 
 
 def _guard_roles(site: Site) -> Iterator[BoundRole]:
     """Yield the Roles for users' scripts that call the `guards` API. They may write only Argo's task results."""
-    yield BoundRole(f"{GUARDS_ACCOUNT}-run", site.argo.namespace, GUARDS_RULES, accounts=(GUARDS_ACCOUNT,))
+    yield BoundRole(f"{GUARDS_ACCOUNT}-run", site.argo.namespace, GUARDS_RULES, service_account_names=(GUARDS_ACCOUNT,))
     yield from _settings_roles(site, GUARDS_ACCOUNT)
     for namespace in site.namespaces:
         read_rules = _read_only_rules(site, namespace)
         for name, clusters in _split_into_roles(GUARDS_ACCOUNT, site.clusters_in(namespace)):
             rules = [*read_rules, *_guard_cluster_rules(site, clusters)]
             unique_rules = tuple(dict.fromkeys(rules))
-            yield BoundRole(name, namespace, unique_rules, accounts=(GUARDS_ACCOUNT,))
+            yield BoundRole(name, namespace, unique_rules, service_account_names=(GUARDS_ACCOUNT,))
 
 
 def _guard_cluster_rules(site: Site, clusters: Sequence[Cluster]) -> Iterator[RbacRule]:
     """Yield the rules with which users' scripts read these clusters' Leases, RolloutPermits and templates."""
     leases = tuple(lease_name(cluster.name) for cluster in clusters)
-    yield RbacRule(LEASE.group, (LEASE.plural,), verbs=("get",), names=leases)
+    yield RbacRule(LEASE.group, (LEASE.plural,), verbs=("get",), resource_names=leases)
 
     enforced = [cluster for cluster in clusters if site.enforces(cluster)]
     permits = tuple(permit_name(cluster.name) for cluster in enforced)
     if permits:  # a rule without names would apply to all RolloutPermits
-        yield RbacRule(ROLLOUT_PERMIT.group, (ROLLOUT_PERMIT.plural,), verbs=("get",), names=permits)
+        yield RbacRule(ROLLOUT_PERMIT.group, (ROLLOUT_PERMIT.plural,), verbs=("get",), resource_names=permits)
     if site.preconditions.references:
         for cluster in enforced:
-            yield from preconditions.template_rules(site, cluster)
+            yield from preconditions.template_rbac_rules(site, cluster)
 
 
 def _split_into_roles(name: str, clusters: Sequence[Cluster]) -> Iterator[tuple[str, Sequence[Cluster]]]:
     """Return the name and the clusters of each Role that it takes to cover all these clusters."""
-    return name_batches(name, split_by_count(clusters, CLUSTERS_PER_ROLE))
+    return assign_batch_names(name, split_by_count(clusters, CLUSTERS_PER_ROLE))
 
 
 def _provider_kinds(site: Site, namespace: str) -> tuple[Kind, ...]:
@@ -269,7 +273,7 @@ def _machine_resources(site: Site, namespace: str) -> tuple[tuple[str, str], ...
 def _read_only_rules(site: Site, namespace: str) -> tuple[RbacRule, ...]:
     """Return the rules for reading the Cluster API objects of a namespace."""
     machine_resources = _machine_resources(site, namespace)
-    rules = cluster_rules(machine_resources, leases=(), providers=_provider_kinds(site, namespace))
+    rules = cluster_rbac_rules(machine_resources, leases=(), providers=_provider_kinds(site, namespace))
     return select_read_only_rules(rules)
 
 
@@ -288,7 +292,7 @@ def _role_and_binding(site: Site, bound_role: BoundRole) -> tuple[Manifest, Mani
         build_metadata(name, namespace),
         roleRef={"apiGroup": _RBAC_GROUP, "kind": kind, "name": name},
         subjects=[
-            {"kind": "ServiceAccount", "name": subject, "namespace": account_namespace(site, subject)}
+            {"kind": "ServiceAccount", "name": subject, "namespace": service_account_namespace(site, subject)}
             for subject in accounts
         ],
     )
@@ -296,5 +300,5 @@ def _role_and_binding(site: Site, bound_role: BoundRole) -> tuple[Manifest, Mani
 
 
 def _rule_manifest(rule: RbacRule) -> Manifest:
-    names = {"resourceNames": list(rule.names)} if rule.names else {}
+    names = {"resourceNames": list(rule.resource_names)} if rule.resource_names else {}
     return {"apiGroups": [rule.group], "resources": list(rule.resources), **names, "verbs": list(rule.verbs)}

@@ -79,8 +79,8 @@ class SharedTemplates:
     """The Argo templates that the control-plane rollout and the worker rollout both call."""
 
     preflight: Script
-    rounds: Steps
-    waiting: Steps | None
+    round_steps: Steps
+    wait_steps: Steps | None
     """None if nothing in the config can suspend a run."""
 
 
@@ -117,8 +117,8 @@ def build_scope_templates(site: Site, preflight_template: Script) -> Sequence[Sc
 
     shared = SharedTemplates(
         preflight=preflight_template,
-        rounds=build_rounds_template(site),
-        waiting=_build_wait_template(site) if site.suspends else None,
+        round_steps=build_rounds_template(site),
+        wait_steps=_build_wait_template(site) if site.suspends else None,
     )
     return [_build_scope_template(site, template, shared) for template in supervisors]
 
@@ -130,13 +130,13 @@ def _build_scope_template(site: Site, supervisor: Script, shared: SharedTemplate
     an approval, the template starts that step again afterwards.
     """
     supervision = _build_supervision_template(site, supervisor, shared)
-    if not (shared.waiting or site.max_concurrent_clusters):
+    if not (shared.wait_steps or site.max_concurrent_clusters):
         return supervision
 
     name = f"roll-{supervisor.name}"
     supervision_step = QUEUE_TEMPLATE if site.max_concurrent_clusters else "roll"
     # The latest step comes first: the decision after a restart overrules the one from before the wait.
-    deciding_steps = [CONTINUE_STEP, WAIT_STEP, supervision_step] if shared.waiting else [supervision_step]
+    deciding_steps = [CONTINUE_STEP, WAIT_STEP, supervision_step] if shared.wait_steps else [supervision_step]
     decision = _decision_expression(*deciding_steps)
 
     with Steps(
@@ -154,8 +154,8 @@ def _build_scope_template(site: Site, supervisor: Script, shared: SharedTemplate
             if site.max_concurrent_clusters:  # watch mode cannot hold a rollout, so it must not queue
                 Step(name="watch", template=supervisor, when=_mode_condition(site, enforced=False))
 
-        if shared.waiting:
-            _add_wait_and_restart(shared.waiting, supervision_step, scope_template=name)
+        if shared.wait_steps:
+            _add_wait_and_restart(shared.wait_steps, supervision_step, scope_template=name)
     return roll
 
 
@@ -208,11 +208,11 @@ def _build_supervision_template(site: Site, supervisor: Script, shared: SharedTe
     """
     has_queue = bool(site.max_concurrent_clusters)
     # The cluster may change while a run is queued or suspended.
-    repeats_preflight = has_queue or shared.waiting is not None
+    repeats_preflight = has_queue or shared.wait_steps is not None
     decision = _decision_expression("preflight") if repeats_preflight else "'roll'"
 
     wait_request: dict[str, str] = {}
-    if shared.waiting:
+    if shared.wait_steps:
         wait_request = {key: step_output("supervise", key) for key in suspension.SUSPENSION_OUTPUTS}
 
     with Steps(
@@ -225,9 +225,9 @@ def _build_supervision_template(site: Site, supervisor: Script, shared: SharedTe
             # With a queue it always runs, because any run may have waited for the semaphore.
             Step(name="preflight", template=shared.preflight, when=None if has_queue else _input_tag(RESTARTED_INPUT))
             may_roll = f"({decision}) == 'roll'"
-            _add_supervisor_and_rounds(supervision, supervisor, shared.rounds, "{{steps.preflight.id}}", may_roll)
+            _add_supervisor_and_rounds(supervision, supervisor, shared.round_steps, "{{steps.preflight.id}}", may_roll)
         else:
-            _add_supervisor_and_rounds(supervision, supervisor, shared.rounds, str(supervisor.name))
+            _add_supervisor_and_rounds(supervision, supervisor, shared.round_steps, str(supervisor.name))
     return supervision
 
 

@@ -7,7 +7,7 @@ every Workflow and pod.
 
 import json
 
-from guards.shared.naming import settings_name
+from guards.shared.naming import settings_configmap_name
 from guards.shared.semaphore import SEMAPHORE_CONFIG_MAP, SEMAPHORE_KEY
 from workflows.manifests.metadata import PART_OF_LABELS, Manifest, build_manifest, build_metadata
 from workflows.manifests.run_defaults import ALL_CLUSTERS, format_site_values, site_wide_values, values_by_cluster
@@ -59,7 +59,7 @@ def config_maps(site: Site) -> list[Manifest]:
     for cluster in site.clusters:
         own_values = by_cluster.get(f"{cluster.namespace}/{cluster.name}", {})
         values = by_cluster[ALL_CLUSTERS] | own_values
-        name = settings_name(cluster.namespace, cluster.name)
+        name = settings_configmap_name(cluster.namespace, cluster.name)
         object_metadata = build_metadata(name, site.argo.namespace, labels=PART_OF_LABELS | _ARGO_PARAMETER_LABEL)
         manifests.append(build_manifest("v1", "ConfigMap", object_metadata, data=_as_step_inputs(values)))
     return manifests

@@ -20,7 +20,7 @@ from typing import Any
 from pydantic.alias_generators import to_camel
 
 from guards.shared.site_values import ALL_POOLS_KEY, DEFAULTS_KEY
-from workflows.yamls.plain import is_plain
+from workflows.yamls.plain import is_safe_unquoted
 
 _UNSAFE_CHARACTER = r"\{(?=\{)|\$|[^\x20-\x7e]"
 """Matches a character that must be escaped: the first brace of `{{`, a `$`, or one outside printable ASCII."""
@@ -151,7 +151,7 @@ def _can_be_literal_block(text: str) -> bool:
 @lru_cache(4096)
 def _format_scalar(text: str) -> str:
     """Return a string as a YAML scalar: plain if possible, and in double quotes if it needs escapes."""
-    if is_plain(text):
+    if is_safe_unquoted(text):
         return text
     if re.search(r'["\\]', text) and not re.search(_UNSAFE_CHARACTER, text):
         return "'" + text.replace("'", "''") + "'"

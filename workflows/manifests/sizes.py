@@ -59,7 +59,7 @@ def split_by_size(items: Iterable[tuple[T, object]], max_bytes: int) -> list[lis
     return parts
 
 
-def name_batches(name: str, parts: Iterable[T]) -> Iterator[tuple[str, T]]:
+def assign_batch_names(name: str, parts: Iterable[T]) -> Iterator[tuple[str, T]]:
     """Name the parts `name`, `name-2`, `name-3` and so on, so that the first keeps its name when the fleet grows."""
     for number, part in enumerate(parts, start=1):
         suffix = "" if number == 1 else f"-{number}"

@@ -40,7 +40,7 @@ def build_check_volumes(site: Site, verb: str) -> list[SecretVolume]:
     The volumes are optional, so the pod starts even if a Secret is missing. The affected check then fails and reports
     why, and the run can still replace a broken machine.
     """
-    names = checks.required_secrets(site, include_checks=verb != "preflight")
+    names = checks.required_secret_names(site, include_checks=verb != "preflight")
     if site.enforced:
         # Mounted even if no check uses it, so that runs can read Node heartbeats after `connect` without a new export.
         names = sorted({*names, KUBECONFIGS_SECRET})

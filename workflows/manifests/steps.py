@@ -20,7 +20,7 @@ from hera.workflows.script import ScriptConstructor
 
 from guards.exits import RETRIED_IN_A_FAILED_POD
 from guards.parameters import CONTRACT, ENFORCING_CONTRACT, ENV_PREFIX, KNOBS, USER_PARAMETER_SPECS
-from guards.shared.naming import settings_name
+from guards.shared.naming import settings_configmap_name
 from guards.shared.stages import MACHINE_WEIGHT
 from workflows.manifests import settings
 from workflows.manifests.isolated import Script, display_name_annotation
@@ -237,6 +237,6 @@ def _build_inputs(site: Site) -> list[Parameter]:
 
 def _config_map_input(key: str, default: str) -> Parameter:
     """Return a step input parameter that Argo fills from this key of the cluster's settings ConfigMap."""
-    name = settings_name("{{workflow.parameters.clusterNamespace}}", "{{workflow.parameters.clusterName}}")
+    name = settings_configmap_name("{{workflow.parameters.clusterNamespace}}", "{{workflow.parameters.clusterName}}")
     source = models.ValueFrom(config_map_key_ref=models.ConfigMapKeySelector(name=name, key=key), default=default)
     return Parameter(name=key, value_from=source)

@@ -69,7 +69,7 @@ def format_workflow_template(manifest: Manifest) -> str:
     writer = _Writer()
     comments = captions.template_comments(manifest)
 
-    lines = [_Line(f"# {sentence}") for sentence in captions.legend_lines(manifest)]
+    lines = [_Line(f"# {sentence}") for sentence in captions.header_comment_lines(manifest)]
     lines += writer.write_block(top_fields, indent="", owner=_NO_ALIASES)
     lines.append(_Line("spec:"))
     lines += writer.write_block(spec, indent="  ", owner=_NO_ALIASES)
@@ -259,7 +259,7 @@ def _format_scalar(value: Any, *, in_flow: bool) -> str:
 def _format_string(text: str, in_flow: bool) -> str:
     """Return a string with the quotes that it needs. `in_flow` says that it stands inside `[...]` or `{...}`."""
     has_flow_separator = in_flow and re.search("[,:]", text) is not None
-    if plain.is_plain(text) and not has_flow_separator:
+    if plain.is_safe_unquoted(text) and not has_flow_separator:
         return text
     if '"' in text and text.isprintable():
         return "'" + text.replace("'", "''") + "'"

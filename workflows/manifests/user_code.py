@@ -20,7 +20,7 @@ _USER_CODE_LOCK = RLock()
 _MAX_ERROR_CHARS = 400
 
 
-class UserFiles:
+class UserCodeLoader:
     """The user's Python files in one folder, each imported only once.
 
     While their code runs, Hera's default image is `image`.

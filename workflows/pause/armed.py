@@ -7,18 +7,20 @@ from collections.abc import Callable
 
 from guards.core.gate.machines.accounting import is_pool_held
 from guards.core.model import Pool
-from guards.core.poll import Poll, is_hidden
+from guards.core.poll import Poll, is_state_unknown
 from guards.core.rollout.rules.budget import check_budget
 from guards.core.rollout.rules.counts import BudgetCounts, count_budgets
 from guards.core.rollout.rules.pause_commands import pools_not_fully_paused
-from guards.core.rollout.tracking.connectivity import is_unreachable
+from guards.core.rollout.tracking.connectivity import is_cluster_unreachable
 from guards.kube.ports import ManagementCluster
 from guards.parameters import Scope
 from workflows.live.situation import Situation
 from workflows.pause.pause import pause_pools
 
 
-def make_auto_brake(cluster: ManagementCluster, report: Callable[[str], object]) -> Callable[[Situation], None]:
+def make_auto_pause_callback(
+    cluster: ManagementCluster, report: Callable[[str], object]
+) -> Callable[[Situation], None]:
     """Return a callback, to call after each poll, that pauses the pools whose unavailability budget is exceeded.
 
     It skips the first poll, whose violation may be transient.
@@ -50,8 +52,8 @@ def find_pools_to_pause(poll: Poll) -> tuple[Pool, ...]:
     already blocks its removals.
     """
     snapshot = poll.snapshot
-    has_clock_jumped = poll.run_state.jumping_since is not None
-    if is_unreachable(snapshot) or has_clock_jumped:
+    has_clock_jumped = poll.run_state.clock_unstable_since is not None
+    if is_cluster_unreachable(snapshot) or has_clock_jumped:
         return ()  # the machines' conditions cannot be trusted
     if snapshot.cluster.deleting:
         return ()  # all machines are meant to go, and a pause would block the deletion
@@ -74,8 +76,8 @@ def _is_certainly_exceeded(counts: BudgetCounts, poll: Poll) -> bool:
     """
     if not any(check_budget(counts, poll)):
         return False
-    down_machines = (*counts.not_ready, *counts.deleting)
-    return not any(is_hidden(machine) for machine in down_machines)
+    down_machines = (*counts.not_ready_machines, *counts.deleting_machines)
+    return not any(is_state_unknown(machine) for machine in down_machines)
 
 
 def _scopes_of_budget(counts: BudgetCounts, poll: Poll) -> tuple[Scope, ...]:

@@ -19,7 +19,7 @@ if TYPE_CHECKING:
     from guards.core.model import Pool, Snapshot
     from guards.core.poll import Poll
     from guards.kube.ports import ManagementCluster
-    from workflows.pause.pause import Pause
+    from workflows.pause.pause import PauseAnnotation
 
 _MAX_AUTHOR_CHARS = 200
 
@@ -47,7 +47,7 @@ def brake(which: ClusterOptions, yes: YesOption = False) -> None:
     In enforce mode use `stop --after-machine` instead: a pause also blocks the successor of a machine that is gone.
     """
     from guards.core.rollout.rules.pause_commands import is_rolling, pools_not_fully_paused
-    from workflows.live.gate import exempt_deployments
+    from workflows.live.gate import exempt_deployment_names
     from workflows.live.insight import cluster_command
     from workflows.pause.pause import pause_pools
 
@@ -58,7 +58,7 @@ def brake(which: ClusterOptions, yes: YesOption = False) -> None:
         snapshot = poll.snapshot
         pools = pools_not_fully_paused(snapshot)
 
-        exempt = exempt_deployments(poll.parameters)
+        exempt = exempt_deployment_names(poll.parameters)
         _warn_of_unpausable_pools(snapshot, exempt)
         if not pools:
             _print_nothing_to_pause(snapshot, has_exempt_pools=bool(exempt))
@@ -111,26 +111,28 @@ def release(which: ClusterOptions, yes: YesOption = False, pool: PoolsOption = N
 def _warn_of_unpausable_pools(snapshot: "Snapshot", exempt: Iterable[str]) -> None:
     for name in exempt:
         print_message(f"warning: MachineDeployment {name} is exempt, so it is not paused")
-    if snapshot.unsupported_control_plane:
-        print_message(f"warning: the control plane is not paused: {snapshot.unsupported_control_plane}")
+    if snapshot.control_plane_kind_error:
+        print_message(f"warning: the control plane is not paused: {snapshot.control_plane_kind_error}")
 
 
 def _print_nothing_to_pause(snapshot: "Snapshot", *, has_exempt_pools: bool) -> None:
-    noun = "MachineDeployment" if snapshot.unsupported_control_plane else "pool"
+    noun = "MachineDeployment" if snapshot.control_plane_kind_error else "pool"
     every = "every other" if has_exempt_pools else "every"
     typer.echo(f"{snapshot.cluster.name}: nothing to pause; {every} {noun} is idle or already paused")
 
 
-def _lift_brake(client: "ManagementCluster", snapshot: "Snapshot", pauses: "list[Pause]") -> None:
-    from workflows.pause.pause import lift_pause
+def _lift_brake(client: "ManagementCluster", snapshot: "Snapshot", pauses: "list[PauseAnnotation]") -> None:
+    from workflows.pause.pause import remove_pause_annotation
 
     for pause in _set_by_brake(pauses):
-        was_lifted = lift_pause(client, snapshot.cluster.namespace, pause)
+        was_lifted = remove_pause_annotation(client, snapshot.cluster.namespace, pause)
         outcome = "released" if was_lifted else "was changed by someone else; left unchanged"
         typer.echo(f"{pause} {outcome}")
 
 
-def _print_still_braked(snapshot: "Snapshot", pauses: "dict[Pool, list[Pause]]", released: "list[Pool]") -> None:
+def _print_still_braked(
+    snapshot: "Snapshot", pauses: "dict[Pool, list[PauseAnnotation]]", released: "list[Pool]"
+) -> None:
     """Print the command that releases each pool which --pool has left out."""
     from workflows.pause.release import release_pool_command
 
@@ -140,22 +142,22 @@ def _print_still_braked(snapshot: "Snapshot", pauses: "dict[Pool, list[Pause]]",
             typer.echo(f"{pool} stays paused until you run:\n  {command}")
 
 
-def _pauses_by_pool(client: "ManagementCluster", snapshot: "Snapshot") -> "dict[Pool, list[Pause]]":
+def _pauses_by_pool(client: "ManagementCluster", snapshot: "Snapshot") -> "dict[Pool, list[PauseAnnotation]]":
     """Read the paused annotations of each pool that is paused or has a paused Machine."""
-    from workflows.pause.pause import read_pauses
+    from workflows.pause.pause import read_pause_annotations
 
     by_pool = {}
     for pool in snapshot.pools:
-        if pool.paused or any(machine.paused for machine in snapshot.machines_in(pool)):
-            by_pool[pool] = read_pauses(client, snapshot, pool)
+        if pool.paused_object_names or any(machine.paused for machine in snapshot.machines_in_pool(pool)):
+            by_pool[pool] = read_pause_annotations(client, snapshot, pool)
     return by_pool
 
 
-def _set_by_brake(pauses: "list[Pause]") -> "list[Pause]":
+def _set_by_brake(pauses: "list[PauseAnnotation]") -> "list[PauseAnnotation]":
     return [pause for pause in pauses if pause.brake_author]
 
 
-def _release_prompt(poll: "Poll", released: "list[Pool]", pauses: "dict[Pool, list[Pause]]") -> str:
+def _release_prompt(poll: "Poll", released: "list[Pool]", pauses: "dict[Pool, list[PauseAnnotation]]") -> str:
     """Return the text that the user confirms: the pools to release, and the warnings about those that then resume."""
     from workflows.pause.release import release_warnings
 
@@ -170,7 +172,7 @@ def _release_prompt(poll: "Poll", released: "list[Pool]", pauses: "dict[Pool, li
     return with_invoked_name("\n".join([*lines, *release_warnings(poll, resumed)]))
 
 
-def _foreign_pause_lines(snapshot: "Snapshot", pool: "Pool", pauses: "list[Pause]") -> Iterator[str]:
+def _foreign_pause_lines(snapshot: "Snapshot", pool: "Pool", pauses: "list[PauseAnnotation]") -> Iterator[str]:
     """Yield a message for each pause that stays in place because `brake` did not set it.
 
     This includes pauses that a user set with the commands suggested in a run's status message.
@@ -179,7 +181,7 @@ def _foreign_pause_lines(snapshot: "Snapshot", pool: "Pool", pauses: "list[Pause
     for pause in pauses:
         if not pause.brake_author:
             yield f"{pause} stays paused: `brake` did not pause it. If you annotated it yourself, run:"
-            yield f"  {annotate} {pause.kind.resource} {pause.name} {PAUSED_ANNOTATION}-"
+            yield f"  {annotate} {pause.object_kind.resource} {pause.object_name} {PAUSED_ANNOTATION}-"
 
     is_pool_annotated = any(str(pause) == pool.reference for pause in pauses)
     if pool.is_paused and not is_pool_annotated:
@@ -195,11 +197,11 @@ def ongoing_work_warnings(snapshot: "Snapshot", pools: "tuple[Pool, ...]") -> It
         adapter = registry.adapter_for_provider(pool.provider)
         # Such a provider deletes the Machine first, and removes its etcd member only after the drain.
         deletes_first = adapter is not None and isinstance(adapter.gate, DeleteGate)
-        for machine in snapshot.machines_in(pool):
+        for machine in snapshot.machines_in_pool(pool):
             name = machine.name
             if machine.deleting_since is not None and deletes_first:
                 yield f"{name} is still drained; unless it has left etcd already, its deletion waits until release"
             elif machine.deleting_since is not None:
                 yield f"pausing does not stop the deletion of {name}"
-            elif machine.updating:
+            elif machine.in_place_update_message:
                 yield f"the in-place update of {name} is paused too; a running installation or reboot continues"

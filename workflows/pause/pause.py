@@ -6,8 +6,8 @@ the paused annotation, which Cluster API ignores. The name is lost if the annota
 `brake` calls `pause_pools`. Pausing a pool does not stop what it has already handed to a MachineSet or a Machine, so
 these objects get the annotation too. If one object cannot be paused, the others still are.
 
-`release` calls `read_pauses`, asks the user, and then calls `lift_pause` for each pause that `brake` has set. Somebody
-may have replaced a pause in the meantime, so `lift_pause` compares the author again.
+`release` calls `read_pause_annotations`, asks the user, and then calls `remove_pause_annotation` for each pause that `brake` has set. Somebody
+may have replaced a pause in the meantime, so `remove_pause_annotation` compares the author again.
 """
 
 import time
@@ -20,7 +20,7 @@ from guards.core.model import Pool, Ready, Snapshot
 from guards.kube.access import MACHINE, MACHINE_SET, Kind
 from guards.kube.capi.conditions import CONDITIONS_PATH, get_condition
 from guards.kube.capi.control_planes.registry import pool_kind
-from guards.kube.capi.updates import read_update
+from guards.kube.capi.updates import read_in_place_update
 from guards.kube.errors import KubeError, NotFound
 from guards.kube.fields import get_annotation, get_dict, get_list, get_owner, get_str, require_str
 from guards.kube.ports import ManagementCluster, Object
@@ -50,20 +50,20 @@ CONFIRM_INTERVAL_SECONDS = 0.5
 
 
 @dataclass(frozen=True, slots=True)
-class Pause:
+class PauseAnnotation:
     """The paused annotation of one object."""
 
-    kind: Kind
-    name: str
+    object_kind: Kind
+    object_name: str
     brake_author: str
     """The author and time of the pause. Empty if `brake` did not set it."""
 
     def is_on_pool(self, pool: Pool) -> bool:
         """Return whether the annotation is on the pool itself, and not on one of its MachineSets or Machines."""
-        return (self.kind.name, self.name) == (pool.kind, pool.name)
+        return (self.object_kind.name, self.object_name) == (pool.kind, pool.name)
 
     def __str__(self) -> str:
-        return f"{self.kind.name} {self.name}"
+        return f"{self.object_kind.name} {self.object_name}"
 
 
 @dataclass
@@ -132,7 +132,7 @@ def _machines_in_update(cluster: ManagementCluster, snapshot: Snapshot, pools: S
     """
     members: set[str] = set()
     for pool in pools:
-        members.update(machine.name for machine in snapshot.machines_in(pool))
+        members.update(machine.name for machine in snapshot.machines_in_pool(pool))
     if not members:
         return []
 
@@ -140,7 +140,7 @@ def _machines_in_update(cluster: ManagementCluster, snapshot: Snapshot, pools: S
     conditions_path = CONDITIONS_PATH[cluster.served_version(MACHINE)]
     updating = set()
     for machine in machines:
-        if read_update(machine, conditions_path).state:
+        if read_in_place_update(machine, conditions_path).progress_message:
             updating.add(require_str(machine, "metadata", "name"))
     return sorted(members & updating)
 
@@ -181,7 +181,7 @@ def _machine_sets(cluster: ManagementCluster, snapshot: Snapshot, pool: Pool) ->
     return [machine_set for machine_set in machine_sets if get_owner(machine_set).uid == pool.uid]
 
 
-def read_pauses(cluster: ManagementCluster, snapshot: Snapshot, pool: Pool) -> list[Pause]:
+def read_pause_annotations(cluster: ManagementCluster, snapshot: Snapshot, pool: Pool) -> list[PauseAnnotation]:
     """Return the paused annotations on a pool, its MachineSets and its Machines, in the order of their removal.
 
     The pool comes last, so that it stays paused if an earlier removal fails.
@@ -190,7 +190,7 @@ def read_pauses(cluster: ManagementCluster, snapshot: Snapshot, pool: Pool) -> l
     objects = []
     if pool.scope is Scope.WORKERS:
         objects += [(MACHINE_SET, machine_set) for machine_set in _machine_sets(cluster, snapshot, pool)]
-    for machine in snapshot.machines_in(pool):
+    for machine in snapshot.machines_in_pool(pool):
         if machine.paused:
             with suppress(NotFound):
                 objects.append((MACHINE, cluster.get(MACHINE, namespace, machine.name)))
@@ -200,11 +200,11 @@ def read_pauses(cluster: ManagementCluster, snapshot: Snapshot, pool: Pool) -> l
     pauses = []
     for kind, resource in objects:
         if get_annotation(resource, PAUSED_ANNOTATION) is not None:
-            pauses.append(Pause(kind, require_str(resource, "metadata", "name"), read_brake_author(resource)))
+            pauses.append(PauseAnnotation(kind, require_str(resource, "metadata", "name"), read_brake_author(resource)))
     return pauses
 
 
-def lift_pause(cluster: ManagementCluster, namespace: str, pause: Pause) -> bool:
+def remove_pause_annotation(cluster: ManagementCluster, namespace: str, pause: PauseAnnotation) -> bool:
     """Remove this pause if `brake` set it. Return False if it has been removed or replaced since it was read."""
 
     def remove_pause(resource: Object) -> Object | None:
@@ -213,7 +213,7 @@ def lift_pause(cluster: ManagementCluster, namespace: str, pause: Pause) -> bool
         return None
 
     with suppress(NotFound):
-        return update_with_retry(cluster, pause.kind, namespace, pause.name, remove_pause)
+        return update_with_retry(cluster, pause.object_kind, namespace, pause.object_name, remove_pause)
     return False
 
 

@@ -8,7 +8,7 @@ from guards.core.poll import Poll, is_ready
 from guards.core.rollout.rules.pause_commands import is_rolling, unpaused_rolling_pools
 from guards.exits import Exit
 from guards.parameters import BudgetScope, Scope
-from workflows.live.gate import active_overrides, is_gated
+from workflows.live.gate import active_overrides, are_all_pools_gated
 from workflows.live.insight import cluster_command
 from workflows.terminal.problem import CommandError
 
@@ -66,7 +66,7 @@ def find_parallel_pools(poll: Poll, released_pools: Collection[Pool]) -> tuple[P
 
 
 def _may_remove_without_permit(snapshot: Snapshot) -> bool:
-    return not is_gated(snapshot) or bool(active_overrides(snapshot))
+    return not are_all_pools_gated(snapshot) or bool(active_overrides(snapshot))
 
 
 def release_warnings(poll: Poll, released_pools: Sequence[Pool]) -> Iterator[str]:

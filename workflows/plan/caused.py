@@ -20,12 +20,12 @@ MACHINE_RULES = (*rolling.ROLLOUT_RULES, groups.check_spelling, uncovered.check_
 """The rules whose new warnings are reported. For all other rules, only new errors are."""
 
 
-class Fingerprint(NamedTuple):
+class FindingFingerprint(NamedTuple):
     """What is equal for the same finding in two commits, even if its line has moved."""
 
     rule: str
     object: str
-    text: str
+    message: str
 
 
 def find_new_findings(after: Tree, before: Tree) -> Iterator[VerifyFinding]:
@@ -36,7 +36,7 @@ def find_new_findings(after: Tree, before: Tree) -> Iterator[VerifyFinding]:
     current_files = {*after.paths, *after.used_files}
 
     for rule in (*OBJECT_RULES, *FILE_RULES):
-        findings = [finding for finding in rule(after) if finding.level is Severity.ERROR or rule in MACHINE_RULES]
+        findings = [finding for finding in rule(after) if finding.severity is Severity.ERROR or rule in MACHINE_RULES]
         if not findings:
             continue
 
@@ -47,20 +47,20 @@ def find_new_findings(after: Tree, before: Tree) -> Iterator[VerifyFinding]:
                 yield finding
 
 
-def fingerprint(finding: VerifyFinding) -> Fingerprint:
-    return Fingerprint(finding.rule, finding.object, re.sub(r":\d+\b", "", finding.text))
+def fingerprint(finding: VerifyFinding) -> FindingFingerprint:
+    return FindingFingerprint(finding.rule, finding.subject, re.sub(r":\d+\b", "", finding.description))
 
 
 def _scratch_copy(tree: Tree) -> Tree:
-    """Return a copy on which rules can run without adding to the original's `not_checked` list, which `plan` prints."""
+    """Return a copy on which rules can run without adding to the original's `skipped_check_findings` list, which `plan` prints."""
     scratch = copy(tree)
-    scratch.not_checked = []
+    scratch.skipped_check_findings = []
     return scratch
 
 
 def _is_same_finding(finding: VerifyFinding, old: VerifyFinding, current_files: set[str]) -> bool:
     """Return whether two findings with equal fingerprints are the same. A warning that has become an error is new."""
-    if finding.level is Severity.ERROR and old.level is not Severity.ERROR:
+    if finding.severity is Severity.ERROR and old.severity is not Severity.ERROR:
         return False
     # Two folders can have objects of the same name, so the file counts, unless the old one was renamed.
     return old.place.path == finding.place.path or old.place.path not in current_files

@@ -29,12 +29,12 @@ class ClusterKey:
     have a Cluster with the same namespace and name.
     """
 
-    realm: str
+    destination: str
     namespace: str
-    cluster: str
+    cluster_name: str
 
 
-ANY_CLUSTER = ClusterKey(realm="", namespace="", cluster="")
+ANY_CLUSTER = ClusterKey(destination="", namespace="", cluster_name="")
 """Stands for every cluster, if a change belongs to no particular one."""
 
 
@@ -44,7 +44,7 @@ def find_replaced_pools(after: Tree, before: Tree) -> dict[ClusterKey, list[Pool
     Raises Malformed.
     """
     by_cluster: dict[ClusterKey, list[PoolChange]] = {}
-    for pair in changes.pair_with_earlier(after, before):
+    for pair in changes.pair_with_base_objects(after, before):
         for change in _changes_of(after, before, pair):
             by_cluster.setdefault(cluster_key_of(after, pair.after), []).append(change)
     return by_cluster
@@ -62,13 +62,13 @@ def _changes_of(after: Tree, before: Tree, pair: ObjectChange) -> Iterator[PoolC
         if reasons:
             cluster_key = cluster_key_of(after, pair.after)
             yield PoolChange(
-                cluster=cluster_key.cluster,
+                cluster_name=cluster_key.cluster_name,
                 namespace=cluster_key.namespace,
                 pool=_as_pool(new),
                 old_version=pool_version(old),
                 reasons=reasons,
             )
-    elif new.is_a(CLUSTER):
+    elif new.is_kind(CLUSTER):
         new_cluster = TopologyCluster(after, *pair.after)
         old_cluster = TopologyCluster(before, *pair.before)
         yield from find_topology_changes(new_cluster, old_cluster)
@@ -78,9 +78,9 @@ def cluster_key_of(tree: Tree, applied: AppliedObject) -> ClusterKey:
     """Return the Cluster to which an object belongs."""
     applier, manifest = applied
     return ClusterKey(
-        realm=applier.destination,
-        namespace=manifest.namespace or applier.namespace,
-        cluster=find_cluster_name(tree, applied),
+        destination=applier.destination_cluster_id,
+        namespace=manifest.namespace or applier.default_namespace,
+        cluster_name=find_cluster_name(tree, applied),
     )
 
 
@@ -91,7 +91,7 @@ def _as_pool(manifest: Object) -> Pool:
         kind=manifest.kind,
         name=manifest.name,
         version=pool_version(manifest),
-        skipped_checks=parse_skipped_checks(manifest.plain),
+        skipped_preflight_checks=parse_skipped_checks(manifest.plain_data),
     )
 
 
@@ -99,7 +99,7 @@ def _replacement_reasons(after: Tree, before: Tree, pair: ObjectChange) -> Itera
     """Yield each change that replaces the pool's machines, including the fields in which a renamed template differs."""
     for consequence in pair.consequences:
         if consequence.effect is Effect.REPLACES:
-            yield consequence.text
+            yield consequence.description
     for new, old in find_renamed_templates(after, before, pair):
         for path in changes.find_template_edits(new, old):
             yield f"{new.kind} {short_field_name(path)}"
@@ -108,7 +108,7 @@ def _replacement_reasons(after: Tree, before: Tree, pair: ObjectChange) -> Itera
 def find_renamed_templates(after: Tree, before: Tree, pair: ObjectChange) -> Iterator[tuple[Object, Object]]:
     """Yield each template that a pool now references under a new name, with the old template."""
     old_targets = resolve_references(before, *pair.before)
-    old_by_kind = {old.kind: old for _, old in old_targets if not old.is_a(CLUSTER)}
+    old_by_kind = {old.kind: old for _, old in old_targets if not old.is_kind(CLUSTER)}
     for _, new in resolve_references(after, *pair.after):
         old = old_by_kind.get(new.kind)
         if old is not None and new.name != old.name:

@@ -28,15 +28,15 @@ def find_topology_changes(after: TopologyCluster, before: TopologyCluster) -> li
     for name, reasons in group_pairs(_replacement_reasons(after, before)).items():
         manifest = manifests[name]
         pool = replace(
-            pools.parse_pool(manifest), kind=manifest.kind, name=name, version=new_version, from_topology=True
+            pools.parse_pool(manifest), kind=manifest.kind, name=name, version=new_version, is_topology_managed=True
         )
         change = PoolChange(
-            cluster=after.cluster.name,
+            cluster_name=after.cluster.name,
             namespace=after.cluster.namespace,
             pool=pool,
             old_version=old_version,
             reasons=tuple(reasons),
-            only_topology_version=name not in edited_pools,
+            is_topology_version_only=name not in edited_pools,
         )
         changes.append(change)
     return changes
@@ -45,19 +45,19 @@ def find_topology_changes(after: TopologyCluster, before: TopologyCluster) -> li
 def _generated_pools(revision: TopologyCluster) -> dict[str, Object]:
     """Return the manifests that Cluster API would generate for the Cluster's pools, by name."""
     control_plane = topology.derive_control_plane(revision.tree, revision.applier, revision.cluster)
-    deployments = topology.derive_deployments(revision.tree, revision.applier, revision.cluster)
+    deployments = topology.derive_machine_deployments(revision.tree, revision.applier, revision.cluster)
     return {pool.name: pool for pool in (*control_plane, *deployments)}
 
 
 def _replacement_reasons(after: TopologyCluster, before: TopologyCluster) -> Iterator[tuple[str, str]]:
     """Yield the name of each pool whose machines the commit replaces, once with each reason."""
-    new_version = after.version.value
-    old_version = before.version.value
+    new_version = after.version_node.value
+    old_version = before.version_node.value
     if after.cluster.root.at(*topology.TOPOLOGY_PATH) and new_version != old_version:
         # A new version reaches the control plane, and each worker pool that has machines at both ends of the range.
         nonempty_before = set(_workers_with_machines(before.cluster))
         for name, pool in _generated_pools(after).items():
-            is_control_plane = bool(pool.adapter)  # only control-plane kinds have an adapter
+            is_control_plane = bool(pool.control_plane_adapter)  # only control-plane kinds have an adapter
             if is_control_plane or (name in nonempty_before and not pool.is_scaled_to_zero):
                 yield name, f"topology.version {old_version} → {new_version}"
 

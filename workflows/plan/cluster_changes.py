@@ -10,7 +10,7 @@ from typing import TYPE_CHECKING, TypeVar
 
 from guards.core.model import ClusterFacts, Snapshot
 from guards.parameters import Parameters, Scope
-from workflows.live.gate import exempt_deployments
+from workflows.live.gate import exempt_deployment_names
 from workflows.live.insight import Insight
 from workflows.plan.commit import PoolChange
 from workflows.plan.preview import RunPreview
@@ -26,28 +26,28 @@ def split_exempt_changes(
     analysis: "RangeAnalysis", parameters: Parameters, snapshot: Snapshot
 ) -> "tuple[RangeAnalysis, tuple[PoolChange, ...]]":
     """Split off the changes of exempt MachineDeployments, whose machines a run does not read."""
-    exempt_names = exempt_deployments(parameters)
-    cluster_changes = select_for_cluster(analysis.rollouts, snapshot.cluster)
+    exempt_names = exempt_deployment_names(parameters)
+    cluster_changes = select_for_cluster(analysis.rollouts_by_cluster, snapshot.cluster)
     worker_changes = [change for change in cluster_changes if change.pool.scope is Scope.WORKERS]
     exempt = tuple(change for change in worker_changes if change.pool.name in exempt_names)
 
     gated_changes = {}
-    for cluster_key, changes in analysis.rollouts.items():
+    for cluster_key, changes in analysis.rollouts_by_cluster.items():
         gated_changes[cluster_key] = [change for change in changes if change not in exempt]
-    return replace(analysis, rollouts=gated_changes), exempt
+    return replace(analysis, rollouts_by_cluster=gated_changes), exempt
 
 
 def add_range_analysis(preview: RunPreview, analysis: "RangeAnalysis", snapshot: Snapshot) -> RunPreview:
     """Add the notices and the unevaluated changes of the git range to the preview."""
-    unevaluated = (*preview.unevaluated, *_unevaluated_changes(analysis, snapshot))
-    gaps = select_for_cluster(analysis.gaps, snapshot.cluster)
+    unevaluated = (*preview.unevaluated_changes, *_unevaluated_changes(analysis, snapshot))
+    gaps = select_for_cluster(analysis.gate_gaps_by_cluster, snapshot.cluster)
     return replace(
         preview,
-        commits=analysis.commits,
+        revision_range=analysis.revision_range,
         git_notices=_git_notices(analysis, snapshot),
-        other_clusters_pools=tuple(_pools_of_other_clusters(analysis, snapshot)),
-        unevaluated=tuple(dict.fromkeys(unevaluated)),
-        breaks_gate=any(gap.is_fault for gap in gaps),
+        other_cluster_pool_names=tuple(_pools_of_other_clusters(analysis, snapshot)),
+        unevaluated_changes=tuple(dict.fromkeys(unevaluated)),
+        breaks_gate=any(gap.contradicts_config for gap in gaps),
     )
 
 
@@ -55,8 +55,8 @@ def _git_notices(analysis: "RangeAnalysis", snapshot: Snapshot) -> tuple[Insight
     """Return the notices from git, with those about `protect` checked against the live RolloutPermit."""
     from workflows.plan import protection  # it imports the readers of git trees, which a plain `plan` does not need
 
-    removals = select_for_cluster(analysis.removals, snapshot.cluster)
-    return protection.predict_from_cluster(snapshot, removals, analysis.notices)
+    removals = select_for_cluster(analysis.reductions_by_cluster, snapshot.cluster)
+    return protection.with_live_protection_notices(snapshot, removals, analysis.notices)
 
 
 def _unevaluated_changes(analysis: "RangeAnalysis", snapshot: Snapshot) -> Iterator[str]:
@@ -65,9 +65,9 @@ def _unevaluated_changes(analysis: "RangeAnalysis", snapshot: Snapshot) -> Itera
     One example is a change to a pool whose name does not exist in the live cluster. That happens with ClusterClass
     pools, whose names are generated.
     """
-    yield from select_for_cluster(analysis.unevaluated, snapshot.cluster)
+    yield from select_for_cluster(analysis.unevaluated_by_cluster, snapshot.cluster)
     live_pools = {(pool.kind, pool.name) for pool in snapshot.pools}
-    for change in select_for_cluster(analysis.rollouts, snapshot.cluster):
+    for change in select_for_cluster(analysis.rollouts_by_cluster, snapshot.cluster):
         if (change.pool.kind, change.pool.name) not in live_pools:
             yield str(change.pool)
 
@@ -78,7 +78,7 @@ def select_for_cluster(by_cluster: "Mapping[ClusterKey, Sequence[T]]", cluster: 
     Each key identifies a Cluster by name and namespace. An empty name or namespace matches any.
     """
     for cluster_key, entries in by_cluster.items():
-        name_matches = not cluster_key.cluster or cluster_key.cluster == cluster.name
+        name_matches = not cluster_key.cluster_name or cluster_key.cluster_name == cluster.name
         namespace_matches = not cluster_key.namespace or cluster_key.namespace == cluster.namespace
         if name_matches and namespace_matches:
             yield from entries
@@ -87,9 +87,9 @@ def select_for_cluster(by_cluster: "Mapping[ClusterKey, Sequence[T]]", cluster: 
 def _pools_of_other_clusters(analysis: "RangeAnalysis", snapshot: Snapshot) -> Iterator[str]:
     """Yield the pools that the commits change, but that this Cluster does not have."""
     live_pools = {(pool.kind, pool.name) for pool in snapshot.pools}
-    candidates = select_for_cluster(analysis.rollouts, snapshot.cluster)
+    candidates = select_for_cluster(analysis.rollouts_by_cluster, snapshot.cluster)
     previewed = [change for change in candidates if (change.pool.kind, change.pool.name) in live_pools]
-    for cluster_key, changes in analysis.rollouts.items():
+    for cluster_key, changes in analysis.rollouts_by_cluster.items():
         for change in changes:
             if change not in previewed:
-                yield f"{change.pool} of {cluster_key.cluster}"
+                yield f"{change.pool} of {cluster_key.cluster_name}"

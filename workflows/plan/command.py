@@ -99,7 +99,7 @@ def plan(  # noqa: PLR0913
 
     _print_plan(document, output, files=list_files)
     if analysis:
-        for note in analysis.notes:
+        for note in analysis.not_checked_messages:
             print_message(printable(note, _MAX_NOTE_CHARACTERS))
     raise typer.Exit(document.exit)
 
@@ -111,9 +111,9 @@ def _needs_git_error(flag: str, example: str) -> CommandError:
 def _read_range(commits: str, helm: str | None, unrelated: tuple[str, ...]) -> "RangeAnalysis":
     """Analyze the git range in the current folder, and turn each failure into an error with the next command."""
     from guards.kube.errors import Malformed
-    from workflows.plan.files import NoPools, analyze_git_range
+    from workflows.plan.files import NoPoolsError, analyze_git_range
     from workflows.verify.deadline import VERIFY_TIMEOUT_SECONDS, limit_resources
-    from workflows.verify.git import NoCommit
+    from workflows.verify.git import CommitUnavailable
     from workflows.verify.settings import BadSettings
     from workflows.yamls.reading import YamlLimitExceeded
 
@@ -123,10 +123,10 @@ def _read_range(commits: str, helm: str | None, unrelated: tuple[str, ...]) -> "
     except YamlLimitExceeded as error:
         text = f"--git {commits}: more than {error}, nothing was compared. Next: capi-rollout verify ."
         raise CommandError(Exit.USAGE, text) from error
-    except NoCommit as error:
-        next_command = error.fetch or "git log --oneline"
+    except CommitUnavailable as error:
+        next_command = error.fetch_command or "git log --oneline"
         raise CommandError(Exit.USAGE, f"--git {commits}: {error}. Next: {next_command}") from error
-    except NoPools as error:
+    except NoPoolsError as error:
         raise CommandError(Exit.USAGE, f"{error}. Next: cd to the root of your GitOps repository") from error
     except (BadSettings, Malformed) as error:
         raise CommandError(Exit.REFUSED, f"{error}. Next: capi-rollout verify .") from error
@@ -152,11 +152,13 @@ def _preview_cluster(
     with selection.connect() as client:
         try:
             reader = create_reader(client, unscoped_target)
-            preview = preview_run(reader, target.parameters, analysis, deadline=target.deadline, given=target.arguments)
+            preview = preview_run(
+                reader, target.parameters, analysis, deadline=target.run_deadline, given=target.arguments
+            )
         except UnreadableLease as error:
             raise CommandError(error.exit, str(error)) from error
-        expiry = read_certificate_expiry(client.connection.endpoint.certificate)
-        preview = replace(preview, credential_expiry=expiry)
+        expiry = read_certificate_expiry(client.connection.endpoint.cert_file)
+        preview = replace(preview, credential_expires_at=expiry)
 
         step_notices = (
             *planned_hook_notices(target.parameters.hooks),
@@ -171,7 +173,7 @@ def _preview_cluster(
 
 def _print_plan(document: "Plan | Commits", output: PlanFormat, *, files: bool) -> None:
     from workflows.plan.markdown import render_markdown
-    from workflows.plan.screen import format_names, render_plan
+    from workflows.plan.screen import format_replacement_order, render_plan
     from workflows.status.show import show_lines
 
     if output is PlanFormat.TABLE:
@@ -182,5 +184,5 @@ def _print_plan(document: "Plan | Commits", output: PlanFormat, *, files: bool) 
         document.model_dump(mode="json", by_alias=True),
         OutputFormat(output.value),
         table="",
-        name=format_names(document),
+        name=format_replacement_order(document),
     )

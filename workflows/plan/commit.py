@@ -11,7 +11,7 @@ from guards.core.model import MachineSet, Pool, Snapshot
 from guards.core.rollout.rules.exemptions import describe_on_delete_pools
 from guards.parameters import Scope
 
-NEW_MACHINE_SET = MachineSet("new", "new", generation=1, replicas=0, outdated=False)
+NEW_MACHINE_SET = MachineSet("new", "new", generation=1, replicas=0, is_outdated=False)
 """A stand-in for the MachineSet that Cluster API would create once a commit changes a MachineDeployment's template."""
 
 
@@ -19,7 +19,7 @@ NEW_MACHINE_SET = MachineSet("new", "new", generation=1, replicas=0, outdated=Fa
 class PoolChange:
     """A pool whose machines a commit replaces."""
 
-    cluster: str
+    cluster_name: str
     """The name of the pool's Cluster. Empty if the manifest does not specify it."""
     namespace: str
     pool: Pool
@@ -28,7 +28,7 @@ class PoolChange:
     """The pool's Kubernetes version before the commit."""
     reasons: tuple[str, ...]
     """A description of each changed field. Only the path is given if the value may be secret."""
-    only_topology_version: bool = False
+    is_topology_version_only: bool = False
     """Only the Cluster's `spec.topology.version` changes, which Cluster API applies to one pool after another."""
 
 
@@ -41,7 +41,7 @@ class PoolReduction:
     scope: Scope
     machine_count: int | None
     """The pool's current number of machines. None if its manifest leaves that to an autoscaler."""
-    remaining: int | None
+    remaining_count: int | None
     """The number of machines that will remain.
 
     None if the commit removes the pool's manifest, but Argo CD or Flux will not delete (prune) the pool.
@@ -52,7 +52,7 @@ class PoolReduction:
     """True if the pool itself is deleted, not just scaled down."""
     drops_cluster: bool = False
     """True if the commit also drops the pool's Cluster from the manifests."""
-    from_topology: bool = False
+    is_from_topology: bool = False
     """True if the pool is defined in a Cluster's `spec.topology`, so that the live object has a generated name."""
     is_teardown: bool = False
     """True if the pool goes with its Namespace or a CRD, or together with its protection. See `verify.rules.losses`."""
@@ -60,11 +60,11 @@ class PoolReduction:
     @property
     def deleted_count(self) -> int | None:
         """The number of machines that will be deleted, or None if it is unknown."""
-        if self.remaining is None:
+        if self.remaining_count is None:
             return 0
         if self.machine_count is None:
             return None
-        return self.machine_count - self.remaining
+        return self.machine_count - self.remaining_count
 
 
 def apply_pool_changes(snapshot: Snapshot, changes: Iterable[PoolChange]) -> Snapshot:
@@ -85,7 +85,7 @@ def apply_pool_changes(snapshot: Snapshot, changes: Iterable[PoolChange]) -> Sna
     machines = []
     for machine in snapshot.machines:
         if (machine.scope, machine.pool) in reasons:
-            machine = replace(machine, outdated=reasons[machine.scope, machine.pool])
+            machine = replace(machine, outdated_reasons=reasons[machine.scope, machine.pool])
         machines.append(machine)
 
     notes = tuple(note for note in snapshot.notes if note not in stale_notes)
@@ -94,7 +94,7 @@ def apply_pool_changes(snapshot: Snapshot, changes: Iterable[PoolChange]) -> Sna
 
 def _with_spec(pool: Pool, git_pool: Pool) -> Pool:
     """Return the live pool with the version and strategy from git, and with all its MachineSets outdated."""
-    machine_sets = [replace(machine_set, outdated=True) for machine_set in pool.sets]
+    machine_sets = [replace(machine_set, is_outdated=True) for machine_set in pool.machine_sets]
     if machine_sets:
         machine_sets.append(NEW_MACHINE_SET)
     return replace(
@@ -102,8 +102,8 @@ def _with_spec(pool: Pool, git_pool: Pool) -> Pool:
         generation=pool.generation + 1,  # the last run's outcome applies to the old generation
         version=git_pool.version or pool.version,
         strategy=git_pool.strategy,
-        wrong_strategy="",  # this and the next field were derived from the old strategy
-        left_to_delete=0,
-        skipped_checks=git_pool.skipped_checks,
-        sets=tuple(machine_sets),
+        unsupported_strategy_reason="",  # this and the next field were derived from the old strategy
+        manual_delete_count=0,
+        skipped_preflight_checks=git_pool.skipped_preflight_checks,
+        machine_sets=tuple(machine_sets),
     )

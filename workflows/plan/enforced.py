@@ -10,18 +10,18 @@ from guards.kube.access import CLUSTER
 from guards.kube.capi.control_planes.registry import POOL_KINDS
 from guards.parameters import Scope
 from guards.shared.cli_hints import cli_hint
-from workflows.holding.gaps import Gap
+from workflows.holding.gaps import GateGap
 from workflows.live.insight import Insight, Level
 from workflows.plan.changes import ClusterKey, cluster_key_of
 from workflows.plan.commit import PoolChange
 from workflows.plan.focus import split_by_cluster
 from workflows.verify.rules.exempt import find_run_parameters
-from workflows.verify.rules.gate import find_gaps, is_gated
+from workflows.verify.rules.gate import find_gate_coverage_gaps, is_gated
 from workflows.verify.tree import Tree
 
 
 def find_gated_clusters(
-    after: Tree, before: Tree, gaps: Mapping[ClusterKey, list[Gap]]
+    after: Tree, before: Tree, gaps: Mapping[ClusterKey, list[GateGap]]
 ) -> dict[ClusterKey, tuple[str, ...]]:
     """Return the `workerOrder` setting of each cluster that is in enforce mode both before and after the commits.
 
@@ -31,21 +31,21 @@ def find_gated_clusters(
     gated_throughout = _clusters_with_gate(after) & _clusters_with_gate(before)
     worker_orders = {}
     for cluster_key in gaps:
-        if cluster_key in gated_throughout and not any(gap.is_fault for gap in gaps[cluster_key]):
+        if cluster_key in gated_throughout and not any(gap.contradicts_config for gap in gaps[cluster_key]):
             worker_orders[cluster_key] = read_list_parameter(after, cluster_key, "workerOrder")
     return worker_orders
 
 
-def find_gaps_by_cluster(tree: Tree, cluster_keys: Collection[ClusterKey]) -> dict[ClusterKey, list[Gap]]:
+def find_gaps_by_cluster(tree: Tree, cluster_keys: Collection[ClusterKey]) -> dict[ClusterKey, list[GateGap]]:
     """Return the pools of each of these clusters that its gate does not hold."""
-    gaps: dict[ClusterKey, list[Gap]] = {cluster_key: [] for cluster_key in cluster_keys}
+    gaps: dict[ClusterKey, list[GateGap]] = {cluster_key: [] for cluster_key in cluster_keys}
     for cluster_key, cluster_tree in split_by_cluster(tree, cluster_keys):
         for applier, manifest in cluster_tree.checked_objects:
-            gaps[cluster_key] += find_gaps(tree, applier, manifest)
+            gaps[cluster_key] += find_gate_coverage_gaps(tree, applier, manifest)
     return gaps
 
 
-def late_gate_notices(after: list[Gap], before: list[Gap], changes: Iterable[PoolChange]) -> Iterator[Insight]:
+def late_gate_notices(after: list[GateGap], before: list[GateGap], changes: Iterable[PoolChange]) -> Iterator[Insight]:
     """Report a pool that the range both changes and brings under a gate that is installed already.
 
     GitOps may apply the pool's new spec before the gate's, and the pool then rolls out without permits. `after` and
@@ -56,14 +56,14 @@ def late_gate_notices(after: list[Gap], before: list[Gap], changes: Iterable[Poo
     for gap in before:
         if (gap.pool.kind, gap.pool.name) in changed_and_gated:
             impact = "Its change may be applied first. Sync the gate's change in an earlier commit."
-            level = Level.ERROR if gap.is_fault else Level.WARNING
+            level = Level.ERROR if gap.contradicts_config else Level.WARNING
             yield Insight(level=level, rule="gate", what=f"Until this range is applied, {gap}", impact=impact)
 
 
 def _clusters_with_gate(tree: Tree) -> set[ClusterKey]:
     cluster_keys = set()
     for applier, manifest in tree.checked_objects:
-        is_cluster_or_pool = manifest.is_a(CLUSTER) or manifest.kind in POOL_KINDS
+        is_cluster_or_pool = manifest.is_kind(CLUSTER) or manifest.kind in POOL_KINDS
         if is_cluster_or_pool and is_gated(tree, applier, manifest):
             cluster_keys.add(cluster_key_of(tree, (applier, manifest)))
     return cluster_keys
@@ -75,8 +75,8 @@ def read_run_parameters(tree: Tree, cluster_key: ClusterKey) -> Mapping[str, str
     Empty if the tree does not apply that template.
     """
     for applier in tree.checked_appliers:
-        if applier.destination == cluster_key.realm:
-            return find_run_parameters(tree, applier, cluster_key.namespace, cluster_key.cluster)
+        if applier.destination_cluster_id == cluster_key.destination:
+            return find_run_parameters(tree, applier, cluster_key.namespace, cluster_key.cluster_name)
     return {}
 
 
@@ -86,7 +86,7 @@ def read_list_parameter(tree: Tree, cluster_key: ClusterKey, parameter: str) -> 
     return tuple(name for name in value.split(",") if name)
 
 
-def rollout_start_notice(namespace: str, cluster: str, scopes: Iterable[Scope], gaps: Sequence[Gap]) -> Insight:
+def rollout_start_notice(namespace: str, cluster: str, scopes: Iterable[Scope], gaps: Sequence[GateGap]) -> Insight:
     """Return a note for `plan` that explains whether a run starts automatically in enforce mode or must be submitted.
 
     `scopes` says whether the commit changes the control plane, the workers or both.

@@ -2,9 +2,9 @@
 
 A repository may have many old problems, and the plan of a pull request should not list them all. A finding is shown if
 the range introduces it, or if it stands in the way of a rollout that the range starts. The others are only counted. A
-`Candidate` is a finding together with that decision.
+`CandidateFinding` is a finding together with that decision.
 
-`collect_findings` gets the `Accounting`, which has the trees at both ends of the range, the objects that differ, and
+`collect_findings` gets the `ChangeTracer`, which has the trees at both ends of the range, the objects that differ, and
 the doubts. It gathers candidates in this order:
 
 1. Problems of the repository as a whole (`_tree_candidates`).
@@ -16,14 +16,14 @@ the doubts. It gathers candidates in this order:
 from collections.abc import Hashable, Iterator, Mapping, Sequence
 from dataclasses import replace
 
-from workflows.plan.accounting.accounts import Accounting
+from workflows.plan.accounting.accounts import ChangeTracer
 from workflows.plan.accounting.warnings import doubts_to_warnings
 from workflows.plan.caused import find_new_findings, fingerprint
 from workflows.plan.changes import ClusterKey
 from workflows.plan.commit import PoolChange
 from workflows.plan.futile import find_ineffective_edits
 from workflows.plan.relevance import classify_build_problems
-from workflows.plan.rolling import Candidate, verify_rollouts
+from workflows.plan.rolling import CandidateFinding, verify_rollouts
 from workflows.plan.templates import MissingTemplate
 from workflows.verify.appliers.model import Applier
 from workflows.verify.findings import Severity, VerifyFinding
@@ -35,7 +35,7 @@ ChangesByCluster = Mapping[ClusterKey, Sequence[PoolChange]]
 
 
 def collect_findings(
-    accounting: Accounting, base_revision: str, rollouts: ChangesByCluster, missing_templates: list[MissingTemplate]
+    accounting: ChangeTracer, base_revision: str, rollouts: ChangesByCluster, missing_templates: list[MissingTemplate]
 ) -> tuple[list[VerifyFinding], int]:
     """Return the findings that concern the range, and the number of findings that are left out.
 
@@ -65,7 +65,9 @@ def collect_findings(
     return shown, len(candidate_keys - shown_keys)
 
 
-def _drop_template_duplicates(candidates: list[Candidate], templates: list[MissingTemplate]) -> Iterator[Candidate]:
+def _drop_template_duplicates(
+    candidates: list[CandidateFinding], templates: list[MissingTemplate]
+) -> Iterator[CandidateFinding]:
     """Leave out the broken references to these missing templates, which have more detailed findings of their own."""
     reported = {(template.finding.place, template.reference.kind) for template in templates}
     for candidate in candidates:
@@ -75,27 +77,27 @@ def _drop_template_duplicates(candidates: list[Candidate], templates: list[Missi
         yield candidate
 
 
-def _tree_candidates(accounting: Accounting, rollouts: ChangesByCluster) -> Iterator[Candidate]:
+def _tree_candidates(accounting: ChangeTracer, rollouts: ChangesByCluster) -> Iterator[CandidateFinding]:
     """Yield the problems of the repository as a whole, such as broken builds and pools without a gate."""
     after = accounting.machine_changes.after
     before = accounting.machine_changes.before
     yield from classify_build_problems(accounting, after, before, _rolling_appliers(after, rollouts))
 
-    changed_objects = {str(difference.item) for difference in accounting.differences}
+    changed_objects = {str(difference.latest_object) for difference in accounting.differences}
     for finding in appliers.check_unlisted_manifests(after):
-        if finding.object in changed_objects:
-            yield Candidate(finding, is_relevant=True)
+        if finding.subject in changed_objects:
+            yield CandidateFinding(finding, is_relevant=True)
     for finding in groups.check_spelling(after):
-        yield Candidate(finding, is_relevant=finding.object in changed_objects)
+        yield CandidateFinding(finding, is_relevant=finding.subject in changed_objects)
 
     # If the config file misspells a cluster's name, that cluster has no gate, and any rollout may be the one
     # affected.
     for finding in uncovered.check_cluster_names(after):
-        yield Candidate(finding, is_relevant=bool(rollouts) or finding.object in changed_objects)
+        yield CandidateFinding(finding, is_relevant=bool(rollouts) or finding.subject in changed_objects)
 
     # A pool that the gate misses is always shown. If it were shown only once it changes, that could be too late.
     for finding in gate.check_gate_coverage(after):
-        yield Candidate(finding, is_relevant=True)
+        yield CandidateFinding(finding, is_relevant=True)
 
 
 def _rolling_appliers(tree: Tree, rollouts: ChangesByCluster) -> set[Applier]:
@@ -103,32 +105,32 @@ def _rolling_appliers(tree: Tree, rollouts: ChangesByCluster) -> set[Applier]:
     # A Cluster's `realm` is the destination of its applier. Two destinations may use the same names.
     names = set()
     for cluster_key, changes in rollouts.items():
-        names.add((cluster_key.realm, cluster_key.cluster))
-        names.update((cluster_key.realm, change.pool.name) for change in changes)
+        names.add((cluster_key.destination, cluster_key.cluster_name))
+        names.update((cluster_key.destination, change.pool.name) for change in changes)
     return {
         applier
         for applier, manifest in tree.checked_objects
-        if pruned.has_machines(manifest) and (applier.destination, manifest.name) in names
+        if pruned.has_machines(manifest) and (applier.destination_cluster_id, manifest.name) in names
     }
 
 
 def _change_candidates(
     after: Tree, before: Tree, base_revision: str, rollouts: ChangesByCluster, missing_templates: list[MissingTemplate]
-) -> Iterator[Candidate]:
+) -> Iterator[CandidateFinding]:
     """Yield the findings that come from comparing the two commits."""
     for rule in CHANGE_RULES:
         if rule is pruned.check_pruned_pools:
             continue  # the plan lists those pools itself
         for finding in rule(after, before, base_revision):
-            yield Candidate(finding, is_relevant=True)
+            yield CandidateFinding(finding, is_relevant=True)
     for template in missing_templates:
         is_relevant = template.is_new or _is_needed(template, rollouts)
-        yield Candidate(template.finding, is_relevant)
+        yield CandidateFinding(template.finding, is_relevant)
     for finding in find_ineffective_edits(after, before, rollouts):
-        yield Candidate(finding, is_relevant=True)
+        yield CandidateFinding(finding, is_relevant=True)
 
 
-def _new_candidates(after: Tree, before: Tree, candidates: list[Candidate]) -> Iterator[Candidate]:
+def _new_candidates(after: Tree, before: Tree, candidates: list[CandidateFinding]) -> Iterator[CandidateFinding]:
     """Yield the new findings that are not shown already."""
     shown = {_finding_key(finding) for finding in _relevant_findings(candidates)}
     build_findings = set(check_build_errors(after))
@@ -136,8 +138,8 @@ def _new_candidates(after: Tree, before: Tree, candidates: list[Candidate]) -> I
         if _finding_key(finding) in shown:
             continue
         if finding in build_findings:  # `classify_build_problems` has kept each build error that can affect a machine
-            finding = replace(finding, level=Severity.WARNING)
-        yield Candidate(finding, is_relevant=True)
+            finding = replace(finding, severity=Severity.WARNING)
+        yield CandidateFinding(finding, is_relevant=True)
 
 
 def _is_needed(template: MissingTemplate, rollouts: ChangesByCluster) -> bool:
@@ -148,7 +150,7 @@ def _is_needed(template: MissingTemplate, rollouts: ChangesByCluster) -> bool:
     return any(change.pool.name == referrer.name for change in rollouts.get(template.cluster_key, ()))
 
 
-def _relevant_findings(candidates: list[Candidate]) -> list[VerifyFinding]:
+def _relevant_findings(candidates: list[CandidateFinding]) -> list[VerifyFinding]:
     return [candidate.finding for candidate in candidates if candidate.is_relevant]
 
 

@@ -22,7 +22,7 @@ def split_by_cluster(tree: Tree, cluster_keys: Iterable[ClusterKey]) -> Iterator
     """
     objects_by_cluster: dict[ClusterKey, list[AppliedObject]] = {}
     for applier, manifest in tree.checked_objects:
-        if has_machines(manifest) or manifest.is_a(MACHINE_HEALTH_CHECK):
+        if has_machines(manifest) or manifest.is_kind(MACHINE_HEALTH_CHECK):
             member = (applier, manifest)
             objects_by_cluster.setdefault(cluster_key_of(tree, member), []).append(member)
 
@@ -34,7 +34,7 @@ def split_by_cluster(tree: Tree, cluster_keys: Iterable[ClusterKey]) -> Iterator
 
         # A shallow copy can still resolve references in the whole repository, but rules examine only its selection.
         cluster_tree = copy(tree)
-        cluster_tree.comparisons = []
+        cluster_tree.comparison_cache = []
         cluster_tree.checked_objects = _with_dependencies(tree, members)
         cluster_tree.checked_appliers = list(dict.fromkeys(applier for applier, _ in cluster_tree.checked_objects))
         yield cluster_key, cluster_tree
@@ -57,7 +57,7 @@ def _with_dependencies(tree: Tree, members: list[AppliedObject]) -> list[Applied
 def _class_of(tree: Tree, member: AppliedObject) -> AppliedObject | None:
     """Return a Cluster's ClusterClass with its applier. None for other objects, or if the class is absent."""
     applier, manifest = member
-    if not manifest.is_a(CLUSTER):
+    if not manifest.is_kind(CLUSTER):
         return None
     cluster_class = topology.find_cluster_class(tree, applier, manifest)
     if cluster_class is None:
@@ -71,8 +71,8 @@ def _may_be_same_cluster(first: ClusterKey, second: ClusterKey) -> bool:
 
     One without a cluster name matches any cluster in its namespace.
     """
-    if first.realm != second.realm:  # they belong to different management clusters
+    if first.destination != second.destination:  # they belong to different management clusters
         return False
-    if first.cluster and second.cluster and first.cluster != second.cluster:
+    if first.cluster_name and second.cluster_name and first.cluster_name != second.cluster_name:
         return False
     return may_be_same_namespace(first.namespace, second.namespace)

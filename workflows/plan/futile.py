@@ -27,7 +27,7 @@ from workflows.verify.edits.stored import comparable_spec
 from workflows.verify.edits.values import FieldPath, find_differences, value_at
 from workflows.verify.findings import VerifyFinding, make_warning
 from workflows.verify.objects import Object, may_be_same_namespace
-from workflows.verify.rules.changes import find_template_edits, is_immutable, pair_with_earlier
+from workflows.verify.rules.changes import find_template_edits, is_immutable, pair_with_base_objects
 from workflows.verify.rules.references import (
     TEMPLATE_SPEC_PATH,
     TemplateReference,
@@ -51,7 +51,7 @@ def find_ineffective_edits(
     after: Tree, before: Tree, rollouts: Mapping[ClusterKey, Sequence[PoolChange]]
 ) -> Iterator[VerifyFinding]:
     """Yield a warning for each edit that reaches no machine, and for each rollout that changes nothing."""
-    pairs = pair_with_earlier(after, before)
+    pairs = pair_with_base_objects(after, before)
     idle_pools = []
     for pair in pairs:
         _, pool = pair.after
@@ -88,8 +88,8 @@ def _warn_of_ignored_field(pair: ObjectChange) -> Iterator[VerifyFinding]:
     _, pool = pair.after
     for consequence in pair.consequences:
         if consequence.effect is Effect.NOT_APPLIED:
-            text = f"{consequence.text} has changed, but its controller replaces no machine for that, and updates none"
-            yield make_warning(RULE, pool, pool.place(*consequence.path), text)
+            text = f"{consequence.description} has changed, but its controller replaces no machine for that, and updates none"
+            yield make_warning(RULE, pool, pool.place(*consequence.field_path), text)
             return
 
 
@@ -131,7 +131,7 @@ def _changed_paths(new: Object, old: Object) -> list[FieldPath]:
                 paths.append(("spec", *named_path))
     else:
         for field in _fields_read_at_creation(new):
-            paths += find_differences(value_at(new.plain, *field), value_at(old.plain, *field), field)
+            paths += find_differences(value_at(new.plain_data, *field), value_at(old.plain_data, *field), field)
     return paths
 
 

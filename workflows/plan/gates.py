@@ -10,7 +10,7 @@ from typing import NamedTuple
 
 from guards.shared.naming import permit_name
 from workflows.live.insight import Insight, Level
-from workflows.plan.accounting.accounts import Accounting
+from workflows.plan.accounting.accounts import ChangeTracer
 from workflows.plan.accounting.model import Doubt
 from workflows.plan.changes import ANY_CLUSTER, ClusterKey
 from workflows.verify.objects import Object
@@ -27,7 +27,7 @@ class _GateKey(NamedTuple):
     cluster: str
 
 
-def report_gate_changes(after: Tree, before: Tree, accounting: Accounting) -> Iterator[Insight]:
+def report_gate_changes(after: Tree, before: Tree, accounting: ChangeTracer) -> Iterator[Insight]:
     """Yield a notice for each new gate, and record each removed gate in `accounting` as a change of unknown effect.
 
     The removed gate may be holding outdated machines right now, which the files do not show.
@@ -49,11 +49,13 @@ def report_gate_changes(after: Tree, before: Tree, accounting: Accounting) -> It
         if new_counts[gate] < old_counts[gate]:
             binding = parts[0]
             doubt = Doubt(
-                name=f"the gate of {gate.cluster}",
+                subject_name=f"the gate of {gate.cluster}",
                 location=binding.place(),
-                text="is removed by this range: machines that it holds are then replaced without permits",
-                files=frozenset(),
-                cluster=ClusterKey(realm=ANY_CLUSTER.realm, namespace=gate.namespace, cluster=gate.cluster),
+                message="is removed by this range: machines that it holds are then replaced without permits",
+                changed_files=frozenset(),
+                cluster_key=ClusterKey(
+                    destination=ANY_CLUSTER.destination, namespace=gate.namespace, cluster_name=gate.cluster
+                ),
                 is_always_reported=True,
             )
             accounting.add_doubt(doubt, parts)

@@ -26,7 +26,7 @@ def is_control_plane_machine(item: Object) -> bool:
     return CONTROL_PLANE_LABEL in item.root.entries("metadata", "labels")
 
 
-def lost_member_notices(after: Tree, removals: Mapping[ClusterKey, Sequence[PoolReduction]]) -> Iterator[Insight]:
+def lost_etcd_member_notices(after: Tree, removals: Mapping[ClusterKey, Sequence[PoolReduction]]) -> Iterator[Insight]:
     """Report each cluster in which the commits delete control-plane Machines that no controller manages.
 
     It is a warning if one Machine is deleted and at least three remain, and otherwise an error. Nothing is reported if

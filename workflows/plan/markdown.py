@@ -8,7 +8,7 @@ from workflows.live.insight import Insight, Level
 from workflows.live.screen import LEVEL_MARKS
 from workflows.plan.model import Commits, Plan, PoolPlan, PoolRemoval
 from workflows.plan.repeats import collapse_repeated_notices, truncate_reasons
-from workflows.plan.screen import MAX_TEXT_CHARACTERS, plans_of
+from workflows.plan.screen import MAX_TEXT_CHARACTERS, list_cluster_plans
 from workflows.plan.summaries import (
     describe_pool_rollout,
     describe_removal,
@@ -24,7 +24,7 @@ MARKUP_CHARACTERS = re.compile(r"([\\`*_\[\]<>|~])")
 
 def render_markdown(document: Plan | Commits, *, files: bool = False) -> Iterator[str]:
     """Yield the lines of the comment. With `files`, it ends with a table of the changed files."""
-    plans = plans_of(document)
+    plans = list_cluster_plans(document)
     if not plans:
         yield _escape(headline_without_plans(document))
         yield ""

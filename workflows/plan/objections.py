@@ -12,12 +12,12 @@ from guards.core.rollout.rules.strategy import check_pool_strategy
 from guards.kube.access import MACHINE_DEPLOYMENT
 from guards.parameters import Scope
 from guards.shared.canary import pool_key
-from workflows.holding.gaps import Gap
+from workflows.holding.gaps import GateGap
 from workflows.live.insight import Insight, Level
 from workflows.plan import protection
 from workflows.plan.changes import ClusterKey, cluster_key_of
 from workflows.plan.commit import PoolChange, PoolReduction
-from workflows.plan.machines import MACHINE_KIND, MIN_ETCD_MEMBERS, lost_member_notices
+from workflows.plan.machines import MACHINE_KIND, MIN_ETCD_MEMBERS, lost_etcd_member_notices
 from workflows.plan.removals import deleted_pool_notices
 from workflows.plan.rolling import STRATEGY_RULE_IDS, object_name_of
 from workflows.plan.versions import delayed_worker_notices
@@ -45,8 +45,8 @@ def distinct_findings(
     distinct: dict[tuple[str, str | None, str], VerifyFinding] = {}
     for finding in findings:
         # This rule reports the same text for each pool, and the text names them all, so one finding is enough.
-        subject = None if finding.rule == "parallel-deployments" else finding.object
-        key = (finding.rule, subject, finding.text)
+        subject = None if finding.rule == "parallel-deployments" else finding.subject
+        key = (finding.rule, subject, finding.description)
         distinct.setdefault(key, _adjust_level(finding, postponed_pools, gated=all_gated))
     return list(distinct.values())
 
@@ -69,34 +69,34 @@ def _adjust_level(finding: VerifyFinding, postponed_pools: set[str], *, gated: b
     """Lower the finding to a warning if, thanks to the gate, it does not prevent the rollout."""
     # If the sync waves are in the wrong order, the gate still holds the machines. At worst, a run must be submitted.
     if gated and finding.rule == "waves":
-        return replace(finding, level=Severity.WARNING)
+        return replace(finding, severity=Severity.WARNING)
 
-    is_strategy_error = finding.level is Severity.ERROR and finding.rule in STRATEGY_RULE_IDS
-    is_deployment = finding.object.startswith(MACHINE_DEPLOYMENT.name)
+    is_strategy_error = finding.severity is Severity.ERROR and finding.rule in STRATEGY_RULE_IDS
+    is_deployment = finding.subject.startswith(MACHINE_DEPLOYMENT.name)
     if is_strategy_error and is_deployment and object_name_of(finding) in postponed_pools:
-        text = f"{finding.text}; a run rolls out the other pools, then fails"
-        return replace(finding, level=Severity.WARNING, text=text)
+        text = f"{finding.description}; a run rolls out the other pools, then fails"
+        return replace(finding, severity=Severity.WARNING, description=text)
     return finding
 
 
 def notice_from_verify_finding(finding: VerifyFinding) -> Insight:
     """Convert a finding of `verify` to a notice that begins with its file and line."""
     place = f"{finding.place.path}:{finding.place.line}"
-    is_about_file = finding.object == finding.place.path  # the full sentence would repeat the path
-    text = finding.text if is_about_file else finding.sentence
+    is_about_file = finding.subject == finding.place.path  # the full sentence would repeat the path
+    text = finding.description if is_about_file else finding.message
     message = shell.escape_non_utf8(f"{place}  {text}")
-    return Insight(level=Level(finding.level), rule=finding.rule, what=message, commands=(finding.next,))
+    return Insight(level=Level(finding.severity), rule=finding.rule, what=message, commands=(finding.next_command,))
 
 
 def removal_notices(
     after: Tree,
     before: Tree,
     removals: dict[ClusterKey, list[PoolReduction]],
-    gaps: dict[ClusterKey, list[Gap]],
+    gaps: dict[ClusterKey, list[GateGap]],
     exempt: PoolNamesByCluster,
 ) -> Iterator[Insight]:
     """Yield what is wrong with deleting these machines, and what `protect` would reject or hold."""
-    yield from lost_member_notices(after, removals)
+    yield from lost_etcd_member_notices(after, removals)
 
     yield from _protection_and_deletion_notices(after, before, removals, gaps)
 
@@ -108,13 +108,13 @@ def removal_notices(
 
 
 def _protection_and_deletion_notices(
-    after: Tree, before: Tree, removals: dict[ClusterKey, list[PoolReduction]], gaps: dict[ClusterKey, list[Gap]]
+    after: Tree, before: Tree, removals: dict[ClusterKey, list[PoolReduction]], gaps: dict[ClusterKey, list[GateGap]]
 ) -> Iterator[Insight]:
     """Yield what `protect` would reject or hold, and then the deleted pools of the clusters without a rejection."""
     admitted_removals = dict(removals)
-    for cluster_key, notices in protection.predict_from_git(after, before, removals).items():
+    for cluster_key, notices in protection.protection_notices_from_git(after, before, removals).items():
         rejections = protection.keep_rejections(notices)
-        is_gate_broken = any(gap.is_fault for gap in gaps[cluster_key])
+        is_gate_broken = any(gap.contradicts_config for gap in gaps[cluster_key])
         # A broken gate holds nothing, but the rejections come from separate policies and still apply.
         if is_gate_broken:
             yield from rejections
@@ -137,13 +137,13 @@ def _control_plane_size_errors(after: Tree, removals: dict[ClusterKey, list[Pool
             if removal.scope is not Scope.CONTROL_PLANE:
                 continue
             if removal.kind == MACHINE_KIND or removal.deletes_pool:
-                continue  # `lost_member_notices` and `deleted_pool_notices` report these
-            if removal.remaining is not None and removal.remaining < MIN_ETCD_MEMBERS:
+                continue  # `lost_etcd_member_notices` and `deleted_pool_notices` report these
+            if removal.remaining_count is not None and removal.remaining_count < MIN_ETCD_MEMBERS:
                 pool = f"{removal.kind} {removal.name}"
                 yield Insight(
                     level=Level.ERROR,
                     rule="control-plane-size",
-                    what=f"{pool}: {removal.remaining} of its machines would remain, must be 3 or more",
+                    what=f"{pool}: {removal.remaining_count} of its machines would remain, must be 3 or more",
                     impact="With fewer, etcd tolerates no failure and no rollout is possible without a spare machine.",
                 )
 
@@ -154,5 +154,5 @@ def version_upgrade_notices(changes: list[PoolChange], *, gated: bool) -> Iterat
     if Scope.CONTROL_PLANE not in upgraded_scopes:
         return
     # The topology controller upgrades its pools only after the control plane.
-    pools = [change.pool for change in changes if not change.pool.from_topology]
+    pools = [change.pool for change in changes if not change.pool.is_topology_managed]
     yield from delayed_worker_notices(filter(needs_stable_control_plane, pools), gated=gated)

@@ -13,5 +13,5 @@ def is_order_predictable(pool: Pool, outdated_machines: tuple[Machine, ...]) -> 
         return True
 
     # The machines of one MachineSet are all outdated for the same reasons.
-    distinct_reasons = {machine.outdated for machine in outdated_machines}
+    distinct_reasons = {machine.outdated_reasons for machine in outdated_machines}
     return len(distinct_reasons) <= 1

@@ -4,7 +4,7 @@ A broken kustomization of some application must not fail the plan of a cluster u
 the cluster must. An applier (an Application, a Flux object or a folder) is relevant if it applies Cluster API objects,
 hosts or the gate. So are its suppliers: the appliers that it depends on, or that apply its manifest or its inputs.
 
-Each problem of the later tree (`after`) becomes a `Candidate`, by the first case that fits:
+Each problem of the later tree (`after`) becomes a `CandidateFinding`, by the first case that fits:
 
 1. It concerns the range, so the plan shows it as it is. Examples are a new error in a relevant applier, and a syntax
    error in a changed file that may define a machine.
@@ -18,8 +18,8 @@ from collections.abc import Collection, Iterator
 from dataclasses import dataclass, replace
 
 from workflows.manifests.kustomize import FILE_NAMES
-from workflows.plan.accounting.accounts import Accounting
-from workflows.plan.accounting.kinds import Role, role_of
+from workflows.plan.accounting.accounts import ChangeTracer
+from workflows.plan.accounting.kinds import Role, classify_resource
 from workflows.plan.caused import fingerprint
 from workflows.plan.relevant_appliers import (
     find_relevant_appliers,
@@ -27,7 +27,7 @@ from workflows.plan.relevant_appliers import (
     is_relevant_object,
     may_be_relevant_file,
 )
-from workflows.plan.rolling import Candidate
+from workflows.plan.rolling import CandidateFinding
 from workflows.verify.appliers.model import Applier
 from workflows.verify.findings import Severity, VerifyFinding
 from workflows.verify.judge import check_build_errors
@@ -46,8 +46,8 @@ class _Reach:
 
 
 def classify_build_problems(
-    accounting: Accounting, after: Tree, before: Tree, rolling_appliers: Collection[Applier]
-) -> Iterator[Candidate]:
+    accounting: ChangeTracer, after: Tree, before: Tree, rolling_appliers: Collection[Applier]
+) -> Iterator[CandidateFinding]:
     """Yield each build and parse problem, with whether the range causes or needs it.
 
     `accounting` holds the objects, files and appliers that the range changes.
@@ -59,30 +59,30 @@ def classify_build_problems(
 
     reach = _find_reach(accounting, after, before, rolling_appliers)
     range_problems = set(_applier_problems(after, before, reach))
-    range_problems.update(_relevant_parse_problems(after, before, accounting.commits.changed_files))
+    range_problems.update(_relevant_parse_problems(after, before, accounting.git_range.changed_files))
     supplier_errors = set(_errors_of_suppliers(after, reach.appliers)) if reach.needs_suppliers else set()
 
     for problem in problems:
         if problem in range_problems:
-            yield Candidate(problem, is_relevant=True)
+            yield CandidateFinding(problem, is_relevant=True)
         elif problem in supplier_errors:  # an old error there neither starts nor stops this rollout
-            yield Candidate(replace(problem, level=Severity.WARNING), is_relevant=True)
+            yield CandidateFinding(replace(problem, severity=Severity.WARNING), is_relevant=True)
         else:
-            yield Candidate(problem, is_relevant=False)
+            yield CandidateFinding(problem, is_relevant=False)
 
 
-def _find_reach(accounting: Accounting, after: Tree, before: Tree, rolling_appliers: Collection[Applier]) -> _Reach:
-    changes = [change for change in accounting.differences if role_of(change.item) is Role.MACHINE]
-    changed_paths = [change.item.path for change in changes if change.after]
+def _find_reach(accounting: ChangeTracer, after: Tree, before: Tree, rolling_appliers: Collection[Applier]) -> _Reach:
+    changes = [change for change in accounting.differences if classify_resource(change.latest_object) is Role.MACHINE]
+    changed_paths = [change.latest_object.file_path for change in changes if change.after]
     unlisted_files = [path for path in changed_paths if path not in after.used_files]
     relevance = find_relevant_appliers(after, before, unlisted_files)
 
-    rolling_labels = {applier.label for applier in rolling_appliers}
-    edited_labels = {change.applier.label for change in changes}
+    rolling_labels = {applier.display_name for applier in rolling_appliers}
+    edited_labels = {change.applier.display_name for change in changes}
     return _Reach(
-        appliers=[applier for applier in after.checked_appliers if applier.label in relevance.all_labels],
+        appliers=[applier for applier in after.checked_appliers if applier.display_name in relevance.all_labels],
         labels_with_machine_changes=(rolling_labels | edited_labels) & relevance.direct_labels,
-        labels_with_file_changes=accounting.changed_appliers,
+        labels_with_file_changes=accounting.changed_applier_labels,
         needs_suppliers=bool(rolling_appliers or unlisted_files),
     )
 
@@ -96,15 +96,15 @@ def _applier_problems(after: Tree, before: Tree, reach: _Reach) -> Iterator[Veri
     old_problems = {fingerprint(problem) for problem in check_build_errors(before)}
     # A source that could not be read before the range either, such as a remote base, is no news. It is matched by
     # its text, because its applier may have been renamed.
-    old_unread_texts = {problem.text for problem in old_problems if problem.rule == "unread"}
+    old_unread_texts = {problem.message for problem in old_problems if problem.rule == "unread"}
     for applier in reach.appliers:
-        changes_machines = applier.label in reach.labels_with_machine_changes
-        is_changed = changes_machines or applier.label in reach.labels_with_file_changes
+        changes_machines = applier.display_name in reach.labels_with_machine_changes
+        is_changed = changes_machines or applier.display_name in reach.labels_with_file_changes
         for problem in _problems_of(after, applier):
-            if problem.level is Severity.ERROR:
+            if problem.severity is Severity.ERROR:
                 if is_changed or fingerprint(problem) not in old_problems:
                     yield problem
-            elif changes_machines and fingerprint(problem).text not in old_unread_texts:
+            elif changes_machines and fingerprint(problem).message not in old_unread_texts:
                 yield problem
 
 
@@ -113,29 +113,32 @@ def _errors_of_suppliers(tree: Tree, appliers: list[Applier]) -> Iterator[Verify
         if any(has_machines(resource) for resource in applier.objects):
             continue  # an applier with pools of its own is not a mere supplier
         for problem in _problems_of(tree, applier):
-            if problem.level is Severity.ERROR:
+            if problem.severity is Severity.ERROR:
                 yield problem
 
 
 def _problems_of(tree: Tree, applier: Applier) -> Iterator[VerifyFinding]:
-    yield from applier.problems
-    is_plain_folder = applier.label.startswith("folder ")
+    yield from applier.findings
+    is_plain_folder = applier.display_name.startswith("folder ")
     if not is_plain_folder:  # the files of a plain folder are not known to be applied together
-        for path in applier.files:
-            yield from tree.sources.problems.get(path, ())
+        for path in applier.file_paths:
+            yield from tree.document_cache.findings_by_path.get(path, ())
 
 
 def _relevant_parse_problems(after: Tree, before: Tree, changed: Collection[str]) -> Iterator[VerifyFinding]:
     """Yield the syntax errors of the changed files that may define or patch a relevant object."""
-    for path, problems in after.sources.problems.items():
+    for path, problems in after.document_cache.findings_by_path.items():
         if path not in changed:
             continue
         # A kustomization or an applier may bring or patch any object.
-        text = after.sources.text(path) or ""
+        text = after.document_cache.read_text(path) or ""
         may_affect_any_object = os.path.basename(path) in FILE_NAMES or APPLIER_KIND_PATTERN.search(text)
         if may_affect_any_object or may_be_relevant_file(after, path) or _has_relevant_objects(before, path):
             yield from problems
 
 
 def _has_relevant_objects(tree: Tree, path: str) -> bool:
-    return any(is_relevant_object(resource) or is_host_inventory(resource) for resource in tree.sources.objects(path))
+    return any(
+        is_relevant_object(resource) or is_host_inventory(resource)
+        for resource in tree.document_cache.read_objects(path)
+    )

@@ -20,7 +20,7 @@ from dataclasses import dataclass
 
 from guards.kube.access import CLUSTER, SIDERO_GROUP
 from workflows.verify.appliers.model import Applier
-from workflows.verify.inputs import find_referenced_objects, is_incomplete, read_applier_inputs
+from workflows.verify.inputs import find_referenced_objects, may_have_unread_manifests, read_applier_inputs
 from workflows.verify.objects import Object
 from workflows.verify.rules.appliers import TOOL_NAME
 from workflows.verify.rules.references import list_secret_names
@@ -54,9 +54,9 @@ def find_relevant_appliers(after: Tree, before: Tree, unlisted_files: Collection
     for tree in (after, before):
         for applier in tree.checked_appliers:
             if _may_apply_relevant_objects(tree, applier):
-                direct.add(applier.label)
+                direct.add(applier.display_name)
             elif any(is_host_inventory(resource) for resource in applier.objects):
-                indirect.add(applier.label)
+                indirect.add(applier.display_name)
 
     labels = direct | indirect
     all_labels = _with_suppliers(after, labels) | _with_suppliers(before, labels)
@@ -73,10 +73,10 @@ def _secret_and_unlisted_appliers(after: Tree, unlisted_files: Collection[str]) 
 
     labels = set()
     for applier in after.checked_appliers:
-        applies_secret = bool(applier.files & secret_files)
-        is_above_unlisted_file = any(build.folders & parent_folders for build in applier.builds)
+        applies_secret = bool(applier.file_paths & secret_files)
+        is_above_unlisted_file = any(build.kustomize_folders & parent_folders for build in applier.builds)
         if applies_secret or is_above_unlisted_file:
-            labels.add(applier.label)
+            labels.add(applier.display_name)
     return labels
 
 
@@ -86,13 +86,13 @@ def _secret_files(tree: Tree) -> set[str]:
     for _, resource in tree.checked_objects:
         if is_relevant_object(resource):
             names.update(list_secret_names(resource))
-    return {resource.path for resource in tree.raw_objects if resource.kind == "Secret" and resource.name in names}
+    return {resource.file_path for resource in tree.raw_objects if resource.kind == "Secret" and resource.name in names}
 
 
 def _may_apply_relevant_objects(tree: Tree, applier: Applier) -> bool:
     """Return whether the applier has a relevant object, or an unrendered or broken file that seems to have one."""
-    unparsed = tree.sources.problems.keys() & applier.files
-    if is_incomplete(applier):
+    unparsed = tree.document_cache.findings_by_path.keys() & applier.file_paths
+    if may_have_unread_manifests(applier):
         _, texts = read_applier_inputs(tree, applier)
         if any(_CLUSTER_API_MANIFEST.search(text or "") for text in texts.values()):
             return True
@@ -113,7 +113,7 @@ def is_host_inventory(resource: Object) -> bool:
 
 def may_be_relevant_file(tree: Tree, path: str) -> bool:
     """Return whether a file that does not parse may have a Cluster API object. True if it is unreadable."""
-    text = tree.sources.text(path)
+    text = tree.document_cache.read_text(path)
     if text is None:
         return False
     is_unreadable = not text
@@ -132,13 +132,13 @@ def _with_suppliers(tree: Tree, labels: set[str]) -> set[str]:
 
 def _suppliers(tree: Tree, labels: set[str]) -> Iterator[str]:
     """Yield the appliers on which one of these depends, or that read its manifest or an object that it names."""
-    consumers = [applier for applier in tree.checked_appliers if applier.label in labels]
+    consumers = [applier for applier in tree.checked_appliers if applier.display_name in labels]
     manifests = [applier.manifest for applier in consumers if applier.manifest]
     files = set()
     dependencies = set()
     for manifest in manifests:
-        files.add(manifest.path)
-        files.update(resource.path for resource in find_referenced_objects(tree, manifest))
+        files.add(manifest.file_path)
+        files.update(resource.file_path for resource in find_referenced_objects(tree, manifest))
         for dependency in manifest.root.items("spec", "dependsOn"):
             dependencies.add((manifest.kind, dependency.text("name")))
 
@@ -146,5 +146,5 @@ def _suppliers(tree: Tree, labels: set[str]) -> Iterator[str]:
         is_dependency = False
         if applier.manifest:
             is_dependency = (applier.manifest.kind, applier.manifest.name) in dependencies
-        if is_dependency or applier.files & files:
-            yield applier.label
+        if is_dependency or applier.file_paths & files:
+            yield applier.display_name

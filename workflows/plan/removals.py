@@ -28,7 +28,7 @@ from workflows.verify.appliers.model import Applier
 from workflows.verify.appliers.pruning import PruneOutcome, predict_pruning
 from workflows.verify.objects import AUTOSCALER_PREFIX, Object, group_pairs
 from workflows.verify.rules import pruned, teardown, topology
-from workflows.verify.rules.changes import pair_with_earlier
+from workflows.verify.rules.changes import pair_with_base_objects
 from workflows.verify.rules.losses import find_teardowns
 from workflows.verify.tree import Tree
 from workflows.yamls.located import YamlNode
@@ -59,7 +59,7 @@ class _DeclaredPool(NamedTuple):
             name=self.name,
             scope=self.scope,
             machine_count=self.replicas,
-            remaining=remaining,
+            remaining_count=remaining,
             reason=reason,
         )
 
@@ -112,14 +112,14 @@ def advice_to_keep_pool(reduction: PoolReduction) -> str:
 
 def _scale_downs(after: Tree, before: Tree) -> Iterator[tuple[ClusterKey, PoolReduction]]:
     """Yield the pools that shrink or leave a topology, among the manifests that both commits have."""
-    for (applier, new), (_, old) in pair_with_earlier(after, before):
+    for (applier, new), (_, old) in pair_with_base_objects(after, before):
         if not pruned.has_machines(new):
             continue
         new_pools = _declared_pools(new)
         for key, old_pool in _declared_pools(old).items():
             if reduction := _scale_down(new, new_pools.get(key), old_pool):
                 cluster_key = cluster_key_of(after, (applier, new))
-                yield cluster_key, replace(reduction, from_topology=new.is_a(CLUSTER))
+                yield cluster_key, replace(reduction, is_from_topology=new.is_kind(CLUSTER))
 
 
 def _scale_down(manifest: Object, new: _DeclaredPool | None, old: _DeclaredPool) -> PoolReduction | None:
@@ -146,12 +146,12 @@ def _dropped_pools(
 
     def drops_cluster(entry: tuple[Applier, Object, Object | None]) -> bool:
         _applier, manifest, _pruner = entry
-        return manifest.is_a(CLUSTER)
+        return manifest.is_kind(CLUSTER)
 
     dropped = pruned.find_dropped_pools(after, before)
     for applier, manifest, pruner in sorted(dropped, key=drops_cluster):
         cluster_key = cluster_key_of(before, (applier, manifest))
-        is_cluster = manifest.is_a(CLUSTER)
+        is_cluster = manifest.is_kind(CLUSTER)
         if pruned.is_deleted_automatically(applier, manifest, pruner):
             reason = _why_deleted(applier, manifest, pruner)
             pools = pools_by_cluster[cluster_key] if is_cluster else _declared_pools(manifest)
@@ -173,7 +173,7 @@ def _why_deleted(applier: Applier, manifest: Object, pruner: Object | None) -> s
 def _why_kept(applier: Applier, manifest: Object, pruner: Object | None) -> str:
     reason = f"{manifest} is no longer applied, and {pruner or 'its applier'} does not prune it"
     is_argo_cd = pruner is not None and pruner.kind == "Application"
-    is_kept_by_owner = is_argo_cd and not manifest.is_a(CLUSTER)
+    is_kept_by_owner = is_argo_cd and not manifest.is_kind(CLUSTER)
     if is_kept_by_owner and predict_pruning(manifest, applier.manifest, pruner) is not PruneOutcome.KEPT:
         reason += ", because Argo CD prunes nothing that has an owner, and its Cluster owns it"
     return f"{reason}: its machines stay until it is deleted"
@@ -184,14 +184,14 @@ def _torn_down_pools(
 ) -> Iterator[tuple[ClusterKey, PoolReduction]]:
     """Yield each pool that goes with its Namespace or one of its CRDs, or together with its protection."""
     for cause in find_teardowns(after, before):
-        if cause.outcome is not PruneOutcome.DELETED:
+        if cause.prune_outcome is not PruneOutcome.DELETED:
             continue
-        reason = f"{cause.item} is no longer applied: all its machines are deleted at once if it is pruned"
+        reason = f"{cause.removed_object} is no longer applied: all its machines are deleted at once if it is pruned"
         for applier, manifest in cause.lost_objects:
             if not pruned.has_machines(manifest):
                 continue
             cluster_key = cluster_key_of(before, (applier, manifest))
-            pools = pools_by_cluster[cluster_key] if manifest.is_a(CLUSTER) else _declared_pools(manifest)
+            pools = pools_by_cluster[cluster_key] if manifest.is_kind(CLUSTER) else _declared_pools(manifest)
             for pool in pools.values():
                 yield cluster_key, replace(pool.deletion(reason), is_teardown=True)
 
@@ -207,7 +207,7 @@ def _pools_by_cluster(tree: Tree) -> dict[ClusterKey, PoolsByKey]:
 
 def _declared_pools(manifest: Object) -> PoolsByKey:
     """Return the pools that an object defines: itself, or those in a Cluster's topology."""
-    if manifest.is_a(CLUSTER):
+    if manifest.is_kind(CLUSTER):
         return {(pool.kind, pool.name): pool for pool in _topology_pools(manifest)}
 
     is_control_plane = manifest.group == CONTROL_PLANE_GROUP or is_control_plane_machine(manifest)
@@ -230,7 +230,7 @@ def _topology_pools(cluster: Object) -> Iterator[_DeclaredPool]:
 
 
 def _autoscaler_maximum(manifest: Object) -> YamlNode | None:
-    return manifest.annotation(f"{AUTOSCALER_PREFIX}-max-size")
+    return manifest.annotation_node(f"{AUTOSCALER_PREFIX}-max-size")
 
 
 def _parse_count(node: YamlNode | None, default: int | None = None) -> int | None:

@@ -42,14 +42,14 @@ STRATEGY_RULE_IDS = ("strategy", "max-surge", "max-unavailable", "control-plane-
 """IDs of the rollout strategy rules, which are ignored for a pool that replaces no machines."""
 
 
-class Candidate(NamedTuple):
+class CandidateFinding(NamedTuple):
     """A finding of `verify`. A plan shows it if it is relevant to the range, and otherwise only counts it."""
 
     finding: VerifyFinding
     is_relevant: bool
 
 
-def verify_rollouts(after: Tree, rollouts: Mapping[ClusterKey, Sequence[PoolChange]]) -> Iterator[Candidate]:
+def verify_rollouts(after: Tree, rollouts: Mapping[ClusterKey, Sequence[PoolChange]]) -> Iterator[CandidateFinding]:
     """Yield each finding about a cluster that rolls out, with whether the rollout needs it fixed."""
     for cluster_key, cluster_tree in split_by_cluster(after, rollouts):
         rolling_pools = {change.pool.name for change in rollouts[cluster_key]}
@@ -64,10 +64,10 @@ def verify_rollouts(after: Tree, rollouts: Mapping[ClusterKey, Sequence[PoolChan
             for finding in rule(cluster_tree):
                 is_rolling_pool = object_name_of(finding) in rolling_pools
                 is_unused_strategy = finding.rule in STRATEGY_RULE_IDS and not is_rolling_pool
-                is_idle = finding.object in idle_objects and rule is not health.check_sync_deadlock
+                is_idle = finding.subject in idle_objects and rule is not health.check_sync_deadlock
                 is_unused_wave = rule is waves.check_apply_order and not has_runs  # sync waves matter only to a run
                 is_irrelevant = is_unused_strategy or is_idle or is_unused_wave
-                yield Candidate(finding, is_relevant=not is_irrelevant)
+                yield CandidateFinding(finding, is_relevant=not is_irrelevant)
 
 
 def _has_runs(tree: Tree, cluster_key: ClusterKey, cluster_tree: Tree) -> bool:
@@ -88,7 +88,7 @@ def _idle_objects(cluster_tree: Tree, rolling_pools: Collection[str]) -> set[str
             continue
         names = {str(manifest)}
         for _, target in references.resolve_references(cluster_tree, applier, manifest):
-            if not target.is_a(CLUSTER):
+            if not target.is_kind(CLUSTER):
                 names.add(str(target))
         if manifest.name in rolling_pools:
             needed_objects |= names
@@ -99,7 +99,7 @@ def _idle_objects(cluster_tree: Tree, rolling_pools: Collection[str]) -> set[str
 
 def object_name_of(finding: VerifyFinding) -> str:
     """Return the name of the finding's object: `workers` for `MachineDeployment default/workers`."""
-    return re.split("[ /]", finding.object)[-1]
+    return re.split("[ /]", finding.subject)[-1]
 
 
 def _changes_minor_version(change: PoolChange) -> bool:

@@ -9,7 +9,7 @@ from textwrap import wrap
 
 from guards.core.wording import format_count
 from guards.shared.text import printable
-from workflows.live.screen import StyledLine, insight_lines
+from workflows.live.screen import StyledLine, render_notice
 from workflows.plan.model import Commits, Plan, PoolPlan, PoolRemoval
 from workflows.plan.repeats import collapse_repeated_notices, truncate_reasons
 from workflows.plan.summaries import (
@@ -44,9 +44,9 @@ def render_plan(document: Plan | Commits, width: int, *, files: bool = False) ->
 
 def _blocks(document: Plan | Commits, width: int) -> Iterator[Iterator[StyledLine]]:
     """Yield the paragraphs of the output: each cluster's header and pools, and then the notices."""
-    if not plans_of(document):
+    if not list_cluster_plans(document):
         yield _wrap(headline_without_plans(document), width)
-    for plan in plans_of(document):
+    for plan in list_cluster_plans(document):
         yield _header_lines(plan, width)
         for pool in plan.pools:
             yield _pool_lines(pool, width)
@@ -55,7 +55,7 @@ def _blocks(document: Plan | Commits, width: int) -> Iterator[Iterator[StyledLin
 
     now = document.looked_at if isinstance(document, Plan) else None
     for insight in collapse_repeated_notices(document):
-        yield insight_lines(insight, now, width)
+        yield render_notice(insight, now, width)
 
 
 def _file_lines(document: Plan | Commits, width: int) -> Iterator[StyledLine]:
@@ -65,15 +65,15 @@ def _file_lines(document: Plan | Commits, width: int) -> Iterator[StyledLine]:
         yield from _wrap(f"  {file.status:<10}  {file.path}: {file.why}", width, style)
 
 
-def plans_of(document: Plan | Commits) -> tuple[Plan, ...]:
+def list_cluster_plans(document: Plan | Commits) -> tuple[Plan, ...]:
     return document.clusters if isinstance(document, Commits) else (document,)
 
 
-def format_names(document: Plan | Commits) -> str:
+def format_replacement_order(document: Plan | Commits) -> str:
     """Return the machine names in replacement order, one per line, or the pool names if no cluster was queried."""
     replaced = []
     shrunk = []
-    for plan in plans_of(document):
+    for plan in list_cluster_plans(document):
         for pool in plan.pools:
             if pool.machines:
                 replaced += [machine.name for machine in pool.machines]

@@ -14,7 +14,7 @@ from guards.shared.check_specs import ObjectCheck
 from guards.shared.durations import format_duration
 from guards.shared.storage import Disks, StorageEntry, parse_storage
 from guards.shared.workload_access import AccessRule
-from guards.storage.profile import STEP_READ_GRANTS, Profile, profile_of
+from guards.storage.profile import STEP_READ_GRANTS, StorageProfile, load_storage_profile
 from workflows.live.feature_gates import DEPLOYMENT, IN_PLACE_DRAIN_WARNING, IN_PLACE_FEATURE, has_feature_gate
 from workflows.live.insight import Insight, Level
 from workflows.site.storage_expansion import storage_entry_checks
@@ -59,36 +59,36 @@ def _in_place_unknown(reason: str) -> Insight:
 
 def _describe_entry(entry: StorageEntry) -> Iterator[str]:
     """Yield a summary of the entry, and a line each for its checks, steps, waivers and permissions."""
-    profile = profile_of(entry)
+    profile = load_storage_profile(entry)
     checks = storage_entry_checks(entry)
     yield _summarize_entry(entry, profile)
 
     reads = [_read_grant(check.source) for check in checks if isinstance(check.source, ObjectCheck)]
-    reads += profile.reads
+    reads += profile.read_access_rules
     if profile.steps:
         reads += STEP_READ_GRANTS
 
     sections = {
         "checks": [f"{check.name} for {_format_seconds(check.stable_seconds)}" for check in checks],
         "steps": [f"{phase}: {step.summary}" for phase, step in profile.steps.items()],
-        "waivers": list(profile.waivers),
+        "waivers": list(profile.pdb_waivers),
         "permissions to read": _describe_permissions(reads),
-        "permissions to change": _describe_permissions(profile.changes),
+        "permissions to change": _describe_permissions(profile.write_access_rules),
     }
     for title, lines in sections.items():
         if lines:
             yield f"{title}: {'; '.join(lines)}"
 
 
-def _summarize_entry(entry: StorageEntry, profile: Profile) -> str:
+def _summarize_entry(entry: StorageEntry, profile: StorageProfile) -> str:
     namespaces = f"namespace {entry.namespace}" if entry.namespace else "all namespaces"
-    if entry.disks is Disks.WIPED and profile.changes_anything:
+    if entry.disks is Disks.WIPED and profile.needs_write_access:
         fate = f"discarded after {_format_seconds(entry.grace_seconds)}"
     else:
         fate = "never discarded"
     summary = f"{namespaces}, disks {entry.disks}, copies are {fate}"
-    if profile.tested:
-        summary += f"; {profile.tested}"
+    if profile.testing_caveat:
+        summary += f"; {profile.testing_caveat}"
     return summary
 
 

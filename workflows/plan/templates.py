@@ -23,10 +23,10 @@ from workflows.plan.changes import ClusterKey, cluster_key_of
 from workflows.plan.enforced import read_list_parameter
 from workflows.verify.appliers.model import Applier
 from workflows.verify.findings import Severity, VerifyFinding, make_error
-from workflows.verify.inputs import is_incomplete
+from workflows.verify.inputs import may_have_unread_manifests
 from workflows.verify.objects import Object, may_be_same_namespace
 from workflows.verify.rules import topology
-from workflows.verify.rules.changes import pair_with_earlier
+from workflows.verify.rules.changes import pair_with_base_objects
 from workflows.verify.rules.pruned import has_machines
 from workflows.verify.rules.references import TemplateReference, list_references, report_unchecked_reference
 from workflows.verify.tree import CLUSTERCTL_VARIABLE, Tree
@@ -66,7 +66,7 @@ def find_missing_templates(
     """
     # Several appliers can apply one manifest, so the key identifies both.
     old_versions = {}
-    for (applier, manifest), old_version in pair_with_earlier(after, before):
+    for (applier, manifest), old_version in pair_with_base_objects(after, before):
         old_versions[id(applier), id(manifest)] = old_version
 
     for applier, manifest in after.checked_objects:
@@ -104,7 +104,7 @@ def _apply_waiver(
 ) -> VerifyFinding:
     """Lower the finding to a warning if the cluster's `waive` parameter covers this template."""
     if is_waived(read_list_parameter(tree, cluster_key, "waive"), RULE, reference.name):
-        return replace(finding, level=Severity.WARNING, text=f"waived: {finding.text}")
+        return replace(finding, severity=Severity.WARNING, description=f"waived: {finding.description}")
     return finding
 
 
@@ -140,13 +140,13 @@ def _template_references(tree: Tree, applier: Applier, manifest: Object) -> list
 
     If the manifest is a Cluster, return the template references in its ClusterClass.
     """
-    source = topology.find_cluster_class(tree, applier, manifest) if manifest.is_a(CLUSTER) else manifest
+    source = topology.find_cluster_class(tree, applier, manifest) if manifest.is_kind(CLUSTER) else manifest
     if source is None:
         return []
     templates = []
     for reference in list_references(source):
         if reference.kind != CLUSTER.name:
-            templates.append(replace(reference, namespace=reference.namespace or applier.namespace))
+            templates.append(replace(reference, namespace=reference.namespace or applier.default_namespace))
     return templates
 
 
@@ -172,7 +172,7 @@ def _is_certainly_missing(
             former_identities.add(former_applier.identity)
 
     former_appliers = [other for other in tree.appliers if other.identity in former_identities]
-    if is_incomplete(applier) or any(is_incomplete(other) for other in former_appliers):
+    if may_have_unread_manifests(applier) or any(may_have_unread_manifests(other) for other in former_appliers):
         return False
     if former_identities:  # this repository applied the template's predecessor
         return True

@@ -14,8 +14,8 @@ from workflows.verify.commits import Commit
 from workflows.verify.files import FileReader, FilteredFiles, Worktree, is_source_file, matches_any_pattern, paths_below
 from workflows.verify.git import Repository
 from workflows.verify.loading import load_tree
-from workflows.verify.settings import BadSettings, Settings, read_settings
-from workflows.verify.sources import Sources
+from workflows.verify.settings import BadSettings, VerifySettings, read_settings
+from workflows.verify.sources import DocumentCache
 from workflows.verify.tree import Tree
 
 
@@ -28,7 +28,7 @@ class _TreePaths:
     base: Commit
 
     def path_of(self, name: str) -> str:
-        inside = os.path.relpath(f"{self.repository.top}/{name}", os.path.realpath(self.folder))
+        inside = os.path.relpath(f"{self.repository.root_path}/{name}", os.path.realpath(self.folder))
         return os.path.normpath(f"{self.folder}/{inside}")
 
     def names_by_path(self, names: Iterable[str]) -> dict[str, str]:
@@ -39,7 +39,7 @@ class _TreePaths:
         return {self.path_of(alias): self.path_of(name) for alias, name in aliases}
 
     def earlier_files(self) -> dict[str, str]:
-        return self.names_by_path(self.base.list_names())
+        return self.names_by_path(self.base.list_file_names())
 
 
 @dataclass(frozen=True, slots=True)
@@ -47,7 +47,7 @@ class _UnrelatedPaths:
     """The paths that both commits list as unrelated. If one sufficed, a pull request could hide its own changes."""
 
     folder: str
-    settings_at_both_ends: tuple[Settings, Settings]
+    settings_at_both_ends: tuple[VerifySettings, VerifySettings]
     extra_patterns: tuple[str, ...]
 
     def contains(self, path: str) -> bool:
@@ -58,7 +58,7 @@ class _UnrelatedPaths:
 
 
 @contextmanager
-def open_range(
+def open_git_range(
     folder: str, commits: str, helm: str | None = None, unrelated: tuple[str, ...] = ()
 ) -> Iterator[GitRange]:
     """Yield the repository's manifests after and before the git range `commits`, and the files that differ.
@@ -78,33 +78,33 @@ def _load_range(
 ) -> GitRange:
     """Load the trees at both ends of the range, and list the files in which they differ."""
     tip, base = _resolve_range(repository, commits)
-    new_files: FileReader = tip or Worktree(repository.top)
+    new_files: FileReader = tip or Worktree(repository.root_path)
     new_settings = read_settings(new_files, folder)
     old_settings = _earlier_settings(base, folder)
 
     # Both ends exclude the same paths, so that a new exclusion does not look like a deletion.
-    new_sources = Sources(FilteredFiles(new_files, folder, new_settings.exclude, repository.is_trackable))
+    new_sources = DocumentCache(FilteredFiles(new_files, folder, new_settings.exclude, repository.is_trackable))
     # The earlier tree reuses what the later one has parsed, for each file that is the same in both.
-    is_unchanged = partial(base.is_same_in, tip) if tip else base.is_same
+    is_unchanged = partial(base.is_same_in_commit, tip) if tip else base.is_same_in_worktree
     old_files = FilteredFiles(base, folder, new_settings.exclude)
-    old_sources = Sources(old_files, new_sources, is_unchanged)
+    old_sources = DocumentCache(old_files, new_sources, is_unchanged)
 
-    remotes = repository.remotes()
-    after = load_tree(new_sources, folder, repository.top, remotes, helm)
-    before = load_tree(old_sources, folder, repository.top, remotes, helm)
+    remotes = repository.remote_urls()
+    after = load_tree(new_sources, folder, repository.root_path, remotes, helm)
+    before = load_tree(old_sources, folder, repository.root_path, remotes, helm)
     if tip is None:  # the working tree can have files that git ignores, or encrypts when they are committed
-        after.is_plaintext = repository.stores_plaintext
+        after.stores_plaintext = repository.stores_plaintext
         after.is_trackable = repository.is_trackable
 
     paths = _TreePaths(repository, folder, base)
-    changed_names = base.find_changed_names(tip)
+    changed_names = base.find_changed_file_names(tip)
     return GitRange(
         after=after,
         before=before,
         changed_files=paths.names_by_path(sorted(changed_names)),
-        aliases=paths.aliases_of(changed_names),
+        symlink_targets=paths.aliases_of(changed_names),
         is_listed_as_unrelated=_UnrelatedPaths(folder, (new_settings, old_settings), unrelated).contains,
-        earlier_files=paths.earlier_files,
+        list_base_files=paths.earlier_files,
     )
 
 
@@ -127,10 +127,10 @@ def _end_revision(commits: str) -> str:
     return until.removeprefix(".") or "HEAD"
 
 
-def _earlier_settings(before: Commit, folder: str) -> Settings:
+def _earlier_settings(before: Commit, folder: str) -> VerifySettings:
     with suppress(BadSettings):  # a range that repairs a broken settings file must not fail on the old one
         return read_settings(before, folder)
-    return Settings()
+    return VerifySettings()
 
 
 def _symlink_aliases(links: dict[str, str], names: set[str]) -> Iterator[tuple[str, str]]:
@@ -149,12 +149,12 @@ def find_uncommitted_manifests(folder: str, commits: str, after: Tree) -> list[s
     if repository.resolve_commit(_end_revision(commits)) != repository.resolve_commit("HEAD"):
         return []
 
-    known_paths = (*after.paths, *after.chart_templates, *after.used_files)
+    known_paths = (*after.paths, *after.chart_template_paths, *after.used_files)
     manifests = {repository.relative_path(path) for path in known_paths}
-    on_disk = Sources(Worktree(repository.top))
+    on_disk = DocumentCache(Worktree(repository.root_path))
     uncommitted = repository.list_changed_files("HEAD") | repository.list_untracked_files()
     dirty_files = paths_below(repository.relative_path(folder), sorted(uncommitted))
     for name in dirty_files:
-        if is_source_file(name) and on_disk.is_manifest(f"{repository.top}/{name}"):
+        if is_source_file(name) and on_disk.is_manifest(f"{repository.root_path}/{name}"):
             manifests.add(name)
     return [name for name in dirty_files if name in manifests]

@@ -39,21 +39,21 @@ _ANY_LABELS = ""
 class ControlPlaneWorkloads:
     """What runs on the control-plane Nodes of one cluster."""
 
-    applications: tuple[str, ...] = ()
+    workload_names: tuple[str, ...] = ()
     """Each as `Kind NAMESPACE/NAME`. Those with a volume claim come first."""
     is_schedulable: bool = False
     """Whether one of the Nodes has no taint that keeps applications away."""
-    error: str = ""
+    read_error: str = ""
     """Why the Nodes or their pods could not be read."""
 
     @property
-    def warning(self) -> str:
+    def warning_message(self) -> str:
         """What the missing drain means for this cluster. Empty if it is known to be harmless."""
-        if self.error:
-            return f"{NO_DRAIN_MESSAGE}, and their pods could not be read: {self.error}"
-        if self.applications:
-            count = format_count(len(self.applications), "application")
-            return f"{NO_DRAIN_MESSAGE}, so {count} would stop abruptly: {', '.join(self.applications)}"
+        if self.read_error:
+            return f"{NO_DRAIN_MESSAGE}, and their pods could not be read: {self.read_error}"
+        if self.workload_names:
+            count = format_count(len(self.workload_names), "application")
+            return f"{NO_DRAIN_MESSAGE}, so {count} would stop abruptly: {', '.join(self.workload_names)}"
         if self.is_schedulable:
             return (
                 f"{NO_DRAIN_MESSAGE}. They run no application now, but one that is scheduled there would stop abruptly"
@@ -75,13 +75,13 @@ def undrained_node_notices(management: Client, preview: RunPreview) -> Iterator[
     if not any(deletes_nodes_at_once(pool) and is_outdated(snapshot, pool) for pool in control_planes):
         return
 
-    secrets = make_secret_reader(management, preview.situation.namespace)
+    secrets = make_secret_reader(management, preview.situation.run_namespace)
     workload_cluster = WorkloadCluster(snapshot.cluster.namespace, snapshot.cluster.name, secrets)
-    workloads = read_control_plane_workloads(management, workload_cluster, manages_itself=bool(preview.manages_itself))
-    if workloads.warning:
+    workloads = read_control_plane_workloads(management, workload_cluster, manages_itself=bool(preview.is_self_managed))
+    if workloads.warning_message:
         yield Insight(
-            level=Level.INFO if workloads.error else Level.WARNING,
-            what=workloads.warning,
+            level=Level.INFO if workloads.read_error else Level.WARNING,
+            what=workloads.warning_message,
             impact=f"{_NO_DRAIN_IMPACT}, except with a hook: {DRAIN_HOOK_DOCS}",
         )
 
@@ -96,13 +96,13 @@ def read_control_plane_workloads(
         with workload_cluster.session(KUBECONFIGS_SECRET, WORKLOAD_READ_SECONDS) as client:
             return _read_workloads(client)
     except (KubeError, OSError, UnusableCredential, ValueError) as error:
-        return ControlPlaneWorkloads(error=str(error))
+        return ControlPlaneWorkloads(read_error=str(error))
 
 
 def _read_workloads(client: Client) -> ControlPlaneWorkloads:
     nodes = client.list(NODE, _ALL_NAMESPACES, CONTROL_PLANE_ROLE, dict)
     if not nodes:
-        return ControlPlaneWorkloads(error=f"no Node has the label {CONTROL_PLANE_ROLE}")
+        return ControlPlaneWorkloads(read_error=f"no Node has the label {CONTROL_PLANE_ROLE}")
 
     applications: list[_Application] = []
     for node in nodes:
@@ -115,7 +115,7 @@ def _read_workloads(client: Client) -> ControlPlaneWorkloads:
 
     names = dict.fromkeys(application.name for application in sorted(applications))
     is_schedulable = any(_accepts_applications(node) for node in nodes)
-    return ControlPlaneWorkloads(applications=tuple(names), is_schedulable=is_schedulable)
+    return ControlPlaneWorkloads(workload_names=tuple(names), is_schedulable=is_schedulable)
 
 
 def _accepts_applications(node: Object) -> bool:

@@ -99,7 +99,7 @@ class Blueprint(ConfigSection):
     def with_run_parameters(self, values: Mapping[str, str]) -> "Blueprint":
         """Return a copy to which these run parameters, such as `enforce` or `exempt`, are applied."""
         exempt_keys = values.get("exempt", "").split(",")
-        exempt_names = [unique_pool_name(pool_name_in(key), self.control_plane) for key in exempt_keys]
+        exempt_names = [unique_pool_name(pool_name_from_key(key), self.control_plane) for key in exempt_keys]
         update: dict[str, Any] = {
             "parameters": {name: values[name] for name in CONFIGURABLE_PARAMETERS if values.get(name)},
             "workers": tuple(_with_exemption(pool, pool.name in exempt_names) for pool in self.workers),
@@ -195,14 +195,14 @@ def _configure_pool(simulation: Simulation, pool: Pool) -> None:
         simulated_pool.drain_timeout = pool.drain_timeout.total_seconds()
 
     if pool.exempt:
-        simulation.admission.exempt.add(pool.name)
+        simulation.admission.exempt_pool_names.add(pool.name)
         # An exempt pool may surge, and is assumed to have the spare hosts for that.
         spare_hosts = resolve_machine_count(pool.max_surge, pool.replicas, default=1, up=True) or 0
         for _ in range(spare_hosts):
             simulation.servers.add(pool.name)
 
 
-def pool_name_in(key: str) -> str:
+def pool_name_from_key(key: str) -> str:
     """Return `gpu` for the key `workers/gpu`."""
     _, _, name = key.partition("/")
     return name

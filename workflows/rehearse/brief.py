@@ -30,19 +30,19 @@ _HANDOVER_RULE = "G3"
 """The ID of the rule that tolerates a brief overlap of two control-plane replacements."""
 
 
-class Row(NamedTuple):
+class SummaryRow(NamedTuple):
     """A row of the table: its cells from left to right, and its style on a terminal."""
 
-    mark: str
-    machine: str
-    successor: str = ""
+    status_symbol: str
+    machine_name: str
+    successor_name: str = ""
     down_at: str = ""
     ready_at: str = ""
-    down_for: str = ""
+    downtime: str = ""
     style: str = "dim"
 
 
-HEADINGS = Row(" ", "MACHINE", "REPLACED BY", "DOWN AT", "READY AT", "DOWN FOR", style="bold")
+HEADINGS = SummaryRow(" ", "MACHINE", "REPLACED BY", "DOWN AT", "READY AT", "DOWN FOR", style="bold")
 
 _READY_AT_WIDTH = len("shutting down")
 """The READY AT column also shows a server's state, of which this is the longest."""
@@ -98,44 +98,44 @@ def render_table(frame: Frame, width: int) -> Iterator[StyledLine]:
 
     If `width` is too small, shorten each new machine's name to its number, then drop the DOWN AT column.
     """
-    longest_name = max(max(len(slot.original), len(slot.latest)) for slot in frame.slots)
+    longest_name = max(max(len(slot.original_machine_name), len(slot.latest_machine_name)) for slot in frame.slots)
     # Each of these two cells is one column wider than its names.
-    machine_width = max(longest_name, len(HEADINGS.machine) - 1)
-    successor_width = max(longest_name, len(HEADINGS.successor) - 1)
+    machine_width = max(longest_name, len(HEADINGS.machine_name) - 1)
+    successor_width = max(longest_name, len(HEADINGS.successor_name) - 1)
     shorten = machine_width + successor_width + FIXED_COLUMNS > width
     if shorten:
-        successor_width = len(HEADINGS.successor)
+        successor_width = len(HEADINGS.successor_name)
     shows_down_at = machine_width + successor_width + FIXED_COLUMNS <= width
 
-    rows = [_build_row(slot, frame.at, shorten=shorten) for slot in frame.slots]
+    rows = [_build_row(slot, frame.elapsed_seconds, shorten=shorten) for slot in frame.slots]
     for row in (HEADINGS, *rows):
-        cells = [row.machine.ljust(machine_width + 1), row.successor.ljust(successor_width + 1)]
+        cells = [row.machine_name.ljust(machine_width + 1), row.successor_name.ljust(successor_width + 1)]
         if shows_down_at:
             cells.append(row.down_at.ljust(len(HEADINGS.down_at)))
-        cells += [row.ready_at.ljust(_READY_AT_WIDTH), row.down_for]
-        yield f"{row.mark} {'  '.join(cells)}".rstrip(), row.style
+        cells += [row.ready_at.ljust(_READY_AT_WIDTH), row.downtime]
+        yield f"{row.status_symbol} {'  '.join(cells)}".rstrip(), row.style
 
 
-def _build_row(slot: ServerSlot, now: float, *, shorten: bool) -> Row:
+def _build_row(slot: ServerSlot, now: float, *, shorten: bool) -> SummaryRow:
     """Return a server's row. While it is down, the READY AT column shows its state."""
-    if slot.down_at is None:
-        return Row(" ", slot.original)
-    if slot.latest == slot.original:
+    if slot.first_down_at is None:
+        return SummaryRow(" ", slot.original_machine_name)
+    if slot.latest_machine_name == slot.original_machine_name:
         successor = ""
     elif shorten:
-        _, _, number = slot.latest.rpartition("-")
+        _, _, number = slot.latest_machine_name.rpartition("-")
         successor = f"…-{number}"
     else:
-        successor = slot.latest
+        successor = slot.latest_machine_name
 
     is_ready = slot.state == READY
-    return Row(
-        mark="✔" if is_ready else "●",
-        machine=slot.original,
-        successor=successor,
-        down_at=format_clock(slot.down_at),
-        ready_at=format_clock(slot.since) if is_ready else slot.state,
-        down_for=format_seconds(slot.downtime_seconds(now)),
+    return SummaryRow(
+        status_symbol="✔" if is_ready else "●",
+        machine_name=slot.original_machine_name,
+        successor_name=successor,
+        down_at=format_hours_minutes(slot.first_down_at),
+        ready_at=format_hours_minutes(slot.last_transition_at) if is_ready else slot.state,
+        downtime=format_seconds(slot.downtime_seconds(now)),
         style="green" if is_ready else "yellow",
     )
 
@@ -170,7 +170,7 @@ def _first_line_per_rule(rehearsal: Rehearsal) -> Iterator[str]:
     for line in rehearsal.lines:
         if isinstance(line.event, FindingReported) and line.event.rule not in rules_seen:
             rules_seen.add(line.event.rule)
-            yield f"  {format_clock(line.elapsed)}  {line.text.strip()}"
+            yield f"  {format_hours_minutes(line.elapsed)}  {line.text.strip()}"
 
 
 def _describe_peaks(rehearsal: Rehearsal) -> str:
@@ -198,7 +198,7 @@ def _wrap(line: str, style: str, width: int, indent: int = 2) -> Iterator[Styled
         yield part, style
 
 
-def format_clock(seconds: float) -> str:
+def format_hours_minutes(seconds: float) -> str:
     """Format seconds as H:MM."""
     hours, minutes = divmod(int(seconds) // 60, 60)
     return f"{hours}:{minutes:02}"

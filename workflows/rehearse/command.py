@@ -76,8 +76,8 @@ class CommandWithFaultList(TyperCommand):
     def format_epilog(self, ctx: Any, formatter: Any) -> None:
         from guards.simulator.catalogue import FAULTS
 
-        ordinary = [fault for fault in FAULTS.values() if not fault.remediates]
-        remediated = [fault for fault in FAULTS.values() if fault.remediates]
+        ordinary = [fault for fault in FAULTS.values() if not fault.allows_remediation]
+        remediated = [fault for fault in FAULTS.values() if fault.allows_remediation]
         sections = {
             "faults: --fault NAME or NAME@POOL (also @workers, @control-plane)": ordinary,
             REMEDIATION_HEADING: remediated,
@@ -205,7 +205,7 @@ def _prepare_upgrades(
     blueprint = _load_blueprint(source)
     if save is not None:
         _save_snapshot(blueprint, save)
-    return [commit_play(blueprint, faults, only, settings, source.arguments) for settings in settings_per_mode]
+    return [commit_play(blueprint, faults, only, settings, source.command_line_flags) for settings in settings_per_mode]
 
 
 def _mode_parameters(*, compare: bool, enforce: bool | None, has_format_flag: bool) -> list[dict[str, str]]:
@@ -255,7 +255,7 @@ def _run_and_compare(watch: "PreparedRun", enforce: "PreparedRun") -> int:
 
     watched, enforced = compare.simulate_both_modes(watch, enforce)
     typer.echo(compare.render_chart(watched, enforced), nl=False)
-    return enforced.run.exit
+    return enforced.rehearsal.exit
 
 
 def _load_blueprint(source: "ClusterSource") -> "Blueprint":
@@ -299,9 +299,13 @@ def _print_scenarios(output: OutputFormat) -> None:
     from guards.simulator.catalogue import FAULTS
     from guards.simulator.scenarios import SCENARIOS
 
-    scenarios = [_Choice(name, scenario.summary, int(scenario.expected)) for name, scenario in SCENARIOS.items()]
+    scenarios = [
+        _Choice(name, scenario.summary, int(scenario.expected_exit_code)) for name, scenario in SCENARIOS.items()
+    ]
     faults = [
-        _Choice(name, fault.label, int(fault.expected)) for name, fault in FAULTS.items() if name not in SCENARIOS
+        _Choice(name, fault.label, int(fault.expected_exit_code))
+        for name, fault in FAULTS.items()
+        if name not in SCENARIOS
     ]
 
     scenario_section = f"scenarios, with their exit codes in watch mode:\n{_format_choices(scenarios)}"

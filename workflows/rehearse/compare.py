@@ -28,7 +28,7 @@ class ChartSide:
     `frames` extend past the end of the run, because the controllers keep working.
     """
 
-    run: Rehearsal
+    rehearsal: Rehearsal
     frames: tuple[Frame, ...]
 
 
@@ -58,8 +58,8 @@ def render_chart(watch: ChartSide, enforce: ChartSide) -> str:
 
 def _chart_lines(watch: ChartSide, enforce: ChartSide) -> Iterator[str]:
     sides = (watch, enforce)
-    column_seconds = watch.frames[-1].at / BAR_COLUMNS
-    yield from wrap(f"{enforce.run.scenario}: {enforce.run.summary}", MAX_WIDTH)
+    column_seconds = watch.frames[-1].elapsed_seconds / BAR_COLUMNS
+    yield from wrap(f"{enforce.rehearsal.scenario}: {enforce.rehearsal.summary}", MAX_WIDTH)
     scale = format_seconds(column_seconds)
     legend = f"{DOWN_SYMBOL} machine down, {UP_SYMBOL} Ready"
     yield f"Simulated cluster. Time runs left to right, {scale} per column: {legend}."
@@ -69,7 +69,7 @@ def _chart_lines(watch: ChartSide, enforce: ChartSide) -> Iterator[str]:
     yield _format_row("", ("Cluster API sets the pace", "each removal needs a permit"))
     for slot_index, slot in enumerate(watch.frames[0].slots):
         bars = [_downtime_bar(side.frames, slot_index, column_seconds) for side in sides]
-        yield _format_row(slot.original, bars)
+        yield _format_row(slot.original_machine_name, bars)
 
     yield ""
     yield from _summary_lines(watch, enforce)
@@ -83,17 +83,17 @@ def _summary_lines(watch: ChartSide, enforce: ChartSide) -> Iterator[str]:
         total = sum(slot.is_in_scope(scope) for slot in watch.frames[0].slots)
         peaks = [peak_unavailable(side.frames, scope) for side in sides]
         yield _format_row(label, [f"{down} of {total}" for down, _ in peaks])
-    if enforce.run.copies:
-        copy_counts = [str(watch.run.copies), f"{enforce.run.copies}, with a health check"]
+    if enforce.rehearsal.copies:
+        copy_counts = [str(watch.rehearsal.copies), f"{enforce.rehearsal.copies}, with a health check"]
         yield _format_row("Fewest copies of the data", copy_counts)
 
-    yield _format_row("Workflow", [_format_result(side.run) for side in sides])
+    yield _format_row("Workflow", [_format_result(side.rehearsal) for side in sides])
     for mode, side in zip(("Watch", "Enforce"), sides, strict=True):
-        if side.run.exit:
+        if side.rehearsal.exit:
             yield ""
-            yield from wrap(f"{mode} mode failed: {side.run.reason}", MAX_WIDTH, subsequent_indent="  ")
+            yield from wrap(f"{mode} mode failed: {side.rehearsal.reason}", MAX_WIDTH, subsequent_indent="  ")
     yield ""
-    yield f"Full log: {program.invoked_name()} rehearse {enforce.run.arguments_with_seed} --log"
+    yield f"Full log: {program.invoked_name()} rehearse {enforce.rehearsal.arguments_with_seed} --log"
 
 
 def _format_row(label: str, cells: Sequence[str]) -> str:
@@ -114,7 +114,7 @@ def _downtime_bar(frames: Sequence[Frame], slot_index: int, column_seconds: floa
     bar = ""
     for column in range(BAR_COLUMNS):
         midpoint = (column + 0.5) * column_seconds
-        frame = next(frame for frame in reversed(frames) if frame.at <= midpoint)
+        frame = next(frame for frame in reversed(frames) if frame.elapsed_seconds <= midpoint)
         bar += UP_SYMBOL if frame.slots[slot_index].state == READY else DOWN_SYMBOL
     return bar
 

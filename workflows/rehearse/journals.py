@@ -16,10 +16,10 @@ class OutputJournal(Journal):
 
     def __init__(self) -> None:
         super().__init__(StringIO())
-        self.values: dict[str, str] = {}
+        self.output_parameters: dict[str, str] = {}
 
     def write_outputs(self, values: Mapping[str, str]) -> None:
-        self.values.update(values)
+        self.output_parameters.update(values)
 
 
 class TranscriptJournal(Journal):
@@ -27,9 +27,9 @@ class TranscriptJournal(Journal):
 
     def __init__(self, start: datetime, lines: list[Line], step: str) -> None:
         super().__init__()
-        self.start = start
+        self.run_started_at = start
         self.lines = lines
-        self.step = step
+        self.step_name = step
 
     @property
     def latest_findings(self) -> list[Finding]:
@@ -37,6 +37,6 @@ class TranscriptJournal(Journal):
         return [line for line in self._previous_lines if isinstance(line, Finding)]
 
     def _emit(self, now: datetime, text: str, event: Event | None) -> None:
-        elapsed = int((now - self.start).total_seconds())
-        line = Line(at=now, elapsed=elapsed, step=self.step, text=printable(text, LINE_LIMIT), event=event)
+        elapsed = int((now - self.run_started_at).total_seconds())
+        line = Line(at=now, elapsed=elapsed, step=self.step_name, text=printable(text, LINE_LIMIT), event=event)
         self.lines.append(line)

@@ -29,7 +29,7 @@ MIN_PLAUSIBLE_DELETION = timedelta(minutes=3)
 """The shortest measured deletion of a control-plane machine that is plausible."""
 
 
-class NothingToRehearse(Exception):
+class NothingToRehearseError(Exception):
     """The cluster has no supported control plane. The message gives the reason."""
 
 
@@ -46,20 +46,20 @@ def read_blueprint(
     selector = f"{CLUSTER_LABEL}={target.cluster_name}"
     drain_timeouts = dict(cluster.list(MACHINE_DEPLOYMENT, target.cluster_namespace, selector, _name_and_drain_timeout))
 
-    control_planes = [_convert_pool(snapshot, pool) for pool in snapshot.pools_of(Scope.CONTROL_PLANE)]
+    control_planes = [_convert_pool(snapshot, pool) for pool in snapshot.pools_in_scope(Scope.CONTROL_PLANE)]
     if not control_planes:
-        reason = snapshot.unsupported_control_plane or "no control plane"
-        raise NothingToRehearse(f"Cluster {target.cluster_name}: {reason}")
+        reason = snapshot.control_plane_kind_error or "no control plane"
+        raise NothingToRehearseError(f"Cluster {target.cluster_name}: {reason}")
     (control_plane,) = control_planes
 
     workers = []
-    for live_pool in snapshot.pools_of(Scope.WORKERS):
+    for live_pool in snapshot.pools_in_scope(Scope.WORKERS):
         if live_pool.replicas:
             pool = _convert_pool(snapshot, live_pool, drain_timeouts.get(live_pool.name))
             unique_name = unique_pool_name(pool.name, control_plane)
             workers.append(pool.model_copy(update={"name": unique_name}))
 
-    (live_control_plane,) = snapshot.pools_of(Scope.CONTROL_PLANE)
+    (live_control_plane,) = snapshot.pools_in_scope(Scope.CONTROL_PLANE)
     blueprint = Blueprint(
         cluster=target.cluster_name,
         namespace=target.cluster_namespace,
@@ -79,7 +79,7 @@ def _name_and_drain_timeout(deployment: Object) -> tuple[str, timedelta | None]:
 
 def _convert_pool(snapshot: Snapshot, live_pool: LivePool, drain_timeout: timedelta | None = None) -> Pool:
     """Return a live pool's size and strategy, with the timings measured during its last rollout."""
-    timings = PoolTimings(measure_pace(snapshot.machines_in(live_pool)), Source.LAST_ROLL)
+    timings = PoolTimings(measure_pace(snapshot.machines_in_pool(live_pool)), Source.LAST_ROLL)
     surge = live_pool.strategy.max_surge
     unavailable = live_pool.strategy.max_unavailable
     return Pool(
@@ -88,8 +88,8 @@ def _convert_pool(snapshot: Snapshot, live_pool: LivePool, drain_timeout: timede
         max_surge=_DEFAULT_MAX_SURGE if surge is None else surge,
         max_unavailable=_DEFAULT_MAX_UNAVAILABLE if unavailable is None else unavailable,
         strategy=live_pool.strategy.type,
-        starting=timings.pace.starting,
-        deleting=_deletion_time(live_pool, timings.deletion_time),
+        starting=timings.typical_durations.startup_duration,
+        deleting=_deletion_time(live_pool, timings.deletion_duration),
         drain_timeout=drain_timeout,
     )
 

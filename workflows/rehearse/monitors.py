@@ -16,10 +16,10 @@ from guards.parameters import Parameters
 from guards.shared.check_specs import Check, decode_checks
 from guards.simulator.simulation import Simulation
 from guards.workloads.monitor import WorkloadMonitor
-from workflows.rehearse.surroundings import Surroundings
+from workflows.rehearse.surroundings import SimulatedEnvironment
 
 
-def start_checks(surroundings: Surroundings, parameters: Parameters, pod: Object) -> CheckMonitor:
+def start_check_monitor(surroundings: SimulatedEnvironment, parameters: Parameters, pod: Object) -> CheckMonitor:
     """Start evaluating the run's health checks, and return the monitor that holds their results."""
     world = surroundings.world
     evaluators = {check: partial(_evaluate_check, surroundings, check) for check in decode_checks(parameters.checks)}
@@ -34,7 +34,9 @@ def start_checks(surroundings: Surroundings, parameters: Parameters, pod: Object
     return monitor
 
 
-def start_workload_reads(surroundings: Surroundings, parameters: Parameters, pod: Object) -> WorkloadMonitor | None:
+def start_workload_monitor(
+    surroundings: SimulatedEnvironment, parameters: Parameters, pod: Object
+) -> WorkloadMonitor | None:
     """Start reading the workloads, and return their monitor. None if the run does not compare workloads."""
     if not parameters.compares_workloads:
         return None
@@ -44,8 +46,8 @@ def start_workload_reads(surroundings: Surroundings, parameters: Parameters, pod
     return monitor
 
 
-def _evaluate_check(surroundings: Surroundings, check: Check) -> CheckOutcome:
-    failure = surroundings.check_failure(check)
+def _evaluate_check(surroundings: SimulatedEnvironment, check: Check) -> CheckOutcome:
+    failure = surroundings.check_failure_message(check)
     if failure:
         return CheckOutcome(CheckState.FAILING, failure)
     return CheckOutcome(CheckState.PASSING, "simulated")

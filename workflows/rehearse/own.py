@@ -5,7 +5,7 @@ the commit has just been applied, and the parameters of the run that `play.perfo
 
 `rehearse NAME` calls `prepare_example`, and a rehearsal of the user's own cluster calls `commit_play`. Except for a
 ready-made scenario, both go on to `_build_simulation`, which works out the run's parameters, raises the Kubernetes
-version of the chosen pools, and applies the injections. An `Injection` is a fault and the pool that it strikes, as in
+version of the chosen pools, and applies the injections. An `FaultInjection` is a fault and the pool that it strikes, as in
 `--fault second-failure@workers`.
 """
 
@@ -23,7 +23,7 @@ from guards.simulator.state import SIDEROLABS
 from guards.simulator.world import START_TIME
 from workflows.rehearse.blueprint import DEFAULT_POOL_SIZE, Blueprint, Pool
 from workflows.rehearse.play import PreparedRun, build_run_parameters, format_flags, may_remediate, prepare_scenario
-from workflows.rehearse.selection import Injection, find_fault, parse_fault, select_changed_pools
+from workflows.rehearse.selection import FaultInjection, find_fault, parse_fault, select_changed_pools
 from workflows.rehearse.surroundings import simulated_check
 
 EXAMPLE_CLUSTER = Blueprint(
@@ -35,28 +35,28 @@ EXAMPLE_CLUSTER = Blueprint(
 class Settings:
     """The user's options for a rehearsal: run parameters, random seed and simulated Cluster API version."""
 
-    overrides: Mapping[str, str]
+    parameter_overrides: Mapping[str, str]
     seed: int
-    api: str
+    capi_api_version: str
 
 
 def prepare_example(name: str, settings: Settings) -> PreparedRun:
     """Set up a scenario or a fault on the example cluster. Raises ValueError."""
     if name in SCENARIOS:
-        return prepare_scenario(name, settings.seed, settings.api, settings.overrides)
+        return prepare_scenario(name, settings.seed, settings.capi_api_version, settings.parameter_overrides)
 
     fault = find_fault(name, noun="scenario", other_names=SCENARIOS)
-    replicas = fault.replicas or DEFAULT_POOL_SIZE  # some faults need a pool of a certain size
+    replicas = fault.required_replicas or DEFAULT_POOL_SIZE  # some faults need a pool of a certain size
     control_plane = EXAMPLE_CLUSTER.control_plane.model_copy(update={"replicas": replicas})
     cluster = EXAMPLE_CLUSTER.model_copy(update={"control_plane": control_plane})
     pool = control_plane if fault.scope == Scope.CONTROL_PLANE else EXAMPLE_CLUSTER.workers[0]
 
-    arguments = " ".join((name, *format_flags(settings.overrides)))
-    simulation, parameters = _build_simulation(cluster, [Injection(fault, pool)], [pool], settings)
+    arguments = " ".join((name, *format_flags(settings.parameter_overrides)))
+    simulation, parameters = _build_simulation(cluster, [FaultInjection(fault, pool)], [pool], settings)
     return PreparedRun(
         name=fault.name,
         summary=fault.description,
-        arguments=arguments,
+        cli_arguments=arguments,
         seed=settings.seed,
         simulation=simulation,
         parameters=parameters,
@@ -71,21 +71,21 @@ def commit_play(
     All pools that the run covers are upgraded, or just the pool named by `only`. `source` holds the command-line flags
     with which the user selected the cluster.
     """
-    pools = select_changed_pools(blueprint, settings.overrides.get("scope", ""), only)
+    pools = select_changed_pools(blueprint, settings.parameter_overrides.get("scope", ""), only)
     injections = [parse_fault(fault, blueprint, pools) for fault in faults]
-    summary = _describe_rehearsal(blueprint, pools, injections, settings.overrides)
+    summary = _describe_rehearsal(blueprint, pools, injections, settings.parameter_overrides)
 
     arguments = list(source)
     if only:
         arguments.append(f"--only {only}")
     arguments += [f"--fault {fault}" for fault in faults]
-    arguments += format_flags(settings.overrides)
+    arguments += format_flags(settings.parameter_overrides)
 
     simulation, parameters = _build_simulation(blueprint, injections, pools, settings)
     return PreparedRun(
         name=blueprint.cluster,
         summary=summary,
-        arguments=" ".join(arguments),
+        cli_arguments=" ".join(arguments),
         seed=settings.seed,
         simulation=simulation,
         parameters=parameters,
@@ -93,7 +93,7 @@ def commit_play(
 
 
 def _describe_rehearsal(
-    blueprint: Blueprint, pools: Sequence[Pool], injections: Sequence[Injection], overrides: Mapping[str, str]
+    blueprint: Blueprint, pools: Sequence[Pool], injections: Sequence[FaultInjection], overrides: Mapping[str, str]
 ) -> str:
     """Return the title of the rehearsal: the changed pools, the faults, and what is assumed."""
     sizes = []
@@ -128,11 +128,11 @@ def _describe_assumptions(blueprint: Blueprint) -> str:
 
 
 def _build_simulation(
-    blueprint: Blueprint, injections: Sequence[Injection], pools: Sequence[Pool], settings: Settings
+    blueprint: Blueprint, injections: Sequence[FaultInjection], pools: Sequence[Pool], settings: Settings
 ) -> tuple[Simulation, Parameters]:
     """Return a simulation with an upgrade of `pools` and the faults, and the parameters of its run."""
-    parameters = build_run_parameters(_parameter_values(blueprint, injections, settings.overrides))
-    simulation = start_upgrade(blueprint, pools, parameters, seed=settings.seed, api=settings.api)
+    parameters = build_run_parameters(_parameter_values(blueprint, injections, settings.parameter_overrides))
+    simulation = start_upgrade(blueprint, pools, parameters, seed=settings.seed, api=settings.capi_api_version)
     for fault, pool in injections:
         stuck_seconds = parameters.stuck_after.total_seconds()
         fault.inject(FaultContext(simulation, simulation.pool(pool.name), stuck_seconds))
@@ -158,12 +158,12 @@ def start_upgrade(  # noqa: PLR0913 - the simulator's options
         start=start,
     )
     for pool in pools:
-        simulation.change(pool.name, version=_next_patch(blueprint.version))
+        simulation.change_pool_spec(pool.name, version=_next_patch(blueprint.version))
     return simulation
 
 
 def _parameter_values(
-    blueprint: Blueprint, injections: Sequence[Injection], overrides: Mapping[str, str]
+    blueprint: Blueprint, injections: Sequence[FaultInjection], overrides: Mapping[str, str]
 ) -> dict[str, str]:
     """Return the parameters of the simulated run.
 
@@ -173,7 +173,7 @@ def _parameter_values(
     values = _cluster_parameters(blueprint)
     for fault, pool in injections:
         is_remediation_off = values.get("maxRemediations", "0") == "0"
-        if fault.remediates and is_remediation_off:
+        if fault.allows_remediation and is_remediation_off:
             values["maxRemediations"] = DEFAULT_REMEDIATIONS
         successor = first_successor_name(pool.name, pool.replicas)
         for name, template in fault.parameters.items():
@@ -204,7 +204,7 @@ def _cluster_parameters(blueprint: Blueprint) -> dict[str, str]:
     return values
 
 
-def _parameter_note(blueprint: Blueprint, injections: Sequence[Injection], overrides: Mapping[str, str]) -> str:
+def _parameter_note(blueprint: Blueprint, injections: Sequence[FaultInjection], overrides: Mapping[str, str]) -> str:
     """Return a note on the run parameters that the faults change, or "" if they change none."""
     without_faults = _parameter_values(blueprint, (), overrides)
     with_faults = _parameter_values(blueprint, injections, overrides)

@@ -15,7 +15,7 @@ from guards.simulator.scenarios import CLUSTER, SCENARIOS
 from guards.simulator.simulation import RUN_NAMESPACE, Simulation
 from workflows.rehearse.rehearsal import Copies, Rehearsal, Worst
 from workflows.rehearse.slots import FrameRecorder
-from workflows.rehearse.surroundings import Surroundings, simulated_check
+from workflows.rehearse.surroundings import SimulatedEnvironment, simulated_check
 from workflows.rehearse.workflow import SimulatedWorkflow
 
 WORKFLOW_IDENTITY = {"workflowName": "rehearsal", "workflowNamespace": RUN_NAMESPACE, "workflowUid": "rehearsal-1"}
@@ -36,14 +36,16 @@ class PreparedRun:
 
     name: str
     summary: str
-    arguments: str
+    cli_arguments: str
     """The `rehearse` arguments that reproduce this run, without the seed."""
     seed: int
     simulation: Simulation
     parameters: Parameters
 
 
-def rehearse(name: str, seed: int = 0, api: str = "v1beta2", overrides: Mapping[str, str] | None = None) -> Rehearsal:
+def rehearse_scenario(
+    name: str, seed: int = 0, api: str = "v1beta2", overrides: Mapping[str, str] | None = None
+) -> Rehearsal:
     """Run one scenario to its end. ValueError for an unknown scenario, ValidationError for bad overrides."""
     return perform(prepare_scenario(name, seed, api, overrides or {}))
 
@@ -64,7 +66,7 @@ def prepare_scenario(name: str, seed: int, api: str, overrides: Mapping[str, str
     return PreparedRun(
         name=name,
         summary=scenario.summary,
-        arguments=arguments,
+        cli_arguments=arguments,
         seed=seed,
         simulation=simulation,
         parameters=parameters,
@@ -94,31 +96,31 @@ def may_remediate(parameters: Parameters) -> bool:
 def perform(prepared: PreparedRun) -> Rehearsal:
     """Run a prepared rehearsal to its end and return the result."""
     simulation = prepared.simulation
-    start_second = simulation.engine.seconds
+    start_second = simulation.engine.elapsed_seconds
     peaks = _track_peaks(simulation)
     recorder = FrameRecorder(simulation)
 
-    workflow = SimulatedWorkflow(Surroundings(simulation), prepared.parameters)
+    workflow = SimulatedWorkflow(SimulatedEnvironment(simulation), prepared.parameters)
     result = workflow.run()
 
     volume = simulation.volume
     return Rehearsal(
         scenario=prepared.name,
         summary=prepared.summary,
-        arguments=prepared.arguments,
+        arguments=prepared.cli_arguments,
         seed=prepared.seed,
-        api=simulation.api,
+        api=simulation.capi_version,
         enforce=prepared.parameters.enforce,
         exit=int(result.exit),
         decision=workflow.decision,
         sentence=result.sentence,
         reason=result.reason,
         commands=result.commands,
-        simulated_seconds=int(simulation.engine.seconds - start_second),
-        requests=simulation.requests,
+        simulated_seconds=int(simulation.engine.elapsed_seconds - start_second),
+        requests=simulation.request_count,
         worst={scope: Worst(**peak) for scope, peak in peaks.items()},
-        lines=workflow.lines,
-        copies=Copies(fewest=volume.fewest, wanted=volume.wanted) if volume else None,
+        lines=workflow.log_lines,
+        copies=Copies(fewest=volume.lowest_copy_count, wanted=volume.desired_copy_count) if volume else None,
         frames=recorder.frames(),
     )
 
@@ -150,10 +152,10 @@ def _track_peaks(simulation: Simulation) -> dict[str, Counter[str]]:
         for scope, peak in peaks.items():
             machines = [machine for machine in simulation.machines() if machine.pool.scope == scope]
             deleting = sum(machine.deleted is not None for machine in machines)
-            not_ready = sum(not machine.ready() for machine in machines)
+            not_ready = sum(not machine.is_reported_ready() for machine in machines)
             peak["deleting"] = max(peak["deleting"], deleting)
             peak["not_ready"] = max(peak["not_ready"], not_ready)
-            peak["down"] = max(peak["down"], simulation.count_down(scope))
+            peak["down"] = max(peak["down"], simulation.count_down_replicas(scope))
 
     simulation.event_callbacks.append(measure)
     return peaks

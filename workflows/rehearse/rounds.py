@@ -33,7 +33,7 @@ from guards.kube.lease.annotations import PROGRESS_KEY
 from guards.kube.ports import Clock, ManagementCluster, Object
 from guards.parameters import Parameters, RoundParameters
 from guards.runner.rounds import run_round
-from guards.shared.hooks import Phase, decode_call
+from guards.shared.hooks import Phase, decode_hook_inputs
 from guards.shared.naming import lease_name
 from guards.shared.stages import (
     MACHINE_TEMPLATE,
@@ -95,7 +95,7 @@ class _OnePoll:
         stored_object = self.cluster.find(kind.name, name)
         if not isinstance(stored_object, StoredObject):
             raise NotFound(name)
-        metadata = {"annotations": stored_object.annotations, "resourceVersion": str(stored_object.version)}
+        metadata = {"annotations": stored_object.annotations, "resourceVersion": str(stored_object.resource_version)}
         return stored_object.body | {"metadata": metadata}
 
     def now(self) -> datetime:
@@ -143,9 +143,9 @@ class SimulatedRounds(ABC):
 
     def _await_rounds(self, rounds: Object) -> None:
         """Advance the simulation until the node of the rounds has ended."""
-        deadline = self.cluster.engine.seconds + _MAX_ROUNDS_OVERRUN_SECONDS
+        deadline = self.cluster.engine.elapsed_seconds + _MAX_ROUNDS_OVERRUN_SECONDS
         while rounds["phase"] == "Running":
-            assert self.cluster.engine.seconds < deadline, "the rounds never end"
+            assert self.cluster.engine.elapsed_seconds < deadline, "the rounds never end"
             self.cluster.advance(_MIN_POLL_SECONDS)
 
     def _drive(self, process: Process[None]) -> None:
@@ -236,7 +236,7 @@ class SimulatedRounds(ABC):
         parameters = RoundParameters.model_validate({**run_identity, **inputs, "chained": True})
 
         yield self.latency / 2
-        began = self.cluster.engine.seconds
+        began = self.cluster.engine.elapsed_seconds
         while True:
             poll = _OnePoll(self.cluster, step)  # serves as both the cluster and the clock
             journal = OutputJournal()
@@ -247,8 +247,10 @@ class SimulatedRounds(ABC):
                 yield from self._sleep_until_rounds_change(step, began)
 
         yield poll.slept + self.latency / 2
-        self._end_node(node, ok=result.exit == 0, outputs=node_parameters(journal.values), message=result.sentence)
-        return None if result.exit else journal.values
+        self._end_node(
+            node, ok=result.exit == 0, outputs=node_parameters(journal.output_parameters), message=result.sentence
+        )
+        return None if result.exit else journal.output_parameters
 
     def _sleep_until_rounds_change(self, step: Object, began: float) -> Process[None]:
         """Sleep through the polls that would show a pod nothing new, because parsing the whole Lease is slow."""
@@ -258,7 +260,7 @@ class SimulatedRounds(ABC):
 
     def _poll_period(self, began: float) -> float:
         """Return the seconds until the next poll: a tenth of the wait so far, within the limits."""
-        waited = self.cluster.engine.seconds - began
+        waited = self.cluster.engine.elapsed_seconds - began
         return min(max(waited / 10, _MIN_POLL_SECONDS), _MAX_POLL_SECONDS)
 
     def _stored_rounds(self) -> object:
@@ -271,7 +273,7 @@ class SimulatedRounds(ABC):
     def _run_hooks(self, parent: Object, phase: Phase, call: str) -> Process[bool]:
         """Run the hooks of one phase, and return whether the round goes on."""
         group = self._add_node(parent, phase.template, kind="Steps", template=phase.template, call=call)
-        inputs_by_hook = decode_call(call)
+        inputs_by_hook = decode_hook_inputs(call)
         results = {}
         for step_index, name in enumerate(self._order_hooks(phase, list(inputs_by_hook))):
             retry_node = self._add_node(

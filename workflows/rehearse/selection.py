@@ -18,7 +18,7 @@ FAULTS_BY_RULE = {fault.rule: fault for fault in reversed(FAULTS.values()) if fa
 """For each rule ID, a simulated fault that triggers the rule. If several do, the first in FAULTS is used."""
 
 
-class Injection(NamedTuple):
+class FaultInjection(NamedTuple):
     """A fault and the pool into which it is injected."""
 
     fault: Fault
@@ -38,7 +38,7 @@ def find_fault(name: str, noun: str = "fault", other_names: Iterable[str] = ()) 
     return fault
 
 
-def parse_fault(text: str, blueprint: Blueprint, changed_pools: Sequence[Pool]) -> Injection:
+def parse_fault(text: str, blueprint: Blueprint, changed_pools: Sequence[Pool]) -> FaultInjection:
     """Parse `--fault NAME[@POOL]`, and choose the first pool that fits. Raises ValueError."""
     name, _, target_name = text.partition("@")
     fault = find_fault(name)
@@ -59,11 +59,11 @@ def parse_fault(text: str, blueprint: Blueprint, changed_pools: Sequence[Pool]) 
     chosen_pool = next((pool for pool in candidates if pool in changed_pools), None)
     if chosen_pool is None:
         raise ValueError(f"--fault {text}: no machine of {candidates[0].name} is replaced in this rehearsal")
-    if fault.replicas and fault.replicas != chosen_pool.replicas:
+    if fault.required_replicas and fault.required_replicas != chosen_pool.replicas:
         raise ValueError(
-            f"--fault {text}: needs a pool of {fault.replicas} machines, {chosen_pool.name} has {chosen_pool.replicas}"
+            f"--fault {text}: needs a pool of {fault.required_replicas} machines, {chosen_pool.name} has {chosen_pool.replicas}"
         )
-    return Injection(fault, chosen_pool)
+    return FaultInjection(fault, chosen_pool)
 
 
 def _pools_by_target(blueprint: Blueprint) -> dict[str, tuple[Pool, ...]]:

@@ -10,7 +10,7 @@ from workflows.rehearse.blueprint import (
     DEFAULT_POOL_SIZE,
     Blueprint,
     Pool,
-    pool_name_in,
+    pool_name_from_key,
     unique_pool_name,
     version_or_default,
 )
@@ -63,7 +63,7 @@ def worker_sizes(cluster: Cluster) -> dict[str, int | None]:
         sizes[f"{cluster.name}-workers"] = None
     for key in cluster.exempt.keys:
         if key != Scope.CONTROL_PLANE:
-            sizes.setdefault(pool_name_in(key), None)
+            sizes.setdefault(pool_name_from_key(key), None)
     return sizes
 
 

@@ -22,28 +22,28 @@ class ServerSlot:
     """The state of one physical server during a simulated rollout. Times are simulated seconds since the first poll."""
 
     scope: str
-    original: str
+    original_machine_name: str
     """The name of the Machine that ran on this physical server when the simulated run began."""
-    latest: str
+    latest_machine_name: str
     """The name of the latest Machine on this physical server.
 
     Until the server's original Machine is replaced, this is that Machine's name.
     """
     state: str = READY
     """The state of the latest Machine on this server, such as Ready, draining or booting."""
-    down_at: float | None = None
+    first_down_at: float | None = None
     """The simulated time at which this physical server first went out of service. None if it never did."""
-    since: float = 0.0
+    last_transition_at: float = 0.0
     """The time when the server last went into or out of service."""
-    past_downtime: float = 0.0
+    past_downtime_seconds: float = 0.0
     """The server's total downtime in seconds, excluding an outage that is still going on."""
 
     def downtime_seconds(self, now: float) -> float:
         """Return the total seconds of downtime up to `now`."""
         if self.state == READY:
-            return self.past_downtime
-        current_outage = now - self.since
-        return self.past_downtime + current_outage
+            return self.past_downtime_seconds
+        current_outage = now - self.last_transition_at
+        return self.past_downtime_seconds + current_outage
 
     def is_in_scope(self, scope: str) -> bool:
         return scope in (WHOLE_CLUSTER, self.scope)
@@ -53,7 +53,7 @@ class ServerSlot:
 class Frame:
     """The state of all servers at one moment: when one of them changed, or when the run ended."""
 
-    at: float
+    elapsed_seconds: float
     slots: tuple[ServerSlot, ...]
 
 
@@ -64,19 +64,21 @@ class FrameRecorder:
         self._simulation = simulation
         self._slots: dict[str, ServerSlot] = {}
         for machine in simulation.machines():
-            slot = ServerSlot(scope=machine.pool.scope, original=machine.name, latest=machine.name)
-            self._slots[machine.server] = slot
-        self._began = simulation.engine.seconds
+            slot = ServerSlot(
+                scope=machine.pool.scope, original_machine_name=machine.name, latest_machine_name=machine.name
+            )
+            self._slots[machine.server_address] = slot
+        self._began = simulation.engine.elapsed_seconds
         self._frames = [Frame(0.0, tuple(self._slots.values()))]
         simulation.event_callbacks.append(self._record_change)
 
     @property
     def _now(self) -> float:
-        return self._simulation.engine.seconds - self._began
+        return self._simulation.engine.elapsed_seconds - self._began
 
     def _record_change(self) -> None:
         now = self._now
-        by_server = {machine.server: machine for machine in self._simulation.machines()}
+        by_server = {machine.server_address: machine for machine in self._simulation.machines()}
         slots = {server: _update_slot(slot, by_server.get(server), now) for server, slot in self._slots.items()}
         if slots != self._slots:
             self._slots = slots
@@ -90,26 +92,28 @@ class FrameRecorder:
 def _update_slot(slot: ServerSlot, machine: MachineRecord | None, now: float) -> ServerSlot:
     """Return the server's new state. `machine` is the Machine that occupies it now, if any."""
     state = _describe_state(machine)
-    name = machine.name if machine else slot.latest
-    if (state, name) == (slot.state, slot.latest):
+    name = machine.name if machine else slot.latest_machine_name
+    if (state, name) == (slot.state, slot.latest_machine_name):
         return slot
-    updated = replace(slot, latest=name, state=state)
+    updated = replace(slot, latest_machine_name=name, state=state)
     was_ready = slot.state == READY
     is_ready = state == READY
     if is_ready == was_ready:
         return updated
     # The server has gone out of service, or has come back.
-    down_at = now if slot.down_at is None else slot.down_at
-    return replace(updated, down_at=down_at, since=now, past_downtime=slot.downtime_seconds(now))
+    down_at = now if slot.first_down_at is None else slot.first_down_at
+    return replace(
+        updated, first_down_at=down_at, last_transition_at=now, past_downtime_seconds=slot.downtime_seconds(now)
+    )
 
 
 def _describe_state(machine: MachineRecord | None) -> str:
     if machine is None:
         return "empty"
-    if machine.serving:
+    if machine.is_serving:
         return READY
     if machine.deleted is not None:
-        return _STATE_BY_DELETION_REASON.get(machine.deleting, "shutting down")
+        return _STATE_BY_DELETION_REASON.get(machine.deleting_reason, "shutting down")
     if not machine.infrastructure_ready:
         return "installing"
     return "booting" if machine.node is None else "not Ready"
@@ -123,7 +127,7 @@ def peak_unavailable(frames: Iterable[Frame], scope: str = WHOLE_CLUSTER) -> tup
     seconds_by_count: dict[int, float] = {0: 0.0}
     for frame, next_frame in pairwise(frames):
         down = sum(slot.state != READY and slot.is_in_scope(scope) for slot in frame.slots)
-        seconds_by_count[down] = seconds_by_count.get(down, 0.0) + next_frame.at - frame.at
+        seconds_by_count[down] = seconds_by_count.get(down, 0.0) + next_frame.elapsed_seconds - frame.elapsed_seconds
 
     # A count that lasted no time at all is not a peak.
     lasting_counts = [down for down, seconds in seconds_by_count.items() if seconds]

@@ -6,7 +6,7 @@ from pydantic import ValidationError
 
 from workflows.rehearse.blueprint import Blueprint
 from workflows.site.forms import PATTERN_DESCRIPTIONS
-from workflows.yamls.input_files import OverLimit, parse, read_text
+from workflows.yamls.input_files import InputLimitExceeded, parse, read_text
 from workflows.yamls.mistakes import format_validation_errors
 from workflows.yamls.plain import dump
 from workflows.yamls.reading import InvalidYaml
@@ -51,7 +51,7 @@ def load(path: Path) -> Blueprint:
         raise BadSnapshot(f"{path}: cannot be read ({reason})") from error
     except InvalidYaml as error:
         raise BadSnapshot(f"{path}:{error.place.line}: not YAML: {error}") from error
-    except OverLimit as error:
+    except InputLimitExceeded as error:
         raise BadSnapshot(f"{path}:{error.place.line}: {error}") from error
 
     if len(documents) != 1:

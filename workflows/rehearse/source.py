@@ -27,21 +27,21 @@ class ClusterSource:
     options: ClusterOptions
     """The options that all commands share: the config file, the kubeconfig and the run parameters."""
     from_cluster: bool
-    snapshot: Path | None
+    snapshot_path: Path | None
 
     @property
     def is_specified(self) -> bool:
-        return bool(self.options.site or self.from_cluster or self.snapshot)
+        return bool(self.options.site or self.from_cluster or self.snapshot_path)
 
     @property
-    def arguments(self) -> list[str]:
+    def command_line_flags(self) -> list[str]:
         """The command-line flags that chose the cluster to simulate, such as `--snapshot FILE`.
 
         They are printed in the command that repeats the simulation.
         """
         values = {
             "--site": self.options.site,
-            "--snapshot": self.snapshot,
+            "--snapshot": self.snapshot_path,
             "--kubeconfig": self.options.kubeconfig,
             "--context": self.options.context,
             "--namespace": self.options.namespace,
@@ -53,8 +53,8 @@ class ClusterSource:
 
     def load_blueprint(self) -> Blueprint:
         """Return the cluster to simulate, from the source that the options select. Raises CommandError."""
-        if self.snapshot is not None:
-            return self._from_snapshot(self.snapshot)
+        if self.snapshot_path is not None:
+            return self._from_snapshot(self.snapshot_path)
         if self.from_cluster:
             return self._from_live_cluster()
         has_config = self.options.site is not None or DEFAULT_SITE_FILE.exists()
@@ -90,7 +90,7 @@ class ClusterSource:
                 if values is None:
                     values = self._parameters_from_config(target)
                 return live.read_blueprint(client, clock=client, target=target.parameters, run_parameters=values)
-            except live.NothingToRehearse as error:
+            except live.NothingToRehearseError as error:
                 raise CommandError(Exit.REFUSED, f"{error}. Next: kubectl get {CLUSTERS} -A") from error
             except BadInput as error:
                 raise CommandError(error.exit, f"WorkflowTemplate in {target.namespace}: {error}") from error

@@ -1,6 +1,6 @@
 """The parts of a simulation besides Cluster API: hooks, the sources of health checks, and a person who approves.
 
-`rehearse` uses the defaults of `Surroundings`. `simulate` overrides them with a test's hooks and faults.
+`rehearse` uses the defaults of `SimulatedEnvironment`. `simulate` overrides them with a test's hooks and faults.
 """
 
 from dataclasses import dataclass
@@ -19,17 +19,17 @@ class HookAttempt:
     """The outcome of one pod of a hook."""
 
     result: str = ""
-    failure: str = ""
+    failure_message: str = ""
     """Argo's message for the pod. Empty if it succeeded."""
 
 
-class Surroundings:
+class SimulatedEnvironment:
     """The default environment of a simulated run.
 
     Hooks succeed without being executed, and health checks pass unless a simulated volume is rebuilding.
     """
 
-    approves_after: timedelta | None = timedelta(minutes=5)
+    approval_delay: timedelta | None = timedelta(minutes=5)
     """How long the simulated operator takes to approve, or None if nobody approves."""
 
     def __init__(self, world: Simulation) -> None:
@@ -39,7 +39,7 @@ class Surroundings:
         """Return the names of the hooks that are due, in the order in which they run."""
         return names
 
-    def hook_retries(self, phase: Phase, name: str) -> int:
+    def hook_retry_limit(self, phase: Phase, name: str) -> int:
         """Return how often a failed hook is tried again."""
         return 0
 
@@ -47,9 +47,9 @@ class Surroundings:
         """Make one attempt of a hook with these input values."""
         return HookAttempt()
 
-    def check_failure(self, check: Check) -> str:
+    def check_failure_message(self, check: Check) -> str:
         """Return what a failing check sees, or "" if it passes."""
-        return self.world.volume.degradation if self.world.volume else ""
+        return self.world.volume.degraded_message if self.world.volume else ""
 
     def workload_sessions(self, parameters: Parameters) -> SessionFactory:
         """Return the access to the workload cluster. A rehearsal has no Secrets, so it is not connected."""

@@ -13,7 +13,7 @@ from guards.kube.ports import Object
 from guards.parameters import Parameters
 from guards.shared.canary import parse_canary
 from guards.shared.check_specs import decode_checks
-from workflows.rehearse.surroundings import Surroundings
+from workflows.rehearse.surroundings import SimulatedEnvironment
 
 STANDSTILL_MARGIN = timedelta(minutes=30)
 """How long a run may stand still beyond its own timers, which covers the back-off of Cluster API's controllers."""
@@ -36,7 +36,7 @@ class Watchdog:
     """Raises RunHeld if a run stands still for too long, or is suspended too often without progress."""
 
     def __init__(
-        self, surroundings: Surroundings, parameters: Parameters, get_findings: Callable[[], list[Finding]]
+        self, surroundings: SimulatedEnvironment, parameters: Parameters, get_findings: Callable[[], list[Finding]]
     ) -> None:
         self._surroundings = surroundings
         self._simulation = surroundings.world
@@ -46,7 +46,7 @@ class Watchdog:
 
     def watch(self, pod: Object) -> None:
         """Check for a standstill at intervals, for as long as the Workflow node `pod` is running."""
-        self._detect_standstill(pod, self._machine_states(), changed_at=self._simulation.engine.seconds)
+        self._detect_standstill(pod, self._machine_states(), changed_at=self._simulation.engine.elapsed_seconds)
 
     def count_suspension(self, wait: Wait) -> None:
         """Count a wait for a window or an approval. Raise RunHeld if there were too many since a machine changed."""
@@ -59,7 +59,7 @@ class Watchdog:
         if pod["phase"] != "Running":
             return
 
-        now = self._simulation.engine.seconds
+        now = self._simulation.engine.elapsed_seconds
         states = self._machine_states()
         if states != last_states:
             changed_at = now
@@ -73,7 +73,7 @@ class Watchdog:
         self._simulation.engine.after(CHECK_INTERVAL_SECONDS, partial(self._detect_standstill, pod, states, changed_at))
 
     def _machine_states(self) -> MachineStates:
-        return [(machine.name, machine.serving) for machine in self._simulation.machines()]
+        return [(machine.name, machine.is_serving) for machine in self._simulation.machines()]
 
 
 def _longest_standstill(parameters: Parameters) -> timedelta:

@@ -11,7 +11,7 @@ nodes. A run that would wait forever is ended by the watchdog, and counts as *he
       _wait                     spends the suspension, after which the preflight and _supervise run again
     _run_after_rollout_hooks
 
-A suspension lasts until a maintenance window opens or a person approves. `Surroundings` plays that person, the hooks
+A suspension lasts until a maintenance window opens or a person approves. `SimulatedEnvironment` plays that person, the hooks
 and the sources of the checks. The base class runs the rounds, and has `_add_node` and `_end_node`. This
 class overrides its `publish`, `_order_hooks` and `_run_hook`.
 """
@@ -45,10 +45,10 @@ from guards.simulator.stored import StoredObject
 from guards.simulator.talos import SimulatedTalos
 from guards.steps import Environment, run_step
 from workflows.rehearse.journals import OutputJournal, TranscriptJournal
-from workflows.rehearse.monitors import start_checks, start_workload_reads
+from workflows.rehearse.monitors import start_check_monitor, start_workload_monitor
 from workflows.rehearse.rehearsal import Line
 from workflows.rehearse.rounds import Process, SimulatedRounds, node_parameters
-from workflows.rehearse.surroundings import Surroundings
+from workflows.rehearse.surroundings import SimulatedEnvironment
 from workflows.rehearse.watchdog import RunHeld, Watchdog
 
 # The positions of the step groups in a scope's template, after the preflight. Argo puts them into node names.
@@ -73,19 +73,19 @@ class SimulatedWorkflow(SimulatedRounds):
 
     latency = 1.0
 
-    def __init__(self, surroundings: Surroundings, parameters: Parameters) -> None:
+    def __init__(self, surroundings: SimulatedEnvironment, parameters: Parameters) -> None:
         self.cluster = surroundings.world
         self.parameters = parameters
         self.nodes = _SharedNodes()
-        self.lines: list[Line] = []
+        self.log_lines: list[Line] = []
         self.decision = ""
         """The decision of the first preflight."""
         self.is_held = False
         """Whether the run would wait forever."""
         self._surroundings = surroundings
         self._root = {"name": parameters.workflow_name, "id": ""}
-        self._journal = TranscriptJournal(self.cluster.now(), self.lines, "")
-        self._talos = SimulatedTalos(self.cluster) if self.cluster.remediator else None
+        self._journal = TranscriptJournal(self.cluster.now(), self.log_lines, "")
+        self._talos = SimulatedTalos(self.cluster) if self.cluster.has_remediator_role else None
         self._watchdog = Watchdog(surroundings, parameters, lambda: self._journal.latest_findings)
 
     def run(self) -> Result:
@@ -163,9 +163,9 @@ class SimulatedWorkflow(SimulatedRounds):
     def _run_pod(self, pod: Object) -> Result:
         """Run one step with its own log and its own history of checks, as in a pod."""
         step_name = pod["templateName"]
-        self._journal = TranscriptJournal(self._journal.start, self.lines, step_name)
-        checks = start_checks(self._surroundings, self.parameters, pod)
-        workloads = start_workload_reads(self._surroundings, self.parameters, pod)
+        self._journal = TranscriptJournal(self._journal.run_started_at, self.log_lines, step_name)
+        checks = start_check_monitor(self._surroundings, self.parameters, pod)
+        workloads = start_workload_monitor(self._surroundings, self.parameters, pod)
         environment = Environment(
             self.cluster, self.cluster, self._journal, self._talos, readings=checks.readings, workloads=workloads
         )
@@ -206,7 +206,7 @@ class SimulatedWorkflow(SimulatedRounds):
         return None
 
     def _wait_for_approval(self, group: Object, wait: Wait) -> Result | None:
-        approved_at = self._second_after(self._surroundings.approves_after)
+        approved_at = self._second_after(self._surroundings.approval_delay)
         approval = self._request_approval(group, wait, approved_at)
         self._skip_while_healthy(wait, approved_at)
         result = self._run_wait_step_until(group, approved_at) if self._has_machine_down() else None
@@ -215,7 +215,7 @@ class SimulatedWorkflow(SimulatedRounds):
 
     def _second_after(self, duration: timedelta | None) -> float:
         """Return the simulated second at which a wait ends, or infinity if it has no duration."""
-        return math.inf if duration is None else self.cluster.engine.seconds + duration.total_seconds()
+        return math.inf if duration is None else self.cluster.engine.elapsed_seconds + duration.total_seconds()
 
     def _skip_while_healthy(self, wait: Wait, ends_at: float) -> None:
         """Advance the clock until the wait ends or a machine goes down. Raise RunHeld if neither will happen."""
@@ -272,17 +272,17 @@ class SimulatedWorkflow(SimulatedRounds):
             raise
 
     def _skip_to(self, second: float, stop_when: Callable[[], bool] = lambda: False) -> None:
-        self.cluster.advance(max(second - self.cluster.engine.seconds, 0), stop_when)
+        self.cluster.advance(max(second - self.cluster.engine.elapsed_seconds, 0), stop_when)
 
     def _has_machine_down(self) -> bool:
-        return not all(machine.serving for machine in self.cluster.machines())
+        return not all(machine.is_serving for machine in self.cluster.machines())
 
     def _run_after_rollout_hooks(self, result: Result) -> Result:
         """Run the `afterRollout` hooks, and return the run's result with their outcome added."""
         name = self.parameters.workflow_name
         journal = OutputJournal()
         run_step(CONCLUDE_STEP, Environment(self.cluster, self.cluster, journal), self.parameters)
-        if call := journal.values.get(CALL_PARAMETER):
+        if call := journal.output_parameters.get(CALL_PARAMETER):
             exit_handler_node = {"name": f"{name}.onExit", "id": ""}
             for seconds in self._run_hooks(exit_handler_node, Phase.AFTER_ROLLOUT, call):
                 self.cluster.advance(seconds)
@@ -298,22 +298,22 @@ class SimulatedWorkflow(SimulatedRounds):
         self, group: Object, step_index: int, phase: Phase, name: str, values: dict[str, str]
     ) -> Process[str | None]:
         """Try the hook until it succeeds or has no retry left. Return its result, or None if it fails."""
-        for retry in range(self._surroundings.hook_retries(phase, name) + 1):
+        for retry in range(self._surroundings.hook_retry_limit(phase, name) + 1):
             if retry > 0:
                 yield min(_FIRST_BACKOFF_SECONDS * 2 ** (retry - 1), _MAX_BACKOFF_SECONDS)
             template = phase.template_of(name)
             pod = self._add_node(group, f"{name}({retry})", kind="Pod", template=template, step_index=step_index)
             yield self.latency
             attempt = self._surroundings.call_hook(phase, name, values)
-            self._end_node(pod, ok=not attempt.failure, message=attempt.failure)
-            outcome = "failed" if attempt.failure else "succeeded"
+            self._end_node(pod, ok=not attempt.failure_message, message=attempt.failure_message)
+            outcome = "failed" if attempt.failure_message else "succeeded"
             self._log(phase.value, f"hook {name} {outcome} (simulated)")
-            if not attempt.failure:
+            if not attempt.failure_message:
                 return attempt.result
         return None
 
     def _log(self, step: str, text: str) -> None:
-        TranscriptJournal(self._journal.start, self.lines, step).log_line(self.cluster.now(), text)
+        TranscriptJournal(self._journal.run_started_at, self.log_lines, step).log_line(self.cluster.now(), text)
 
 
 def _may_continue(result: Result) -> bool:

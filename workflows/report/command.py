@@ -46,7 +46,7 @@ def report(
 ) -> None:
     """Summarize a finished run: which machines were replaced, when, and what caused delays."""
     from workflows.live.hook_log import read_hook_log
-    from workflows.live.run import read_run
+    from workflows.live.run import parse_run
     from workflows.report.compose import build_report
     from workflows.report.markdown import render_markdown
     from workflows.report.page import render_page
@@ -63,7 +63,7 @@ def report(
         # A hook's log can hold secrets, and Markdown and HTML are made to be passed on.
         log = None
         if output is ReportFormat.TEXT or everything:
-            log = read_hook_log(client, run_data.situation.namespace, read_run(run_data.workflow))
+            log = read_hook_log(client, run_data.situation.run_namespace, parse_run(run_data.workflow))
         document = build_report(run_data, log)
 
     if output is ReportFormat.JSON:

@@ -34,7 +34,7 @@ def _blocks(report: Report, *, everything: bool) -> Iterator[list[str]]:
         yield [f"    {line}" for line in lines]  # an indented code block
 
     for advice in summary.list_advice(report, everything=everything):
-        yield [_escape(advice.sentence)]
+        yield [_escape(advice.message)]
         if advice.commands:
             yield ["```sh", *advice.commands, "```"]
 
@@ -43,7 +43,7 @@ def _blocks(report: Report, *, everything: bool) -> Iterator[list[str]]:
         yield _table(slots)
 
     events = summary.select_events(report) if everything else summary.select_notices(report)
-    bullets = [f"Waited {format_rough_duration(wait.duration)} {wait.text}" for wait in summary.group_delays(report)]
+    bullets = [f"Waited {format_rough_duration(wait.duration)} {wait.summary}" for wait in summary.group_delays(report)]
     bullets += [f"{summary.format_time(event.at)} {event.what}" for event in events]
     bullets += [f"Missing data: {gap}" for gap in report.missing]
     if bullets:

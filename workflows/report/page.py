@@ -52,7 +52,7 @@ def _header_section(report: Report, *, everything: bool) -> Iterator[str]:
             yield _preformatted(line.lstrip() for line in lines)
 
     for advice in summary.list_advice(report, everything=everything):
-        yield f'<p class="advice">{escape(advice.sentence)}</p>'
+        yield f'<p class="advice">{escape(advice.message)}</p>'
         if advice.commands:
             yield _render_commands(advice.commands)
 
@@ -83,7 +83,7 @@ def _timeline_section(report: Report, slots: Sequence[Slot]) -> Iterator[str]:
         yield render_timeline(report, slots, waits)
     if waits:
         yield "<h2>Waits that cost time</h2>"
-        yield _render_list((format_rough_duration(wait.duration), wait.text) for wait in waits)
+        yield _render_list((format_rough_duration(wait.duration), wait.summary) for wait in waits)
 
 
 def _notices_section(report: Report) -> Iterator[str]:

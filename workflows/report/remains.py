@@ -12,7 +12,7 @@ from guards.kube.errors import Forbidden, Malformed
 from guards.kube.fields import creation_time, get_str, get_time
 from guards.kube.ports import Object
 from workflows.live.polling import SituationReader, run_label_selector, select_latest_run
-from workflows.live.run import Run, read_run
+from workflows.live.run import Run, parse_run
 from workflows.live.situation import Situation
 from workflows.status.runs import describe_stored_outcome
 
@@ -25,7 +25,7 @@ class NoFinishedRun(Exception):
 class WarningEvent:
     """A Kubernetes Event of type Warning that was reported by a controller, not by this tool."""
 
-    at: datetime
+    occurred_at: datetime
     object_name: str
     """Name of the object that the Event is about."""
     message: str
@@ -38,7 +38,7 @@ class FinishedRunData:
     workflow: Object
     situation: Situation
     """The Cluster's current state, including its Lease."""
-    events: tuple[WarningEvent, ...]
+    warning_events: tuple[WarningEvent, ...]
     read_errors: tuple[str, ...]
     """The data that could not be read, each with the reason."""
 
@@ -49,7 +49,7 @@ def fetch_finished_run(reader: SituationReader, name: str = "") -> FinishedRunDa
     Raises `NoFinishedRun` or the errors of guards.kube.errors.
     """
     situation = reader.poll()
-    runs = reader.cluster.list(WORKFLOW, reader.namespace, run_label_selector(reader.parameters), read_run)
+    runs = reader.cluster.list(WORKFLOW, reader.run_namespace, run_label_selector(reader.parameters), parse_run)
     run = _select_run(runs, name)
 
     if run is None:
@@ -69,8 +69,10 @@ def fetch_finished_run(reader: SituationReader, name: str = "") -> FinishedRunDa
         events = ()
         read_errors.append(f"Events: {error}")
 
-    workflow = reader.cluster.get(WORKFLOW, reader.namespace, run.name)
-    return FinishedRunData(workflow=workflow, situation=situation, events=events, read_errors=tuple(read_errors))
+    workflow = reader.cluster.get(WORKFLOW, reader.run_namespace, run.name)
+    return FinishedRunData(
+        workflow=workflow, situation=situation, warning_events=events, read_errors=tuple(read_errors)
+    )
 
 
 def _select_run(runs: list[Run], name: str) -> Run | None:

@@ -4,13 +4,13 @@ from collections.abc import Iterable
 from datetime import datetime
 
 from guards.core.history import ReplacementChanged
-from guards.core.replacements import Records
+from guards.core.replacements import ReplacementRecords
 from guards.kube.argo.history import History
 from workflows.report.record import Replacement
 
 
 def reconstruct_replacements(
-    history: History, stored: Records, ended: datetime, *, failed: bool
+    history: History, stored: ReplacementRecords, ended: datetime, *, failed: bool
 ) -> tuple[Replacement, ...]:
     """Return the run's machine replacements, in the order of its event log.
 
@@ -23,7 +23,7 @@ def reconstruct_replacements(
 
     # A replacement was left open if its record still exists. But a later run may have finished it and removed the
     # record. So it also counts if this run failed, and its log is complete and does not show the replacement's end.
-    failed_with_complete_log = failed and not history.missing
+    failed_with_complete_log = failed and not history.missing_part_messages
     results = []
     for entry in logged + inherited:
         left_open = entry.closed_at is None and (entry.name in still_stored or failed_with_complete_log)
@@ -31,19 +31,19 @@ def reconstruct_replacements(
     return tuple(results)
 
 
-def _stored_replacements(stored: Records, ended: datetime) -> dict[str, Replacement]:
+def _stored_replacements(stored: ReplacementRecords, ended: datetime) -> dict[str, Replacement]:
     """Return, by name, the stored replacements that were opened by the run's end and whose machine has departed."""
     return {
         record.name: Replacement(
             name=record.name,
-            pool=record.pool,
+            pool=record.pool_key,
             cause=record.cause,
-            successor=record.successor,
+            successor=record.successor_name,
             opened_at=None,
             closed_at=None,
         )
         for record in stored.replacements
-        if record.departed_at and record.opened_at <= ended
+        if record.removal_started_at and record.opened_at <= ended
     }
 
 

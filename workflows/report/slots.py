@@ -245,7 +245,7 @@ def _lost_ready_events(events: Sequence[Event], ended_at: datetime, present: Ite
 
     for machine in present:
         ready_at = machine.ready_since
-        if machine.ready is not Ready.TRUE or ready_at is None or machine.name in seen_ready:
+        if machine.ready_status is not Ready.TRUE or ready_at is None or machine.name in seen_ready:
             continue
         is_new = machine.name in seen_starting or machine.created_at >= overflowed_at
         if is_new and overflowed_at < ready_at <= ended_at:

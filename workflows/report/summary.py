@@ -48,13 +48,13 @@ They report a remediation, an unreliable view of the cluster, and a machine that
 class Advice(NamedTuple):
     """One instruction for the operator, and the commands that carry it out."""
 
-    text: str
+    instruction: str
     commands: tuple[str, ...]
 
     @property
-    def sentence(self) -> str:
+    def message(self) -> str:
         punctuation = ":" if self.commands else "."
-        return self.text[:1].upper() + self.text[1:] + punctuation
+        return self.instruction[:1].upper() + self.instruction[1:] + punctuation
 
 
 class DelayGroup(NamedTuple):
@@ -67,7 +67,7 @@ class DelayGroup(NamedTuple):
         return sum((delay.duration for delay in self.delays), timedelta(0))
 
     @property
-    def text(self) -> str:
+    def summary(self) -> str:
         """The reason of the longest delay, with its time."""
         longest = max(self.delays, key=lambda delay: delay.duration)
         reason = printable(longest.what, _MAX_DELAY_REASON_CHARS)

@@ -39,7 +39,7 @@ def render_text(report: Report, width: int = sys.maxsize, *, everything: bool = 
     yield from essentials
 
     waits = [
-        _wrap(f"Waited {format_rough_duration(wait.duration)} {wait.text}", width)
+        _wrap(f"Waited {format_rough_duration(wait.duration)} {wait.summary}", width)
         for wait in summary.group_delays(report)
     ]
     missing = _flatten(_wrap(f"Missing data: {description}", width) for description in report.missing)
@@ -95,7 +95,7 @@ def _header_lines(report: Report, width: int) -> Iterator[str]:
 
 def _advice_lines(report: Report, width: int, *, everything: bool) -> Iterator[str]:
     for advice in summary.list_advice(report, everything=everything):
-        yield from _wrap(advice.sentence, width)
+        yield from _wrap(advice.message, width)
         for command in advice.commands:
             yield f"    {command}"
 

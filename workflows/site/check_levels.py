@@ -10,7 +10,7 @@ from guards.shared.check_specs import Check, ObjectCheck, admin_secret_name
 from guards.shared.workload_access import KUBECONFIGS_SECRET
 from workflows.site.checks import Checks
 from workflows.site.clusters import Cluster, iter_pool_entries
-from workflows.site.forms import KeyPath, raise_mistakes
+from workflows.site.forms import KeyPath, raise_validation_errors
 from workflows.site.keys import SiteKeys
 from workflows.site.storage_expansion import storage_checks
 
@@ -43,7 +43,7 @@ def collect_cluster_checks(site: SiteKeys, cluster: Cluster) -> tuple[Check, ...
 
 def require_valid_checks(site: SiteKeys) -> None:
     """Raise a ValidationError for each duplicate check name and each use of an admin kubeconfig Secret."""
-    raise_mistakes(_find_mistakes(site))
+    raise_validation_errors(_find_mistakes(site))
 
 
 def _find_mistakes(site: SiteKeys) -> Iterator[tuple[KeyPath, str]]:
@@ -60,7 +60,7 @@ def _find_mistakes(site: SiteKeys) -> Iterator[tuple[KeyPath, str]]:
         yield from _find_level_mistakes(path, cluster.checks, site.checks, admin_secrets)
         inherited = (*site.checks, *cluster.checks)
         for entry in iter_pool_entries(cluster):
-            pool_path = (*path, *entry.path)
+            pool_path = (*path, *entry.key_path)
             yield from _find_level_mistakes(pool_path, entry.pool.checks, inherited, admin_secrets)
 
 

@@ -23,7 +23,7 @@ from workflows.site.forms import (
     Duration,
     KindName,
     Name,
-    raise_mistakes,
+    raise_validation_errors,
 )
 
 EXPORT_CONTEXT = {"export": True}
@@ -132,7 +132,7 @@ class Objects(ConfigSection):
 
         check = self.spec()  # raises ValueError if the check would read Secrets
         if info.context == EXPORT_CONTEXT:
-            raise_mistakes(((key,), text) for key, text in find_object_check_mistakes(check))
+            raise_validation_errors(((key,), text) for key, text in find_object_check_mistakes(check))
         return self
 
     def spec(self) -> ObjectCheck:

@@ -16,7 +16,7 @@ from pydantic import (
 from pydantic.alias_generators import to_camel
 from pydantic.config import JsonDict
 
-from guards.kube.access import INFRA_GROUP, Kind, infrastructure_kind, why_not_infrastructure
+from guards.kube.access import INFRA_GROUP, Kind, infrastructure_kind, not_infrastructure_reason
 from guards.parameters import Scope
 from guards.shared.canary import pool_key
 from workflows.site.canary import Approval, Soak
@@ -62,7 +62,7 @@ class Infrastructure(ConfigSection):
     @model_validator(mode="after")
     def _validate_kinds(self) -> "Infrastructure":
         """Validate the API group and the kinds, because the generated Role grants access to them."""
-        if reason := why_not_infrastructure(self.group, self.machines):
+        if reason := not_infrastructure_reason(self.group, self.machines):
             raise ValueError(reason)
         if self.templates != f"{self.machines}Template":
             mismatch = f"templates is {self.templates!r}, expected '{self.machines}Template'"
@@ -275,7 +275,7 @@ class Cluster(ConfigSection):
 class PoolEntry(NamedTuple):
     """A pool that the config file lists, with its position in the file and its key in the run parameters."""
 
-    path: KeyPath
+    key_path: KeyPath
     """Where the pool is within its cluster's entry."""
     key: str
     """`control-plane` or `workers/NAME`."""

@@ -2,7 +2,7 @@
 
 from pathlib import Path
 
-from workflows.yamls.input_files import OverLimit, parse, read_text
+from workflows.yamls.input_files import InputLimitExceeded, parse, read_text
 from workflows.yamls.located import YamlNode
 from workflows.yamls.reading import InvalidYaml
 
@@ -26,7 +26,7 @@ def read_document(path: Path) -> YamlNode:
         raise SiteError(f"{path}: cannot be read ({reason})") from error
     except InvalidYaml as error:
         raise SiteError(f"{path}:{error.place.line}: not YAML: {error}") from error
-    except OverLimit as error:
+    except InputLimitExceeded as error:
         raise SiteError(f"{path}:{error.place.line}: {error} (docs/configuration.md)") from error
 
     if len(documents) != 1:

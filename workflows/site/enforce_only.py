@@ -7,7 +7,7 @@ from pydantic.alias_generators import to_camel
 from pydantic_core import InitErrorDetails
 
 from workflows.site.clusters import iter_pool_entries
-from workflows.site.forms import ConfigSection, KeyPath, value_error
+from workflows.site.forms import ConfigSection, KeyPath, make_validation_error
 from workflows.site.keys import SiteKeys
 
 ENFORCE_ONLY_KEYS = ("protect", "soak", "approval", "storage", "volumes", "checks", "hooks", "max_concurrent_clusters")
@@ -25,7 +25,7 @@ def validate_enforce_only_keys(site: SiteKeys) -> None:
         subject = f"cluster {cluster.name}"
         errors += _section_errors(cluster, ("clusters", index), subject)
         for entry in iter_pool_entries(cluster):
-            errors += _section_errors(entry.pool, ("clusters", index, *entry.path), subject)
+            errors += _section_errors(entry.pool, ("clusters", index, *entry.key_path), subject)
 
     for index, cluster in watch_mode_clusters.items():
         if not cluster.trigger:  # without a gate, Cluster API would still roll out, and no run would watch
@@ -45,4 +45,4 @@ def _section_errors(section: ConfigSection, path: KeyPath, subject: str) -> Iter
 
 def _needs_enforce_error(path: KeyPath, value: object, subject: str) -> InitErrorDetails:
     text = f"needs enforce: true for {subject}, because a run in watch mode cannot hold a machine (docs/install.md)"
-    return value_error(path, text, value)
+    return make_validation_error(path, text, value)

@@ -147,14 +147,14 @@ class ConfigSection(BaseModel):
         return schema
 
 
-def value_error(path: KeyPath, text: str, value: object = None) -> InitErrorDetails:
+def make_validation_error(path: KeyPath, text: str, value: object = None) -> InitErrorDetails:
     """Return an error that pydantic reports as if the validator of the key at `path` had raised it."""
     return InitErrorDetails(type="value_error", loc=path, input=value, ctx={"error": ValueError(text)})
 
 
-def raise_mistakes(mistakes: Iterable[tuple[KeyPath, str]]) -> None:
+def raise_validation_errors(mistakes: Iterable[tuple[KeyPath, str]]) -> None:
     """Raise one ValidationError that lists all the mistakes, if there are any."""
-    errors = [value_error(path, text) for path, text in mistakes]
+    errors = [make_validation_error(path, text) for path, text in mistakes]
     if errors:
         raise ValidationError.from_exception_data("Site", errors)
 

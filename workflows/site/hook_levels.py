@@ -21,7 +21,7 @@ from typing import Any, NamedTuple
 from guards.shared.hooks import Phase
 from guards.shared.text import short_repr
 from workflows.site.clusters import Cluster, iter_pool_entries
-from workflows.site.forms import KeyPath, raise_mistakes
+from workflows.site.forms import KeyPath, raise_validation_errors
 from workflows.site.hooks import Hook, Hooks
 from workflows.site.keys import SiteKeys
 from workflows.site.pools import Pool
@@ -52,7 +52,7 @@ def _all_hook_sections(site: SiteKeys) -> Iterator[tuple[KeyPath, Hooks]]:
     for index, cluster in enumerate(site.clusters):
         yield ("clusters", index, "hooks"), cluster.hooks
         for pool_entry in iter_pool_entries(cluster):
-            yield ("clusters", index, *pool_entry.path, "hooks"), pool_entry.pool.hooks
+            yield ("clusters", index, *pool_entry.key_path, "hooks"), pool_entry.pool.hooks
 
 
 def _ordered_names(phase: Phase, *levels: Hooks) -> list[str]:
@@ -112,7 +112,7 @@ def _pool_hooks(site: SiteKeys, cluster: Cluster, pool: Pool) -> dict[Phase, lis
     return by_phase
 
 
-def pools_without_prepared(site: SiteKeys, name: str) -> Iterator[tuple[str, list[str]]]:
+def pools_lacking_prepared_input(site: SiteKeys, name: str) -> Iterator[tuple[str, list[str]]]:
     """Yield each pool in which no `beforeMachine` hook supplies the `prepared` input of the `afterMachine` hook `name`.
 
     The input comes from the `beforeMachine` hook with the same name. If there is none, the pool must have exactly one
@@ -192,7 +192,7 @@ def require_valid_hooks(site: SiteKeys) -> None:
     They conflict if a name is listed twice or has two different definitions, or if clusters or pools list the hooks of
     one phase in contradictory orders.
     """
-    raise_mistakes([*_find_definition_conflicts(site), *_find_order_conflicts(site)])
+    raise_validation_errors([*_find_definition_conflicts(site), *_find_order_conflicts(site)])
 
 
 def _find_definition_conflicts(site: SiteKeys) -> Iterator[tuple[KeyPath, str]]:

@@ -33,9 +33,9 @@ class AlteredScalar:
     """An unquoted value whose spelling would change. `key` is its dotted path in the patch."""
 
     place: SourceLocation
-    key: str
-    original: str
-    serialized: str
+    dotted_path: str
+    original_text: str
+    serialized_text: str
 
 
 def find_altered_scalars(document: YamlNode) -> Iterator[AlteredScalar]:

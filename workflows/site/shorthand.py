@@ -12,7 +12,7 @@ from pathlib import Path
 
 from guards.judge.talos.patches import find_patch_faults
 from workflows.site.patch_source import PatchSource, PatchSources, read_patch
-from workflows.yamls.input_files import OverLimit
+from workflows.yamls.input_files import InputLimitExceeded
 from workflows.yamls.located import SourceLocation, YamlNode
 from workflows.yamls.reading import InvalidYaml
 
@@ -140,7 +140,7 @@ class _PatchReader:
             source = read_patch(entry, self._folder)
         except InvalidYaml as error:
             self._report(error.place, f"the patch is not YAML: {error}")
-        except OverLimit as error:
+        except InputLimitExceeded as error:
             self._report(error.place, f"the patch is {error}")
         except (OSError, UnicodeDecodeError) as error:
             reason = error.strerror if isinstance(error, OSError) else "not UTF-8 text"

@@ -11,7 +11,7 @@ from dataclasses import replace
 from guards.shared.check_specs import MISSING_VOLUME_PREFIX, Check, LinstorCheck
 from guards.shared.hooks import Phase
 from guards.shared.storage import StorageEntry, StorageKind
-from guards.storage.profile import HOOK_MARGIN_SECONDS, profile_of, retry_timeout_seconds
+from guards.storage.profile import HOOK_MARGIN_SECONDS, load_storage_profile, retry_timeout_seconds
 from workflows.site.clusters import Cluster
 from workflows.site.hooks import Hook, HookContainer
 from workflows.site.keys import SiteKeys
@@ -51,7 +51,7 @@ def require_disjoint_storage(site: SiteKeys) -> None:
 
 def storage_entry_checks(entry: StorageEntry) -> tuple[Check, ...]:
     """Return an entry's checks, named ENTRY/CHECK. A user's check cannot have a slash, so the names never clash."""
-    return tuple(replace(check, name=f"{entry.name}/{check.name}") for check in profile_of(entry).checks)
+    return tuple(replace(check, name=f"{entry.name}/{check.name}") for check in load_storage_profile(entry).checks)
 
 
 def storage_checks(site: SiteKeys, cluster: Cluster) -> tuple[Check, ...]:
@@ -79,13 +79,15 @@ def storage_waivers(site: SiteKeys, cluster: Cluster) -> tuple[str, ...]:
     """Return the waivers of preconditions that a cluster's storage systems need."""
     waivers: list[str] = []
     for entry in cluster_storage_entries(site, cluster):
-        waivers += profile_of(entry).waivers
+        waivers += load_storage_profile(entry).pdb_waivers
     return tuple(waivers)
 
 
 def storage_step_names(site: SiteKeys, cluster: Cluster, phase: Phase) -> list[str]:
     """Return the names of a cluster's storage steps in one phase."""
-    return [entry.name for entry in cluster_storage_entries(site, cluster) if phase in profile_of(entry).steps]
+    return [
+        entry.name for entry in cluster_storage_entries(site, cluster) if phase in load_storage_profile(entry).steps
+    ]
 
 
 def storage_hooks(site: SiteKeys, phase: Phase) -> Iterator[StorageHook]:
@@ -96,7 +98,7 @@ def storage_hooks(site: SiteKeys, phase: Phase) -> Iterator[StorageHook]:
 
     by_name: dict[str, list[StorageEntry]] = {}
     for entry in dict.fromkeys(all_entries):
-        if phase in profile_of(entry).steps:
+        if phase in load_storage_profile(entry).steps:
             by_name.setdefault(entry.name, []).append(entry)
 
     for entries in by_name.values():
@@ -105,14 +107,14 @@ def storage_hooks(site: SiteKeys, phase: Phase) -> Iterator[StorageHook]:
 
 def _build_shared_hook(entries: list[StorageEntry], phase: Phase, image: str) -> StorageHook:
     """Return the step for entries of one name, with the longest timeout and the most rights that any of them needs."""
-    profiles = [profile_of(entry) for entry in entries]
-    read_only_in_phase = [profile for profile in profiles if not profile.steps[phase].changes]
+    profiles = [load_storage_profile(entry) for entry in entries]
+    read_only_in_phase = [profile for profile in profiles if not profile.steps[phase].needs_write_access]
     retry_seconds = max(retry_timeout_seconds(entry, phase) for entry in entries)
     return StorageHook(
         name=entries[0].name,
         container=HookContainer(image=image),
         timeout=f"{retry_seconds + HOOK_MARGIN_SECONDS}s",
         kind=entries[0].kind,
-        changes=any(profile.steps[phase].changes for profile in profiles),
-        later_changes=any(profile.changes_anything for profile in read_only_in_phase),
+        changes=any(profile.steps[phase].needs_write_access for profile in profiles),
+        later_changes=any(profile.needs_write_access for profile in read_only_in_phase),
     )

@@ -9,7 +9,7 @@ from guards.flags import read_parameters
 from guards.parameters import Scope
 from guards.shared.canary import parse_canary, pool_key
 from guards.shared.hooks import Phase, parse_hooks, select_hook_names
-from guards.shared.strict import HeldPools
+from guards.shared.strict import ScaleDownGatedPools
 from workflows.site.check_levels import collect_cluster_checks
 from workflows.site.clusters import Cluster
 from workflows.site.model import Site
@@ -18,10 +18,10 @@ _EVERY_POOL = ""
 """The pool key of a soak time, a check or a hook that applies to the whole cluster."""
 
 
-def held_pools(site: Site, cluster: Cluster) -> HeldPools:
+def held_pools(site: Site, cluster: Cluster) -> ScaleDownGatedPools:
     """Return a strict cluster's worker pools with a soak time, a check, a hook per machine or `localVolumes`."""
     if not site.is_strict(cluster):
-        return HeldPools()
+        return ScaleDownGatedPools()
 
     parameters = site.own_parameters(cluster)
     pools_with_checks = {check.pool for check in collect_cluster_checks(site, cluster)}
@@ -43,8 +43,8 @@ def held_pools(site: Site, cluster: Cluster) -> HeldPools:
     # `!NAME` makes an exception.
     if has_safeguard(_EVERY_POOL):
         exceptions = [f"!{name}" for name in is_held if not is_held[name]]
-        return HeldPools(("*", *exceptions))
-    return HeldPools(tuple(name for name in is_held if is_held[name]))
+        return ScaleDownGatedPools(("*", *exceptions))
+    return ScaleDownGatedPools(tuple(name for name in is_held if is_held[name]))
 
 
 def unavailability_budget(site: Site, cluster: Cluster) -> int:

@@ -11,7 +11,7 @@ from guards.shared.windows import parse_window, time_zone
 
 def _normalize_window(text: str) -> str:
     """Validate a maintenance window, and return it with single spaces and its time zone in the correct case."""
-    given_zone = parse_window(text).zone
+    given_zone = parse_window(text).time_zone_name
     zone = _zones_by_lowercase_name().get(given_zone.lower(), given_zone)  # the pods' file system is case-sensitive
     if zone.lower() == "localtime":
         raise ValueError(f"{text!r}: {zone} is another time zone in a pod than here, expected one like Europe/Berlin")

@@ -19,7 +19,7 @@ from guards.kube.ports import ManagementCluster, Object
 from guards.parameters import Scope
 from guards.shared.naming import INSTANCE_LABEL, STOP_AFTER_MACHINE, SUBMITTED_BY, WORKFLOW_TEMPLATE
 from workflows.live.edit import update_with_retry
-from workflows.live.gate import is_gated
+from workflows.live.gate import are_all_pools_gated
 from workflows.live.next_run import cli_command, unacknowledged_failures
 from workflows.live.run import Run
 from workflows.live.situation import Situation
@@ -34,7 +34,7 @@ def may_have_machine_to_finish(situation: Situation) -> bool:
 
     Raises CommandError if the gate is not in effect, or if the runs or the Lease could not be read.
     """
-    if not is_gated(situation.poll.snapshot):
+    if not are_all_pools_gated(situation.poll.snapshot):
         reason = "the gate is not in effect, so only `brake` can keep Cluster API from the next machine"
         raise _refusal_error(situation, reason)
     if situation.read_errors:
@@ -62,11 +62,11 @@ def stop_after_machine(cluster: ManagementCluster, situation: Situation) -> list
     automatic_runs = [queued for queued in situation.queued_runs if queued.origin.is_automatic]
     lines += stop_queued_runs(cluster, situation, automatic_runs)
     if situation.active_run and situation.active_run is not run:
-        outcome = stop_run(cluster, situation.namespace, situation.active_run)
+        outcome = stop_run(cluster, situation.run_namespace, situation.active_run)
         lines.append(f"{situation.active_run.name} {outcome}")
 
     if run:
-        update_with_retry(cluster, WORKFLOW, situation.namespace, run.name, _with_stop_request)
+        update_with_retry(cluster, WORKFLOW, situation.run_namespace, run.name, _with_stop_request)
         name = run.name
     else:
         name = _start_finishing_run(cluster, situation)
@@ -85,10 +85,10 @@ def _find_finishing_run(situation: Situation) -> Run | None:
     already has the annotation.
     """
     for run in (situation.active_run, *situation.queued_runs):
-        if run is None or run.shutdown:
+        if run is None or run.shutdown_strategy:
             continue
         has_recorded_request = is_request_of_run(situation.request_record, run.uid)
-        has_begun = has_recorded_request or situation.lease_state.progress_run == run.uid
+        has_begun = has_recorded_request or situation.lease_state.saved_by_run_uid == run.uid
         if has_begun or run.stops_after_machine:
             return run
     return None
@@ -103,7 +103,7 @@ def _can_stop_after_machine(situation: Situation, run: Run | None) -> bool:
 
 def _refusal_error(situation: Situation, reason: str) -> CommandError:
     cluster_name = situation.poll.snapshot.cluster.name
-    can_stop_now = situation.active_run and not situation.active_run.shutdown
+    can_stop_now = situation.active_run and not situation.active_run.shutdown_strategy
     command = cli_command("stop" if can_stop_now else "explain", situation)
     message = f"{cluster_name} cannot stop after a machine: {reason}. Nothing was changed. Next: {command}"
     return CommandError(Exit.REFUSED, message)
@@ -129,15 +129,15 @@ def _start_finishing_run(cluster: ManagementCluster, situation: Situation) -> st
     name = finishing_run_prefix(situation) + fingerprint(snapshot.cluster.uid, str(snapshot.server_time))
 
     # Repeat the arguments of the last request, but cover every pool that a run can supervise.
-    scope = Scope.WORKERS if snapshot.unsupported_control_plane else Scope.ALL
+    scope = Scope.WORKERS if snapshot.control_plane_kind_error else Scope.ALL
     arguments = dict(request.submission.arguments) if request else {}
     arguments["clusterName"] = snapshot.cluster.name
     arguments["clusterNamespace"] = snapshot.cluster.namespace
     arguments["scope"] = scope.value
 
-    template = cluster.get(WORKFLOW_TEMPLATE_KIND, situation.namespace, WORKFLOW_TEMPLATE)
+    template = cluster.get(WORKFLOW_TEMPLATE_KIND, situation.run_namespace, WORKFLOW_TEMPLATE)
     instance_id = get_label(template, INSTANCE_LABEL)
-    workflow = build_run_workflow({"name": name}, situation.namespace, arguments, instance_id)
+    workflow = build_run_workflow({"name": name}, situation.run_namespace, arguments, instance_id)
     workflow["metadata"]["annotations"][SUBMITTED_BY] = whoami()
-    cluster.create(WORKFLOW, situation.namespace, _with_stop_request(workflow))
+    cluster.create(WORKFLOW, situation.run_namespace, _with_stop_request(workflow))
     return name

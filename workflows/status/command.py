@@ -133,11 +133,11 @@ def watch(
     ] = StreamFormat.TABLE,
 ) -> None:
     """Follow the active run until it finishes, and exit with its code. If there is none, wait for the next."""
-    from workflows.pause.armed import make_auto_brake
+    from workflows.pause.armed import make_auto_pause_callback
 
     target = which.resolve_target()
     with which.connect() as client, detach_on_interrupt():
-        auto_brake = make_auto_brake(client, _report_pause) if arm_brake else None
+        auto_brake = make_auto_pause_callback(client, _report_pause) if arm_brake else None
         reader = create_reader(client, target)
         result, lines = watch_run(client, reader, create_console(), on_poll=auto_brake, form=output)
     exit_with_run_result(result, lines)
@@ -163,7 +163,7 @@ def explain(
         situation = create_reader(client, target).poll()
         hook_log = None
         if last_failure(situation):
-            hook_log = read_hook_log(client, situation.namespace, situation.run)
+            hook_log = read_hook_log(client, situation.run_namespace, situation.run)
         blocker_notices = tuple(read_mutex_notices(client, situation))
         blocker_notices += tuple(blocking_volume_notices(client, situation))
         storage_notices = tuple(missing_copy_notices(client, situation))
@@ -199,7 +199,7 @@ def runs(
         if not statuses:  # the Lease keeps the last outcome after Argo has deleted the run
             cluster_reader = create_reader(client, target)
             lease_state, holder = cluster_reader.read_lease()
-            record = cluster_reader.request_record_with_ending(lease_state, holder)
+            record = cluster_reader.request_record_with_outcome(lease_state, holder)
             last_outcome = describe_stored_outcome(lease_state, record=record)
 
     if statuses:

@@ -18,7 +18,7 @@ MAX_LINE_LENGTH = 2_000
 """The most characters of one line about a cause."""
 
 
-def format_ending(result: Result, log: HookLog | None, explain_command: str) -> list[str]:
+def format_run_failure(result: Result, log: HookLog | None, explain_command: str) -> list[str]:
     """Return the first cause, the hook's log, the remedies that lose nothing, and the other causes.
 
     The remedies that can lose something are left to `explain_command`, which checks whether they still apply.

@@ -37,14 +37,14 @@ def follow_run(
     If no run is active, wait for the next one. `on_poll` is called after each poll is shown. `on_idle` is called once,
     the first time that no run is active.
     """
-    reader.watch()
+    reader.watch_workflows()
     started_at = reader.poller.clock.now()
     while True:
         try:
             situation = reader.poll()
         except NotFound as error:
             if _is_workflow_deleted(reader):
-                return deleted_run_result(reader.namespace, reader.run_name)
+                return deleted_run_result(reader.run_namespace, reader.run_name)
             return unknown_outcome(str(error))
 
         show(build_status(situation))
@@ -74,7 +74,7 @@ def _is_workflow_deleted(reader: SituationReader) -> bool:
     """Return whether it is the followed Workflow that is missing, and not the Cluster."""
     try:
         if reader.run_name:
-            reader.cluster.get(WORKFLOW, reader.namespace, reader.run_name)
+            reader.cluster.get(WORKFLOW, reader.run_namespace, reader.run_name)
     except NotFound:
         return True
     return False

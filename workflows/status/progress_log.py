@@ -55,9 +55,9 @@ class ProgressLog:
     """Turns successive statuses into entries. It prints nothing about the run's end, which the caller does."""
 
     _run_name: str = ""
-    _phases: dict[str, Phase] | None = None
+    _phase_by_machine: dict[str, Phase] | None = None
     """The phase of each machine at the previous poll, by name. None before the first poll."""
-    _awaited_machines: set[str] = field(default_factory=set)
+    _awaited_machine_names: set[str] = field(default_factory=set)
     """The machines that are new or being updated, and not up to date yet."""
     _first_seen_at: dict[object, datetime] = field(default_factory=dict)
     """When the grace period of each current wait began."""
@@ -66,13 +66,13 @@ class ProgressLog:
 
     def new_entries(self, status: Status) -> list[LogEntry]:
         """Return what is new in this status."""
-        previous = self._phases
-        self._phases = {machine.name: machine.phase for machine in status.machines}
+        previous = self._phase_by_machine
+        self._phase_by_machine = {machine.name: machine.phase for machine in status.machines}
 
         entries = list(self._run_start(status))
-        entries += _unseen_deletions(previous or {}, self._phases)
+        entries += _unseen_deletions(previous or {}, self._phase_by_machine)
         entries += self._arrivals(status, previous)
-        entries += _departures(previous or {}, self._phases)
+        entries += _departures(previous or {}, self._phase_by_machine)
 
         if not self._has_run_ended(status):
             entries += self._lasting_waits(status)
@@ -99,9 +99,9 @@ class ProgressLog:
         for machine in status.machines:
             is_new = _is_new_machine(machine.name, machine.phase, previous)
             if is_new or machine.phase in (Phase.OUTDATED, Phase.UPDATING):
-                self._awaited_machines.add(machine.name)
-            if machine.phase is Phase.DONE and machine.name in self._awaited_machines:
-                self._awaited_machines.remove(machine.name)
+                self._awaited_machine_names.add(machine.name)
+            if machine.phase is Phase.DONE and machine.name in self._awaited_machine_names:
+                self._awaited_machine_names.remove(machine.name)
                 yield LogEntry(f"{machine.name}  {machine.phase}{_pool_progress(status, machine.pool)}")
 
     def _lasting_waits(self, status: Status) -> Iterator[LogEntry]:

@@ -22,7 +22,7 @@ from guards.core.model import Machine, Pool
 from guards.core.poll import Poll
 from guards.core.rollout.decide import decide
 from guards.core.rollout.rules.exemptions import describe_on_delete_pools
-from guards.core.rollout.tracking.attention import may_need_a_person
+from guards.core.rollout.tracking.attention import may_need_operator
 from guards.core.rollout.tracking.completion import describe_machine_wait, describe_unfinished, outdated_machines_in
 from guards.core.rollout.tracking.connectivity import WORKLOAD_OUTAGE_LIMIT
 from guards.core.rollout.tracking.stall import progress_and_timeout
@@ -32,7 +32,7 @@ from guards.parameters import Scope
 from guards.shared.remedies import Remedy, inspection_remedy, safe_remedy
 from guards.shared.rules import look_up_rule
 from guards.shared.text import printable, split_clauses
-from workflows.live.gate import exempt_deployments
+from workflows.live.gate import exempt_deployment_names
 from workflows.live.hosts import describe_machine_state
 from workflows.live.insight import Insight
 from workflows.live.progress import STEADY_PHASES, Phase, machine_phase
@@ -63,7 +63,7 @@ def describe_rollout(situation: Situation, notices: Sequence[Insight]) -> str:
         featured = _pick_headline_machine(situation, busy_machines)
         return f"The rollout is in progress: {featured.name} is {describe_machine_state(situation, featured)}"
     if wait := next(_current_waits(situation), None):
-        awaited = look_up_rule(wait.rule).waiting_for or "its preconditions"
+        awaited = look_up_rule(wait.rule).waiting_for_phrase or "its preconditions"
         return f"The rollout is waiting for {awaited}"
     if any(notice.rule == "back-off" for notice in notices):
         return "The rollout is waiting for a controller to retry"
@@ -76,7 +76,7 @@ def describe_rollout(situation: Situation, notices: Sequence[Insight]) -> str:
         return "No run has anything to do: some machines must be deleted by hand"
 
     total = sum(pool.replicas for pool in situation.poll.pools)
-    exempt = ", not counting exempt pools" if exempt_deployments(situation.poll.parameters) else ""
+    exempt = ", not counting exempt pools" if exempt_deployment_names(situation.poll.parameters) else ""
     return f"No rollout is in progress: all {total} machines are up to date and available{exempt}"
 
 
@@ -84,14 +84,14 @@ def _pick_headline_machine(situation: Situation, machines: Sequence[Machine]) ->
     """Return the first machine of the scope that the run is working on, or else the first of all."""
     if situation.active_run:
         for machine in machines:
-            if machine.scope == situation.lease_state.progress_step:
+            if machine.scope == situation.lease_state.saved_by_step:
                 return machine
     return machines[0]
 
 
 def _why_not_supervising(run: Run) -> str:
     """Return why an active run is not working on the rollout, or "" if it is."""
-    if run.shutdown:
+    if run.shutdown_strategy:
         return f"Run {run.name} was stopped, and is ending"
     if run.queued_since:
         return f"Run {run.name} is queued: maxConcurrentClusters other clusters are rolling out"
@@ -105,10 +105,10 @@ def _why_not_supervising(run: Run) -> str:
 
 def _current_waits(situation: Situation) -> Iterator[Wait]:
     """Yield the waits of the next removals, and then those that precede no removal."""
-    for turn in plan(situation.scoped_poll):
+    for turn in plan(situation.poll_with_run_scope):
         yield from turn.waits
     for wait in situation.poll.run_state.waits:
-        if not wait.before:  # such as the soak time after the last machine
+        if not wait.delayed_machines_text:  # such as the soak time after the last machine
             yield wait
 
 
@@ -151,7 +151,7 @@ def _advice_during_a_wait(situation: Situation) -> Iterator[Remedy]:
         yield from remedies_for_wait(situation.poll, wait)
     elif is_failing_check(wait):
         yield safe_remedy("wait if the check will recover by itself, or else repair what it reports")
-    elif not may_need_a_person(wait):
+    elif not may_need_operator(wait):
         yield safe_remedy("Nothing: the run continues by itself")
 
 
@@ -188,7 +188,7 @@ def progress_lines(situation: Situation) -> Iterator[str]:
     poll = situation.poll
     if situation.active_run:
         for record in known_open_replacements(situation):
-            if record.departed_at:
+            if record.removal_started_at:
                 yield f"{describe_replacement(record)} [replacement]"
     for pool in poll.pools:
         yield from _pool_lines(poll, pool)
@@ -196,7 +196,7 @@ def progress_lines(situation: Situation) -> Iterator[str]:
     if not situation.active_run:
         return
 
-    current_step = situation.lease_state.progress_step
+    current_step = situation.lease_state.saved_by_step
     if situation.lease_holder and current_step in _unfinished_scopes(poll):
         yield from _deadline_lines(poll, Scope(current_step))
 
@@ -209,10 +209,10 @@ def _pool_lines(poll: Poll, pool: Pool) -> Iterator[str]:
     if outdated_machines := outdated_machines_in(poll.snapshot, pool):
         names = join_truncated(machine.name for machine in outdated_machines)
         yield f"{pool}: {len(outdated_machines)} outdated ({names})"
-    count = len(poll.snapshot.machines_in(pool))
+    count = len(poll.snapshot.machines_in_pool(pool))
     if count != pool.replicas:
         yield f"{pool}: {count} of {pool.replicas} machines exist"
-    for reason in pool.unknown:
+    for reason in pool.unknown_state_reasons:
         yield f"{pool}: {reason}"
 
 
@@ -229,9 +229,9 @@ def _deadline_lines(poll: Poll, scope: Scope) -> Iterator[str]:
     fails_at = progress.at + limit
     if outage_since := poll.run_state.outage_since:
         fails_at = min(fails_at, outage_since + WORKLOAD_OUTAGE_LIMIT)
-    yield f"The last progress was at {_format_server_time(progress.at, poll)} ({progress.what})"
+    yield f"The last progress was at {_format_server_time(progress.at, poll)} ({progress.description})"
     yield f"Without more progress, the run fails at {_format_server_time(fails_at, poll)}"
 
 
 def _format_server_time(instant: datetime, poll: Poll) -> str:
-    return f"{instant + poll.snapshot.server_ahead:%H:%M:%S} UTC"
+    return f"{instant + poll.snapshot.server_clock_offset:%H:%M:%S} UTC"

@@ -23,12 +23,12 @@ from guards.kube.lease.requests import update_request_record
 from guards.kube.ports import ManagementCluster, Object
 from guards.shared.text import printable
 from workflows.live.edit import update_with_retry
-from workflows.live.gate import active_overrides, is_gated
+from workflows.live.gate import active_overrides, are_all_pools_gated
 from workflows.live.insight import cluster_command
 from workflows.live.next_run import cli_command, continue_command
 from workflows.live.run import Run
 from workflows.live.situation import Situation
-from workflows.live.stopped import can_finish_machine, finishable_replacements, list_undone_steps
+from workflows.live.stopped import can_finish_machine, finishable_replacements, list_unfinished_steps
 from workflows.terminal.problem import CommandError
 
 _MAX_STEP_LENGTH = 500
@@ -46,10 +46,10 @@ def stop_now(cluster: ManagementCluster, situation: Situation) -> list[str]:
     runs_to_end = [run for run in situation.queued_runs if run not in situation.manually_queued_runs]
     lines += stop_queued_runs(cluster, situation, runs_to_end)
     if situation.active_run:
-        outcome = stop_run(cluster, situation.namespace, situation.active_run)
+        outcome = stop_run(cluster, situation.run_namespace, situation.active_run)
         lines.append(f"{situation.active_run.name} {outcome}")
 
-    if undone_steps := list_undone_steps(situation):
+    if undone_steps := list_unfinished_steps(situation):
         lines.append("Left undone:")
         lines += [f"  - {printable(step, _MAX_STEP_LENGTH)}" for step in undone_steps]
     if can_finish_machine(situation) and not situation.manually_queued_runs:
@@ -89,7 +89,7 @@ def stop_queued_runs(cluster: ManagementCluster, situation: Situation, runs: lis
     """Stop these queued runs. Call this before stopping the active run, which would hand them the mutex."""
     for run in runs:
         with suppress(NotFound):
-            outcome = stop_run(cluster, situation.namespace, run)
+            outcome = stop_run(cluster, situation.run_namespace, run)
             yield f"{run.name} {outcome}"
 
 
@@ -102,7 +102,7 @@ def stop_run(cluster: ManagementCluster, namespace: str, run: Run) -> str:
 
     Also remove `spec.suspend`, which would make Argo ignore the shutdown. This does not resume any Suspend node.
     """
-    terminate = run.cannot_start or run.phase == "Pending" or run.shutdown == "Terminate"
+    terminate = run.has_pod_start_failure or run.phase == "Pending" or run.shutdown_strategy == "Terminate"
     shutdown: dict[str, object] = {"shutdown": "Terminate" if terminate else "Stop"}
     if run.queued_since:
         # A shutdown alone does not end the wait for a semaphore, but an expired deadline does. It must be 0, because
@@ -117,7 +117,7 @@ def stop_run(cluster: ManagementCluster, namespace: str, run: Run) -> str:
 
     if run.phase == "Pending" or run.queued_since:
         return "was removed from the queue"
-    if run.cannot_start:
+    if run.has_pod_start_failure:
         return "was terminated without a report: its pod could not start"
     if terminate:
         return "was terminated earlier, and ends without a report"
@@ -128,10 +128,10 @@ def advice_after_stop(situation: Situation) -> Iterator[str]:
     """Say what happens to the rollout next, with the commands to pause or continue it."""
     snapshot = situation.poll.snapshot
     for run in situation.manually_queued_runs:
-        yield f"{run.name}, which {run.creator or 'a person'} has queued, will continue the rollout. To end it too:"
-        yield f"  argo terminate -n {situation.namespace} {run.name}"
+        yield f"{run.name}, which {run.submitted_by or 'a person'} has queued, will continue the rollout. To end it too:"
+        yield f"  argo terminate -n {situation.run_namespace} {run.name}"
 
-    if not is_gated(snapshot):
+    if not are_all_pools_gated(snapshot):
         if brake_commands := pause_commands(snapshot):
             yield "Cluster API keeps replacing machines. To pause it:"
             yield from (f"  {command}" for command in brake_commands)
@@ -143,7 +143,7 @@ def _gate_advice(situation: Situation) -> Iterator[str]:
     """Yield whether the gate now holds the rollout, and what can still pass it: overrides, exempt pools and permits."""
     snapshot = situation.poll.snapshot
     gate_close_line = f"  {cluster_command('gate close', snapshot)}"
-    is_held = any(not turn.pool.exempt for turn in plan(situation.poll))
+    is_held = any(not turn.pool.is_exempt for turn in plan(situation.poll))
     records = finishable_replacements(situation)
     replacement_needs_run = any(needs_run_to_complete(situation.poll, record) for record in records)
     needs_run = is_held or replacement_needs_run
@@ -156,7 +156,7 @@ def _gate_advice(situation: Situation) -> Iterator[str]:
         yield f"  {continue_command(situation)}"
 
     for turn in plan(situation.poll):
-        if turn.pool.exempt:
+        if turn.pool.is_exempt:
             yield f"{turn.pool} is exempt and keeps rolling out."
     if permits := outstanding_permits(snapshot):
         yield f"{permits[0]} has a permit until the run revokes it. If its pod cannot run:"

@@ -35,11 +35,11 @@ def watch_run(  # noqa: PLR0913 - the options of two commands
 
     `on_poll` is called after each poll. `timeout` limits only the watching: the run continues after it.
     """
-    from guards.core.undone import with_undone_steps
+    from guards.core.undone import with_unfinished_steps
     from workflows.live.hook_log import read_hook_log
     from workflows.live.next_run import cli_command
-    from workflows.live.stopped import list_undone_steps, remedies_after_stop
-    from workflows.status.ending import format_ending
+    from workflows.live.stopped import list_unfinished_steps, remedies_after_stop
+    from workflows.status.ending import format_run_failure
     from workflows.status.follow import follow_run
     from workflows.status.show import make_json_printer, status_display
 
@@ -67,13 +67,13 @@ def watch_run(  # noqa: PLR0913 - the options of two commands
 
     explain_command = cli_command("explain", last_situation)
     if result.is_stop:
-        undone_steps = list_undone_steps(last_situation)
-        stop_result = with_undone_steps(result, undone_steps, remedies_after_stop(last_situation))
-        return result, format_ending(stop_result, log=None, explain_command=explain_command)
+        undone_steps = list_unfinished_steps(last_situation)
+        stop_result = with_unfinished_steps(result, undone_steps, remedies_after_stop(last_situation))
+        return result, format_run_failure(stop_result, log=None, explain_command=explain_command)
 
     # The result can also come from the CLI itself, for example after --timeout.
     is_from_the_run = last_situation.run is not None and result is last_situation.run.result
     if result.exit is Exit.DONE or not is_from_the_run:
         return result, []
-    log = read_hook_log(client, last_situation.namespace, last_situation.run)
-    return result, format_ending(result, log, explain_command)
+    log = read_hook_log(client, last_situation.run_namespace, last_situation.run)
+    return result, format_run_failure(result, log, explain_command)

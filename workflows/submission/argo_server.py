@@ -67,9 +67,9 @@ def service_from_environment(environ: Mapping[str, str]) -> WorkflowsService:
 
 @dataclass(frozen=True, slots=True)
 class _Address:
-    """Provides `connection.server`, as the Kubernetes client does."""
+    """Provides `connection.server_url`, as the Kubernetes client does."""
 
-    server: str
+    server_url: str
 
 
 class ArgoServer:
@@ -121,8 +121,8 @@ class ArgoServer:
         A failure raises the KubeError that the Kubernetes client would raise. `action` describes the request for
         the error message, and `name` is the name of the requested object, if it has one yet.
         """
-        action = f"{action} on Argo Server {self.connection.server}"
-        request = _capture_request(self._service, self.connection.server, method)
+        action = f"{action} on Argo Server {self.connection.server_url}"
+        request = _capture_request(self._service, self.connection.server_url, method)
         response = self._send(action, request)
         document: Object = {}
         with suppress(ValueError, TypeError):  # the body may not be JSON, or not a mapping

@@ -15,16 +15,16 @@ if TYPE_CHECKING:
     from workflows.submission.argo_server import ArgoServer
 
 
-class Address(Protocol):
+class ServerConnection(Protocol):
     @property
-    def server(self) -> str: ...
+    def server_url(self) -> str: ...
 
 
 class ArgoBackend(WorkflowSource, WaitClock, Protocol):
     """The part of the Kubernetes client that `submit` and `wait` use. Failures are KubeErrors."""
 
     @property
-    def connection(self) -> Address: ...
+    def connection(self) -> ServerConnection: ...
 
     def create(self, kind: Kind, namespace: str, body: Object, *, dry_run: bool = False) -> Object: ...
 

@@ -115,8 +115,8 @@ def submit(  # noqa: PLR0913 - a parameter is a flag
         return _dry_run_all(options, output, dry_run)
 
     target = options.resolve_target()
-    if target.warning:
-        print_message(f"warning: {target.warning}")
+    if target.unlisted_cluster_warning:
+        print_message(f"warning: {target.unlisted_cluster_warning}")
     with _submit(options, target, dry_run, watch) as submission:
         manifest = submission.manifest
         print_output(manifest, output, table=_creation_message(manifest, dry_run), name=_full_name(manifest))
@@ -156,7 +156,7 @@ def _submit(
     if dry_run is DryRun.CLIENT:
         yield _Submission(target, body)
     elif server := select_argo_server(options.kubeconfig, options.context):
-        print_message(f"Argo Server {server.connection.server}  (from ARGO_SERVER)", bold=True)
+        print_message(f"Argo Server {server.connection.server_url}  (from ARGO_SERVER)", bold=True)
         if watch:
             print_message(
                 "--watch needs the Kubernetes API (--context or --kubeconfig); waiting without progress instead"

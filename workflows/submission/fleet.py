@@ -36,7 +36,7 @@ class ClusterRun:
     result: Result | None = None
 
     @property
-    def cluster(self) -> str:
+    def qualified_cluster_name(self) -> str:
         return f"{self.target.parameters.cluster_namespace}/{self.target.parameters.cluster_name}"
 
     @property
@@ -92,7 +92,7 @@ def overall_result(cluster_runs: Sequence[ClusterRun]) -> Result:
     result = unsuccessful.result
     assert result is not None
     remaining_count = len(cluster_runs) - done_count - 1
-    counts = f"{done_count} done, {remaining_count} not started, {unsuccessful.cluster} {unsuccessful.state_label}"
+    counts = f"{done_count} done, {remaining_count} not started, {unsuccessful.qualified_cluster_name} {unsuccessful.state_label}"
     return Result(result.exit, f"{counts}: {result.sentence}", commands=result.commands)
 
 
@@ -103,5 +103,5 @@ def format_results(cluster_runs: Sequence[ClusterRun], width: int) -> list[str]:
         if cluster_run.result:
             code = str(int(cluster_run.result.exit))
             reason = printable(cluster_run.result.reason, _MAX_REASON_LENGTH)
-        rows.append((cluster_run.cluster, cluster_run.state_label, cluster_run.run_name, code, reason))
+        rows.append((cluster_run.qualified_cluster_name, cluster_run.state_label, cluster_run.run_name, code, reason))
     return format_table(rows, width)

@@ -25,12 +25,12 @@ def forecast_run_limits(client: Client, target: Target) -> list[Finding]:
         mode = read_template_mode(client, target.namespace, target.parameters)
         parameters = mode.resolve_parameters(target.parameters, target.arguments)
         snapshot = Observer(client, client, parameters).poll()
-        lease_state, _ = LeaseLock(client, client, parameters).peek()
+        lease_state, _ = LeaseLock(client, client, parameters).read_without_acquiring()
     except KubeError:
         return []  # submitting needs no right to read the cluster, and the run gives the same warnings
 
     run_state = with_history(RunState(started_at=snapshot.taken_at), lease_state)
     poll = Poll(snapshot, run_state, parameters)
-    deadline = parameters.deadline or mode.deadline
+    deadline = parameters.deadline or mode.run_timeout
     # The new run has used no time and replaced no machine yet.
     return [*deadline_warnings(poll, deadline, timedelta(0)), *workflow_size_warnings(poll, 0)]

@@ -15,12 +15,12 @@ from guards.kube.argo.triggered import build_run_workflow, find_undeclared_argum
 from guards.kube.errors import Forbidden, Invalid, KubeError, NotFound, NotServed, Unauthenticated, Unreachable
 from guards.kube.fields import get_label
 from guards.kube.ports import Object
-from guards.runner.follower import Follower
+from guards.runner.follower import WorkflowFollower
 from guards.shared.cli_hints import cli_hint
 from guards.shared.naming import INSTANCE_LABEL, SUBMITTED_BY, WORKFLOW_TEMPLATE, instance_labels, run_name_prefix
 from guards.shared.resources import WORKFLOWS
 from workflows.live.polling import run_label_selector
-from workflows.live.run import read_run
+from workflows.live.run import parse_run
 from workflows.submission.backend import ArgoBackend
 from workflows.terminal.person import whoami
 from workflows.terminal.problem import CommandError
@@ -45,7 +45,7 @@ def build_submission(target: Target) -> Object:
 def build_run_manifest(target: Target) -> Object:
     """Return the Workflow manifest of a run, without the annotation that names who has submitted it."""
     naming = {"generateName": run_name_prefix(target.parameters.cluster_name)}
-    return build_run_workflow(naming, target.namespace, target.arguments, target.instance_id)
+    return build_run_workflow(naming, target.namespace, target.arguments, target.argo_instance_id)
 
 
 def submit(client: ArgoBackend, target: Target, body: Object, *, dry_run: bool) -> Object:
@@ -87,7 +87,7 @@ def queued_run_notice(client: ArgoBackend, target: Target) -> str:
     if not isinstance(client, Client) or not target.parameters.canary:
         return ""
     try:
-        runs = client.list(WORKFLOW, target.namespace, run_label_selector(target.parameters), read_run)
+        runs = client.list(WORKFLOW, target.namespace, run_label_selector(target.parameters), parse_run)
     except KubeError:
         return ""
 
@@ -112,21 +112,21 @@ def wait(
         client.watch([WORKFLOW], metadata["namespace"], ",".join(terms))
 
     # The client is also the Follower's clock.
-    follower = Follower(client, client, metadata["namespace"], metadata["name"], metadata["uid"], tell)
+    follower = WorkflowFollower(client, client, metadata["namespace"], metadata["name"], metadata["uid"], tell)
     return follower.wait_for_result(timeout)
 
 
 def _instance_id(template: Object, target: Target) -> str | None:
     """Return the Argo controller's instance ID. The WorkflowTemplate and the config file must agree on it."""
     template_instance = get_label(template, INSTANCE_LABEL)
-    if template_instance and target.instance_id and template_instance != target.instance_id:
+    if template_instance and target.argo_instance_id and template_instance != target.argo_instance_id:
         raise CommandError(
             Exit.CONTRACT,
             f"the WorkflowTemplate {target.namespace}/{WORKFLOW_TEMPLATE} belongs to controller instance "
-            f"{template_instance}, but argo.instanceID is {target.instance_id}. "
+            f"{template_instance}, but argo.instanceID is {target.argo_instance_id}. "
             f"Next: capi-rollout export && {APPLY_COMMAND}",
         )
-    return template_instance or target.instance_id
+    return template_instance or target.argo_instance_id
 
 
 def _get_template(client: ArgoBackend, namespace: str, name: str) -> Object:
@@ -134,7 +134,7 @@ def _get_template(client: ArgoBackend, namespace: str, name: str) -> Object:
     try:
         return client.get(WORKFLOW_TEMPLATE_KIND, namespace, name)
     except NotServed as error:
-        text = f"{client.connection.server} does not run Argo Workflows: {error}. Next: check --context"
+        text = f"{client.connection.server_url} does not run Argo Workflows: {error}. Next: check --context"
         raise CommandError(error.exit, text) from error
     except NotFound as error:
         advice = APPLY_COMMAND

@@ -15,7 +15,7 @@ def unused_flag_warnings(reason: str, **flags: object) -> list[str]:
 
 def passed_flags(arguments: Mapping[str, str]) -> dict[str, bool]:
     """Return whether each run parameter was passed, by its name in snake case."""
-    return {spec.field: spec.name in arguments for spec in USER_PARAMETER_SPECS}
+    return {spec.field_name: spec.name in arguments for spec in USER_PARAMETER_SPECS}
 
 
 def unused_parameter_warnings(

@@ -6,7 +6,7 @@ from dataclasses import dataclass
 
 @dataclass(frozen=True, slots=True)
 class ClusterNote:
-    cluster: str
+    cluster_name: str
     text: str
 
 
@@ -18,7 +18,7 @@ def merge_notes(notes: Iterable[Note]) -> list[str]:
     clusters_by_text: dict[str, list[str]] = {}
     for note in dict.fromkeys(notes):
         if isinstance(note, ClusterNote):
-            clusters_by_text.setdefault(note.text, []).append(note.cluster)
+            clusters_by_text.setdefault(note.text, []).append(note.cluster_name)
         else:
             clusters_by_text.setdefault(note, [])
 

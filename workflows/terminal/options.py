@@ -146,7 +146,7 @@ def _take_run_parameters(values: dict[str, Any], specs: tuple[ParameterSpec, ...
     """Remove the run parameters from the flags' values, and return those that are set, as text by name."""
     arguments = {}
     for spec in specs:
-        value = values.pop(spec.field)
+        value = values.pop(spec.field_name)
         if value is not None:
             arguments[spec.name] = _as_parameter_text(value)
     return split_cluster_argument(arguments)
@@ -177,7 +177,7 @@ def _build_flag(spec: ParameterSpec) -> inspect.Parameter:
         names = _FLAGS_BY_PARAMETER.get(spec.name, (spec.flag,))
         option = typer.Option(*names, metavar=_metavar(spec), help=text, autocompletion=complete)
     return inspect.Parameter(
-        spec.field, inspect.Parameter.KEYWORD_ONLY, default=None, annotation=Annotated[value_type, option]
+        spec.field_name, inspect.Parameter.KEYWORD_ONLY, default=None, annotation=Annotated[value_type, option]
     )
 
 
@@ -191,7 +191,7 @@ def _metavar(spec: ParameterSpec) -> str:
         return "COUNT"
     if spec.default and spec.default[0].isdecimal():  # such as 90m
         return "DURATION"
-    return spec.field.rsplit("_", 1)[-1].upper()  # NAMESPACE for cluster_namespace
+    return spec.field_name.rsplit("_", 1)[-1].upper()  # NAMESPACE for cluster_namespace
 
 
 def _as_parameter_text(value: str | bool | list[str]) -> str:
@@ -253,7 +253,7 @@ def connect_management_cluster(kubeconfig: str | None, context: str | None, offl
             message += f". Without a cluster: {offline}"
         raise CommandError(Exit.USAGE, message) from error
 
-    print_message(f"context {connection.context}  {connection.server}", bold=True)
+    print_message(f"context {connection.context}  {connection.server_url}", bold=True)
     client = Client(connection)
     try:
         yield client

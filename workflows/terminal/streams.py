@@ -16,7 +16,7 @@ class OutputWriteError(Exception):
 
     def __init__(self, error: OSError) -> None:
         super().__init__(f"cannot write the output ({error.strerror})")
-        self.pipe_closed = isinstance(error, BrokenPipeError)
+        self.is_broken_pipe = isinstance(error, BrokenPipeError)
 
 
 class _CheckedFile(io.FileIO):

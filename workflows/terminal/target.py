@@ -26,18 +26,18 @@ class Target:
     parameters: Parameters
     arguments: dict[str, str]
     namespace: str
-    instance_id: str | None = None
+    argo_instance_id: str | None = None
     """The Argo controller instance ID from the config file.
 
     None if it is unset, or if the runs use a namespace other than `argo.namespace`.
     """
-    deadline: str = RUN_DEADLINE
+    run_deadline: str = RUN_DEADLINE
     """The maximum duration of a run.
 
     Runs in `argo.namespace` use `argo.deadline` from the config file. Runs in any other namespace use the default,
     RUN_DEADLINE.
     """
-    warning: str = ""
+    unlisted_cluster_warning: str = ""
     """A warning if the config file does not list the cluster, else empty."""
     flag_warnings: tuple[str, ...] = ()
     """A warning for each parameter in `arguments` that has no effect on this cluster's run."""
@@ -50,8 +50,8 @@ class ErrorHints:
     The defaults name CLI flags; the Python API supplies its own.
     """
 
-    cluster: str = "add --cluster {}"
-    parameters: str = "the same command with --help"
+    ambiguous_cluster_hint: str = "add --cluster {}"
+    invalid_parameters_hint: str = "the same command with --help"
 
 
 CLI_HINTS = ErrorHints()
@@ -77,7 +77,7 @@ def build_target(
     warning = _unlisted_cluster_warning(site, name)
     if site is None or namespace != site.argo.namespace:  # the config file says nothing about that installation
         flag_warnings = tuple(unused_parameter_warnings(parameters, arguments, remediates=None))
-        return Target(parameters, arguments, namespace, warning=warning, flag_warnings=flag_warnings)
+        return Target(parameters, arguments, namespace, unlisted_cluster_warning=warning, flag_warnings=flag_warnings)
 
     is_listed = parameters.cluster_namespace in _find_cluster_namespaces(site, name)
     remediates = _remediates(site, parameters, site_defaults | arguments) if is_listed else None
@@ -86,9 +86,9 @@ def build_target(
         parameters,
         arguments,
         namespace,
-        instance_id=site.argo.instance_id,
-        deadline=site.argo.deadline,
-        warning=warning,
+        argo_instance_id=site.argo.instance_id,
+        run_deadline=site.argo.deadline,
+        unlisted_cluster_warning=warning,
         flag_warnings=flag_warnings,
     )
 
@@ -118,12 +118,12 @@ def _complete_cluster_arguments(site: "Site | None", arguments: dict[str, str], 
         names = [cluster.name for cluster in site.clusters]
         name = names[0]
         if len(names) > 1:
-            hint = hints.cluster.format(name)
+            hint = hints.ambiguous_cluster_hint.format(name)
             raise CommandError(Exit.USAGE, f"the config file has several clusters: {', '.join(names)}. Next: {hint}")
 
     namespaces = _find_cluster_namespaces(site, name) or ["default"]
     if "clusterNamespace" not in arguments and len(namespaces) > 1:
-        hint = hints.cluster.format(f"{namespaces[0]}/{name}")
+        hint = hints.ambiguous_cluster_hint.format(f"{namespaces[0]}/{name}")
         raise CommandError(Exit.USAGE, f"{name} exists in namespaces {', '.join(namespaces)}. Next: {hint}")
     defaults = {"clusterName": name, "clusterNamespace": namespaces[0]}
     return defaults | arguments
@@ -155,4 +155,4 @@ def parse_run_parameters(arguments: dict[str, str], hints: ErrorHints = CLI_HINT
     try:
         return read_parameters(arguments)
     except BadInput as error:
-        raise CommandError(error.exit, f"{error}. Next: {hints.parameters}") from error
+        raise CommandError(error.exit, f"{error}. Next: {hints.invalid_parameters_hint}") from error

@@ -29,28 +29,28 @@ _NOT_CODE = re.compile(r'^[-\s]*/\*.*|"[^"]*"', re.DOTALL)
 
 
 @dataclass(frozen=True, slots=True)
-class Release:
+class ChartRelease:
     """One Helm release of a chart. `values` holds YAML texts, of which later ones take precedence."""
 
     name: str
     namespace: str
-    values: tuple[str, ...]
+    values_texts: tuple[str, ...]
     node: YamlNode
     """The YAML node that declares the release."""
     set_arguments: tuple[str, ...] = ()
     """`key=value` arguments for `--set`."""
-    files: tuple[str, ...] = ()
+    values_files: tuple[str, ...] = ()
     """The files from which `values` were read."""
 
 
-def find_external_input(folder: str, release: Release | None) -> str:
+def find_external_input(folder: str, release: ChartRelease | None) -> str:
     """Name what can make the chart render differently when it is deployed. Empty if nothing can.
 
     The result completes the sentence "the output of the chart depends on ...".
     """
     texts = list(_templates_and_values(folder))
     if release:  # `tpl` renders a value as a template
-        texts += [*release.values, *release.set_arguments]
+        texts += [*release.values_texts, *release.set_arguments]
     for text in texts:
         for after_braces in text.split("{{")[1:]:
             if _CLUSTER_LOOKUP.search(after_braces):

@@ -2,7 +2,7 @@
 
 While a tree is loaded, `Charts` is used in this order:
 
-1. `find_chart` tells which files belong to a chart, so that they are not taken for plain manifests.
+1. `find_chart_folder` tells which files belong to a chart, so that they are not taken for plain manifests.
 2. `build` renders a chart with the values of an Application or HelmRelease. The caller adds the chart to `used`.
 3. `build_unused` renders the charts that nothing refers to, with their default values.
 
@@ -18,7 +18,7 @@ from collections.abc import Iterable
 
 from guards.core.wording import join_truncated
 from workflows.verify import shell
-from workflows.verify.chart_inputs import Release, find_external_input
+from workflows.verify.chart_inputs import ChartRelease, find_external_input
 from workflows.verify.files import FileReader, Worktree, is_within, path_prefixes
 from workflows.verify.findings import VerifyFinding, build_and_verify_command, make_error, make_warning
 from workflows.verify.kustomize.build import Build
@@ -56,13 +56,13 @@ class Charts:
         self._root_charts = {folder for folder in folders if os.path.realpath(folder) == self._top}
         self.folders = {folder for folder in folders if not self._is_subchart(folders, folder)}
         """Folders of the charts that are not subcharts."""
-        self.used: set[str] = set()
+        self.used_folders: set[str] = set()
         """Folders of the charts that an Argo CD Application or Flux HelmRelease in this repository uses."""
         self._helm = helm
-        self.renders = helm is not None
+        self.can_render = helm is not None
         self._files = files or Worktree()
 
-    def find_chart(self, path: str) -> str | None:
+    def find_chart_folder(self, path: str) -> str | None:
         """Return the folder of the chart that contains the file, or None."""
         return self._find_outermost_chart(self.folders, path)
 
@@ -87,28 +87,28 @@ class Charts:
         return bool(_CHART_ENTRY.fullmatch(top_level_name))
 
     def is_template(self, path: str) -> bool:
-        return self.find_chart(path) is not None and "templates" in path.split("/")[:-1]
+        return self.find_chart_folder(path) is not None and "templates" in path.split("/")[:-1]
 
-    def build(self, folder: str, release: Release | None) -> Build:
+    def build(self, folder: str, release: ChartRelease | None) -> Build:
         """Render a chart. Without a release, use the chart's default values."""
         chart_file = os.path.normpath(f"{folder}/Chart.yaml")
-        values_files = release.files if release else ()
+        values_files = release.values_files if release else ()
         build = Build(folder, is_chart=True, values_files=set(values_files))
-        build.files.add(chart_file)
+        build.file_paths.add(chart_file)
         place = release.node.place if release else SourceLocation(chart_file, 1)
 
         if self._helm is None:
             text = f"the chart {folder} is not rendered, its {NOT_VERIFIED_HINT}"
             command = _verify_command(folder, release)
-            build.problems.append(make_warning("unread", place.path, place, text, next=command))
+            build.findings.append(make_warning("unread", place.path, place, text, next=command))
             build.is_partial = True
             return build
 
         try:
-            manifests, build.external_input = self._run_helm(self._helm, folder, release)
+            manifests, build.external_input_description = self._run_helm(self._helm, folder, release)
             _add_rendered_objects(build, folder, manifests, place)
         except RenderError as error:
-            build.problems.append(_render_failure(folder, release, place, str(error)))
+            build.findings.append(_render_failure(folder, release, place, str(error)))
             build.is_partial = True
         return build
 
@@ -124,9 +124,9 @@ class Charts:
         text = f"{len(folders)} charts are not rendered ({join_truncated(folders)}), their {NOT_VERIFIED_HINT}"
         command = "capi-rollout verify . --helm"
         unread = make_warning("unread", place.path, place, text, next=command)
-        return [Build(folders[0], problems=[unread], is_partial=True, is_chart=True)]
+        return [Build(folders[0], findings=[unread], is_partial=True, is_chart=True)]
 
-    def _run_helm(self, helm: str, folder: str, release: Release | None) -> tuple[str, str]:
+    def _run_helm(self, helm: str, folder: str, release: ChartRelease | None) -> tuple[str, str]:
         """Run `helm template`. Raises RenderError.
 
         Return the manifests, and the name of any input besides the repository that they depend on, such as the cluster.
@@ -192,10 +192,10 @@ def _helm_error_message(stderr: str, exit_code: int) -> str:
     return lines[-1]
 
 
-def _write_release_options(release: Release, scratch: str) -> list[str]:
+def _write_release_options(release: ChartRelease, scratch: str) -> list[str]:
     """Write the release's values to files in `scratch`, and return the helm options for the release."""
     options = ["--namespace", release.namespace or "default"]
-    for number, values in enumerate(release.values):
+    for number, values in enumerate(release.values_texts):
         file = os.path.join(scratch, f"{number}.yaml")
         with open(file, "wb") as stream:
             stream.write(values.encode())
@@ -205,7 +205,7 @@ def _write_release_options(release: Release, scratch: str) -> list[str]:
     return options
 
 
-def _render_failure(folder: str, release: Release | None, place: SourceLocation, error: str) -> VerifyFinding:
+def _render_failure(folder: str, release: ChartRelease | None, place: SourceLocation, error: str) -> VerifyFinding:
     """Return the finding for a Helm chart that failed to render.
 
     It is only a warning if the chart lacks its dependencies or needs values from elsewhere.
@@ -234,10 +234,10 @@ def _add_rendered_objects(build: Build, folder: str, text: str, place: SourceLoc
                 build.objects += objects_in(to_node(document.to_python(), SourceLocation(path, 1)))
         except InvalidYaml as error:
             message = f"is not YAML once it is rendered: {error}"
-            build.problems.append(make_error("not-yaml", path, SourceLocation(path, 1), message))
-        build.files.add(path)
+            build.findings.append(make_error("not-yaml", path, SourceLocation(path, 1), message))
+        build.file_paths.add(path)
 
 
-def _verify_command(folder: str, release: Release | None) -> str:
+def _verify_command(folder: str, release: ChartRelease | None) -> str:
     name = f"{shell.name_or_placeholder(release.name)} " if release else ""
     return build_and_verify_command(f"helm template {name}{shell.quote_path(folder)}")

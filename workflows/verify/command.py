@@ -15,7 +15,7 @@ from workflows.verify import shell
 from workflows.verify.form import ReportFormat
 
 if TYPE_CHECKING:
-    from workflows.verify.judge import Options, Report
+    from workflows.verify.judge import VerifyOptions, VerifyReport
 
 EXAMPLES = """\b
 examples:
@@ -50,17 +50,17 @@ def verify(
     Exits with code 3 on errors, 0 if there are only warnings, and 2 if there is nothing to verify.
     """
     from workflows.verify.deadline import VERIFY_TIMEOUT_SECONDS, limit_resources
-    from workflows.verify.judge import Options, verify_folder
+    from workflows.verify.judge import VerifyOptions, verify_folder
     from workflows.verify.settings import BadSettings
     from workflows.yamls.reading import YamlLimitExceeded
 
     folder, selected_files = _folder_and_files(paths)
     try:
-        options = Options(
-            since=DEFAULT_COMMIT if since is None else since,
-            exclude=tuple(exclude or ()),
-            only=selected_files,
-            helm=find_helm(helm),
+        options = VerifyOptions(
+            base_revision=DEFAULT_COMMIT if since is None else since,
+            exclude_patterns=tuple(exclude or ()),
+            selected_paths=selected_files,
+            helm_path=find_helm(helm),
         )
         with limit_resources(VERIFY_TIMEOUT_SECONDS):
             report = verify_folder(folder, options)
@@ -98,22 +98,24 @@ def _folder_and_files(paths: list[Path]) -> tuple[str, frozenset[str]]:
     return ".", files
 
 
-def _require_files(report: "Report", quoted_folder: str, options: "Options") -> None:
+def _require_files(report: "VerifyReport", quoted_folder: str, options: "VerifyOptions") -> None:
     """Fail if no file was verified, because a report without findings would read as a pass."""
     from guards.core.wording import join_truncated
     from workflows.verify.settings import SETTINGS_FILE
 
-    if not report.files and report.excluded_files:
+    if not report.file_count and report.excluded_file_count:
         text = (
-            f"{quoted_folder}: all {report.excluded_files} YAML files are excluded (--exclude, {SETTINGS_FILE}), "
+            f"{quoted_folder}: all {report.excluded_file_count} YAML files are excluded (--exclude, {SETTINGS_FILE}), "
             "nothing was verified"
         )
         next_command = (
-            f"capi-rollout verify {quoted_folder}" if options.exclude else f"cat {quoted_folder}/{SETTINGS_FILE}"
+            f"capi-rollout verify {quoted_folder}"
+            if options.exclude_patterns
+            else f"cat {quoted_folder}/{SETTINGS_FILE}"
         )
         raise _usage_error(f"{text}. Next: {next_command}")
 
-    if not report.files:
+    if not report.file_count:
         find_command = f"find {quoted_folder} -name '*.y*ml' -not -path '*/.*'"
         raise _usage_error(
             f"{quoted_folder}: no YAML files outside of hidden folders, nothing was verified. Next: {find_command}"
@@ -122,12 +124,12 @@ def _require_files(report: "Report", quoted_folder: str, options: "Options") -> 
     if report.unverified_paths:
         paths = [shell.escape_unprintable(path) for path in report.unverified_paths]
         message = f"{join_truncated(paths)}: not a YAML file that this tree uses"
-        if len(report.unverified_paths) == len(options.only):
+        if len(report.unverified_paths) == len(options.selected_paths):
             raise _usage_error(f"{message}, nothing was verified. Next: capi-rollout verify .")
         print_message(message)
 
 
-def _comparison_notes(report: "Report", since: str, *, has_since: bool) -> list[str]:
+def _comparison_notes(report: "VerifyReport", since: str, *, has_since: bool) -> list[str]:
     """Return why no change was verified, if the comparison failed or found no difference."""
     notes = []
     if report.comparison_error:
@@ -139,7 +141,7 @@ def _comparison_notes(report: "Report", since: str, *, has_since: bool) -> list[
 
 
 def _print_and_exit(
-    report: "Report", output: ReportFormat, folder: str, options: "Options", *, has_since: bool
+    report: "VerifyReport", output: ReportFormat, folder: str, options: "VerifyOptions", *, has_since: bool
 ) -> None:
     """Print the `verify` report and set the exit code.
 
@@ -157,18 +159,18 @@ def _print_and_exit(
     if text := render_report(report, output, comparison_error):
         typer.echo(with_invoked_name(text) if output is ReportFormat.TABLE else text)
 
-    notes = _comparison_notes(report, options.since, has_since=has_since)
-    for note in (*notes, *report.not_checked, *report.unset_safeguards):
+    notes = _comparison_notes(report, options.base_revision, has_since=has_since)
+    for note in (*notes, *report.skipped_check_messages, *report.unset_safeguard_messages):
         print_message(shell.escape_unprintable(note))
     print_message(format_summary(report))
 
-    if report.count(Severity.ERROR):
+    if report.count_findings(Severity.ERROR):
         raise typer.Exit(Exit.REFUSED)
     if comparison_error:
-        message = f"--since {options.since}: {comparison_error}, nothing was compared with it"
+        message = f"--since {options.base_revision}: {comparison_error}, nothing was compared with it"
         raise _usage_error(f"{message}. Next: {report.fetch_command or 'git log'}")
-    if not report.objects and not report.undeployed_objects:
+    if not report.checked_object_count and not report.undeployed_object_count:
         raise _usage_error(
-            f"{quoted_folder}: {report.files} YAML files and no relevant objects (MachineDeployment, "
+            f"{quoted_folder}: {report.file_count} YAML files and no relevant objects (MachineDeployment, "
             "control plane, …), nothing was verified. Next: grep -rl 'kind: MachineDeployment' .",
         )

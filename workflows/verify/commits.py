@@ -12,7 +12,7 @@ from typing import NamedTuple
 
 from workflows.verify import shell
 from workflows.verify.files import decode_text, is_hidden, is_source_file, path_prefixes, paths_below
-from workflows.verify.git import SUBMODULE_MODE, SYMLINK_MODE, NoCommit, Repository, TreeEntry
+from workflows.verify.git import SUBMODULE_MODE, SYMLINK_MODE, CommitUnavailable, Repository, TreeEntry
 
 MAX_SYMLINK_DEPTH = 8
 """The maximum length of a symlink chain."""
@@ -40,7 +40,7 @@ class Commit:
         """Symlinks and submodules, below which any path may exist."""
         self._absent_submodules: dict[str, TreeEntry] = {}
         """The submodules that are not checked out."""
-        self.changed: set[str] = set()
+        self.changed_file_names: set[str] = set()
         """Files that differ between this commit and the working tree."""
 
         commit = repository.resolve_commit(name)
@@ -52,28 +52,28 @@ class Commit:
 
         The files of checked-out submodules are included, as of the commits at which they are pinned.
         """
-        self.changed |= {prefix + name for name in repository.list_changed_files(commit)}
-        for name, entry in repository.tree(commit).items():
+        self.changed_file_names |= {prefix + name for name in repository.list_changed_files(commit)}
+        for name, entry in repository.read_tree(commit).items():
             self._names.update(path_prefixes(prefix + name))
             if entry.mode in (SYMLINK_MODE, SUBMODULE_MODE):
                 self._links_and_submodules.add(prefix + name)
             if entry.mode != SUBMODULE_MODE:
                 self._files[prefix + name] = _CommittedFile(repository, entry)
-            elif os.path.exists(f"{repository.top}/{name}/.git"):
+            elif os.path.exists(f"{repository.root_path}/{name}/.git"):
                 submodule = repository.open_submodule(name)
                 try:
-                    self._index_files(submodule, submodule.resolve_commit(entry.id), f"{prefix}{name}/")
-                except NoCommit as error:
+                    self._index_files(submodule, submodule.resolve_commit(entry.object_id), f"{prefix}{name}/")
+                except CommitUnavailable as error:
                     fetch_command = f"git -C {shell.quote_path(name)} fetch --all"
-                    raise NoCommit(f"submodule {name}: {error}", fetch_command) from error
+                    raise CommitUnavailable(f"submodule {name}: {error}", fetch_command) from error
             else:
                 self._absent_submodules[prefix + name] = entry
 
-    def find_changed_names(self, other: "Commit | None") -> set[str]:
+    def find_changed_file_names(self, other: "Commit | None") -> set[str]:
         """Return the files and submodules that differ in another commit, or else in the working tree."""
         if other is None:
             moved_submodules = self._find_moved_absent_submodules()
-            return self.changed | self._untracked | moved_submodules
+            return self.changed_file_names | self._untracked | moved_submodules
 
         entries = self._entries()
         other_entries = other._entries()
@@ -82,11 +82,11 @@ class Commit:
 
     def _find_moved_absent_submodules(self) -> set[str]:
         """Return the submodules that are not checked out, and whose pinned commit differs in git's index."""
-        new_pins = self.repository.submodules()
-        old_pins = {name: entry.id for name, entry in self._absent_submodules.items()}
+        new_pins = self.repository.submodule_commits()
+        old_pins = {name: entry.object_id for name, entry in self._absent_submodules.items()}
         absent_names = set(old_pins)
         for name in new_pins:
-            if not os.path.exists(f"{self.repository.top}/{name}/.git"):
+            if not os.path.exists(f"{self.repository.root_path}/{name}/.git"):
                 absent_names.add(name)
         return {name for name in absent_names if new_pins.get(name) != old_pins.get(name)}
 
@@ -101,10 +101,10 @@ class Commit:
         repositories.add(self.repository)
         paths = []
         for repository in repositories:
-            paths += [f"{repository.top}/{name}" for name in repository.list_untracked_files()]
+            paths += [f"{repository.root_path}/{name}" for name in repository.list_untracked_files()]
         return set(map(self.repository.relative_path, paths))
 
-    def list_names(self) -> list[str]:
+    def list_file_names(self) -> list[str]:
         """Return the name of every file."""
         return list(self._files)
 
@@ -112,14 +112,14 @@ class Commit:
         """Return the target of each symlink, by name."""
         return {name: self._resolve_links(name) for name in self._links_and_submodules if name in self._files}
 
-    def is_same(self, path: str) -> bool:
+    def is_same_in_worktree(self, path: str) -> bool:
         """Return whether the file is identical in the working tree and in this commit."""
         name = self.repository.relative_path(path)
         target = self._resolve_links(name)
-        has_changed = name in self.changed or target in self.changed
+        has_changed = name in self.changed_file_names or target in self.changed_file_names
         return target in self._files and not has_changed
 
-    def is_same_in(self, other: "Commit", path: str) -> bool:
+    def is_same_in_commit(self, other: "Commit", path: str) -> bool:
         """Return whether the file is identical in both commits."""
         entry = self._resolve_entry(path)
         return entry is not None and entry == other._resolve_entry(path)
@@ -164,7 +164,7 @@ class Commit:
         archives from `helm dependency build` are not in git, so they are copied from the working tree.
         """
         root = self.repository.relative_path(folder)
-        if not paths_below(root, [*self.changed, *self._untracked]):
+        if not paths_below(root, [*self.changed_file_names, *self._untracked]):
             return folder
 
         files = {}
@@ -186,7 +186,7 @@ class Commit:
 
     def _content(self, name: str) -> bytes:
         repository, entry = self._files[name]
-        return repository.content(entry.id)
+        return repository.read_blob(entry.object_id)
 
     def _resolve_links(self, name: str) -> str:
         """Resolve symlinks within the commit and return the target's name."""

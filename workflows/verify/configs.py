@@ -12,7 +12,7 @@ from workflows.yamls.located import YamlNode
 class ClusterEntry:
     """One item of the `clusters` list in a rollout.yaml."""
 
-    file: YamlNode
+    config_document: YamlNode
     """The whole document, whose top-level keys are the defaults for every cluster."""
     node: YamlNode
 
@@ -27,12 +27,12 @@ class ClusterEntry:
     def __str__(self) -> str:
         return f"{self.namespace}/{self.name}"
 
-    def setting(self, *path: str) -> YamlNode | None:
+    def find_setting(self, *path: str) -> YamlNode | None:
         """Return the cluster's value of a key, or else the top-level one."""
-        return self.node.at(*path) or self.file.at(*path)
+        return self.node.at(*path) or self.config_document.at(*path)
 
-    def is_enabled(self, *path: str) -> bool:
-        setting = self.setting(*path)
+    def is_setting_enabled(self, *path: str) -> bool:
+        setting = self.find_setting(*path)
         return setting is not None and bool(setting.value)
 
 

@@ -22,23 +22,23 @@ class VerifyFinding:
     """A violation of one of the `RULES`, at a line of a file in the repository."""
 
     rule: str
-    level: Severity
+    severity: Severity
     place: SourceLocation
-    object: str
+    subject: str
     """The affected object as `Kind namespace/name`, or the path of the affected file."""
-    text: str
+    description: str
     """The message, with the actual and the expected state."""
-    next: str
+    next_command: str
     """A suggested command. It is safe to paste, because values from the tree are quoted."""
     missing_kind: str = field(default="", compare=False)
     """The kind of the object that a dangling reference names."""
 
     @property
-    def sentence(self) -> str:
+    def message(self) -> str:
         """The message, beginning with the affected object."""
-        if self.text.startswith(self.object):
-            return self.text
-        return f"{self.object}: {self.text}"
+        if self.description.startswith(self.subject):
+            return self.description
+        return f"{self.subject}: {self.description}"
 
 
 def make_error(rule: str, subject: Object | str, place: SourceLocation, text: str, *, next: str = "") -> VerifyFinding:
@@ -57,7 +57,7 @@ def make_warning(
     rule: str, subject: Object | str, place: SourceLocation, text: str, *, next: str = ""
 ) -> VerifyFinding:
     error = make_error(rule, subject, place, text, next=next)
-    return replace(error, level=Severity.WARNING)
+    return replace(error, severity=Severity.WARNING)
 
 
 def build_and_verify_command(build_command: str) -> str:

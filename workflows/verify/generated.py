@@ -12,25 +12,25 @@ from pathlib import PurePath
 
 from workflows.verify import shell
 from workflows.verify.findings import VerifyFinding, edit_command
-from workflows.verify.sources import Sources
+from workflows.verify.sources import DocumentCache
 from workflows.yamls.header import GENERATED_HEADER, LEGACY_GENERATED_HEADER
 
 CONFIG_FILE = "rollout.yaml"
 
 
-def redirect_to_config_file(findings: Iterable[VerifyFinding], sources: Sources) -> list[VerifyFinding]:
+def redirect_to_config_file(findings: Iterable[VerifyFinding], sources: DocumentCache) -> list[VerifyFinding]:
     """Return the findings. Those that would open a generated file open the config file and export it instead."""
     is_generated_file = cache(partial(is_generated, sources))
     redirected = []
     for finding in findings:
-        if finding.next == edit_command(finding.place) and is_generated_file(finding.place.path):
-            finding = replace(finding, next=_edit_and_export(finding.place.path))
+        if finding.next_command == edit_command(finding.place) and is_generated_file(finding.place.path):
+            finding = replace(finding, next_command=_edit_and_export(finding.place.path))
         redirected.append(finding)
     return redirected
 
 
-def is_generated(sources: Sources, path: str) -> bool:
-    return (sources.text(path) or "").startswith((GENERATED_HEADER.rstrip(), LEGACY_GENERATED_HEADER.rstrip()))
+def is_generated(sources: DocumentCache, path: str) -> bool:
+    return (sources.read_text(path) or "").startswith((GENERATED_HEADER.rstrip(), LEGACY_GENERATED_HEADER.rstrip()))
 
 
 def _edit_and_export(generated_path: str) -> str:

@@ -7,7 +7,7 @@ A checkout's git configuration is untrusted: no program that it names is run, an
 process running, so call `close` at the end. Other methods describe the working directory, such as what git ignores.
 
 CI often has an incomplete clone: a *shallow* one lacks old commits, and a *partial* one lacks file contents. These
-cases, like other failures of git, raise `NoCommit`, where possible with a command that the user can run to fix it.
+cases, like other failures of git, raise `CommitUnavailable`, where possible with a command that the user can run to fix it.
 """
 
 import os
@@ -41,12 +41,12 @@ _CONFIG_ADVICE = re.compile(rb"^\s+(git config .*)$", re.MULTILINE)
 """Matches the command that git suggests on dubious ownership, which is common in CI containers."""
 
 
-class NoCommit(Exception):
+class CommitUnavailable(Exception):
     """Raised if there is no commit to compare with. `fetch` is the command that fetches it, if there is one."""
 
     def __init__(self, why: str, fetch: str = "") -> None:
         super().__init__(why)
-        self.fetch = fetch
+        self.fetch_command = fetch
 
 
 @dataclass(frozen=True, slots=True)
@@ -54,7 +54,7 @@ class TreeEntry:
     """The git file mode and object id of one file in a commit."""
 
     mode: str
-    id: str
+    object_id: str
 
 
 class Repository:
@@ -63,11 +63,11 @@ class Repository:
     def __init__(self, folder: str) -> None:
         """Locate the repository. Raises NoCommit if the folder is not in one."""
         if not _has_git_folder_above(folder):  # detects most non-repositories without running git
-            raise NoCommit(f"{folder} is not in a git repository")
+            raise CommitUnavailable(f"{folder} is not in a git repository")
         output = git_output(folder, "rev-parse", "--show-toplevel")
-        self.top = os.path.realpath(output.removesuffix("\n"))
-        if not os.path.exists(f"{self.top}/.git"):
-            raise NoCommit(f"core.worktree is {self.top}, which is not a repository")
+        self.root_path = os.path.realpath(output.removesuffix("\n"))
+        if not os.path.exists(f"{self.root_path}/.git"):
+            raise CommitUnavailable(f"core.worktree is {self.root_path}, which is not a repository")
         self._process: subprocess.Popen[bytes] | None = None
         self._folders = RealPathCache()
         self._open_submodules: dict[str, Repository] = {}
@@ -76,17 +76,17 @@ class Repository:
         """Resolve a revision to its full commit hash. Raises NoCommit."""
         revision = f"{name}^{{commit}}"
         try:
-            sha = git_output(self.top, "rev-parse", "--verify", "--quiet", "--end-of-options", revision).strip()
-        except NoCommit:
+            sha = git_output(self.root_path, "rev-parse", "--verify", "--quiet", "--end-of-options", revision).strip()
+        except CommitUnavailable:
             sha = ""
         if not sha.isalnum():  # for a name such as `^main`, git prints `^HASH`
             where = "a shallow clone" if self._is_shallow else "this repository"
-            raise NoCommit(f"there is no commit {name} in {where}", self._fetch_command(name))
+            raise CommitUnavailable(f"there is no commit {name} in {where}", self._fetch_command(name))
         return sha
 
     def _fetch_command(self, name: str) -> str:
         """Return the command to suggest if the revision `name`, such as `origin/main~2`, is not in this clone."""
-        remotes = git_output(self.top, "remote").split()
+        remotes = git_output(self.root_path, "remote").split()
         remote, _, branch = name.partition("/")
         if branch and (remote in remotes or remote == "origin"):
             branch = re.split("[~^]", branch)[0]
@@ -99,26 +99,26 @@ class Repository:
 
     @cached_property
     def _is_shallow(self) -> bool:
-        return git_output(self.top, "rev-parse", "--is-shallow-repository").strip() == "true"
+        return git_output(self.root_path, "rev-parse", "--is-shallow-repository").strip() == "true"
 
     def find_merge_base(self, commit: str, tip: str = "HEAD") -> str:
         """Return the merge base of `commit` and `tip`.
 
         A branch is compared with its merge base, so that later commits on the base branch do not count as its changes.
         """
-        tip_headers = git_output(self.top, "cat-file", "commit", tip).partition("\n\n")[0]
+        tip_headers = git_output(self.root_path, "cat-file", "commit", tip).partition("\n\n")[0]
         if f"parent {commit}" in tip_headers.splitlines():
             return commit  # also works for a merge commit that CI checked out without history
 
-        base = run_git(self.top, "merge-base", tip, commit).stdout.decode().strip()
+        base = run_git(self.root_path, "merge-base", tip, commit).stdout.decode().strip()
         if not base and self._is_shallow:
-            raise NoCommit("this shallow clone lacks the merge base", "git fetch --unshallow")
+            raise CommitUnavailable("this shallow clone lacks the merge base", "git fetch --unshallow")
         return base or commit  # unrelated histories have no merge base
 
-    def tree(self, commit: str) -> dict[str, TreeEntry]:
+    def read_tree(self, commit: str) -> dict[str, TreeEntry]:
         """Return the commit's files by name."""
         entries = {}
-        for line in git_output(self.top, "ls-tree", "-r", "-z", commit).split("\0"):
+        for line in git_output(self.root_path, "ls-tree", "-r", "-z", commit).split("\0"):
             if line:
                 header, _, name = line.partition("\t")
                 mode, _type, object_id = header.split()
@@ -128,13 +128,13 @@ class Repository:
     def list_changed_files(self, commit: str) -> set[str]:
         """Return the files that differ from the commit, excluding untracked files and submodules."""
         arguments = ("--name-only", "-z", "--no-renames", "--no-ext-diff", "--no-textconv", "--ignore-submodules=all")
-        output = git_output(self.top, "diff", *arguments, commit, settings=self._without_filters)
+        output = git_output(self.root_path, "diff", *arguments, commit, settings=self._without_filters)
         return {name for name in output.split("\0") if name}
 
     @property
     def _without_filters(self) -> dict[str, str]:
         """Return git settings that disable all filter drivers, which would otherwise run external programs."""
-        output = run_git(self.top, "config", "--name-only", "-z", "--get-regexp", r"^filter\.").stdout.decode()
+        output = run_git(self.root_path, "config", "--name-only", "-z", "--get-regexp", r"^filter\.").stdout.decode()
         drivers = {name.rpartition(".")[0] for name in output.split("\0") if name}
         settings = {}
         for driver in drivers:
@@ -152,20 +152,20 @@ class Repository:
             return False
         if not blob_id:  # not staged, so nothing shows that it would be encrypted
             return True
-        return not self.content(blob_id).startswith(ENCRYPTED_PREFIXES)
+        return not self.read_blob(blob_id).startswith(ENCRYPTED_PREFIXES)
 
     @cached_property
     def _staged_blob_ids(self) -> dict[str, str]:
         """Return the blob id of each file in the git index, by name."""
-        return {name: entry.id for name, entry in self._list_index() if entry.mode != SUBMODULE_MODE}
+        return {name: entry.object_id for name, entry in self._list_index() if entry.mode != SUBMODULE_MODE}
 
-    def submodules(self) -> dict[str, str]:
+    def submodule_commits(self) -> dict[str, str]:
         """Return the commit at which the git index pins each submodule, by name."""
-        return {name: entry.id for name, entry in self._list_index() if entry.mode == SUBMODULE_MODE}
+        return {name: entry.object_id for name, entry in self._list_index() if entry.mode == SUBMODULE_MODE}
 
     def _list_index(self) -> list[tuple[str, TreeEntry]]:
         entries = []
-        for line in git_output(self.top, "ls-files", "--stage", "-z").split("\0"):
+        for line in git_output(self.root_path, "ls-files", "--stage", "-z").split("\0"):
             if line:
                 header, _, name = line.partition("\t")
                 mode, object_id, _stage = header.split()
@@ -179,27 +179,29 @@ class Repository:
     @cached_property
     def _ignored(self) -> set[str]:
         """Return the files and the whole folders that git ignores."""
-        output = git_output(self.top, "ls-files", "--others", "--ignored", "--exclude-standard", "--directory", "-z")
+        output = git_output(
+            self.root_path, "ls-files", "--others", "--ignored", "--exclude-standard", "--directory", "-z"
+        )
         return {name.removesuffix("/") for name in output.split("\0")}
 
     def list_untracked_files(self) -> set[str]:
         """Return the files that git neither tracks nor ignores."""
-        output = git_output(self.top, "ls-files", "--others", "--exclude-standard", "-z")
+        output = git_output(self.root_path, "ls-files", "--others", "--exclude-standard", "-z")
         return {name for name in output.split("\0") if name}
 
-    def remotes(self) -> set[str]:
+    def remote_urls(self) -> set[str]:
         """Return the URLs of the repository's remotes."""
-        rows = [line.split() for line in git_output(self.top, "remote", "-v").splitlines()]
+        rows = [line.split() for line in git_output(self.root_path, "remote", "-v").splitlines()]
         return {row[1] for row in rows if len(row) > 1}  # a row is "NAME URL (fetch)"
 
     def relative_path(self, path: str) -> str:
         """Return a working-tree file's path relative to the repository root."""
         real_path = self._folders.resolve_parent(path)
-        if real_path.startswith(f"{self.top}/"):
-            return real_path.removeprefix(f"{self.top}/")
-        return os.path.relpath(real_path, self.top)
+        if real_path.startswith(f"{self.root_path}/"):
+            return real_path.removeprefix(f"{self.root_path}/")
+        return os.path.relpath(real_path, self.root_path)
 
-    def content(self, blob_id: str) -> bytes:
+    def read_blob(self, blob_id: str) -> bytes:
         """Return the content of a git blob. Raises NoCommit."""
         stdin, stdout = self._cat_file_pipes()
         stdin.write(f"{blob_id}\n".encode())
@@ -216,7 +218,7 @@ class Repository:
     def _cat_file_pipes(self) -> tuple[IO[bytes], IO[bytes]]:
         """Return the pipes of one long-running `git cat-file --batch`, so that no file needs a process of its own."""
         if self._process is None:
-            command = ("git", "-C", self.top, *SAFETY_OPTIONS, "cat-file", "--batch")
+            command = ("git", "-C", self.root_path, *SAFETY_OPTIONS, "cat-file", "--batch")
             self._process = subprocess.Popen(  # noqa: S603
                 command,
                 stdin=subprocess.PIPE,
@@ -231,7 +233,7 @@ class Repository:
     def open_submodule(self, name: str) -> "Repository":
         """Return the repository of a checked-out submodule."""
         if name not in self._open_submodules:
-            self._open_submodules[name] = Repository(f"{self.top}/{name}")
+            self._open_submodules[name] = Repository(f"{self.root_path}/{name}")
         return self._open_submodules[name]
 
     def close(self) -> None:
@@ -260,13 +262,13 @@ def git_output(folder: str, *arguments: str, settings: Mapping[str, str] | None 
         message = process.stderr.decode(errors="replace").strip() or arguments[-1]
         first_line = f"git {arguments[0]}: {message}".splitlines()[0]
         if advice := _CONFIG_ADVICE.search(process.stderr):
-            raise NoCommit(first_line, advice[1].decode())
-        raise NoCommit(first_line)
+            raise CommitUnavailable(first_line, advice[1].decode())
+        raise CommitUnavailable(first_line)
     return process.stdout.decode(errors="surrogateescape")
 
 
-def _partial_clone_error() -> NoCommit:
-    return NoCommit("this partial clone lacks files of that commit", "git fetch --refetch --no-filter")
+def _partial_clone_error() -> CommitUnavailable:
+    return CommitUnavailable("this partial clone lacks files of that commit", "git fetch --refetch --no-filter")
 
 
 def run_git(
@@ -277,7 +279,7 @@ def run_git(
     try:
         return subprocess.run(command, capture_output=True, check=False, env=_environment(settings or {}))  # noqa: S603
     except FileNotFoundError as error:
-        raise NoCommit("git is not on PATH") from error
+        raise CommitUnavailable("git is not on PATH") from error
 
 
 def _environment(settings: Mapping[str, str]) -> dict[str, str]:

@@ -34,19 +34,19 @@ ObjectInputs = tuple[Any, set[str], TextByPath]
 """A spec, the objects that it names, and its values files. Callers search its `repr`, so the fields have no names."""
 
 
-def is_incomplete(applier: Applier) -> bool:
+def may_have_unread_manifests(applier: Applier) -> bool:
     """Return whether the applier may apply manifests that could not be read.
 
     These come from charts, plugins, remote bases or other repositories.
     """
-    return bool(applier.external_source) or any(problem.rule == "unread" for problem in applier.problems)
+    return bool(applier.external_source_description) or any(problem.rule == "unread" for problem in applier.findings)
 
 
 def read_applier_inputs(tree: Tree, applier: Applier) -> tuple[Any, TextByPath]:
     """Return the `ObjectInputs` of an applier's manifest (None for a plain folder), and the files that it may read."""
     paths = _input_paths(tree, applier)
     object_inputs = None if applier.manifest is None else read_object_inputs(tree, applier.manifest)
-    return object_inputs, {path: tree.sources.text(path) for path in paths}
+    return object_inputs, {path: tree.document_cache.read_text(path) for path in paths}
 
 
 def _input_paths(tree: Tree, applier: Applier) -> set[str]:
@@ -55,23 +55,23 @@ def _input_paths(tree: Tree, applier: Applier) -> set[str]:
         if build.is_partial:
             chart_inputs.update(find_chart_inputs(tree, build))
 
-    paths = applier.files | chart_inputs
+    paths = applier.file_paths | chart_inputs
     for folder in _chart_folders(tree, applier) | chart_inputs:
-        paths.update(paths_below(folder, [*tree.chart_templates, *tree.paths]))
+        paths.update(paths_below(folder, [*tree.chart_template_paths, *tree.paths]))
     return paths
 
 
 def _chart_folders(tree: Tree, applier: Applier) -> set[str]:
     """Return the applier's charts. Those that no Application or HelmRelease uses count as a plain folder's."""
     if applier.manifest is None:
-        return tree.charts.folders - tree.charts.used
+        return tree.charts.folders - tree.charts.used_folders
     return {build.folder for build in applier.builds} & tree.charts.folders
 
 
 def find_chart_inputs(tree: Tree, build: Build) -> Iterator[str]:
     """Yield the values files and chart folders that a build's `helmCharts` may name."""
-    for folder in build.folders:
-        content = tree.sources.kustomization(folder)
+    for folder in build.kustomize_folders:
+        content = tree.document_cache.read_kustomization(folder)
         if content is None or not any(map(content.at, HELM_CHART_KEYS)):
             continue
         paths = ["charts"]  # the default of `chartHome`
@@ -91,13 +91,13 @@ def _paths_in(settings: YamlNode) -> Iterator[str]:
 
 def read_object_inputs(tree: Tree, manifest: Object) -> ObjectInputs:
     """Return the inputs of a GitOps object such as an Argo CD Application."""
-    return manifest.plain.get("spec"), _read_referenced_objects(tree, manifest), _read_values_files(tree, manifest)
+    return manifest.plain_data.get("spec"), _read_referenced_objects(tree, manifest), _read_values_files(tree, manifest)
 
 
 def _read_referenced_objects(tree: Tree, manifest: Object) -> set[str]:
     contents = set()
     for resource in find_referenced_objects(tree, manifest):
-        fields = [resource.plain.get(key) for key in ("spec", "data", "stringData")]
+        fields = [resource.plain_data.get(key) for key in ("spec", "data", "stringData")]
         contents.add(repr(fields))  # as text, because a set cannot hold mappings
     return contents
 
@@ -112,7 +112,7 @@ def _read_values_files(tree: Tree, manifest: Object) -> TextByPath:
         pattern = _VARIABLE.sub("*", relative_name)  # `{{cluster}}.yaml` becomes `*.yaml`
         for path in tree.paths:
             if fnmatchcase(f"/{path}", f"*/{pattern}"):
-                texts[path] = tree.sources.text(path)
+                texts[path] = tree.document_cache.read_text(path)
     return texts
 
 

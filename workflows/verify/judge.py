@@ -24,7 +24,7 @@ from workflows.verify.commits import Commit
 from workflows.verify.files import FilteredFiles, Worktree
 from workflows.verify.findings import Severity, VerifyFinding
 from workflows.verify.generated import redirect_to_config_file
-from workflows.verify.git import NoCommit, Repository
+from workflows.verify.git import CommitUnavailable, Repository
 from workflows.verify.loading import load_tree
 from workflows.verify.rules import (
     appliers,
@@ -52,7 +52,7 @@ from workflows.verify.rules import (
     waves,
 )
 from workflows.verify.settings import read_settings
-from workflows.verify.sources import Sources
+from workflows.verify.sources import DocumentCache
 from workflows.verify.tree import Tree
 
 Rule = Callable[[Tree], Iterator[VerifyFinding]]
@@ -66,21 +66,21 @@ def check_build_errors(tree: Tree) -> Iterator[VerifyFinding]:
     """
     paths: set[str] = set()
     for applier in tree.checked_appliers:
-        yield from applier.problems
-        paths |= applier.files
+        yield from applier.findings
+        paths |= applier.file_paths
 
     if _is_last_pass(tree):
-        paths |= tree.sources.problems.keys() - tree.used_files
+        paths |= tree.document_cache.findings_by_path.keys() - tree.used_files
     for path in sorted(paths):
-        yield from tree.sources.problems.get(path, [])
+        yield from tree.document_cache.findings_by_path.get(path, [])
 
 
 def _is_last_pass(tree: Tree) -> bool:
     """Return whether this pass of the rules is the last with something to check. Undeployed manifests come last."""
     has_undeployed = any(not applier.is_deployed for applier in tree.appliers)
     if has_undeployed:
-        return not tree.checks_deployed
-    return tree.checks_deployed
+        return not tree.is_checking_deployed
+    return tree.is_checking_deployed
 
 
 OBJECT_RULES: tuple[Rule, ...] = (
@@ -128,27 +128,27 @@ NOT_APPLIED_SUFFIX = "; nothing in this tree applies it"
 
 
 @dataclass(frozen=True, slots=True)
-class Options:
+class VerifyOptions:
     """The options of `verify`.
 
     `since` is the commit to compare with. `only` lists the files to report on; if it is empty, all files are reported
     on.
     """
 
-    since: str = "HEAD"
-    exclude: tuple[str, ...] = ()
-    only: frozenset[str] = frozenset()
-    helm: str | None = None
+    base_revision: str = "HEAD"
+    exclude_patterns: tuple[str, ...] = ()
+    selected_paths: frozenset[str] = frozenset()
+    helm_path: str | None = None
     """The path of helm, or None if charts are not to be rendered."""
 
 
 @dataclass(frozen=True, slots=True)
-class Report:
+class VerifyReport:
     """The result of verify: findings sorted by file and line, and counts of what was checked."""
 
     findings: tuple[VerifyFinding, ...]
-    files: int
-    objects: int
+    file_count: int
+    checked_object_count: int
     """The number of objects that `verify` checked.
 
     Objects that the repository contains but never deploys are not counted.
@@ -159,22 +159,22 @@ class Report:
     """The git command that fetches the `--since` commit, if the clone lacks it."""
     is_unchanged: bool = False
     """Whether the working tree is identical to the `--since` commit, so that there was no change to verify."""
-    undeployed_objects: int = 0
+    undeployed_object_count: int = 0
     """The number of objects that are of a checked kind, but that nothing in the repository deploys."""
-    excluded_files: int = 0
+    excluded_file_count: int = 0
     """The number of YAML files that the user excluded."""
-    omitted_findings: int = 0
+    omitted_finding_count: int = 0
     """The number of findings that are omitted because they are outside the files named on the command line."""
     unverified_paths: tuple[str, ...] = ()
     """The files named on the command line that are not YAML files which the repository uses."""
 
-    not_checked: tuple[str, ...] = ()
+    skipped_check_messages: tuple[str, ...] = ()
     """A line for each rule that lacked an input, such as the network or talosctl."""
-    unset_safeguards: tuple[str, ...] = ()
+    unset_safeguard_messages: tuple[str, ...] = ()
     """Lines about the safeguards that a config file does not mention."""
 
-    def count(self, level: Severity) -> int:
-        return sum(1 for finding in self.findings if finding.level is level)
+    def count_findings(self, level: Severity) -> int:
+        return sum(1 for finding in self.findings if finding.severity is level)
 
 
 @dataclass(frozen=True, slots=True)
@@ -187,24 +187,24 @@ class _Comparison:
     fetch_command: str = ""
 
 
-def verify_folder(folder: str, options: Options | None = None) -> Report:
+def verify_folder(folder: str, options: VerifyOptions | None = None) -> VerifyReport:
     """Run all `verify` rules on the GitOps repository in `folder`, and return the report.
 
     Raises BadSettings for an invalid settings file, and YamlLimitExceeded if the repository exceeds a resource limit.
     """
-    options = options or Options()
+    options = options or VerifyOptions()
     repository: Repository | None = None
-    with suppress(NoCommit):
+    with suppress(CommitUnavailable):
         repository = Repository(folder)
 
-    worktree = Worktree(repository.top if repository else None)
-    patterns = (*options.exclude, *read_settings(worktree, folder).exclude)
+    worktree = Worktree(repository.root_path if repository else None)
+    patterns = (*options.exclude_patterns, *read_settings(worktree, folder).exclude)
     if repository:
         files = FilteredFiles(worktree, folder, patterns, repository.is_trackable)
     else:
         files = FilteredFiles(worktree, folder, patterns)
-    sources = Sources(files)
-    tree = _load_repository(sources, folder, repository, options.helm)
+    sources = DocumentCache(files)
+    tree = _load_repository(sources, folder, repository, options.helm_path)
 
     findings = _tree_findings(tree)
     try:
@@ -215,31 +215,31 @@ def verify_folder(folder: str, options: Options | None = None) -> Report:
     findings += comparison.findings
 
     reported = findings
-    if options.only:
-        reported = [finding for finding in findings if finding.place.path in options.only]
+    if options.selected_paths:
+        reported = [finding for finding in findings if finding.place.path in options.selected_paths]
     known_paths = {*tree.paths, *tree.used_files, *files.excluded_paths}
-    return Report(
+    return VerifyReport(
         findings=tuple(redirect_to_config_file(_sort_and_deduplicate(reported), sources)),
-        files=len(tree.paths),
-        objects=len(_checked_objects(tree, deployed=True)),
+        file_count=len(tree.paths),
+        checked_object_count=len(_checked_objects(tree, deployed=True)),
         comparison_error=comparison.error,
         fetch_command=comparison.fetch_command,
         is_unchanged=comparison.is_unchanged,
-        undeployed_objects=len(_checked_objects(tree, deployed=False)),
-        excluded_files=len(files.excluded_paths),
-        omitted_findings=len(set(findings)) - len(set(reported)),
-        unverified_paths=tuple(sorted(options.only - known_paths)),
-        not_checked=tuple(summarize_unchecked(tree.not_checked)),
-        unset_safeguards=tuple(safeguards.describe_unset_safeguards(tree)),
+        undeployed_object_count=len(_checked_objects(tree, deployed=False)),
+        excluded_file_count=len(files.excluded_paths),
+        omitted_finding_count=len(set(findings)) - len(set(reported)),
+        unverified_paths=tuple(sorted(options.selected_paths - known_paths)),
+        skipped_check_messages=tuple(summarize_unchecked(tree.skipped_check_findings)),
+        unset_safeguard_messages=tuple(safeguards.describe_unset_safeguards(tree)),
     )
 
 
-def _load_repository(sources: Sources, folder: str, repository: Repository | None, helm: str | None) -> Tree:
+def _load_repository(sources: DocumentCache, folder: str, repository: Repository | None, helm: str | None) -> Tree:
     if repository is None:
         return load_tree(sources, folder, top=None, remotes=set(), helm=helm)
 
-    tree = load_tree(sources, folder, repository.top, repository.remotes(), helm)
-    tree.is_plaintext = repository.stores_plaintext
+    tree = load_tree(sources, folder, repository.root_path, repository.remote_urls(), helm)
+    tree.stores_plaintext = repository.stores_plaintext
     tree.is_trackable = repository.is_trackable
     return tree
 
@@ -253,28 +253,28 @@ def _tree_findings(tree: Tree) -> list[VerifyFinding]:
 
 
 def _compare_with_commit(
-    tree: Tree, folder: str, repository: Repository | None, patterns: tuple[str, ...], options: Options
+    tree: Tree, folder: str, repository: Repository | None, patterns: tuple[str, ...], options: VerifyOptions
 ) -> _Comparison:
     findings: list[VerifyFinding] = []
     try:
         # Outside a repository, the second attempt to open one raises the reason for the report.
-        commit = Commit(repository or Repository(folder), options.since)
-        if not commit.changed and not commit.repository.list_untracked_files():
+        commit = Commit(repository or Repository(folder), options.base_revision)
+        if not commit.changed_file_names and not commit.repository.list_untracked_files():
             return _Comparison(is_unchanged=True)
         findings += _change_findings(tree, commit, patterns, options)
-    except NoCommit as error:
-        return _Comparison(tuple(findings), error=str(error), fetch_command=error.fetch)
+    except CommitUnavailable as error:
+        return _Comparison(tuple(findings), error=str(error), fetch_command=error.fetch_command)
     return _Comparison(tuple(findings))
 
 
 def _change_findings(
-    tree: Tree, commit: Commit, patterns: tuple[str, ...], options: Options
+    tree: Tree, commit: Commit, patterns: tuple[str, ...], options: VerifyOptions
 ) -> Iterator[VerifyFinding]:
     """Load the repository as it was at the commit, and run the rules that compare it with `tree`."""
     files = FilteredFiles(commit, tree.folder, patterns)
-    sources = Sources(files, known=tree.sources, is_same=commit.is_same)
-    before = _load_repository(sources, tree.folder, commit.repository, options.helm)
-    rules: tuple[Rule, ...] = tuple(partial(rule, before=before, since=options.since) for rule in CHANGE_RULES)
+    sources = DocumentCache(files, known=tree.document_cache, is_same=commit.is_same_in_worktree)
+    before = _load_repository(sources, tree.folder, commit.repository, options.helm_path)
+    rules: tuple[Rule, ...] = tuple(partial(rule, before=before, since=options.base_revision) for rule in CHANGE_RULES)
     return _run_rules(tree, rules)
 
 
@@ -286,22 +286,22 @@ def _run_rules(tree: Tree, rules: Iterable[Rule]) -> Iterator[VerifyFinding]:
     """
     rules = tuple(rules)
     for is_deployed in (True, False):
-        selected_tree = tree.select_appliers(reached=is_deployed)
+        selected_tree = tree.with_checked_appliers(reached=is_deployed)
         for rule in rules:
             for finding in rule(selected_tree):
                 yield finding if is_deployed else _as_warning(finding)
 
 
 def _as_warning(finding: VerifyFinding) -> VerifyFinding:
-    if finding.level is Severity.WARNING:
+    if finding.severity is Severity.WARNING:
         return finding
-    return replace(finding, level=Severity.WARNING, text=f"{finding.text}{NOT_APPLIED_SUFFIX}")
+    return replace(finding, severity=Severity.WARNING, description=f"{finding.description}{NOT_APPLIED_SUFFIX}")
 
 
 def _checked_objects(tree: Tree, *, deployed: bool) -> set[tuple[str, ...]]:
     """Return a key for each checked object. Objects of the same name in different folders count separately."""
     return {
-        (*resource.key, os.path.dirname(resource.path))
+        (*resource.key, os.path.dirname(resource.file_path))
         for applier, resource in tree.applied_objects
         if resource.is_checked_kind and applier.is_deployed is deployed
     }
@@ -313,8 +313,8 @@ def _sort_and_deduplicate(findings: list[VerifyFinding]) -> list[VerifyFinding]:
     Duplicates arise because a kustomize base produces the same finding in each overlay that uses it.
     """
     unique: dict[tuple[object, ...], VerifyFinding] = {}
-    errors_first = sorted(dict.fromkeys(findings), key=lambda finding: finding.level is Severity.WARNING)
+    errors_first = sorted(dict.fromkeys(findings), key=lambda finding: finding.severity is Severity.WARNING)
     for finding in errors_first:
-        text = finding.text.removesuffix(NOT_APPLIED_SUFFIX)
-        unique.setdefault((finding.rule, finding.place, finding.object, text), finding)
-    return sorted(unique.values(), key=lambda finding: (finding.place, finding.rule, finding.text))
+        text = finding.description.removesuffix(NOT_APPLIED_SUFFIX)
+        unique.setdefault((finding.rule, finding.place, finding.subject, text), finding)
+    return sorted(unique.values(), key=lambda finding: (finding.place, finding.rule, finding.description))

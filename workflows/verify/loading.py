@@ -27,16 +27,16 @@ from workflows.verify.appliers.places import RepoPaths
 from workflows.verify.appliers.unnamed import build_manual_appliers
 from workflows.verify.charts import Charts
 from workflows.verify.kustomize import program
-from workflows.verify.kustomize.builder import Builder
+from workflows.verify.kustomize.builder import KustomizeBuilder
 from workflows.verify.objects import Object, group_pairs
-from workflows.verify.sources import Sources
+from workflows.verify.sources import DocumentCache
 from workflows.verify.tree import BUILD_OPTIONS_KEY, CLUSTERCTL_VARIABLE, Tree, is_component, may_have_unread_appliers
 
 NO_LOAD_RESTRICTIONS = "LoadRestrictionsNone"
 """The option with which kustomize may read files outside a kustomization's folder."""
 
 
-def load_tree(sources: Sources, folder: str, top: str | None, remotes: set[str], helm: str | None) -> Tree:
+def load_tree(sources: DocumentCache, folder: str, top: str | None, remotes: set[str], helm: str | None) -> Tree:
     """Load the GitOps repository in `folder`, including the files outside that folder that its kustomizations use.
 
     `top` is the local path of the git repository's root, if known, and `remotes` are its URLs. They serve to find the
@@ -44,36 +44,36 @@ def load_tree(sources: Sources, folder: str, top: str | None, remotes: set[str],
 
     Raises YamlLimitExceeded if the repository exceeds a size limit.
     """
-    files = list(sources.files.list_files(folder))
-    charts = Charts(files, helm, top or folder, sources.files)
+    files = list(sources.file_reader.list_files(folder))
+    charts = Charts(files, helm, top or folder, sources.file_reader)
     templates = {path for path in files if charts.is_template(path)}
     files = [path for path in files if path not in templates]
 
-    paths = sources.select_manifests(files)
+    paths = sources.select_manifest_paths(files)
     documents = []
     for path in paths:
-        documents += sources.documents(path) or []
+        documents += sources.read_documents(path) or []
     kustomize_folders = _kustomization_folders(sources, paths)
     tree = Tree(
         folder=folder,
         paths=paths,
         documents=documents,
-        sources=sources,
+        document_cache=sources,
         kustomize_folders=kustomize_folders,
         charts=charts,
-        chart_templates=templates,
+        chart_template_paths=templates,
     )
 
     build_options = find_setting_nodes(documents, BUILD_OPTIONS_KEY)
     restricted = not any(NO_LOAD_RESTRICTIONS in str(node.value) for node in build_options)
     kustomize = program.find_build_command(top or folder)
     context = RenderContext(
-        sources=sources,
-        paths=[path for path in paths if charts.find_chart(path) is None],
-        files=files,
+        document_cache=sources,
+        manifest_paths=[path for path in paths if charts.find_chart_folder(path) is None],
+        file_paths=files,
         repo_paths=RepoPaths(folder, paths, top, remotes),
-        builder=Builder(sources, restricted=restricted, kustomize=kustomize),
-        flux_builder=Builder(sources, restricted=False, kustomize=kustomize),
+        kustomize_builder=KustomizeBuilder(sources, restricted=restricted, kustomize=kustomize),
+        flux_builder=KustomizeBuilder(sources, restricted=False, kustomize=kustomize),
         charts=charts,
         all_objects=tree.raw_objects,
         folder=folder,
@@ -91,20 +91,20 @@ def _find_appliers(tree: Tree, context: RenderContext) -> Iterator[Applier]:
     if Argo CD or Flux deploys the Clusters or pools, and `verify` could read every Argo CD and Flux object.
     """
     roots = _find_root_kustomizations(tree, context)
-    plain_files = [path for path in context.paths if not tree.is_under_kustomization(path)]
+    plain_files = [path for path in context.manifest_paths if not tree.is_under_kustomization(path)]
     entry_points = build_manual_appliers(context, roots, plain_files, tree.folder)
     context.all_objects = [*_objects_of(entry_points), *tree.raw_objects]
     gitops_appliers = arrivals.find_gitops_appliers(entry_points, context)
     yield from gitops_appliers
 
     # If Argo CD or Flux deploys only other things, such as workflows, the clusters may still be applied by hand.
-    applies_machines = any(resource.is_pool or resource.is_a(CLUSTER) for resource in _objects_of(gitops_appliers))
+    applies_machines = any(resource.is_pool or resource.is_kind(CLUSTER) for resource in _objects_of(gitops_appliers))
     is_gitops_complete = applies_machines and not context.may_apply_any_folder and not may_have_unread_appliers(tree)
     engine = Engine.FLUX if _has_only_flux(tree) else Engine.UNKNOWN
     for applier in _find_unreferenced(tree, context, gitops_appliers, roots, plain_files):
-        yield from _classify_unreferenced(replace(applier, engine=engine), is_gitops_complete)
+        yield from _classify_unreferenced(replace(applier, gitops_engine=engine), is_gitops_complete)
 
-    unreferenced_charts = context.charts.folders - context.charts.used
+    unreferenced_charts = context.charts.folders - context.charts.used_folders
     unused_charts = sorted(chart for chart in unreferenced_charts if _is_installable(tree, chart))
     if builds := context.charts.build_unused(unused_charts):
         yield Applier("charts", engine, builds, is_deployed=not is_gitops_complete)
@@ -122,7 +122,7 @@ def _find_unreferenced(
     used_files = set()
     used_folders = set()
     for applier in gitops_appliers:
-        used_files |= applier.files
+        used_files |= applier.file_paths
         used_folders |= applier.kustomize_folders
     unused_roots = [folder for folder in roots if folder not in used_folders]
     unused_files = [path for path in plain_files if path not in used_files]
@@ -133,14 +133,14 @@ def _has_only_flux(tree: Tree) -> bool:
     """Return whether the tree has Flux objects, and no sign of Argo CD: no Application or sync wave."""
     for resource in tree.raw_objects:
         is_application = resource.kind.startswith("Application") and resource.group == ARGO_GROUP
-        if is_application or resource.annotation(SYNC_WAVE):
+        if is_application or resource.annotation_node(SYNC_WAVE):
             return False
     return any(".fluxcd." in f".{resource.group}" for resource in tree.raw_objects)
 
 
 def _is_installable(tree: Tree, chart: str) -> bool:
     """Return whether the chart can be installed. A library chart only provides templates for other charts."""
-    metadata = tree.sources.documents(os.path.normpath(f"{chart}/Chart.yaml")) or []
+    metadata = tree.document_cache.read_documents(os.path.normpath(f"{chart}/Chart.yaml")) or []
     return all(document.text("type") != "library" for document in metadata)
 
 
@@ -155,43 +155,43 @@ def _classify_unreferenced(applier: Applier, is_gitops_complete: bool) -> Iterat
         yield from _split_off_templates(applier, templates, is_gitops_complete)
     else:
         # A kustomization with an Application or a Flux Kustomization in it is applied by hand, to bootstrap GitOps.
-        bootstraps = bool(build.folders) and any(map(arrivals.is_applier, build.objects))
+        bootstraps = bool(build.kustomize_folders) and any(map(arrivals.is_applier, build.objects))
         yield replace(applier, is_deployed=bootstraps or not is_gitops_complete)
 
 
 def _find_clusterctl_templates(applier: Applier) -> set[str]:
     """Return the files of a plain folder in which an object's name has a variable, such as ${CLUSTER_NAME}."""
-    is_plain_folder = applier.label.startswith("folder")
+    is_plain_folder = applier.display_name.startswith("folder")
     if not is_plain_folder:
         return set()
-    return {resource.path for resource in applier.builds[0].objects if CLUSTERCTL_VARIABLE in resource.name}
+    return {resource.file_path for resource in applier.builds[0].objects if CLUSTERCTL_VARIABLE in resource.name}
 
 
 def _split_off_templates(applier: Applier, templates: set[str], is_gitops_complete: bool) -> Iterator[Applier]:
     """Yield the folder without its clusterctl templates, and then each template, which never counts as deployed."""
     build = applier.builds[0]
-    manifests = [resource for resource in build.objects if resource.path not in templates]
-    without_templates = replace(build, objects=manifests, files=build.files - templates)
+    manifests = [resource for resource in build.objects if resource.file_path not in templates]
+    without_templates = replace(build, objects=manifests, file_paths=build.file_paths - templates)
     yield replace(applier, builds=[without_templates], is_deployed=not is_gitops_complete)
 
-    template_objects = [resource for resource in build.objects if resource.path in templates]
-    objects_by_template = group_pairs((resource.path, resource) for resource in template_objects)
+    template_objects = [resource for resource in build.objects if resource.file_path in templates]
+    objects_by_template = group_pairs((resource.file_path, resource) for resource in template_objects)
     for path, objects in objects_by_template.items():
-        template_build = replace(build, objects=objects, files={path})
-        yield Applier(f"template {path}", applier.engine, [template_build], is_deployed=False)
+        template_build = replace(build, objects=objects, file_paths={path})
+        yield Applier(f"template {path}", applier.gitops_engine, [template_build], is_deployed=False)
 
 
-def _kustomization_folders(sources: Sources, paths: list[str]) -> set[str]:
+def _kustomization_folders(sources: DocumentCache, paths: list[str]) -> set[str]:
     candidates = {os.path.dirname(path) or "." for path in paths if os.path.basename(path) in FILE_NAMES}
-    return {folder for folder in candidates if sources.kustomization(folder) is not None}
+    return {folder for folder in candidates if sources.read_kustomization(folder) is not None}
 
 
 def _find_root_kustomizations(tree: Tree, context: RenderContext) -> list[str]:
     """Return the folders of the kustomizations that no other kustomization includes."""
-    candidates = sorted(folder for folder in tree.kustomize_folders if not is_component(tree.sources, folder))
+    candidates = sorted(folder for folder in tree.kustomize_folders if not is_component(tree.document_cache, folder))
     included = set()
     for folder in candidates:
-        included |= context.builder.build_without_fallback(folder).folders - {folder}
+        included |= context.kustomize_builder.build_without_fallback(folder).kustomize_folders - {folder}
 
     # If two kustomizations include each other, the one that is built first remains a root and reports the cycle.
     return [folder for folder in candidates if folder not in included]

@@ -112,28 +112,28 @@ class Object:
         return self.group, self.kind, self.namespace, self.name
 
     @property
-    def path(self) -> str:
+    def file_path(self) -> str:
         """Return the path of the file that defines the object."""
         return self.root.place.path
 
     @cached_property
-    def plain(self) -> Any:
+    def plain_data(self) -> Any:
         """Return the object as ordinary dicts and lists, without source locations."""
         return self.root.to_python()
 
     def __str__(self) -> str:
         return f"{self.kind} {self.namespace}/{self.name}" if self.namespace else f"{self.kind} {self.name}"
 
-    def is_a(self, kind: Kind) -> bool:
+    def is_kind(self, kind: Kind) -> bool:
         return self.kind == kind.name and self.group == kind.group
 
     @cached_property
-    def adapter(self) -> Adapter | None:
+    def control_plane_adapter(self) -> Adapter | None:
         """Return the provider-specific adapter if this object is a supported control plane, else None.
 
         For an unknown API version, return the adapter of the kind's preferred version.
         """
-        adapters = [adapter for adapter in registry.adapters_for_kind(self.kind) if self.is_a(adapter.kind)]
+        adapters = [adapter for adapter in registry.adapters_for_kind(self.kind) if self.is_kind(adapter.kind)]
         if not adapters:
             return None
         return registry.adapter_for_version(self.kind, self.version) or adapters[0]
@@ -141,7 +141,7 @@ class Object:
     @property
     def is_pool(self) -> bool:
         """Return whether this is a MachineDeployment or a supported control plane."""
-        return self.adapter is not None or self.is_a(MACHINE_DEPLOYMENT)
+        return self.control_plane_adapter is not None or self.is_kind(MACHINE_DEPLOYMENT)
 
     @property
     def is_machine_kind(self) -> bool:
@@ -154,9 +154,9 @@ class Object:
     @property
     def is_scaled_to_zero(self) -> bool:
         """Return whether this is a MachineDeployment with 0 replicas that the cluster autoscaler does not manage."""
-        autoscaler_max = self.annotation(f"{AUTOSCALER_PREFIX}-max-size")
+        autoscaler_max = self.annotation_node(f"{AUTOSCALER_PREFIX}-max-size")
         has_no_replicas = self.root.text("spec", "replicas") == "0"
-        return self.is_a(MACHINE_DEPLOYMENT) and has_no_replicas and not autoscaler_max
+        return self.is_kind(MACHINE_DEPLOYMENT) and has_no_replicas and not autoscaler_max
 
     @property
     def is_control_plane(self) -> bool:
@@ -173,7 +173,7 @@ class Object:
         """Return whether this is an infrastructure machine template, such as MetalMachineTemplate."""
         return self.kind.endswith("MachineTemplate") and self.group.startswith("infrastructure.")
 
-    def annotation(self, key: str) -> YamlNode | None:
+    def annotation_node(self, key: str) -> YamlNode | None:
         return self.root.at("metadata", "annotations", key)
 
     def label(self, key: str) -> str:

@@ -14,13 +14,13 @@ from workflows.verify.form import ReportFormat
 from workflows.verify.shell import escape_unprintable
 
 if TYPE_CHECKING:
-    from workflows.verify.judge import Report
+    from workflows.verify.judge import VerifyReport
 
 LEVEL_SYMBOLS = {Severity.ERROR: "✖", Severity.WARNING: "⚠"}
 SARIF_SCHEMA = "https://docs.oasis-open.org/sarif/sarif/v2.1.0/errata01/os/schemas/sarif-schema-2.1.0.json"
 
 
-def render_report(report: "Report", form: ReportFormat, comparison_error: str = "") -> str:
+def render_report(report: "VerifyReport", form: ReportFormat, comparison_error: str = "") -> str:
     """Return the report in the given format.
 
     `comparison_error` says why the comparison with the `--since` commit failed. The CI formats show it as an error.
@@ -38,37 +38,37 @@ def render_report(report: "Report", form: ReportFormat, comparison_error: str = 
     return "\n".join(commands)
 
 
-def format_summary(report: "Report") -> str:
-    errors = format_count(report.count(Severity.ERROR), "error")
-    warnings = format_count(report.count(Severity.WARNING), "warning")
+def format_summary(report: "VerifyReport") -> str:
+    errors = format_count(report.count_findings(Severity.ERROR), "error")
+    warnings = format_count(report.count_findings(Severity.WARNING), "warning")
     parts = [f"{errors}, {warnings} in {_checked_counts(report)}"]
-    if report.undeployed_objects:
-        parts.append(f"{format_count(report.undeployed_objects, 'object')} not applied")
-    if report.excluded_files:
-        parts.append(f"{format_count(report.excluded_files, 'file')} excluded")
-    if report.omitted_findings:
-        parts.append(f"{format_count(report.omitted_findings, 'finding')} in other files")
+    if report.undeployed_object_count:
+        parts.append(f"{format_count(report.undeployed_object_count, 'object')} not applied")
+    if report.excluded_file_count:
+        parts.append(f"{format_count(report.excluded_file_count, 'file')} excluded")
+    if report.omitted_finding_count:
+        parts.append(f"{format_count(report.omitted_finding_count, 'finding')} in other files")
     return ", ".join(parts)
 
 
-def _checked_counts(report: "Report") -> str:
-    return f"{format_count(report.objects, 'object')} of {format_count(report.files, 'file')}"
+def _checked_counts(report: "VerifyReport") -> str:
+    return f"{format_count(report.checked_object_count, 'object')} of {format_count(report.file_count, 'file')}"
 
 
 def _format_table_entry(finding: VerifyFinding) -> str:
     where = f"{escape_unprintable(finding.place.path)}:{finding.place.line}"
-    heading = f"{LEVEL_SYMBOLS[finding.level]} {where}  {finding.rule}"
-    return f"{heading}\n  {escape_unprintable(finding.sentence)}\n  next: {finding.next}"
+    heading = f"{LEVEL_SYMBOLS[finding.severity]} {where}  {finding.rule}"
+    return f"{heading}\n  {escape_unprintable(finding.message)}\n  next: {finding.next_command}"
 
 
 def _format_annotation(finding: VerifyFinding) -> str:
     """Format a finding as a GitHub Actions workflow command, which Forgejo and Gitea also read."""
     file = _percent_encode(_to_valid_utf8(finding.place.path), separators=":,")
-    message = _percent_encode(f"{escape_unprintable(finding.sentence)}. Next: {finding.next}")
-    return f"::{finding.level} file={file},line={finding.place.line},title={finding.rule}::{message}"
+    message = _percent_encode(f"{escape_unprintable(finding.message)}. Next: {finding.next_command}")
+    return f"::{finding.severity} file={file},line={finding.place.line},title={finding.rule}::{message}"
 
 
-def _format_comparison_error(report: "Report", comparison_error: str) -> str:
+def _format_comparison_error(report: "VerifyReport", comparison_error: str) -> str:
     fetch = f". Next: {report.fetch_command}" if report.fetch_command else ""
     message = escape_unprintable(f"changes were not verified: {comparison_error}")
     return f"::error title=since::{_percent_encode(message)}{_percent_encode(fetch)}"
@@ -86,31 +86,31 @@ def _to_valid_utf8(path: str) -> str:
     return os.fsencode(path).decode(errors="replace")
 
 
-def to_json_document(report: "Report") -> dict[str, Any]:
+def to_json_document(report: "VerifyReport") -> dict[str, Any]:
     return {
         "findings": [
             {
                 "rule": finding.rule,
-                "level": str(finding.level),
+                "level": str(finding.severity),
                 "file": _to_valid_utf8(finding.place.path),
                 "line": finding.place.line,
-                "object": finding.object,
-                "text": finding.text,
-                "next": finding.next,
+                "object": finding.subject,
+                "text": finding.description,
+                "next": finding.next_command,
             }
             for finding in report.findings
         ],
-        "errors": report.count(Severity.ERROR),
-        "warnings": report.count(Severity.WARNING),
-        "files": report.files,
-        "objects": report.objects,
-        "unreached": report.undeployed_objects,
-        "leftOut": report.excluded_files,
+        "errors": report.count_findings(Severity.ERROR),
+        "warnings": report.count_findings(Severity.WARNING),
+        "files": report.file_count,
+        "objects": report.checked_object_count,
+        "unreached": report.undeployed_object_count,
+        "leftOut": report.excluded_file_count,
         "changesUnseen": report.comparison_error,
     }
 
 
-def to_sarif(report: "Report", comparison_error: str = "") -> dict[str, Any]:
+def to_sarif(report: "VerifyReport", comparison_error: str = "") -> dict[str, Any]:
     rule_ids = list(RULES)
     driver = {
         "name": "capi-rollout verify",
@@ -136,7 +136,7 @@ def _sarif_result(finding: VerifyFinding, rule_ids: list[str]) -> dict[str, Any]
     return {
         "ruleId": finding.rule,
         "ruleIndex": rule_ids.index(finding.rule),
-        "level": str(finding.level),
-        "message": {"text": f"{finding.sentence}. Next: {finding.next}"},
+        "level": str(finding.severity),
+        "message": {"text": f"{finding.message}. Next: {finding.next_command}"},
         "locations": [{"physicalLocation": location}],
     }

@@ -17,14 +17,14 @@ class BadSettings(Exception):
     """Raised for an invalid settings file. The message gives the file, the line, and the actual and expected value."""
 
 
-class Settings(NamedTuple):
+class VerifySettings(NamedTuple):
     exclude: tuple[str, ...] = ()
     """The paths that are skipped."""
     unrelated: tuple[str, ...] = ()
     """The paths that never concern machines, so that `plan --git` accepts a change there that it cannot evaluate."""
 
 
-def read_settings(files: FileReader, folder: str) -> Settings:
+def read_settings(files: FileReader, folder: str) -> VerifySettings:
     """Read the settings file, if there is one. Raises BadSettings."""
     path = os.path.normpath(f"{folder}/{SETTINGS_FILE}")
     try:
@@ -34,10 +34,10 @@ def read_settings(files: FileReader, folder: str) -> Settings:
         raise BadSettings(f"{path}: {error}") from error
     except InvalidYaml as error:
         raise BadSettings(f"{path}:{error.place.line}: is not YAML: {error}") from error
-    return _parse_settings(content, path) if content is not None else Settings()
+    return _parse_settings(content, path) if content is not None else VerifySettings()
 
 
-def _parse_settings(content: YamlNode, path: str) -> Settings:
+def _parse_settings(content: YamlNode, path: str) -> VerifySettings:
     if not isinstance(content.value, dict):
         raise BadSettings(f"{path}: is not a mapping, expected `exclude: [samples]`")
 
@@ -49,4 +49,4 @@ def _parse_settings(content: YamlNode, path: str) -> Settings:
         if not node.items() or not all(isinstance(item.value, str) and item.value for item in node.items()):
             raise BadSettings(f"{path}:{node.place.line}: {key} is not a list of paths, like [{EXAMPLE_PATHS[key]}]")
         paths[key] = tuple(item.text() for item in node.items())
-    return Settings(**paths)
+    return VerifySettings(**paths)

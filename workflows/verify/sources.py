@@ -25,21 +25,23 @@ class ParseFailure(NamedTuple):
     """The location and reason of a read or parse error."""
 
     place: SourceLocation
-    text: str
-    level: Severity = Severity.ERROR
+    message: str
+    severity: Severity = Severity.ERROR
 
 
-class Sources:
+class DocumentCache:
     """A cache of parsed YAML documents by file, with the findings from reading them."""
 
-    def __init__(self, files: FileReader, known: "Sources | None" = None, is_same: IsSame = lambda path: False) -> None:
+    def __init__(
+        self, files: FileReader, known: "DocumentCache | None" = None, is_same: IsSame = lambda path: False
+    ) -> None:
         """Set up the cache.
 
         When two commits are compared, most files are identical. A file for which `is_same` returns True is not parsed
         again, but taken from `known`, the cache of the other commit.
         """
-        self.files = files
-        self.problems: dict[str, list[VerifyFinding]] = {}
+        self.file_reader = files
+        self.findings_by_path: dict[str, list[VerifyFinding]] = {}
         """Read and parse errors, by file."""
         self._other_cache = known
         self._is_same = is_same
@@ -47,28 +49,28 @@ class Sources:
         self._documents: dict[str, list[YamlNode] | None] = {}
         self._kustomizations: dict[str, YamlNode | None] = {}
 
-    def documents(self, path: str) -> list[YamlNode] | None:
+    def read_documents(self, path: str) -> list[YamlNode] | None:
         """Return a file's documents, or None if it does not exist. Unreadable parts are reported once and omitted."""
         if path not in self._documents:
             self._documents[path] = self._parse_file(path)
         return self._documents[path]
 
-    def objects(self, path: str) -> list[Object]:
+    def read_objects(self, path: str) -> list[Object]:
         objects = []
-        for document in self.documents(path) or []:
+        for document in self.read_documents(path) or []:
             objects += objects_in(document)
         return objects
 
-    def text(self, path: str) -> str | None:
+    def read_text(self, path: str) -> str | None:
         """Return the raw text of any file: "" if it is unreadable, None if it does not exist."""
         if self._other_cache is not None and self._is_same(path):
-            return self._other_cache.text(path)
+            return self._other_cache.read_text(path)
         try:
-            return self.files.read_text(path)
+            return self.file_reader.read_text(path)
         except UnreadableFile:
             return ""
 
-    def select_manifests(self, files: list[str]) -> list[str]:
+    def select_manifest_paths(self, files: list[str]) -> list[str]:
         """Return the files that may contain plain manifests: no Jsonnet, and only JSON that looks like a manifest."""
         manifests = []
         for path in files:
@@ -84,7 +86,7 @@ class Sources:
         if self._other_cache is not None and self._is_same(path):
             return self._other_cache.is_manifest(path)
         try:
-            text = self.files.read_text(path) or ""
+            text = self.file_reader.read_text(path) or ""
         except UnreadableFile:
             return True
         return all(word in text for word in MANIFEST_KEYS)
@@ -101,13 +103,13 @@ class Sources:
         line_offset = scalar.place.line if scalar.is_block else scalar.place.line - 1
         return self._parse_text(str(scalar.value), scalar.place.path, line_offset)
 
-    def kustomization(self, folder: str) -> YamlNode | None:
+    def read_kustomization(self, folder: str) -> YamlNode | None:
         """Return a folder's kustomization with its keys in canonical case, or None."""
         if folder not in self._kustomizations:
-            self._kustomizations[folder] = next(iter(self.kustomizations(folder).values()), None)
+            self._kustomizations[folder] = next(iter(self.read_kustomizations(folder).values()), None)
         return self._kustomizations[folder]
 
-    def kustomizations(self, folder: str) -> dict[str, YamlNode]:
+    def read_kustomizations(self, folder: str) -> dict[str, YamlNode]:
         """Return the parsed kustomization files of a folder, by path.
 
         kustomize itself fails if there are several, or if the content is not a mapping.
@@ -115,8 +117,8 @@ class Sources:
         by_path = {}
         for name in FILE_NAMES:
             path = os.path.normpath(f"{folder}/{name}")
-            parsed = self.documents(path)
-            if parsed is None or path in self.problems:
+            parsed = self.read_documents(path)
+            if parsed is None or path in self.findings_by_path:
                 continue
             content = parsed[0] if parsed else YamlNode({}, SourceLocation(path, 1))
             # A Flux Kustomization may have the same file name, but is an ordinary manifest.
@@ -126,13 +128,13 @@ class Sources:
 
     def _parse_file(self, path: str) -> list[YamlNode] | None:
         if self._other_cache is not None and self._is_same(path):
-            parsed = self._other_cache.documents(path)
-            if path in self._other_cache.problems:
-                self.problems[path] = self._other_cache.problems[path]
+            parsed = self._other_cache.read_documents(path)
+            if path in self._other_cache.findings_by_path:
+                self.findings_by_path[path] = self._other_cache.findings_by_path[path]
             return parsed
 
         try:
-            text = self.files.read_text(path)
+            text = self.file_reader.read_text(path)
         except UnreadableFile as error:
             self._record_error(ParseFailure(SourceLocation(path, 1), f"cannot be read ({error})"))
             return []
@@ -169,4 +171,4 @@ class Sources:
         if failure:
             place, text, level = failure
             not_yaml = make_error("not-yaml", place.path, place, f"{text}; nothing after it is verified")
-            self.problems.setdefault(place.path, []).append(replace(not_yaml, level=level))
+            self.findings_by_path.setdefault(place.path, []).append(replace(not_yaml, severity=level))

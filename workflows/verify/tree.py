@@ -8,7 +8,7 @@ one MachineDeployment, and two overlays patch it:
 - `checked_objects` has those of the applied objects that the rules are to report on now.
 
 An applier is *deployed* if Argo CD or Flux applies it. `verify` checks the deployed appliers and the others in separate
-passes, each on a copy from `select_appliers`. That way, a template in an unused folder cannot satisfy a reference from
+passes, each on a copy from `with_checked_appliers`. That way, a template in an unused folder cannot satisfy a reference from
 a deployed pool.
 """
 
@@ -27,10 +27,10 @@ from workflows.verify.appliers.argo_cds import ArgoCdInstances
 from workflows.verify.appliers.model import Applier, ExternalSource
 from workflows.verify.charts import Charts
 from workflows.verify.configs import ClusterEntry, find_cluster_entries
-from workflows.verify.edits.effect import Consequence, Effect, predict_consequences
+from workflows.verify.edits.effect import EditConsequence, Effect, predict_consequences
 from workflows.verify.edits.values import FieldPath
 from workflows.verify.objects import Object, group_pairs, objects_in
-from workflows.verify.sources import Sources
+from workflows.verify.sources import DocumentCache
 from workflows.yamls.located import YamlNode
 
 BUILD_OPTIONS_KEY = "kustomize.buildOptions"
@@ -62,14 +62,14 @@ class ObjectChange:
         return iter((self.after, self.before))
 
     @cached_property
-    def consequences(self) -> list[Consequence]:
+    def consequences(self) -> list[EditConsequence]:
         """Return what the change does to the machines, if the object is a pool."""
         _, new = self.after
         _, old = self.before
         return predict_consequences(new, old) if new.is_pool else []
 
-    def paths_with_effect(self, *effects: Effect) -> list[FieldPath]:
-        return [consequence.path for consequence in self.consequences if consequence.effect in effects]
+    def field_paths_with_effect(self, *effects: Effect) -> list[FieldPath]:
+        return [consequence.field_path for consequence in self.consequences if consequence.effect in effects]
 
 
 @dataclass
@@ -80,11 +80,11 @@ class Tree:
     paths: list[str]
     documents: list[YamlNode]
     """All YAML documents as written, including patches and Helm values."""
-    sources: Sources
+    document_cache: DocumentCache
     kustomize_folders: set[str]
     """Folders with a kustomization."""
     charts: Charts
-    chart_templates: set[str]
+    chart_template_paths: set[str]
     """The paths of the Helm charts' template files, which are not valid YAML until they are rendered."""
     appliers: list[Applier] = field(default_factory=list)
     external_sources: list[ExternalSource] = field(default_factory=list)
@@ -93,17 +93,17 @@ class Tree:
 
     The repository's other objects are not checked, but references to them can still be resolved.
     """
-    checks_deployed: bool = True
+    is_checking_deployed: bool = True
     """Whether `checked_appliers` are the deployed appliers, or all the others."""
     is_trackable: Callable[[str], bool] = lambda path: True
     """A function that returns whether a path can be committed, that is, whether git does not ignore it."""
-    is_plaintext: Callable[[str], bool] = lambda path: True
+    stores_plaintext: Callable[[str], bool] = lambda path: True
     """A predicate for whether a file is, or may be, committed to git without git-level encryption."""
-    not_checked: list[RuleFinding] = field(default_factory=list)
+    skipped_check_findings: list[RuleFinding] = field(default_factory=list)
     """What the rules could not check for lack of an input. The copies of a tree share the list."""
     talosctl_cache: dict[object, object] = field(default_factory=dict, repr=False)
     """The cached results of talosctl, keyed by its whole input. Several trees may share the cache."""
-    comparisons: "list[tuple[Tree, list[ObjectChange]]]" = field(default_factory=list, init=False, repr=False)
+    comparison_cache: "list[tuple[Tree, list[ObjectChange]]]" = field(default_factory=list, init=False, repr=False)
     """A cache of the earlier trees that this one was compared with, each with the objects that exist in both."""
     _indexes: dict[_IndexKey, _ObjectIndex] = field(default_factory=dict)
     """The cached results of `_index_objects`, by its arguments."""
@@ -162,32 +162,32 @@ class Tree:
             self._indexes[index_key] = group_pairs((key(item), (applier, item)) for applier, item in visible)
         return self._indexes[index_key]
 
-    def is_substituted(self, item: Object) -> bool:
+    def may_substitute_variables(self, item: Object) -> bool:
         """Return whether one of the object's appliers may replace a variable in it."""
-        same_name = self._index_objects(name_of, self.checks_deployed).get(item.name, [])
+        same_name = self._index_objects(name_of, self.is_checking_deployed).get(item.name, [])
         appliers = [applier for applier, other in same_name if other is item]
         if not appliers:  # nothing shows how it is applied
             return True
-        return any(applier.may_substitute(item) for applier in appliers)
+        return any(applier.may_substitute_variables(item) for applier in appliers)
 
     @cached_property
-    def argo_cds(self) -> ArgoCdInstances:
+    def argo_cd_instances(self) -> ArgoCdInstances:
         """Return the Argo CD instances that are configured in this repository."""
         return ArgoCdInstances(self.appliers, self.documents, self.raw_objects)
 
     @cached_property
     def used_files(self) -> set[str]:
         """Return the files that are read to build any Application, Kustomization, HelmRelease or plain folder."""
-        return set(chain.from_iterable(applier.files for applier in self.appliers))
+        return set(chain.from_iterable(applier.file_paths for applier in self.appliers))
 
     @cached_property
     def used_real_paths(self) -> set[str]:
         return {os.path.realpath(path) for path in self.used_files}
 
-    def select_appliers(self, *, reached: bool) -> "Tree":
+    def with_checked_appliers(self, *, reached: bool) -> "Tree":
         """Return a copy in which the rules check the deployed appliers if `reached`, and otherwise all the others."""
         appliers = [applier for applier in self.appliers if applier.is_deployed is reached]
-        return replace(self, checked_appliers=appliers, checks_deployed=reached)
+        return replace(self, checked_appliers=appliers, is_checking_deployed=reached)
 
     def is_under_kustomization(self, path: str) -> bool:
         """Return whether the file's folder or one of its parents has a kustomization.
@@ -202,7 +202,9 @@ def closest_candidates(applier: Applier, candidates: list[AppliedObject]) -> lis
     of_same_applier = [(owner, item) for owner, item in candidates if owner is applier]
     if of_same_applier:
         return of_same_applier
-    return [(owner, item) for owner, item in candidates if owner.destination == applier.destination]
+    return [
+        (owner, item) for owner, item in candidates if owner.destination_cluster_id == applier.destination_cluster_id
+    ]
 
 
 def may_have_unread_appliers(tree: Tree) -> bool:
@@ -211,12 +213,14 @@ def may_have_unread_appliers(tree: Tree) -> bool:
     Helm charts that were not rendered, and the Flux operator's ResourceSets, can create them.
     """
     for item in tree.raw_objects:
-        if item.kind == "ResourceSet" and APPLIER_KIND_PATTERN.search(json.dumps(item.plain)):
+        if item.kind == "ResourceSet" and APPLIER_KIND_PATTERN.search(json.dumps(item.plain_data)):
             return True
 
-    if tree.charts.renders:
+    if tree.charts.can_render:
         return False
-    return any(APPLIER_KIND_PATTERN.search(tree.sources.text(path) or "") for path in tree.chart_templates)
+    return any(
+        APPLIER_KIND_PATTERN.search(tree.document_cache.read_text(path) or "") for path in tree.chart_template_paths
+    )
 
 
 def _list_applied_objects(appliers: list[Applier]) -> list[AppliedObject]:
@@ -236,6 +240,6 @@ def folders_above(path: str, top: str) -> Iterator[str]:
         folder = os.path.dirname(folder) or "."
 
 
-def is_component(sources: Sources, folder: str) -> bool:
-    kustomization = sources.kustomization(folder)
+def is_component(sources: DocumentCache, folder: str) -> bool:
+    kustomization = sources.read_kustomization(folder)
     return kustomization is not None and kustomization.text("kind") == "Component"

@@ -16,7 +16,7 @@ MAX_LEVELS = 64
 BOM = "\N{ZERO WIDTH NO-BREAK SPACE}"
 
 
-class OverLimit(Exception):
+class InputLimitExceeded(Exception):
     """Valid YAML that is too large or too deeply nested."""
 
     def __init__(self, place: SourceLocation, reason: str) -> None:
@@ -49,7 +49,7 @@ def parse(text: str, path: str, before: int = 0) -> list[YamlNode]:
             raise InvalidYaml(error.place, explanation) from error
         raise
     except YamlLimitExceeded as error:
-        raise OverLimit(first_line, f"too large: the limit is {MAX_VALUES:,} values") from error
+        raise InputLimitExceeded(first_line, f"too large: the limit is {MAX_VALUES:,} values") from error
     except RecursionError as error:
         raise _too_deep(first_line) from error
     except UnicodeEncodeError as error:
@@ -94,8 +94,8 @@ def _check_expanded(level: list[YamlNode], start: SourceLocation) -> None:
     if level:
         raise _too_deep(level[0].place)
     if characters > MAX_BYTES:
-        raise OverLimit(start, f"too large with its aliases expanded: the limit is {MAX_BYTES // MIB} MiB")
+        raise InputLimitExceeded(start, f"too large with its aliases expanded: the limit is {MAX_BYTES // MIB} MiB")
 
 
-def _too_deep(place: SourceLocation) -> OverLimit:
-    return OverLimit(place, f"nested too deeply: the limit is {MAX_LEVELS} levels")
+def _too_deep(place: SourceLocation) -> InputLimitExceeded:
+    return InputLimitExceeded(place, f"nested too deeply: the limit is {MAX_LEVELS} levels")

@@ -34,7 +34,7 @@ class _Dumper(SafeDumper):
         return True
 
 
-def is_plain(text: str) -> bool:
+def is_safe_unquoted(text: str) -> bool:
     """Return whether every YAML reader parses the unquoted text as a string."""
     return bool(_PLAIN.fullmatch(text)) and text.lower() not in _RESERVED
 
@@ -43,7 +43,7 @@ def is_plain(text: str) -> bool:
 def _style(text: str) -> str | None:
     if "\n" in text and not _UNFIT_FOR_A_BLOCK.search(text):
         return "|"
-    return None if is_plain(text) else '"'
+    return None if is_safe_unquoted(text) else '"'
 
 
 def _represent_string(_: _Dumper, text: str) -> yaml.ScalarNode:

@@ -12,7 +12,7 @@ from typing import Annotated, TypeVar
 from pydantic import AliasPath, BaseModel, ConfigDict, Field, TypeAdapter, ValidationError
 
 from guards.kube.api.client import Client
-from guards.kube.api.transport import TooLarge
+from guards.kube.api.transport import ResponseTooLarge
 from guards.kube.errors import Forbidden, KubeError, Malformed, Unreachable
 from guards.shared.check_specs import LINSTOR_SERVICE
 
@@ -123,7 +123,7 @@ class Listing:
     definitions: list[DefinitionRow]
     group_by_definition: Mapping[str, GroupRow | None]
     """The group of each definition. None if it was deleted between two requests."""
-    defaults: Properties
+    controller_properties: Properties
     """The controller's own properties, which apply unless a group or a definition overrides them."""
 
 
@@ -148,7 +148,7 @@ def read_listing(client: Client, namespace: str) -> Listing:
         resources=resources,
         definitions=definitions,
         group_by_definition={definition.name: groups.get(definition.resource_group_name) for definition in definitions},
-        defaults=fetch_json(client, namespace, "controller/properties", _PROPERTIES),
+        controller_properties=fetch_json(client, namespace, "controller/properties", _PROPERTIES),
         pools=fetch_json(client, namespace, "view/storage-pools", _POOLS),
         nodes=fetch_json(client, namespace, "nodes", _NODES),
     )
@@ -178,8 +178,8 @@ def describe_request(namespace: str, path: str) -> str:
 
 def _redact_error(error: KubeError, request: str, namespace: str) -> KubeError:
     """Return an error that keeps the HTTP status of `error`, but not the response's text, which may hold secrets."""
-    if isinstance(error, TooLarge):
-        return TooLarge(f"{request}: the response is too large; see docs/storage.md#linstor")
+    if isinstance(error, ResponseTooLarge):
+        return ResponseTooLarge(f"{request}: the response is too large; see docs/storage.md#linstor")
 
     match = re.search(r": HTTP (\d{3}):", str(error))
     status = match[1] if match else ""

@@ -24,10 +24,10 @@ _VALID_COUNT = re.compile(r"[1-9][0-9]?")
 class StorageClass:
     """The placement that a StorageClass asks for. `StorageClass()` stands for a class that is missing or unknown."""
 
-    count: int | None = None
+    replica_count: int | None = None
     """The number of replicas, or None if it is unknown."""
     uses_drbd: bool = True
-    pools: tuple[str, ...] = ()
+    pool_names: tuple[str, ...] = ()
     properties: Mapping[str, str] = field(default_factory=dict)
 
 
@@ -69,9 +69,9 @@ def _parse_storage_class(manifest: Object) -> tuple[str, StorageClass]:
 
     layers = parameters.get("layerlist", "drbd").lower().split()
     return name, StorageClass(
-        count=_replica_count(counts, parameters),
+        replica_count=_replica_count(counts, parameters),
         uses_drbd="drbd" in layers,
-        pools=tuple(parameters.get("storagepool", "").split()),
+        pool_names=tuple(parameters.get("storagepool", "").split()),
         properties=properties,
     )
 

@@ -37,7 +37,7 @@ def describe_shortage(volume: Volume) -> str:
     `linstor node lost` deletes a node together with its replicas. No faulty replica remains, so only the count shows
     the loss.
     """
-    count = len(volume.copies)
+    count = len(volume.complete_replicas)
     if count < volume.desired_copies:
         return f"{volume} has {count} of {volume.desired_copies} up-to-date copies"
     return ""
@@ -53,7 +53,7 @@ def describe_volume_fault(volume: Volume) -> str:
 
     if shortage := describe_shortage(volume):
         return shortage
-    if not volume.replicated:
+    if not volume.uses_drbd:
         return ""
 
     # Every pair is tested, because LINSTOR omits a connection until DRBD has reported an event for it.
@@ -69,7 +69,7 @@ def _describe_node_fault(node: Node) -> str:
     """Describe why a node with storage pools cannot serve them, or return "" if it can."""
     # With `deletionPolicy: Retain`, a LINSTOR node outlives its Kubernetes Node. That is harmless unless it still
     # has replicas, which `describe_volume_fault` reports.
-    if not node.pools or not node.in_kubernetes:
+    if not node.pools or not node.has_kubernetes_node:
         return ""
     if not node.is_live:
         return f"LINSTOR node {node.name} is offline or not Ready"

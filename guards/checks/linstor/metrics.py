@@ -58,7 +58,7 @@ def read_listing(client: Client, namespace: str, class_names: Mapping[str, str])
             resources=resources,
             definitions=[DefinitionRow(name=name, resource_group_name=group.name) for name, group in groups.items()],
             group_by_definition=groups,
-            defaults=defaults,
+            controller_properties=defaults,
         )
     except (KeyError, ValueError):  # the error would quote the response
         request = controller.describe_request(namespace, _METRICS_PATH)
@@ -173,7 +173,10 @@ def _build_group_rows(
         row = {
             "name": group_names.get(resource.name, "GROUP"),  # a placeholder suffices for the suggested commands
             "props": storage_class.properties,
-            "select_filter": {"place_count": storage_class.count, "storage_pool_list": list(storage_class.pools)},
+            "select_filter": {
+                "place_count": storage_class.replica_count,
+                "storage_pool_list": list(storage_class.pool_names),
+            },
         }
         groups[resource.name] = GroupRow.model_validate(row)
     return groups

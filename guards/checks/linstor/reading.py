@@ -74,7 +74,7 @@ def read_state(client: Client, namespace: str) -> LinstorState:
 
     # With `apiTLS`, LINSTOR's API needs a client certificate, which the API server's proxy cannot present. Its metrics
     # stay on plain HTTP, so the rows are rebuilt from those, without flags, connections or settings.
-    from_metrics = any(satellite.api_tls for satellite in satellites.values())
+    from_metrics = any(satellite.uses_api_tls for satellite in satellites.values())
     if from_metrics:
         class_names = {pv.resource: pv.storage_class for pv in persistent_volumes}
         listing = metrics.read_listing(client, namespace, class_names)
@@ -92,13 +92,15 @@ def read_state(client: Client, namespace: str) -> LinstorState:
     if from_metrics:
         volumes = [_fill_gaps_of_metrics(volume, listing) for volume in volumes]
 
-    delay = _period_seconds(listing.defaults.balancing_interval) + _period_seconds(listing.defaults.balancing_grace)
+    delay = _period_seconds(listing.controller_properties.balancing_interval) + _period_seconds(
+        listing.controller_properties.balancing_grace
+    )
     return LinstorState(
         namespace=namespace,
         nodes=nodes,
         volumes=tuple(volumes),
         balancing_delay_seconds=delay,
-        from_metrics=from_metrics,
+        is_from_metrics=from_metrics,
     )
 
 
@@ -142,7 +144,7 @@ def _build_volumes(
             raise _inconsistency_error(f"resource {definition.name}")
         replicas = tuple(_build_replica(row, rows, nodes[row.node_name], node_by_host) for row in rows)
         pvs = unmatched_pvs.pop(definition.name, [])
-        volumes.append(_build_volume(definition, group, listing.defaults, pvs, replicas))
+        volumes.append(_build_volume(definition, group, listing.controller_properties, pvs, replicas))
 
     for pvs in unmatched_pvs.values():
         volumes.append(_build_missing_volume(pvs[0]))
@@ -157,12 +159,12 @@ def _fill_gaps_of_metrics(volume: Volume, listing: Listing) -> Volume:
     online = frozenset(replica.node.name for replica in volume.replicas if replica.node.online)
     replicas = []
     for replica in volume.replicas:
-        peers = online if replica.node.online else replica.peers
-        replicas.append(replace(replica, peers=peers))
+        peers = online if replica.node.online else replica.connected_peer_names
+        replicas.append(replace(replica, connected_peer_names=peers))
 
-    group = listing.group_by_definition.get(volume.resource)
+    group = listing.group_by_definition.get(volume.resource_name)
     has_count = group is not None and group.place_count is not None
-    return replace(volume, replicas=tuple(replicas), count_unknown=volume.replicated and not has_count)
+    return replace(volume, replicas=tuple(replicas), is_replica_count_unknown=volume.uses_drbd and not has_count)
 
 
 def _inconsistency_error(subject: str) -> Unreachable:
@@ -196,9 +198,9 @@ def _parse_satellite(manifest: Object) -> tuple[str, Satellite]:
 
     pools = get_list(manifest, "spec", "storagePools")
     return name, Satellite(
-        api_tls=bool(get_str(manifest, "spec", "clusterRef", "clientSecretName")),
+        uses_api_tls=bool(get_str(manifest, "spec", "clusterRef", "clientSecretName")),
         deletion_policy=get_str(manifest, "spec", "deletionPolicy") or "Retain",
-        pools=frozenset(get_str(pool, "name") for pool in pools),
+        pool_names=frozenset(get_str(pool, "name") for pool in pools),
         pools_with_devices=frozenset(
             get_str(pool, "name") for pool in pools if get_str_list(pool, "source", "hostDevices")
         ),
@@ -226,10 +228,10 @@ def _build_node(
     return Node(
         name=row.name,
         online=row.connection_status == "ONLINE" and {"DELETE", "EVICTED"}.isdisjoint(row.flags),
-        takes_replicas="EVACUATE" not in row.flags and row.autoplace_target.lower() != "false",
+        accepts_new_replicas="EVACUATE" not in row.flags and row.autoplace_target.lower() != "false",
         pools={pool.storage_pool_name: _build_pool(pool) for pool in with_disks},
         satellite=satellite,
-        in_kubernetes=kubernetes is not None,
+        has_kubernetes_node=kubernetes is not None,
         ready=kubernetes is not None and kubernetes.ready,
         down_since=kubernetes.down_since if kubernetes else None,
         registered_at=kubernetes.created_at if kubernetes else None,
@@ -242,7 +244,7 @@ def _build_pool(row: PoolRow) -> StoragePool:
     # show only as a capacity of zero.
     usable = not failed and (row.total_capacity or 0) > 0
     return StoragePool(
-        name=row.storage_pool_name, provider=row.provider_kind, usable=usable, free_kib=row.free_capacity or 0
+        name=row.storage_pool_name, provider_kind=row.provider_kind, usable=usable, free_kib=row.free_capacity or 0
     )
 
 
@@ -267,13 +269,13 @@ def _build_replica(
         uses_drbd=row.top_layer == "DRBD",
         has_disk=_DISKLESS_FLAGS.isdisjoint(row.flags),
         active=_INACTIVE_FLAGS.isdisjoint(row.flags),
-        leaving=not _DISK_REMOVAL_FLAGS.isdisjoint(row.flags),
-        temporary="AUTO_DISKFUL" in row.flags,
+        is_disk_being_removed=not _DISK_REMOVAL_FLAGS.isdisjoint(row.flags),
+        has_temporary_disk="AUTO_DISKFUL" in row.flags,
         disk_states=frozenset(states.values()),
-        pools=frozenset(volume.storage_pool_name for volume in row.volumes),
+        pool_names=frozenset(volume.storage_pool_name for volume in row.volumes),
         allocated_kib=sum(volume.allocated_size_kib or 0 for volume in row.volumes),
-        peers=frozenset(node_by_host[host] for host in connected if host in node_by_host),
-        refused_peers=frozenset(node_by_host[host] for host in refused if host in node_by_host),
+        connected_peer_names=frozenset(node_by_host[host] for host in connected if host in node_by_host),
+        standalone_peer_names=frozenset(node_by_host[host] for host in refused if host in node_by_host),
         created_at=_parse_creation_time(row.create_timestamp),
     )
 
@@ -305,15 +307,15 @@ def _build_volume(
     actions = [_most_specific([pv.evacuation_action, inherited_action]) for pv in pvs]
 
     return Volume(
-        resource=definition.name,
-        claim=pvs[0].claim if pvs else "",
-        group=group.name,
+        resource_name=definition.name,
+        claim_name=pvs[0].claim if pvs else "",
+        resource_group_name=group.name,
         desired_copies=desired_copies,
-        replicated=replicated,
+        uses_drbd=replicated,
         replicas=replicas,
-        allowed_pools=frozenset(group.pools),
-        balanced=balancing != "false",
-        forces_sync=initial_sync == "true",
+        allowed_pool_names=frozenset(group.pools),
+        is_auto_balanced=balancing != "false",
+        forces_initial_sync=initial_sync == "true",
         deleted_by_evacuation="delete" in actions,
     )
 
@@ -321,15 +323,15 @@ def _build_volume(
 def _build_missing_volume(pv: _PersistentVolume) -> Volume:
     """Return a volume that Kubernetes has, and of which LINSTOR reports nothing."""
     return Volume(
-        resource=pv.resource,
-        claim=pv.claim,
-        group="",
+        resource_name=pv.resource,
+        claim_name=pv.claim,
+        resource_group_name="",
         desired_copies=1,
-        replicated=False,
+        uses_drbd=False,
         replicas=(),
-        allowed_pools=frozenset(),
-        balanced=False,
-        forces_sync=False,
+        allowed_pool_names=frozenset(),
+        is_auto_balanced=False,
+        forces_initial_sync=False,
         deleted_by_evacuation=False,
     )
 

@@ -18,30 +18,30 @@ class StoragePool:
     """A storage pool with disks."""
 
     name: str
-    provider: str
+    provider_kind: str
     """Its `provider_kind`, such as `LVM_THIN`."""
     usable: bool
     free_kib: int
 
     @property
     def is_directory(self) -> bool:
-        return self.provider in ("FILE", "FILE_THIN")
+        return self.provider_kind in ("FILE", "FILE_THIN")
 
     @property
     def skips_first_sync(self) -> bool:
         """Whether a new replica here starts as UpToDate, although it is empty until it has met a peer."""
-        return self.provider != "LVM"
+        return self.provider_kind != "LVM"
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class Satellite:
     """A LinstorSatellite: what Piraeus does when its Node is deleted, and what it sets up on a new one."""
 
-    api_tls: bool
+    uses_api_tls: bool
     """Whether its controller's API needs a client certificate."""
     deletion_policy: str
     """Its `deletionPolicy`, such as `Retain`."""
-    pools: frozenset[str]
+    pool_names: frozenset[str]
     pools_with_devices: frozenset[str]
     """The pools that have `source.hostDevices`."""
 
@@ -53,11 +53,11 @@ class Node:
     name: str
     online: bool
     """Whether LINSTOR's controller is connected to the node's satellite."""
-    takes_replicas: bool
+    accepts_new_replicas: bool
     """Whether LINSTOR may place new replicas here."""
     pools: Mapping[str, StoragePool]
     satellite: Satellite | None
-    in_kubernetes: bool
+    has_kubernetes_node: bool
     ready: bool
     """Whether the Kubernetes Node is Ready."""
     down_since: datetime | None
@@ -79,71 +79,71 @@ class Replica:
     has_disk: bool
     active: bool
     """Whether DRBD is meant to run it."""
-    leaving: bool
+    is_disk_being_removed: bool
     """Whether LINSTOR is about to remove its disk."""
-    temporary: bool
+    has_temporary_disk: bool
     """Whether it got its disk only because a workload runs there (`auto-diskful`)."""
     disk_states: frozenset[str]
     """The states of all volumes of the resource. An unknown state is the empty string."""
-    pools: frozenset[str]
+    pool_names: frozenset[str]
     allocated_kib: int
-    peers: frozenset[str]
+    connected_peer_names: frozenset[str]
     """The nodes to which it reports a connection."""
-    refused_peers: frozenset[str]
+    standalone_peer_names: frozenset[str]
     """The nodes to which it no longer tries to connect (StandAlone), as after a split brain."""
     created_at: datetime | None
 
     def is_connected_to(self, other: "Replica") -> bool:
         """Return whether both ends report the connection. A node that is offline reports nothing."""
-        if other.node.name not in self.peers:
+        if other.node.name not in self.connected_peer_names:
             return False
-        return self.node.name in other.peers or not other.node.online
+        return self.node.name in other.connected_peer_names or not other.node.online
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class Volume:
     """A resource definition that has replicas, or that a PersistentVolume refers to."""
 
-    resource: str
-    claim: str
+    resource_name: str
+    claim_name: str
     """`NAMESPACE/NAME` of the claim that has or had it. Empty if there is none."""
-    group: str
+    resource_group_name: str
     desired_copies: int
     """The number of copies that the volume should have."""
-    replicated: bool
+    uses_drbd: bool
     """Whether it uses DRBD."""
     replicas: tuple[Replica, ...]
-    allowed_pools: frozenset[str]
+    allowed_pool_names: frozenset[str]
     """The pools in which its group places replicas. Empty for any."""
-    balanced: bool
+    is_auto_balanced: bool
     """Whether LINSTOR replaces a replica that it has lost."""
-    forces_sync: bool
+    forces_initial_sync: bool
     """Whether a new replica copies every block, even in a thin pool (`ForceInitialSync`)."""
     deleted_by_evacuation: bool
     """Whether Piraeus deletes the volume instead of moving it when it evacuates a Node."""
-    count_unknown: bool = False
+    is_replica_count_unknown: bool = False
     """Whether nothing tells how many replicas it should have. `desired_copies` is then 1."""
 
     @property
     def name(self) -> str:
         """The name by which it is waived."""
-        return self.claim or self.resource
+        return self.claim_name or self.resource_name
 
     @property
-    def disks(self) -> list[Replica]:
+    def diskful_replicas(self) -> list[Replica]:
         """The replicas that have a disk, whatever its state."""
         return [replica for replica in self.replicas if replica.has_disk]
 
     @property
-    def copies(self) -> list[Replica]:
+    def complete_replicas(self) -> list[Replica]:
         """The replicas that have all the data, and will keep it."""
-        staying = [replica for replica in self.disks if replica.active and not replica.leaving]
+        staying = [replica for replica in self.diskful_replicas if replica.active and not replica.is_disk_being_removed]
         return [replica for replica in staying if not self.describe_fault(replica)]
 
     def describe_fault(self, replica: Replica) -> str:
         """Return why a replica does not work, or "" if it does."""
         node = replica.node
-        if not node.in_kubernetes:
+        if not node.has_kubernetes_node:
             return "its Node no longer exists"
         if not node.online:
             return "its satellite is offline"
@@ -152,10 +152,10 @@ class Volume:
 
         if not replica.has_disk:
             return ""
-        for name in replica.pools:
+        for name in replica.pool_names:
             if name not in node.pools or not node.pools[name].usable:
                 return "its storage pool is not usable"
-        if self.replicated and replica.disk_states != {"UpToDate"}:  # only DRBD reports a disk state
+        if self.uses_drbd and replica.disk_states != {"UpToDate"}:  # only DRBD reports a disk state
             return "its disk is not UpToDate"
         return ""
 
@@ -172,7 +172,7 @@ class LinstorState:
     volumes: tuple[Volume, ...]
     balancing_delay_seconds: int
     """The longest time in seconds until balancing replaces a lost replica, unless another one is created meanwhile."""
-    from_metrics: bool = False
+    is_from_metrics: bool = False
     """Whether this state comes from the metrics and the StorageClasses, because the API needs a client certificate."""
 
     def cli_command(self, arguments: str) -> str:

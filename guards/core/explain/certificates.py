@@ -33,7 +33,7 @@ class CertificateRotation:
     """Whether the expiry is near enough to report. In an ordinary upgrade, it is usually months away."""
     is_late: bool
     """Whether a machine would be replaced too late, even if only the windows and the timed waits held it."""
-    text: str
+    message: str
     """The status message, such as "the certificates of cp-1 expire at ... unless it is replaced"."""
 
 
@@ -41,9 +41,9 @@ def find_held_rotation(poll: Poll) -> CertificateRotation | None:
     """Return the rotation that the gate or a pause holds, whatever the scope of the run."""
     snapshot = poll.snapshot
     # Without its RolloutPermit, the admission policy rejects every removal.
-    lacks_permits = snapshot.gate is not None and bool(snapshot.gate.missing)
-    for pool in snapshot.pools_of(Scope.CONTROL_PLANE):
-        if not any(machine.certificates_expire_at for machine in snapshot.machines_in(pool)):
+    lacks_permits = snapshot.gate is not None and bool(snapshot.gate.not_found_message)
+    for pool in snapshot.pools_in_scope(Scope.CONTROL_PLANE):
+        if not any(machine.certificates_expire_at for machine in snapshot.machines_in_pool(pool)):
             continue
         if is_pool_held(snapshot, pool) or lacks_permits or is_paused(poll, pool):
             return _build_rotation(poll, pool)
@@ -70,24 +70,24 @@ def _build_rotation(poll: Poll, pool: Pool) -> CertificateRotation | None:
     name = min(name for name, expiry in expiry_by_name.items() if expiry == expires_at)
     if expires_at <= now:
         text = f"the certificates of {name} expired at {_format_time(expires_at)}"
-        return CertificateRotation(pool, expires_at, is_due=True, is_late=True, text=text)
+        return CertificateRotation(pool, expires_at, is_due=True, is_late=True, message=text)
 
     text = f"the certificates of {name} expire at {_format_time(expires_at)}"
     # The windows and the timed waits apply only to a pool that the gate holds.
     if is_pool_held(poll.snapshot, pool):
         reason = _why_late(poll, pool, machines)
         if reason:
-            return CertificateRotation(pool, expires_at, is_due=True, is_late=True, text=f"{text}; {reason}")
+            return CertificateRotation(pool, expires_at, is_due=True, is_late=True, message=f"{text}; {reason}")
 
-    is_due = expires_at - now < max(pool.rotates_before, CERTIFICATE_NOTICE_PERIOD)
-    return CertificateRotation(pool, expires_at, is_due=is_due, is_late=False, text=f"{text} unless it is replaced")
+    is_due = expires_at - now < max(pool.cert_rotation_lead_time, CERTIFICATE_NOTICE_PERIOD)
+    return CertificateRotation(pool, expires_at, is_due=is_due, is_late=False, message=f"{text} unless it is replaced")
 
 
 def _machines_to_replace(poll: Poll, pool: Pool) -> list[Machine]:
     """Return the machines that the provider wants to replace, in its order."""
-    remaining = exclude_deleting(poll.snapshot.machines_in(pool))
+    remaining = exclude_deleting(poll.snapshot.machines_in_pool(pool))
     machines = sort_by_deletion_order(poll.snapshot, pool, remaining)
-    return [machine for machine in machines if machine.outdated or _needs_rotation(poll, pool, machine)]
+    return [machine for machine in machines if machine.outdated_reasons or _needs_rotation(poll, pool, machine)]
 
 
 def _needs_rotation(poll: Poll, pool: Pool, machine: Machine) -> bool:
@@ -95,9 +95,9 @@ def _needs_rotation(poll: Poll, pool: Pool, machine: Machine) -> bool:
 
     The provider normally marks such a machine as outdated. A paused provider does not, so its rule is repeated here.
     """
-    if not pool.rotates_before or machine.certificates_expire_at is None:
+    if not pool.cert_rotation_lead_time or machine.certificates_expire_at is None:
         return False
-    return machine.certificates_expire_at - poll.snapshot.server_time < pool.rotates_before
+    return machine.certificates_expire_at - poll.snapshot.server_time < pool.cert_rotation_lead_time
 
 
 def _why_late(poll: Poll, pool: Pool, machines: list[Machine]) -> str:
@@ -128,13 +128,13 @@ def _format_time(instant: datetime) -> str:
 def describe_due_expiry(poll: Poll) -> str:
     """Return a note on certificates that expire soon, to append to another message. Empty if none do."""
     rotation = find_held_rotation(poll)
-    return rotation.text if rotation and rotation.is_due else ""
+    return rotation.message if rotation and rotation.is_due else ""
 
 
 def rotation_finding(poll: Poll, rotation: CertificateRotation, *, active: bool) -> Finding:
     """Return the finding that reports the expiry. Set `active` if a run is in progress and would have to be stopped."""
     remedies = _rotation_remedies(poll, rotation, active=active)
-    return Finding("certificates", rotation.text, subject=rotation.pool.reference, remedies=remedies)
+    return Finding("certificates", rotation.message, subject=rotation.pool.reference, remedies=remedies)
 
 
 def _rotation_remedies(poll: Poll, rotation: CertificateRotation, *, active: bool) -> tuple[Remedy, ...]:

@@ -85,11 +85,11 @@ def _describe_stuck_deletion(poll: Poll, machine: Machine, since: datetime) -> F
     awaited, remedies = explain_stage(poll, machine, teardown)
 
     # If an earlier stage took most of the time, this one may still end by itself, so it is too soon to skip it.
-    if teardown.since and timestamp_age(teardown.since, poll) < _stuck_threshold(poll, machine) / 2:
+    if teardown.stage_since and timestamp_age(teardown.stage_since, poll) < _stuck_threshold(poll, machine) / 2:
         remedies = [remedy for remedy in remedies if remedy.loss is Risk.NOTHING]
 
     gist = f"has been deleting since {since:%Y-%m-%d %H:%M} UTC, and waits for {awaited}"
-    text = f"{gist} ({machine.deletion})" if machine.deletion else gist
+    text = f"{gist} ({machine.deletion_message})" if machine.deletion_message else gist
     return Finding("stuck-deletion", text, subject=f"Machine {machine.name}", remedies=tuple(remedies), gist=gist)
 
 
@@ -109,7 +109,7 @@ def _explain_drain(poll: Poll, machine: Machine, _teardown: Teardown) -> _StageA
         inspection_remedy(unblock, commands.describe_machines(poll, machine)),
         Remedy(skip, _annotate_command(poll, machine, f"{SKIP_DRAIN}=true"), Risk.DATA),
     ]
-    return _StageAdvice(f"the drain of Node {machine.node}", remedies)
+    return _StageAdvice(f"the drain of Node {machine.node_name}", remedies)
 
 
 def _explain_volume_detach(poll: Poll, machine: Machine, _teardown: Teardown) -> _StageAdvice:
@@ -119,14 +119,14 @@ def _explain_volume_detach(poll: Poll, machine: Machine, _teardown: Teardown) ->
         inspection_remedy(unblock, commands.describe_machines(poll, machine)),
         Remedy(skip, _annotate_command(poll, machine, f"{SKIP_VOLUMES}=true"), Risk.DATA),
     ]
-    return _StageAdvice(f"the volumes of Node {machine.node} to detach", remedies)
+    return _StageAdvice(f"the volumes of Node {machine.node_name} to detach", remedies)
 
 
 def _explain_hooks(poll: Poll, machine: Machine, teardown: Teardown) -> _StageAdvice:
     """Describe a wait for deletion hooks, and offer to remove each hook that does not protect etcd."""
-    awaited = f"the hook {join_truncated(teardown.hooks)}" if teardown.hooks else "a hook"
-    removable = [hook for hook in teardown.hooks if not _may_be_etcd_hook(poll, machine, hook)]
-    if teardown.hooks and not removable:
+    awaited = f"the hook {join_truncated(teardown.hook_annotations)}" if teardown.hook_annotations else "a hook"
+    removable = [hook for hook in teardown.hook_annotations if not _may_be_etcd_hook(poll, machine, hook)]
+    if teardown.hook_annotations and not removable:
         text = f"do not remove the hook of {machine.name}, which may guard etcd, but check the control-plane provider"
         return _StageAdvice(awaited, [inspection_remedy(text, commands.GET_PROVIDERS)])
 
@@ -144,20 +144,20 @@ def _may_be_etcd_hook(poll: Poll, machine: Machine, hook: str) -> bool:
     """Return whether the provider may remove the machine's etcd member in this hook."""
     if machine.scope is not Scope.CONTROL_PLANE:
         return False
-    if not any(pool.name == machine.pool for pool in poll.snapshot.pools_of(machine.scope)):
+    if not any(pool.name == machine.pool for pool in poll.snapshot.pools_in_scope(machine.scope)):
         return True  # the hook names of an unsupported control plane are unknown
     return any(part in hook for part in _ETCD_HOOKS)
 
 
 def _explain_infrastructure(poll: Poll, machine: Machine, teardown: Teardown) -> _StageAdvice:
-    awaited = f"its infrastructure: {teardown.infrastructure} keeps a finalizer"
+    awaited = f"its infrastructure: {teardown.infrastructure_ref} keeps a finalizer"
     remedies = [investigation_remedy(poll, machine, teardown)]
     remedies += abandon_host_remedies(poll, machine, teardown)
     return _StageAdvice(awaited, remedies)
 
 
 def _explain_bootstrap(poll: Poll, _machine: Machine, teardown: Teardown) -> _StageAdvice:
-    config = teardown.bootstrap
+    config = teardown.bootstrap_ref
     skip = f"remove the finalizers of {config}, which skips the bootstrap provider's cleanup"
     remedies = [
         inspection_remedy(f"check the provider of {config}", commands.GET_PROVIDERS),
@@ -170,15 +170,15 @@ def _explain_node_deletion(poll: Poll, machine: Machine, _teardown: Teardown) ->
     # A printed `kubectl delete node` would reach the management cluster, which may have a Node of that name.
     remedies = [
         inspection_remedy("read why Cluster API's controller cannot delete the Node", commands.GET_CORE_CONTROLLER),
-        safe_remedy(f"delete Node {machine.node} in the workload cluster, since its host is already released"),
+        safe_remedy(f"delete Node {machine.node_name} in the workload cluster, since its host is already released"),
     ]
-    return _StageAdvice(f"the deletion of Node {machine.node}", remedies)
+    return _StageAdvice(f"the deletion of Node {machine.node_name}", remedies)
 
 
 def _explain_pause(poll: Poll, machine: Machine, _teardown: Teardown) -> _StageAdvice:
     if machine.paused:
         subject = f"Machine {machine.name}"
-        command = commands.end_maintenance(poll, machine).command
+        command = commands.end_maintenance_remedy(poll, machine).command
     else:
         subject = f"Cluster {poll.snapshot.cluster.name}"
         command = ""

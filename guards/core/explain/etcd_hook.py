@@ -13,33 +13,35 @@ from guards.core.poll import Poll
 from guards.core.verdict import Finding
 from guards.parameters import Scope
 from guards.shared.remedies import Remedy, inspection_remedy
-from guards.shared.values import Deletion
+from guards.shared.values import MachineDeletion
 
 
 def provider_deletion_findings(poll: Poll) -> Iterator[Finding]:
     """Yield a finding for each control-plane Machine that is draining or waiting at the etcd pre-terminate hook."""
-    for pool in poll.snapshot.pools_of(Scope.CONTROL_PLANE):
+    for pool in poll.snapshot.pools_in_scope(Scope.CONTROL_PLANE):
         for deletion in pool.deletions:
             if deletion.stage:
                 text, remedies = _describe_stage(deletion, pool, poll)
-                yield Finding(deletion.stage, text, subject=f"Machine {deletion.machine}", remedies=remedies)
+                yield Finding(deletion.stage, text, subject=f"Machine {deletion.machine_name}", remedies=remedies)
 
 
-def _describe_stage(deletion: Deletion, pool: Pool, poll: Poll) -> tuple[str, tuple[Remedy, ...]]:
+def _describe_stage(deletion: MachineDeletion, pool: Pool, poll: Poll) -> tuple[str, tuple[Remedy, ...]]:
     """Return the description of the deletion's stage, and the remedies if that stage needs an operator."""
     detail = f" ({deletion.detail})" if deletion.detail else ""
     match deletion.stage:
-        case "drain" if deletion.endless_drain:
+        case "drain" if deletion.drain_can_block_forever:
             return "is being drained, without a timeout", ()
         case "drain":
             return "is being drained", ()
         case "quorum-hold":
-            peers = [machine for machine in poll.snapshot.machines_in(pool) if machine.name != deletion.machine]
-            text = f"do not remove the hook of {deletion.machine}, but repair the other members"
+            peers = [
+                machine for machine in poll.snapshot.machines_in_pool(pool) if machine.name != deletion.machine_name
+            ]
+            text = f"do not remove the hook of {deletion.machine_name}, but repair the other members"
             repair = inspection_remedy(text, commands.talosctl(peers, "service etcd"))
             return f"is held by the provider to keep etcd's quorum{detail}", (repair,)
         case "unserved-hook":
-            describe = commands.kubectl(poll, f"describe {pool.resource} {pool.name}")
+            describe = commands.kubectl(poll, f"describe {pool.kubectl_resource} {pool.name}")
             check = inspection_remedy(f"check the provider's pod and {pool}", describe)
             return f"waits at an etcd hook that is not being served{detail}", (check,)
     return f"waits for the provider to remove its etcd member{detail}", ()

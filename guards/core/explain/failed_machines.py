@@ -41,10 +41,10 @@ def find_failed_machines(poll: Poll, pool: Pool, *, is_outage: bool) -> Iterator
     # If two control-plane machines are down, neither gets a permit, even if one of them is only under maintenance.
     held_by_quorum = pool.scope is Scope.CONTROL_PLANE and len(down) > 1
     for machine in down:
-        if machine.maintenance_marks:
+        if machine.maintenance_annotations:
             continue
         may_have_last_copy = _may_have_last_copy(poll, machine, is_outage=is_outage)
-        if held_by_quorum or not machine.outdated or may_have_last_copy:
+        if held_by_quorum or not machine.outdated_reasons or may_have_last_copy:
             yield FailedMachine(pool, machine)
 
 
@@ -56,11 +56,11 @@ def _may_have_last_copy(poll: Poll, machine: Machine, *, is_outage: bool) -> boo
 
 def _needed_down_machines(poll: Poll, pool: Pool) -> list[Machine]:
     """Return the pool's machines that are down, except those that are starting, leaving, or surplus without a Node."""
-    machines = exclude_deleting(poll.snapshot.machines_in(pool))
+    machines = exclude_deleting(poll.snapshot.machines_in_pool(pool))
     hosted = [machine for machine in machines if not never_had_a_node(machine)]
     if len(hosted) >= pool.replicas:  # the pool is complete without the machines that never had a Node
         machines = hosted
-    down = [machine for machine in machines if not machine.leaving and is_down(machine, poll)]
+    down = [machine for machine in machines if not machine.is_leaving_etcd and is_down(machine, poll)]
     return [machine for machine in down if not is_starting(poll, machine)]
 
 
@@ -74,16 +74,16 @@ def data_keeping_remedies(poll: Poll, failure: FailedMachine) -> Iterator[Remedy
     yield commands.repair_remedy(poll, machine)
 
     # A machine that still waits for its bootstrap data would not be helped by another host.
-    has_host = bool(machine.node) or machine.has_host
+    has_host = bool(machine.node_name) or machine.has_host
     if not has_host and not machine.awaits_bootstrap_data:
         yield new_run_remedy(submit, Step(f"{machine.name} waits for a host, so add one"))
 
-        machine_count = len(exclude_deleting(poll.snapshot.machines_in(pool)))
+        machine_count = len(exclude_deleting(poll.snapshot.machines_in_pool(pool)))
         if machine.scope is Scope.WORKERS and machine_count <= pool.replicas:
             loss = Risk.DATA if hosts_keep_disks(poll) else Risk.NOTHING
             yield new_run_remedy(submit, *_scale_down_steps(poll, pool, machine), loss=loss)
 
-    if not machine.outdated and _may_have_a_bad_spec(poll, pool, machine):
+    if not machine.outdated_reasons and _may_have_a_bad_spec(poll, pool, machine):
         revert = f"revert or correct the last change to {pool} without lowering its replicas"
         yield new_run_remedy(submit, Step(f"if the spec is at fault, {revert}"))
 
@@ -94,11 +94,11 @@ def _may_have_a_bad_spec(poll: Poll, pool: Pool, machine: Machine) -> bool:
     The spec is not suspected if the machine has completed its start, and another machine is available with the same
     spec.
     """
-    if holds_no_data(poll, machine) or not machine.node:
+    if holds_no_data(poll, machine) or not machine.node_name:
         return True
-    if any(record.successor == machine.name for record in open_replacements(poll)):
+    if any(record.successor_name == machine.name for record in open_replacements(poll)):
         return True
-    return not any(is_available(peer) and not peer.outdated for peer in poll.snapshot.machines_in(pool))
+    return not any(is_available(peer) and not peer.outdated_reasons for peer in poll.snapshot.machines_in_pool(pool))
 
 
 def _scale_down_steps(poll: Poll, pool: Pool, hostless: Machine) -> list[Step]:
@@ -112,7 +112,7 @@ def _scale_down_steps(poll: Poll, pool: Pool, hostless: Machine) -> list[Step]:
     text = f"{condition}, mark it, or a scale-down may take a worker with data ({join_machine_names(at_risk)})"
     marks = [Step(text, commands.mark_for_deletion(poll, hostless.name))]
     for worker in at_risk:
-        if worker.goes_first:
+        if worker.has_delete_annotation:
             marks.append(Step(text, commands.unmark_for_deletion(poll, worker.name)))
     return [*marks, Step(scale)]
 
@@ -139,6 +139,6 @@ def wipe_remedies(poll: Poll, failure: FailedMachine) -> Iterator[Remedy]:
     condition_text = f"if {machine.name} is beyond repair and its data exists elsewhere"
     if pool.scope is Scope.CONTROL_PLANE:
         yield manual_delete_remedy(poll, machine, condition_text)
-    elif machine.node and machine.node_ready is not Ready.TRUE:
+    elif machine.node_name and machine.node_ready_status is not Ready.TRUE:
         delete = commands.kubectl(poll, f"delete {MACHINES} {machine.name}")
         yield Remedy(f"{condition_text}, delete it, which skips all checks", delete, Risk.DATA)

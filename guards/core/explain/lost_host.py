@@ -45,7 +45,7 @@ def abandon_host_remedies(poll: Poll, machine: Machine, teardown: Teardown) -> I
     """
     steps = [Step(f"if the host of {machine.name} is lost, check that its data exists elsewhere")]
     if machine.scope is Scope.CONTROL_PLANE:
-        other_members = exclude_deleting(poll.snapshot.machines_of(Scope.CONTROL_PLANE))
+        other_members = exclude_deleting(poll.snapshot.machines_in_scope(Scope.CONTROL_PLANE))
         if not other_members:
             return  # its disks have the only copy of etcd's data
         steps.append(_etcd_removal_step(poll, machine, other_members))
@@ -53,26 +53,26 @@ def abandon_host_remedies(poll: Poll, machine: Machine, teardown: Teardown) -> I
     steps.append(_provider_advice(poll, machine, teardown).retire)
     steps.append(Step("power the host off and disconnect its power, so that it cannot rejoin with its old data"))
     text = (
-        f"remove the finalizers of {teardown.infrastructure}, which gives up the host and its data without a wipe, so "
+        f"remove the finalizers of {teardown.infrastructure_ref}, which gives up the host and its data without a wipe, so "
         "that its successor needs another host"
     )
-    drop_finalizers = commands.drop_finalizers(poll, teardown.infrastructure)
+    drop_finalizers = commands.drop_finalizers(poll, teardown.infrastructure_ref)
     yield Remedy(text, drop_finalizers, commands.removal_risk(machine), tuple(steps))
 
 
 def _etcd_removal_step(poll: Poll, machine: Machine, other_members: list[Machine]) -> Step:
     text = (
-        f"check that the other etcd members are healthy and do not list {machine.node or machine.name}, and remove "
+        f"check that the other etcd members are healthy and do not list {machine.node_name or machine.name}, and remove "
         "that member if they do"
     )
-    if any(pool.provider.startswith("talos") for pool in poll.snapshot.pools_of(Scope.CONTROL_PLANE)):
+    if any(pool.provider.startswith("talos") for pool in poll.snapshot.pools_in_scope(Scope.CONTROL_PLANE)):
         return Step(text, commands.talosctl(other_members, "etcd members"))
     return Step(text)
 
 
 def _provider_advice(poll: Poll, machine: Machine, teardown: Teardown) -> _ProviderAdvice:
     """Return the provider's own commands if the providerID names the host's object, and general advice otherwise."""
-    kind = teardown.infrastructure.kind
+    kind = teardown.infrastructure_ref.kind
     scheme, _, path = teardown.provider_id.partition("://")
     # sidero://SERVER
     if kind == "MetalMachine" and scheme == "sidero" and path:
@@ -82,7 +82,7 @@ def _provider_advice(poll: Poll, machine: Machine, teardown: Teardown) -> _Provi
         namespace, host_name, _ = path.split("/")
         return _metal3_advice(namespace, host_name)
 
-    describe = commands.kubectl(poll, f"describe {commands.format_resource(teardown.infrastructure)}")
+    describe = commands.kubectl(poll, f"describe {commands.format_resource(teardown.infrastructure_ref)}")
     retire = (
         "keep the provider from allocating the host or powering it on, and remove any ownerReferences of the host's "
         "object, or it is deleted too (docs/troubleshooting.md#give-up-a-host)"
@@ -99,7 +99,7 @@ def _sidero_advice(teardown: Teardown, server: str) -> _ProviderAdvice:
     Sidero would power an allocated Server on again. Setting `accepted: false` prevents this, and also removes the
     Server from every ServerClass, so that no other Machine gets it.
     """
-    check = f"check Sidero's caps-controller-manager, which needs no host to release {teardown.infrastructure}"
+    check = f"check Sidero's caps-controller-manager, which needs no host to release {teardown.infrastructure_ref}"
     retire = "withdraw its Server, also in git, so that Sidero neither allocates it nor powers it on"
     patch = shlex.quote('{"spec":{"accepted":false}}')
     return _ProviderAdvice(

@@ -13,7 +13,7 @@ This module only gives advice, through three entry points:
   has not deleted them.
 - `suggest_overrides` offers the last resort, which lets one removal through the gate without a run.
 
-A `Turn` is the gate's plan for one pool: its pending removals, and what holds them. `Machine.goes_first` says that a
+A `PoolGatePlan` is the gate's plan for one pool: its pending removals, and what holds them. `Machine.has_delete_annotation` says that a
 machine is marked.
 """
 
@@ -28,7 +28,7 @@ from guards.core.gate.conditions.repairs import find_scale_down_blockers
 from guards.core.gate.machines.health import is_down
 from guards.core.gate.machines.order import count_deleted_first, exclude_deleting, is_skipped_by_update
 from guards.core.gate.machines.removals import Loss, classify_loss
-from guards.core.gate.plan import Turn, plan
+from guards.core.gate.plan import PoolGatePlan, plan
 from guards.core.model import Machine, Pool
 from guards.core.poll import Poll, is_available
 from guards.core.verdict import Finding
@@ -45,8 +45,8 @@ def manual_repair_findings(poll: Poll) -> Iterator[Finding]:
         if poll.parameters.repair and finding.rule == "delete-machine":
             continue
         yield finding
-    for machine in exclude_deleting(poll.snapshot.machines_of(Scope.CONTROL_PLANE)):
-        if machine.leaving:
+    for machine in exclude_deleting(poll.snapshot.machines_in_scope(Scope.CONTROL_PLANE)):
+        if machine.is_leaving_etcd:
             cause = "is leaving etcd and is not deleted yet"
             yield _advise_deleting(poll, machine, cause, condition=f"if {machine.name} stays")
 
@@ -60,7 +60,7 @@ def find_blocked_repairs(poll: Poll) -> Iterator[Finding]:
         yield _advise_deleting(poll, machine, "may go, but the provider has not removed it", condition)
 
 
-def _pool_repair_findings(poll: Poll, turn: Turn) -> Iterator[Finding]:
+def _pool_repair_findings(poll: Poll, turn: PoolGatePlan) -> Iterator[Finding]:
     """Yield advice for each failed machine of one pool that its controller will not remove unaided.
 
     Suppose that w-1 and w-2 are outdated, and w-2 is down. If their MachineSet would remove the healthy w-1 first, a
@@ -73,15 +73,15 @@ def _pool_repair_findings(poll: Poll, turn: Turn) -> Iterator[Finding]:
         if removal.keeps_availability:
             next_to_go_uids.update(machine.uid for machine in removal.machines)
 
-    machines = exclude_deleting(poll.snapshot.machines_in(pool))
+    machines = exclude_deleting(poll.snapshot.machines_in_pool(pool))
     for machine in machines:
-        if not machine.outdated and len(machines) <= pool.replicas:
+        if not machine.outdated_reasons and len(machines) <= pool.replicas:
             continue  # the controller has no reason to remove it, even with a mark
         if not _is_unattended_failure(poll, pool, machine):
             continue
 
         if _stops_the_provider(pool, machine):
-            cause = "is down and etcd is not healthy" if machine.node else "has not joined"
+            cause = "is down and etcd is not healthy" if machine.node_name else "has not joined"
             condition = f"if {machine.name} does not recover"
             yield _advise_deleting(poll, machine, f"{cause}, so the provider removes no machine", condition)
         elif machine.uid not in next_to_go_uids and not _goes_before_healthy_peers(poll, pool, machine):
@@ -90,30 +90,30 @@ def _pool_repair_findings(poll: Poll, turn: Turn) -> Iterator[Finding]:
 
 def _is_unattended_failure(poll: Poll, pool: Pool, machine: Machine) -> bool:
     """Return whether the machine has failed or never joined, and nobody is dealing with it."""
-    if machine.maintenance_marks:
+    if machine.maintenance_annotations:
         return False
-    never_joined = pool.scope is Scope.CONTROL_PLANE and not machine.node and is_down(machine, poll)
+    never_joined = pool.scope is Scope.CONTROL_PLANE and not machine.node_name and is_down(machine, poll)
     if not never_joined and classify_loss(poll, machine) is Loss.HEALTHY:
         return False  # it is healthy, or may only be rebooting
-    if machine.leaving:
+    if machine.is_leaving_etcd:
         return False
     if is_skipped_by_update(pool, machine):
         return False  # an in-place update passes it over even with a mark
-    return machine.name not in pool.remediating
+    return machine.name not in pool.remediating_machine_names
 
 
 def _stops_the_provider(pool: Pool, machine: Machine) -> bool:
     """Return whether this failed machine keeps the control-plane provider from removing any machine."""
     if pool.scope is not Scope.CONTROL_PLANE:
         return False
-    if pool.expendable is not None:
+    if pool.etcd_safe_to_remove_names is not None:
         return False  # this provider knows the health of each member, and disregards the one that it removes
-    return not machine.node or not pool.etcd_healthy
+    return not machine.node_name or not pool.etcd_healthy
 
 
 def _goes_before_healthy_peers(poll: Poll, pool: Pool, machine: Machine) -> bool:
     """Return whether the machine has a MachineSet that removes it before any healthy machine."""
-    if not machine.machine_set:
+    if not machine.machine_set_uid:
         return False
     siblings = sibling_machines(poll, pool, machine)
     healthy = [peer for peer in siblings if classify_loss(poll, peer) is Loss.HEALTHY]
@@ -122,21 +122,21 @@ def _goes_before_healthy_peers(poll: Poll, pool: Pool, machine: Machine) -> bool
 
 def sibling_machines(poll: Poll, pool: Pool, machine: Machine) -> list[Machine]:
     """Return the machines among which this one's MachineSet or control plane picks the next to remove."""
-    machines = exclude_deleting(poll.snapshot.machines_in(pool))
-    return [peer for peer in machines if peer.machine_set == machine.machine_set]
+    machines = exclude_deleting(poll.snapshot.machines_in_pool(pool))
+    return [peer for peer in machines if peer.machine_set_uid == machine.machine_set_uid]
 
 
 def _advise_marking(poll: Poll, pool: Pool, machine: Machine) -> Finding:
     """Return the advice to move the `delete-machine` annotation from any healthy sibling to this failed machine."""
     steps = []
     for peer in sibling_machines(poll, pool, machine):
-        if peer.goes_first and is_available(peer):
+        if peer.has_delete_annotation and is_available(peer):
             steps.append(commands.unmark_for_deletion(poll, peer.name))
-    if not machine.goes_first or not steps:  # the remedy needs at least one command
+    if not machine.has_delete_annotation or not steps:  # the remedy needs at least one command
         steps.append(commands.mark_for_deletion(poll, machine.name))
 
     mark = multi_command_remedy(f"if {machine.name} does not recover, make it go first", steps)
-    if machine.node:  # the mark leads to its wipe, and it may have the last copy of some data
+    if machine.node_name:  # the mark leads to its wipe, and it may have the last copy of some data
         mark = replace(mark, loss=Risk.DATA)
     text = "is unavailable, but the controller may remove a healthy machine first"
     return Finding("delete-machine", text, subject=f"Machine {machine.name}", remedies=(mark,))
@@ -168,10 +168,10 @@ def manual_delete_remedy(poll: Poll, machine: Machine, condition: str) -> Remedy
 
     The instruction begins with `condition`, such as "if cp-1 does not recover".
     """
-    members = exclude_deleting(poll.snapshot.machines_of(Scope.CONTROL_PLANE))
+    members = exclude_deleting(poll.snapshot.machines_in_scope(Scope.CONTROL_PLANE))
     peers = [peer for peer in members if peer is not machine]
     # talosctl can reach only the peers that have joined. The output of `etcd members` still lists every member.
-    joined = [peer for peer in peers if peer.addresses or peer.node]
+    joined = [peer for peer in peers if peer.addresses or peer.node_name]
     if not joined:
         reason = f"{machine.name} is the only control-plane machine"
         if peers:
@@ -180,7 +180,7 @@ def manual_delete_remedy(poll: Poll, machine: Machine, condition: str) -> Remedy
 
     health = "that all other members are healthy and have one leader"
     majority = "check that they are a majority of the members"
-    if any(pool.provider.startswith("talos") for pool in poll.snapshot.pools_of(Scope.CONTROL_PLANE)):
+    if any(pool.provider.startswith("talos") for pool in poll.snapshot.pools_in_scope(Scope.CONTROL_PLANE)):
         etcd = commands.talosctl(joined, "etcd")
         checks = (Step(f"{condition}, check {health}", f"{etcd} status"), Step(majority, f"{etcd} members"))
     else:
@@ -200,14 +200,14 @@ def suggest_overrides(poll: Poll) -> Iterator[Finding]:
         machine = _first_to_override(poll, turn)
         if machine is None:
             continue
-        if turn.hold and turn.hold.rule in ("quorum", "override", "unknown"):
+        if turn.blocking_finding and turn.blocking_finding.rule in ("quorum", "override", "unknown"):
             continue  # an override would endanger etcd, exists already, or would rest on an unknown state
         text = f"replace {machine.name} without a run, which skips its checks and hooks and can lose its data"
         override = commands.override_remedy(poll, machine, text)
         yield Finding("override", "is unavailable", subject=f"Machine {machine.name}", remedies=(override,))
 
 
-def _first_to_override(poll: Poll, turn: Turn) -> Machine | None:
+def _first_to_override(poll: Poll, turn: PoolGatePlan) -> Machine | None:
     """Return the first unavailable machine that the controller would remove if the gate let it."""
     for removal in turn.removals:
         if not removal.takes_only_unavailable:

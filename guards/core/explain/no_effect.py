@@ -43,7 +43,7 @@ def _why_not_replaced(poll: Poll, name: str) -> str:
         if machine.uid in damaged_uids(poll):
             return ""
         return "it is available, and a repair run removes no such machine"
-    if not machine.outdated:
+    if not machine.outdated_reasons:
         return "it is up to date, so Cluster API does not ask to replace it"
     return "this run rolls nothing out"
 
@@ -65,7 +65,7 @@ def unknown_pool_findings(poll: Poll) -> Iterator[Finding]:
         "its checks apply to all pools": [check.pool for check in decode_checks(parameters.checks)],
     }
 
-    worker_pool_names = [pool.name for pool in poll.snapshot.pools_of(Scope.WORKERS)]
+    worker_pool_names = [pool.name for pool in poll.snapshot.pools_in_scope(Scope.WORKERS)]
     for effect, keys in keys_by_effect.items():
         unknown_keys = set(keys) - known_keys
         for key in sorted(unknown_keys):
@@ -84,7 +84,7 @@ def unused_waiver_findings(poll: Poll) -> Iterator[Finding]:
 
     outcomes = precondition_outcomes(poll)
     evaluated_rules = {outcome.rule for outcome in outcomes}
-    for probe in poll.snapshot.probed.outcomes:
+    for probe in poll.snapshot.probe_results.outcomes_by_probe:
         evaluated_rules.update(RULES_BY_PROBE[probe])
 
     for waiver in poll.parameters.waive:
@@ -94,7 +94,7 @@ def unused_waiver_findings(poll: Poll) -> Iterator[Finding]:
         if rule not in evaluated_rules:
             continue
 
-        names = [outcome.name for outcome in outcomes if outcome.rule == rule]
+        names = [outcome.object_name for outcome in outcomes if outcome.rule == rule]
         hint = did_you_mean(name, names)
         # A wildcard may match nothing for now, because it covers temporary objects, such as the PodDisruptionBudgets of
         # a storage system.

@@ -20,7 +20,15 @@ from guards.core.gate.machines.order import exclude_deleting
 from guards.core.gate.machines.removals import Removal, holds_no_data
 from guards.core.gate.plan import all_holds, plan
 from guards.core.model import Machine, Pool
-from guards.core.poll import Poll, budget_of, is_available, is_hidden, is_ready, may_be_starting, timestamp_age
+from guards.core.poll import (
+    Poll,
+    is_available,
+    is_ready,
+    is_state_unknown,
+    max_unavailable_in,
+    may_be_starting,
+    timestamp_age,
+)
 from guards.core.replacements import Replacement
 from guards.parameters import SCOPES, BudgetScope, Scope
 from guards.shared.remedies import Remedy, Risk, Step, new_run_remedy
@@ -42,13 +50,13 @@ def is_over_budget(poll: Poll, *scopes: Scope) -> bool:
 def _exceeds_budget(poll: Poll, *scopes: Scope) -> bool:
     """Return whether these scopes together use more than one budget allows."""
     used = sum(_count_down_or_missing(poll, pool) for pool in poll.snapshot.pools if pool.scope in scopes)
-    return used > budget_of(poll, *scopes)
+    return used > max_unavailable_in(poll, *scopes)
 
 
 def _count_down_or_missing(poll: Poll, pool: Pool) -> int:
     """Return how much of the budget the pool uses: its machines that are down, plus those that it has lost."""
-    machines = poll.snapshot.machines_in(pool)
-    down = [machine for machine in machines if not is_available(machine) and not is_hidden(machine)]
+    machines = poll.snapshot.machines_in_pool(pool)
+    down = [machine for machine in machines if not is_available(machine) and not is_state_unknown(machine)]
 
     # A surplus machine that never had a Node has taken nothing from the pool.
     surplus = max(0, len(machines) - pool.replicas)
@@ -62,12 +70,20 @@ def _count_down_or_missing(poll: Poll, pool: Pool) -> int:
 
 def simulate_next_run(poll: Poll, **parameters: object) -> Poll:
     """Return the poll as a new run with these parameters would see it. It has no waits."""
-    scope = Scope.WORKERS if poll.snapshot.unsupported_control_plane else Scope.ALL
+    scope = Scope.WORKERS if poll.snapshot.control_plane_kind_error else Scope.ALL
     defaults = {"scope": scope, "repair": False, "repair_machines": (), "acknowledge": False}
 
     workflow = replace(poll.run_state.workflow, is_stopping=False)
     # Forget what belongs to the current run. With `observes`, the gate uses the given waits instead of computing them.
-    run_state = replace(poll.run_state, workflow=workflow, pinned={}, restored="", damage=None, observes=True, waits=())
+    run_state = replace(
+        poll.run_state,
+        workflow=workflow,
+        pinned_pools={},
+        backup_restore_evidence="",
+        repair_target_uids=None,
+        is_read_only=True,
+        waits=(),
+    )
     next_parameters = poll.parameters.model_copy(update=defaults | parameters)
     return Poll(poll.snapshot, run_state, next_parameters)
 
@@ -81,9 +97,9 @@ def is_starting(poll: Poll, machine: Machine) -> bool:
     """Return whether the machine is new, has no data yet and still has time to start, so it needs no remedy."""
     if not _has_time_to_start(poll, machine):
         return False
-    if not machine.node:
+    if not machine.node_name:
         return True
-    if machine.never_available and machine.node_never_ready:
+    if machine.was_never_available and machine.was_node_never_ready:
         return True
     return holds_no_data(poll, machine)
 
@@ -108,7 +124,7 @@ def _has_time_to_start(poll: Poll, machine: Machine) -> bool:
 def was_seen_ready(poll: Poll, successor: Machine) -> bool:
     """Return whether a run has stored in the RolloutPermit that this successor was Ready."""
     stored = gate_of(poll.snapshot).records.replacements
-    return any(record.successor == successor.name and record.was_ready for record in stored)
+    return any(record.successor_name == successor.name and record.successor_was_ready for record in stored)
 
 
 def would_get_permit(poll: Poll, pool: Pool, machines: set[str]) -> bool:
@@ -133,17 +149,17 @@ def _has_lasting_hold(poll: Poll, pool: Pool, removal: Removal) -> bool:
 
 def _are_successors_available(poll: Poll) -> bool:
     available = {machine.name for machine in poll.snapshot.machines if is_available(machine)}
-    return all(record.available_at or record.successor in available for record in open_replacements(poll))
+    return all(record.available_at or record.successor_name in available for record in open_replacements(poll))
 
 
 def is_only_data_safeguard(poll: Poll, record: Replacement) -> bool:
     """Return whether only this record keeps a run from wiping another machine before the copies are rebuilt."""
-    if checks_for_pools(poll, [record.pool]):
+    if checks_for_pools(poll, [record.pool_key]):
         return False  # the checks hold the next machine with or without the record
-    if not has_data_safeguards(poll, record.pool):
+    if not has_data_safeguards(poll, record.pool_key):
         return False  # the record does not wait for any copies
     for machine in exclude_deleting(poll.snapshot.machines):
-        if machine.outdated and machine.node and machine.name != record.successor:
+        if machine.outdated_reasons and machine.node_name and machine.name != record.successor_name:
             return True
     return False
 
@@ -153,10 +169,10 @@ def suggest_control_plane_run(poll: Poll) -> Iterator[Remedy]:
     if is_over_budget(poll, Scope.CONTROL_PLANE):
         return
     run_poll = simulate_next_run(poll, scope=Scope.CONTROL_PLANE, budget_scope=BudgetScope.SCOPE)
-    for pool in poll.snapshot.pools_of(Scope.CONTROL_PLANE):
+    for pool in poll.snapshot.pools_in_scope(Scope.CONTROL_PLANE):
         if count_worst_case_down(run_poll, pool):
             continue
-        member_names = {machine.name for machine in run_poll.snapshot.machines_in(pool)}
+        member_names = {machine.name for machine in run_poll.snapshot.machines_in_pool(pool)}
         if not would_get_permit(run_poll, pool, member_names):
             continue
 

@@ -12,7 +12,7 @@ from guards.core.gate import commands
 from guards.core.gate.conditions.blame import blame_key
 from guards.core.gate.conditions.checks import is_failing_check
 from guards.core.gate.conditions.hooks import are_after_hooks_due
-from guards.core.gate.conditions.overrides import unless_last_copy
+from guards.core.gate.conditions.overrides import overrides_unless_last_copy
 from guards.core.gate.conditions.records import open_replacements, pool_reference
 from guards.core.gate.plan import plan
 from guards.core.model import Machine
@@ -37,7 +37,7 @@ def remedies_for_wait(poll: Poll, wait: Wait) -> tuple[Remedy, ...]:
     # otherwise a way to skip the wait.
     needs_further_remedy = refers_to_explain and not retries
     if needs_further_remedy or not own_remedies:
-        started_records = [record for record in open_replacements(poll) if record.departed_at]
+        started_records = [record for record in open_replacements(poll) if record.removal_started_at]
         remedies += _skip_remedies(poll, wait, started_records)
         remedies += _override_remedies(poll, wait, started_records)
     return sort_by_risk(remedies)
@@ -47,7 +47,7 @@ def _cause_remedies(poll: Poll, wait: Wait) -> tuple[Remedy, ...]:
     """Return how to undo the hooks that may have caused the wait, or else the general advice for the wait's rule."""
     if undo := undo_hook_remedies(poll, wait):
         return undo
-    advice = look_up_rule(wait.rule).advice
+    advice = look_up_rule(wait.rule).overdue_advice
     return (safe_remedy(advice),) if advice else ()
 
 
@@ -67,7 +67,7 @@ def undo_hook_remedies(poll: Poll, wait: Wait) -> tuple[Remedy, ...]:
     """Return the advice for a check that began to fail when `beforeMachine` hooks ran. Empty for any other wait."""
     if wait.rule != "check":
         return ()
-    hooks = poll.run_state.blamed.get(blame_key(wait))
+    hooks = poll.run_state.suspected_hooks_by_wait.get(blame_key(wait))
     if not hooks:
         return ()
 
@@ -81,7 +81,7 @@ def undo_hook_remedies(poll: Poll, wait: Wait) -> tuple[Remedy, ...]:
 
 def _skip_remedies(poll: Poll, wait: Wait, started_records: list[Replacement]) -> Iterator[Remedy]:
     """Yield the remedies that skip what an open replacement still waits for."""
-    delays_completion = not wait.before  # otherwise it delays the removal that `before` names
+    delays_completion = not wait.delayed_machines_text  # otherwise it delays the removal that `before` names
     for record in started_records:
         if delays_completion and pool_reference(poll, record) == wait.pool:
             yield from skip_or_close_remedies(poll, record)
@@ -92,17 +92,19 @@ def _skip_remedies(poll: Poll, wait: Wait, started_records: list[Replacement]) -
 def _override_remedies(poll: Poll, wait: Wait, started_records: list[Replacement]) -> Iterator[Remedy]:
     """Yield the override that lets the delayed removal through the gate."""
     if held_machines := _held_machines(poll, wait):
-        text = f"override the gate, which may destroy data: it skips the checks and hooks of {wait.before}"
+        text = (
+            f"override the gate, which may destroy data: it skips the checks and hooks of {wait.delayed_machines_text}"
+        )
         for record in started_records[:_MAX_RECORDS_IN_WARNING]:
-            text += f", and {record.discarded_by_closing}"
+            text += f", and {record.skip_warning_message}"
         override = commands.override_remedy(poll, held_machines[0], text)
-        yield from unless_last_copy(poll, held_machines, override)
+        yield from overrides_unless_last_copy(poll, held_machines, override)
 
 
 def _held_machines(poll: Poll, wait: Wait) -> tuple[Machine, ...]:
     """Return the machines whose removal the wait precedes."""
     for turn in plan(poll):
         for removal in turn.removals:
-            if removal.key == wait.before:
+            if removal.key == wait.delayed_machines_text:
                 return removal.machines
     return ()

@@ -10,7 +10,7 @@ combination of these steps, and `simulate_attempt` applies it to a copy of the p
 from dataclasses import dataclass, replace
 
 from guards.core.explain.other_runs import is_starting
-from guards.core.gate.conditions.repairs import why_name_is_required
+from guards.core.gate.conditions.repairs import name_required_reason
 from guards.core.gate.machines.health import never_had_a_node
 from guards.core.gate.machines.order import exclude_deleting
 from guards.core.gate.machines.removals import holds_no_data
@@ -26,7 +26,7 @@ class RepairAttempt:
     pool: Pool
     targets: tuple[Machine, ...] = ()
     """The failed machines that the run is to remove."""
-    replica_change: int = 0
+    replica_delta: int = 0
     """The number that the operator adds to the pool's `replicas`.
 
     -1 makes Cluster API remove a machine. A positive number undoes a pending scale-down, in which Cluster API would
@@ -48,7 +48,7 @@ class RepairAttempt:
 
     @property
     def scales_down(self) -> bool:
-        return self.replica_change < 0
+        return self.replica_delta < 0
 
     @property
     def target_names(self) -> set[str]:
@@ -64,7 +64,7 @@ def simulate_attempt(poll: Poll, attempt: RepairAttempt) -> tuple[Poll, Pool]:
 
     # The run must name each target that may hold a last copy. The open records are the evidence for that, so choose the
     # names before closing any record.
-    named = tuple(target.name for target in attempt.targets if why_name_is_required(poll, target))
+    named = tuple(target.name for target in attempt.targets if name_required_reason(poll, target))
     parameters = poll.parameters.model_copy(update={"repair_machines": named})
     snapshot = _without_records(snapshot, attempt.records_to_close)
     return replace(poll, snapshot=snapshot, parameters=parameters), pool
@@ -72,16 +72,16 @@ def simulate_attempt(poll: Poll, attempt: RepairAttempt) -> tuple[Poll, Pool]:
 
 def _simulate_pool(attempt: RepairAttempt) -> Pool:
     """Return the pool with the attempt's replicas, order of removal and MachineSets."""
-    pool = replace(attempt.pool, replicas=attempt.pool.replicas + attempt.replica_change)
+    pool = replace(attempt.pool, replicas=attempt.pool.replicas + attempt.replica_delta)
     if attempt.marks_targets:
         target_names = attempt.target_names
         targets_first = sorted(pool.removal_order, key=lambda name: name not in target_names)
         pool = replace(pool, removal_order=tuple(targets_first))
     if attempt.changes_template:
-        old_sets = [replace(machine_set, outdated=True) for machine_set in pool.sets]
+        old_sets = [replace(machine_set, is_outdated=True) for machine_set in pool.machine_sets]
         # This stands for the MachineSet that Cluster API would create. Its name and UID are placeholders.
-        new_set = MachineSet("new", "new", generation=1, replicas=0, outdated=False)
-        pool = replace(pool, sets=(*old_sets, new_set))
+        new_set = MachineSet("new", "new", generation=1, replicas=0, is_outdated=False)
+        pool = replace(pool, machine_sets=(*old_sets, new_set))
     return pool
 
 
@@ -89,11 +89,11 @@ def _simulate_machines(snapshot: Snapshot, attempt: RepairAttempt) -> tuple[Mach
     """Return all machines, with the attempt's annotations and new template applied to those of its pool."""
     target_names = attempt.target_names
     pool_machines_by_uid = {}
-    for machine in snapshot.machines_in(attempt.pool):
+    for machine in snapshot.machines_in_pool(attempt.pool):
         if attempt.marks_targets:
-            machine = replace(machine, goes_first=machine.name in target_names)
+            machine = replace(machine, has_delete_annotation=machine.name in target_names)
         if attempt.changes_template:
-            machine = replace(machine, outdated=("a new template",))
+            machine = replace(machine, outdated_reasons=("a new template",))
         pool_machines_by_uid[machine.uid] = machine
     return tuple(pool_machines_by_uid.get(machine.uid, machine) for machine in snapshot.machines)
 
@@ -110,7 +110,7 @@ def _without_records(snapshot: Snapshot, closed: tuple[Replacement, ...]) -> Sna
 
 def count_surplus(poll: Poll, pool: Pool) -> int:
     """Return how many more machines the pool has than replicas. Negative if it has fewer."""
-    return len(exclude_deleting(poll.snapshot.machines_in(pool))) - pool.replicas
+    return len(exclude_deleting(poll.snapshot.machines_in_pool(pool))) - pool.replicas
 
 
 def has_reusable_host(poll: Poll, machine: Machine) -> bool:
@@ -124,7 +124,7 @@ def machines_awaiting_host(poll: Poll, pool: Pool) -> list[Machine]:
     For each machine that the pool has beyond its replicas, one is left out, because the pool needs one host fewer.
     """
     waiting = []
-    for machine in exclude_deleting(poll.snapshot.machines_in(pool)):
+    for machine in exclude_deleting(poll.snapshot.machines_in_pool(pool)):
         if not never_had_a_node(machine) or machine.awaits_bootstrap_data:
             continue
         if not is_starting(poll, machine):

@@ -69,8 +69,8 @@ def _instructions_before_the_run(
     if attempt.changes_template:
         commit = f"change the template of {pool} in git, or set its rollout.after"
         yield [Step(f"{commit}, so that all its machines are outdated")]
-    if attempt.replica_change:
-        replicas = pool.replicas + attempt.replica_change
+    if attempt.replica_delta:
+        replicas = pool.replicas + attempt.replica_delta
         note = _scaling_note(poll, attempt, last_copies)
         yield [Step(f"set replicas of {pool} to {replicas} in git{note}")]
     for record in attempt.records_to_close:
@@ -79,11 +79,11 @@ def _instructions_before_the_run(
 
 def _marking_commands(poll: Poll, attempt: RepairAttempt) -> Iterator[str]:
     """Yield the commands after which exactly the targets have the `delete-machine` annotation."""
-    for machine in exclude_deleting(poll.snapshot.machines_in(attempt.pool)):
+    for machine in exclude_deleting(poll.snapshot.machines_in_pool(attempt.pool)):
         is_target = machine in attempt.targets
-        if is_target and not machine.goes_first:
+        if is_target and not machine.has_delete_annotation:
             yield commands.mark_for_deletion(poll, machine.name)
-        elif machine.goes_first and not is_target:
+        elif machine.has_delete_annotation and not is_target:
             yield commands.unmark_for_deletion(poll, machine.name)
 
 
@@ -113,7 +113,7 @@ def _describe_goal(poll: Poll, attempt: RepairAttempt, last_copies: Sequence[str
 
     if not last_copies and holds_no_data(poll, targets[0]):
         return f"{goal}, which never held data"
-    if gets_successor and any(target.kubelet_silent for target in targets):  # the host itself may be dead
+    if gets_successor and any(target.is_kubelet_unresponsive for target in targets):  # the host itself may be dead
         hosts = "their hosts" if len(targets) > 1 else "its host"
         return f"{goal}, which needs {hosts} to work"
     return goal

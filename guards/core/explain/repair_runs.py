@@ -12,7 +12,7 @@ In each pool, the search starts with the least effort and stops at the first lev
 `named_machines` lists the machines that the operator has already named with `--machine`. They are preferred as targets.
 
 A pool's *surplus* is its number of machines minus its `replicas`. A positive surplus means that a scale-down is
-*pending*: `replicas` was lowered, but the machine has not left yet. An attempt's `replica_change` is what the operator
+*pending*: `replicas` was lowered, but the machine has not left yet. An attempt's `replica_delta` is what the operator
 would add to `replicas`, so -1 is a new scale-down, and the surplus undoes a pending one.
 
 Nothing here changes the cluster. `suggest_repair_runs`, the entry point, builds the poll that a repair run would see,
@@ -68,7 +68,7 @@ def suggest_repair_runs(poll: Poll) -> Iterator[Remedy]:
 def _failed_replacements(poll: Poll) -> tuple[Replacement, ...]:
     """Return the replacements of workers whose successor has failed, and that an operator can close."""
     failed_names = set()
-    for worker in poll.snapshot.machines_of(Scope.WORKERS):
+    for worker in poll.snapshot.machines_in_scope(Scope.WORKERS):
         if is_down(worker, poll) and not is_starting(poll, worker):
             failed_names.add(worker.name)
 
@@ -76,7 +76,7 @@ def _failed_replacements(poll: Poll) -> tuple[Replacement, ...]:
     failed_records = []
     for record in open_replacements(poll):
         is_closable = record.name in stored_names and record.gone_at is not None
-        if is_closable and record.successor in failed_names:
+        if is_closable and record.successor_name in failed_names:
             failed_records.append(record)
     return tuple(failed_records)
 
@@ -104,10 +104,10 @@ def _search_pool(poll: Poll, base: RepairAttempt, named_machines: Sequence[str])
 def _repairable_machines(poll: Poll, pool: Pool) -> list[Machine]:
     """Return the machines that are down, and are neither leaving, starting nor under maintenance."""
     machines = []
-    for machine in exclude_deleting(poll.snapshot.machines_in(pool)):
-        if not is_down(machine, poll) or machine.leaving:
+    for machine in exclude_deleting(poll.snapshot.machines_in_pool(pool)):
+        if not is_down(machine, poll) or machine.is_leaving_etcd:
             continue
-        if not is_starting(poll, machine) and not machine.maintenance_marks:
+        if not is_starting(poll, machine) and not machine.maintenance_annotations:
             machines.append(machine)
     return machines
 
@@ -115,17 +115,17 @@ def _repairable_machines(poll: Poll, pool: Pool) -> list[Machine]:
 def _commit_variants(poll: Poll, base: RepairAttempt, down: list[Machine]) -> Iterator[RepairAttempt]:
     """Yield `base`, and then the variants that need a commit: a new template, an undone scale-down, or both."""
     pool = base.pool
-    is_rolling_out = any(machine_set.outdated and machine_set.replicas for machine_set in pool.sets)
+    is_rolling_out = any(machine_set.is_outdated and machine_set.replicas for machine_set in pool.machine_sets)
     # While an up-to-date machine is down, Cluster API replaces no other. A new template outdates that machine too.
-    new_template_may_help = is_rolling_out and not all(machine.outdated for machine in down)
+    new_template_may_help = is_rolling_out and not all(machine.outdated_reasons for machine in down)
     yield base
     if new_template_may_help:
         yield replace(base, changes_template=True)
     surplus = count_surplus(poll, pool)
     if pool.scope is Scope.WORKERS and surplus > 0:
-        yield replace(base, replica_change=surplus)
+        yield replace(base, replica_delta=surplus)
         if new_template_may_help:
-            yield replace(base, replica_change=surplus, changes_template=True)
+            yield replace(base, replica_delta=surplus, changes_template=True)
 
 
 def _target_variants(
@@ -143,34 +143,34 @@ def _target_variants(
     with_data.sort(key=lambda machine: _operator_preference(machine, named_machines))
     scale_downs = _new_scale_downs(poll, base, empty, with_data)
 
-    remaining_surplus = count_surplus(poll, base.pool) - base.replica_change
+    remaining_surplus = count_surplus(poll, base.pool) - base.replica_delta
     if remaining_surplus > 0:  # a scale-down is pending
         yield _attempts_for_targets(base, [empty, *_scale_down_targets(with_data, named_machines)])
         if machines_awaiting_host(poll, base.pool):
             yield scale_downs
     else:
-        empty_and_outdated = tuple(machine for machine in empty if machine.outdated)
+        empty_and_outdated = tuple(machine for machine in empty if machine.outdated_reasons)
         replaceable = _replacement_targets(base, with_data, named_machines)
         yield _attempts_for_targets(base, [empty_and_outdated, replaceable]) + scale_downs
 
 
 def _new_scale_downs(poll: Poll, base: RepairAttempt, empty: _Targets, with_data: list[Machine]) -> list[RepairAttempt]:
     """Return the attempts that lower `replicas` by one: for the empty machines together, and for others one by one."""
-    if base.replica_change or not _may_shrink(poll, base.pool):
+    if base.replica_delta or not _may_shrink(poll, base.pool):
         return []
 
     # A scale-down makes sense if a host seems dead, or if another machine is waiting for a free host.
     lacks_a_host = bool(machines_awaiting_host(poll, base.pool))
     groups = [empty]
     for machine in with_data[:MAX_OFFERS]:
-        if machine.kubelet_silent or lacks_a_host:
+        if machine.is_kubelet_unresponsive or lacks_a_host:
             groups.append((machine,))
-    return _attempts_for_targets(replace(base, replica_change=-1), groups)
+    return _attempts_for_targets(replace(base, replica_delta=-1), groups)
 
 
 def _operator_preference(machine: Machine, named_machines: Sequence[str]) -> tuple[bool, bool]:
     """Return a sort key that puts named machines first, and then those with the `delete-machine` annotation."""
-    return machine.name not in named_machines, not machine.goes_first
+    return machine.name not in named_machines, not machine.has_delete_annotation
 
 
 def _attempts_for_targets(base: RepairAttempt, groups: Sequence[_Targets]) -> list[RepairAttempt]:
@@ -182,7 +182,7 @@ def _scale_down_targets(with_data: list[Machine], named_machines: Sequence[str])
     """Return the alternatives for a scale-down. It gives up a host, so the operator must choose which."""
     chosen = tuple(machine for machine in with_data if machine.name in named_machines)
     if not chosen:
-        chosen = tuple(machine for machine in with_data if machine.goes_first)
+        chosen = tuple(machine for machine in with_data if machine.has_delete_annotation)
 
     alternatives = [chosen]
     for machine in with_data[:MAX_OFFERS]:
@@ -197,7 +197,7 @@ def _replacement_targets(base: RepairAttempt, with_data: list[Machine], named_ma
     replaceable = tuple(with_data)
     if base.pool.scope is not Scope.CONTROL_PLANE and not base.changes_template:
         # Cluster API does not ask to replace a worker that is up to date.
-        replaceable = tuple(machine for machine in with_data if machine.outdated)
+        replaceable = tuple(machine for machine in with_data if machine.outdated_reasons)
     chosen = tuple(machine for machine in replaceable if machine.name in named_machines)
     return chosen or replaceable
 
@@ -215,7 +215,7 @@ def _may_shrink(poll: Poll, pool: Pool) -> bool:
     if scale_down_needs_permit(poll.snapshot, pool):
         return surplus < max_open_replacements(simulate_next_run(poll), Scope.WORKERS)
     # An up-to-date MachineSet that has all the pool's replicas would scale down without a permit.
-    return all(machine_set.outdated or machine_set.replicas < pool.replicas for machine_set in pool.sets)
+    return all(machine_set.is_outdated or machine_set.replicas < pool.replicas for machine_set in pool.machine_sets)
 
 
 def _attempts_with_a_permit(poll: Poll, candidates: list[RepairAttempt]) -> list[RepairAttempt]:

@@ -61,11 +61,11 @@ def suggest_retries(poll: Poll, records: Iterable[Replacement], *, active: bool 
     for record in records:
         successor = find_successor(poll, record)
         pool = find_record_pool(poll, record)
-        if successor is None or pool is None or pool.exempt:
+        if successor is None or pool is None or pool.is_exempt:
             continue
-        if not record.was_ready:
+        if not record.successor_was_ready:
             continue  # the successor holds no data, so it goes without being named
-        if not record.gone_at or successor.maintenance_marks:
+        if not record.gone_at or successor.maintenance_annotations:
             continue  # the old machine is not gone yet, or an operator has asked to leave the successor alone
 
         if any(describe_other_outages(poll, successor)):
@@ -136,8 +136,8 @@ def _find_prerequisites(poll: Poll, pool: Pool, successor: Machine) -> _Prerequi
     """Return the commit that the retry needs, if any, and whether the successor must also be taken down."""
     older_sets = _older_sets(pool, successor)
     commits = []
-    if successor.outdated:
-        another_goes_first = any(machine_set.outdated for machine_set in older_sets)
+    if successor.outdated_reasons:
+        another_goes_first = any(machine_set.is_outdated for machine_set in older_sets)
     else:
         commits.append(f"revert or correct the last change to {pool}")
         another_goes_first = bool(older_sets)  # a correction leaves every older MachineSet outdated
@@ -147,7 +147,7 @@ def _find_prerequisites(poll: Poll, pool: Pool, successor: Machine) -> _Prerequi
 
     # An exact revert makes the older MachineSet current again, so that only the successor's is outdated.
     if len(older_sets) == 1 and _can_return_to(poll, pool, older_sets[0]):
-        values = " and ".join(older_sets[0].earlier_values)
+        values = " and ".join(older_sets[0].outdated_template_values)
         if not values:  # the template is unchanged
             values = "its earlier rollout.after"
         return _Prerequisites([f"revert {pool} to {values} in git"], needs_shutdown=False)
@@ -157,8 +157,8 @@ def _find_prerequisites(poll: Poll, pool: Pool, successor: Machine) -> _Prerequi
 def _older_sets(pool: Pool, successor: Machine) -> list[MachineSet]:
     """Return the MachineSets with replicas that precede the successor's. A control plane has none."""
     older = []
-    for machine_set in pool.sets:
-        if machine_set.uid == successor.machine_set:
+    for machine_set in pool.machine_sets:
+        if machine_set.uid == successor.machine_set_uid:
             break
         if machine_set.replicas:
             older.append(machine_set)
@@ -167,11 +167,11 @@ def _older_sets(pool: Pool, successor: Machine) -> list[MachineSet]:
 
 def _can_return_to(poll: Poll, pool: Pool, machine_set: MachineSet) -> bool:
     """Return whether a revert makes this MachineSet current again, and Cluster API would create its machines."""
-    if pool.from_topology:
+    if pool.is_topology_managed:
         return False  # the topology controller clones the templates under new names, which yields a new MachineSet
     for machine in machines_in_set(poll.snapshot, pool, machine_set):
         reverted = replace(pool, version=machine.version)
-        for control_plane in poll.snapshot.pools_of(Scope.CONTROL_PLANE):
+        for control_plane in poll.snapshot.pools_in_scope(Scope.CONTROL_PLANE):
             if find_blocking_skew(reverted, control_plane):
                 return False
     return True
@@ -182,7 +182,7 @@ def _other_commits(poll: Poll, pool: Pool, successor: Machine) -> list[str]:
     commits = []
     removals = [removal for removal in predict_removals(poll, pool) if successor in removal.machines]
     if any(len(removal.machines) > 1 for removal in removals):  # a scale-down would take another machine along
-        count = len(exclude_deleting(poll.snapshot.machines_in(pool)))
+        count = len(exclude_deleting(poll.snapshot.machines_in_pool(pool)))
         commits.append(f"set replicas of {pool} to {count} until the retry has ended")
     if waits_for_control_plane(poll.snapshot, pool) and not could_join_now(poll.snapshot, pool):
         commits.append("revert the control plane's version, because Cluster API creates no worker before that upgrade")
@@ -202,20 +202,20 @@ def _spec_change_steps(poll: Poll, pool: Pool, commits: list[str]) -> list[Step]
 
 def _marking_steps(poll: Poll, record: Replacement, pool: Pool, successor: Machine) -> list[Step]:
     """Return the steps that move the `delete-machine` annotation to the successor, so that it is removed next."""
-    machines = exclude_deleting(poll.snapshot.machines_in(pool))
-    is_next = successor.outdated and sort_by_deletion_order(poll.snapshot, pool, machines)[0] is successor
+    machines = exclude_deleting(poll.snapshot.machines_in_pool(pool))
+    is_next = successor.outdated_reasons and sort_by_deletion_order(poll.snapshot, pool, machines)[0] is successor
     if pool.scope is Scope.CONTROL_PLANE and is_next:
         return []
 
-    peers = [peer for peer in machines if peer is not successor and peer.machine_set == successor.machine_set]
+    peers = [peer for peer in machines if peer is not successor and peer.machine_set_uid == successor.machine_set_uid]
     text = f"make {successor.name} go first"
-    if record.in_place:  # the annotation survives the update, and the provider would then keep picking this machine
+    if record.is_in_place:  # the annotation survives the update, and the provider would then keep picking this machine
         text += ", and remove the annotation once its update has begun"
     steps = []
-    if peers and not successor.goes_first:
+    if peers and not successor.has_delete_annotation:
         steps.append(Step(text, commands.mark_for_deletion(poll, successor.name)))
     for peer in peers:
-        if peer.goes_first:
+        if peer.has_delete_annotation:
             steps.append(Step(text, commands.unmark_for_deletion(poll, peer.name)))
     return steps
 
@@ -231,7 +231,7 @@ def _shutdown_step(poll: Poll, successor: Machine) -> Step:
 def _submit_step(poll: Poll, successor: Machine, *, defers_checks: bool) -> Step:
     """Return the step that starts the retry. `defers_checks` adds a note that hooks and checks are postponed."""
     # With two failed successors, either can keep a check failing. So the command repeats this run's names.
-    names = [record.successor for record in retried_records(poll)]
+    names = [record.successor_name for record in retried_records(poll)]
     if successor.name not in names:
         names.append(successor.name)
     text = f"start a run that replaces {successor.name}"
@@ -272,8 +272,8 @@ def _storage_verifies_copies(poll: Poll, record: Replacement) -> bool:
             return False
 
     # A storage entry gives its name to its hooks, and to the part of its checks' names before the slash.
-    deferred_names = set(configured_hooks(poll, record.pool, Phase.AFTER_MACHINE))
-    for check in checks_for_pools(poll, [record.pool]):
+    deferred_names = set(configured_hooks(poll, record.pool_key, Phase.AFTER_MACHINE))
+    for check in checks_for_pools(poll, [record.pool_key]):
         entry_name, _, _ = check.name.partition("/")
         deferred_names.add(entry_name)
     return deferred_names.issubset(wiped_storage_names)
@@ -284,29 +284,29 @@ def _is_reverted(poll: Poll, pool: Pool, successor: Machine) -> bool:
 
     After a revert, a MachineSet or a machine that is older than the successor is up to date again.
     """
-    for machine_set in pool.sets:
-        if machine_set.uid == successor.machine_set:
+    for machine_set in pool.machine_sets:
+        if machine_set.uid == successor.machine_set_uid:
             break
-        if not machine_set.outdated:
+        if not machine_set.is_outdated:
             return True
 
-    peers = [machine for machine in poll.snapshot.machines_in(pool) if machine is not successor]
+    peers = [machine for machine in poll.snapshot.machines_in_pool(pool) if machine is not successor]
     if not peers:
         return True  # nothing tells a revert from a correction here, and the retry finishes either
-    up_to_date = [peer for peer in peers if not peer.outdated]
+    up_to_date = [peer for peer in peers if not peer.outdated_reasons]
     return any(spec_applied_at(peer) < spec_applied_at(successor) for peer in up_to_date)
 
 
 def _is_best_first_remedy(poll: Poll, record: Replacement, successor: Machine) -> bool:
     """Return whether nothing is worth trying before the retry."""
-    has_hold_annotation = poll.snapshot.cluster.hold is not None
-    if gate_of(poll.snapshot).missing or has_hold_annotation or poll.blocking_pauses:
+    has_hold_annotation = poll.snapshot.cluster.hold_annotation is not None
+    if gate_of(poll.snapshot).not_found_message or has_hold_annotation or poll.blocking_pauses:
         return False  # the run would be refused
-    if any(machine.maintenance_marks for machine in poll.snapshot.machines):
+    if any(machine.maintenance_annotations for machine in poll.snapshot.machines):
         return False  # the maintenance may be why a check fails, and the retry would wait for its end
     if is_retried(poll, record):
         return False  # this run is the retry, so whatever holds it comes first
-    if successor.node_ready is not Ready.TRUE:
+    if successor.node_ready_status is not Ready.TRUE:
         return False  # it may have worked before it failed, and a repair would keep its data
     # No hook or check can have failed on a successor that no run has seen Ready.
     return was_seen_ready(poll, successor)

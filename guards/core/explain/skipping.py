@@ -24,8 +24,10 @@ from guards.shared.remedies import Remedy, Risk
 def find_stored_record(poll: Poll, record: Replacement) -> Replacement | None:
     """Return the record as the RolloutPermit has it, or None if it has none for the same removed machine."""
     for stored_record in gate_of(poll.snapshot).records.replacements:
-        is_same_removal = stored_record.name == record.name and stored_record.departed == record.departed
-        if is_same_removal and stored_record.departed_at:
+        is_same_removal = (
+            stored_record.name == record.name and stored_record.removed_machine_name == record.removed_machine_name
+        )
+        if is_same_removal and stored_record.removal_started_at:
             return stored_record
     return None
 
@@ -57,10 +59,10 @@ def close_record_remedy(poll: Poll, record: Replacement) -> Remedy:
     text = commands.describe_closing(record)
     command = commands.close_replacement(poll, record)
     successor = find_successor(poll, record)
-    if successor and successor.outdated:
+    if successor and successor.outdated_reasons:
         text += f", and rules out a retry of {successor.name}"
     # Closing the record also drops its pending hooks, so the operator gets the same warning as for skipping them.
-    if record.pending:
+    if record.departures_awaiting_hooks:
         text = f"if its hooks are not needed or you have done their work, {text}"
 
     if at_risk := _possible_last_copies(poll, record):
@@ -78,7 +80,7 @@ def _possible_last_copies(poll: Poll, record: Replacement) -> list[Machine]:
     """
     machines = []
     for machine in down_machines_with_data(poll):
-        if machine.name in (record.departed, record.successor):
+        if machine.name in (record.removed_machine_name, record.successor_name):
             continue
         if is_down(machine, poll) and _may_have_served(poll, machine):
             machines.append(machine)
@@ -87,7 +89,7 @@ def _possible_last_copies(poll: Poll, record: Replacement) -> list[Machine]:
 
 def _may_have_served(poll: Poll, machine: Machine) -> bool:
     """Return whether the machine may have been in service, and so may have received data."""
-    is_first_start = machine.never_available and may_come_up(poll, machine)
+    is_first_start = machine.was_never_available and may_come_up(poll, machine)
     return machine.name not in never_ready_workers(poll) and not is_first_start
 
 
@@ -95,14 +97,14 @@ def skip_hooks_remedies(poll: Poll, record: Replacement) -> Iterator[Remedy]:
     """Yield how to skip the hooks of each machine in the record, starting with those that have a round."""
     with_round = []
     without_round = []
-    for departure in record.pending:
-        if find_open_round(poll, departure.machine) is None:
+    for departure in record.departures_awaiting_hooks:
+        if find_open_round(poll, departure.machine_name) is None:
             without_round.append(departure)
         else:
             with_round.append(departure)
 
     for departure in with_round + without_round:
-        yield skip_hooks_remedy(poll, record, departure.machine)
+        yield skip_hooks_remedy(poll, record, departure.machine_name)
 
 
 def skip_hooks_remedy(poll: Poll, record: Replacement, machine: str) -> Remedy:

@@ -10,8 +10,8 @@ from guards.core.gate.conditions.records import open_replacements
 from guards.core.gate.conditions.volumes import find_wipe_blockers, machines_to_wipe
 from guards.core.gate.machines.accounting import gate_of
 from guards.core.gate.machines.removals import removal_candidates
-from guards.core.gate.plan import Turn, plan
-from guards.core.outcomes import Outcome, Status
+from guards.core.gate.plan import PoolGatePlan, plan
+from guards.core.outcomes import PreconditionOutcome, Status
 from guards.core.poll import Poll
 from guards.core.verdict import Finding
 from guards.shared.preconditions import Probe
@@ -21,7 +21,7 @@ MAX_WARNINGS = 3
 
 def upcoming_storage_failures(poll: Poll) -> list[Finding]:
     """Return the `storage-setup` failures of the machines that wait for their turn."""
-    if not poll.snapshot.probed.outcomes.get(Probe.STORAGE):
+    if not poll.snapshot.probe_results.outcomes_by_probe.get(Probe.STORAGE):
         return []
 
     turns = [turn for turn in plan(poll) if turn.pool in poll.pools]
@@ -30,15 +30,17 @@ def upcoming_storage_failures(poll: Poll) -> list[Finding]:
 
     findings: dict[str, Finding] = {}
     for outcome in _upcoming_blockers(poll, turns):
-        key = f"{outcome.rule}/{outcome.name}"
+        key = f"{outcome.rule}/{outcome.object_name}"
         is_setup_failure = outcome.rule == "storage-setup" and outcome.status is Status.FAILED
         if is_setup_failure and key not in wait_keys and key not in findings:
-            text = f"will be held when its turn comes: {outcome.text}"
-            findings[key] = Finding(outcome.rule, text, subject=outcome.pool, remedies=outcome.remedies, key=key)
+            text = f"will be held when its turn comes: {outcome.message}"
+            findings[key] = Finding(
+                outcome.rule, text, subject=outcome.pool_reference, remedies=outcome.remedies, key=key
+            )
     return list(findings.values())[:MAX_WARNINGS]
 
 
-def _upcoming_blockers(poll: Poll, turns: list[Turn]) -> Iterator[Outcome]:
+def _upcoming_blockers(poll: Poll, turns: list[PoolGatePlan]) -> Iterator[PreconditionOutcome]:
     """Yield what would block the wipe of a later machine. A turn is the gate's plan for one pool."""
     if not turns:
         return
@@ -52,12 +54,14 @@ def _upcoming_blockers(poll: Poll, turns: list[Turn]) -> Iterator[Outcome]:
 
 def _is_replacing_a_machine(poll: Poll) -> bool:
     records = (*open_replacements(poll), *gate_of(poll.snapshot).records.replacements)
-    return any(record.departed_at for record in records)
+    return any(record.removal_started_at for record in records)
 
 
-def _blockers_after_next_removal(poll: Poll, turn: Turn) -> list[Outcome]:
+def _blockers_after_next_removal(poll: Poll, turn: PoolGatePlan) -> list[PreconditionOutcome]:
     """Return the pool's blockers, without those that its next removal reports as waits."""
     outcomes = find_wipe_blockers(poll, turn.pool, machines_to_wipe(poll, turn.pool))
     next_machines = removal_candidates(poll, turn.pool, turn.removals[0]) if turn.removals else []
-    current_failures = {(outcome.rule, outcome.name) for outcome in find_wipe_blockers(poll, turn.pool, next_machines)}
-    return [outcome for outcome in outcomes if (outcome.rule, outcome.name) not in current_failures]
+    current_failures = {
+        (outcome.rule, outcome.object_name) for outcome in find_wipe_blockers(poll, turn.pool, next_machines)
+    }
+    return [outcome for outcome in outcomes if (outcome.rule, outcome.object_name) not in current_failures]

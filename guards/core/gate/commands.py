@@ -15,7 +15,7 @@ from guards.shared.cli_hints import cli_hint
 from guards.shared.naming import DELETE_MACHINE, HOLD_ANNOTATION, NUDGE_ANNOTATION, SKIP_CHECKS, STABLE_CONTROL_PLANE
 from guards.shared.remedies import Purpose, Remedy, Risk, inspection_remedy, safe_remedy
 from guards.shared.resources import CLUSTERS, MACHINE_DEPLOYMENTS, MACHINES
-from guards.shared.workload_access import KUBECONFIGS_SECRET, connected_key
+from guards.shared.workload_access import KUBECONFIGS_SECRET, connected_marker_key
 
 DOCTOR_COMMAND = "capi-rollout doctor"
 CHECK_INSTALLATION = inspection_remedy("check the installation", DOCTOR_COMMAND)
@@ -125,8 +125,8 @@ def override_remedy(poll: Poll, machine: Machine, text: str) -> Remedy:
 
     For a machine under maintenance, return the remedy that ends the maintenance instead.
     """
-    if machine.maintenance_marks:
-        return end_maintenance(poll, machine)
+    if machine.maintenance_annotations:
+        return end_maintenance_remedy(poll, machine)
     return Remedy(text, override_gate(poll, machine), removal_risk(machine))
 
 
@@ -135,36 +135,36 @@ def removal_risk(machine: Machine) -> Risk:
     return Risk.QUORUM if machine.scope is Scope.CONTROL_PLANE else Risk.DATA
 
 
-def see_explain(poll: Poll) -> Remedy:
+def explain_remedy(poll: Poll) -> Remedy:
     return Remedy("see the current state and remedies", cli(poll, "explain"), Risk.NOTHING, purpose=Purpose.EXPLAIN)
 
 
-def check_machines(poll: Poll) -> Remedy:
+def inspect_machines_remedy(poll: Poll) -> Remedy:
     return inspection_remedy("check the machines", kubectl(poll, f"get {MACHINES}"))
 
 
-def check_cluster(poll: Poll) -> Remedy:
+def inspect_cluster_remedy(poll: Poll) -> Remedy:
     return inspection_remedy("check the Cluster", kubectl(poll, f"describe {CLUSTERS} {poll.snapshot.cluster.name}"))
 
 
-def lift_hold(poll: Poll) -> Remedy:
+def remove_hold_remedy(poll: Poll) -> Remedy:
     command = kubectl(poll, f"annotate {CLUSTERS} {poll.snapshot.cluster.name} {HOLD_ANNOTATION}-")
     return safe_remedy("remove the hold annotation", command)
 
 
-def end_maintenance(poll: Poll, machine: Machine) -> Remedy:
+def end_maintenance_remedy(poll: Poll, machine: Machine) -> Remedy:
     """Return the remedy that removes a Machine's maintenance annotations.
 
     The operator should wait for a Ready Node, because a machine that is still down then counts as broken.
     """
-    marks = " ".join(f"{annotation}-" for annotation in machine.maintenance_marks)
+    marks = " ".join(f"{annotation}-" for annotation in machine.maintenance_annotations)
     text = f"end the maintenance of {machine.name} once the work is done and its Node is Ready"
     return safe_remedy(text, kubectl(poll, f"annotate {MACHINES} {machine.name} {marks}"))
 
 
-def nudge_controller(poll: Poll, pool: Pool) -> str:
+def trigger_reconcile(poll: Poll, pool: Pool) -> str:
     """Return a kubectl command that annotates the pool, which ends its controller's back-off."""
-    return kubectl(poll, f"annotate {pool.resource} {pool.name} {NUDGE_ANNOTATION}=$(date +%s) --overwrite")
+    return kubectl(poll, f"annotate {pool.kubectl_resource} {pool.name} {NUDGE_ANNOTATION}=$(date +%s) --overwrite")
 
 
 def mark_for_deletion(poll: Poll, machine: str) -> str:
@@ -180,7 +180,7 @@ def unmark_for_deletion(poll: Poll, machine: str) -> str:
 def skip_upgrade_wait_remedy(poll: Poll, workers: Pool) -> Remedy:
     """Return the remedy that makes Cluster API create this pool's machines before the control plane is upgraded."""
     # The annotation is overwritten, so it must repeat the checks that it already lists.
-    skipped_checks = [check for check in workers.skipped_checks if check]
+    skipped_checks = [check for check in workers.skipped_preflight_checks if check]
     skipped_checks.append(STABLE_CONTROL_PLANE)
     value = shlex.quote(",".join(skipped_checks))
     annotate = f"annotate {MACHINE_DEPLOYMENTS} {workers.name} {SKIP_CHECKS}={value} --overwrite {FLUX_MANAGER_FLAG}"
@@ -210,14 +210,14 @@ def unmark_connected(poll: Poll) -> str:
     It works while the workload cluster is unreachable, and keeps the stored kubeconfig.
     """
     cluster = poll.snapshot.cluster
-    patch = json.dumps({"data": {connected_key(cluster.namespace, cluster.name): None}}, separators=(",", ":"))
+    patch = json.dumps({"data": {connected_marker_key(cluster.namespace, cluster.name): None}}, separators=(",", ":"))
     namespace = poll.parameters.workflow_namespace
     return f"kubectl -n {namespace} patch secret {KUBECONFIGS_SECRET} --type merge -p {shlex.quote(patch)}"
 
 
 def close_replacement(poll: Poll, record: Replacement) -> str:
-    """Return the command that deletes an open record. Print `Replacement.discarded_by_closing` with it."""
-    since = _prefer_stored_record(poll, record).since
+    """Return the command that deletes an open record. Print `Replacement.skip_warning_message` with it."""
+    since = _prefer_stored_record(poll, record).started_at_rfc3339
     return cli(poll, "gate skip", f"--replacement {record.name} --since {since}")
 
 
@@ -231,9 +231,11 @@ def _prefer_stored_record(poll: Poll, record: Replacement) -> Replacement:
 
 
 def describe_closing(record: Replacement) -> str:
-    return f"close {record}, which discards {record.discarded_by_closing}"
+    return f"close {record}, which discards {record.skip_warning_message}"
 
 
 def skip_hooks(poll: Poll, record: Replacement, machine: str) -> str:
     """Return the command that drops one machine's pending hooks. It has no effect if it is run late or twice."""
-    return cli(poll, "gate skip", f"--replacement {record.name} --hooks-of {machine} --since {record.since}")
+    return cli(
+        poll, "gate skip", f"--replacement {record.name} --hooks-of {machine} --since {record.started_at_rfc3339}"
+    )

@@ -14,7 +14,7 @@ from guards.core.gate.conditions.departures import with_pending_hooks
 from guards.core.gate.conditions.workloads import needs_baseline
 from guards.core.gate.machines.removals import Removal, removal_candidates
 from guards.core.gate.machines.tracking import tracked_records
-from guards.core.gate.plan import Turn, plan
+from guards.core.gate.plan import PoolGatePlan, plan
 from guards.core.poll import Poll
 from guards.core.workloads import WorkloadQueries
 
@@ -31,7 +31,7 @@ def workload_queries(poll: Poll) -> WorkloadQueries:
     for record in tracked_records(poll).replacements:
         if comparison := build_comparison(poll, with_pending_hooks(poll, record)):
             comparisons.append(comparison)
-    return WorkloadQueries(nodes=tuple(_nodes_without_a_baseline(poll)), comparisons=tuple(comparisons))
+    return WorkloadQueries(baseline_node_names=tuple(_nodes_without_a_baseline(poll)), comparisons=tuple(comparisons))
 
 
 def _nodes_without_a_baseline(poll: Poll) -> Iterator[str]:
@@ -44,14 +44,14 @@ def _nodes_without_a_baseline(poll: Poll) -> Iterator[str]:
             likely_machines = removal_candidates(poll, turn.pool, removal)[:limit]
             for machine in likely_machines:
                 if needs_baseline(poll, removal, machine) and not find_stored_baseline(poll, machine.name):
-                    yield machine.node
+                    yield machine.node_name
 
 
-def _may_go_soon(poll: Poll, turn: Turn, removal: Removal) -> bool:
+def _may_go_soon(poll: Poll, turn: PoolGatePlan, removal: Removal) -> bool:
     """Return whether the removal is allowed, or has only waits that are expected to end shortly."""
-    waits = [wait for wait in turn.waits if wait.before == removal.key]
+    waits = [wait for wait in turn.waits if wait.delayed_machines_text == removal.key]
     if not waits:
-        return removal in turn.allowed
+        return removal in turn.allowed_removals
 
     horizon = poll.snapshot.server_time + BASELINE_LEAD_TIME
     for wait in waits:

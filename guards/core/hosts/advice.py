@@ -29,7 +29,7 @@ from datetime import timedelta
 from guards.core.freed import DataRisk, FreedHost, HostStage
 from guards.core.gate import commands
 from guards.core.hosts.last_copies import data_risks, heartbeat_risks, is_safe_to_wipe, needs_storage_read
-from guards.core.hosts.reboots import REBOOT_RESEND_DELAY, why_manual_reboot
+from guards.core.hosts.reboots import REBOOT_RESEND_DELAY, manual_reboot_reason
 from guards.core.hosts.tracking import is_any_host_awaited, is_needed_for_successor, vacated_hosts
 from guards.core.poll import Poll, timestamp_age
 from guards.core.verdict import Finding, Wait
@@ -90,7 +90,7 @@ def last_copy_host_findings(poll: Poll) -> Iterator[Finding]:
     for host in poll.run_state.freed_hosts.values():
         if host.stage in (HostStage.IN_USE, HostStage.LEFT):  # its Server is yet to be read
             # A run reboots only a host whose Talos installation it has identified before the permit.
-            is_identified = bool(host.installation)
+            is_identified = bool(host.installation_id)
             awaits_reboot = is_identified or reboots_by_hand
         else:
             awaits_reboot = host.stage is HostStage.RELEASED
@@ -103,7 +103,7 @@ def last_copy_host_findings(poll: Poll) -> Iterator[Finding]:
 
 
 def _describe_risks(risks: tuple[DataRisk, ...]) -> str:
-    causes = "; ".join(risk.text for risk in risks)
+    causes = "; ".join(risk.message for risk in risks)
     return f"must not be rebooted yet, because its disks may hold the last copy of some data: {causes}"
 
 
@@ -113,7 +113,7 @@ def _rescue_remedy(host: FreedHost) -> Remedy:
 
 def _blocking_data_risks(poll: Poll, host: FreedHost) -> tuple[DataRisk, ...]:
     """Return the risks to the data, if they are what keeps the host from its successor."""
-    is_retry_withheld = host.stage is HostStage.REBOOTED and bool(host.obstacle)
+    is_retry_withheld = host.stage is HostStage.REBOOTED and bool(host.reboot_blocked_reason)
     needs_reboot = host.stage is HostStage.RELEASED or is_retry_withheld
     if needs_reboot and is_needed_for_successor(poll, host):
         return data_risks(poll, host)
@@ -122,7 +122,7 @@ def _blocking_data_risks(poll: Poll, host: FreedHost) -> tuple[DataRisk, ...]:
 
 def _blocking_heartbeat_risks(poll: Poll, host: FreedHost) -> tuple[DataRisk, ...]:
     """Return the missing heartbeats, if they are what has withheld the run's reboot."""
-    if host.stage is HostStage.RELEASED and host.obstacle:
+    if host.stage is HostStage.RELEASED and host.reboot_blocked_reason:
         return heartbeat_risks(poll, host)
     return ()
 
@@ -137,9 +137,9 @@ def _notification_key(poll: Poll, host: FreedHost) -> str:
 
     It includes any risk to the data, so that an operator who was already asked to reboot the host is notified again.
     """
-    key = f"{host.server} {host.machine} {host.stage}"
+    key = f"{host.server_name} {host.machine_name} {host.stage}"
     risks = _blocking_data_risks(poll, host)
-    return f"{key} last-copy/{risks[0].name}" if risks else key
+    return f"{key} last-copy/{risks[0].waiver_name}" if risks else key
 
 
 def host_remedies(poll: Poll) -> list[Remedy]:
@@ -148,14 +148,14 @@ def host_remedies(poll: Poll) -> list[Remedy]:
         return []
     remedies: list[Remedy] = []
     for host in vacated_hosts(poll):
-        if _describe_problem(poll, host) or timestamp_age(host.since, poll) >= poll.parameters.repair_after:
+        if _describe_problem(poll, host) or timestamp_age(host.stage_since, poll) >= poll.parameters.repair_after:
             remedies += _build_remedies(poll, host)
     return remedies
 
 
 def _describe_problem(poll: Poll, host: FreedHost) -> str:
     """Return why the host needs an operator, as the end of a sentence about it. Empty if it does not, or not yet."""
-    waited = timestamp_age(host.since, poll)
+    waited = timestamp_age(host.stage_since, poll)
     if host.stage is HostStage.RETURNED:
         return "has started its old installation again, instead of booting from the network"
     if host.stage is HostStage.WIPING:
@@ -170,13 +170,13 @@ def _describe_problem(poll: Poll, host: FreedHost) -> str:
 
 def _describe_missing_reboot(poll: Poll, host: FreedHost, waited: timedelta) -> str:
     """Return why the run has not asked the host to reboot. Empty if that needs no operator yet."""
-    if host.stage is HostStage.RELEASED and (reason := why_manual_reboot(poll, host)):
+    if host.stage is HostStage.RELEASED and (reason := manual_reboot_reason(poll, host)):
         is_storage_unread = needs_storage_read(poll, host) and host.storage_risks is None
         if is_storage_unread and waited < REBOOT_RESEND_DELAY:
             return ""  # nobody is asked to wipe it before the run has looked at the data
         return f"is free and has no BMC, so it must be rebooted by hand ({reason})"
-    if host.obstacle and (waited >= REBOOT_RESEND_DELAY or _blocking_heartbeat_risks(poll, host)):
-        return f"has no BMC, and the run cannot reboot it: {host.obstacle}"
+    if host.reboot_blocked_reason and (waited >= REBOOT_RESEND_DELAY or _blocking_heartbeat_risks(poll, host)):
+        return f"has no BMC, and the run cannot reboot it: {host.reboot_blocked_reason}"
     return ""
 
 
@@ -185,20 +185,20 @@ def _describe_failed_reboot(poll: Poll, host: FreedHost, waited: timedelta) -> s
     limit = poll.parameters.repair_after
     if waited < limit:
         return ""
-    if host.obstacle:
-        return f"still runs its old installation: {host.obstacle}"
+    if host.reboot_blocked_reason:
+        return f"still runs its old installation: {host.reboot_blocked_reason}"
     return f"has not reached Sidero's agent {format_duration(limit)} after the run asked it to reboot"
 
 
 def _build_remedies(poll: Poll, host: FreedHost) -> tuple[Remedy, ...]:
     """Return what an operator can do about the host at its current stage."""
-    describe = f"kubectl describe {SERVER_RESOURCE} {host.server}"
+    describe = f"kubectl describe {SERVER_RESOURCE} {host.server_name}"
     if host.stage is HostStage.WIPING:
         text = f"read the errors of Sidero's agent on the console of {host}, and its events"
         return (inspection_remedy(text, describe),)
     if host.stage is HostStage.RETURNED:
         return (_old_installation_remedy(poll, host),)
-    if host.stage is HostStage.REBOOTED and not host.obstacle:
+    if host.stage is HostStage.REBOOTED and not host.reboot_blocked_reason:
         check = f"check the power, console and network link of {host}, and that it boots from the network first"
         return (safe_remedy(check, describe),)
     return (*_data_risk_remedies(poll, host), _manual_reboot_remedy(poll, host))
@@ -212,9 +212,9 @@ def _data_risk_remedies(poll: Poll, host: FreedHost) -> list[Remedy]:
 
     remedies = [remedy for risk in risks for remedy in risk.remedies]
     remedies.append(_rescue_remedy(host))
-    can_waive_all = all(risk.name for risk in risks)  # a waiver refers to a risk by its name
-    if can_waive_all and not why_manual_reboot(poll, host):
-        waivers = [Step(waiver_instructions("last-copy", risk.name)) for risk in risks]
+    can_waive_all = all(risk.waiver_name for risk in risks)  # a waiver refers to a risk by its name
+    if can_waive_all and not manual_reboot_reason(poll, host):
+        waivers = [Step(waiver_instructions("last-copy", risk.waiver_name)) for risk in risks]
         stop = Step("stop the run", commands.cli(poll, "stop"))
         remedies.append(new_run_remedy(commands.submit(poll), *waivers, stop, loss=Risk.DATA))
     return remedies
@@ -226,11 +226,11 @@ def _manual_reboot_remedy(poll: Poll, host: FreedHost, *earlier_steps: Step) -> 
     loss = Risk.NOTHING
     if not is_safe_to_wipe(poll, host):
         loss = Risk.DATA
-        conditions.append(f"the data of {host.machine} exists elsewhere")
-    if host.scope is Scope.CONTROL_PLANE and host.obstacle:
+        conditions.append(f"the data of {host.machine_name} exists elsewhere")
+    if host.scope is Scope.CONTROL_PLANE and host.reboot_blocked_reason:
         loss = Risk.QUORUM
         conditions.append("etcd has its quorum without it")
-    if host.marked:  # its Machine was marked for maintenance
+    if host.is_under_maintenance:  # its Machine was marked for maintenance
         conditions.append("the work on the host is done")
     if host.stage is HostStage.LEFT:
         conditions.append("its Server has no BMC and is not in use")
@@ -251,8 +251,8 @@ def _reboot_command(host: FreedHost) -> str:
         return ""
     address = shlex.quote(host.addresses[0])
     talosctl = f"talosctl -e {address} -n {address}"
-    is_free = f"kubectl get {SERVER_RESOURCE} {host.server} -o jsonpath={{.status.inUse}} | grep -qx false"
-    is_this_host = f"{talosctl} get systeminformation -o yaml | grep -qi {host.server}"
+    is_free = f"kubectl get {SERVER_RESOURCE} {host.server_name} -o jsonpath={{.status.inUse}} | grep -qx false"
+    is_this_host = f"{talosctl} get systeminformation -o yaml | grep -qi {host.server_name}"
     return f"{is_free} && {is_this_host} && {talosctl} reboot --mode powercycle --wait=false"
 
 
@@ -260,7 +260,9 @@ def _old_installation_remedy(poll: Poll, host: FreedHost) -> Remedy:
     """Return the remedy for a host that has booted its old installation instead of booting from the network."""
     steps = [Step(f"make {host} boot from the network first, and check that Sidero's DHCP and iPXE answer it")]
     if host.scope is Scope.CONTROL_PLANE:
-        steps.append(Step(f"if {host.node or 'it'} has joined etcd again, remove that member"))
-    if host.node:
-        steps.append(Step(f"if Node {host.node} has registered again in the workload cluster, drain and delete it"))
+        steps.append(Step(f"if {host.node_name or 'it'} has joined etcd again, remove that member"))
+    if host.node_name:
+        steps.append(
+            Step(f"if Node {host.node_name} has registered again in the workload cluster, drain and delete it")
+        )
     return _manual_reboot_remedy(poll, host, *steps)

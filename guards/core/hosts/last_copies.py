@@ -8,7 +8,7 @@ A host is *freed* when its Machine is deleted, and Sidero wipes it at its next n
 cluster's other Machines. Risks have three sources:
 
 - The peers are compared with their state at the permit, when the run noted which were Ready (`host.serving`) and which
-  were down (`host.down_before`). `data_risks` reports those that have failed or disappeared since.
+  were down (`host.already_down_peer_names`). `data_risks` reports those that have failed or disappeared since.
 - The configured storage systems are asked for their copies. `data_risks` adds their last answer, `host.storage_risks`.
 - A peer may have died so recently that its Node is still Ready. `heartbeat_risks` goes by the kubelets' heartbeats.
 """
@@ -44,7 +44,7 @@ def data_risks(poll: Poll, host: FreedHost) -> tuple[DataRisk, ...]:
 
 def drop_waived_risks(poll: Poll, risks: Iterable[DataRisk]) -> tuple[DataRisk, ...]:
     """Return the first few of the risks that the user has not accepted."""
-    remaining = [risk for risk in risks if not (risk.name and _is_accepted(poll, risk.name))]
+    remaining = [risk for risk in risks if not (risk.waiver_name and _is_accepted(poll, risk.waiver_name))]
     return tuple(remaining[:MAX_RISKS])
 
 
@@ -57,29 +57,31 @@ def _lost_peer_risks(poll: Poll, host: FreedHost) -> list[DataRisk]:
 
     They apply even if the `storage` systems report no risk, because those need not cover all the data.
     """
-    if not host.permitted:
+    if not host.left_with_permit:
         return []  # there is no earlier state to compare with, and no run reboots it
 
     risks = []
-    failed = [name for name in down_machine_names(poll) if name not in host.down_before]
+    failed = [name for name in down_machine_names(poll) if name not in host.already_down_peer_names]
     if failed:
         fix = safe_remedy(f"bring {join_truncated(failed)} back with its disks; deleting a Machine restores no data")
         text = f"{join_truncated(failed)} has failed or was paused since the permit"
-        risks.append(DataRisk(name=_NOT_WAIVABLE, text=text, remedies=(fix,)))
-    if host.serving is None:
-        if host.installation:  # a run could reboot this host, but cannot tell whether a peer has disappeared
+        risks.append(DataRisk(waiver_name=_NOT_WAIVABLE, message=text, remedies=(fix,)))
+    if host.ready_peer_names is None:
+        if host.installation_id:  # a run could reboot this host, but cannot tell whether a peer has disappeared
             cause = "the Lease had no room for the names of the Machines that served at the permit"
-            risks.append(DataRisk(name=waiver_name_for_host(poll, host), text=cause))
+            risks.append(DataRisk(waiver_name=waiver_name_for_host(poll, host), message=cause))
         return risks
 
-    accounted_for = {host.machine, *failed, *serving_machine_names(poll)}
-    for name in host.serving:
+    accounted_for = {host.machine_name, *failed, *serving_machine_names(poll)}
+    for name in host.ready_peer_names:
         if name not in accounted_for:
-            risks.append(DataRisk(name=name, text=f"{name} was deleted or has lost its Node since the permit"))
+            risks.append(
+                DataRisk(waiver_name=name, message=f"{name} was deleted or has lost its Node since the permit")
+            )
     return risks
 
 
-def why_peers_may_be_dead(poll: Poll, host: FreedHost) -> str:
+def missing_heartbeat_message(poll: Poll, host: FreedHost) -> str:
     """Return a message about a missing heartbeat, or "" if none is missing.
 
     The Ready condition is not enough, because a dead machine's Node stays Ready for most of a minute.
@@ -91,12 +93,12 @@ def why_peers_may_be_dead(poll: Poll, host: FreedHost) -> str:
 
 def heartbeat_risks(poll: Poll, host: FreedHost) -> tuple[DataRisk, ...]:
     """Return a risk if a Node's heartbeat is stale or unreadable. Empty in a CLI command, which reads none."""
-    if poll.run_state.observes:
+    if poll.run_state.is_read_only:
         return ()
     risks = []
     for wait in filter(is_heartbeat_failure, cluster_heartbeat_waits(poll)):
         fixes = tuple(remedy for remedy in wait.remedies if remedy.loss is Risk.NOTHING)
-        risks.append(DataRisk(name=waiver_name_for_host(poll, host), text=wait.reason, remedies=fixes))
+        risks.append(DataRisk(waiver_name=waiver_name_for_host(poll, host), message=wait.reason, remedies=fixes))
     return drop_waived_risks(poll, risks)
 
 
@@ -112,31 +114,31 @@ def waiver_name_for_host(poll: Poll, host: FreedHost) -> str:
     """
     record = find_host_replacement(poll, host)
     pool = find_record_pool(poll, record) if record else None
-    return pool.name if pool else host.machine
+    return pool.name if pool else host.machine_name
 
 
 def needs_storage_read(poll: Poll, host: FreedHost) -> bool:
     """Return whether the host still needs a reboot, and the storage systems must be asked about its data."""
     if not poll.parameters.storage:
         return False
-    if not host.node or not is_needed_for_successor(poll, host):
+    if not host.node_name or not is_needed_for_successor(poll, host):
         return False
     if host.stage is HostStage.REBOOTED:
-        return bool(host.obstacle)  # the latest attempt sent no reboot request
+        return bool(host.reboot_blocked_reason)  # the latest attempt sent no reboot request
     # The old data is intact if the host awaits its reboot, or has booted its old installation again.
     return host.stage in (HostStage.RELEASED, HostStage.RETURNED)
 
 
 def is_safe_to_wipe(poll: Poll, host: FreedHost) -> bool:
     """Return whether an operator may be told that a wipe loses nothing."""
-    if not host.permitted or host.serving is None:
+    if not host.left_with_permit or host.ready_peer_names is None:
         return False
     if poll.parameters.storage:
         if not needs_storage_read(poll, host) or host.storage_risks is None:
             return False  # there is no current answer from the storage systems
-        if poll.run_state.observes:
+        if poll.run_state.is_read_only:
             return False  # a CLI command has only the answer that a run stored earlier
-    return not (data_risks(poll, host) or why_peers_may_be_dead(poll, host))
+    return not (data_risks(poll, host) or missing_heartbeat_message(poll, host))
 
 
 def leaving_nodes(poll: Poll) -> frozenset[str]:
@@ -144,7 +146,7 @@ def leaving_nodes(poll: Poll) -> frozenset[str]:
 
     Otherwise two freed hosts that still run could each be wiped because the other one has a copy.
     """
-    nodes = {host.node for host in vacated_hosts(poll)}
-    nodes -= {machine.node for machine in poll.snapshot.machines}  # another host has taken the name
-    nodes |= {machine.node for machine in poll.snapshot.machines if is_departing(machine)}
+    nodes = {host.node_name for host in vacated_hosts(poll)}
+    nodes -= {machine.node_name for machine in poll.snapshot.machines}  # another host has taken the name
+    nodes |= {machine.node_name for machine in poll.snapshot.machines if is_departing(machine)}
     return frozenset(filter(None, nodes))

@@ -21,7 +21,7 @@ def down_machine_names(poll: Poll) -> list[str]:
     """Return the Machines that may hold data and whose Node is not known to be Ready, apart from those that leave."""
     down = []
     for machine in poll.snapshot.machines:
-        has_served = bool(machine.node) and not machine.node_never_ready
+        has_served = bool(machine.node_name) and not machine.was_node_never_ready
         if has_served and not _is_up(machine) and not is_departing(machine):
             down.append(machine.name)
     return down
@@ -33,7 +33,9 @@ def serving_machine_names(poll: Poll) -> list[str]:
 
 
 def _is_up(machine: Machine) -> bool:
-    return bool(machine.node) and machine.node_ready is Ready.TRUE and not machine.paused  # a pause freezes the status
+    return (
+        bool(machine.node_name) and machine.node_ready_status is Ready.TRUE and not machine.paused
+    )  # a pause freezes the status
 
 
 def with_peers(poll: Poll, host: FreedHost) -> FreedHost:
@@ -42,12 +44,12 @@ def with_peers(poll: Poll, host: FreedHost) -> FreedHost:
     `serving` is None if there are too many names to store.
     """
     serving = tuple(serving_machine_names(poll))
-    may_be_rebooted = bool(host.installation)  # a run reboots only a host whose Talos installation it has identified
+    may_be_rebooted = bool(host.installation_id)  # a run reboots only a host whose Talos installation it has identified
     is_worth_storing = may_be_rebooted or len(serving) <= MAX_STORED_PEERS
     return replace(
         host,
-        down_before=tuple(down_machine_names(poll)),
-        serving=serving if is_worth_storing else None,
+        already_down_peer_names=tuple(down_machine_names(poll)),
+        ready_peer_names=serving if is_worth_storing else None,
     )
 
 
@@ -60,21 +62,23 @@ def without_permitted_peers(poll: Poll, hosts: Mapping[str, FreedHost]) -> dict[
     safely_removed = _safely_removed_names(poll, hosts)
     updated = dict(hosts)
     for server, host in hosts.items():
-        if host.serving:
-            still_expected = tuple(name for name in host.serving if name not in safely_removed)
-            updated[server] = replace(host, serving=still_expected)
+        if host.ready_peer_names:
+            still_expected = tuple(name for name in host.ready_peer_names if name not in safely_removed)
+            updated[server] = replace(host, ready_peer_names=still_expected)
     return updated
 
 
 def _safely_removed_names(poll: Poll, hosts: Mapping[str, FreedHost]) -> set[str]:
     safely_removed = set()
     for host in hosts.values():
-        was_healthy_at_permit = host.machine in (host.serving or ())  # the record covers the host's own Machine too
-        if host.permitted and was_healthy_at_permit:
-            safely_removed.add(host.machine)
+        was_healthy_at_permit = host.machine_name in (
+            host.ready_peer_names or ()
+        )  # the record covers the host's own Machine too
+        if host.left_with_permit and was_healthy_at_permit:
+            safely_removed.add(host.machine_name)
 
     # A machine for which no peers were recorded is judged by its current state.
-    recorded = {host.machine for host in hosts.values() if host.serving}
+    recorded = {host.machine_name for host in hosts.values() if host.ready_peer_names}
     for machine in poll.snapshot.machines:
         if machine.name in recorded or not is_departing(machine):
             continue

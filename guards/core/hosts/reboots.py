@@ -9,8 +9,8 @@ A host is *freed* when its Machine is gone. Sidero, which represents it as a Ser
 But Sidero cannot power-cycle a host without a BMC, so that host keeps running its old installation.
 
 For each of `hosts_to_contact`, `HostKeeper` first calls `find_old_installation` and `has_booted_again`. It then tests
-`why_reboots_exhausted`, `why_manual_reboot`, `why_etcd_needs_host`, `why_host_must_stay_up`, `why_cluster_stopped` and
-`why_not_released`, in that order. It repeats the last two just before it sends the request.
+`reboots_exhausted_reason`, `manual_reboot_reason`, `etcd_needs_host_reason`, `host_must_stay_up_reason`, `cluster_stopped_reason` and
+`not_released_reason`, in that order. It repeats the last two just before it sends the request.
 """
 
 from collections.abc import Collection, Iterable
@@ -23,26 +23,26 @@ from guards.core.hosts.tracking import is_needed_for_successor, vacated_hosts
 from guards.core.model import ClusterFacts
 from guards.core.poll import Poll, timestamp_age
 from guards.parameters import Scope
-from guards.shared.values import Installation
+from guards.shared.values import TalosInstallation
 
 REBOOT_RESEND_DELAY = timedelta(minutes=2)
 """How long to wait before repeating a reboot request. Talos acknowledges a request first, and may then drop it."""
 MAX_REBOOT_REQUESTS = 3
 
 
-def why_manual_reboot(poll: Poll, host: FreedHost) -> str:
+def manual_reboot_reason(poll: Poll, host: FreedHost) -> str:
     """Return why no run reboots this host, or "" if one does."""
     if not poll.parameters.reboot_freed:
         return "hosts.rebootFreed is not set"
     if not is_needed_for_successor(poll, host):
-        return f"no new Machine is to replace {host.machine}"
-    if not host.permitted:
-        return f"{host.machine} left without a permit"
-    if host.marked:
-        return f"{host.machine} was marked for maintenance"
-    if not host.installation:
+        return f"no new Machine is to replace {host.machine_name}"
+    if not host.left_with_permit:
+        return f"{host.machine_name} left without a permit"
+    if host.is_under_maintenance:
+        return f"{host.machine_name} was marked for maintenance"
+    if not host.installation_id:
         return "no run identified it before the permit"
-    if poll.run_state.restored:
+    if poll.run_state.backup_restore_evidence:
         return "the management cluster was restored, so Sidero's records may be out of date"
     return ""
 
@@ -51,16 +51,18 @@ def hosts_to_contact(poll: Poll) -> list[FreedHost]:
     """Return the hosts to contact now: for a first reboot, or to see what has come of the last one."""
     due = []
     for host in vacated_hosts(poll):
-        needs_request = host.stage is HostStage.RELEASED and not why_manual_reboot(poll, host)
+        needs_request = host.stage is HostStage.RELEASED and not manual_reboot_reason(poll, host)
         # Even if a spare host has ended the replacement, the old installation must not return unnoticed.
-        waited = timestamp_age(host.rebooted_at or host.since, poll)
+        waited = timestamp_age(host.reboot_requested_at or host.stage_since, poll)
         needs_follow_up = host.stage is HostStage.REBOOTED and waited >= REBOOT_RESEND_DELAY
         if needs_request or needs_follow_up:
             due.append(host)
     return due
 
 
-def find_old_installation(host: FreedHost, answers: Iterable[Installation | FailedQuery]) -> Installation | str:
+def find_old_installation(
+    host: FreedHost, answers: Iterable[TalosInstallation | FailedQuery]
+) -> TalosInstallation | str:
     """Return the answer from the Talos installation that was recorded before the permit.
 
     If it has not answered, return a message that says what answered at each address. The host's UUID alone is not
@@ -69,45 +71,45 @@ def find_old_installation(host: FreedHost, answers: Iterable[Installation | Fail
     mismatches = []
     for answer in answers:
         if isinstance(answer, FailedQuery):
-            mismatches.append(answer.text)
-        elif not answer.runs_on(host.server):
+            mismatches.append(answer.message)
+        elif not answer.runs_on(host.server_name):
             mismatches.append(f"{answer.address}: another host answers")
-        elif answer.id != host.installation:
+        elif answer.node_identity != host.installation_id:
             mismatches.append(f"{answer.address}: another installation answers")
         else:
             return answer
     return "; ".join(mismatches) or "it has no IP address"
 
 
-def has_booted_again(host: FreedHost, answer: Installation) -> bool:
+def has_booted_again(host: FreedHost, answer: TalosInstallation) -> bool:
     """Return whether the old installation has started again since a run asked it to reboot."""
-    return host.reboots > 0 and not answer.is_same_boot(host.boot_time)
+    return host.reboot_count > 0 and not answer.is_same_boot(host.boot_time)
 
 
-def why_reboots_exhausted(host: FreedHost) -> str:
-    if host.reboots >= MAX_REBOOT_REQUESTS:
+def reboots_exhausted_reason(host: FreedHost) -> str:
+    if host.reboot_count >= MAX_REBOOT_REQUESTS:
         return f"it has not acted on {MAX_REBOOT_REQUESTS} reboot requests"
     return ""
 
 
-def why_not_released(server: ServerState | None) -> str:
+def not_released_reason(server: ServerState | None) -> str:
     """Return why the Server is not one that Sidero has released and is yet to wipe, or "" if it is."""
     if server is None or not server.accepted:
         return "its Server is no longer accepted"
     if server.has_power_management:
         return "Sidero manages its power"
-    if server.bound or server.in_use:
+    if server.has_server_binding or server.in_use:
         return "its Server is in use"
-    if server.clean or server.wiping:
+    if server.is_clean or server.is_wiping:
         return "Sidero's agent has already started on it"
-    if server.named_by:
-        return f"{server.named_by[0]} names it in serverRef, so Sidero may bind it at any time"
+    if server.referring_metal_machines:
+        return f"{server.referring_metal_machines[0]} names it in serverRef, so Sidero may bind it at any time"
     return ""
 
 
-def why_cluster_stopped(cluster: ClusterFacts) -> str:
+def cluster_stopped_reason(cluster: ClusterFacts) -> str:
     """Return how an operator has stopped all changes to the Cluster, or "" if nobody has."""
-    if cluster.hold is not None:
+    if cluster.hold_annotation is not None:
         return f"Cluster {cluster.name} is on hold"
     if cluster.paused:
         return f"Cluster {cluster.name} is paused"
@@ -116,17 +118,17 @@ def why_cluster_stopped(cluster: ClusterFacts) -> str:
     return ""
 
 
-def why_host_must_stay_up(poll: Poll, host: FreedHost, sidero_nodes: Collection[str] | None) -> str:
+def host_must_stay_up_reason(poll: Poll, host: FreedHost, sidero_nodes: Collection[str] | None) -> str:
     """Return why the host's network boot would fail, or would end this pod, or "" if neither.
 
     `sidero_nodes` are the Nodes on which Sidero serves network boots, or None if it has no Service in this cluster.
     """
-    if host.node and host.node == poll.parameters.node_name:
+    if host.node_name and host.node_name == poll.parameters.node_name:
         return "this run's pod is on it"
     if sidero_nodes is None:
         return ""  # Sidero cannot be checked, but it was running when it released the Server
 
-    other_sidero_nodes = set(sidero_nodes) - {host.node}
+    other_sidero_nodes = set(sidero_nodes) - {host.node_name}
     if not other_sidero_nodes:
         return "Sidero's controller is not ready on another Node, so the host would start its old installation"
     return ""
@@ -136,15 +138,17 @@ def etcd_peers(poll: Poll, host: FreedHost) -> list[TalosTarget]:
     """Return the machines to ask about etcd before this host is rebooted. There are none for a worker."""
     if host.scope is not Scope.CONTROL_PLANE:
         return []
-    peers = exclude_deleting(poll.snapshot.machines_of(Scope.CONTROL_PLANE))
+    peers = exclude_deleting(poll.snapshot.machines_in_scope(Scope.CONTROL_PLANE))
     return [
-        TalosTarget(uid=peer.uid, name=peer.name, node=peer.node, addresses=peer.addresses, control_plane=True)
+        TalosTarget(
+            uid=peer.uid, name=peer.name, node_name=peer.node_name, addresses=peer.addresses, is_control_plane=True
+        )
         for peer in peers
-        if peer.node
+        if peer.node_name
     ]
 
 
-def why_etcd_needs_host(answers: TalosAnswers) -> str:
+def etcd_needs_host_reason(answers: TalosAnswers) -> str:
     """Return why etcd may lose quorum without the host, or "" if the other machines have it among themselves.
 
     The provider deletes a Machine even if its member could not leave, so the host may still vote.
@@ -154,9 +158,9 @@ def why_etcd_needs_host(answers: TalosAnswers) -> str:
     for view in answers.etcd.values():
         if not isinstance(view, EtcdView):
             continue
-        voters = [member for member in view.members if not member.learner]
+        voters = [member for member in view.members if not member.is_learner]
         voter_count = max(voter_count, len(voters))
-        if view.leader and not view.learner and not view.errors:
+        if view.leader_id and not view.is_learner and not view.errors:
             healthy_ids.add(view.member_id)
 
     if not voter_count:

@@ -34,7 +34,7 @@ from guards.core.gate.machines.accounting import (
     find_pool_able_to_use,
     gate_of,
     is_permit_for,
-    machines_about_to_go,
+    machines_pending_removal,
 )
 from guards.core.gate.machines.attribution import has_permit
 from guards.core.gate.machines.order import exclude_deleting
@@ -61,7 +61,7 @@ def find_host_replacement(poll: Poll, host: FreedHost) -> Replacement | None:
     """Return the open replacement in which the host's Machine has left."""
     for record in open_replacements(poll):
         # If a MachineHealthCheck deletes the waiting successor, only the record's name still refers to this Machine.
-        if record.departed_at and host.machine in (record.departed, record.name):
+        if record.removal_started_at and host.machine_name in (record.removed_machine_name, record.name):
             return record
     return None
 
@@ -69,7 +69,7 @@ def find_host_replacement(poll: Poll, host: FreedHost) -> Replacement | None:
 def is_needed_for_successor(poll: Poll, host: FreedHost) -> bool:
     """Return whether a new Machine is to take the place of the one that has left this host."""
     record = find_host_replacement(poll, host)
-    return record is not None and not record.scale_down
+    return record is not None and not record.is_scale_down
 
 
 def can_read_servers(poll: Poll) -> bool:
@@ -89,7 +89,7 @@ def record_awaited_hosts(poll: Poll) -> RunState:
     The Machine's startup time counts from then, so that a long wait for a host does not make it look failed.
     """
     machines = {machine.name for machine in poll.snapshot.machines}
-    is_any_freed = any(host.machine not in machines for host in poll.run_state.freed_hosts.values())
+    is_any_freed = any(host.machine_name not in machines for host in poll.run_state.freed_hosts.values())
     if is_any_freed and can_read_servers(poll) and is_any_host_awaited(poll):
         return replace(poll.run_state, host_awaited_at=poll.snapshot.server_time)
     return poll.run_state
@@ -102,15 +102,15 @@ def with_departures(poll: Poll) -> Poll:
 
     hosts = dict(poll.run_state.freed_hosts)
     for machine in find_unavailable_machines(poll.snapshot):
-        if machine.server and is_departing(machine) and not _is_recorded(hosts, machine):
-            hosts[machine.server] = _new_host_entry(poll, machine)
+        if machine.server_name and is_departing(machine) and not _is_recorded(hosts, machine):
+            hosts[machine.server_name] = _new_host_entry(poll, machine)
     if not hosts:
         return poll
 
     hosts = without_permitted_peers(poll, _update_from_machines(poll, hosts))
     vacated = [host for host in hosts.values() if host.stage is not HostStage.IN_USE]
     for host in vacated[:-MAX_TRACKED_HOSTS]:  # forget the oldest
-        del hosts[host.server]
+        del hosts[host.server_name]
     return poll.with_run_state(freed_hosts=hosts)
 
 
@@ -120,15 +120,15 @@ def _update_from_machines(poll: Poll, hosts: Mapping[str, FreedHost]) -> dict[st
     `host.permitted` is None until the Machine begins to leave. It is decided once, at the first poll that sees this.
     """
     machines = {machine.name: machine for machine in poll.snapshot.machines}
-    occupied = {machine.server for machine in poll.snapshot.machines}
+    occupied = {machine.server_name for machine in poll.snapshot.machines}
     tracked = {}
     for server, host in hosts.items():
-        owner = machines.get(host.machine)
-        if host.permitted is None and (owner is None or is_departing(owner)):
-            host = replace(host, permitted=_left_with_a_permit(poll, host, owner))
+        owner = machines.get(host.machine_name)
+        if host.left_with_permit is None and (owner is None or is_departing(owner)):
+            host = replace(host, left_with_permit=_left_with_a_permit(poll, host, owner))
 
         if owner is not None:  # a maintenance annotation cannot stop a deletion, but still prevents the reboot
-            host = replace(host, marked=bool(owner.maintenance_marks))
+            host = replace(host, is_under_maintenance=bool(owner.maintenance_annotations))
         elif server in occupied:
             continue  # another Machine has the host now
         elif host.stage is HostStage.IN_USE:
@@ -149,7 +149,7 @@ def _left_with_a_permit(poll: Poll, host: FreedHost, machine: Machine | None) ->
     if record is None:
         return False
     if machine is None:
-        had_permit = record.name == host.machine and record.cause is Cause.PERMIT
+        had_permit = record.name == host.machine_name and record.cause is Cause.PERMIT
     else:
         had_permit = has_permit(poll, machine)
     return had_permit and not _left_after_revocation(poll, host, record, machine)
@@ -170,9 +170,9 @@ def _left_after_revocation(poll: Poll, host: FreedHost, record: Replacement, mac
     permits_lapsed = []
     for permit in gate_of(snapshot).permits:
         had_ended = permit.revoked_at is not None and left_at - permit.revoked_at >= REVOCATION_GRACE
-        if (permit.kind, permit.name) == (MACHINE, host.machine):
+        if (permit.kind, permit.name) == (MACHINE, host.machine_name):
             permits_lapsed.append(had_ended)
-        elif pool and any(is_permit_for(permit, machine_set) for machine_set in pool.sets):
+        elif pool and any(is_permit_for(permit, machine_set) for machine_set in pool.machine_sets):
             permits_lapsed.append(had_ended and _is_unused(permit, snapshot))
     return bool(permits_lapsed) and all(permits_lapsed)
 
@@ -191,14 +191,14 @@ def with_next_hosts(poll: Poll) -> Poll:
     """
     staying_names = {machine.name for machine in poll.snapshot.machines if not is_departing(machine)}
     recorded_hosts = poll.run_state.freed_hosts
-    hosts = {server: host for server, host in recorded_hosts.items() if host.machine not in staying_names}
+    hosts = {server: host for server, host in recorded_hosts.items() if host.machine_name not in staying_names}
     allowed = _allowed_machines(poll)
 
     for machine in _next_machines(poll, allowed):
-        if not machine.server or is_departing(machine):
+        if not machine.server_name or is_departing(machine):
             continue
         if _is_recorded(recorded_hosts, machine):
-            host = recorded_hosts[machine.server]
+            host = recorded_hosts[machine.server_name]
         else:
             host = _new_host_entry(poll, machine)
 
@@ -207,23 +207,23 @@ def with_next_hosts(poll: Poll) -> Poll:
         # then, so that the failure counts as a risk to the data.
         if machine in allowed:
             host = with_peers(poll, host)
-        hosts[machine.server] = host
+        hosts[machine.server_name] = host
     return poll.with_run_state(freed_hosts=hosts)
 
 
 def _next_machines(poll: Poll, allowed: list[Machine]) -> list[Machine]:
     next_machines = list(allowed)
     for pool in poll.snapshot.pools:
-        next_machines += machines_about_to_go(poll, pool)
+        next_machines += machines_pending_removal(poll, pool)
     return next_machines
 
 
 def _with_installation(poll: Poll, host: FreedHost, machine: Machine) -> FreedHost:
     """Return the host with the installation that has answered for its machine, if any."""
-    if answer := poll.snapshot.probed.installations.get(machine.name):
+    if answer := poll.snapshot.probe_results.installations.get(machine.name):
         # Move the address that has answered to the front.
         addresses = tuple(dict.fromkeys((answer.address, *host.addresses)))
-        host = replace(host, installation=answer.id, addresses=addresses)
+        host = replace(host, installation_id=answer.node_identity, addresses=addresses)
     return host
 
 
@@ -231,7 +231,7 @@ def _allowed_machines(poll: Poll) -> list[Machine]:
     """Return the machines whose removal the gate's plan allows at this poll."""
     machines: list[Machine] = []
     for turn in plan(poll):
-        for removal in turn.allowed:
+        for removal in turn.allowed_removals:
             machines += removal.machines
     return machines
 
@@ -239,30 +239,30 @@ def _allowed_machines(poll: Poll) -> list[Machine]:
 def with_servers(poll: Poll, servers: Mapping[str, ServerState]) -> Poll:
     """Return the poll with each vacated host advanced or forgotten, according to the state of its Sidero Server."""
     hosts = dict(poll.run_state.freed_hosts)
-    progress = dict(poll.run_state.progress)
+    progress = dict(poll.run_state.last_progress_by_scope)
     for host in vacated_hosts(poll):
-        server = servers.get(host.server)
+        server = servers.get(host.server_name)
         if server is None or not server.accepted or server.has_power_management:
-            del hosts[host.server]  # an operator has withdrawn it, or Sidero reboots it
-        elif server.clean or server.bound:
-            del hosts[host.server]
-            progress[host.scope] = Progress(poll.now, f"Server {host.server} is clean or bound again")
-        elif server.wiping and host.stage is not HostStage.WIPING:
-            hosts[host.server] = _advance_to_stage(poll, host, HostStage.WIPING)
-            progress[host.scope] = Progress(poll.now, f"the wipe of Server {host.server} began")
+            del hosts[host.server_name]  # an operator has withdrawn it, or Sidero reboots it
+        elif server.is_clean or server.has_server_binding:
+            del hosts[host.server_name]
+            progress[host.scope] = Progress(poll.now, f"Server {host.server_name} is clean or bound again")
+        elif server.is_wiping and host.stage is not HostStage.WIPING:
+            hosts[host.server_name] = _advance_to_stage(poll, host, HostStage.WIPING)
+            progress[host.scope] = Progress(poll.now, f"the wipe of Server {host.server_name} began")
         elif host.stage is HostStage.LEFT and server.in_use:
-            hosts[host.server] = replace(host, obstacle="Sidero still reports it as in use")
+            hosts[host.server_name] = replace(host, reboot_blocked_reason="Sidero still reports it as in use")
         elif host.stage is HostStage.LEFT:
-            hosts[host.server] = _advance_to_stage(poll, host, HostStage.RELEASED)
-    return poll.with_run_state(freed_hosts=hosts, progress=progress)
+            hosts[host.server_name] = _advance_to_stage(poll, host, HostStage.RELEASED)
+    return poll.with_run_state(freed_hosts=hosts, last_progress_by_scope=progress)
 
 
 def with_host(poll: Poll, host: FreedHost) -> Poll:
-    return poll.with_run_state(freed_hosts={**poll.run_state.freed_hosts, host.server: host})
+    return poll.with_run_state(freed_hosts={**poll.run_state.freed_hosts, host.server_name: host})
 
 
 def _is_recorded(hosts: Mapping[str, FreedHost], machine: Machine) -> bool:
-    return machine.server in hosts and hosts[machine.server].machine == machine.name
+    return machine.server_name in hosts and hosts[machine.server_name].machine_name == machine.name
 
 
 def _new_host_entry(poll: Poll, machine: Machine) -> FreedHost:
@@ -273,16 +273,16 @@ def _new_host_entry(poll: Poll, machine: Machine) -> FreedHost:
         if other is not machine:
             shared.update(other.addresses)
     return FreedHost(
-        server=machine.server,
-        machine=machine.name,
-        node=machine.node,
+        server_name=machine.server_name,
+        machine_name=machine.name,
+        node_name=machine.node_name,
         scope=machine.scope,
         addresses=tuple(sorted(machine.addresses, key=lambda address: address in shared)),
         stage=HostStage.IN_USE,
-        since=poll.snapshot.server_time,
+        stage_since=poll.snapshot.server_time,
     )
 
 
 def _advance_to_stage(poll: Poll, host: FreedHost, stage: HostStage) -> FreedHost:
     """Return the host moved to this stage."""
-    return replace(host, stage=stage, since=poll.snapshot.server_time, obstacle="")
+    return replace(host, stage=stage, stage_since=poll.snapshot.server_time, reboot_blocked_reason="")

@@ -19,7 +19,7 @@ from dataclasses import dataclass
 from itertools import combinations
 
 from guards.core.model import Machine, Pool, Ready
-from guards.core.outcomes import Outcome, Status
+from guards.core.outcomes import PreconditionOutcome, Status
 from guards.shared.labels import Selector
 from guards.shared.remedies import Remedy, in_workload_cluster, inspection_remedy, safe_remedy
 
@@ -35,22 +35,22 @@ class DisruptionBudget:
     name: str
     selector: Selector | None
     """The label selector of the PodDisruptionBudget. None if it has no selector, and so matches no pods."""
-    counts_pods: bool
+    has_absolute_min_available: bool
     """Whether `minAvailable` is an absolute number.
 
     Kubernetes then computes `status.expectedPods` from the existing pods, and not from their controllers' replica
     counts.
     """
-    evicts_unhealthy: bool
+    always_evicts_unhealthy: bool
     """`unhealthyPodEvictionPolicy` is AlwaysAllow."""
-    observed: bool
+    is_status_current: bool
     """Whether the PodDisruptionBudget's status reflects its current spec (`observedGeneration` is up to date)."""
     sync_failed: bool
-    expected: int
+    expected_pods: int
     """`status.expectedPods`."""
-    desired: int
+    desired_healthy: int
     """`status.desiredHealthy`."""
-    allowed: int
+    disruptions_allowed: int
     """`status.disruptionsAllowed`."""
 
     def selects(self, pod: "Pod") -> bool:
@@ -65,13 +65,13 @@ class Pod:
     """The properties of a pod that decide whether a drain can evict it."""
 
     namespace: str
-    node: str
+    node_name: str
     labels: Mapping[str, str]
     phase: str
-    ready: bool
-    terminating: bool
-    mirror: bool
-    controller: str
+    is_ready: bool
+    is_terminating: bool
+    is_mirror_pod: bool
+    controller_kind: str
     """The kind of its controller; empty if it has none."""
 
 
@@ -79,10 +79,10 @@ class Pod:
 class DrainObstacle:
     """A PodDisruptionBudget that blocks a pod's eviction no matter how long the drain waits."""
 
-    budget: str
+    budget_name: str
     status: Status
     cause: str
-    fix: Remedy
+    remedy: Remedy
 
 
 class _PodIndex:
@@ -104,9 +104,9 @@ class _PodIndex:
 
     def find_candidates(self, budget: DisruptionBudget) -> list[Pod]:
         """Return the pods that the budget may select: those with its rarest label, or else its whole namespace."""
-        if not budget.selector or not budget.selector.labels:
+        if not budget.selector or not budget.selector.match_labels:
             return self._by_namespace.get(budget.namespace, [])
-        labels = budget.selector.labels
+        labels = budget.selector.match_labels
         pods_per_label = [self.find_by_label(budget.namespace, label, value) for label, value in labels.items()]
         return min(pods_per_label, key=len)
 
@@ -153,7 +153,7 @@ def find_drain_obstacles(budgets: Sequence[DisruptionBudget], pods: Sequence[Pod
             continue
         budget, *overlapping = pod_budgets.values()
         if obstacle := _eviction_obstacle(pod, budget, overlapping, refusals[str(budget)]):
-            blocked_nodes.setdefault(obstacle, set()).add(pod.node)
+            blocked_nodes.setdefault(obstacle, set()).add(pod.node_name)
     return blocked_nodes
 
 
@@ -162,7 +162,7 @@ def _eviction_obstacle(
 ) -> DrainObstacle | None:
     if overlapping:
         return _overlap_obstacle(budget, overlapping[0])
-    if budget.evicts_unhealthy and not pod.ready:
+    if budget.always_evicts_unhealthy and not pod.is_ready:
         return None
     return refusal
 
@@ -170,31 +170,31 @@ def _eviction_obstacle(
 def _overlap_obstacle(budget: DisruptionBudget, other: DisruptionBudget) -> DrainObstacle:
     cause = f"selects a pod that {other} selects too, and the Eviction API refuses such a pod"
     fix = safe_remedy(f"delete {budget} or {other}, or narrow its selector")
-    return DrainObstacle(str(budget), Status.FAILED, cause=cause, fix=fix)
+    return DrainObstacle(str(budget), Status.FAILED, cause=cause, remedy=fix)
 
 
 def budget_outcomes(
     pool: Pool, drained: Sequence[Machine], blocked_nodes: Mapping[DrainObstacle, set[str]]
-) -> Iterator[Outcome]:
+) -> Iterator[PreconditionOutcome]:
     """Yield an unmet precondition for machines that cannot be drained because of a PodDisruptionBudget.
 
     For each problem with a PodDisruptionBudget, report the first Ready machine that it blocks, and every blocked
     machine that is not Ready.
     """
-    for obstacle in sorted(blocked_nodes, key=lambda obstacle: (obstacle.budget, obstacle.cause)):
-        blocked = [machine for machine in drained if machine.node in blocked_nodes[obstacle]]
-        ready = [machine for machine in blocked if machine.ready is Ready.TRUE]
-        not_ready = [machine for machine in blocked if machine.ready is not Ready.TRUE]
+    for obstacle in sorted(blocked_nodes, key=lambda obstacle: (obstacle.budget_name, obstacle.cause)):
+        blocked = [machine for machine in drained if machine.node_name in blocked_nodes[obstacle]]
+        ready = [machine for machine in blocked if machine.ready_status is Ready.TRUE]
+        not_ready = [machine for machine in blocked if machine.ready_status is not Ready.TRUE]
         for machine in ready[:1] + not_ready:
-            text = f"PodDisruptionBudget {obstacle.budget} {obstacle.cause}, so Node {machine.node} cannot be drained"
-            yield Outcome(
+            text = f"PodDisruptionBudget {obstacle.budget_name} {obstacle.cause}, so Node {machine.node_name} cannot be drained"
+            yield PreconditionOutcome(
                 "disruption-budget",
                 obstacle.status,
-                pool=pool.reference,
-                name=obstacle.budget,
-                text=text,
-                machine=machine.name,
-                remedies=(obstacle.fix,),
+                pool_reference=pool.reference,
+                object_name=obstacle.budget_name,
+                message=text,
+                machine_name=machine.name,
+                remedies=(obstacle.remedy,),
             )
 
 
@@ -205,14 +205,14 @@ def _is_subject_to_budgets(pod: Pod) -> bool:
     """
     behavior = pod.labels.get(DRAIN_LABEL, "").lower()
     opts_out = behavior in ("skip", "wait-completed", "waitcompleted")
-    if pod.mirror or pod.controller == "DaemonSet" or opts_out:
+    if pod.is_mirror_pod or pod.controller_kind == "DaemonSet" or opts_out:
         return False  # Cluster API does not evict it
     is_inactive = pod.phase == "Pending" or pod.phase in _FINISHED_PHASES
-    return not (pod.terminating or is_inactive)
+    return not (pod.is_terminating or is_inactive)
 
 
 def _allows_eviction_now(budget: DisruptionBudget) -> bool:
-    return budget.observed and budget.allowed > 0
+    return budget.is_status_current and budget.disruptions_allowed > 0
 
 
 def _find_permanent_refusal(
@@ -229,29 +229,29 @@ def _find_permanent_refusal(
         return None
     if budget.sync_failed:  # the controller then leaves observedGeneration as it was
         cause = "cannot be computed by its controller (SyncFailed)"
-        return DrainObstacle(name, Status.FAILED, cause=cause, fix=describe)
-    if not budget.observed:
-        return DrainObstacle(name, Status.UNKNOWN, cause="has no status for its current spec yet", fix=describe)
-    if not budget.expected:
+        return DrainObstacle(name, Status.FAILED, cause=cause, remedy=describe)
+    if not budget.is_status_current:
+        return DrainObstacle(name, Status.UNKNOWN, cause="has no status for its current spec yet", remedy=describe)
+    if not budget.expected_pods:
         fix = safe_remedy(f"set minAvailable of {name} to a number")
-        return DrainObstacle(name, Status.FAILED, cause="expects no pods and allows no eviction", fix=fix)
+        return DrainObstacle(name, Status.FAILED, cause="expects no pods and allows no eviction", remedy=fix)
 
     alive = [pod for pod in selected if pod.phase not in _FINISHED_PHASES]
-    unmanaged = sum(not pod.controller for pod in alive)  # replica counts do not include these
-    max_healthy = len(alive) if budget.counts_pods else budget.expected + unmanaged
-    if max_healthy > budget.desired:
+    unmanaged = sum(not pod.controller_kind for pod in alive)  # replica counts do not include these
+    max_healthy = len(alive) if budget.has_absolute_min_available else budget.expected_pods + unmanaged
+    if max_healthy > budget.desired_healthy:
         return None
 
-    cause = f"requires {budget.desired} of {max_healthy} pods to stay healthy"
+    cause = f"requires {budget.desired_healthy} of {max_healthy} pods to stay healthy"
     advice = _advice_for_managed_budget(budget, alive, index)
     if not advice:
         advice = f"add a replica, or relax the budget {name}"
-    return DrainObstacle(name, Status.FAILED, cause=cause, fix=safe_remedy(advice))
+    return DrainObstacle(name, Status.FAILED, cause=cause, remedy=safe_remedy(advice))
 
 
 def _advice_for_managed_budget(budget: DisruptionBudget, selected: Sequence[Pod], index: _PodIndex) -> str:
     """Return the advice for a budget that Longhorn or CloudNativePG manages. Empty for any other."""
-    owners = {pod.controller for pod in selected}
+    owners = {pod.controller_kind for pod in selected}
     waiver = f"disruption-budget/{budget.namespace}"
     if owners == {"InstanceManager"}:
         return (
@@ -261,7 +261,7 @@ def _advice_for_managed_budget(budget: DisruptionBudget, selected: Sequence[Pod]
     if owners == {"Cluster"} and budget.name.endswith("-primary"):
         database = budget.name.removesuffix("-primary")
         instances = index.find_by_label(budget.namespace, "cnpg.io/cluster", database)
-        if sum(pod.controller == "Cluster" for pod in instances) < 2:
+        if sum(pod.controller_kind == "Cluster" for pod in instances) < 2:
             return (
                 f"raise spec.instances of PostgreSQL Cluster {budget.namespace}/{database} to 2, so that it can switch "
                 "over, or accept an outage and set its spec.enablePDB to false"

@@ -27,7 +27,7 @@ class HostProblem:
     """Whether the problem keeps the host's Machine from finishing deletion, so that a spare host would not help."""
     skips_wipe: bool = False
     """Whether the successor would get this very host with the old installation on it, so that no spare would help."""
-    uncertain: bool = False
+    is_inconclusive: bool = False
     """Whether the problem is only a missing answer, which may come at the next attempt."""
 
 
@@ -38,11 +38,11 @@ class Host:
     kind: str
     name: str
     state: HostState
-    machine: str = ""
+    machine_name: str = ""
     """The name of the Machine that uses this host. Empty unless that Machine is in the Cluster's namespace."""
-    power: HostProblem | None = None
+    power_problem: HostProblem | None = None
     """The reason why the host cannot be power-cycled. None if no problem is known."""
-    needs_reboot: bool = False
+    needs_reboot_to_wipe: bool = False
     """Whether the provider has no power management for the host, and wipes it at its next reboot."""
     addresses: tuple[str, ...] = ()
 
@@ -54,11 +54,11 @@ class Host:
 class HostClaim:
     """A machine, in any cluster, that is waiting for a bare-metal host."""
 
-    name: str
+    description: str
     """The waiting machine's description for messages. Empty if it is never reported as a competitor."""
-    hosts: frozenset[str]
+    candidate_host_names: frozenset[str]
     """The names of the hosts that this machine could use once they are free, excluding those reserved for others."""
-    machine: str = ""
+    machine_name: str = ""
     """The name of the Machine that is waiting for a host. Empty if it is not in the Cluster's namespace."""
 
 
@@ -66,12 +66,12 @@ class HostClaim:
 class TemplateMatch:
     """The result of matching a pool's infrastructure template against the bare-metal hosts."""
 
-    misfits: Mapping[str, HostProblem] = field(default_factory=dict)
+    problems_by_host: Mapping[str, HostProblem] = field(default_factory=dict)
     """Maps the name of each host that does not fit the pool's new machines to the reason.
 
     Such a host is unusable even if it is free.
     """
-    unknown: str = ""
+    match_error: str = ""
     """The reason why the template could not be matched against the hosts. Empty if it could."""
 
 
@@ -80,8 +80,8 @@ class Inventory:
     """Every host of one provider that the Cluster could use."""
 
     hosts: tuple[Host, ...]
-    waiting: tuple[HostClaim, ...]
-    templates: Mapping[str, TemplateMatch]
+    pending_claims: tuple[HostClaim, ...]
+    template_matches: Mapping[str, TemplateMatch]
     """The hosts that each pool's infrastructure template cannot use, keyed by the pool's `Kind name`.
 
     Only this provider's pools that have machines to replace are included.

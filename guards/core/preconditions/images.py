@@ -53,23 +53,23 @@ class ImageProblem:
 class Image:
     """A file or a container image that a new machine needs."""
 
-    label: str
+    display_name: str
     """The image's URL or reference for messages, without credentials or query string."""
     sources: tuple[str | ImageProblem, ...]
     """The URLs from which a machine tries to pull the image, in order.
 
     A URL that cannot be checked is replaced by an `ImageProblem` that gives the reason.
     """
-    in_registry: bool = False
-    checksum_for: str = ""
+    is_in_registry: bool = False
+    checksummed_file_name: str = ""
     """For a checksum file, the name of the file whose checksum it must have."""
-    implied: bool = False
+    is_access_optional: bool = False
     """Whether the run's pods need no access to this image, as for the kubelet image in its default registry."""
 
     @property
-    def name(self) -> str:
+    def waiver_name(self) -> str:
         """Return the NAME of this image in a waiver `RULE/NAME`."""
-        without_scheme = self.label.rpartition("://")[2]
+        without_scheme = self.display_name.rpartition("://")[2]
         name = re.sub(r"[^-A-Za-z0-9._/]", "-", without_scheme)
         return name[:_MAX_WAIVER_NAME_CHARS]
 
@@ -155,7 +155,7 @@ def image_from_reference(reference: str, mirrors: Mapping[str, Mirror], private:
             sources.append(ImageProblem(Status.SKIPPED, f"{parse_url_host(url)} needs credentials or TLS settings"))
         else:
             sources.append(check_source_url(url))
-    return Image(reference, tuple(sources), in_registry=True)
+    return Image(reference, tuple(sources), is_in_registry=True)
 
 
 def _list_manifest_urls(registry: str, path: str, mirrors: Mapping[str, Mirror]) -> list[str]:

@@ -15,9 +15,9 @@ from dataclasses import dataclass
 from datetime import UTC, datetime
 
 from guards.core.evidence import FailedQuery, TalosAnswer, TalosAnswers, TalosTarget
-from guards.core.lease_state import LeaseState, find_budgeted_actions, find_unconfirmed_action
+from guards.core.lease_state import LeaseState, find_budgeted_remediations, find_unconfirmed_remediation
 from guards.core.model import Machine, Ready, Snapshot
-from guards.core.poll import Poll, is_hidden, timestamp_age
+from guards.core.poll import Poll, is_state_unknown, timestamp_age
 from guards.core.remediation.case import RemediationCase, required_healthy_scopes
 from guards.core.remediation.ladder import EscalationStep, choose_escalation_step
 from guards.core.remediation.objections import find_action_objections
@@ -36,7 +36,7 @@ class RemediationOrder:
 
     step: EscalationStep
     machine: Machine
-    why: str
+    evidence: str
     """A one-line summary of the evidence that justifies the reboot or delete (invariant `named-evidence`)."""
 
 
@@ -46,7 +46,7 @@ class RemediationAdvice:
 
     order: RemediationOrder | None = None
     findings: tuple[Finding, ...] = ()
-    exhausted: bool = False
+    is_exhausted: bool = False
     """Whether the run has no reboot or delete left that could help. The run then ends and reports `findings`."""
 
 
@@ -55,28 +55,28 @@ NO_ADVICE = RemediationAdvice()
 
 def find_down_machines(snapshot: Snapshot, scope: Scope) -> tuple[Machine, ...]:
     """Return the scope's machines that are confirmed not Ready and are neither deleting nor updating."""
-    return tuple(machine for machine in snapshot.machines_of(scope) if _is_unexpectedly_down(machine))
+    return tuple(machine for machine in snapshot.machines_in_scope(scope) if _is_unexpectedly_down(machine))
 
 
 def _is_unexpectedly_down(machine: Machine) -> bool:
-    if machine.deleting_since is not None or machine.updating:
+    if machine.deleting_since is not None or machine.in_place_update_message:
         return False  # it is expected to be down
-    return machine.ready is not Ready.TRUE and not is_hidden(machine)
+    return machine.ready_status is not Ready.TRUE and not is_state_unknown(machine)
 
 
 def list_talos_targets(poll: Poll, scope: Scope) -> tuple[TalosTarget, ...]:
     """Return the machines whose Talos API must be queried before a remediation action in `scope`."""
     to_query = []
     for peer_scope in required_healthy_scopes(poll, scope):
-        for machine in poll.snapshot.machines_of(peer_scope):
+        for machine in poll.snapshot.machines_in_scope(peer_scope):
             is_control_plane = machine.scope is Scope.CONTROL_PLANE
             to_query.append(
                 TalosTarget(
                     uid=machine.uid,
                     name=machine.name,
-                    node=machine.node,
+                    node_name=machine.node_name,
                     addresses=machine.addresses,
-                    control_plane=is_control_plane,
+                    is_control_plane=is_control_plane,
                 )
             )
     return tuple(to_query)
@@ -91,12 +91,12 @@ def stuck_since(machine: Machine, poll: Poll, lease_state: LeaseState) -> dateti
     The Ready condition reveals a machine that recovered and failed again between two polls. If the condition has no
     timestamp, the current time is used.
     """
-    progressed_at = poll.run_state.milestones[machine.uid].at
+    progressed_at = poll.run_state.milestones[machine.uid].reached_at
     seen_down_at = poll.run_state.down_since[machine.uid]
     ready_since = machine.ready_since or poll.snapshot.server_time
     ready_changed_at = poll.now - timestamp_age(ready_since, poll)  # by the pod's clock, like the other times
-    actions = [record for record in lease_state.acts if record.uid == machine.uid]
-    remediated_at = [record.at for record in actions if not record.is_refused_reboot]
+    actions = [record for record in lease_state.remediations if record.machine_uid == machine.uid]
+    remediated_at = [record.recorded_at for record in actions if not record.is_refused_reboot]
     return max(progressed_at, seen_down_at, ready_changed_at, *remediated_at)
 
 
@@ -121,7 +121,7 @@ def decide_remediation(poll: Poll, lease_state: LeaseState, scope: Scope, answer
     4. A safety rule objects, or the budget is used up while the machine boots: wait.
     5. Otherwise, order the action.
     """
-    pending = find_unconfirmed_action(lease_state)
+    pending = find_unconfirmed_remediation(lease_state)
     if pending is not None:
         return RemediationAdvice(findings=(Finding("act", f"{pending}: waiting for confirmation"),))
     stuck = find_stuck_machine(poll, lease_state, scope)
@@ -129,17 +129,17 @@ def decide_remediation(poll: Poll, lease_state: LeaseState, scope: Scope, answer
         return NO_ADVICE
 
     # A machine that was down before the run started does not end the run while the other machines are being replaced.
-    is_tolerated = stuck.uid in poll.run_state.down_before and _makes_progress(poll, scope)
+    is_tolerated = stuck.uid in poll.run_state.initially_down_uids and _makes_progress(poll, scope)
     next_action = choose_escalation_step(stuck, poll, lease_state, answers)
     if isinstance(next_action, Finding):
         findings = _explain_inaction(stuck, poll, lease_state, [next_action])
-        return RemediationAdvice(findings=findings, exhausted=not is_tolerated)
+        return RemediationAdvice(findings=findings, is_exhausted=not is_tolerated)
 
     case = RemediationCase(stuck, next_action, poll, lease_state, answers)
     over_budget = list(_check_remediation_budget(poll, lease_state))
     if over_budget and not may_still_be_booting(case):
         findings = _explain_inaction(stuck, poll, lease_state, over_budget)
-        return RemediationAdvice(findings=findings, exhausted=not is_tolerated)
+        return RemediationAdvice(findings=findings, is_exhausted=not is_tolerated)
 
     reasons_to_wait = list(find_action_objections(case)) or over_budget
     if reasons_to_wait:
@@ -152,12 +152,12 @@ def _makes_progress(poll: Poll, scope: Scope) -> bool:
 
     One stuck machine need not stop a rollout: if the budget allows two to be down, the others can still be replaced.
     """
-    return poll.now - poll.run_state.progress[scope].at < poll.parameters.stuck_after
+    return poll.now - poll.run_state.last_progress_by_scope[scope].at < poll.parameters.stuck_after
 
 
 def _check_remediation_budget(poll: Poll, lease_state: LeaseState) -> Iterator[Finding]:
     """Yield a finding if `maxRemediations` is used up."""
-    done = find_budgeted_actions(lease_state, poll.snapshot)
+    done = find_budgeted_remediations(lease_state, poll.snapshot)
     allowed = poll.parameters.max_remediations
     if len(done) >= allowed:
         latest = "; ".join(str(record) for record in done[-_MAX_ACTIONS_IN_MESSAGE:])
@@ -177,7 +177,7 @@ def _explain_inaction(
 
 def _last_milestone(machine: Machine, poll: Poll) -> str:
     """Return the name of the latest milestone that the machine has reached in its lifecycle."""
-    return str(poll.run_state.milestones[machine.uid].rank)
+    return str(poll.run_state.milestones[machine.uid].stage)
 
 
 def describe_evidence(case: RemediationCase) -> str:
@@ -190,9 +190,9 @@ def describe_evidence(case: RemediationCase) -> str:
     poll = case.poll
 
     facts = []
-    if case.step.reason:
-        facts.append(case.step.reason)
-    if case.deletion and case.deletion.endless_drain:
+    if case.step.delete_reason:
+        facts.append(case.step.delete_reason)
+    if case.deletion_forecast and case.deletion_forecast.drain_can_block_forever:
         facts.append("its drain has no timeout (nodeDrainTimeoutSeconds)")
 
     stuck_for = format_duration(poll.now - stuck_since(machine, poll, case.lease_state))
@@ -204,17 +204,21 @@ def describe_evidence(case: RemediationCase) -> str:
 
 
 def _describe_talos_status(case: RemediationCase) -> str:
-    if not isinstance(case.answer, TalosAnswer):
+    if not isinstance(case.target_answer, TalosAnswer):
         return "no answer"
-    booted_at = datetime.fromtimestamp(case.answer.boot_time, UTC)
-    return f"stage {case.answer.stage}, booted at {booted_at:%Y-%m-%d %H:%M:%S} UTC"
+    booted_at = datetime.fromtimestamp(case.target_answer.boot_time, UTC)
+    return f"stage {case.target_answer.stage}, booted at {booted_at:%Y-%m-%d %H:%M:%S} UTC"
 
 
 def _describe_peers(case: RemediationCase) -> str:
     """Say how many other machines and etcd members have answered."""
     stuck_uid = case.machine.uid
-    peers = sum(isinstance(answer, TalosAnswer) for uid, answer in case.answers.machines.items() if uid != stuck_uid)
-    members = sum(not isinstance(view, FailedQuery) for uid, view in case.answers.etcd.items() if uid != stuck_uid)
+    peers = sum(
+        isinstance(answer, TalosAnswer) for uid, answer in case.talos_answers.machines.items() if uid != stuck_uid
+    )
+    members = sum(
+        not isinstance(view, FailedQuery) for uid, view in case.talos_answers.etcd.items() if uid != stuck_uid
+    )
     status = f"{peers} others available and answering"
     if members:
         status += f", etcd confirmed by {members} members"

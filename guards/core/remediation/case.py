@@ -9,7 +9,7 @@ from guards.core.model import Machine
 from guards.core.poll import Poll
 from guards.core.remediation.ladder import EscalationStep
 from guards.parameters import BudgetScope, Scope
-from guards.shared.values import Deletion
+from guards.shared.values import MachineDeletion
 
 
 @dataclass(frozen=True)  # no slots=True: it has a cached property
@@ -20,15 +20,15 @@ class RemediationCase:
     step: EscalationStep
     poll: Poll
     lease_state: LeaseState
-    answers: TalosAnswers
+    talos_answers: TalosAnswers
 
     @property
-    def answer(self) -> TalosAnswer | FailedQuery | None:
+    def target_answer(self) -> TalosAnswer | FailedQuery | None:
         """Return the stuck machine's Talos API response. None if it was not queried."""
-        return self.answers.machines.get(self.machine.uid)
+        return self.talos_answers.machines.get(self.machine.uid)
 
     @property
-    def deletion(self) -> Deletion | None:
+    def deletion_forecast(self) -> MachineDeletion | None:
         """Return a prediction of whether this machine and its etcd member can be removed safely.
 
         None if the proposed action is a reboot, or if the control-plane provider does not remove etcd members in a
@@ -38,7 +38,7 @@ class RemediationCase:
             return None
         for pool in self.poll.snapshot.pools:
             for deletion in pool.deletions:
-                if deletion.machine == self.machine.name:
+                if deletion.machine_name == self.machine.name:
                     return deletion
         return None
 
@@ -47,7 +47,7 @@ class RemediationCase:
         """Return the other machines that must be healthy before the action, including those that are deleting."""
         machines: list[Machine] = []
         for scope in self._scopes:
-            machines += self.poll.snapshot.machines_of(scope)
+            machines += self.poll.snapshot.machines_in_scope(scope)
         return tuple(machine for machine in machines if machine.uid != self.machine.uid)
 
     @property

@@ -12,7 +12,7 @@ MIN_VALIDITY = timedelta(minutes=10)
 """The minimum remaining validity of a credential, so that it is refused up front and cannot expire mid-action."""
 
 
-def why_credential_unusable(credential: Credential, now: datetime, parameters: Parameters) -> str | None:
+def unusable_credential_reason(credential: Credential, now: datetime, parameters: Parameters) -> str | None:
     """Return why the credential must not be used and how to fix that, or None if it is usable."""
     roles = ", ".join(credential.roles) or "no role"
     issue_command = f"talosctl config new --roles {OPERATOR_ROLE}"

@@ -20,7 +20,7 @@ _ACTION_LIMIT_PERIOD = timedelta(hours=24)
 """The period to which `maxRemediations` applies."""
 
 
-class Violated(AssertionError):
+class InvariantViolated(AssertionError):
     """Raised when an action would violate a safety invariant. The message names the invariants and the action."""
 
 
@@ -35,7 +35,9 @@ def assert_action_is_safe(order: RemediationOrder, poll: Poll, answers: TalosAns
         *_check_order(order, poll, answers),
     ]
     if violated:
-        raise Violated(f"{order.step.action} of Machine {order.machine.name} would violate {'; '.join(violated)}")
+        raise InvariantViolated(
+            f"{order.step.action} of Machine {order.machine.name} would violate {'; '.join(violated)}"
+        )
 
 
 def is_evidence_too_old(snapshot: Snapshot, answers: TalosAnswers, now: datetime, server_ahead: timedelta) -> bool:
@@ -46,7 +48,7 @@ def is_evidence_too_old(snapshot: Snapshot, answers: TalosAnswers, now: datetime
     """
     oldest = min(snapshot.taken_at, answers.begun_at)
     age_on_the_pod = now - oldest
-    age_on_the_server = (now + server_ahead) - (oldest + snapshot.server_ahead)
+    age_on_the_server = (now + server_ahead) - (oldest + snapshot.server_clock_offset)
     return max(age_on_the_pod, age_on_the_server) > MAX_EVIDENCE_AGE
 
 
@@ -73,18 +75,22 @@ def _check_recorded_actions(order: RemediationOrder, poll: Poll, lease_state: Le
     """Yield the invariants that the reboots and deletes in the Lease violate. They include the planned action."""
     planned = (order.machine.uid, order.step.action)
     actions = []
-    for record in lease_state.acts:
+    for record in lease_state.remediations:
         if record.action is Action.REBOOT and record.state is ActionState.REFUSED:
             continue  # it has done nothing to the machine
         actions.append(record)
 
-    recent = [record for record in actions if poll.snapshot.taken_at - record.at < _ACTION_LIMIT_PERIOD]
+    recent = [record for record in actions if poll.snapshot.taken_at - record.recorded_at < _ACTION_LIMIT_PERIOD]
     if len(recent) > poll.parameters.max_remediations:
         yield "action-limit (more actions than maxRemediations)"
-    if sum((record.uid, record.action) == planned for record in actions) != 1:
+    if sum((record.machine_uid, record.action) == planned for record in actions) != 1:
         yield "once-only (not exactly one action of this kind on this Machine)"
 
-    intended = [(record.uid, record.action) for record in lease_state.acts if record.state is ActionState.INTENDED]
+    intended = [
+        (record.machine_uid, record.action)
+        for record in lease_state.remediations
+        if record.state is ActionState.INTENDED
+    ]
     if intended != [planned]:
         yield "recorded-intent (no recorded intent, or more than this one)"
 
@@ -102,21 +108,21 @@ def _check_order(order: RemediationOrder, poll: Poll, answers: TalosAnswers) -> 
         yield "allowed-action (remediate is reboot)"
     if _may_host_this_pod(machine, poll, answers):
         yield "own-node (the node this runs on)"
-    if not order.why:
+    if not order.evidence:
         yield "named-evidence (no evidence named)"
 
 
 def _is_confirmed_available(machine: Machine, answers: TalosAnswers) -> bool:
     """Return whether both Cluster API and the machine's own Talos API show that it is up."""
-    if machine.ready is not Ready.TRUE or machine.stale or machine.unread:
+    if machine.ready_status is not Ready.TRUE or machine.is_status_stale or machine.has_only_legacy_conditions:
         return False
-    if machine.deleting_since is not None or machine.updating:
+    if machine.deleting_since is not None or machine.in_place_update_message:
         return False
-    if machine.unmet or machine.foreign:
+    if machine.unmet_condition_messages or machine.orphan_reason:
         return False  # it fails one of `requiredConditions`, or belongs to no pool
 
     # A worker must also have been Ready for `minReadySeconds`.
-    if machine.scope is not Scope.CONTROL_PLANE and machine.available is not Ready.TRUE:
+    if machine.scope is not Scope.CONTROL_PLANE and machine.available_status is not Ready.TRUE:
         return False
     answer = answers.machines.get(machine.uid)
     return isinstance(answer, TalosAnswer) and answer.stage in ("booting", "running")
@@ -135,7 +141,7 @@ def _have_quorum(peers: list[Machine], answers: TalosAnswers) -> bool:
     voters = set()
     for view in views:
         for member in view.members:
-            if member.learner:
+            if member.is_learner:
                 return False  # the membership is changing
             voters.add(member.id)
 
@@ -148,14 +154,14 @@ def _have_quorum(peers: list[Machine], answers: TalosAnswers) -> bool:
 def _is_unsafe_to_delete(machine: Machine, snapshot: Snapshot) -> bool:
     for pool in snapshot.pools:
         for deletion in pool.deletions:
-            if deletion.machine == machine.name and deletion.unsafe_reason:
+            if deletion.machine_name == machine.name and deletion.unsafe_reason:
                 return True
     return False
 
 
 def _is_in_acting_scope(machine: Machine, poll: Poll) -> bool:
     """Return whether the machine belongs to a pool of this run's Cluster, and is neither paused nor deleting."""
-    if machine.foreign or machine.paused or machine.deleting_since:
+    if machine.orphan_reason or machine.paused or machine.deleting_since:
         return False
     return poll.snapshot.cluster.uid == poll.run_state.cluster_uid  # another Cluster may have taken the name
 
@@ -165,9 +171,9 @@ def _is_confirmed_down(machine: Machine, answers: TalosAnswers) -> bool:
     answer = answers.machines.get(machine.uid)
     if isinstance(answer, TalosAnswer) and answer.ready:
         return False  # Talos contradicts Cluster API
-    if machine.stale or machine.unread:
+    if machine.is_status_stale or machine.has_only_legacy_conditions:
         return False
-    return machine.ready is not Ready.TRUE and not machine.updating
+    return machine.ready_status is not Ready.TRUE and not machine.in_place_update_message
 
 
 def _may_host_this_pod(machine: Machine, poll: Poll, answers: TalosAnswers) -> bool:
@@ -177,4 +183,4 @@ def _may_host_this_pod(machine: Machine, poll: Poll, answers: TalosAnswers) -> b
     answer = answers.machines.get(machine.uid)
     if isinstance(answer, TalosAnswer) and is_same_host(pod_node, answer.hostname):
         return True
-    return any(is_same_host(pod_node, name) for name in (machine.node, *machine.hostnames))
+    return any(is_same_host(pod_node, name) for name in (machine.node_name, *machine.hostnames))

@@ -10,8 +10,8 @@ from guards.core.lease_state import (
     Action,
     ActionState,
     LeaseState,
-    find_action,
     find_refused_reboots,
+    find_remediation,
 )
 from guards.core.model import Machine, Snapshot
 from guards.core.poll import Poll
@@ -27,7 +27,7 @@ class EscalationStep:
     """The next remediation action in the escalation from reboot to delete."""
 
     action: Action
-    reason: str
+    delete_reason: str
     """The reason why the machine is to be deleted. Empty if the action is a reboot."""
     boot_time: int = 0
     """The machine's boot time before the reboot, in Unix seconds."""
@@ -40,11 +40,11 @@ def choose_escalation_step(
 
     If this run has nothing left to try, return a Finding that explains why.
     """
-    earlier_delete = find_action(lease_state, machine.uid, Action.DELETE)
+    earlier_delete = find_remediation(lease_state, machine.uid, Action.DELETE)
     if earlier_delete is not None:
         return _no_action_left(machine, poll, f"{earlier_delete}: it is not repeated")
 
-    earlier_reboot = find_action(lease_state, machine.uid, Action.REBOOT)
+    earlier_reboot = find_remediation(lease_state, machine.uid, Action.REBOOT)
     if earlier_reboot is None:
         return _choose_first_action(machine, poll, lease_state, answers)
 
@@ -63,26 +63,26 @@ def _choose_first_action(
     """
     refused = find_refused_reboots(lease_state, machine.uid)
     if len(refused) >= MAX_REFUSED_REBOOTS:
-        reason = f"Talos has refused {len(refused)} reboots (the last at {refused[-1].at:%H:%M:%S} UTC)"
+        reason = f"Talos has refused {len(refused)} reboots (the last at {refused[-1].recorded_at:%H:%M:%S} UTC)"
         return _no_action_left(machine, poll, reason)
 
     answer = answers.machines.get(machine.uid)
     if isinstance(answer, TalosAnswer):
-        return EscalationStep(Action.REBOOT, reason="", boot_time=answer.boot_time)
-    if is_unreachable(answer) and has_stayed_silent(machine, poll):
-        silent_for = format_duration(poll.now - poll.run_state.silent_since[machine.uid])
+        return EscalationStep(Action.REBOOT, delete_reason="", boot_time=answer.boot_time)
+    if is_unreachable(answer) and has_stayed_unreachable(machine, poll):
+        silent_for = format_duration(poll.now - poll.run_state.talos_unreachable_since[machine.uid])
         return _escalate_to_delete(machine, poll, answers, f"cannot be rebooted: unreachable for {silent_for}")
     # A machine that does not answer cannot be rebooted. Propose it anyway, so that the rules say why it is forbidden.
-    return EscalationStep(Action.REBOOT, reason="")
+    return EscalationStep(Action.REBOOT, delete_reason="")
 
 
-def has_stayed_silent(machine: Machine, poll: Poll) -> bool:
+def has_stayed_unreachable(machine: Machine, poll: Poll) -> bool:
     """Return whether every Talos API query has found the machine unreachable for at least `stuckAfter`.
 
     A machine that is unreachable for less time may just be restarting, or be in a state where a reboot or delete is
     unsafe.
     """
-    since = poll.run_state.silent_since.get(machine.uid)
+    since = poll.run_state.talos_unreachable_since.get(machine.uid)
     return since is not None and poll.now - since >= poll.parameters.stuck_after
 
 
@@ -92,7 +92,7 @@ def _escalate_to_delete(machine: Machine, poll: Poll, answers: TalosAnswers, rea
         return _no_action_left(machine, poll, f"{reason}, and remediate is reboot, so it is not deleted")
 
     # A machine that is not known to be up to date counts as outdated.
-    outdated = [*machine.outdated, *_why_spec_is_unknown(machine, poll.snapshot)]
+    outdated = [*machine.outdated_reasons, *_why_spec_is_unknown(machine, poll.snapshot)]
     if outdated and not has_left_etcd(machine, poll.snapshot, answers):
         risk = "its replacement might be built from the old template again, so its controller must replace it"
         return _no_action_left(machine, poll, f"{reason}, and it is outdated ({outdated[0]}): {risk}")
@@ -101,9 +101,9 @@ def _escalate_to_delete(machine: Machine, poll: Poll, answers: TalosAnswers, rea
 
 def _why_spec_is_unknown(machine: Machine, snapshot: Snapshot) -> tuple[str, ...]:
     """Return the reasons why the run cannot determine whether the machine is up to date."""
-    for pool in snapshot.pools_of(machine.scope):
+    for pool in snapshot.pools_in_scope(machine.scope):
         if pool.name == machine.pool:
-            return pool.unknown
+            return pool.unknown_state_reasons
     return ("its pool is not known",)
 
 
@@ -114,7 +114,7 @@ def has_left_etcd(machine: Machine, snapshot: Snapshot, answers: TalosAnswers) -
     """
     if machine.scope is not Scope.CONTROL_PLANE:
         return False
-    peers = [peer for peer in snapshot.machines_of(Scope.CONTROL_PLANE) if peer.uid != machine.uid]
+    peers = [peer for peer in snapshot.machines_in_scope(Scope.CONTROL_PLANE) if peer.uid != machine.uid]
     return is_etcd_member(machine, peers, answers.etcd, answers.machines) is False  # None means that it is unknown
 
 
@@ -130,7 +130,7 @@ def is_unreachable(answer: TalosAnswer | FailedQuery | None) -> bool:
     A wrong certificate or a denied request means that a host responded. A machine that was not queried, for lack of an
     address or a credential, does not count either.
     """
-    return isinstance(answer, FailedQuery) and answer.why is NoAnswerReason.UNREACHABLE
+    return isinstance(answer, FailedQuery) and answer.reason is NoAnswerReason.UNREACHABLE
 
 
 def is_answer_from(machine: Machine, answer: TalosAnswer, all_machines: Iterable[Machine]) -> bool:
@@ -138,9 +138,9 @@ def is_answer_from(machine: Machine, answer: TalosAnswer, all_machines: Iterable
 
     The hostname must match its Node or, if it has no Node yet, must not match any other machine's.
     """
-    if machine.node:
-        return is_same_host(machine.node, answer.hostname)
-    return not any(is_same_host(other.node, answer.hostname) for other in all_machines)
+    if machine.node_name:
+        return is_same_host(machine.node_name, answer.hostname)
+    return not any(is_same_host(other.node_name, answer.hostname) for other in all_machines)
 
 
 def is_in_maintenance_mode(answer: TalosAnswer | FailedQuery | None) -> bool:
@@ -148,4 +148,4 @@ def is_in_maintenance_mode(answer: TalosAnswer | FailedQuery | None) -> bool:
 
     Its certificate is not from the cluster's CA, so it was wiped, or its address now belongs to an unrelated machine.
     """
-    return isinstance(answer, FailedQuery) and answer.why is NoAnswerReason.UNKNOWN_AUTHORITY
+    return isinstance(answer, FailedQuery) and answer.reason is NoAnswerReason.UNKNOWN_AUTHORITY

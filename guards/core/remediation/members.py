@@ -11,7 +11,7 @@ from ipaddress import ip_address
 from itertools import combinations
 from urllib.parse import urlsplit
 
-from guards.core.evidence import FailedQuery, Member, TalosAnswer, is_ip, is_same_host
+from guards.core.evidence import EtcdMemberInfo, FailedQuery, TalosAnswer, is_ip, is_same_host
 from guards.core.model import Machine
 
 
@@ -19,11 +19,11 @@ from guards.core.model import Machine
 class MemberMatches:
     """The result of matching etcd members to Machines."""
 
-    members: Mapping[str, Member]
+    members_by_machine_uid: Mapping[str, EtcdMemberInfo]
     """The matched etcd members, by Machine UID."""
-    voters: int
+    voter_count: int
     """The number of voting members that etcd lists."""
-    doubts: tuple[str, ...]
+    ambiguity_reasons: tuple[str, ...]
     """The reasons why etcd members could not be matched to Machines with certainty. Empty if they could."""
 
 
@@ -44,14 +44,14 @@ class _Identity:
         machine_ips = (ip_address(address) for address in self.machine.addresses if is_ip(address))
         return ip_address(host) in machine_ips
 
-    def has_peer_url_of(self, member: Member) -> bool:
+    def has_peer_url_of(self, member: EtcdMemberInfo) -> bool:
         return any(self.is_at(host) for host in _peer_hosts(member))
 
 
 def match_members(
     target: Machine,
     other_machines: Sequence[Machine],
-    members: Sequence[Member],
+    members: Sequence[EtcdMemberInfo],
     reported_ids: Mapping[str, int],
     answers: Mapping[str, TalosAnswer | FailedQuery],
 ) -> MemberMatches:
@@ -65,7 +65,7 @@ def match_members(
     doubts = list(_find_shared_hostnames(identities))
 
     members_by_id = {member.id: member for member in members}
-    matched: dict[str, Member] = {}
+    matched: dict[str, EtcdMemberInfo] = {}
     for peer in peers:
         member = members_by_id[reported_ids[peer.machine.uid]]
         matched[peer.machine.uid] = member
@@ -79,13 +79,13 @@ def match_members(
     elif unclaimed:
         listed = ", ".join(_describe_member(member) for member in unclaimed)
         doubts.append(f"{listed} belong to no machine but {target.name}, which has one at most")
-    voters = sum(not member.learner for member in members)
+    voters = sum(not member.is_learner for member in members)
     return MemberMatches(matched, voters, tuple(doubts))
 
 
 def _identify(machine: Machine, answer: TalosAnswer | FailedQuery | None) -> _Identity:
     """Collect the machine's Node name, its addresses of type Hostname, and the name that Talos reports."""
-    hostnames = {name for name in (machine.node, *machine.hostnames) if name}
+    hostnames = {name for name in (machine.node_name, *machine.hostnames) if name}
     if isinstance(answer, TalosAnswer):
         hostnames.add(answer.hostname)
     return _Identity(machine, frozenset(hostnames))
@@ -97,7 +97,7 @@ def _find_shared_hostnames(identities: Sequence[_Identity]) -> Iterator[str]:
             yield f"{first.machine.name} and {second.machine.name} have the same host name"
 
 
-def _find_contradictions(owner: _Identity, member: Member, identities: Sequence[_Identity]) -> Iterator[str]:
+def _find_contradictions(owner: _Identity, member: EtcdMemberInfo, identities: Sequence[_Identity]) -> Iterator[str]:
     """Yield the reasons to doubt that the member belongs to its supposed owner."""
     machine = owner.machine
     if not owner.has_name(member.hostname):
@@ -114,7 +114,7 @@ def _find_contradictions(owner: _Identity, member: Member, identities: Sequence[
         yield f"{_describe_member(member)} is reached at {urls}, and {machine.name} at {addresses}"
 
 
-def _peer_hosts(member: Member) -> Iterator[str]:
+def _peer_hosts(member: EtcdMemberInfo) -> Iterator[str]:
     """Yield the hosts in the member's peer URLs. A malformed URL has none."""
     for url in member.peer_urls:
         with suppress(ValueError):
@@ -122,5 +122,5 @@ def _peer_hosts(member: Member) -> Iterator[str]:
                 yield host
 
 
-def _describe_member(member: Member) -> str:
+def _describe_member(member: EtcdMemberInfo) -> str:
     return f"member {member.hostname or '(not started)'} ({member.id:x})"

@@ -6,7 +6,7 @@ from guards.core.evidence import TalosAnswer, TalosAnswers
 from guards.core.lease_state import Action, ActionState, RemediationRecord
 from guards.core.model import Machine
 from guards.core.poll import Poll
-from guards.core.remediation.ladder import has_stayed_silent, is_answer_from
+from guards.core.remediation.ladder import has_stayed_unreachable, is_answer_from
 
 CONFIRMATION_TIMEOUT = timedelta(minutes=5)
 """How long to wait for a requested reboot or delete to take effect.
@@ -19,7 +19,7 @@ BOOT_TOLERANCE = timedelta(seconds=30)
 
 def determine_action_state(record: RemediationRecord, poll: Poll, answers: TalosAnswers) -> ActionState:
     """Return the state of a remediation action after this poll. It is unchanged while the outcome is still open."""
-    machine = next((machine for machine in poll.snapshot.machines if machine.uid == record.uid), None)
+    machine = next((machine for machine in poll.snapshot.machines if machine.uid == record.machine_uid), None)
     if record.action is Action.DELETE:
         return _state_of_delete(record, machine, poll)
     return _state_of_reboot(record, machine, poll, answers)
@@ -29,7 +29,7 @@ def _state_of_delete(record: RemediationRecord, machine: Machine | None, poll: P
     """Confirm a delete once the Machine is deleting or gone, and give up after `CONFIRMATION_TIMEOUT`."""
     if machine is None or machine.deleting_since is not None:
         return ActionState.PROVEN
-    if poll.now - record.at >= CONFIRMATION_TIMEOUT:
+    if poll.now - record.recorded_at >= CONFIRMATION_TIMEOUT:
         return ActionState.UNPROVEN
     return record.state
 
@@ -41,14 +41,14 @@ def _state_of_reboot(
     if machine is None:
         return ActionState.UNPROVEN
 
-    answer = answers.machines.get(record.uid)
+    answer = answers.machines.get(record.machine_uid)
     # Another host may have taken over the address, and its boot time proves nothing.
     if isinstance(answer, TalosAnswer) and is_answer_from(machine, answer, poll.snapshot.machines):
         if _has_booted_since(record, answer, answers.begun_at):
             return ActionState.PROVEN
-        if poll.now - record.at >= CONFIRMATION_TIMEOUT:
+        if poll.now - record.recorded_at >= CONFIRMATION_TIMEOUT:
             return ActionState.UNPROVEN
-    if has_stayed_silent(machine, poll):
+    if has_stayed_unreachable(machine, poll):
         return ActionState.NOT_BACK
     return record.state
 
@@ -58,9 +58,9 @@ def _has_booted_since(record: RemediationRecord, answer: TalosAnswer, asked_at: 
 
     Its boot time alone is not enough, because setting a clock shifts it. So its uptime must show the reboot too.
     """
-    earliest = record.at - BOOT_TOLERANCE
+    earliest = record.recorded_at - BOOT_TOLERANCE
     boot_time_shows_it = datetime.fromtimestamp(answer.boot_time, UTC) >= earliest
-    uptime_before = record.at - datetime.fromtimestamp(record.boot_time, UTC)
-    up_since = asked_at - answer.up_for
-    uptime_shows_it = up_since >= earliest and answer.up_for < uptime_before
+    uptime_before = record.recorded_at - datetime.fromtimestamp(record.boot_time, UTC)
+    up_since = asked_at - answer.uptime
+    uptime_shows_it = up_since >= earliest and answer.uptime < uptime_before
     return boot_time_shows_it and uptime_shows_it

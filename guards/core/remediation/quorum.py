@@ -40,13 +40,13 @@ def find_quorum_risks(
         return problems
 
     matches = _match_reported_members(target, peers, etcd, answers)
-    if matches.doubts:
-        return [Finding("Q-unmatched", f"etcd: {doubt}") for doubt in matches.doubts]
+    if matches.ambiguity_reasons:
+        return [Finding("Q-unmatched", f"etcd: {doubt}") for doubt in matches.ambiguity_reasons]
 
     # By now, every member except the target's is known to be healthy.
-    voters = matches.voters
+    voters = matches.voter_count
     remaining_voters = voters
-    if target.uid in matches.members:
+    if target.uid in matches.members_by_machine_uid:
         remaining_voters -= 1
     if voters < 2 or remaining_voters < quorum_size(voters):
         return [Finding("Q-voters", f"etcd has {voters} voting members: without {target.name} there is no quorum")]
@@ -60,9 +60,9 @@ def is_etcd_member(
     if not peers or any(_peer_problems(peers, etcd)):
         return None
     matches = _match_reported_members(target, peers, etcd, answers)
-    if matches.doubts:
+    if matches.ambiguity_reasons:
         return None
-    return target.uid in matches.members
+    return target.uid in matches.members_by_machine_uid
 
 
 def _match_reported_members(
@@ -85,26 +85,26 @@ def _peer_problems(peers: Sequence[Machine], etcd: EtcdViewsByUid) -> Iterator[F
             views.append(view)
             yield from _member_problems(subject, view)
         else:
-            reason = view.text if view else "it was not queried"
+            reason = view.message if view else "it was not queried"
             yield Finding("Q-silent", f"{subject} does not answer: {reason}")
 
     if len({view.members for view in views}) > 1:
         yield Finding("Q-lists", f"etcd: the members of {join_machine_names(peers)} report different member lists")
-    if len({view.leader for view in views}) > 1:
+    if len({view.leader_id for view in views}) > 1:
         yield Finding("Q-leader", f"etcd: the members of {join_machine_names(peers)} follow different leaders")
 
 
 def _member_problems(subject: str, view: EtcdView) -> Iterator[Finding]:
     """Yield what is wrong in one member's view of etcd: a learner, no leader, an alarm or an error."""
     for member in view.members:
-        if member.learner or not member.hostname:  # a member has no name until it has started
+        if member.is_learner or not member.hostname:  # a member has no name until it has started
             name = member.hostname or hex(member.id)
             yield Finding("Q-learner", f"{subject}: member {name} is not a voting member yet")
 
     member_ids = {member.id for member in view.members}
-    if view.learner or view.member_id not in member_ids:
+    if view.is_learner or view.member_id not in member_ids:
         yield Finding("Q-member", f"{subject}: it is not a voting member in its own member list")
-    if not view.leader or view.leader not in member_ids:
+    if not view.leader_id or view.leader_id not in member_ids:
         yield Finding("Q-leader", f"{subject}: it has no leader")
     for problem in (*view.alarms, *view.errors):
         yield Finding("Q-alarm", f"{subject}: {problem}")

@@ -20,22 +20,22 @@ After a longer gap, the time for which a machine has been unreachable starts aga
 """
 
 
-def record_silent_machines(
+def record_unreachable_machines(
     run_state: RunState, answers: TalosAnswers, watched: tuple[Machine, ...], now: datetime
 ) -> RunState:
     """Return the run state, updated with the time since which each `watched` machine has been unreachable.
 
     `answers` holds the latest Talos responses.
     """
-    previous_times = run_state.silent_since
-    if run_state.asked_at is not None and now - run_state.asked_at > MAX_QUERY_GAP:
+    previous_times = run_state.talos_unreachable_since
+    if run_state.talos_queried_at is not None and now - run_state.talos_queried_at > MAX_QUERY_GAP:
         previous_times = {}  # the machines may have been reachable in between
 
     silent_since = {}
     for machine in watched:
         if _is_silent(machine, answers):
             silent_since[machine.uid] = previous_times.get(machine.uid, now)
-    return replace(run_state, silent_since=silent_since, asked_at=now)
+    return replace(run_state, talos_unreachable_since=silent_since, talos_queried_at=now)
 
 
 def _is_silent(machine: Machine, answers: TalosAnswers) -> bool:
@@ -44,7 +44,7 @@ def _is_silent(machine: Machine, answers: TalosAnswers) -> bool:
     If the kubelet still reports, only the route from this pod to the Talos API is broken.
     """
     return (
-        machine.kubelet_silent
+        machine.is_kubelet_unresponsive
         and is_unreachable(answers.machines.get(machine.uid))
         and _others_answer(machine, answers)
     )

@@ -11,7 +11,7 @@ from collections.abc import Iterator
 from guards.core.evidence import TalosAnswer, is_same_host
 from guards.core.lease_state import Action
 from guards.core.remediation.case import RemediationCase
-from guards.core.remediation.ladder import has_stayed_silent, is_in_maintenance_mode, is_unreachable
+from guards.core.remediation.ladder import has_stayed_unreachable, is_in_maintenance_mode, is_unreachable
 from guards.core.verdict import Finding
 from guards.shared.durations import format_duration
 from guards.shared.remedies import safe_remedy
@@ -25,9 +25,9 @@ In any other stage, Talos is busy with an operation that must not be interrupted
 
 def may_still_be_booting(case: RemediationCase) -> bool:
     """Return whether the machine may still be starting: it never had a Node, or is installing or booting now."""
-    if isinstance(case.answer, TalosAnswer):
-        return any(_check_stage(case, case.answer))
-    return not case.machine.node
+    if isinstance(case.target_answer, TalosAnswer):
+        return any(_check_stage(case, case.target_answer))
+    return not case.machine.node_name
 
 
 def check_peer_answers(case: RemediationCase) -> Iterator[Finding]:
@@ -36,12 +36,12 @@ def check_peer_answers(case: RemediationCase) -> Iterator[Finding]:
     Each response must give that machine's own hostname, and show that Talos is booting or running.
     """
     for machine in case.peers:
-        answer = case.answers.machines.get(machine.uid)
+        answer = case.talos_answers.machines.get(machine.uid)
         if not isinstance(answer, TalosAnswer):
-            reason = answer.text if answer else "not queried"
+            reason = answer.message if answer else "not queried"
             yield Finding("R-silence", f"{machine.name} does not answer: {reason}")
-        elif not is_same_host(machine.node, answer.hostname):
-            text = f"{answer.address} answers as {answer.hostname}, expected {machine.node} of {machine.name}"
+        elif not is_same_host(machine.node_name, answer.hostname):
+            text = f"{answer.address} answers as {answer.hostname}, expected {machine.node_name} of {machine.name}"
             yield Finding("R-identity", text)
         elif answer.stage not in WORKING_STAGES:
             yield Finding("R-stage", f"{machine.name}: Talos is in stage {answer.stage}, and may go down next")
@@ -49,7 +49,7 @@ def check_peer_answers(case: RemediationCase) -> Iterator[Finding]:
 
 def check_target_answer(case: RemediationCase) -> Iterator[Finding]:
     """Forbid the action unless the machine's Talos API response, or its lasting silence, confirms that it is stuck."""
-    answer = case.answer
+    answer = case.target_answer
     if not case.machine.addresses:
         yield Finding("R-silence", "its Machine lists no IP address: its Talos API cannot be queried")
     if answer is None:
@@ -61,31 +61,33 @@ def check_target_answer(case: RemediationCase) -> Iterator[Finding]:
         yield from _check_identity(case, answer)
         yield from _check_stage(case, answer)
     elif is_in_maintenance_mode(answer):
-        yield Finding("R-maintenance", f"{answer.text}: a reboot or delete cannot help; insecure access is never used")
+        yield Finding(
+            "R-maintenance", f"{answer.message}: a reboot or delete cannot help; insecure access is never used"
+        )
     elif not is_unreachable(answer):
-        yield Finding("R-silence", f"it is not known to be unreachable: {answer.text}")
-    elif case.step.action is Action.REBOOT or not has_stayed_silent(case.machine, case.poll):
+        yield Finding("R-silence", f"it is not known to be unreachable: {answer.message}")
+    elif case.step.action is Action.REBOOT or not has_stayed_unreachable(case.machine, case.poll):
         # An unreachable machine cannot be rebooted, and is deleted only once its silence has lasted.
-        yield Finding("R-silence", f"{answer.text}; {_explain_silence(case)}")
+        yield Finding("R-silence", f"{answer.message}; {_explain_silence(case)}")
 
 
 def _explain_silence(case: RemediationCase) -> str:
     """Say when the machine's silence will count as a failed reboot, or why it does not count."""
-    since = case.poll.run_state.silent_since.get(case.machine.uid)
+    since = case.poll.run_state.talos_unreachable_since.get(case.machine.uid)
     if since is not None:
         deadline = since + case.poll.parameters.stuck_after
         return f"counts as a failed reboot at {deadline:%H:%M:%S} UTC"
-    if not case.machine.kubelet_silent:
+    if not case.machine.is_kubelet_unresponsive:
         return "its kubelet still reports: only the connection from this pod is broken (route, firewall, apid)"
     return "inconclusive while most other machines are unreachable too, or none is queried"
 
 
 def _check_identity(case: RemediationCase, answer: TalosAnswer) -> Iterator[Finding]:
     """Forbid the action if another host responds at the machine's address."""
-    if case.machine.node and not is_same_host(case.machine.node, answer.hostname):
-        yield Finding("R-identity", f"{answer.address} answers as {answer.hostname}, expected {case.machine.node}")
+    if case.machine.node_name and not is_same_host(case.machine.node_name, answer.hostname):
+        yield Finding("R-identity", f"{answer.address} answers as {answer.hostname}, expected {case.machine.node_name}")
     for other in case.poll.snapshot.machines:
-        if other.uid != case.machine.uid and is_same_host(other.node, answer.hostname):
+        if other.uid != case.machine.uid and is_same_host(other.node_name, answer.hostname):
             yield Finding("R-identity", f"{answer.address} answers as {answer.hostname}, the node of {other.name}")
 
 
@@ -93,7 +95,7 @@ def _check_stage(case: RemediationCase, answer: TalosAnswer) -> Iterator[Finding
     """Forbid the action while Talos is busy, or has only just booted."""
     if answer.stage not in WORKING_STAGES:
         yield Finding("R-stage", f"Talos is in stage {answer.stage}, must be {' or '.join(WORKING_STAGES)}")
-    if answer.up_for < case.poll.parameters.stuck_after:
-        uptime = format_duration(answer.up_for)
+    if answer.uptime < case.poll.parameters.stuck_after:
+        uptime = format_duration(answer.uptime)
         limit = format_duration(case.poll.parameters.stuck_after)
         yield Finding("R-stage", f"it booted {uptime} ago: it has until stuckAfter ({limit}) to come up")

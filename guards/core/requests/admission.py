@@ -69,7 +69,7 @@ def _decline_triggered_run(
 ) -> Result | None:
     """Return the result of a triggered run whose event is repeated or predates a stop, or None if it is new."""
     was_repair = record.request is not None and record.request.is_repair
-    if record.generation and was_repair:
+    if record.handled_generation and was_repair:
         last = None  # a repair stores the generations that it saw, but does not roll them out
 
     generation = int(poll.parameters.tcp_generation)
@@ -98,12 +98,12 @@ def _has_had_a_run(pool: Pool, generation: int, run: Submission, last: LastRun |
     The request record can lack that run: an earlier release kept no record, and a run that was started for an earlier
     commit may have rolled this generation out too.
     """
-    if last is None or last.run == run.uid:
+    if last is None or last.run_uid == run.uid:
         return False
-    if last.workflow == run.name:
+    if last.workflow_name == run.name:
         return True
-    had_ended = last.exit is not None and last.at < run.created_at
-    return had_ended and last.generations.get(pool.uid, 0) >= generation
+    had_ended = last.exit is not None and last.recorded_at < run.created_at
+    return had_ended and last.pool_generations.get(pool.uid, 0) >= generation
 
 
 def _predates_a_stop(pool: Pool, record: RequestRecord, run: Submission) -> bool:
@@ -112,14 +112,14 @@ def _predates_a_stop(pool: Pool, record: RequestRecord, run: Submission) -> bool
         return False
     if run.created_at < record.stopped_at:
         return True
-    return pool.changed_at is not None and pool.changed_at < record.stopped_at
+    return pool.spec_changed_at is not None and pool.spec_changed_at < record.stopped_at
 
 
 def _why_possibly_repeated(poll: Poll, pool: Pool, record: RequestRecord, run: Submission) -> str:
     """Return why the event may be an old one although no run is recorded for it, or "" if it is new."""
     # A run that is terminated in the queue records nothing. While its Workflow exists, a repeated event cannot create
     # another of the same name. After RUN_RETENTION the Workflow is deleted, and that protection ends.
-    if pool.changed_at and run.created_at - pool.changed_at >= RUN_RETENTION:
+    if pool.spec_changed_at and run.created_at - pool.spec_changed_at >= RUN_RETENTION:
         return f"{pool} has not changed for {RUN_RETENTION.days} days"
     if known_generation(record, poll.snapshot):
         return ""  # the record knows this control plane, so it would have revealed a repeat
@@ -128,7 +128,7 @@ def _why_possibly_repeated(poll: Poll, pool: Pool, record: RequestRecord, run: S
         return f"{pool} was restored or recreated after the last run"
     if pool.generation == 1:  # `clusterctl move` renews the timestamp, and does not move the Lease
         return f"no earlier run is recorded, and {pool} has not changed since it was created or moved"
-    if pool.changed_at is None:
+    if pool.spec_changed_at is None:
         return f"no earlier run is recorded, and neither is the time at which {pool} changed"
     if not is_outdated(poll.snapshot, pool):
         return f"no earlier run is recorded, and {pool} is up to date"
@@ -148,9 +148,9 @@ def refuse_outdated_backstop_run(poll: Poll, record: RequestRecord) -> Result | 
 def _are_specs_unchanged(request: RolloutRequest, snapshot: Snapshot) -> bool:
     """Return whether the pools in the request's scope still have the specs that it was made for."""
     specs = fingerprint_specs(snapshot)
-    if request.scope is not Scope.WORKERS and specs.control_plane != request.specs.control_plane:
+    if request.scope is not Scope.WORKERS and specs.control_plane != request.spec_fingerprints.control_plane:
         return False
-    return request.scope is Scope.CONTROL_PLANE or specs.workers == request.specs.workers
+    return request.scope is Scope.CONTROL_PLANE or specs.workers == request.spec_fingerprints.workers
 
 
 def _superseded_result(poll: Poll, why: str) -> Result:
@@ -167,21 +167,21 @@ def _refused_result(poll: Poll, rule: RuleId, why: str) -> Result:
 def record_declined_run(poll: Poll, record: RequestRecord, run: Submission) -> RequestRecord:
     """Return the record with the declined run's event marked as handled. The earlier request is kept."""
     if run.origin is not Origin.TRIGGER:
-        if record.started != run.name:
+        if record.pending_run_name != run.name:
             return record
         # `started` names the run that the backstop has created. Nobody has terminated it, so another may follow it.
-        return replace(record, started="")
+        return replace(record, pending_run_name="")
 
     generation = int(poll.parameters.tcp_generation)
     is_new = generation > known_generation(record, poll.snapshot)
-    is_stopped = record.ending is Ending.STOPPED
+    is_stopped = record.run_ending is Ending.STOPPED
 
     # If only workers are left to roll, the backstop may still continue their interrupted run.
-    may_continue = record.ending in HARMLESS_ENDINGS and scopes_with_work(poll) == {Scope.WORKERS}
+    may_continue = record.run_ending in HARMLESS_ENDINGS and scopes_with_work(poll) == {Scope.WORKERS}
     keeps_ending = is_stopped or may_continue
     if is_new and not keeps_ending and has_work_left(poll):
         # Record a failure, because `backstop: all` would otherwise start the rollout that was just declined.
-        record = replace(record, ending=Ending.FAILED)
+        record = replace(record, run_ending=Ending.FAILED)
     return with_generation(record, poll.snapshot, generation)
 
 
@@ -200,18 +200,18 @@ def record_admitted_run(poll: Poll, record: RequestRecord, run: Submission) -> R
     runs_without_progress = 0
     if run.origin is Origin.BACKSTOP:
         # The backstop's run may cover only a part of the scope that a person or the trigger began with. Keep that one.
-        asked_scope = record.request.asked_scope if record.request else Scope.ALL
+        asked_scope = record.request.requested_scope if record.request else Scope.ALL
         runs_without_progress = count_runs_without_progress(snapshot, record)
 
     request = RolloutRequest(
         submission=run,
-        began_at=snapshot.server_time,
+        started_at=snapshot.server_time,
         scope=parameters.scope,
-        asked_scope=asked_scope,
-        specs=fingerprint_specs(snapshot),
+        requested_scope=asked_scope,
+        spec_fingerprints=fingerprint_specs(snapshot),
         is_repair=parameters.repair or bool(parameters.repair_machines),
-        outdated=count_outdated(snapshot),
-        fruitless=runs_without_progress,
+        outdated_count=count_outdated(snapshot),
+        no_progress_run_count=runs_without_progress,
     )
     record = with_request(record, snapshot, request)
 

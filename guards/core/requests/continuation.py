@@ -71,16 +71,16 @@ def arguments_of_next_run(
     request = record.request
     if starts is BackstopStarts.LOST_EVENTS:
         return None  # this setting only makes up for missed triggers, see `lost_events`
-    if record.cluster_uid != snapshot.cluster.uid or snapshot.restored:
+    if record.cluster_uid != snapshot.cluster.uid or snapshot.backup_restore_evidence:
         return None  # there is no record, or it may be older than a stop
-    if record.started:
+    if record.pending_run_name:
         return None  # the backstop's last run ended before its preflight, so a person may have terminated it
     if request and not _allows_another_run(request, record, snapshot, lease_state):
         return None
 
     if starts is BackstopStarts.ALL and _is_a_new_change(poll, record) and _can_start_unattended(poll):
         return _arguments_for_a_change(poll, record)
-    if request and record.ending in HARMLESS_ENDINGS:
+    if request and record.run_ending in HARMLESS_ENDINGS:
         scope = _scope_to_continue(poll, request)
         if scope:
             return {**request.submission.arguments, "scope": scope.value}
@@ -93,8 +93,8 @@ def _allows_another_run(
     """Return whether the backstop may start any run after the run of this request."""
     if request.is_repair or request.submission.origin is Origin.OWN_WORKFLOW:
         return False
-    run_state = lease_state.progress
-    if run_state and lease_state.progress_run == request.submission.uid and run_state.restored:
+    run_state = lease_state.run_state
+    if run_state and lease_state.saved_by_run_uid == request.submission.uid and run_state.backup_restore_evidence:
         # That run has seen the Cluster being restored, so the record may be older than a stop.
         return False
     return count_runs_without_progress(snapshot, record) < MAX_RUNS_WITHOUT_PROGRESS
@@ -107,9 +107,9 @@ def _scope_to_continue(poll: Poll, request: RolloutRequest) -> Scope | None:
     """
     specs = fingerprint_specs(poll.snapshot)
     scope = request.scope
-    if scope is not Scope.WORKERS and specs.control_plane != request.specs.control_plane:
+    if scope is not Scope.WORKERS and specs.control_plane != request.spec_fingerprints.control_plane:
         return None
-    if scope is not Scope.CONTROL_PLANE and specs.workers != request.specs.workers:
+    if scope is not Scope.CONTROL_PLANE and specs.workers != request.spec_fingerprints.workers:
         if scope is Scope.WORKERS:
             return None
         scope = Scope.CONTROL_PLANE
@@ -125,7 +125,7 @@ def _is_a_new_change(poll: Poll, record: RequestRecord) -> bool:
     False for the work that a stopped or failed run has left, and for machines outside the scope that a person
     chose.
     """
-    if record.ending in (Ending.STOPPED, Ending.FAILED):
+    if record.run_ending in (Ending.STOPPED, Ending.FAILED):
         return False
 
     pool = control_plane_of(poll.snapshot)
@@ -133,9 +133,9 @@ def _is_a_new_change(poll: Poll, record: RequestRecord) -> bool:
         return False  # a change of the control plane gets its run from the trigger
 
     request = record.request
-    if request is None or request.asked_scope is Scope.ALL:
+    if request is None or request.requested_scope is Scope.ALL:
         return True
-    return scopes_with_work(poll) == {request.asked_scope}  # a person has left the other machines out
+    return scopes_with_work(poll) == {request.requested_scope}  # a person has left the other machines out
 
 
 def _arguments_for_a_change(poll: Poll, record: RequestRecord) -> dict[str, str]:
@@ -144,10 +144,10 @@ def _arguments_for_a_change(poll: Poll, record: RequestRecord) -> dict[str, str]
     if request is None:
         return {"scope": scope_for_next_run(poll).value}
 
-    scope = request.asked_scope
+    scope = request.requested_scope
     if scope is Scope.ALL:
         scope = scope_for_next_run(poll)
-    if record.ending is Ending.SUCCEEDED:
+    if record.run_ending is Ending.SUCCEEDED:
         return {"scope": scope.value}
     # The last run has not finished its work, so the limits in its arguments still apply.
     return {**request.submission.arguments, "scope": scope.value}
@@ -163,12 +163,12 @@ def _can_start_unattended(poll: Poll) -> bool:
 
 def have_specs_settled(snapshot: Snapshot) -> bool:
     """Return whether no pool's spec is known to have changed within `SPEC_QUIET_PERIOD`."""
-    change_times = [pool.changed_at for pool in snapshot.pools if pool.changed_at]
+    change_times = [pool.spec_changed_at for pool in snapshot.pools if pool.spec_changed_at]
     return all(snapshot.server_time - changed_at >= SPEC_QUIET_PERIOD for changed_at in change_times)
 
 
 def count_outdated(snapshot: Snapshot) -> int:
-    return sum(bool(machine.outdated) for machine in snapshot.machines)
+    return sum(bool(machine.outdated_reasons) for machine in snapshot.machines)
 
 
 def count_runs_without_progress(snapshot: Snapshot, record: RequestRecord) -> int:
@@ -176,15 +176,15 @@ def count_runs_without_progress(snapshot: Snapshot, record: RequestRecord) -> in
     request = record.request
     if request is None or request.submission.origin is not Origin.BACKSTOP:
         return 0
-    if record.ending is Ending.HOLD:
+    if record.run_ending is Ending.HOLD:
         return 0  # the operator's hold annotation has ended the run
-    if count_outdated(snapshot) < request.outdated:
+    if count_outdated(snapshot) < request.outdated_count:
         return 0
 
-    have_workers_changed = fingerprint_specs(snapshot).workers != request.specs.workers
+    have_workers_changed = fingerprint_specs(snapshot).workers != request.spec_fingerprints.workers
     if have_workers_changed and request.scope is not Scope.CONTROL_PLANE:
         return 0  # a new commit has changed which machines are outdated, so the counts are not comparable
-    return request.fruitless + 1  # `fruitless` is this count as it was when the last run began
+    return request.no_progress_run_count + 1  # `fruitless` is this count as it was when the last run began
 
 
 def next_run_name(snapshot: Snapshot, record: RequestRecord) -> str:
@@ -194,5 +194,5 @@ def next_run_name(snapshot: Snapshot, record: RequestRecord) -> str:
     """
     earlier_run = record.request.submission.uid if record.request else ""
     specs = fingerprint_specs(snapshot)
-    facts = [snapshot.cluster.uid, earlier_run, str(record.ending), str(record.waiting_since)]
+    facts = [snapshot.cluster.uid, earlier_run, str(record.run_ending), str(record.waiting_since)]
     return run_name_prefix(snapshot.cluster.name) + fingerprint(*facts, specs.control_plane, specs.workers)

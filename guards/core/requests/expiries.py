@@ -23,7 +23,7 @@ class ExpiryDates:
     talosconfigs: Mapping[str, datetime] = field(default_factory=dict)
     kubeconfig_clients: Mapping[str, datetime] = field(default_factory=dict)
     kubeconfig_authorities: Mapping[str, datetime] = field(default_factory=dict)
-    machines: Mapping[str, datetime] = field(default_factory=dict)
+    machine_certificates: Mapping[str, datetime] = field(default_factory=dict)
     """When each control-plane Machine's certificates expire, by name. Deleting Machines are left out."""
 
 
@@ -66,9 +66,9 @@ def _list_expiries(dates: ExpiryDates, parameters: Parameters) -> Iterator[_Expi
         remedy = _new_kubeconfig_remedy(parameters, secret, file_name, Step("rotate the workload cluster's CA"))
         yield _Expiry(key=f"ca {secret}", subject=subject, at=expires_at, remedy=remedy)
 
-    if dates.machines:
-        machine = min(sorted(dates.machines), key=lambda name: dates.machines[name])
-        expires_at = dates.machines[machine]
+    if dates.machine_certificates:
+        machine = min(sorted(dates.machine_certificates), key=lambda name: dates.machine_certificates[name])
+        expires_at = dates.machine_certificates[machine]
         subject = f"the certificates of Machine {machine}"
         yield _Expiry(key="control-plane", subject=subject, at=expires_at, remedy=_rotation_remedy(parameters))
 

@@ -33,13 +33,13 @@ class ControlPlaneGeneration:
     name: str
     uid: str
     generation: int
-    cluster: str
+    cluster_name: str
     """The name of the Cluster that the control plane belongs to. Empty if no label or owner reference gives it."""
-    deleting: bool
-    changed_at: datetime | None
+    is_deleting: bool
+    spec_changed_at: datetime | None
     """The time since which the spec has not changed. None if the API server does not record it."""
     kind: str = "TalosControlPlane"
-    labelled: bool = True
+    uses_cluster_name_label: bool = True
     """True if this kind of control plane identifies its Cluster by the cluster-name label.
 
     False if it uses an owner reference.
@@ -52,7 +52,7 @@ class ControlPlaneGeneration:
 
     def is_recorded_in(self, record: RequestRecord) -> bool:
         """Return whether the record shows that this generation needs no triggered run, even if no Workflow is left."""
-        return record.control_plane_uid == self.uid and record.generation >= self.generation
+        return record.control_plane_uid == self.uid and record.handled_generation >= self.generation
 
     def __str__(self) -> str:
         return f"{self.kind} {self.namespace}/{self.name} generation {self.generation}"
@@ -63,7 +63,7 @@ class StartDecision:
     """Whether to start a run for a control plane, and why."""
 
     need: RunNeed
-    why: str
+    reason: str
     """The reason, as a phrase that follows the control plane's name, such as "is being deleted"."""
 
 
@@ -72,15 +72,15 @@ def decide_start(generation: ControlPlaneGeneration, has_run: bool, now: datetim
 
     A control plane that the Argo Events Sensor would ignore is ignored here too.
     """
-    if generation.deleting:
+    if generation.is_deleting:
         return StartDecision(RunNeed.NOTHING, "is being deleted")
-    if not generation.cluster:
-        missing_link = f"label {CLUSTER_LABEL}" if generation.labelled else "owner reference"
+    if not generation.cluster_name:
+        missing_link = f"label {CLUSTER_LABEL}" if generation.uses_cluster_name_label else "owner reference"
         return StartDecision(RunNeed.NOTHING, f"has no {missing_link}, so no Cluster to supervise")
     if has_run:
         return StartDecision(RunNeed.NOTHING, f"already has run {generation.workflow_name}")
-    if generation.changed_at is None:
+    if generation.spec_changed_at is None:
         return StartDecision(RunNeed.UNKNOWN, "has no run, and no managedFields timestamp for its last spec change")
-    if now - generation.changed_at >= RUN_RETENTION:
+    if now - generation.spec_changed_at >= RUN_RETENTION:
         return StartDecision(RunNeed.NOTHING, f"is older than {RUN_RETENTION.days} days: its run would have expired")
-    return StartDecision(RunNeed.START, f"has had no run since {generation.changed_at:%Y-%m-%d %H:%M:%S} UTC")
+    return StartDecision(RunNeed.START, f"has had no run since {generation.spec_changed_at:%Y-%m-%d %H:%M:%S} UTC")

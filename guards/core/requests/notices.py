@@ -1,7 +1,7 @@
 """What the backstop announces: a run that has stopped polling, and work that waits for a person.
 
 A run that polls sends its own notifications, and the backstop covers the time in which none does. Each execution of the
-backstop, a "pass", can produce a `Notice`. The request record stores when its topic was last sent, so a notice is
+backstop, a "pass", can produce a `BackstopNotice`. The request record stores when its topic was last sent, so a notice is
 repeated daily or weekly instead of at every pass.
 
 A pass asks for `stalled_run_notice` if the Cluster has a queued or running Workflow. If it has none, and the backstop
@@ -64,7 +64,7 @@ _ENDING_TEXTS = {
 
 
 @dataclass(frozen=True, slots=True)
-class Notice:
+class BackstopNotice:
     """A notification that the backstop may send."""
 
     topic: str
@@ -81,9 +81,9 @@ class UnfinishedRun:
     name: str
     uid: str
     is_pending: bool
-    is_in_the_fleets_queue: bool
+    is_queued_for_semaphore: bool
     """Whether it is waiting for its turn under `maxConcurrentClusters`."""
-    moved_at: datetime
+    last_activity_at: datetime
     """When its latest step began, or else when it was created."""
 
 
@@ -94,9 +94,9 @@ class _IdleState(NamedTuple):
     reason: str
 
 
-def is_notice_due(notice: Notice, record: RequestRecord, now: datetime) -> bool:
+def is_notice_due(notice: BackstopNotice, record: RequestRecord, now: datetime) -> bool:
     """Return whether the notice has never been sent, or was sent long enough ago for a reminder."""
-    sent_at = record.notified.get(notice.topic)
+    sent_at = record.notified_at_by_topic.get(notice.topic)
     interval = WEEKLY_REMINDER if notice.is_deliberate else REMINDER_INTERVAL
     # If the clock has been set back, `sent_at` can be far in the future.
     return sent_at is None or abs(now - sent_at) >= interval
@@ -104,26 +104,28 @@ def is_notice_due(notice: Notice, record: RequestRecord, now: datetime) -> bool:
 
 def without_old_topics(record: RequestRecord, now: datetime) -> RequestRecord:
     """Return the record without the notifications that were sent a week ago or earlier."""
-    recent = {topic: sent_at for topic, sent_at in record.notified.items() if abs(now - sent_at) < WEEKLY_REMINDER}
-    return replace(record, notified=recent)
+    recent = {
+        topic: sent_at for topic, sent_at in record.notified_at_by_topic.items() if abs(now - sent_at) < WEEKLY_REMINDER
+    }
+    return replace(record, notified_at_by_topic=recent)
 
 
-def stalled_run_notice(poll: Poll, runs: list[UnfinishedRun], lease_state: LeaseState) -> Notice | None:
+def stalled_run_notice(poll: Poll, runs: list[UnfinishedRun], lease_state: LeaseState) -> BackstopNotice | None:
     """Return a notice if the run at the head of the Cluster's queue shows no sign of life, or None."""
     # The head of the queue is a running Workflow if there is one, or else the one that has been pending longest.
-    run = min(runs, key=lambda run: (run.is_pending, run.moved_at))
-    if run.is_in_the_fleets_queue:
+    run = min(runs, key=lambda run: (run.is_pending, run.last_activity_at))
+    if run.is_queued_for_semaphore:
         return None
 
-    last_result = lease_state.outcome
+    last_result = lease_state.last_run
     has_polled = False
     is_supervising = False
-    idle_since = run.moved_at
+    idle_since = run.last_activity_at
     if last_result is not None:
-        has_polled = last_result.run == run.uid
+        has_polled = last_result.run_uid == run.uid
         is_supervising = has_polled and last_result.exit is None
         # A run that was queued has had its turn only since the last poll of the run before it.
-        idle_since = max(run.moved_at, last_result.at)
+        idle_since = max(run.last_activity_at, last_result.recorded_at)
 
     timeout = MAX_LEASE_SILENCE if is_supervising else START_GRACE
     if poll.snapshot.server_time - idle_since < timeout:
@@ -132,11 +134,11 @@ def stalled_run_notice(poll: Poll, runs: list[UnfinishedRun], lease_state: Lease
     state = "has stopped polling" if has_polled else "has not begun to supervise the rollout"
     text = f"run {run.name} {state}, and has blocked every other run since {idle_since:%Y-%m-%d %H:%M} UTC"
     stop = Step("if it cannot go on, stop it", commands.cli(poll, "stop"))
-    remedies = (commands.see_explain(poll), new_run_remedy(commands.submit(poll), stop))
-    return Notice(f"stalled {run.uid}", (Finding("stalled-run", text, remedies=remedies),))
+    remedies = (commands.explain_remedy(poll), new_run_remedy(commands.submit(poll), stop))
+    return BackstopNotice(f"stalled {run.uid}", (Finding("stalled-run", text, remedies=remedies),))
 
 
-def waiting_work_notice(poll: Poll, record: RequestRecord, lease_state: LeaseState) -> Notice | None:
+def waiting_work_notice(poll: Poll, record: RequestRecord, lease_state: LeaseState) -> BackstopNotice | None:
     """Return a notice about work that no run is going to do, or None if a run may be about to start."""
     snapshot = poll.snapshot
     if _may_start_soon(poll, record):
@@ -152,7 +154,7 @@ def waiting_work_notice(poll: Poll, record: RequestRecord, lease_state: LeaseSta
     has_recovered = needs_acknowledgement and is_healthy and can_start
     idle_state = _describe_idle_state(poll, record, has_recovered=has_recovered)
 
-    is_stopped = record.ending is Ending.STOPPED
+    is_stopped = record.run_ending is Ending.STOPPED
     unfinished = _describe_open_replacements(poll, is_healthy=is_healthy)
     summary = _summarize_work(poll, unfinished)
 
@@ -163,14 +165,14 @@ def waiting_work_notice(poll: Poll, record: RequestRecord, lease_state: LeaseSta
     # A slow host looks like a bad commit, so nobody is asked to acknowledge while a machine is down.
     if can_start and (is_healthy or not needs_acknowledgement):
         remedies.append(new_run_remedy(commands.submit(next_run)))
-    remedies.append(commands.see_explain(poll))
+    remedies.append(commands.explain_remedy(poll))
 
     text = f"{idle_state.reason}: {summary}"
     finding = Finding("stopped" if is_stopped else "no-run", text, remedies=tuple(remedies))
 
-    is_halted_by_operator = is_stopped or snapshot.cluster.hold is not None
+    is_halted_by_operator = is_stopped or snapshot.cluster.hold_annotation is not None
     is_deliberate = is_halted_by_operator and is_healthy and not unfinished
-    return Notice(idle_state.topic, (finding, *verdict.findings), is_deliberate=is_deliberate)
+    return BackstopNotice(idle_state.topic, (finding, *verdict.findings), is_deliberate=is_deliberate)
 
 
 def _may_start_soon(poll: Poll, record: RequestRecord) -> bool:
@@ -193,14 +195,16 @@ def _summarize_work(poll: Poll, unfinished: str) -> str:
 def _describe_idle_state(poll: Poll, record: RequestRecord, *, has_recovered: bool) -> _IdleState:
     if has_recovered:
         return _IdleState(RECOVERED_TOPIC, "the last run failed, and all machines are available again")
-    if record.ending is Ending.HOLD and poll.snapshot.cluster.hold is None:
+    if record.run_ending is Ending.HOLD and poll.snapshot.cluster.hold_annotation is None:
         return _IdleState(RECOVERED_TOPIC, "the hold annotation is gone, and no run continues the rollout")
 
-    if record.ending in _ENDING_TEXTS:
-        has_changed = record.request is not None and record.request.specs != fingerprint_specs(poll.snapshot)
-        is_announced_by_run = not has_changed or record.ending is Ending.CHANGED
+    if record.run_ending in _ENDING_TEXTS:
+        has_changed = record.request is not None and record.request.spec_fingerprints != fingerprint_specs(
+            poll.snapshot
+        )
+        is_announced_by_run = not has_changed or record.run_ending is Ending.CHANGED
         topic = ENDED_TOPIC if is_announced_by_run else HELD_TOPIC
-        return _IdleState(topic, _ENDING_TEXTS[record.ending])
+        return _IdleState(topic, _ENDING_TEXTS[record.run_ending])
 
     if poll.parameters.enforce:
         return _IdleState(HELD_TOPIC, "a change waits for a run")
@@ -211,8 +215,8 @@ def _describe_open_replacements(poll: Poll, *, is_healthy: bool) -> str:
     """Describe the open replacements that may not complete without a run. Empty if there are none."""
     unfinished = []
     for replacement in replacements_to_finish(poll):
-        if not replacement.departed_at:
+        if not replacement.removal_started_at:
             continue
         if needs_run_to_complete(poll, replacement) or not is_healthy:
-            unfinished.append(f"{replacement} waits for {replacement.waiting_for}")
+            unfinished.append(f"{replacement} waits for {replacement.wait_message}")
     return join_truncated(unfinished) if unfinished else ""

@@ -1,6 +1,6 @@
 """Work out the round that each machine should have at this poll. `agenda` moves the actual rounds towards these.
 
-A machine that has not left yet gets its round from the gate's plan (`rounds_for_removals`). The plan has a `Turn` for
+A machine that has not left yet gets its round from the gate's plan (`rounds_for_removals`). The plan has a `PoolGatePlan` for
 each pool, which lists the pool's next removals, those that are allowed now, and their waits. The stage is:
 
     PREPARE    if the removal waits only for its before hooks
@@ -29,7 +29,7 @@ from guards.core.gate.conditions.records import awaits_control_plane, open_repla
 from guards.core.gate.conditions.soak import replacement_soak_waits
 from guards.core.gate.machines.removals import Removal
 from guards.core.gate.machines.roster import pool_key_of
-from guards.core.gate.plan import Turn, is_in_step, plan
+from guards.core.gate.plan import PoolGatePlan, is_in_step, plan
 from guards.core.poll import Poll
 from guards.core.replacements import Replacement
 from guards.core.rollout.hook_calls import encode_after_call, encode_before_calls
@@ -52,13 +52,13 @@ def rounds_for_replacements(poll: Poll, step: Scope) -> Iterator[Round]:
     fail when it does. The run's next step takes over that replacement.
     """
     is_ending = not (describe_work_left(poll, poll.scopes_up_to(step)) or replacements_to_await(poll, step))
-    running = [round_ for round_ in poll.run_state.rounds if not round_.finished]
+    running = [round_ for round_ in poll.run_state.rounds if not round_.is_finished]
     for record in open_replacements(poll):
-        if record.departed_at is None or record.pool in poll.parameters.exempt:
+        if record.removal_started_at is None or record.pool_key in poll.parameters.exempt:
             continue
         if awaits_control_plane(poll, record):
             continue
-        machines_with_rounds = [round_.machine for round_ in running if round_.record == record.name]
+        machines_with_rounds = [round_.machine_name for round_ in running if round_.replacement_name == record.name]
         if is_ending and not machines_with_rounds:
             continue
 
@@ -68,14 +68,14 @@ def rounds_for_replacements(poll: Poll, step: Scope) -> Iterator[Round]:
 
 def _machines_to_follow(poll: Poll, record: Replacement, machines_with_rounds: list[str]) -> list[str]:
     """Return a replacement's machines that have a round or pending hooks, or else one to stand for it."""
-    machines_with_hooks = [departure.machine for departure in record.pending]
+    machines_with_hooks = [departure.machine_name for departure in record.departures_awaiting_hooks]
     machines = list(dict.fromkeys(machines_with_rounds + machines_with_hooks))
     return machines or [_machine_to_show(poll, record)]
 
 
 def _round_after_departure(poll: Poll, record: Replacement, machine: str) -> Round:
     """Return the desired round of a machine that has left. It calls the `afterMachine` hooks once they are due."""
-    pending = {departure.machine: departure for departure in record.pending}
+    pending = {departure.machine_name: departure for departure in record.departures_awaiting_hooks}
     calls = {}
     if machine not in pending:
         stage = _stage_without_hooks(poll, record, machine)
@@ -84,17 +84,24 @@ def _round_after_departure(poll: Poll, record: Replacement, machine: str) -> Rou
         calls[Phase.AFTER_MACHINE] = encode_after_call(poll, record, pending[machine])
     else:
         stage = Stage.REPLACE
-    return Round(UNNUMBERED, machine=machine, pool=record.pool, stage=stage, record=record.name, calls=calls)
+    return Round(
+        UNNUMBERED,
+        machine_name=machine,
+        pool_key=record.pool_key,
+        stage=stage,
+        replacement_name=record.name,
+        hook_calls=calls,
+    )
 
 
 def _machine_to_show(poll: Poll, record: Replacement) -> str:
     """Return the name for a replacement's round: the last removed machine if it has a round, else the record's."""
-    return record.departed if find_open_round(poll, record.departed) else record.name
+    return record.removed_machine_name if find_open_round(poll, record.removed_machine_name) else record.name
 
 
 def _stage_without_hooks(poll: Poll, record: Replacement, machine: str) -> Stage:
     """Return the stage of a round whose machine has left, and has no `afterMachine` hooks pending."""
-    if record.available_at is None or record.pending:
+    if record.available_at is None or record.departures_awaiting_hooks:
         current = find_open_round(poll, machine)
         if current and current.stage is Stage.FINISH:
             return Stage.AVAILABLE  # its hooks are done, so the round moves on to waiting for the successor
@@ -112,19 +119,21 @@ def rounds_for_removals(poll: Poll, step: Scope) -> Iterator[Round]:
     for turn, removal in _removals_of_step(poll, step):
         pool_key = pool_key_of(turn.pool)
         for machine in machines_with_data(removal):
-            if removal in turn.allowed:
-                yield Round(UNNUMBERED, machine=machine.name, pool=pool_key, stage=Stage.REPLACE)
+            if removal in turn.allowed_removals:
+                yield Round(UNNUMBERED, machine_name=machine.name, pool_key=pool_key, stage=Stage.REPLACE)
                 continue
 
             is_next = may_prepare and _awaits_only_hooks(turn, removal)
             if is_next and (calls := encode_before_calls(poll, pool_key, machine.name)):
                 may_prepare = False  # this machine keeps its turn even if its hooks do not start
                 if _should_start_hooks(poll, machine.name):
-                    yield Round(UNNUMBERED, machine=machine.name, pool=pool_key, stage=Stage.PREPARE, calls=calls)
+                    yield Round(
+                        UNNUMBERED, machine_name=machine.name, pool_key=pool_key, stage=Stage.PREPARE, hook_calls=calls
+                    )
 
 
-def _awaits_only_hooks(turn: Turn, removal: Removal) -> bool:
-    return {wait.rule for wait in turn.waits if wait.before == removal.key} == {"hook"}
+def _awaits_only_hooks(turn: PoolGatePlan, removal: Removal) -> bool:
+    return {wait.rule for wait in turn.waits if wait.delayed_machines_text == removal.key} == {"hook"}
 
 
 def _should_start_hooks(poll: Poll, machine: str) -> bool:
@@ -134,7 +143,7 @@ def _should_start_hooks(poll: Poll, machine: str) -> bool:
     return not is_removable_now(poll, machine)
 
 
-def _removals_of_step(poll: Poll, step: Scope) -> list[tuple[Turn, Removal]]:
+def _removals_of_step(poll: Poll, step: Scope) -> list[tuple[PoolGatePlan, Removal]]:
     """Return the removals for which this step runs the hooks, those of unavailable machines first."""
     repairs = []
     other_removals = []

@@ -19,7 +19,7 @@ from guards.shared.hooks import (
     OTHER_RECORDS_INPUT,
     SKIP_COMMAND_INPUT,
     Phase,
-    encode_call,
+    encode_hook_inputs,
     pool_name,
     select_hook_names,
 )
@@ -33,36 +33,36 @@ def encode_before_calls(poll: Poll, pool_key: str, machine: str) -> dict[Phase, 
     # If this machine is a successor that is being retried, its predecessors' `afterMachine` hooks are still pending.
     earlier_departures: list[Departure] = []
     for record in open_replacements(poll):
-        if record.successor == machine:
-            earlier_departures += record.pending
+        if record.successor_name == machine:
+            earlier_departures += record.departures_awaiting_hooks
 
     storage_inputs = _storage_inputs(poll, shared_inputs={}, machine=machine, pending=earlier_departures)
     calls = {}
     for phase, hook_names in find_missing_hooks(poll, pool_key, machine).items():
         inputs_by_hook = dict.fromkeys(hook_names, inputs)
-        calls[phase] = encode_call(inputs_by_hook, storage_inputs)
+        calls[phase] = encode_hook_inputs(inputs_by_hook, storage_inputs)
     return calls
 
 
 def encode_after_call(poll: Poll, record: Replacement, departure: Departure) -> str:
     """Return the encoded names and inputs of a departed machine's `afterMachine` hooks."""
-    inputs = _hook_inputs(poll, record.pool, departure)
+    inputs = _hook_inputs(poll, record.pool_key, departure)
     if successor := find_successor(poll, record):
-        inputs |= {"successor": successor.name, "successor_node": successor.node}
+        inputs |= {"successor": successor.name, "successor_node": successor.node_name}
 
     shared_inputs = {
         GONE_AT_INPUT: _gone_at(poll, record, departure),
-        SKIP_COMMAND_INPUT: commands.skip_hooks(poll, record, departure.machine),
+        SKIP_COMMAND_INPUT: commands.skip_hooks(poll, record, departure.machine_name),
     }
-    storage_inputs = _storage_inputs(poll, shared_inputs, departure.machine, record.pending)
+    storage_inputs = _storage_inputs(poll, shared_inputs, departure.machine_name, record.departures_awaiting_hooks)
 
-    results = _prepared_results(poll, record.pool, departure, storage_steps=storage_inputs.keys())
+    results = _prepared_results(poll, record.pool_key, departure, storage_steps=storage_inputs.keys())
     inputs_by_hook = {name: inputs | {"prepared": prepared} for name, prepared in results.items()}
-    return encode_call(inputs_by_hook, storage_inputs)
+    return encode_hook_inputs(inputs_by_hook, storage_inputs)
 
 
 def _gone_at(poll: Poll, record: Replacement, departure: Departure) -> str:
-    still_exists = any(machine.name == departure.machine for machine in poll.snapshot.machines)
+    still_exists = any(machine.name == departure.machine_name for machine in poll.snapshot.machines)
     if record.gone_at and not still_exists:
         return record.gone_at.isoformat()
     return ""
@@ -77,12 +77,12 @@ def _prepared_results(
     """
     before_hooks = select_hook_names(poll.parameters.hooks, Phase.BEFORE_MACHINE, [pool_key])
     user_hooks = [name for name in before_hooks if name not in storage_steps]
-    only_result = departure.prepared.get(user_hooks[0], "") if len(user_hooks) == 1 else ""
+    only_result = departure.before_hook_results.get(user_hooks[0], "") if len(user_hooks) == 1 else ""
 
     results = {}
     for name in select_hook_names(poll.parameters.hooks, Phase.AFTER_MACHINE, [pool_key]):
         default = "" if name in storage_steps else only_result
-        results[name] = departure.prepared.get(name, default)
+        results[name] = departure.before_hook_results.get(name, default)
     return results
 
 
@@ -95,9 +95,9 @@ def _storage_inputs(
     `beforeMachine` calls for the other machines in `pending`.
     """
     storage_inputs = storage_step_inputs(poll.parameters.storage, shared_inputs)
-    other_departures = [departure for departure in pending if departure.machine != machine]
+    other_departures = [departure for departure in pending if departure.machine_name != machine]
     for name, inputs in storage_inputs.items():
-        results = [other.prepared[name] for other in other_departures if other.prepared.get(name)]
+        results = [other.before_hook_results[name] for other in other_departures if other.before_hook_results.get(name)]
         if results:
             inputs[OTHER_RECORDS_INPUT] = json.dumps(results)
     return storage_inputs
@@ -119,8 +119,8 @@ def _hook_inputs(poll: Poll, pool_key: str, departure: Departure) -> dict[str, s
         "namespace": cluster.namespace,
         "run": poll.parameters.workflow_name,
         "pool": pool_name(pool_key),
-        "machine": departure.machine,
-        "node": departure.node,
+        "machine": departure.machine_name,
+        "node": departure.node_name,
         "addresses": departure.addresses,
         "old_version": departure.version,
         "new_version": _pool_version(poll, pool_key),

@@ -4,7 +4,7 @@ A run tolerates some states for a while, such as a stale status, because later p
 functions have no earlier or later poll, so they report a failure wherever a run would wait.
 
 There are three questions: would a run start (`preflight_now`), is the budget met (`check_budget_now`), and is the
-cluster *settled*, with nothing left to roll out or wait for (`why_unsettled`)? Rule IDs such as G4 are explained in
+cluster *settled*, with nothing left to roll out or wait for (`unsettled_findings`)? Rule IDs such as G4 are explained in
 docs/rules.md.
 """
 
@@ -14,7 +14,7 @@ from guards.core.explain.remedies import suggest_remedies
 from guards.core.gate import commands
 from guards.core.gate.machines.accounting import gate_of, usable_permits
 from guards.core.lease_state import LeaseState, with_history
-from guards.core.poll import Poll, is_hidden
+from guards.core.poll import Poll, is_state_unknown
 from guards.core.rollout.preflight import SETTLE_PERIOD, preflight, refuse_without_gate
 from guards.core.rollout.rules.budget import find_budget_violations, missing_replicas_finding
 from guards.core.rollout.rules.counts import BudgetCounts, count_budgets, count_other_scope
@@ -22,7 +22,7 @@ from guards.core.rollout.rules.preflight_waits import wait_before_refusing
 from guards.core.rollout.rules.requirements import check_pools_exist
 from guards.core.rollout.rules.waiting import replacements_to_await
 from guards.core.rollout.tracking.completion import describe_unfinished, is_outdated
-from guards.core.rollout.tracking.connectivity import is_unreachable
+from guards.core.rollout.tracking.connectivity import is_cluster_unreachable
 from guards.core.verdict import Decision, Finding, Result, prepend_remedies
 from guards.core.wording import join_machine_names, join_truncated
 from guards.exits import Exit
@@ -38,7 +38,7 @@ def preflight_now(poll: Poll, lease_state: LeaseState, holder: str | None) -> Re
     """
     result = preflight(poll, lease_state, newer_run=None, holder=holder)
     if poll.parameters.enforce:
-        why_gate_is_missing = gate_of(poll.snapshot).missing
+        why_gate_is_missing = gate_of(poll.snapshot).not_found_message
         if why_gate_is_missing and result.decision in (Decision.ROLL, Decision.REFUSED):
             return refuse_without_gate(poll, why_gate_is_missing)
 
@@ -80,8 +80,8 @@ def _missing_replica_findings(poll: Poll) -> list[Finding]:
     """
     findings = []
     for counts in _relevant_budgets(poll):
-        strict_counts = replace(counts, scaling=(), uncreated=0)
-        if strict_counts.unexcused_missing > strict_counts.allowed:
+        strict_counts = replace(counts, scaling_machines=(), uncreated_count=0)
+        if strict_counts.unexcused_missing_count > strict_counts.max_unavailable:
             findings.append(missing_replicas_finding(strict_counts, poll, poll.now))
     return findings
 
@@ -99,7 +99,7 @@ def _permits_over_budget(poll: Poll) -> list[Finding]:
 
     A run that was killed can leave its permit behind, and Cluster API may still use it.
     """
-    if any(counts.allowed > 0 for counts in _relevant_budgets(poll)):
+    if any(counts.max_unavailable > 0 for counts in _relevant_budgets(poll)):
         return []  # a permit is granted only within the budget
     return _usable_permit_findings(poll)
 
@@ -118,23 +118,23 @@ def _why_status_is_unknown(poll: Poll) -> list[Finding]:
         return findings
     if poll.snapshot.cluster.paused or any(machine.paused for machine in poll.machines):
         text = f"{join_truncated(poll.paused_objects)} is paused, so Cluster API does not report the state of its Nodes"
-        return [Finding("paused", text, remedies=(commands.check_cluster(poll),))]
+        return [Finding("paused", text, remedies=(commands.inspect_cluster_remedy(poll),))]
     return []
 
 
 def _why_status_is_stale(poll: Poll) -> list[Finding]:
     """Return a finding if the workload API is unreachable, or a machine's status is out of date."""
     cluster = f"Cluster {poll.snapshot.cluster.name}"
-    check = (commands.check_cluster(poll),)
-    if is_unreachable(poll.snapshot):
+    check = (commands.inspect_cluster_remedy(poll),)
+    if is_cluster_unreachable(poll.snapshot):
         return [Finding("G4", "Cluster API cannot reach the Nodes, so their state is unknown", cluster, remedies=check)]
-    if hidden := [machine for machine in poll.machines if is_hidden(machine) and not machine.deleting_since]:
+    if hidden := [machine for machine in poll.machines if is_state_unknown(machine) and not machine.deleting_since]:
         text = f"the status of {join_machine_names(hidden)} is out of date"
         return [Finding("G4", text, subject=cluster, remedies=check)]
     return []
 
 
-def why_unsettled(poll: Poll, lease_state: LeaseState) -> list[Finding]:
+def unsettled_findings(poll: Poll, lease_state: LeaseState) -> list[Finding]:
     """Return what keeps the cluster from being settled. Empty if preflight would find nothing to do."""
     if findings := [*check_pools_exist(poll), *_why_status_is_unknown(poll)]:
         return findings
@@ -166,7 +166,7 @@ def _work_in_progress_finding(poll: Poll) -> Finding:
 
 
 def describe_settled(poll: Poll) -> str:
-    """Return the status message for a cluster in which `why_unsettled` finds nothing."""
+    """Return the status message for a cluster in which `unsettled_findings` finds nothing."""
     cluster = poll.snapshot.cluster
     summary = "; ".join(counts.describe() for counts in count_budgets(poll))
     return f"Cluster {cluster.namespace}/{cluster.name} has settled: {summary}"

@@ -4,12 +4,12 @@ If Cluster API loses its connection to the workload cluster, the Machines no lon
 API server's clock keeps jumping, they no longer show for how long. A run waits out a short spell of either.
 """
 
-from guards.core.gate.commands import check_cluster
+from guards.core.gate.commands import inspect_cluster_remedy
 from guards.core.gate.machines.roster import is_departing
 from guards.core.poll import Poll
 from guards.core.rollout.messages.clock import COMPARE_CLOCKS
-from guards.core.rollout.tracking.clock_skew import MAX_JUMPING_TIME, has_jumped_too_long
-from guards.core.rollout.tracking.connectivity import WORKLOAD_OUTAGE_LIMIT, is_unreachable
+from guards.core.rollout.tracking.clock_skew import MAX_JUMPING_TIME, is_clock_unstable_too_long
+from guards.core.rollout.tracking.connectivity import WORKLOAD_OUTAGE_LIMIT, is_cluster_unreachable
 from guards.core.verdict import Finding
 from guards.parameters import Scope
 from guards.shared.durations import format_duration
@@ -22,10 +22,10 @@ MIN_FAULT_TOLERANT_MEMBERS = 3
 def lost_visibility_failure(poll: Poll) -> Finding | None:
     """Return why the run must end because an outage or a jumping clock has lasted too long, or None if it continues."""
     since = poll.run_state.outage_since
-    if since is not None and poll.now - since >= WORKLOAD_OUTAGE_LIMIT and is_unreachable(poll.snapshot):
+    if since is not None and poll.now - since >= WORKLOAD_OUTAGE_LIMIT and is_cluster_unreachable(poll.snapshot):
         return _outage_finding(poll)
 
-    if has_jumped_too_long(poll):
+    if is_clock_unstable_too_long(poll):
         text = f"the API server's clock has been jumping for {format_duration(MAX_JUMPING_TIME)}"
         subject = f"Cluster {poll.snapshot.cluster.name}"
         return Finding("clock", f"{text}: object ages are unreliable", subject=subject, remedies=(COMPARE_CLOCKS,))
@@ -35,9 +35,9 @@ def lost_visibility_failure(poll: Poll) -> Finding | None:
 def _outage_finding(poll: Poll) -> Finding:
     """Describe a long outage of the workload API, with its likely cause."""
     cluster = poll.snapshot.cluster
-    is_upgrading = any(machine.unread for machine in poll.snapshot.machines)
+    is_upgrading = any(machine.has_only_legacy_conditions for machine in poll.snapshot.machines)
     details = ["conditions of an older Cluster API" if is_upgrading else "no connection"]
-    suggestions = [check_cluster(poll)]
+    suggestions = [inspect_cluster_remedy(poll)]
     if cluster.paused:
         details.append("the Cluster is paused")
     if _was_short_of_members(poll):
@@ -52,9 +52,9 @@ def _outage_finding(poll: Poll) -> Finding:
 def _was_short_of_members(poll: Poll) -> bool:
     """Return whether the workload API went away while a replacement left etcd no member to spare."""
     snapshot = poll.snapshot
-    machines = snapshot.machines_of(Scope.CONTROL_PLANE)
-    members = sum(bool(machine.node) and not is_departing(machine) for machine in machines)
-    replicas = sum(pool.replicas for pool in snapshot.pools_of(Scope.CONTROL_PLANE))
-    if any(machine.unread for machine in snapshot.machines):
+    machines = snapshot.machines_in_scope(Scope.CONTROL_PLANE)
+    members = sum(bool(machine.node_name) and not is_departing(machine) for machine in machines)
+    replicas = sum(pool.replicas for pool in snapshot.pools_in_scope(Scope.CONTROL_PLANE))
+    if any(machine.has_only_legacy_conditions for machine in snapshot.machines):
         return False  # an upgrade of Cluster API explains the unknown status
     return 0 < members < min(replicas, MIN_FAULT_TOLERANT_MEMBERS)

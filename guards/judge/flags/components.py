@@ -11,7 +11,7 @@ from dataclasses import dataclass
 from guards.judge.flags.table import API_SERVER, CONTROLLER_MANAGER, KUBELET, SCHEDULER
 from guards.judge.successor import ConfigObject, Successor
 from guards.judge.talos.merging import MAIN_DOCUMENT, UNNAMED
-from guards.judge.talos.rendering import Rendering, render_config
+from guards.judge.talos.rendering import RenderedConfig, render_config
 from guards.judge.talos_images import image_tag, images_by_component
 from guards.judge.versions import MIN_KUBERNETES_IN_NAMES
 from guards.shared.located import YamlNode
@@ -37,9 +37,9 @@ class Setting:
 
     name: str
     value: YamlNode
-    part: ConfigObject
+    config_object: ConfigObject
     """The object that contains the setting."""
-    field: str
+    field_path: str
     """The path of the setting in its object, for messages."""
 
 
@@ -51,9 +51,9 @@ class Component:
     version: MinorVersion
     flags: tuple[Setting, ...]
     """The flags in command-line order. Each `_` in a name is replaced by `-`, as the components do."""
-    file_gates: tuple[Setting, ...] = ()
+    config_file_feature_gates: tuple[Setting, ...] = ()
     """The feature gates in the kubelet's configuration file."""
-    certain: bool = True
+    is_certain: bool = True
     """False if the image's tag shows no Kubernetes version, so that the pool's version is assumed."""
 
 
@@ -68,7 +68,7 @@ def find_components(successor: Successor) -> list[Component]:
         candidates = _kubeadm_components(successor, successor.kubeadm_config, version)
     else:
         return []
-    return [component for component in candidates if component.flags or component.file_gates]
+    return [component for component in candidates if component.flags or component.config_file_feature_gates]
 
 
 def _kubeadm_components(successor: Successor, config: ConfigObject, version: MinorVersion) -> Iterator[Component]:
@@ -86,10 +86,12 @@ def _kubeadm_flags(config: ConfigObject, *path: str) -> Iterator[Setting]:
     field = ".".join(path)
     for name, value in config.spec.entries(*path).items():
         if value.value is not None:
-            yield Setting(name=_normalize_flag_name(name), value=value, part=config, field=field)
+            yield Setting(name=_normalize_flag_name(name), value=value, config_object=config, field_path=field)
     for entry in config.spec.items(*path):
         value = YamlNode(entry.text("value"), entry.place)
-        yield Setting(name=_normalize_flag_name(entry.text("name")), value=value, part=config, field=field)
+        yield Setting(
+            name=_normalize_flag_name(entry.text("name")), value=value, config_object=config, field_path=field
+        )
 
 
 def _talos_components(successor: Successor, version: MinorVersion) -> Iterator[Component]:
@@ -118,12 +120,12 @@ def _talos_component(
         name=name,
         version=version or pool_version,
         flags=tuple(flags),
-        file_gates=tuple(gates),
-        certain=version is not None,
+        config_file_feature_gates=tuple(gates),
+        is_certain=version is not None,
     )
 
 
-def _talos_settings(rendering: Rendering, kind: str, *path: str) -> Iterator[Setting]:
+def _talos_settings(rendering: RenderedConfig, kind: str, *path: str) -> Iterator[Setting]:
     """Yield the settings that patches have put at `path` in the Talos document of this kind."""
     document = rendering.documents.get((kind, UNNAMED))
     if document is None:
@@ -139,7 +141,9 @@ def _talos_settings(rendering: Rendering, kind: str, *path: str) -> Iterator[Set
             patch = rendering.find_source_patch(value)
             if patch and value.value is not None:
                 location = f"{field} of {patch.name}"
-                yield Setting(name=_normalize_flag_name(name), value=value, part=patch.part, field=location)
+                yield Setting(
+                    name=_normalize_flag_name(name), value=value, config_object=patch.config_object, field_path=location
+                )
 
 
 def _image_version(successor: Successor, name: str) -> MinorVersion | None:
@@ -153,9 +157,9 @@ def _image_version(successor: Successor, name: str) -> MinorVersion | None:
     return None
 
 
-def _is_disabled(rendering: Rendering, name: str) -> bool:
+def _is_disabled(rendering: RenderedConfig, name: str) -> bool:
     """Return whether a patch turns the component off. `text` spells a YAML boolean as Python does."""
-    if rendering.main.text("machine", "controlPlane", _CONTROL_PLANE_KEYS[name], "disabled") == "True":
+    if rendering.main_document.text("machine", "controlPlane", _CONTROL_PLANE_KEYS[name], "disabled") == "True":
         return True
     document = rendering.documents.get((_DOCUMENT_KINDS[name], UNNAMED))
     return document is not None and document.text("enabled") == "False"

@@ -15,7 +15,7 @@ from guards.judge.flags import table
 from guards.judge.flags.components import Component, Setting, find_components
 from guards.judge.flags.labels import is_forbidden_label
 from guards.judge.successor import Successor
-from guards.judge.talos.releases import format_minor
+from guards.judge.talos.releases import format_minor_version
 from guards.talos.versions import MinorVersion, parse_minor_version
 
 _BOOLEANS = {
@@ -26,7 +26,7 @@ _BOOLEANS = {
 _PLUGIN_LISTS = ("enable-admission-plugins", "disable-admission-plugins")
 
 
-class Fault(NamedTuple):
+class InvalidSetting(NamedTuple):
     """A setting that keeps a component from starting."""
 
     setting: Setting
@@ -51,8 +51,8 @@ def removed_flag(successor: Successor) -> Iterator[RuleFinding]:
     newest = max((component.version for component in configured_components), default=table.NEWEST)
     if newest > table.NEWEST:
         text = (
-            f"which flags and feature gates Kubernetes {format_minor(newest)} has removed; "
-            f"this release knows them up to {format_minor(table.NEWEST)}, so read the release notes of Kubernetes"
+            f"which flags and feature gates Kubernetes {format_minor_version(newest)} has removed; "
+            f"this release knows them up to {format_minor_version(table.NEWEST)}, so read the release notes of Kubernetes"
         )
         yield RuleFinding(RuleLevel.NOT_CHECKED, successor.pool, successor.version, text)
 
@@ -60,51 +60,53 @@ def removed_flag(successor: Successor) -> Iterator[RuleFinding]:
 def _make_finding(component: Component, setting: Setting, description: str) -> RuleFinding:
     level = RuleLevel.ERROR
     text = (
-        f"{component.name} {format_minor(component.version)} does not start with {description}; "
-        f"remove it from {setting.field} in git"
+        f"{component.name} {format_minor_version(component.version)} does not start with {description}; "
+        f"remove it from {setting.field_path} in git"
     )
     # The version is uncertain if the image's tag does not show it. `setting.part` is the object that holds the setting.
     # It is uncertain if the machine may not get it as written, as with a template that a ClusterClass may patch.
-    if not (component.certain and setting.part.certain):
+    if not (component.is_certain and setting.config_object.is_certain):
         level = RuleLevel.WARNING
         text = f"if a new machine gets this version and this setting, {text}"
-    return RuleFinding(level, setting.part, setting.value, text, name=f"{component.name}/{setting.name}")
+    return RuleFinding(
+        level, setting.config_object, setting.value, text, explicit_waiver_name=f"{component.name}/{setting.name}"
+    )
 
 
-def _removed_flags(component: Component) -> Iterator[Fault]:
+def _removed_flags(component: Component) -> Iterator[InvalidSetting]:
     for flag in component.flags:
         removed_since = table.REMOVED_FLAGS[component.name].get(flag.name)
         if _is_in_effect(removed_since, component.version):
-            yield Fault(flag, f"the removed flag {flag.name}")
+            yield InvalidSetting(flag, f"the removed flag {flag.name}")
 
 
-def _removed_plugins(component: Component) -> Iterator[Fault]:
+def _removed_plugins(component: Component) -> Iterator[InvalidSetting]:
     if component.name != table.API_SERVER:
         return
     for flag, plugin in _split_flag_values(component, *_PLUGIN_LISTS):
         if _is_in_effect(table.REMOVED_PLUGINS.get(plugin), component.version):
-            yield Fault(replace(flag, name=plugin), f"the removed admission plugin {plugin} in {flag.name}")
+            yield InvalidSetting(replace(flag, name=plugin), f"the removed admission plugin {plugin} in {flag.name}")
 
 
-def _reserved_labels(component: Component) -> Iterator[Fault]:
+def _reserved_labels(component: Component) -> Iterator[InvalidSetting]:
     if component.name != table.KUBELET:
         return
     for flag, entry in _split_flag_values(component, "node-labels"):
         key = entry.partition("=")[0].strip()
         if is_forbidden_label(key):
-            yield Fault(flag, f"the reserved label {key} in node-labels")
+            yield InvalidSetting(flag, f"the reserved label {key} in node-labels")
 
 
-def _refused_gates(component: Component) -> Iterator[Fault]:
+def _refused_gates(component: Component) -> Iterator[InvalidSetting]:
     """Yield the feature gates that were removed, or that are set against the value to which they are locked."""
     emulated_version = _emulated_version(component)
     for name, gate in _effective_gates(component).items():
         if _is_in_effect(table.REMOVED_GATES.get(name), component.version):
-            yield Fault(gate.setting, f"the removed feature gate {name}")
+            yield InvalidSetting(gate.setting, f"the removed feature gate {name}")
         elif emulated_version and _contradicts_lock(gate, emulated_version):
             value = str(gate.is_enabled).lower()
             locked_value = str(not gate.is_enabled).lower()
-            yield Fault(gate.setting, f"{name}={value}, because that feature gate is locked to {locked_value}")
+            yield InvalidSetting(gate.setting, f"{name}={value}, because that feature gate is locked to {locked_value}")
 
 
 def _contradicts_lock(gate: _FeatureGate, version: MinorVersion) -> bool:
@@ -118,7 +120,7 @@ def _contradicts_lock(gate: _FeatureGate, version: MinorVersion) -> bool:
 def _effective_gates(component: Component) -> dict[str, _FeatureGate]:
     """Return each feature gate with the value that counts: a flag overrides earlier flags and the kubelet's file."""
     gates = {}
-    for setting in component.file_gates:
+    for setting in component.config_file_feature_gates:
         gates[setting.name] = _FeatureGate(setting, _BOOLEANS.get(setting.value.text()))
     for flag, entry in _split_flag_values(component, "feature-gates"):
         key, _, value = entry.partition("=")

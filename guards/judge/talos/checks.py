@@ -24,16 +24,16 @@ from guards.judge.findings import RuleFinding, RuleLevel
 from guards.judge.successor import ConfigObject, Successor
 from guards.judge.talos.merging import MAIN_DOCUMENT, UNNAMED
 from guards.judge.talos.patches import find_patch_faults
-from guards.judge.talos.releases import TESTED_TALOS, format_minor
+from guards.judge.talos.releases import TESTED_TALOS, format_minor_version
 from guards.judge.talos.rendering import (
     DATA_FIELD,
     HOSTNAME_PATCH,
     PATCH_LISTS,
-    Rendering,
+    RenderedConfig,
     declared_talos_version,
     is_generated,
 )
-from guards.judge.talos.reporting import make_finding, patch_finding, soften_unless_metal, value_finding
+from guards.judge.talos.reporting import as_warning_unless_metal, make_finding, patch_finding, value_finding
 from guards.shared.located import YamlNode
 from guards.talos.versions import parse_minor_version
 
@@ -60,7 +60,7 @@ _PLAUSIBLE_KIND = re.compile(r"[A-Z][A-Za-z0-9]{0,39}Config")
 _FIX = "correct it in git"
 
 
-def unusable_spec(successor: Successor, rendering: Rendering) -> Iterator[RuleFinding]:
+def unusable_spec(successor: Successor, rendering: RenderedConfig) -> Iterator[RuleFinding]:
     """Report the fields, apart from the patches' contents, that the bootstrap provider or Sidero would reject."""
     for part in (successor.talos_config, successor.server_class, rendering.server):
         if part is None:
@@ -70,14 +70,14 @@ def unusable_spec(successor: Successor, rendering: Rendering) -> Iterator[RuleFi
             if node and not isinstance(node.value, list):
                 yield make_finding(RuleLevel.ERROR, part, node, f"{key} is not a list; {_FIX}")
     if successor.talos_config:
-        yield from _check_talos_config(successor.talos_config, live=successor.capabilities.live)
+        yield from _check_talos_config(successor.talos_config, live=successor.capabilities.has_live_objects)
 
 
 def _check_talos_config(config: ConfigObject, *, live: bool) -> Iterator[RuleFinding]:
     """Report an invalid `generateType` or `hostname.source`, and missing `data`."""
 
     def is_invalid(node: YamlNode, allowed: tuple[str, ...]) -> bool:
-        if not live and config.placeholder.search(node.text()):
+        if not live and config.placeholder_pattern.search(node.text()):
             return False  # the value is filled in when the object is applied
         return node.text() not in allowed
 
@@ -93,15 +93,15 @@ def _check_talos_config(config: ConfigObject, *, live: bool) -> Iterator[RuleFin
         yield make_finding(RuleLevel.ERROR, config, source, text)
 
     if not is_generated(config) and not config.spec.text(DATA_FIELD):
-        level = RuleLevel.ERROR if config.certain else RuleLevel.WARNING  # a ClusterClass may add the data
+        level = RuleLevel.ERROR if config.is_certain else RuleLevel.WARNING  # a ClusterClass may add the data
         yield make_finding(level, config, config.spec, f"generateType is none and data is empty, {consequence}")
 
 
-def malformed_patch(successor: Successor, rendering: Rendering) -> Iterator[RuleFinding]:
+def malformed_patch(successor: Successor, rendering: RenderedConfig) -> Iterator[RuleFinding]:
     """Report each patch that is not YAML, has an unknown key in its first two levels, or deletes everything."""
-    version = format_minor(declared_talos_version(successor) or TESTED_TALOS)
+    version = format_minor_version(declared_talos_version(successor) or TESTED_TALOS)
     for patch in rendering.patches:
-        if patch.name == DATA_FIELD and patch.part.placeholder.match(patch.text):
+        if patch.name == DATA_FIELD and patch.config_object.placeholder_pattern.match(patch.text):
             continue  # the whole configuration is encrypted, or filled in later
         if patch.parse_error:
             error_node = YamlNode(None, patch.parse_error.place)
@@ -111,12 +111,12 @@ def malformed_patch(successor: Successor, rendering: Rendering) -> Iterator[Rule
                 yield patch_finding(patch, node, f"{text}; {_FIX}")
 
 
-def json6902_on_several_documents(successor: Successor, rendering: Rendering) -> Iterator[RuleFinding]:
+def json6902_on_several_documents(successor: Successor, rendering: RenderedConfig) -> Iterator[RuleFinding]:
     """Report each JSON6902 patch of a configuration with several documents, which Talos refuses.
 
     Talos treats an empty patch as JSON6902 too.
     """
-    for step in rendering.steps:
+    for step in rendering.patch_steps:
         patch = step.patch
         other_keys = [key for key in step.before if key != MAIN_DOCUMENT]
         if not patch.is_json6902 or not other_keys:
@@ -135,14 +135,14 @@ def json6902_on_several_documents(successor: Successor, rendering: Rendering) ->
         yield patch_finding(patch, node, text)
 
 
-def conflicting_documents(successor: Successor, rendering: Rendering) -> Iterator[RuleFinding]:
+def conflicting_documents(successor: Successor, rendering: RenderedConfig) -> Iterator[RuleFinding]:
     """Report each setting that is both in the main document and in the newer document that replaces it."""
     if not rendering.is_exact:
         return
 
-    target_version = rendering.contract or TESTED_TALOS
+    target_version = rendering.target_talos_version or TESTED_TALOS
     for path, kind in _SUPERSEDED_FIELDS.items():
-        node = rendering.main.at(*path)
+        node = rendering.main_document.at(*path)
         if node is None or not node.value:
             continue
 
@@ -155,7 +155,7 @@ def conflicting_documents(successor: Successor, rendering: Rendering) -> Iterato
 
 
 def _report_conflict(
-    successor: Successor, rendering: Rendering, field: str, node: YamlNode, kind: str
+    successor: Successor, rendering: RenderedConfig, field: str, node: YamlNode, kind: str
 ) -> Iterator[RuleFinding]:
     """Report a field of the main document beside the document `kind`. The fix depends on what has set the field.
 
@@ -169,7 +169,7 @@ def _report_conflict(
     document = rendering.documents[kind, UNNAMED]
     patch = rendering.find_source_patch(node)
     if patch is None:  # the bootstrap provider has generated the field
-        if rendering.contract and kind == "HostnameConfig":
+        if rendering.target_talos_version and kind == "HostnameConfig":
             text = f"a {kind} conflicts with the generated {field}; set that to false, or raise talosVersion to v1.12"
             yield value_finding(successor, rendering, document, text)
         return
@@ -190,7 +190,7 @@ def _report_conflict(
         yield patch_finding(patch, node, text)
 
 
-def hostname_beside_auto(successor: Successor, rendering: Rendering) -> Iterator[RuleFinding]:
+def hostname_beside_auto(successor: Successor, rendering: RenderedConfig) -> Iterator[RuleFinding]:
     """Report a HostnameConfig that has both a hostname and `auto: stable`."""
     document = rendering.documents.get(("HostnameConfig", UNNAMED))
     if document is None or not rendering.is_exact:
@@ -204,9 +204,9 @@ def hostname_beside_auto(successor: Successor, rendering: Rendering) -> Iterator
         yield value_finding(successor, rendering, node, text)
 
 
-def kernel_arguments(successor: Successor, rendering: Rendering) -> Iterator[RuleFinding]:
+def kernel_arguments(successor: Successor, rendering: RenderedConfig) -> Iterator[RuleFinding]:
     """Report `extraKernelArgs` that are combined with `grubUseUKICmdline: true`."""
-    install = rendering.main.entries("machine", "install")
+    install = rendering.main_document.entries("machine", "install")
     node = install.get("extraKernelArgs")
     if node is None or not node.items():
         return
@@ -218,21 +218,21 @@ def kernel_arguments(successor: Successor, rendering: Rendering) -> Iterator[Rul
             "Talos refuses machine.install.extraKernelArgs beside grubUseUKICmdline: true, which talosVersion v1.12 "
             "generates; build the arguments into the image, or set machine.install.grubUseUKICmdline: false"
         )
-        yield soften_unless_metal(successor, value_finding(successor, rendering, node, text))
+        yield as_warning_unless_metal(successor, value_finding(successor, rendering, node, text))
 
 
-def unwritable_file(successor: Successor, rendering: Rendering) -> Iterator[RuleFinding]:
+def unwritable_file(successor: Successor, rendering: RenderedConfig) -> Iterator[RuleFinding]:
     """Report each entry of `machine.files` that Talos cannot write. Talos fails only at boot, and then reboots."""
     if not rendering.is_exact:
         return
 
     created_paths = set()
-    for file in rendering.main.items("machine", "files"):
+    for file in rendering.main_document.items("machine", "files"):
         verb = file.text("op")
         path = file.text("path")
         source_patch = rendering.find_source_patch(file)
-        source_object = source_patch.part if source_patch else successor.pool
-        placeholder = source_object.placeholder
+        source_object = source_patch.config_object if source_patch else successor.pool
+        placeholder = source_object.placeholder_pattern
         if placeholder.search(verb) or placeholder.match(path.lstrip("/")):
             continue  # the operation or the top-level folder is not known yet
 
@@ -257,7 +257,7 @@ def _is_creatable_in_etc(path: str) -> bool:
     return folder == "/etc/kubernetes/manifests" or path == "/etc/cri/conf.d/20-customization.part"
 
 
-def retired_installer(successor: Successor, rendering: Rendering) -> Iterator[RuleFinding]:
+def retired_installer(successor: Successor, rendering: RenderedConfig) -> Iterator[RuleFinding]:
     """Report the generic installer image in a version after Talos 1.13, for which it is not published."""
     node = find_installer_node(rendering)
     if node is None:
@@ -268,35 +268,35 @@ def retired_installer(successor: Successor, rendering: Rendering) -> Iterator[Ru
     version = parse_minor_version(match[1])
     if version and version >= _INSTALLER_RETIRED_SINCE:
         text = "ghcr.io/siderolabs/installer is not published from v1.14 on; use an installer of the Image Factory"
-        yield soften_unless_metal(successor, value_finding(successor, rendering, node, text))
+        yield as_warning_unless_metal(successor, value_finding(successor, rendering, node, text))
 
 
-def find_installer_node(rendering: Rendering) -> YamlNode | None:
+def find_installer_node(rendering: RenderedConfig) -> YamlNode | None:
     """Return the configuration's installer image, or None if no patch sets one."""
     unattended = rendering.documents.get(("UnattendedInstallConfig", UNNAMED))
     if unattended and (image := unattended.at("installer", "image")):
         return image
-    return rendering.main.at("machine", "install", "image")
+    return rendering.main_document.at("machine", "install", "image")
 
 
-def _describe_document(successor: Successor, rendering: Rendering, kind: str, document: YamlNode) -> str:
+def _describe_document(successor: Successor, rendering: RenderedConfig, kind: str, document: YamlNode) -> str:
     """Name a document and where it comes from.
 
     The kind is quoted only if it looks like a Talos kind, because any other text from a patch could be a secret.
     """
     kind_name = kind if _PLAUSIBLE_KIND.fullmatch(kind) else "document"
-    precedes_all_patches = bool(rendering.steps) and (kind, UNNAMED) in rendering.steps[0].before
-    if not (precedes_all_patches and rendering.contract):
+    precedes_all_patches = bool(rendering.patch_steps) and (kind, UNNAMED) in rendering.patch_steps[0].before
+    if not (precedes_all_patches and rendering.target_talos_version):
         return _describe_patched_document(rendering, kind_name, document)
 
     if declared_talos_version(successor):
-        return f"the {kind_name} that talosVersion {format_minor(rendering.contract)} generates"
-    provider = "the bootstrap provider" if successor.provider_talos else "a bootstrap provider"
-    return f"the {kind_name} that {provider} built on Talos {format_minor(rendering.contract)} generates by default"
+        return f"the {kind_name} that talosVersion {format_minor_version(rendering.target_talos_version)} generates"
+    provider = "the bootstrap provider" if successor.provider_talos_version else "a bootstrap provider"
+    return f"the {kind_name} that {provider} built on Talos {format_minor_version(rendering.target_talos_version)} generates by default"
 
 
-def _describe_patched_document(rendering: Rendering, kind_name: str, document: YamlNode) -> str:
+def _describe_patched_document(rendering: RenderedConfig, kind_name: str, document: YamlNode) -> str:
     patch = rendering.find_source_patch(document)
     if patch is None:
         return f"a {kind_name} from a patch"
-    return f"the {kind_name} from {patch.name} of {patch.part}"
+    return f"the {kind_name} from {patch.name} of {patch.config_object}"

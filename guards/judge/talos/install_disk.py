@@ -11,7 +11,7 @@ from guards.judge.successor import ConfigObject, Successor
 from guards.judge.talos.merging import MAIN_DOCUMENT, UNNAMED, Documents
 from guards.judge.talos.releases import TESTED_TALOS
 from guards.judge.talos.rendering import (
-    Rendering,
+    RenderedConfig,
     render_config,
     render_per_server,
 )
@@ -27,7 +27,7 @@ def no_install_disk(successor: Successor) -> Iterator[RuleFinding]:
     pool_rendering = render_config(successor)
     if config is None or not pool_rendering.is_exact:  # a patch that was not understood may set the disk
         return
-    talos_version = pool_rendering.contract or TESTED_TALOS
+    talos_version = pool_rendering.target_talos_version or TESTED_TALOS
     if talos_version > TESTED_TALOS:  # a newer Talos may take its disk from another setting
         return
 
@@ -44,7 +44,7 @@ def no_install_disk(successor: Successor) -> Iterator[RuleFinding]:
 
 
 def _check_sidero_servers(
-    successor: Successor, config: ConfigObject, pool_rendering: Rendering, *, is_pinned: bool
+    successor: Successor, config: ConfigObject, pool_rendering: RenderedConfig, *, is_pinned: bool
 ) -> Iterator[RuleFinding]:
     """Check each of Sidero's Servers, whose own patches and ServerClass can set the disk too.
 
@@ -52,11 +52,11 @@ def _check_sidero_servers(
     """
     known_server_count, servers_without_disk = _survey_servers(successor)
     knows_class_patches = is_pinned or successor.server_class is not None
-    has_all_patches = config.certain and knows_class_patches and known_server_count > 0
+    has_all_patches = config.is_certain and knows_class_patches and known_server_count > 0
     if not has_all_patches:
         if not _has_disk(pool_rendering.documents):
             text = f"the install disk, because {_NO_DISK} and the ServerClass or its Servers are not at hand"
-            yield RuleFinding(RuleLevel.NOT_CHECKED, config, config.spec, text, topic="the install disk")
+            yield RuleFinding(RuleLevel.NOT_CHECKED, config, config.spec, text, unchecked_summary="the install disk")
         return
 
     fix = "Talos cannot be installed; set one in the pool's patches, its ServerClass or its Servers"
@@ -72,7 +72,7 @@ def _survey_servers(successor: Successor) -> tuple[int, list[ConfigObject]]:
     known_server_count = 0
     servers_without_disk = []
     for rendering in render_per_server(successor):
-        if not rendering.server or not rendering.server.certain:
+        if not rendering.server or not rendering.server.is_certain:
             continue
         known_server_count += 1
         if rendering.is_exact and not _has_disk(rendering.documents):
@@ -91,11 +91,11 @@ def _has_disk(documents: Documents) -> bool:
     return bool(install.text("disk") or install.at("diskSelector"))
 
 
-def _drops_the_disk(rendering: Rendering) -> bool:
+def _drops_the_disk(rendering: RenderedConfig) -> bool:
     """Return whether a patch replaces machine.install, or whether a disk was set before some patch."""
     for patch in rendering.patches:
         for document in patch.documents:
             for operation in document.items():
                 if operation.text("path") == "/machine/install" and operation.text("op") != "test":
                     return True
-    return any(_has_disk(step.before) for step in rendering.steps)
+    return any(_has_disk(step.before) for step in rendering.patch_steps)

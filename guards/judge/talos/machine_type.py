@@ -13,24 +13,26 @@ from dataclasses import replace
 from guards.judge.findings import RuleFinding, RuleLevel
 from guards.judge.successor import ConfigObject, Successor
 from guards.judge.talos.checks import MACHINE_TYPES
-from guards.judge.talos.rendering import Rendering, is_generated
+from guards.judge.talos.rendering import RenderedConfig, is_generated
 from guards.judge.talos.reporting import make_finding, value_finding
 
 
-def wrong_machine_type(successor: Successor, rendering: Rendering) -> Iterator[RuleFinding]:
+def wrong_machine_type(successor: Successor, rendering: RenderedConfig) -> Iterator[RuleFinding]:
     """Report a control plane whose next machine is not of type controlplane, or workers not of type worker."""
     config = successor.talos_config
     if config is None or config.is_init_config:
         return
     for check in (_wrong_generate_type, _wrong_type_field):
         for finding in check(successor, rendering, config):
-            if finding.part.certain:
+            if finding.config_object.is_certain:
                 yield finding
             else:  # the new machine may not get the object as it is written
                 yield replace(finding, level=RuleLevel.WARNING)
 
 
-def _wrong_generate_type(successor: Successor, rendering: Rendering, config: ConfigObject) -> Iterator[RuleFinding]:
+def _wrong_generate_type(
+    successor: Successor, rendering: RenderedConfig, config: ConfigObject
+) -> Iterator[RuleFinding]:
     """Report a `generateType` that does not fit the pool."""
     node = config.spec.at("generateType")
     if node is None:
@@ -38,16 +40,16 @@ def _wrong_generate_type(successor: Successor, rendering: Rendering, config: Con
 
     # A patch of `machine.type` can turn init into controlplane, and `_wrong_type_field` checks that patch. No patch
     # repairs another mismatch, because workers and control-plane machines are generated with different keys.
-    is_init_overridden = node.text() == "init" and rendering.main.text("machine", "type")
+    is_init_overridden = node.text() == "init" and rendering.main_document.text("machine", "type")
     if successor.is_control_plane and is_init_overridden:
         return
     if fault := _describe_mismatch(successor, node.text()):
         yield make_finding(RuleLevel.ERROR, config, node, f"generateType {fault}")
 
 
-def _wrong_type_field(successor: Successor, rendering: Rendering, config: ConfigObject) -> Iterator[RuleFinding]:
+def _wrong_type_field(successor: Successor, rendering: RenderedConfig, config: ConfigObject) -> Iterator[RuleFinding]:
     """Report a `machine.type`, from a patch or from `data`, that does not fit the pool."""
-    node = rendering.main.at("machine", "type")
+    node = rendering.main_document.at("machine", "type")
     if node and node.text():
         if fault := _describe_mismatch(successor, node.text()):
             yield value_finding(successor, rendering, node, f"machine.type {fault}")
@@ -56,9 +58,9 @@ def _wrong_type_field(successor: Successor, rendering: Rendering, config: Config
     # The field can be missing only from a configuration that is given in `data`. Talos then starts a worker.
     if is_generated(config):
         return
-    if not rendering.is_exact or not rendering.main.at("machine"):
+    if not rendering.is_exact or not rendering.main_document.at("machine"):
         return
-    if not successor.capabilities.live and config.placeholder.search(config.spec.text("data")):
+    if not successor.capabilities.has_live_objects and config.placeholder_pattern.search(config.spec.text("data")):
         return  # it may be filled in later
     if fault := _describe_mismatch(successor, machine_type=""):
         yield make_finding(RuleLevel.ERROR, config, config.spec, f"data: machine.type {fault}")

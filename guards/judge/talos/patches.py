@@ -24,14 +24,14 @@ _PLAUSIBLE_KEY = re.compile(r"[a-z][A-Za-z]{0,39}")
 """A short camelCase word, like Talos' own keys. Any other text may be a secret."""
 
 
-class Fault(NamedTuple):
+class PatchFault(NamedTuple):
     """A faulty value of a patch."""
 
     node: YamlNode
     description: str
 
 
-def find_patch_faults(document: YamlNode, talos_version: str) -> Iterator[Fault]:
+def find_patch_faults(document: YamlNode, talos_version: str) -> Iterator[PatchFault]:
     """Yield the errors in a partial machine configuration, or in a list of JSON6902 operations."""
     if isinstance(document.value, list):
         for operation in document.items():
@@ -42,38 +42,40 @@ def find_patch_faults(document: YamlNode, talos_version: str) -> Iterator[Fault]
         yield from _strategic_faults(document, check_keys=version <= TESTED_TALOS)
 
 
-def _strategic_faults(document: YamlNode, *, check_keys: bool) -> Iterator[Fault]:
+def _strategic_faults(document: YamlNode, *, check_keys: bool) -> Iterator[PatchFault]:
     """Yield the faults of a strategic merge patch. `check_keys` also checks the keys within each section."""
     keys = document.entries()
     if not keys:
-        yield Fault(document, f"the strategic patch has no keys, expected a mapping of {', '.join(SECTIONS)}")
+        yield PatchFault(document, f"the strategic patch has no keys, expected a mapping of {', '.join(SECTIONS)}")
     elif "kind" in keys or "apiVersion" in keys:
         if not document.text("apiVersion") or not document.text("kind"):
-            yield Fault(document, "a Talos document needs both apiVersion and kind; this patch has only one")
+            yield PatchFault(document, "a Talos document needs both apiVersion and kind; this patch has only one")
     elif document.text("$patch"):
-        yield Fault(document, f"$patch of everything {_REMOVES_CONFIG_TEXT}")
+        yield PatchFault(document, f"$patch of everything {_REMOVES_CONFIG_TEXT}")
     else:
         for key, node in keys.items():
             if key not in SECTIONS:
                 sections = ", ".join(SECTIONS)
-                yield Fault(node, f"unknown key {_mask_key(key, node)}; expected {sections}, or apiVersion and kind")
+                yield PatchFault(
+                    node, f"unknown key {_mask_key(key, node)}; expected {sections}, or apiVersion and kind"
+                )
             elif key in SECTION_FIELDS:
                 yield from _section_faults(key, node, check_keys=check_keys)
 
 
-def _section_faults(name: str, section: YamlNode, *, check_keys: bool) -> Iterator[Fault]:
+def _section_faults(name: str, section: YamlNode, *, check_keys: bool) -> Iterator[PatchFault]:
     """Yield the faults of the section `machine` or `cluster` of a patch."""
     if section.text("$patch"):
-        yield Fault(section, f"$patch of {name} {_REMOVES_CONFIG_TEXT}")
+        yield PatchFault(section, f"$patch of {name} {_REMOVES_CONFIG_TEXT}")
     elif section.value is not None and not isinstance(section.value, dict):
-        yield Fault(section, f"{name} is not a mapping")
+        yield PatchFault(section, f"{name} is not a mapping")
 
     if not check_keys:
         return
     for key, node in section.entries().items():
         if key not in SECTION_FIELDS[name] and key != "$patch":
             hint = _closest_key_hint(key, SECTION_FIELDS[name])
-            yield Fault(node, f"unknown key {name}.{_mask_key(key, node)}{hint}")
+            yield PatchFault(node, f"unknown key {name}.{_mask_key(key, node)}{hint}")
 
 
 def _mask_key(key: str, node: YamlNode) -> str:
@@ -88,18 +90,18 @@ def _closest_key_hint(key: str, valid_keys: Collection[str]) -> str:
     return f"; the closest is {closest[0]}" if closest else ""
 
 
-def _operation_faults(operation: YamlNode) -> Iterator[Fault]:
+def _operation_faults(operation: YamlNode) -> Iterator[PatchFault]:
     """Yield the first fault of one JSON6902 operation, if it has any."""
     verb = operation.text("op")
     path = operation.text("path")
     source = operation.at("from")
     if verb not in JSON6902_VERBS or "path" not in operation.entries():
-        yield Fault(operation, f"an operation needs an op ({', '.join(JSON6902_VERBS)}) with a path")
+        yield PatchFault(operation, f"an operation needs an op ({', '.join(JSON6902_VERBS)}) with a path")
     elif path and not path.startswith("/"):
-        yield Fault(operation, "the path of an operation must begin with /")
+        yield PatchFault(operation, "the path of an operation must begin with /")
     elif verb in ("add", "replace") and "value" not in operation.entries():
-        yield Fault(operation, f"the {verb} operation has no value")
+        yield PatchFault(operation, f"the {verb} operation has no value")
     elif verb == "move" and source and source.text() in _ROOT_PATHS:
-        yield Fault(operation, f"move of {source.text() or 'everything'} {_REMOVES_CONFIG_TEXT}")
+        yield PatchFault(operation, f"move of {source.text() or 'everything'} {_REMOVES_CONFIG_TEXT}")
     elif path in _ROOT_PATHS and verb in ("add", "replace", "remove", "move"):
-        yield Fault(operation, f"{verb} of {path or 'everything'} {_REMOVES_CONFIG_TEXT}")
+        yield PatchFault(operation, f"{verb} of {path or 'everything'} {_REMOVES_CONFIG_TEXT}")

@@ -13,7 +13,7 @@ from dataclasses import replace
 
 import yaml
 
-from guards.talos.talosctl import BaseConfig, Rejection, Talosctl
+from guards.talos.talosctl import BaseConfig, PatchRejection, Talosctl
 
 NO_OP_PATCH = "machine: {}"
 _DECODING_ERROR = re.compile(r"unknown keys found|not registered|cannot unmarshal|cannot construct")
@@ -85,7 +85,7 @@ def _blank_in_place(node: yaml.Node, placeholder: re.Pattern[str], visited: set[
 
 def find_certain_rejection(
     talosctl: Talosctl, base: BaseConfig, originals: Sequence[str], blanked_texts: Sequence[str]
-) -> Rejection | None:
+) -> PatchRejection | None:
     """Return talosctl's rejection, or None if it accepts the patches or the placeholders may be the only cause.
 
     `originals` has the base's data followed by the patches, and `blanked_texts` has the same without placeholders.
@@ -99,7 +99,7 @@ def find_certain_rejection(
     if original_rejection is None or originals == blanked_texts:
         return original_rejection
 
-    blanked_rejection = talosctl.find_rejection(replace(base, data=blanked_data), blanked_patches)
+    blanked_rejection = talosctl.find_rejection(replace(base, config_text=blanked_data), blanked_patches)
     if blanked_rejection is None:
         return None
 
@@ -119,8 +119,8 @@ def find_certain_rejection(
 
 
 def _without_shifted_line_numbers(
-    rejection: Rejection, originals: Sequence[str], blanked_texts: Sequence[str]
-) -> Rejection:
+    rejection: PatchRejection, originals: Sequence[str], blanked_texts: Sequence[str]
+) -> PatchRejection:
     text_index = rejection.patch_index + 1  # the base's data precedes the patches
     if originals[text_index] == blanked_texts[text_index]:
         return rejection
@@ -130,7 +130,7 @@ def _without_shifted_line_numbers(
 
 def _blame_patch_without_placeholders(
     talosctl: Talosctl, base: BaseConfig, original_patches: Sequence[str], blanked_patches: Sequence[str]
-) -> Rejection | None:
+) -> PatchRejection | None:
     """Return the errors that a patch without placeholders causes, and that no later patch fixes.
 
     This walks backwards through the rejected patches. It validates the patches before each one, and attributes an
@@ -152,7 +152,7 @@ def _blame_patch_without_placeholders(
     return None
 
 
-def _error_lines(rejection: Rejection | None) -> list[str]:
+def _error_lines(rejection: PatchRejection | None) -> list[str]:
     """Return the lines of the message, without warnings and headings such as `2 errors occurred:`."""
     if rejection is None:
         return []

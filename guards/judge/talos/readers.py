@@ -11,9 +11,9 @@ from typing import NamedTuple
 from guards.judge.findings import RuleFinding, RuleLevel
 from guards.judge.successor import Successor
 from guards.judge.talos.checks import find_installer_node
-from guards.judge.talos.releases import NEW_KEYS, NEW_KINDS, format_minor
-from guards.judge.talos.rendering import Patch, Rendering, is_generated
-from guards.judge.talos.reporting import patch_finding, soften_unless_metal, value_finding
+from guards.judge.talos.releases import NEW_KEYS, NEW_KINDS, format_minor_version
+from guards.judge.talos.rendering import Patch, RenderedConfig, is_generated
+from guards.judge.talos.reporting import as_warning_unless_metal, patch_finding, value_finding
 from guards.shared.located import YamlNode
 from guards.talos.versions import MinorVersion, parse_minor_version
 
@@ -22,16 +22,16 @@ _OFFICIAL_INSTALLER = re.compile(r".*(?:siderolabs/installer|installer[\w-]*/[0-
 _PROVIDER_VERSION_TEXT = "the version of the Talos bootstrap provider"
 
 
-class Feature(NamedTuple):
+class VersionedFeature(NamedTuple):
     """A document kind or a key in a patch that only newer versions of Talos know."""
 
     name: str
-    since: MinorVersion
+    min_talos_version: MinorVersion
     patch: Patch
     node: YamlNode
 
 
-def too_new_for_the_provider(successor: Successor, rendering: Rendering) -> Iterator[RuleFinding]:
+def too_new_for_the_provider(successor: Successor, rendering: RenderedConfig) -> Iterator[RuleFinding]:
     """Report each kind or key in the pool's patches that the bootstrap provider does not know yet.
 
     The provider parses a pool's patches with the Talos that it is built on, and only for a new Machine.
@@ -40,35 +40,35 @@ def too_new_for_the_provider(successor: Successor, rendering: Rendering) -> Iter
     if config is None:
         return
 
-    features: list[Feature] = []
+    features: list[VersionedFeature] = []
     for patch in rendering.patches:
-        if patch.part is config and not patch.is_implied:  # Sidero's patches never reach the provider
+        if patch.config_object is config and not patch.is_set_by_provider:  # Sidero's patches never reach the provider
             features += find_new_features(patch)
 
     uses_default_version = is_generated(config) and not config.spec.text("talosVersion")
-    if successor.provider_talos:
-        yield from _report_unknown_features(features, successor.provider_talos)
+    if successor.provider_talos_version:
+        yield from _report_unknown_features(features, successor.provider_talos_version)
     elif features:
-        newest = max(features, key=lambda feature: feature.since)
-        text = f"{_PROVIDER_VERSION_TEXT}; for {newest.name} it must be built on {format_minor(newest.since)}"
+        newest = max(features, key=lambda feature: feature.min_talos_version)
+        text = f"{_PROVIDER_VERSION_TEXT}; for {newest.name} it must be built on {format_minor_version(newest.min_talos_version)}"
         yield RuleFinding(RuleLevel.NOT_CHECKED, config, newest.node, text)
-    elif uses_default_version and rendering.contract is None:  # the version to generate for is unknown
+    elif uses_default_version and rendering.target_talos_version is None:  # the version to generate for is unknown
         text = f"{_PROVIDER_VERSION_TEXT}, which is the default of talosVersion"
         yield RuleFinding(RuleLevel.NOT_CHECKED, config, config.spec, text)
 
 
-def _report_unknown_features(features: list[Feature], provider: MinorVersion) -> Iterator[RuleFinding]:
+def _report_unknown_features(features: list[VersionedFeature], provider: MinorVersion) -> Iterator[RuleFinding]:
     for feature in features:
-        if feature.since > provider:
+        if feature.min_talos_version > provider:
             text = (
-                f"{feature.name} needs Talos {format_minor(feature.since)}, but the bootstrap provider is built on "
-                f"{format_minor(provider)}, so a new machine gets no configuration; "
+                f"{feature.name} needs Talos {format_minor_version(feature.min_talos_version)}, but the bootstrap provider is built on "
+                f"{format_minor_version(provider)}, so a new machine gets no configuration; "
                 "upgrade the provider first, or remove it"
             )
             yield patch_finding(feature.patch, feature.node, text)
 
 
-def too_new_for_the_installer(successor: Successor, rendering: Rendering) -> Iterator[RuleFinding]:
+def too_new_for_the_installer(successor: Successor, rendering: RenderedConfig) -> Iterator[RuleFinding]:
     """Report each document that a patch adds, and that the Talos version of the installer does not know yet."""
     tag = _official_installer_tag(rendering)
     version = parse_minor_version(tag)
@@ -76,19 +76,17 @@ def too_new_for_the_installer(successor: Successor, rendering: Rendering) -> Ite
         return
 
     # Generated documents depend on `talosVersion`, which `talos_older_than_its_configuration` checks.
-    generated_documents = rendering.steps[0].before
+    generated_documents = rendering.patch_steps[0].before
     for (kind, name), document in rendering.documents.items():
         if (kind, name) in generated_documents:
             continue
         since = NEW_KINDS.get(kind)
         if since and since > version:
-            text = (
-                f"{kind} needs Talos {format_minor(since)}, but the installer is of {tag}; upgrade it, or remove that"
-            )
-            yield soften_unless_metal(successor, value_finding(successor, rendering, document, text))
+            text = f"{kind} needs Talos {format_minor_version(since)}, but the installer is of {tag}; upgrade it, or remove that"
+            yield as_warning_unless_metal(successor, value_finding(successor, rendering, document, text))
 
 
-def _official_installer_tag(rendering: Rendering) -> str:
+def _official_installer_tag(rendering: RenderedConfig) -> str:
     """Return the installer's tag up to the minor version. It is empty unless the image is one of Talos' own."""
     image = find_installer_node(rendering)
     if image is None:
@@ -97,12 +95,12 @@ def _official_installer_tag(rendering: Rendering) -> str:
     return match[1] if match else ""
 
 
-def find_new_features(patch: Patch) -> Iterator[Feature]:
+def find_new_features(patch: Patch) -> Iterator[VersionedFeature]:
     """Yield the document kinds and keys in a patch that older versions of Talos do not know."""
     for document in patch.documents:
         kind = document.text("kind")
         if kind in NEW_KINDS:
-            yield Feature(name=kind, since=NEW_KINDS[kind], patch=patch, node=document)
+            yield VersionedFeature(name=kind, min_talos_version=NEW_KINDS[kind], patch=patch, node=document)
         for path, since in NEW_KEYS.items():
             if node := document.at(*path):
-                yield Feature(name=".".join(path), since=since, patch=patch, node=node)
+                yield VersionedFeature(name=".".join(path), min_talos_version=since, patch=patch, node=node)

@@ -75,12 +75,12 @@ _TALOS_BY_PROVIDER_RELEASE: dict[str, MinorVersion] = {
 _PROVIDER_IMAGE_PATTERN = re.compile(rf"(?:.*/)?{PROVIDER_IMAGE}:v([^@]+)(?:@.*)?")
 
 
-def talos_of_provider_image(image: str) -> MinorVersion | None:
+def provider_image_talos_version(image: str) -> MinorVersion | None:
     """Return the Talos version that an image of the bootstrap provider is built on; None for any other image."""
     match = _PROVIDER_IMAGE_PATTERN.fullmatch(image)
     return _TALOS_BY_PROVIDER_RELEASE.get(match[1]) if match else None
 
 
-def format_minor(version: MinorVersion) -> str:
+def format_minor_version(version: MinorVersion) -> str:
     major, minor = version
     return f"v{major}.{minor}"

@@ -4,7 +4,7 @@ The bootstrap provider generates it and applies the pool's patches. Sidero adds 
 
 Sources: reconcileGenerate and genConfigs of the bootstrap provider, and the metadata server of Sidero Metal.
 
-A `Rendering` imitates this without talosctl. It starts from the few generated values that the rules need, and keeps the
+A `RenderedConfig` imitates this without talosctl. It starts from the few generated values that the rules need, and keeps the
 documents before and after each patch, so that a faulty value can be traced to the patch that set it. *Contract* is
 Talos' term for the version that a configuration is generated for.
 
@@ -25,7 +25,7 @@ from collections.abc import Iterator
 from dataclasses import dataclass, replace
 from typing import Any
 
-from guards.judge.successor import NO_LOCATION, ConfigObject, NotYaml, Successor
+from guards.judge.successor import NO_LOCATION, ConfigObject, InvalidPatchYaml, Successor
 from guards.judge.talos.merging import MAIN_DOCUMENT, UNNAMED, Documents, UnpredictablePatch, apply_talos_patch
 from guards.judge.talos.releases import HOSTNAME_CONFIG_SINCE, TESTED_TALOS
 from guards.shared.located import YamlNode, to_node
@@ -47,7 +47,7 @@ _DUMMY_HOSTNAME = "machine"
 class Patch:
     """One patch of a configuration, with the object that contains it and its place in that object."""
 
-    part: ConfigObject
+    config_object: ConfigObject
     """The object that contains the patch: the pool's Talos configuration, a ServerClass or a Server."""
     name: str
     """Such as `strategicPatches[1]`."""
@@ -56,10 +56,10 @@ class Patch:
     text: str
     """What talosctl is given. It can contain secrets."""
     documents: tuple[YamlNode, ...] = ()
-    parse_error: NotYaml | None = None
+    parse_error: InvalidPatchYaml | None = None
 
     @property
-    def is_implied(self) -> bool:
+    def is_set_by_provider(self) -> bool:
         """Whether it stands for something that the provider sets itself."""
         return self.name in (HOSTNAME_PATCH, NETWORK_PATCH)
 
@@ -81,41 +81,41 @@ class PatchStep:
 
 
 @dataclass(frozen=True, slots=True, repr=False)
-class Rendering:
+class RenderedConfig:
     """The known part of a machine's Talos configuration, with the history of its patches."""
 
-    contract: MinorVersion | None
+    target_talos_version: MinorVersion | None
     """The Talos version that the configuration is generated for. None if it is not generated, or that is unknown."""
     documents: Documents
     """What the patches set, and the few generated values that rules depend on."""
-    steps: tuple[PatchStep, ...] = ()
+    patch_steps: tuple[PatchStep, ...] = ()
     is_exact: bool = True
     """False if a patch could not be followed, so that `documents` may be wrong."""
     server: ConfigObject | None = None
     """The Server whose patches `render_per_server` has added."""
 
     @property
-    def main(self) -> YamlNode:
+    def main_document(self) -> YamlNode:
         return self.documents.get(MAIN_DOCUMENT) or YamlNode({}, NO_LOCATION)
 
     @property
     def patches(self) -> list[Patch]:
-        return [step.patch for step in self.steps]
+        return [step.patch for step in self.patch_steps]
 
     def find_source_patch(self, node: YamlNode) -> Patch | None:
         """Return the patch that gave the configuration this value; None for a generated value."""
-        for step in self.steps:
+        for step in self.patch_steps:
             if _contains(step.after, node):
                 return None if _contains(step.before, node) else step.patch
         return None
 
-    def before_patch(self, index: int) -> "Rendering":
+    def before_patch(self, index: int) -> "RenderedConfig":
         """Return the rendering before the patch at `index`."""
-        return replace(self, documents=self.steps[index].before, steps=self.steps[:index])
+        return replace(self, documents=self.patch_steps[index].before, patch_steps=self.patch_steps[:index])
 
-    def with_patches(self, patches: Iterator[Patch]) -> "Rendering":
+    def with_patches(self, patches: Iterator[Patch]) -> "RenderedConfig":
         """Return this rendering after further patches. A patch that cannot be applied makes the result inexact."""
-        steps = list(self.steps)
+        steps = list(self.patch_steps)
         documents = self.documents
         is_exact = self.is_exact
 
@@ -129,39 +129,39 @@ class Rendering:
             except (UnpredictablePatch, RecursionError):
                 is_exact = False
             steps.append(PatchStep(patch, before, documents))
-        return replace(self, documents=documents, steps=tuple(steps), is_exact=is_exact)
+        return replace(self, documents=documents, patch_steps=tuple(steps), is_exact=is_exact)
 
 
-def render_config(successor: Successor) -> Rendering:
+def render_config(successor: Successor) -> RenderedConfig:
     """Return the configuration, without the patches of any Server but `successor.server`."""
     return successor.cached(_render)
 
 
-def render_per_server(successor: Successor) -> list[Rendering]:
+def render_per_server(successor: Successor) -> list[RenderedConfig]:
     """Return the configuration for each Server that is at hand."""
     return successor.cached(_render_on_servers)
 
 
-def _render(successor: Successor) -> Rendering:
+def _render(successor: Successor) -> RenderedConfig:
     config = successor.talos_config
     contract = None
     if config and is_generated(config):
         contract = _resolve_contract(successor, config)
 
-    rendering = Rendering(contract, _generated_documents(contract))
+    rendering = RenderedConfig(contract, _generated_documents(contract))
     if config:
         rendering = rendering.with_patches(_provider_patches(successor, config, contract))
     if successor.server_class:
         rendering = rendering.with_patches(_patches_of(successor, successor.server_class))
-    if successor.server:
-        rendering = rendering.with_patches(_patches_of(successor, successor.server))
+    if successor.assumed_server:
+        rendering = rendering.with_patches(_patches_of(successor, successor.assumed_server))
     return rendering
 
 
-def _render_on_servers(successor: Successor) -> list[Rendering]:
+def _render_on_servers(successor: Successor) -> list[RenderedConfig]:
     base = render_config(successor)
     renderings = []
-    for server in successor.servers or ():
+    for server in successor.candidate_servers or ():
         rendering = base.with_patches(_patches_of(successor, server))
         renderings.append(replace(rendering, server=server))
     return renderings
@@ -186,7 +186,7 @@ def _resolve_contract(successor: Successor, config: ConfigObject) -> MinorVersio
     provider's version is unknown, the default is talosctl's version, or without talosctl that of the tested provider.
     """
     declared_version = declared_talos_version(successor)
-    provider = successor.provider_talos
+    provider = successor.provider_talos_version
     if declared_version and provider:
         return min(declared_version, provider)
     if declared_version:
@@ -196,10 +196,10 @@ def _resolve_contract(successor: Successor, config: ConfigObject) -> MinorVersio
 
     if provider:
         return provider
-    if successor.capabilities.talosctl is None:
-        return TESTED_TALOS if successor.capabilities.assumes_provider else None
+    if successor.capabilities.get_talosctl is None:
+        return TESTED_TALOS if successor.capabilities.assumes_tested_provider else None
     try:
-        return parse_minor_version(successor.capabilities.talosctl().version)
+        return parse_minor_version(successor.capabilities.get_talosctl().version)
     except TalosctlUnavailable:
         return None
 
@@ -248,11 +248,11 @@ def _implied_patch(config: ConfigObject, name: str, node: YamlNode, content: dic
 
 def _subnets(successor: Successor) -> dict[str, list[str]]:
     """Return the Cluster's pod and service CIDR blocks, under the names that Talos uses for them."""
-    if successor.network is None:
+    if successor.cluster_network is None:
         return {}
     subnets = {}
     for talos_field, cluster_field in (("podSubnets", "pods"), ("serviceSubnets", "services")):
-        if blocks := successor.network.items(cluster_field, "cidrBlocks"):
+        if blocks := successor.cluster_network.items(cluster_field, "cidrBlocks"):
             subnets[talos_field] = [block.text() for block in blocks]
     return subnets
 
@@ -279,10 +279,10 @@ def _parse_patch(successor: Successor, part: ConfigObject, name: str, entry: Yam
     """Parse the text of a patch. A syntax error is stored in the result, so that a rule can report it."""
     try:
         if not isinstance(entry.value, str):
-            raise NotYaml("must be a string; start it with `|`", entry.place)
+            raise InvalidPatchYaml("must be a string; start it with `|`", entry.place)
         documents = tuple(successor.capabilities.parse_documents(entry))
         return Patch(part, name, node=entry, text=entry.value, documents=documents)
-    except NotYaml as error:
+    except InvalidPatchYaml as error:
         return Patch(part, name, node=entry, text=entry.text(), parse_error=error)
 
 

@@ -1,7 +1,7 @@
 """Build the findings of the Talos checks, and attribute each to the object that the user must correct.
 
 A machine's Talos configuration is patched by its pool, and under Sidero Metal also by the ServerClass and the Server.
-The result is a `Rendering`. Nobody knows in advance which Server the next machine will get, so one pool can have
+The result is a `RenderedConfig`. Nobody knows in advance which Server the next machine will get, so one pool can have
 several renderings. A `RenderingCheck` examines a single one, and `for_each_server` applies it to all of them.
 """
 
@@ -11,10 +11,10 @@ from functools import wraps
 
 from guards.judge.findings import RuleFinding, RuleLevel
 from guards.judge.successor import ConfigObject, Successor
-from guards.judge.talos.rendering import Patch, Rendering, render_config, render_per_server
+from guards.judge.talos.rendering import Patch, RenderedConfig, render_config, render_per_server
 from guards.shared.located import YamlNode
 
-RenderingCheck = Callable[[Successor, Rendering], Iterable[RuleFinding]]
+RenderingCheck = Callable[[Successor, RenderedConfig], Iterable[RuleFinding]]
 
 SIDERO_TEMPLATE = "MetalMachineTemplate"
 _METAL_TEMPLATES = (SIDERO_TEMPLATE, "DevMachineTemplate")
@@ -25,7 +25,7 @@ including Metal3, the mode depends on the OS image, which is usually built for a
 """
 
 
-def is_metal(successor: Successor) -> bool:
+def is_metal_mode(successor: Successor) -> bool:
     """Return whether the pool's machines are known to run Talos in metal mode."""
     return successor.infrastructure_kind in _METAL_TEMPLATES
 
@@ -42,11 +42,11 @@ def make_finding(level: RuleLevel, part: ConfigObject, node: YamlNode, text: str
 
 def patch_finding(patch: Patch, node: YamlNode, text: str, level: RuleLevel = RuleLevel.ERROR) -> RuleFinding:
     """Return a finding about the value `node` in a patch. Its text begins with the patch's name."""
-    return make_finding(level, patch.part, node, f"{patch.name}: {text}")
+    return make_finding(level, patch.config_object, node, f"{patch.name}: {text}")
 
 
 def value_finding(
-    successor: Successor, rendering: Rendering, node: YamlNode, text: str, level: RuleLevel = RuleLevel.ERROR
+    successor: Successor, rendering: RenderedConfig, node: YamlNode, text: str, level: RuleLevel = RuleLevel.ERROR
 ) -> RuleFinding:
     """Return a finding about the value `node` of the rendering, attributed to the patch that set it.
 
@@ -58,9 +58,9 @@ def value_finding(
     return make_finding(level, config, config.spec, text)
 
 
-def soften_unless_metal(successor: Successor, finding: RuleFinding) -> RuleFinding:
+def as_warning_unless_metal(successor: Successor, finding: RuleFinding) -> RuleFinding:
     """Turn an error that occurs only in metal mode into a warning, unless the pool is known to use that mode."""
-    if is_metal(successor) or finding.level is not RuleLevel.ERROR:
+    if is_metal_mode(successor) or finding.level is not RuleLevel.ERROR:
         return finding
     return replace(finding, level=RuleLevel.WARNING, text=f"if the machines run Talos for bare metal, {finding.text}")
 
@@ -76,7 +76,7 @@ def for_each_server(check: RenderingCheck) -> Callable[[Successor], Iterator[Rul
     def rule(successor: Successor) -> Iterator[RuleFinding]:
         unique: dict[object, RuleFinding] = {}
         for finding in _check_pool_and_servers(check, successor):
-            unique.setdefault(finding.identity, finding)
+            unique.setdefault(finding.deduplication_key, finding)
         return iter(unique.values())
 
     return rule
@@ -84,25 +84,25 @@ def for_each_server(check: RenderingCheck) -> Callable[[Successor], Iterator[Rul
 
 def _check_pool_and_servers(check: RenderingCheck, successor: Successor) -> Iterator[RuleFinding]:
     pool_rendering = render_config(successor)
-    pool_findings = {finding.identity: finding for finding in check(successor, pool_rendering)}
-    has_known_server = any(server.certain for server in successor.servers or ())
+    pool_findings = {finding.deduplication_key: finding for finding in check(successor, pool_rendering)}
+    has_known_server = any(server.is_certain for server in successor.candidate_servers or ())
     if not has_known_server:
         yield from pool_findings.values()
 
     for rendering in render_per_server(successor):
         server = rendering.server
         assert server
-        server_has_patches = len(rendering.steps) > len(pool_rendering.steps)
+        server_has_patches = len(rendering.patch_steps) > len(pool_rendering.patch_steps)
         if server_has_patches:
             for finding in check(successor, rendering):
-                yield finding if finding.identity in pool_findings else _attribute_to_server(finding, server)
+                yield finding if finding.deduplication_key in pool_findings else _attribute_to_server(finding, server)
         else:
             yield from pool_findings.values()
 
 
 def _attribute_to_server(finding: RuleFinding, server: ConfigObject) -> RuleFinding:
     """Move a finding to the Server whose patches cause it. Its text still names the object with the faulty value."""
-    if finding.part is server:
+    if finding.config_object is server:
         return finding
-    text = f"with its patches, {finding.part}: {finding.text}"
+    text = f"with its patches, {finding.config_object}: {finding.text}"
     return make_finding(finding.level, server, server.spec, text)

@@ -1,6 +1,6 @@
 """The rules for the Talos configuration.
 
-Each check examines a `Rendering`: the configuration that results from applying the patches of the pool, and then those
+Each check examines a `RenderedConfig`: the configuration that results from applying the patches of the pool, and then those
 of Sidero's ServerClass and Server. Most checks are repeated for each Server that the pool's next machine may get.
 
 The built-in checks need no other program, and name the faulty value. talosctl knows every key, so it is asked about the
@@ -14,7 +14,7 @@ from guards.judge.successor import Successor
 from guards.judge.talos import checks, readers
 from guards.judge.talos.install_disk import no_install_disk
 from guards.judge.talos.machine_type import wrong_machine_type
-from guards.judge.talos.rendering import Rendering
+from guards.judge.talos.rendering import RenderedConfig
 from guards.judge.talos.reporting import SIDERO_TEMPLATE, RenderingCheck, for_each_server
 from guards.judge.talos.validation import validate_with_talosctl
 
@@ -33,7 +33,7 @@ _BUILT_IN_CHECKS: tuple[RenderingCheck, ...] = (
 )
 
 
-def rejected_by_talosctl(successor: Successor, rendering: Rendering) -> Iterator[RuleFinding]:
+def rejected_by_talosctl(successor: Successor, rendering: RenderedConfig) -> Iterator[RuleFinding]:
     """Report what talosctl rejects, except in the patches of an object in which a built-in check finds an error."""
     built_in_errors = list(_built_in_errors(successor, rendering))  # their own rules report them
     rejections = [] if built_in_errors else list(validate_with_talosctl(successor, rendering))
@@ -47,18 +47,18 @@ def rejected_by_talosctl(successor: Successor, rendering: Rendering) -> Iterator
 
 
 def _before_first_faulty_object(
-    successor: Successor, rendering: Rendering, findings: list[RuleFinding]
-) -> Rendering | None:
+    successor: Successor, rendering: RenderedConfig, findings: list[RuleFinding]
+) -> RenderedConfig | None:
     """Return the configuration before the patches of the first ServerClass or Server with a finding, or None."""
-    if any(finding.part is successor.talos_config for finding in findings):
+    if any(finding.config_object is successor.talos_config for finding in findings):
         return None  # no patch precedes those of the pool
     for index, patch in enumerate(rendering.patches):
-        if any(finding.part is patch.part for finding in findings):
+        if any(finding.config_object is patch.config_object for finding in findings):
             return rendering.before_patch(index)
     return None
 
 
-def _built_in_errors(successor: Successor, rendering: Rendering) -> Iterator[RuleFinding]:
+def _built_in_errors(successor: Successor, rendering: RenderedConfig) -> Iterator[RuleFinding]:
     for check in _BUILT_IN_CHECKS:
         for finding in check(successor, rendering):
             if finding.level is RuleLevel.ERROR:
@@ -81,13 +81,15 @@ def unseen_sidero_patches(successor: Successor) -> Iterator[RuleFinding]:
     missing = []
     if successor.server_class is None and not is_pinned:  # a pinned Server needs no ServerClass
         missing.append("ServerClass")
-    if successor.servers is None:
+    if successor.candidate_servers is None:
         missing.append("Servers")
     if missing:
         text = f"the Talos patches of Sidero's {' and '.join(missing)}; a run reads them if preconditions.hosts is on"
-        yield RuleFinding(RuleLevel.NOT_CHECKED, config, config.spec, text, topic="Sidero's patches")
+        yield RuleFinding(RuleLevel.NOT_CHECKED, config, config.spec, text, unchecked_summary="Sidero's patches")
 
 
 _PER_SERVER = [for_each_server(check) for check in (*_BUILT_IN_CHECKS, rejected_by_talosctl)]
 _PER_POOL = [no_install_disk, unseen_sidero_patches]
-RULES = tuple(Rule(find, precondition="talos-config", verify_id="talos-patch") for find in (*_PER_SERVER, *_PER_POOL))
+RULES = tuple(
+    Rule(find, precondition_id="talos-config", verify_id="talos-patch") for find in (*_PER_SERVER, *_PER_POOL)
+)

@@ -8,10 +8,10 @@ The inputs are:
 
 - A `Successor`, which describes a pool's next machine. Its `capabilities` say what the calling command can do, such as
   run talosctl.
-- A `Rendering`, which has that machine's patches in order. Its `contract` is the Talos version that the configuration
+- A `RenderedConfig`, which has that machine's patches in order. Its `contract` is the Talos version that the configuration
   is generated for. A Sidero Server (a host) can add patches, so a pool can have several renderings.
 - Each patch's `part`, which is the object that contains it. An object is `certain` if the machine is sure to get it as
-  written. A patch `is_implied` if it stands for something that the provider sets itself.
+  written. A patch `is_set_by_provider` if it stands for something that the provider sets itself.
 
 `validate_with_talosctl` first looks for a `_reason_to_skip`, and then gets the `_cached_verdict`. After a rejection,
 `_rejection_finding` decides how serious it is. After a pass, `_note_older_provider` says what may have been missed.
@@ -28,17 +28,17 @@ from guards.judge.successor import ConfigObject, Successor
 from guards.judge.talos.checks import MACHINE_TYPES
 from guards.judge.talos.placeholders import blank_placeholders, find_certain_rejection
 from guards.judge.talos.readers import find_new_features
-from guards.judge.talos.releases import TESTED_TALOS, format_minor
+from guards.judge.talos.releases import TESTED_TALOS, format_minor_version
 from guards.judge.talos.rendering import (
     DATA_FIELD,
     NETWORK_PATCH,
     Patch,
-    Rendering,
+    RenderedConfig,
     declared_talos_version,
     is_generated,
     render_per_server,
 )
-from guards.judge.talos.reporting import is_metal, make_finding
+from guards.judge.talos.reporting import is_metal_mode, make_finding
 from guards.talos.causes import FAILED_TEST, GENERIC_CAUSE, WRONG_TYPE, describe_rejection
 from guards.talos.talosctl import TALOSCTL_ENV_VAR, BaseConfig, Talosctl, TalosctlUnavailable
 from guards.talos.versions import MinorVersion, parse_minor_version
@@ -67,27 +67,27 @@ class _Verdict:
     """Whether a newer talosctl might accept what this one has rejected."""
 
 
-def validate_with_talosctl(successor: Successor, rendering: Rendering) -> Iterator[RuleFinding]:
+def validate_with_talosctl(successor: Successor, rendering: RenderedConfig) -> Iterator[RuleFinding]:
     """Yield what talosctl says about the configuration, or why it was not asked."""
     config = successor.talos_config
     if config is None:
         return
     declares_version = is_generated(config) and bool(config.spec.text("talosVersion"))
-    if declares_version and rendering.contract is None:
+    if declares_version and rendering.target_talos_version is None:
         return  # talosVersion cannot be parsed, so what the provider would generate is unknown
     if reason := _reason_to_skip(successor, config, rendering):
-        has_user_patches = any(not patch.is_implied for patch in rendering.patches)
+        has_user_patches = any(not patch.is_set_by_provider for patch in rendering.patches)
         if has_user_patches:
             yield RuleFinding(RuleLevel.NOT_CHECKED, config, config.spec, reason)
         return
     yield from _validate_patches(successor, config, rendering)
 
 
-def _validate_patches(successor: Successor, config: ConfigObject, rendering: Rendering) -> Iterator[RuleFinding]:
+def _validate_patches(successor: Successor, config: ConfigObject, rendering: RenderedConfig) -> Iterator[RuleFinding]:
     patches = _patches_to_apply(rendering)
     base = _build_base(successor, config, rendering)
     base_node = config.spec.at(DATA_FIELD) or config.spec
-    base_patch = Patch(config, DATA_FIELD, node=base_node, text=base.data)
+    base_patch = Patch(config, DATA_FIELD, node=base_node, text=base.config_text)
     inputs = [base_patch, *patches]
     originals = [patch.text for patch in inputs]
     blanked_texts = [_blanked_text(successor, patch) for patch in inputs]
@@ -110,11 +110,11 @@ def _validate_patches(successor: Successor, config: ConfigObject, rendering: Ren
 def _blanked_text(successor: Successor, patch: Patch) -> str:
     """Return the patch's text with null for each value that is filled in later, such as `${VIP}`."""
     if successor.capabilities.may_have_placeholders:
-        return blank_placeholders(patch.text, patch.part.placeholder)
+        return blank_placeholders(patch.text, patch.config_object.placeholder_pattern)
     return patch.text
 
 
-def _patches_to_apply(rendering: Rendering) -> list[Patch]:
+def _patches_to_apply(rendering: RenderedConfig) -> list[Patch]:
     patches = [patch for patch in rendering.patches if patch.name != DATA_FIELD]  # that is the base
     if any(patch.is_json6902 for patch in patches):
         return patches
@@ -122,14 +122,14 @@ def _patches_to_apply(rendering: Rendering) -> list[Patch]:
     return [patch for patch in patches if patch.name != NETWORK_PATCH]
 
 
-def _build_base(successor: Successor, config: ConfigObject, rendering: Rendering) -> BaseConfig:
+def _build_base(successor: Successor, config: ConfigObject, rendering: RenderedConfig) -> BaseConfig:
     version = successor.version.text()
     return BaseConfig(
         machine_type=MACHINE_TYPES.get(config.spec.text("generateType"), "worker"),
-        talos_version=format_minor(rendering.contract or TESTED_TALOS),
+        talos_version=format_minor_version(rendering.target_talos_version or TESTED_TALOS),
         kubernetes_version=version if _FULL_VERSION.fullmatch(version) else "",
-        data="" if is_generated(config) else config.spec.text(DATA_FIELD),
-        bare_metal=is_metal(successor),
+        config_text="" if is_generated(config) else config.spec.text(DATA_FIELD),
+        is_bare_metal=is_metal_mode(successor),
     )
 
 
@@ -137,7 +137,7 @@ def _note_older_provider(
     successor: Successor, config: ConfigObject, patches: Sequence[Patch], verdict: _Verdict
 ) -> Iterator[RuleFinding]:
     """Yield a note if talosctl may have accepted keys that the bootstrap provider does not know yet."""
-    provider_version = successor.provider_talos
+    provider_version = successor.provider_talos_version
     if not provider_version:
         return
     talosctl_version = parse_minor_version(verdict.talosctl_version)
@@ -145,21 +145,21 @@ def _note_older_provider(
         return
 
     for patch in patches:
-        if patch.part is config and any(document.text("kind") for document in patch.documents):
+        if patch.config_object is config and any(document.text("kind") for document in patch.documents):
             text = (
                 "keys of Talos documents that are newer than the bootstrap provider; "
-                f"use talosctl {format_minor(provider_version)} ({_TALOSCTL_SETTING})"
+                f"use talosctl {format_minor_version(provider_version)} ({_TALOSCTL_SETTING})"
             )
             yield RuleFinding(RuleLevel.NOT_CHECKED, config, config.spec, text)
             return
 
 
-def _reason_to_skip(successor: Successor, config: ConfigObject, rendering: Rendering) -> str:
+def _reason_to_skip(successor: Successor, config: ConfigObject, rendering: RenderedConfig) -> str:
     """Return what goes unchecked if talosctl must not run for this rendering, or "" if it should run."""
-    if successor.capabilities.talosctl is None:
+    if successor.capabilities.get_talosctl is None:
         return "the nested keys and the values of Talos patches, which need talosctl"
     is_unused_template = config is successor.pool  # such a template stands in for its missing pool
-    if not config.certain or is_unused_template:
+    if not config.is_certain or is_unused_template:
         return "talosctl's verdict on a Talos template that a ClusterClass may patch, or that no pool uses"
     server_patches = _server_patches(rendering)
     if server_patches and server_patches not in successor.cached(_patch_sets_to_validate):
@@ -167,8 +167,8 @@ def _reason_to_skip(successor: Successor, config: ConfigObject, rendering: Rende
     return ""
 
 
-def _server_patches(rendering: Rendering) -> tuple[str, ...]:
-    return tuple(patch.text for patch in rendering.patches if patch.part is rendering.server)
+def _server_patches(rendering: RenderedConfig) -> tuple[str, ...]:
+    return tuple(patch.text for patch in rendering.patches if patch.config_object is rendering.server)
 
 
 def _patch_sets_to_validate(successor: Successor) -> list[tuple[str, ...]]:
@@ -186,8 +186,8 @@ def _cached_verdict(
     cache = successor.capabilities.cache
     key = ("talosctl", sha256(content.encode()).digest())
     if key not in cache:
-        assert successor.capabilities.talosctl
-        cache[key] = _ask_talosctl(successor.capabilities.talosctl(), base, originals, blanked_texts)
+        assert successor.capabilities.get_talosctl
+        cache[key] = _ask_talosctl(successor.capabilities.get_talosctl(), base, originals, blanked_texts)
     verdict: _Verdict = cache[key]
     return verdict
 
@@ -207,32 +207,32 @@ def _ask_talosctl(
     )
 
 
-def _rejection_finding(successor: Successor, rendering: Rendering, patch: Patch, verdict: _Verdict) -> RuleFinding:
+def _rejection_finding(successor: Successor, rendering: RenderedConfig, patch: Patch, verdict: _Verdict) -> RuleFinding:
     """Turn talosctl's rejection of a patch into a finding. It is an error only if a real machine would fail too."""
     rejection = f"talosctl {verdict.talosctl_version} rejects {patch.name}: {verdict.cause}"
     talosctl_version = parse_minor_version(verdict.talosctl_version) or _UNKNOWN_VERSION
 
-    needs_unknown_network = successor.network is None and _SUBNET_PATH.search(patch.text)
+    needs_unknown_network = successor.cluster_network is None and _SUBNET_PATH.search(patch.text)
     if verdict.cause == FAILED_TEST or needs_unknown_network:
         text = f"{rejection}, but it may pass with the values that the provider generates"
-        return RuleFinding(RuleLevel.NOT_CHECKED, patch.part, patch.node, text)
+        return RuleFinding(RuleLevel.NOT_CHECKED, patch.config_object, patch.node, text)
 
     if verdict.may_need_newer_talos and _newest_talos_version(successor, rendering, patch) > talosctl_version:
         fix = f"correct it in git, or use their talosctl ({_TALOSCTL_SETTING})"
         text = f"{rejection}, but the machines run a newer Talos; {fix}"
-        return RuleFinding(RuleLevel.UNKNOWN, patch.part, patch.node, text)
+        return RuleFinding(RuleLevel.UNKNOWN, patch.config_object, patch.node, text)
 
     text = f"{rejection}; a new machine would not start, so correct it in git"
     if verdict.may_need_newer_talos:
         text += f", or use a newer talosctl if that knows it ({_TALOSCTL_SETTING})"
     elif verdict.cause.startswith(GENERIC_CAUSE) or WRONG_TYPE in verdict.cause:
         text += _advice_to_reproduce(successor, rendering, talosctl_version)
-    return make_finding(RuleLevel.ERROR, patch.part, patch.node, text)
+    return make_finding(RuleLevel.ERROR, patch.config_object, patch.node, text)
 
 
-def _advice_to_reproduce(successor: Successor, rendering: Rendering, talosctl_version: MinorVersion) -> str:
+def _advice_to_reproduce(successor: Successor, rendering: RenderedConfig, talosctl_version: MinorVersion) -> str:
     kind = "controlplane" if successor.is_control_plane else "worker"
-    contract = format_minor(rendering.contract or talosctl_version)
+    contract = format_minor_version(rendering.target_talos_version or talosctl_version)
     return (
         f". Its whole message can quote secrets; to see it, save the patch as patch.yaml and run `talosctl gen "
         f"config test https://test:6443 --talos-version {contract} -t {kind} -o test.yaml "
@@ -240,21 +240,21 @@ def _advice_to_reproduce(successor: Successor, rendering: Rendering, talosctl_ve
     )
 
 
-def _newest_talos_version(successor: Successor, rendering: Rendering, patch: Patch) -> MinorVersion:
+def _newest_talos_version(successor: Successor, rendering: RenderedConfig, patch: Patch) -> MinorVersion:
     """Return the newest Talos version whose keys the patch may use, or `_UNKNOWN_VERSION`."""
     # talosVersion often stays at the version that the cluster was created with, while the installer is upgraded.
     versions = []
     for applied_patch in rendering.patches:
         versions += [parse_minor_version(tag) for tag in _INSTALLER_TAG.findall(applied_patch.text)]
     if not versions:
-        versions = [feature.since for feature in find_new_features(patch)]
+        versions = [feature.min_talos_version for feature in find_new_features(patch)]
     versions.append(declared_talos_version(successor))
     known_versions = [version for version in versions if version]
     newest = max(known_versions, default=_UNKNOWN_VERSION)
 
     # The provider rejects a key that it does not know, however new the machine's Talos is.
     is_strategic = bool(patch.documents) and not patch.is_json6902
-    is_parsed_by_provider = is_strategic and patch.part is successor.talos_config
-    if is_parsed_by_provider and successor.provider_talos:
-        return min(newest, successor.provider_talos)
+    is_parsed_by_provider = is_strategic and patch.config_object is successor.talos_config
+    if is_parsed_by_provider and successor.provider_talos_version:
+        return min(newest, successor.provider_talos_version)
     return newest

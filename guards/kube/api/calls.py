@@ -18,7 +18,7 @@ from guards.kube.api import answers
 from guards.kube.api.clock import ServerClock
 from guards.kube.api.endpoint import Connection
 from guards.kube.api.retry import Deadline, backoff_seconds, parse_retry_after
-from guards.kube.api.transport import ConnectionFailed, Limits, Response, TooLarge, Transport
+from guards.kube.api.transport import ConnectionFailed, Limits, Response, ResponseTooLarge, Transport
 from guards.kube.errors import KubeError, Unreachable
 from guards.kube.ports import Object
 
@@ -51,7 +51,7 @@ class RequestSender:
     ) -> None:
         self.connection = connection
         self.clock = clock
-        self.stop = stop
+        self.stop_event = stop
         self._limits = limits
         self._sleep = sleep
         self._per_thread = threading.local()
@@ -61,7 +61,7 @@ class RequestSender:
 
     def new_deadline(self) -> Deadline:
         """Start the time limit of one call. A paginated list shares one limit among all its requests."""
-        return Deadline(self._limits.total, self.clock.monotonic)
+        return Deadline(self._limits.total_seconds, self.clock.monotonic)
 
     def read(
         self,
@@ -80,17 +80,21 @@ class RequestSender:
         deadline = deadline or self.new_deadline()
         renewed = False
 
-        for attempt in range(self._limits.tries + 1):  # one more, in case the last attempt renews the credentials
+        for attempt in range(
+            self._limits.max_attempts + 1
+        ):  # one more, in case the last attempt renews the credentials
             requested_delay: float | None = None
             self._back_off(action, deadline.seconds_left())
             try:
                 response = self._read_once(path, action, body, deadline)
             except ConnectionFailed as failure:  # the only exception after which the read is retried
-                error: KubeError = ConnectionFailed(f"{action}: {self.connection.server}: {failure}", failure.kind)
+                error: KubeError = ConnectionFailed(
+                    f"{action}: {self.connection.server_url}: {failure}", failure.failure_kind
+                )
             else:
                 if response.status == 401 and not renewed:  # the credentials may have expired
                     renewed = True
-                    self.connection.renew()
+                    self.connection.reload_credentials()
                     continue
                 if response.status not in answers.TRANSIENT_STATUSES:
                     if response.status in allowed_statuses:
@@ -100,7 +104,7 @@ class RequestSender:
                 error = answers.error_from_status(response, action)
 
             delay = backoff_seconds(attempt) if requested_delay is None else requested_delay
-            is_last_attempt = attempt >= self._limits.tries - 1
+            is_last_attempt = attempt >= self._limits.max_attempts - 1
             if is_last_attempt or delay >= deadline.seconds_left():
                 break
             self._sleep(delay)
@@ -116,12 +120,12 @@ class RequestSender:
         try:
             response = self._exchange(method, path, body, self.new_deadline())
         except Unreachable as error:
-            raise Unreachable(f"{unknown_outcome}: {self.connection.server}: {error}") from error
+            raise Unreachable(f"{unknown_outcome}: {self.connection.server_url}: {error}") from error
 
         if 200 <= response.status < 300:
             return parse_response(response, unknown_outcome)
         if response.status == 401:
-            self.connection.renew()  # for the next call; this one is not repeated
+            self.connection.reload_credentials()  # for the next call; this one is not repeated
         raise answers.error_from_write(response, action, unknown_outcome)
 
     @contextmanager
@@ -134,12 +138,12 @@ class RequestSender:
         with self._transport().stream(self._url(path), self._headers(), seconds=seconds) as (response, chunks):
             self._record_retry_after(response)
             if response.status == 401:
-                self.connection.renew()
+                self.connection.reload_credentials()
             yield response, chunks
 
     def close(self) -> None:
         """Abort all calls, including those that other threads are waiting for."""
-        self.stop.set()
+        self.stop_event.set()
         for transport in tuple(self._transports):
             transport.close()
 
@@ -154,7 +158,7 @@ class RequestSender:
         if seconds_left >= max_seconds:
             until = self.clock.now() + timedelta(seconds=seconds_left)
             raise Unreachable(
-                f"{action}: {self.connection.server} asked clients to back off until {until:%H:%M:%S} UTC"
+                f"{action}: {self.connection.server_url} asked clients to back off until {until:%H:%M:%S} UTC"
             )
         self._sleep(seconds_left)
 
@@ -173,13 +177,13 @@ class RequestSender:
             response = self._exchange(method, path, body, deadline)
         except ConnectionFailed:
             raise  # `read` retries this kind of Unreachable
-        except TooLarge as failure:
-            raise TooLarge(f"{action}: {self.connection.server}: {failure}") from failure
+        except ResponseTooLarge as failure:
+            raise ResponseTooLarge(f"{action}: {self.connection.server_url}: {failure}") from failure
         except Unreachable as failure:
-            raise Unreachable(f"{action}: {self.connection.server}: {failure}") from failure
+            raise Unreachable(f"{action}: {self.connection.server_url}: {failure}") from failure
 
         if response.status < 500:  # a 5xx may come from a proxy, which has its own clock
-            self.clock.observe(response.headers.get("Date"), sent_at)
+            self.clock.update_offset(response.headers.get("Date"), sent_at)
         return response
 
     def _exchange(self, method: str, path: str, body: Body | None, deadline: Deadline) -> Response:
@@ -190,11 +194,11 @@ class RequestSender:
             patch_type = "json" if isinstance(body, list) else "merge"
             headers["Content-Type"] = f"application/{patch_type}-patch+json"
 
-        if self.stop.is_set():
+        if self.stop_event.is_set():
             raise Unreachable("this client is closed")
         seconds_left = deadline.seconds_left()
         if seconds_left <= 0:
-            raise ConnectionFailed(f"no answer within {self._limits.total:.0f}s")
+            raise ConnectionFailed(f"no answer within {self._limits.total_seconds:.0f}s")
         response = transport.send(method, self._url(path), headers, body, seconds=seconds_left)
         self._record_retry_after(response)
         return _redact_credential(response, headers)
@@ -217,12 +221,12 @@ class RequestSender:
         return transport
 
     def _url(self, path: str) -> str:
-        return self.connection.server.rstrip("/") + path
+        return self.connection.server_url.rstrip("/") + path
 
     def _headers(self) -> dict[str, str]:
         # As in client-go. Without the wildcard, a Service behind the proxy refuses to answer in plain text.
         headers = {"Accept": "application/json, */*", "User-Agent": _USER_AGENT, "Content-Type": "application/json"}
-        credential = self.connection.authorization()
+        credential = self.connection.get_auth_header()
         if credential:
             headers["Authorization"] = credential
         return headers

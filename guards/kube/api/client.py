@@ -167,7 +167,7 @@ class Client:
         return self._calls.read(path, f"get {path}").body
 
     def went_back(self) -> str:
-        return self._versions.first_regression
+        return self._versions.version_regression_message
 
     def allowed(self, verb: str, group: str, resource: str, namespace: str, name: str = "") -> bool:
         return AccessReviewer(self._calls).allowed(verb, group, resource, namespace, name)

@@ -61,7 +61,7 @@ class ServerClock:
         with self._lock:
             return Boot(boot_id, self._origin) if boot_id else None
 
-    def observe(self, date: str | None, sent: float) -> None:
+    def update_offset(self, date: str | None, sent: float) -> None:
         """Update the estimate of the server's clock offset from the `Date` header of a response that has just arrived.
 
         `sent` is the value of `monotonic()` before the request. The header has whole seconds and was written between

@@ -15,16 +15,16 @@ class Endpoint:
     """
 
     url: str
-    authorization: Callable[[], str | None] = lambda: None
+    get_auth_header: Callable[[], str | None] = lambda: None
     """A function that returns the current Authorization header, or None for certificate or anonymous authentication."""
-    ca: str | None = None
+    ca_file: str | None = None
     """The path of the CA bundle that verifies the server. None for the system's CAs."""
-    certificate: str | None = None
-    key: str | None = None
-    verify: bool = True
+    cert_file: str | None = None
+    key_file: str | None = None
+    verify_tls: bool = True
     server_name: str | None = None
     """The name that the server's certificate must be valid for. None for the host of `url`."""
-    proxy: str | None = field(default=None, repr=False)
+    proxy_url: str | None = field(default=None, repr=False)
     """The URL of an HTTP proxy, which may include credentials. None to connect directly, ignoring the environment."""
     headers: tuple[tuple[str, str], ...] = ()
     """Extra headers for every request. A name may occur more than once."""
@@ -42,7 +42,7 @@ class Connection:
         self.context = context
         self.namespace = namespace
         self._load = load
-        self.overruled = overruled
+        self.overridden_contexts = overruled
         """The `current-context` values of later kubeconfig files that differ from the selected context.
 
         Other programs may pick one of these, and so use a different cluster.
@@ -50,13 +50,13 @@ class Connection:
         self.endpoint = load()
 
     @property
-    def server(self) -> str:
+    def server_url(self) -> str:
         return self.endpoint.url
 
-    def authorization(self) -> str | None:
-        return self.endpoint.authorization()
+    def get_auth_header(self) -> str | None:
+        return self.endpoint.get_auth_header()
 
-    def renew(self) -> None:
+    def reload_credentials(self) -> None:
         self.endpoint = self._load()
 
 

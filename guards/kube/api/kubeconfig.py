@@ -68,7 +68,7 @@ def connect_with_kubeconfig(kubeconfig: str | None, context: str | None, environ
 
     def load() -> Endpoint:
         endpoint = _endpoint(_load_configuration(path_list, chosen), context_label)
-        return replace(endpoint, proxy=_select_proxy(endpoint, environ, context_label), headers=headers)
+        return replace(endpoint, proxy_url=_select_proxy(endpoint, environ, context_label), headers=headers)
 
     return Connection(context=chosen, namespace=namespaces[chosen], load=load, overruled=overruled)
 
@@ -207,13 +207,13 @@ def _select_proxy(endpoint: Endpoint, environ: Mapping[str, str], context_label:
 
     Errors omit the URL, which may hold a password.
     """
-    if endpoint.proxy:
+    if endpoint.proxy_url:
         origin = "its proxy-url"
-        proxy = str(endpoint.proxy)
+        proxy = str(endpoint.proxy_url)
         fix = "kubectl config view --minify"
     else:
         try:
-            selected = proxies.from_environment(endpoint.url, environ)
+            selected = proxies.find_proxy_in_environment(endpoint.url, environ)
         except ValueError:
             raise NotConfigured(
                 f"{context_label}: its server is not a URL. Next: kubectl config view --minify"
@@ -223,7 +223,7 @@ def _select_proxy(endpoint: Endpoint, environ: Mapping[str, str], context_label:
         origin, proxy = selected
         fix = f"correct {origin}, or add the API server to NO_PROXY"
 
-    if not proxies.is_supported(proxy):
+    if not proxies.is_supported_proxy(proxy):
         raise NotConfigured(f"{context_label}: {origin} is neither http:// nor https:// with a valid host. Next: {fix}")
     return proxy
 
@@ -241,13 +241,13 @@ def _endpoint(configuration: "Configuration", context_label: str) -> Endpoint:
 
     return Endpoint(
         url=str(configuration.host),
-        authorization=authorization,
-        ca=configuration.ssl_ca_cert,
-        certificate=configuration.cert_file,
-        key=configuration.key_file,
-        verify=configuration.verify_ssl,
+        get_auth_header=authorization,
+        ca_file=configuration.ssl_ca_cert,
+        cert_file=configuration.cert_file,
+        key_file=configuration.key_file,
+        verify_tls=configuration.verify_ssl,
         server_name=configuration.tls_server_name,
-        proxy=configuration.proxy,
+        proxy_url=configuration.proxy,
     )
 
 

@@ -9,7 +9,7 @@ from collections.abc import Callable
 from typing import Any, Generic, TypeVar
 
 from guards.kube.api.answers import require_metadata
-from guards.kube.api.transport import Limits, Response, TooLarge
+from guards.kube.api.transport import Limits, Response, ResponseTooLarge
 from guards.kube.errors import Unreachable
 from guards.kube.ports import Object
 
@@ -34,12 +34,12 @@ class Pager:
 
     def __init__(self, limits: Limits) -> None:
         self._limits = limits
-        self._objects_per_page = limits.page or DEFAULT_PAGE_SIZE
+        self._objects_per_page = limits.objects_per_page or DEFAULT_PAGE_SIZE
         self._max_objects_per_page = max(self._objects_per_page, DEFAULT_PAGE_SIZE)
 
     def fetch(self, request: Callable[[int], Response]) -> Response:
         """Call `request(limit)` until its response fits `Limits.page_bytes` or `limit` is 1. Raises TooLarge."""
-        page_bytes = self._limits.page_bytes
+        page_bytes = self._limits.max_page_bytes
         if page_bytes is None:
             return request(self._objects_per_page)
 
@@ -47,10 +47,10 @@ class Pager:
             count = self._objects_per_page
             try:
                 response = request(count)
-            except TooLarge:
+            except ResponseTooLarge:
                 if count == 1:
                     raise
-                self._resize(page_bytes, self._limits.body)  # the response was at least this large
+                self._resize(page_bytes, self._limits.max_body_bytes)  # the response was at least this large
                 continue
 
             self._resize(page_bytes, len(response.body))

@@ -9,7 +9,7 @@ _DEFAULT_PORTS = {"http": 80, "https": 443}
 _LOOPBACK = ("127.0.0.0/8", "::1")
 
 
-def from_environment(url: str, environ: Mapping[str, str]) -> tuple[str, str] | None:
+def find_proxy_in_environment(url: str, environ: Mapping[str, str]) -> tuple[str, str] | None:
     """Return the environment variable that selects a proxy for `url` and its value, or None.
 
     Loopback is never proxied.
@@ -30,7 +30,7 @@ def from_environment(url: str, environ: Mapping[str, str]) -> tuple[str, str] | 
     return variable, proxy_url
 
 
-def is_supported(proxy: str) -> bool:
+def is_supported_proxy(proxy: str) -> bool:
     """Return whether the proxy is a well-formed http:// or https:// URL."""
     try:
         parts = urlsplit(proxy)

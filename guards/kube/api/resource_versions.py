@@ -2,7 +2,7 @@
 
 Suppose that a list of Machines has resourceVersion 900, and the next list of them has 850. The second may show a
 machine as Ready that has failed since, so a run must not decide on it. `record_list` rejects such a list. For a single
-object, `record_object` only notes the step backwards in `first_regression`.
+object, `record_object` only notes the step backwards in `version_regression_message`.
 """
 
 import threading
@@ -37,7 +37,7 @@ class VersionTracker:
         self._lock = threading.Lock()
 
     @property
-    def first_regression(self) -> str:
+    def version_regression_message(self) -> str:
         """Describe the first time that a list's resourceVersion went backwards. Empty if that has never happened.
 
         The description is kept even if later lists are current again.

@@ -17,12 +17,12 @@ class AccessReviewer:
     Asking about a ServiceAccount requires a human operator's credentials.
     """
 
-    calls: RequestSender
-    account: str = ""
+    sender: RequestSender
+    service_account: str = ""
 
     def allowed(self, verb: str, group: str, resource: str, namespace: str, name: str = "") -> bool:
         """Return whether RBAC allows the request. `resource` may name a subresource, as in `rolloutpermits/status`."""
-        action = f"may {self.account or 'I'} {verb} {resource}.{group} in {namespace}"
+        action = f"may {self.service_account or 'I'} {verb} {resource}.{group} in {namespace}"
         resource, _, subresource = resource.partition("/")
         attributes = {"verb": verb, "group": group, "resource": resource, "namespace": namespace}
         if name:
@@ -30,14 +30,14 @@ class AccessReviewer:
         if subresource:
             attributes["subresource"] = subresource
 
-        kind = "SubjectAccessReview" if self.account else "SelfSubjectAccessReview"
+        kind = "SubjectAccessReview" if self.service_account else "SelfSubjectAccessReview"
         body = {
             "apiVersion": REVIEW_API_VERSION,
             "kind": kind,
             "spec": self._subject() | {"resourceAttributes": attributes},
         }
         # A review is a POST, but it stores nothing, so it can be retried like a read.
-        response = self.calls.read(f"/apis/{REVIEW_API_VERSION}/{kind.lower()}s", action, body=body)
+        response = self.sender.read(f"/apis/{REVIEW_API_VERSION}/{kind.lower()}s", action, body=body)
 
         status = answers.parse_document(response, action, REVIEW_API_VERSION, kind).get("status") or {}
         is_allowed = status.get("allowed")
@@ -47,8 +47,8 @@ class AccessReviewer:
 
     def _subject(self) -> Object:
         """Return the review's `user` and `groups` for the ServiceAccount. Empty if the caller asks about itself."""
-        if not self.account:
+        if not self.service_account:
             return {}
-        namespace = self.account.partition(":")[0]
+        namespace = self.service_account.partition(":")[0]
         groups = ["system:serviceaccounts", "system:authenticated", f"system:serviceaccounts:{namespace}"]
-        return {"user": f"system:serviceaccount:{self.account}", "groups": groups}
+        return {"user": f"system:serviceaccount:{self.service_account}", "groups": groups}

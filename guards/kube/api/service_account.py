@@ -30,11 +30,11 @@ def connect_in_cluster(environ: Mapping[str, str], folder: Path, monotonic: Call
     _read_required(ca_file, "the authority of the API server")
 
     def load() -> Endpoint:
-        return Endpoint(server, TokenFile(folder / "token", monotonic), ca=str(ca_file))
+        return Endpoint(server, TokenFile(folder / "token", monotonic), ca_file=str(ca_file))
 
     pod_namespace = namespace_file.read_text().strip() if namespace_file.exists() else ""
     connection = Connection(IN_CLUSTER, pod_namespace, load)
-    connection.authorization()  # report a missing token now instead of at the first request
+    connection.get_auth_header()  # report a missing token now instead of at the first request
     return connection
 
 

@@ -40,13 +40,13 @@ def create_pool_manager(
     """Return a pool with one lazily opened connection to the endpoint. `on_open` is called with each new socket."""
     settings: dict[str, Any] = {
         "socket_options": _SOCKET_OPTIONS,
-        "cert_reqs": ssl.CERT_REQUIRED if endpoint.verify else ssl.CERT_NONE,
-        "cert_file": endpoint.certificate,
-        "key_file": endpoint.key,
+        "cert_reqs": ssl.CERT_REQUIRED if endpoint.verify_tls else ssl.CERT_NONE,
+        "cert_file": endpoint.cert_file,
+        "key_file": endpoint.key_file,
         "server_hostname": endpoint.server_name,
     }
-    if endpoint.proxy:
-        url, login = split_login(endpoint.proxy)
+    if endpoint.proxy_url:
+        url, login = split_login(endpoint.proxy_url)
         headers = {"Proxy-Authorization": login} if login else None
         manager: PoolManager = ProxyManager(url, proxy_headers=headers, **settings)
     else:
@@ -62,8 +62,8 @@ def tls_context(endpoint: Endpoint, cert_reqs: int | str | None) -> ssl.SSLConte
     it rejects an intermediate CA as the trust anchor.
     """
     context = create_urllib3_context(cert_reqs=resolve_cert_reqs(cert_reqs), verify_flags=ssl.VERIFY_X509_PARTIAL_CHAIN)
-    if endpoint.ca:
-        context.load_verify_locations(endpoint.ca)
+    if endpoint.ca_file:
+        context.load_verify_locations(endpoint.ca_file)
     else:
         context.load_default_certs()
     return context

@@ -42,34 +42,34 @@ class ConnectionFailed(Unreachable):
 
     def __init__(self, text: str, kind: str = TIMEOUT_FAILURE) -> None:
         super().__init__(text)
-        self.kind = kind
+        self.failure_kind = kind
         """`CERTIFICATE_FAILURE` or the name of the underlying error. Unlike the message, it never quotes a URL."""
 
 
-class TooLarge(Unreachable):
+class ResponseTooLarge(Unreachable):
     """The response body exceeds `Limits.body`."""
 
 
 def describe_failure_kind(error: KubeError) -> str:
     """Return a few words for an error of a `Transport`, for a message that must not quote a secret URL."""
     if isinstance(error, ConnectionFailed):
-        return error.kind
-    return "the response is too large" if isinstance(error, TooLarge) else "no valid response"
+        return error.failure_kind
+    return "the response is too large" if isinstance(error, ResponseTooLarge) else "no valid response"
 
 
 @dataclass(frozen=True, slots=True)
 class Limits:
     """The time and size limits of one call, in seconds and bytes."""
 
-    connect: float = 5
-    read: float = 15
-    total: float = 30
-    body: int = 64 * 1024 * 1024
-    tries: int = 5
+    connect_seconds: float = 5
+    read_seconds: float = 15
+    total_seconds: float = 30
+    max_body_bytes: int = 64 * 1024 * 1024
+    max_attempts: int = 5
     """The maximum number of attempts of one read, within the `total` time limit."""
-    page: int | None = None
-    """The number of objects per list page, or with `page_bytes` in the first one. None for the default."""
-    page_bytes: int | None = None
+    objects_per_page: int | None = None
+    """The number of objects per list page, or with `max_page_bytes` in the first one. None for the default."""
+    max_page_bytes: int | None = None
     """The preferred maximum size in bytes of one page of a list response. None if there is no such maximum.
 
     A larger page is requested again with fewer objects. A page with a single object may exceed this size, up to the
@@ -101,7 +101,7 @@ class Transport:
 
     def send(self, method: str, url: str, headers: dict[str, str], body: Any = None, *, seconds: float) -> Response:
         """Send one request and return its complete response within `seconds`, regardless of the status."""
-        read_timeout = min(self._limits.read, seconds)
+        read_timeout = min(self._limits.read_seconds, seconds)
         request = partial(self._request, method, url, headers, body)
         with self._exchange(request, read=read_timeout, total=seconds) as response:
             content = b"" if method == "HEAD" else self._read_body(response)
@@ -140,7 +140,7 @@ class Transport:
 
         response: Any = None
         try:
-            connect_timeout = min(self._limits.connect, total)
+            connect_timeout = min(self._limits.connect_seconds, total)
             response = request(Timeout(connect=connect_timeout, read=read))
             yield response
         except (HTTPError, OSError) as error:
@@ -168,9 +168,9 @@ class Transport:
 
     def _proxy_suffix(self) -> str:
         """Return an error suffix that names the proxy, if any. A proxy from the environment is easily overlooked."""
-        if not self.endpoint.proxy:
+        if not self.endpoint.proxy_url:
             return ""
-        url, _login = split_login(self.endpoint.proxy)
+        url, _login = split_login(self.endpoint.proxy_url)
         return f", through proxy {url}"
 
     def _request(self, method: str, url: str, headers: dict[str, str], body: Any, timeout: Timeout) -> BaseHTTPResponse:
@@ -188,8 +188,8 @@ class Transport:
         size = 0
         while chunk := response.read(_CHUNK_SIZE):
             size += len(chunk)
-            if size > self._limits.body:
-                raise TooLarge(f"the answer is longer than {self._limits.body} bytes")
+            if size > self._limits.max_body_bytes:
+                raise ResponseTooLarge(f"the answer is longer than {self._limits.max_body_bytes} bytes")
             chunks.append(chunk)
         return b"".join(chunks)
 

@@ -11,7 +11,7 @@ from guards.kube.access import Kind
 from guards.kube.errors import NotFound
 from guards.kube.fields import get_list, get_str
 from guards.kube.ports import ManagementCluster, Object
-from guards.shared.naming import settings_name
+from guards.shared.naming import settings_configmap_name
 
 SITE_VALUES = "siteValues"
 CONFIG_MAP = Kind("ConfigMap", "", "configmaps", ("v1",))
@@ -34,7 +34,7 @@ def read_installed_parameters(
         values[SITE_VALUES] = get_str(site_input, "value")
         uses_config_map = bool(get_str(site_input, "valueFrom", "configMapKeyRef", "name"))
         if uses_config_map:
-            settings = config_maps(settings_name(namespace, cluster)) or {}
+            settings = config_maps(settings_configmap_name(namespace, cluster)) or {}
             values[SITE_VALUES] = get_str(settings, "data", SITE_VALUES) or get_str(site_input, "valueFrom", "default")
 
     non_empty = {name: value for name, value in values.items() if value}

@@ -17,17 +17,17 @@ def has_failed_permanently(step: StepResult) -> bool:
     """Return whether the step has failed, and Argo will not retry it."""
     if step.phase in FAILED_PHASES:
         return True
-    if get_str(step.node, "phase") != "Failed":  # an attempt that ends as Error is always retried
+    if get_str(step.argo_node, "phase") != "Failed":  # an attempt that ends as Error is always retried
         return False
 
-    exit_code = get_str(step.node, "outputs", "exitCode") or _NO_EXIT_CODE
+    exit_code = get_str(step.argo_node, "outputs", "exitCode") or _NO_EXIT_CODE
     retried_codes = [str(int(code)) for code in RETRIED_IN_A_FAILED_POD]
     return exit_code not in retried_codes
 
 
 def awaits_retry(step: StepResult) -> bool:
     """Return whether the step's last pod has failed, and Argo has yet to start the next."""
-    return get_str(step.node, "phase") in FAILED_PHASES and not has_failed_permanently(step)
+    return get_str(step.argo_node, "phase") in FAILED_PHASES and not has_failed_permanently(step)
 
 
 def wake_argo(cluster: ManagementCluster, namespace: str, step: StepResult) -> None:
@@ -36,5 +36,5 @@ def wake_argo(cluster: ManagementCluster, namespace: str, step: StepResult) -> N
     Any write to the pod's WorkflowTaskResult has that effect. This one resets the pod's progress estimate, which is
     obsolete anyway.
     """
-    if get_str(step.node, "phase") in FAILED_PHASES and step.node.get("taskResultSynced") is False:
-        mark_progress_complete(cluster, namespace, get_str(step.node, "id"))
+    if get_str(step.argo_node, "phase") in FAILED_PHASES and step.argo_node.get("taskResultSynced") is False:
+        mark_progress_complete(cluster, namespace, get_str(step.argo_node, "id"))

@@ -44,7 +44,7 @@ def classify_ending(workflow: Object, result: Result | None, stored: LastRun | N
         return Ending.FAILED
 
     # Prefer the Lease: a pod may store its failure there, and then be evicted before Argo records the exit code.
-    if stored and stored.run == get_str(workflow, "metadata", "uid") and stored.exit in _DELIBERATE_EXITS:
+    if stored and stored.run_uid == get_str(workflow, "metadata", "uid") and stored.exit in _DELIBERATE_EXITS:
         return _classify_deliberate_end(stored.result)
     if result is not None and result.exit in _DELIBERATE_EXITS:
         return _classify_deliberate_end(result)
@@ -70,11 +70,11 @@ def _needs_operator(workflow: Object, ended_at: datetime) -> bool:
 
     The step that would report this may have lost its pod, which alone would look like an accident.
     """
-    if any(hooks.failure for hooks in read_hook_runs(nodes_by_id(workflow))):
+    if any(hooks.failure_message for hooks in read_hook_runs(nodes_by_id(workflow))):
         return True
 
     approval = suspensions.find_requested_approval(workflow)
-    if approval and approval.rejected:
+    if approval and approval.is_rejected:
         return True
 
     # At its deadline, Argo ends the pods with the same signal as an eviction.
@@ -108,10 +108,10 @@ def _classify_deliberate_end(result: Result) -> Ending:
 
 def _has_lost_its_pod(step: StepResult) -> bool:
     """Return whether the step failed only because its pod was deleted, or exited with a code that Argo retries."""
-    match = _EXIT_CODE.search(step.message)
+    match = _EXIT_CODE.search(step.argo_message)
     if match is None:
         # A pod that vanished has no exit code. Argo reports an Error, such as "pod deleted".
-        return get_str(step.node, "type") == "Pod" and get_str(step.node, "phase") == "Error"
+        return get_str(step.argo_node, "type") == "Pod" and get_str(step.argo_node, "phase") == "Error"
 
     exit_code = int(match[1])
     if exit_code == Exit.INTERRUPTED:

@@ -18,7 +18,7 @@ class History:
     """The events of a run, in the order of its steps and their attempts."""
 
     events: tuple[Event, ...]
-    missing: tuple[str, ...]
+    missing_part_messages: tuple[str, ...]
     """Descriptions of the parts of the history that are lost, and why."""
 
 
@@ -44,13 +44,13 @@ def read_history(workflow: Object) -> History:
             if isinstance(event, EventsDropped):
                 missing.append(f"{step}: {event.count} {event.of} events were dropped")
     distinct_notes = tuple(dict.fromkeys(missing))
-    return History(tuple(events), missing=distinct_notes)
+    return History(tuple(events), missing_part_messages=distinct_notes)
 
 
 def _read_legacy_history(workflow: Object) -> History:
     events, _ = _parse_legacy_log(workflow)
     # A line without a time is a note that log lines are missing.
-    missing = [f"{line.step}: {line.text}" for line in read_log_lines(workflow) if line.at is None]
+    missing = [f"{line.step_name}: {line.text}" for line in read_log_lines(workflow) if line.logged_at is None]
     return History(tuple(events), tuple(missing))
 
 
@@ -90,5 +90,5 @@ def _end_events(workflow: Object) -> list[Ended]:
 
 def _parse_legacy_log(workflow: Object) -> tuple[list[Event], int]:
     """Reconstruct the events and the number of replaced machines from the log that an earlier release stored."""
-    lines = [(line.at, line.text) for line in read_log_lines(workflow)]
+    lines = [(line.logged_at, line.text) for line in read_log_lines(workflow)]
     return events_from_log(lines, creation_time(workflow))

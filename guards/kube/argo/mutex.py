@@ -35,7 +35,7 @@ def find_blocking_workflow(workflow: Object, namespace: str, cluster: str) -> st
     return "/".join(holders[0].split("/")[:2])
 
 
-def is_held_during_node(workflow: Object, node_name: str, namespace: str, cluster: str) -> bool:
+def holds_mutex_during_node(workflow: Object, node_name: str, namespace: str, cluster: str) -> bool:
     """Return whether the Workflow keeps the cluster's mutex until its Argo node of this name has ended."""
     for holder in _holders(workflow, "holding", namespace, cluster):
         node_ids = holder.split("/")[2:]  # what follows NAMESPACE/WORKFLOW

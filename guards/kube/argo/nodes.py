@@ -41,12 +41,12 @@ class StepResult:
 
     name: str
     phase: str
-    message: str
+    argo_message: str
     """Argo's message, such as `main: Error (exit code 3): ...`."""
     summary: str
     """The status message that the step itself wrote as an output."""
     decision: str
-    node: Object = field(default_factory=dict, compare=False, repr=False)
+    argo_node: Object = field(default_factory=dict, compare=False, repr=False)
     """The Workflow node of the step's last attempt."""
     pod_count: int = field(default=0, compare=False)
     """The number of pods that Argo has started for this execution of the step."""
@@ -60,7 +60,7 @@ class _ExecutionKey(NamedTuple):
     """The step's index in `STEP_NAMES`."""
 
 
-def queue_nodes(nodes: Iterable[Object]) -> list[Object]:
+def find_queue_nodes(nodes: Iterable[Object]) -> list[Object]:
     """Return the Argo nodes that wait for the `maxConcurrentClusters` semaphore.
 
     A run in watch mode skips these nodes.
@@ -99,7 +99,7 @@ def _outlasts_preflight(earlier: StepResult, preflight: StepResult) -> bool:
 
 def _is_workers_step(step: StepResult) -> bool:
     """Return whether the step ran in the workers' part of the run, as in `run[1].workers[0].preflight`."""
-    return "].workers[" in get_str(step.node, "name")
+    return "].workers[" in get_str(step.argo_node, "name")
 
 
 def count_attempts(workflow: Object, steps: Iterable[str]) -> int:
@@ -215,10 +215,10 @@ def _build_step(name: str, nodes: list[Object]) -> StepResult:
     return StepResult(
         name=name,
         phase=get_str(step_node, "phase"),
-        message=get_str(last_attempt, "message") or get_str(step_node, "message"),
+        argo_message=get_str(last_attempt, "message") or get_str(step_node, "message"),
         summary=outputs.get("summary", ""),
         decision=outputs.get("decision", ""),
-        node=last_attempt,
+        argo_node=last_attempt,
         pod_count=sum(get_str(node, "type") == "Pod" for node in nodes),
     )
 

@@ -4,7 +4,7 @@ from collections.abc import Iterable, Iterator
 from dataclasses import dataclass
 from datetime import datetime, timedelta
 
-from guards.kube.argo.nodes import list_argo_nodes, queue_nodes, sort_by_start_time
+from guards.kube.argo.nodes import find_queue_nodes, list_argo_nodes, sort_by_start_time
 from guards.kube.fields import get_str, get_time
 from guards.kube.ports import Object
 from guards.shared.durations import format_duration
@@ -21,12 +21,12 @@ Argo may need a moment between two steps even if the semaphore is free.
 class QueuePeriod:
     """One period during which a run waited for the semaphore."""
 
-    since: datetime
-    until: datetime | None
+    started_at: datetime
+    ended_at: datetime | None
     """The time at which the run left the queue. None while it is still waiting."""
 
     def __str__(self) -> str:
-        waited = f"waited {format_duration(self.until - self.since)}" if self.until else "is waiting"
+        waited = f"waited {format_duration(self.ended_at - self.started_at)}" if self.ended_at else "is waiting"
         return f"{waited} for a slot: other clusters use all of {SEMAPHORE_KEY}"
 
 
@@ -36,7 +36,7 @@ def find_queue_periods(workflow: Object) -> Iterator[QueuePeriod]:
     A run queues again after a suspension. Raises Malformed.
     """
     nodes = list_argo_nodes(workflow)
-    for node in sort_by_start_time(queue_nodes(nodes)):
+    for node in sort_by_start_time(find_queue_nodes(nodes)):
         since = get_time(node, "startedAt")
         until = _left_queue_at(node, nodes)
         if since is None:
@@ -57,4 +57,4 @@ def _left_queue_at(node: Object, nodes: Iterable[Object]) -> datetime | None:
 
 def in_queue_since(workflow: Object) -> datetime | None:
     """Return since when the run has been in the queue; None if it is not. Raises Malformed."""
-    return next((period.since for period in find_queue_periods(workflow) if period.until is None), None)
+    return next((period.started_at for period in find_queue_periods(workflow) if period.ended_at is None), None)

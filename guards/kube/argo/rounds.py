@@ -75,12 +75,12 @@ def read_rounds_state(workflow: Object, nodes: Object) -> RoundsStatus:
     rounds_are_starting = running_templates.isdisjoint(SCOPES) and ROUNDS_TEMPLATE in templates
     failed_rounds = [node for node in _steps_nodes(nodes, MACHINE_TEMPLATE) if node["phase"] in _FAILED_PHASES]
     return RoundsStatus(
-        active=rounds_are_starting or ROUNDS_TEMPLATE in running_templates,
-        shown=latest_round_number(nodes),
-        hooks=tuple(read_hook_runs(nodes, get_str(workflow, "metadata", "name"))),
-        failed=frozenset(_round_number(node) for node in failed_rounds),
-        templates=templates,
-        full=_is_near_size_limit(workflow),
+        is_active=rounds_are_starting or ROUNDS_TEMPLATE in running_templates,
+        last_started_round_number=latest_round_number(nodes),
+        hook_runs=tuple(read_hook_runs(nodes, get_str(workflow, "metadata", "name"))),
+        failed_round_numbers=frozenset(_round_number(node) for node in failed_rounds),
+        template_names=templates,
+        is_workflow_full=_is_near_size_limit(workflow),
     )
 
 
@@ -147,14 +147,14 @@ def read_hook_runs(nodes: Object, run: str = "") -> Iterator[HookRun]:
         failure, remedies = _describe_failure(nodes, group_id, hook_phase)
         round_node = nodes.get(get_str(group, "boundaryID"), {})
         yield HookRun(
-            round=_round_number(round_node),
+            round_number=_round_number(round_node),
             phase=hook_phase,
-            names=names,
-            failure=failure,
+            hook_names=names,
+            failure_message=failure,
             remedies=remedies,
             results=_drop_oversized(outputs),
-            machine=inputs.get("machine", ""),
-            successor=inputs.get("successor", ""),
+            machine_name=inputs.get("machine", ""),
+            successor_name=inputs.get("successor", ""),
         )
 
 

@@ -14,7 +14,7 @@ from guards.parameters import Parameters
 from guards.shared.naming import STOP_AFTER_MACHINE
 
 
-def why_not_running(workflow: Object, parameters: Parameters, step: str) -> str | None:
+def not_running_reason(workflow: Object, parameters: Parameters, step: str) -> str | None:
     """Return why this pod may no longer change anything, or None if it may.
 
     Examples: its step has already finished, or its Workflow was stopped.
@@ -38,11 +38,11 @@ def why_not_running(workflow: Object, parameters: Parameters, step: str) -> str 
     return None
 
 
-def why_not_rolling(workflow: Object, parameters: Parameters, step: str) -> str | None:
+def not_rolling_reason(workflow: Object, parameters: Parameters, step: str) -> str | None:
     """Return why this pod may not take a further machine down, or None if it may."""
     if stops_after_machine(workflow):
         return f"Workflow {parameters.workflow_namespace}/{parameters.workflow_name} stops after the current machine"
-    return why_not_running(workflow, parameters, step)
+    return not_running_reason(workflow, parameters, step)
 
 
 def read_active_deadline(workflow: Object) -> timedelta:

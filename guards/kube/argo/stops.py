@@ -21,7 +21,7 @@ def reword_if_stopped(workflow: Object, result: Result) -> Result:
     shutdown = get_str(workflow, "spec", "shutdown")
     if not shutdown or result.exit not in (Exit.BUG, Exit.INTERRUPTED):
         return result
-    if any(f"(exit code {Exit.BUG:d})" in step.message for step in read_steps(workflow)):
+    if any(f"(exit code {Exit.BUG:d})" in step.argo_message for step in read_steps(workflow)):
         return result  # the step had crashed by itself
 
     suffix = " with Terminate, without its report" if shutdown == "Terminate" else ""

@@ -33,26 +33,26 @@ from guards.shared.suspension import (
 class Suspension:
     """A pause in a run: an active Argo Suspend node, or a `wait` step that waits for a window or a health check."""
 
-    step: str
+    template_name: str
     """The name of the Argo template that is waiting."""
     reason: str
-    key: str
+    wait_key: str
     """The IDs of the requested approvals, or `rule=ID` for a timed wait."""
-    since: datetime | None
-    watched: bool = False
+    started_at: datetime | None
+    is_monitored: bool = False
     """Whether the `wait` step monitors the cluster during the suspension. Older WorkflowTemplates lack that step."""
 
     @property
     def needs_approval(self) -> bool:
-        return self.step == APPROVAL_TEMPLATE
+        return self.template_name == APPROVAL_TEMPLATE
 
     @property
     def rule(self) -> str:
         """The ID of the rule for which the run waits."""
         if self.needs_approval:
             return "approval"
-        if self.key.startswith(RULE_KEY_PREFIX):
-            return self.key.removeprefix(RULE_KEY_PREFIX)
+        if self.wait_key.startswith(RULE_KEY_PREFIX):
+            return self.wait_key.removeprefix(RULE_KEY_PREFIX)
         return legacy.parse_cited_rule(self.reason)
 
     @property
@@ -61,7 +61,7 @@ class Suspension:
 
         It identifies the change to approve.
         """
-        return self.key.partition(":")[0]
+        return self.wait_key.partition(":")[0]
 
 
 def is_active_suspend_node(node: Object) -> bool:
@@ -93,11 +93,11 @@ def find_active_suspension(workflow: Object) -> Suspension | None:
 
 def _parse_suspension(step: str, node: Object, *, watched: bool) -> Suspension:
     return Suspension(
-        step=step,
+        template_name=step,
         reason=get_input(node, "reason"),
-        key=get_input(node, "key"),
-        since=get_time(node, "startedAt"),
-        watched=watched,
+        wait_key=get_input(node, "key"),
+        started_at=get_time(node, "startedAt"),
+        is_monitored=watched,
     )
 
 
@@ -133,10 +133,10 @@ def find_requested_approval(workflow: Object) -> Approval | None:
     return Approval(
         id=request_id,
         key=get_input(node, "key"),
-        resumed=phase == "Succeeded",
+        is_resumed=phase == "Succeeded",
         # Stopping the whole Workflow also fails the node, but is not a rejection.
-        rejected=phase in FAILED_PHASES and not get_str(workflow, "spec", "shutdown"),
-        void=request_id in _cancelled_requests(workflow) or _is_from_another_run(node, workflow),
+        is_rejected=phase in FAILED_PHASES and not get_str(workflow, "spec", "shutdown"),
+        is_void=request_id in _cancelled_requests(workflow) or _is_from_another_run(node, workflow),
     )
 
 

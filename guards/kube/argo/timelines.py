@@ -23,9 +23,9 @@ NO_TIMELINE_NOTE = (
 class LogLine(NamedTuple):
     """One line of a step's stored log."""
 
-    at: datetime | None
+    logged_at: datetime | None
     """The time of the line, or None if it is a note that lines are missing."""
-    step: str
+    step_name: str
     text: str
 
 
@@ -46,7 +46,7 @@ def format_attempt_logs(workflow: Object, uid: str) -> Iterator[str]:
             yield _format_heading(step, nodes[0])
 
     for period in find_queue_periods(workflow):
-        yield f"--- queue, {period.since:%Y-%m-%dT%H:%M:%SZ}, {period}"
+        yield f"--- queue, {period.started_at:%Y-%m-%dT%H:%M:%SZ}, {period}"
 
 
 def _format_heading(title: str, node: Object) -> str:

@@ -48,8 +48,8 @@ def _parse_run(workflow: Object) -> tuple[str, UnfinishedRun] | None:
         name=require_str(workflow, "metadata", "name"),
         uid=require_str(workflow, "metadata", "uid"),
         is_pending=phase == "Pending",
-        is_in_the_fleets_queue=is_queued,
-        moved_at=last_progress_at,
+        is_queued_for_semaphore=is_queued,
+        last_activity_at=last_progress_at,
     )
     namespace = get_label(workflow, f"{KEY_PREFIX}namespace")
     cluster = get_label(workflow, f"{KEY_PREFIX}cluster")

@@ -33,7 +33,7 @@ _POD_FAILURES = ("FailedMount", "FailedAttachVolume", "FailedCreatePodSandBox")
 _CONTAINER_FAILURES = ("Failed", "InspectFailed", "ErrImageNeverPull")
 
 
-class Lister(Protocol):
+class EventLister(Protocol):
     """The part of the ManagementCluster interface that is needed to list Events."""
 
     def list(self, kind: Kind, namespace: str, labels: str, read: Callable[[Object], T]) -> "list[T]": ...
@@ -49,7 +49,7 @@ class _Event(NamedTuple):
 
 
 def explain_unstarted_pods(
-    cluster: Lister | None, workflow: Object, should_examine: Callable[[Object], bool]
+    cluster: EventLister | None, workflow: Object, should_examine: Callable[[Object], bool]
 ) -> Object:
     """Return the Workflow with the cause in the message of each Argo node whose pod cannot start.
 
@@ -76,7 +76,7 @@ def explain_unstarted_pods(
     return workflow | {"status": status}
 
 
-def _list_events(cluster: Lister, workflow: Object) -> list[_Event]:
+def _list_events(cluster: EventLister, workflow: Object) -> list[_Event]:
     """Return the Events in the Workflow's namespace, or none if they cannot be read."""
     try:
         return cluster.list(EVENT, get_str(workflow, "metadata", "namespace"), ANY_LABELS, _parse_event)

@@ -32,9 +32,9 @@ from guards.kube.argo.event_output import get_output, read_end_event
 from guards.kube.argo.nodes import (
     FAILED_PHASES,
     StepResult,
+    find_queue_nodes,
     list_argo_nodes,
     nodes_by_id,
-    queue_nodes,
     read_steps,
     sort_by_start_time,
 )
@@ -140,7 +140,7 @@ def add_after_rollout_failure(workflow: Object, result: Result) -> Result:
     """Return the run's result, with a failure added if the `afterRollout` hooks failed or could not be started."""
     nodes = nodes_by_id(workflow)
     hook_runs = [hook_run for hook_run in read_hook_runs(nodes) if hook_run.phase is Phase.AFTER_ROLLOUT]
-    failures = [hook_run.failure for hook_run in hook_runs if hook_run.failure]
+    failures = [hook_run.failure_message for hook_run in hook_runs if hook_run.failure_message]
 
     # The `conclude` step computes the input of these hooks, so they cannot start if it has failed.
     conclude_nodes = (node for node in nodes.values() if own_template_name(node) == CONCLUDE_STEP)
@@ -186,7 +186,7 @@ def find_queue_failure(workflow: Object) -> Result | None:
 
     None for any other run. Raises Malformed.
     """
-    for node in queue_nodes(list_argo_nodes(workflow)):
+    for node in find_queue_nodes(list_argo_nodes(workflow)):
         if get_str(node, "phase") not in FAILED_PHASES:
             continue
         if node.get("children"):  # the run got its slot, and failed later
@@ -214,7 +214,7 @@ def _result_of_steps(workflow: Object, parameters: Parameters) -> Result | None:
 
     superseded = any(step.decision == Decision.SUPERSEDED for step in steps)
     # A step that asked for a suspension runs again afterwards, unless the run is stopped first.
-    if not superseded and any(get_output(step.node, SUSPEND_OUTPUT) for step in steps):
+    if not superseded and any(get_output(step.argo_node, SUSPEND_OUTPUT) for step in steps):
         return _stopped_while_waiting(parameters)
     return result_from_finished_steps(steps)
 
@@ -252,8 +252,8 @@ def _stopped_while_waiting(parameters: Parameters) -> Result:
 
 
 def _step_failure(step: StepResult) -> Result:
-    cause = f"{step.name} ended as {step.phase}: {step.message or 'without a message'}"
-    return parse_failure_message(step.message, step.node) or Result(Exit.BUG, cause)
+    cause = f"{step.name} ended as {step.phase}: {step.argo_message or 'without a message'}"
+    return parse_failure_message(step.argo_message, step.argo_node) or Result(Exit.BUG, cause)
 
 
 def parse_failure_message(message: str, node: Object | None = None) -> Result | None:
@@ -279,8 +279,8 @@ def parse_failure_message(message: str, node: Object | None = None) -> Result | 
             causes=end_event.causes,
             label=end_event.label,
         )
-        return result if end_event.causes else legacy.recover_causes(result)
+        return result if end_event.causes else legacy.recover_findings(result)
 
     # The pod stored no matching event, so only the text of Argo's message is left to parse.
-    reason, commands = legacy.split_commands(detail.strip() or f"ended with exit code {digits}")
-    return legacy.recover_causes(Result(code, reason, commands=commands))
+    reason, commands = legacy.split_pause_commands(detail.strip() or f"ended with exit code {digits}")
+    return legacy.recover_findings(Result(code, reason, commands=commands))

@@ -8,8 +8,8 @@ UID, because a recreated object can have the same name. It then determines which
 
 1. `_index_owners` decides what is outdated. Workers are judged by MachineSet. Control-plane machines are judged one by
    one, by the provider's adapter. Its input for each Machine is the row's `member`, and its answer is an `Assessment`.
-2. A `Pool` is built for the control plane and for each MachineDeployment. A `PoolRow` holds either, or a MachineSet.
-3. A `Machine` is built from each `MachineRow`. One whose owners lead to no pool is kept, with the reason in `foreign`.
+2. A `Pool` is built for the control plane and for each MachineDeployment. A `ParsedPool` holds either, or a MachineSet.
+3. A `Machine` is built from each `ParsedMachine`. One whose owners lead to no pool is kept, with the reason in `foreign`.
 
 A Cluster has a *topology* if a ClusterClass manages it. A new Kubernetes version is then set on the Cluster, and is
 `pending` for a pool until Cluster API passes it on. `guards.core.model` describes each field of the result.
@@ -27,15 +27,15 @@ from guards.kube.capi.control_planes import registry
 from guards.kube.capi.control_planes.adapter import Adapter, Assessment, ControlPlane, MachineEvent
 from guards.kube.capi.control_planes.kubeadm import KUBEADM
 from guards.kube.capi.fingerprints import Fingerprints
-from guards.kube.capi.health_checks import HealthCheckRow, match_health_checks
-from guards.kube.capi.machine_health import Health
-from guards.kube.capi.machines import MachineRow
-from guards.kube.capi.rows import PoolRow
+from guards.kube.capi.health_checks import ParsedHealthCheck, match_health_checks
+from guards.kube.capi.machine_health import MachineHealth
+from guards.kube.capi.machines import ParsedMachine
+from guards.kube.capi.rows import ParsedPool
 from guards.kube.capi.templates import describe_revert_values, template_fingerprint
 from guards.parameters import Role, Scope
 from guards.shared.values import Reference
 
-UNKNOWN_HEALTH = Health()
+UNKNOWN_HEALTH = MachineHealth()
 """The health status of a Machine that has no conditions."""
 
 
@@ -48,18 +48,18 @@ class ParsedObjects:
     """
 
     cluster: ClusterFacts
-    control_plane: PoolRow | None
-    deployments: tuple[PoolRow, ...]
-    machine_sets: tuple[PoolRow, ...]
-    machines: tuple[MachineRow, ...]
-    talos_configs: Mapping[str, Fingerprints]
+    control_plane: ParsedPool | None
+    deployments: tuple[ParsedPool, ...]
+    machine_sets: tuple[ParsedPool, ...]
+    machines: tuple[ParsedMachine, ...]
+    talos_config_hashes: Mapping[str, Fingerprints]
     """The field hashes of each TalosConfig, by its name."""
-    infrastructure: Mapping[Reference, Reference | None]
+    source_templates: Mapping[Reference, Reference | None]
     """The template that each infrastructure machine was cloned from, or None if it does not record one."""
-    health_checks: tuple[HealthCheckRow, ...] = ()
-    unknown_reasons: tuple[str, ...] = ()
+    health_checks: tuple[ParsedHealthCheck, ...] = ()
+    unknown_template_reasons: tuple[str, ...] = ()
     """The reasons why the templates of some control-plane machines cannot be determined."""
-    events: Mapping[str, MachineEvent] | None = None
+    machine_events: Mapping[str, MachineEvent] | None = None
     """The control-plane provider's Kubernetes Event about each Machine, by Machine name.
 
     None if Events cannot be read.
@@ -70,9 +70,9 @@ class ParsedObjects:
 class _Owners:
     """The possible owners of this Cluster's Machines, indexed by UID."""
 
-    deployments: Mapping[str, PoolRow]
-    sets: Mapping[str, PoolRow]
-    sets_by_deployment: Mapping[str, list[PoolRow]]
+    deployments: Mapping[str, ParsedPool]
+    sets: Mapping[str, ParsedPool]
+    sets_by_deployment: Mapping[str, list[ParsedPool]]
     """The MachineSets of each MachineDeployment, by the MachineDeployment's UID."""
     outdated: machine_sets.OutdatedReasons
     """The reasons why each MachineSet's machines are outdated, by MachineSet UID."""
@@ -108,16 +108,16 @@ def assemble_snapshot(rows: ParsedObjects, taken_at: datetime, server_ahead: tim
         pools=tuple(sorted(pools, key=lambda pool: (pool.scope, pool.name))),
         machines=tuple(sorted(machines, key=lambda machine: machine.name)),
         notes=(*_version_notes(rows, is_legacy_capi), *owners.assessment.notes),
-        health_checks=match_health_checks(rows.health_checks, rows.cluster.name, machine_labels),
-        server_ahead=server_ahead,
+        machine_health_checks=match_health_checks(rows.health_checks, rows.cluster.name, machine_labels),
+        server_clock_offset=server_ahead,
     )
 
 
 def _index_owners(rows: ParsedObjects, now: datetime) -> _Owners:
     """Index the Cluster's MachineDeployments and MachineSets, and determine what is outdated."""
-    deployments = {row.uid: row for row in rows.deployments if row.cluster == rows.cluster.name}
+    deployments = {row.uid: row for row in rows.deployments if row.cluster_name == rows.cluster.name}
     sets = {row.uid: row for row in rows.machine_sets if _is_owned_by(row, "MachineDeployment", deployments)}
-    sets_by_deployment: dict[str, list[PoolRow]] = {uid: [] for uid in deployments}
+    sets_by_deployment: dict[str, list[ParsedPool]] = {uid: [] for uid in deployments}
     for machine_set in sets.values():
         sets_by_deployment[machine_set.owner.uid].append(machine_set)
 
@@ -133,7 +133,7 @@ def _index_owners(rows: ParsedObjects, now: datetime) -> _Owners:
     )
 
 
-def _is_owned_by(row: MachineRow | PoolRow, kind: str, owners: Mapping[str, PoolRow]) -> bool:
+def _is_owned_by(row: ParsedMachine | ParsedPool, kind: str, owners: Mapping[str, ParsedPool]) -> bool:
     return row.owner.kind == kind and row.owner.uid in owners
 
 
@@ -148,7 +148,7 @@ def _version_notes(rows: ParsedObjects, is_legacy_capi: bool) -> Iterator[str]:
 # pools
 
 
-def _adapter_for(row: PoolRow) -> Adapter:
+def _adapter_for(row: ParsedPool) -> Adapter:
     adapter = registry.adapter_for_version(row.kind, row.api_version)
     assert adapter is not None, "an adapter has read the row"
     return adapter
@@ -162,10 +162,10 @@ def _assess_control_plane(rows: ParsedObjects, now: datetime) -> Assessment:
 
     members = []
     for machine in rows.machines:
-        if machine.member and _is_member_of(machine, pool):
-            origin = rows.infrastructure.get(machine.infrastructure)
-            config = rows.talos_configs.get(machine.bootstrap)
-            members.append(replace(machine.member, origin=origin, config=config))
+        if machine.control_plane_machine and _is_member_of(machine, pool):
+            origin = rows.source_templates.get(machine.infrastructure_ref)
+            config = rows.talos_config_hashes.get(machine.bootstrap_config_name)
+            members.append(replace(machine.control_plane_machine, source_template=origin, config_hashes=config))
 
     paused_object = ""
     if rows.cluster.paused:
@@ -175,17 +175,17 @@ def _assess_control_plane(rows: ParsedObjects, now: datetime) -> Assessment:
 
     control_plane = ControlPlane(
         name=pool.name,
-        state=pool.state,
-        members=members,
+        state=pool.control_plane_state,
+        machines=members,
         now=now,
         failure_domains=rows.cluster.failure_domains,
-        paused_object=paused_object,
-        events=rows.events,
+        paused_object_name=paused_object,
+        machine_events=rows.machine_events,
     )
     return _adapter_for(pool).assess(control_plane)
 
 
-def _build_control_plane_pool(control_plane: PoolRow, rows: ParsedObjects, assessment: Assessment) -> Pool:
+def _build_control_plane_pool(control_plane: ParsedPool, rows: ParsedObjects, assessment: Assessment) -> Pool:
     """Build the control plane's Pool from its parsed object and its adapter's assessment."""
     adapter = _adapter_for(control_plane)
     remediating = []
@@ -193,32 +193,34 @@ def _build_control_plane_pool(control_plane: PoolRow, rows: ParsedObjects, asses
         remediating = [machine.name for machine in rows.machines if _is_remediation_requested(machine, control_plane)]
     return replace(
         _build_base_pool(control_plane, Scope.CONTROL_PLANE),
-        unknown=(*rows.unknown_reasons, *assessment.unknown),
-        version=control_plane.state.version,
-        held_up=control_plane.state.health_problems,
-        etcd_healthy=control_plane.state.etcd_healthy,
-        rotates_before=control_plane.state.rotates_before,
+        unknown_state_reasons=(*rows.unknown_template_reasons, *assessment.unknown),
+        version=control_plane.control_plane_state.version,
+        health_problems=control_plane.control_plane_state.health_problems,
+        etcd_healthy=control_plane.control_plane_state.etcd_healthy,
+        cert_rotation_lead_time=control_plane.control_plane_state.rotates_before,
         provider=adapter.provider,
-        remediating=tuple(remediating),
-        from_topology=rows.cluster.topology is not None,
-        pending=topology.pending_control_plane_upgrade(rows.cluster.topology, control_plane.state.version),
+        remediating_machine_names=tuple(remediating),
+        is_topology_managed=rows.cluster.topology is not None,
+        pending_upgrade_message=topology.pending_control_plane_upgrade(
+            rows.cluster.topology, control_plane.control_plane_state.version
+        ),
         removal_order=assessment.removal_order,
-        expendable=assessment.expendable,
+        etcd_safe_to_remove_names=assessment.expendable,
         deletions=assessment.deletions,
-        ungated=assessment.ungated,
+        ungated_reason=assessment.ungated,
     )
 
 
-def _is_remediation_requested(machine: MachineRow, control_plane: PoolRow) -> bool:
+def _is_remediation_requested(machine: ParsedMachine, control_plane: ParsedPool) -> bool:
     """Return whether a MachineHealthCheck has asked the control plane to replace this Machine."""
-    if not machine.member or not _is_member_of(machine, control_plane):
+    if not machine.control_plane_machine or not _is_member_of(machine, control_plane):
         return False
-    health_check = machine.member.conditions.get("HealthCheckSucceeded", MISSING_CONDITION)
-    remediation = machine.member.conditions.get("OwnerRemediated", MISSING_CONDITION)
+    health_check = machine.control_plane_machine.conditions.get("HealthCheckSucceeded", MISSING_CONDITION)
+    remediation = machine.control_plane_machine.conditions.get("OwnerRemediated", MISSING_CONDITION)
     return health_check.status is Ready.FALSE and remediation.status is Ready.FALSE
 
 
-def _build_worker_pool(deployment: PoolRow, owners: _Owners, cluster_topology: Topology | None) -> Pool:
+def _build_worker_pool(deployment: ParsedPool, owners: _Owners, cluster_topology: Topology | None) -> Pool:
     """Build a MachineDeployment's Pool, including any upgrade that a ClusterClass has yet to apply to it."""
     sets = owners.sets_by_deployment[deployment.uid]
     pending = topology.pending_worker_upgrade(cluster_topology, deployment.topology_name, deployment.template.version)
@@ -228,19 +230,19 @@ def _build_worker_pool(deployment: PoolRow, owners: _Owners, cluster_topology: T
         pending_template = template_fingerprint(upgraded, deployment.rollout_after)
     return replace(
         _build_base_pool(deployment, Scope.WORKERS),
-        paused=_paused_objects(deployment, *sets),
-        unfinished=machine_sets.why_unfinished(deployment, sets, owners.outdated),
-        sets=tuple(_sets_oldest_first(deployment, owners)),
-        from_topology=cluster_topology is not None and bool(deployment.topology_name),
-        pending=pending,
-        pending_template=pending_template,
-        joins_with_kubeadm=deployment.template.bootstrap.kind == KUBEADM.bootstrap_template.name,
-        template=template_fingerprint(deployment.template, deployment.rollout_after),
-        blocked=_why_blocked(deployment, sets),
+        paused_object_names=_paused_objects(deployment, *sets),
+        unfinished_reasons=machine_sets.find_unfinished_reasons(deployment, sets, owners.outdated),
+        machine_sets=tuple(_sets_oldest_first(deployment, owners)),
+        is_topology_managed=cluster_topology is not None and bool(deployment.topology_name),
+        pending_upgrade_message=pending,
+        pending_template_fingerprint=pending_template,
+        joins_with_kubeadm=deployment.template.bootstrap_ref.kind == KUBEADM.bootstrap_template.name,
+        template_fingerprint=template_fingerprint(deployment.template, deployment.rollout_after),
+        blocked_reason=_why_blocked(deployment, sets),
     )
 
 
-def _sets_oldest_first(deployment: PoolRow, owners: _Owners) -> Iterator[MachineSet]:
+def _sets_oldest_first(deployment: ParsedPool, owners: _Owners) -> Iterator[MachineSet]:
     sets = owners.sets_by_deployment[deployment.uid]
 
     # For an in-place update, the current MachineSet lists the old sets whose Machines move to it. An outdated set
@@ -248,7 +250,7 @@ def _sets_oldest_first(deployment: PoolRow, owners: _Owners) -> Iterator[Machine
     move_sources: set[str] = set()
     for machine_set in sets:
         if not owners.outdated[machine_set.uid]:
-            move_sources.update(machine_set.move_sources)
+            move_sources.update(machine_set.source_machine_set_names)
 
     for machine_set in sorted(sets, key=lambda machine_set: (machine_set.created_at, machine_set.name)):
         yield MachineSet(
@@ -256,14 +258,14 @@ def _sets_oldest_first(deployment: PoolRow, owners: _Owners) -> Iterator[Machine
             uid=machine_set.uid,
             generation=machine_set.generation,
             replicas=machine_set.replicas,
-            outdated=bool(owners.outdated[machine_set.uid]),
-            moves=machine_set.name in move_sources,
-            ready=machine_set.ready_replicas,
-            earlier_values=describe_revert_values(machine_set.template, deployment.template),
+            is_outdated=bool(owners.outdated[machine_set.uid]),
+            updates_in_place=machine_set.name in move_sources,
+            ready_replicas=machine_set.ready_replicas,
+            outdated_template_values=describe_revert_values(machine_set.template, deployment.template),
         )
 
 
-def _why_blocked(deployment: PoolRow, sets: list[PoolRow]) -> str:
+def _why_blocked(deployment: ParsedPool, sets: list[ParsedPool]) -> str:
     """Return why the pool cannot create a Machine, preferring the reason of a MachineSet that lacks one."""
     for machine_set in sets:
         if machine_set.blocked_reason and machine_set.replicas > machine_set.status_replicas:
@@ -271,11 +273,11 @@ def _why_blocked(deployment: PoolRow, sets: list[PoolRow]) -> str:
     return deployment.blocked_reason
 
 
-def _paused_objects(*rows: PoolRow) -> tuple[str, ...]:
+def _paused_objects(*rows: ParsedPool) -> tuple[str, ...]:
     return tuple(f"{row.kind} {row.name}" for row in rows if row.paused)
 
 
-def _build_base_pool(row: PoolRow, scope: Role) -> Pool:
+def _build_base_pool(row: ParsedPool, scope: Role) -> Pool:
     """Return a Pool with the fields that are read alike for a control plane and a MachineDeployment."""
     return Pool(
         kind=row.kind,
@@ -283,19 +285,20 @@ def _build_base_pool(row: PoolRow, scope: Role) -> Pool:
         uid=row.uid,
         scope=scope,
         generation=row.generation,
-        changed_at=row.changed_at,
+        spec_changed_at=row.spec_changed_at,
         replicas=row.replicas,
         strategy=row.strategy,
-        paused=_paused_objects(row),
+        paused_object_names=_paused_objects(row),
         deleting=row.deleting,
-        unfinished=(),
-        unknown=(),
-        min_ready=row.min_ready,
-        gated=row.has_readiness_gates or row.min_ready > timedelta(0),  # unrelated to the rollout's gate
+        unfinished_reasons=(),
+        unknown_state_reasons=(),
+        min_ready_duration=row.min_ready_duration,
+        has_readiness_requirements=row.has_readiness_gates
+        or row.min_ready_duration > timedelta(0),  # unrelated to the rollout's gate
         version=row.template.version,
         deletion_order=row.deletion_order,
-        skipped_checks=row.skipped_checks,
-        blocked=row.blocked_reason,
+        skipped_preflight_checks=row.skipped_preflight_checks,
+        blocked_reason=row.blocked_reason,
     )
 
 
@@ -305,7 +308,7 @@ _COPIED_FIELDS = tuple(fact.name for fact in fields(MachineFacts))
 """The fields that a MachineRow and a Machine both inherit from MachineFacts."""
 
 
-def _build_machine(row: MachineRow, rows: ParsedObjects, owners: _Owners, is_legacy_capi: bool) -> Machine:
+def _build_machine(row: ParsedMachine, rows: ParsedObjects, owners: _Owners, is_legacy_capi: bool) -> Machine:
     """Build a Machine with its pool and health. Legacy conditions are used only for Cluster API before 1.9."""
     membership = _find_membership(row, rows, owners)
     reported_health = row.health
@@ -315,32 +318,32 @@ def _build_machine(row: MachineRow, rows: ParsedObjects, owners: _Owners, is_leg
 
     facts = {name: getattr(row, name) for name in _COPIED_FIELDS}
     # A stale status does not show whether the kubelet is reporting now.
-    facts["kubelet_silent"] = row.kubelet_silent and not health.stale
-    is_unread = reported_health is None and row.only_old_conditions and bool(row.node)
+    facts["is_kubelet_unresponsive"] = row.is_kubelet_unresponsive and not health.is_status_stale
+    is_unread = reported_health is None and row.has_only_legacy_conditions and bool(row.node_name)
     return Machine(
         **facts,
-        scope=Scope.CONTROL_PLANE if row.control_plane else Scope.WORKERS,
+        scope=Scope.CONTROL_PLANE if row.is_control_plane else Scope.WORKERS,
         pool=membership.pool,
-        foreign=membership.why_orphaned,
-        ready=health.ready.status,
-        ready_reason=health.ready.reason,
-        ready_since=health.ready.since,
-        stale=health.stale,
-        unread=is_unread,
-        connection_down=health.connection_down,
-        available=health.available,
-        outdated=membership.why_outdated,
-        machine_set=row.owner.uid if row.owner.uid in owners.sets else "",
+        orphan_reason=membership.why_orphaned,
+        ready_status=health.ready_condition.status,
+        ready_reason=health.ready_condition.reason,
+        ready_since=health.ready_condition.last_transition_at,
+        is_status_stale=health.is_status_stale,
+        has_only_legacy_conditions=is_unread,
+        is_connection_down=health.is_connection_down,
+        available_status=health.available_status,
+        outdated_reasons=membership.why_outdated,
+        machine_set_uid=row.owner.uid if row.owner.uid in owners.sets else "",
     )
 
 
-def _find_membership(machine: MachineRow, rows: ParsedObjects, owners: _Owners) -> _Membership:
+def _find_membership(machine: ParsedMachine, rows: ParsedObjects, owners: _Owners) -> _Membership:
     """Follow a Machine's owner references to its pool."""
-    if machine.cluster != rows.cluster.name:
-        return _Membership(why_orphaned=f"belongs to Cluster {machine.cluster or '(none)'} by spec.clusterName")
+    if machine.cluster_name != rows.cluster.name:
+        return _Membership(why_orphaned=f"belongs to Cluster {machine.cluster_name or '(none)'} by spec.clusterName")
     if rows.control_plane and _is_member_of(machine, rows.control_plane):
         return _Membership(rows.control_plane.name, owners.assessment.outdated[machine.name])
-    if not machine.control_plane and _is_owned_by(machine, "MachineSet", owners.sets):
+    if not machine.is_control_plane and _is_owned_by(machine, "MachineSet", owners.sets):
         machine_set = owners.sets[machine.owner.uid]
         deployment = owners.deployments[machine_set.owner.uid]
         return _Membership(deployment.name, owners.outdated[machine_set.uid])
@@ -349,5 +352,5 @@ def _find_membership(machine: MachineRow, rows: ParsedObjects, owners: _Owners) 
     return _Membership(why_orphaned="has no owner")
 
 
-def _is_member_of(machine: MachineRow, control_plane: PoolRow) -> bool:
-    return machine.control_plane and machine.owner == (control_plane.kind, control_plane.uid)
+def _is_member_of(machine: ParsedMachine, control_plane: ParsedPool) -> bool:
+    return machine.is_control_plane and machine.owner == (control_plane.kind, control_plane.uid)

@@ -6,8 +6,8 @@ which contains secrets, so such messages are redacted first.
 In all functions, `version` is the API version at which the object was read.
 
 A new Machine needs bootstrap data, then infrastructure, then a Node, and must finally become Ready. There is a
-`*_cause` function for each of these stages, and the caller picks the one at which the Machine is stuck. `scaling_cause`
-and `control_plane_cause` read a pool instead, for the case that no Machine is even created.
+`*_cause` function for each of these stages, and the caller picks the one at which the Machine is stuck. `scaling_blocked_reason`
+and `control_plane_blocked_reason` read a pool instead, for the case that no Machine is even created.
 
 The message of a Machine's Ready condition is a *summary* of its other conditions, with one *entry* for each problem:
 
@@ -85,7 +85,7 @@ def awaits_bootstrap_data(machine: Object, version: str) -> bool:
     return _first_condition(machine, version, *_BOOTSTRAP_CONDITIONS).status is Ready.FALSE
 
 
-def bootstrap_cause(machine: Object, version: str) -> str:
+def bootstrap_pending_reason(machine: Object, version: str) -> str:
     """Return why the Machine has no bootstrap data; empty if the provider gives no cause."""
     reason, message = _provider_reason_and_message(machine, version, *_BOOTSTRAP_CONDITIONS)
     return flatten_message(f"{reason}: {redact_config(message)}".strip(": "))
@@ -99,7 +99,7 @@ def is_infrastructure_unready(machine: Object, version: str) -> bool:
     return _first_condition(machine, version, "InfrastructureReady").status is Ready.FALSE
 
 
-def infrastructure_cause(machine: Object, version: str) -> str:
+def infrastructure_unready_reason(machine: Object, version: str) -> str:
     """Return why the Machine's infrastructure is not ready; empty if the provider gives no cause."""
     parts = _provider_reason_and_message(machine, version, "InfrastructureReady")
     return flatten_message(": ".join(part for part in parts if part))
@@ -124,7 +124,7 @@ def not_ready_cause(machine: Object, version: str, limit: int = MAX_CAUSE_CHARS)
     return flatten_message("\n* ".join(lines), limit)
 
 
-def scaling_cause(pool: Object, version: str) -> str:
+def scaling_blocked_reason(pool: Object, version: str) -> str:
     """Return why a pool or MachineSet cannot create Machines: a preflight check, a missing template or an error."""
     scaling = get_condition(pool, CONDITIONS_PATH[version], "ScalingUp")
     cause = ""
@@ -139,7 +139,7 @@ def scaling_cause(pool: Object, version: str) -> str:
     return _creation_failure(created)
 
 
-def control_plane_cause(control_plane: Object) -> str:
+def control_plane_blocked_reason(control_plane: Object) -> str:
     """Return why a TalosControlPlane cannot create or remove a Machine."""
     created = get_condition(control_plane, ("status", "conditions"), "MachinesCreated")
     resized = get_condition(control_plane, ("status", "conditions"), "Resized")
@@ -170,7 +170,7 @@ def _first_condition(machine: Object, version: str, *condition_types: str) -> Co
         path = LEGACY_CONDITIONS_PATH[version]
     for condition_type in condition_types:
         candidate = get_condition(machine, path, condition_type)
-        if candidate.found:
+        if candidate.is_present:
             return candidate
     return MISSING_CONDITION
 

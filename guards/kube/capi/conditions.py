@@ -17,9 +17,9 @@ class Condition:
     status: Ready = Ready.UNKNOWN
     reason: str = ""
     message: str = ""
-    since: datetime | None = None
-    found: bool = False
-    generation: int | None = None
+    last_transition_at: datetime | None = None
+    is_present: bool = False
+    observed_generation: int | None = None
     """The condition's observedGeneration."""
 
 
@@ -56,7 +56,7 @@ def _parse_condition(entry: Object) -> Condition:
         status=Ready(status) if status in set(Ready) else Ready.UNKNOWN,
         reason=get_str(entry, "reason"),
         message=get_str(entry, "message"),
-        since=get_time(entry, "lastTransitionTime"),
-        found=True,
-        generation=get_int(entry, "observedGeneration"),
+        last_transition_at=get_time(entry, "lastTransitionTime"),
+        is_present=True,
+        observed_generation=get_int(entry, "observedGeneration"),
     )

@@ -56,12 +56,12 @@ def emit_remediation_event(
 ) -> None:
     """Record a remediation action as an Event on both the Machine and the Cluster."""
     subjects = (
-        _Subject(MACHINE, remediation.machine, remediation.uid),
+        _Subject(MACHINE, remediation.machine_name, remediation.machine_uid),
         _Subject(CLUSTER, snapshot.cluster.name, snapshot.cluster.uid),
     )
     verb = remediation.action.capitalize()
-    short_uid = remediation.uid[:_SHORT_UID_CHARS]
-    note = f"{remediation}: {remediation.why}"
+    short_uid = remediation.machine_uid[:_SHORT_UID_CHARS]
+    note = f"{remediation}: {remediation.evidence}"
     for subject in subjects:
         key = f"{remediation.action}-{short_uid}-{subject.kind.name.lower()}"
         content = _Content(key=key, action=verb, reason=f"Remediation{verb}", note=note)

@@ -3,7 +3,7 @@
 The provider replaces a machine whose TalosConfig differs from the control plane's under Go's `reflect.DeepEqual`.
 `talos_fingerprints` reduces each of the two specs to one hash per field, and two functions compare the results:
 
-- `talos_differences` reports the real changes, such as an edited patch.
+- `talos_config_differences` reports the real changes, such as an edited patch.
 - `find_empty_field_mismatches` reports a field such as `configPatches: []` that the other spec omits. Both mean the
   same, but the provider sees a change, and would replace the machines again and again.
 """
@@ -27,7 +27,7 @@ class Fingerprints:
     `empty_paths` lists the empty fields for callers that need to match the provider.
     """
 
-    values: Mapping[str, str]
+    hash_by_field: Mapping[str, str]
     """The hash of each field's value, by field name. Fields that are absent, null or empty are left out."""
     empty_paths: frozenset[str] = field(default=frozenset(), compare=False)
     """The names of the TalosConfigSpec's fields that are present but empty.
@@ -109,20 +109,20 @@ def _empty_paths(value: Any, path: str) -> Iterator[str]:
             yield from _empty_paths(entry, f"{path}.{key}")
 
 
-def talos_differences(actual: Fingerprints, desired: Fingerprints) -> list[str]:
+def talos_config_differences(actual: Fingerprints, desired: Fingerprints) -> list[str]:
     """Compare two Talos configs by the hashes of their fields, and describe each field that differs.
 
     Example: `controlPlaneConfig.configPatches 1a2b3c4d, wanted 5e6f7a8b`.
     """
     return [
         f"controlPlaneConfig.{name} {_short_hash(actual, name)}, wanted {_short_hash(desired, name)}"
-        for name in sorted({*actual.values, *desired.values})
-        if actual.values.get(name) != desired.values.get(name)
+        for name in sorted({*actual.hash_by_field, *desired.hash_by_field})
+        if actual.hash_by_field.get(name) != desired.hash_by_field.get(name)
     ]
 
 
 def _short_hash(fingerprints: Fingerprints, name: str) -> str:
-    return fingerprints.values.get(name, "absent")[:SHORT_HASH_CHARS]
+    return fingerprints.hash_by_field.get(name, "absent")[:SHORT_HASH_CHARS]
 
 
 def find_empty_field_mismatches(actual: Fingerprints, desired: Fingerprints) -> set[str]:
@@ -132,12 +132,12 @@ def find_empty_field_mismatches(actual: Fingerprints, desired: Fingerprints) -> 
     `desired` would miss that difference.
     """
     empty_in_one = actual.empty_paths ^ desired.empty_paths
-    # If the hashes differ, the field has really changed, and `talos_differences` reports it.
+    # If the hashes differ, the field has really changed, and `talos_config_differences` reports it.
     return {path for path in empty_in_one if _field_hash(actual, path) == _field_hash(desired, path)}
 
 
 def _field_hash(fingerprints: Fingerprints, path: str) -> str | None:
-    return fingerprints.values.get(_top_level_field(path))
+    return fingerprints.hash_by_field.get(_top_level_field(path))
 
 
 def _top_level_field(path: str) -> str:

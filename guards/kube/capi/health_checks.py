@@ -8,7 +8,7 @@ from collections.abc import Iterable, Iterator, Mapping
 from dataclasses import dataclass
 from datetime import timedelta
 
-from guards.core.model import HealthCheck
+from guards.core.model import MachineHealthCheck
 from guards.kube.fields import MAX_SECONDS, field_error, get_duration, get_list, get_selector, get_str, require_str
 from guards.kube.ports import Object
 from guards.shared.durations import parse_go_seconds
@@ -22,11 +22,11 @@ _READINESS_CONDITIONS = ("Ready", "NodeReady", "NodeHealthy")
 
 
 @dataclass(frozen=True, slots=True)
-class HealthCheckRow:
+class ParsedHealthCheck:
     """A parsed MachineHealthCheck."""
 
     name: str
-    cluster: str
+    cluster_name: str
     startup_timeout: timedelta | None
     """How long a new Machine may lack a Node before it is remediated. None if there is no limit."""
     selector: Selector
@@ -34,10 +34,10 @@ class HealthCheckRow:
     """The shortest timeout among the conditions that a reboot would trigger. None if there is no such condition."""
 
 
-def parse_health_check(health_check: Object, version: str) -> HealthCheckRow:
-    return HealthCheckRow(
+def parse_health_check(health_check: Object, version: str) -> ParsedHealthCheck:
+    return ParsedHealthCheck(
         name=require_str(health_check, "metadata", "name"),
-        cluster=get_str(health_check, "spec", "clusterName"),
+        cluster_name=get_str(health_check, "spec", "clusterName"),
         startup_timeout=_startup_timeout(health_check, version),
         selector=get_selector(health_check, "spec", "selector"),
         unhealthy_timeout=min(_unhealthy_timeouts(health_check, version), default=None),
@@ -90,7 +90,7 @@ def parse_go_duration(item: Object, duration: str, path: tuple[str, ...]) -> tim
         raise field_error(item, problem, path) from None
 
 
-def selects_machine(check: HealthCheckRow, labels: Mapping[str, str]) -> bool:
+def selects_machine(check: ParsedHealthCheck, labels: Mapping[str, str]) -> bool:
     """Return whether the MachineHealthCheck selects a Machine with these labels.
 
     A selector expression with an unknown operator counts as matching.
@@ -99,8 +99,8 @@ def selects_machine(check: HealthCheckRow, labels: Mapping[str, str]) -> bool:
 
 
 def match_health_checks(
-    rows: Iterable[HealthCheckRow], cluster: str, machines: Iterable[tuple[str, Mapping[str, str]]]
-) -> tuple[HealthCheck, ...]:
+    rows: Iterable[ParsedHealthCheck], cluster: str, machines: Iterable[tuple[str, Mapping[str, str]]]
+) -> tuple[MachineHealthCheck, ...]:
     """Return this Cluster's MachineHealthChecks, each with the Machines that it selects.
 
     `machines` holds (name, labels) pairs.
@@ -108,12 +108,12 @@ def match_health_checks(
     candidates = list(machines)
     checks = []
     for row in sorted(rows, key=lambda row: row.name):
-        if row.cluster == cluster:
+        if row.cluster_name == cluster:
             selected = tuple(name for name, labels in candidates if selects_machine(row, labels))
-            check = HealthCheck(
+            check = MachineHealthCheck(
                 name=row.name,
                 startup_timeout=row.startup_timeout,
-                machines=selected,
+                machine_names=selected,
                 unhealthy_timeout=row.unhealthy_timeout,
             )
             checks.append(check)

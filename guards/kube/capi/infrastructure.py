@@ -10,7 +10,7 @@ and the pool's state counts as unknown, never as up to date.
 from collections.abc import Iterable
 from dataclasses import dataclass, field
 
-from guards.kube.access import READ_VERBS, Kind, infrastructure_kind, why_not_infrastructure
+from guards.kube.access import READ_VERBS, Kind, infrastructure_kind, not_infrastructure_reason
 from guards.kube.capi.listings import ObjectCache
 from guards.kube.capi.rows import parse_infrastructure_machine
 from guards.kube.errors import Forbidden, NotServed
@@ -34,16 +34,16 @@ class InfrastructureReader:
     Raises guards.kube.errors only for general failures, such as an outage.
     """
 
-    listings: ObjectCache
+    cache: ObjectCache
     _readable_kinds: set[Kind] = field(default_factory=set)
-    _denials: dict[Kind, str] = field(default_factory=dict)
+    _forbidden_errors: dict[Kind, str] = field(default_factory=dict)
     """The error message for each kind that RBAC does not allow reading."""
 
-    def forget_denials(self) -> None:
+    def clear_forbidden_errors(self) -> None:
         """Forget which kinds RBAC did not allow reading, because the Role may have been extended since."""
-        self._denials.clear()
+        self._forbidden_errors.clear()
 
-    def find_origins(self, references: Iterable[Reference]) -> tuple[Origins, tuple[str, ...]]:
+    def find_source_templates(self, references: Iterable[Reference]) -> tuple[Origins, tuple[str, ...]]:
         """Return the template that each infrastructure machine was cloned from, and the reasons for any failed lookups.
 
         Pass a reference without a name to test only whether its kind can be read.
@@ -78,19 +78,19 @@ class InfrastructureReader:
 
     def _list(self, kind: Kind, machines_by_name: dict[str, Reference]) -> Origins:
         try:
-            return self.listings.list_or_fetch(kind, parse_infrastructure_machine, machines_by_name)
+            return self.cache.list_or_fetch(kind, parse_infrastructure_machine, machines_by_name)
         except Forbidden as error:
             self._readable_kinds.discard(kind)
             raise _UnreadableKind(_forbidden_message(kind, str(error))) from error
 
     def _discover(self, sample: Reference) -> Kind:
         """Look up the kind of a reference on the server. Raise _UnreadableKind if it is invalid or not served."""
-        if reason := why_not_infrastructure(sample.group, sample.kind):
+        if reason := not_infrastructure_reason(sample.group, sample.kind):
             raise _UnreadableKind(f"infrastructure {sample.kind_and_group} of {sample.name} is not read: {reason}")
         try:
-            return self.listings.cluster.discovered(sample.group, sample.kind)
+            return self.cache.cluster.discovered(sample.group, sample.kind)
         except NotServed as error:
-            version = sample.version or "…"  # a placeholder for the operator to fill in
+            version = sample.api_version or "…"  # a placeholder for the operator to fill in
             kind = infrastructure_kind(sample.kind, sample.group, version)
             raise _UnreadableKind(_not_served_message(kind, error)) from error
 
@@ -102,19 +102,19 @@ class InfrastructureReader:
         """
         if kind in self._readable_kinds:
             return
-        if kind in self._denials:
-            raise _UnreadableKind(self._denials[kind])
+        if kind in self._forbidden_errors:
+            raise _UnreadableKind(self._forbidden_errors[kind])
 
-        cluster = self.listings.cluster
-        namespace = self.listings.namespace
+        cluster = self.cache.cluster
+        namespace = self.cache.namespace
         denied_verbs = [verb for verb in READ_VERBS if not cluster.allowed(verb, kind.group, kind.plural, namespace)]
         if not denied_verbs:
             self._readable_kinds.add(kind)
             return
 
         reason = f"not permitted: {', '.join(denied_verbs)} in {namespace}"
-        self._denials[kind] = _forbidden_message(kind, reason)
-        raise _UnreadableKind(self._denials[kind])
+        self._forbidden_errors[kind] = _forbidden_message(kind, reason)
+        raise _UnreadableKind(self._forbidden_errors[kind])
 
 
 def _not_served_message(kind: Kind, error: NotServed) -> str:

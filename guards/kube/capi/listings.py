@@ -43,7 +43,7 @@ class ObjectCache:
         """The rows of each kind's latest list. They outlast `invalidate`, so that the next list can reuse them."""
 
     @property
-    def kinds(self) -> frozenset[Kind]:
+    def cached_kinds(self) -> frozenset[Kind]:
         """Return the kinds that are cached."""
         return frozenset(self._cache)
 

@@ -6,14 +6,14 @@ from datetime import datetime
 from guards.kube.access import ANY_LABELS, EVENT
 from guards.kube.capi.causes import MAX_REASON_CHARS, flatten_message
 from guards.kube.capi.control_planes.adapter import Adapter, MachineEvent
-from guards.kube.capi.machines import MachineRow
+from guards.kube.capi.machines import ParsedMachine
 from guards.kube.errors import Forbidden, NotServed, Unauthenticated
 from guards.kube.fields import creation_time, get_str, get_time
 from guards.kube.ports import ManagementCluster, Object
 
 
 def read_machine_events(
-    cluster: ManagementCluster, namespace: str, adapter: Adapter, machines: Iterable[MachineRow]
+    cluster: ManagementCluster, namespace: str, adapter: Adapter, machines: Iterable[ParsedMachine]
 ) -> dict[str, MachineEvent] | None:
     """Return, for each control-plane Machine, the provider's newest Kubernetes Event about why its deletion is delayed.
 
@@ -22,7 +22,7 @@ def read_machine_events(
     """
     names_by_uid_and_reason = {}
     for machine in machines:
-        reason = adapter.explaining_event(machine.member) if machine.member else ""
+        reason = adapter.explaining_event(machine.control_plane_machine) if machine.control_plane_machine else ""
         if reason:
             names_by_uid_and_reason[machine.uid, reason] = machine.name
     if not names_by_uid_and_reason:
@@ -40,7 +40,7 @@ def read_machine_events(
         raise
     except (Forbidden, NotServed):
         return None
-    oldest_first = sorted(filter(None, events), key=lambda pair: pair[1].last_seen)
+    oldest_first = sorted(filter(None, events), key=lambda pair: pair[1].last_seen_at)
     return dict(oldest_first)  # a Machine's newer Event overwrites its older one
 
 

@@ -40,17 +40,17 @@ The period is too short for a Node to become Ready, receive data and fail again.
 
 
 @dataclass(frozen=True, slots=True)
-class Health:
+class MachineHealth:
     """A Machine's health according to one style of conditions, either v1beta2 or the older one."""
 
-    ready: Condition = MISSING_CONDITION
-    available: Ready = Ready.UNKNOWN
-    stale: bool = False
-    connection_down: bool = False
+    ready_condition: Condition = MISSING_CONDITION
+    available_status: Ready = Ready.UNKNOWN
+    is_status_stale: bool = False
+    is_connection_down: bool = False
     """Whether the status is stale because Cluster API has lost its connection to the workload cluster."""
 
 
-def read_health(machine: Object, path: tuple[str, ...]) -> Health:
+def read_health(machine: Object, path: tuple[str, ...]) -> MachineHealth:
     """Return the Machine's health according to its v1beta2-style conditions, which are at `path`."""
     ready = get_condition(machine, path, "Ready")
     node_healthy = get_condition(machine, path, "NodeHealthy")
@@ -59,11 +59,11 @@ def read_health(machine: Object, path: tuple[str, ...]) -> Health:
 
     is_unknown_with_healthy_node = ready.status is Ready.UNKNOWN and node_healthy.status is Ready.TRUE
     if is_unknown_with_healthy_node and _gates_are_unseen(machine, path):
-        return replace(health, stale=True)
+        return replace(health, is_status_stale=True)
     return health
 
 
-def read_legacy_health(machine: Object) -> Health:
+def read_legacy_health(machine: Object) -> MachineHealth:
     """Return the Machine's health according to its NodeHealthy condition.
 
     This is needed for Cluster API before 1.9, where a Machine's Ready condition ignores the state of its Node.
@@ -72,7 +72,7 @@ def read_legacy_health(machine: Object) -> Health:
     return _build_health(machine, ready=node_healthy, node_healthy=node_healthy, available=node_healthy.status)
 
 
-def _build_health(machine: Object, ready: Condition, node_healthy: Condition, available: Ready) -> Health:
+def _build_health(machine: Object, ready: Condition, node_healthy: Condition, available: Ready) -> MachineHealth:
     """Combine a Machine's Ready and NodeHealthy conditions, and decide whether they are stale."""
     unseen_reasons = set()
     if ready.status is Ready.UNKNOWN:
@@ -82,12 +82,12 @@ def _build_health(machine: Object, ready: Condition, node_healthy: Condition, av
 
     is_stale = bool(unseen_reasons)
     if not is_stale:
-        is_stale = _is_unreconciled(machine) and ready.found
-    return Health(
-        ready=ready,
-        available=available,
-        stale=is_stale,
-        connection_down="ConnectionDown" in unseen_reasons,
+        is_stale = _is_unreconciled(machine) and ready.is_present
+    return MachineHealth(
+        ready_condition=ready,
+        available_status=available,
+        is_status_stale=is_stale,
+        is_connection_down="ConnectionDown" in unseen_reasons,
     )
 
 
@@ -133,7 +133,7 @@ def node_ready_condition(machine: Object, version: str) -> Condition:
 
 def is_kubelet_silent(node_ready: Condition) -> bool:
     """Return whether the kubelet has stopped reporting or the Node was deleted. A missing condition is inconclusive."""
-    if not node_ready.found:
+    if not node_ready.is_present:
         return False
     return node_ready.status is Ready.UNKNOWN or node_ready.reason == "NodeDeleted"
 
@@ -149,10 +149,10 @@ def was_never_available(machine: Object, path: tuple[str, ...]) -> bool:
     Ready cannot show that, because it alternates between False and Unknown while a machine starts.
     """
     available = get_condition(machine, path, "Available")
-    if available.status is not Ready.FALSE or available.since is None:
+    if available.status is not Ready.FALSE or available.last_transition_at is None:
         return False
     # After a restore from a backup, a condition can be much older than its Machine, which must not count.
-    return abs(available.since - creation_time(machine)) <= SAME_MOMENT_TOLERANCE
+    return abs(available.last_transition_at - creation_time(machine)) <= SAME_MOMENT_TOLERANCE
 
 
 def was_never_ready(machine: Object, node_ready: Condition) -> bool:
@@ -160,7 +160,7 @@ def was_never_ready(machine: Object, node_ready: Condition) -> bool:
     # A Machine enters the phase Running when its Node is found, and `lastUpdated` is when the phase last changed.
     is_running = get_str(machine, "status", "phase") == "Running"
     found_at = get_time(machine, "status", "lastUpdated") if is_running else None
-    if node_ready.status is Ready.TRUE or node_ready.since is None:
+    if node_ready.status is Ready.TRUE or node_ready.last_transition_at is None:
         return False
     start_times = (creation_time(machine), found_at)
-    return any(abs(node_ready.since - start) <= SAME_MOMENT_TOLERANCE for start in start_times if start)
+    return any(abs(node_ready.last_transition_at - start) <= SAME_MOMENT_TOLERANCE for start in start_times if start)

@@ -8,7 +8,7 @@ replicas wins, then the oldest, then the first by name.
 from collections.abc import Collection, Iterable, Mapping
 from datetime import datetime
 
-from guards.kube.capi.rows import PoolRow
+from guards.kube.capi.rows import ParsedPool
 from guards.kube.capi.templates import template_differences
 
 _TIME_FORMAT = "%Y-%m-%dT%H:%M:%SZ"
@@ -17,11 +17,11 @@ OutdatedReasons = Mapping[str, tuple[str, ...]]
 """The reasons why each MachineSet's machines are replaced, by MachineSet UID. Empty for the current set."""
 
 
-def find_outdated_reasons(deployment: PoolRow, sets: Iterable[PoolRow], now: datetime) -> OutdatedReasons:
+def find_outdated_reasons(deployment: ParsedPool, sets: Iterable[ParsedPool], now: datetime) -> OutdatedReasons:
     """Return why each MachineSet is outdated. `now` is on the API server's clock, which the controllers share."""
     after = deployment.rollout_after  # once this time has passed, all sets created before it are outdated
     outdated: dict[str, tuple[str, ...]] = {}
-    current: PoolRow | None = None
+    current: ParsedPool | None = None
 
     # Visit the sets in Cluster API's order of preference, so that the first one that qualifies is the current one.
     for machine_set in sorted(sets, key=_preference_key):
@@ -40,12 +40,14 @@ def find_outdated_reasons(deployment: PoolRow, sets: Iterable[PoolRow], now: dat
     return outdated
 
 
-def _preference_key(machine_set: PoolRow) -> tuple[int, datetime, str]:
+def _preference_key(machine_set: ParsedPool) -> tuple[int, datetime, str]:
     """Sort by most replicas, then oldest, then name."""
     return (-machine_set.replicas, machine_set.created_at, machine_set.name)
 
 
-def why_unfinished(deployment: PoolRow, sets: Collection[PoolRow], outdated: OutdatedReasons) -> tuple[str, ...]:
+def find_unfinished_reasons(
+    deployment: ParsedPool, sets: Collection[ParsedPool], outdated: OutdatedReasons
+) -> tuple[str, ...]:
     """Return the reasons why the MachineDeployment's rollout is unfinished, judging only by its MachineSets.
 
     Either an old MachineSet still has replicas, or there is no MachineSet for the current template yet.

@@ -32,7 +32,7 @@ from guards.kube.capi.conditions import (
 from guards.kube.capi.control_planes.adapter import ControlPlaneMachine
 from guards.kube.capi.drains import read_drain_timeout
 from guards.kube.capi.machine_health import (
-    Health,
+    MachineHealth,
     is_failing,
     is_kubelet_silent,
     node_ready_condition,
@@ -43,7 +43,7 @@ from guards.kube.capi.machine_health import (
 )
 from guards.kube.capi.references import parse_reference
 from guards.kube.capi.teardown import read_teardown
-from guards.kube.capi.updates import outdated_kubelet_version, read_update
+from guards.kube.capi.updates import outdated_kubelet_version, read_in_place_update
 from guards.kube.fields import (
     Owner,
     creation_time,
@@ -87,31 +87,31 @@ _HOST_NAME = re.compile(rf"(?=.{{1,253}}\Z){_DNS_LABEL}(\.{_DNS_LABEL})*")
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
-class MachineRow(MachineFacts):
+class ParsedMachine(MachineFacts):
     """A parsed Machine, with the fields that `assemble_snapshot` needs to determine its pool and its health."""
 
-    cluster: str
-    control_plane: bool
+    cluster_name: str
+    is_control_plane: bool
     owner: Owner
     """The kind and UID of the Machine's controller. Both are empty if it has none."""
-    health: Health | None
+    health: MachineHealth | None
     """The Machine's health, read from its v1beta2-style conditions. None if it has no such conditions."""
-    legacy_health: Health | None
+    legacy_health: MachineHealth | None
     """The Machine's health according to its legacy v1beta1 conditions.
 
     Set only if the Machine was read at v1beta1 and has no v1beta2-style conditions.
     """
-    only_old_conditions: bool
+    has_only_legacy_conditions: bool
     """Whether the Machine has legacy v1beta1 conditions, but no v1beta2-style ones."""
-    bootstrap: str
+    bootstrap_config_name: str
     """The name of the Machine's bootstrap configuration."""
-    infrastructure: Reference
+    infrastructure_ref: Reference
     labels: Mapping[str, str]
-    member: ControlPlaneMachine | None = field(default=None, compare=False, repr=False)
+    control_plane_machine: ControlPlaneMachine | None = field(default=None, compare=False, repr=False)
     """The Machine as input for the control-plane adapter. None for a worker."""
 
 
-def parse_machine(machine: Object, version: str, required_conditions: tuple[str, ...] = ()) -> MachineRow:
+def parse_machine(machine: Object, version: str, required_conditions: tuple[str, ...] = ()) -> ParsedMachine:
     """Parse a Machine object into a MachineRow.
 
     `required_conditions` lists the extra conditions that a machine must meet to count as available. Some may be only
@@ -133,67 +133,69 @@ def parse_machine(machine: Object, version: str, required_conditions: tuple[str,
     required_types = required_condition_types(required_conditions, scope)
     awaits_bootstrap_data = not node and causes.awaits_bootstrap_data(machine, version)
 
-    update = read_update(machine, conditions_path)
+    update = read_in_place_update(machine, conditions_path)
     node_ready = node_ready_condition(machine, version)
     pause = read_condition("Paused")
     requirements = [read_condition(name) for name in required_types]
-    transition_times = [condition.since for condition in (pause, *requirements) if condition.since]
+    transition_times = [
+        condition.last_transition_at for condition in (pause, *requirements) if condition.last_transition_at
+    ]
 
-    return MachineRow(
+    return ParsedMachine(
         # Identity and lifecycle
         name=require_str(machine, "metadata", "name"),
         uid=require_str(machine, "metadata", "uid"),
         resource_version=require_str(machine, "metadata", "resourceVersion"),
-        cluster=get_str(machine, "spec", "clusterName"),
-        control_plane=control_plane,
+        cluster_name=get_str(machine, "spec", "clusterName"),
+        is_control_plane=control_plane,
         owner=get_owner(machine),
         created_at=creation_time(machine),
         deleting_since=deleting_since,
-        deletion=_describe_deletion(read_condition("Deleting")) if deleting_since else "",
+        deletion_message=_describe_deletion(read_condition("Deleting")) if deleting_since else "",
         teardown=read_teardown(machine, read_condition("Deleting")) if deleting_since else None,
         # Health and provisioning
         health=read_health(machine, conditions_path) if has_new_conditions else None,
         legacy_health=read_legacy_health(machine) if has_legacy_health else None,
-        only_old_conditions=only_old_conditions,
-        node=node,
-        node_awaited="" if node else causes.missing_node_cause(machine, version, MAX_REASON_CHARS),
+        has_only_legacy_conditions=only_old_conditions,
+        node_name=node,
+        waiting_for_node_message="" if node else causes.missing_node_cause(machine, version, MAX_REASON_CHARS),
         infrastructure_ready=infrastructure_ready,
         awaits_bootstrap_data=awaits_bootstrap_data,
-        cause=_why_not_ready(
+        not_ready_message=_why_not_ready(
             machine, version, awaits_bootstrap_data=awaits_bootstrap_data, infrastructure_ready=infrastructure_ready
         ),
         version=get_str(machine, "spec", "version"),
-        bootstrap=get_str(machine, "spec", "bootstrap", "configRef", "name"),
-        infrastructure=parse_reference(machine, "spec", "infrastructureRef"),
+        bootstrap_config_name=get_str(machine, "spec", "bootstrap", "configRef", "name"),
+        infrastructure_ref=parse_reference(machine, "spec", "infrastructureRef"),
         # In-place updates
-        updating=update.state,
-        old_kubelet=outdated_kubelet_version(machine) if update.changed_at else "",
-        update_failed=update.failed,
+        in_place_update_message=update.progress_message,
+        outdated_kubelet_version=outdated_kubelet_version(machine) if update.changed_at else "",
+        update_failed=update.has_failed,
         update_changed_at=update.changed_at,
         # Availability, and the state of the host and the Node
-        unmet=tuple(_unmet_conditions(machine, conditions_path, required_types)),
+        unmet_condition_messages=tuple(_unmet_conditions(machine, conditions_path, required_types)),
         paused=get_annotation(machine, PAUSED_ANNOTATION) is not None,
         addresses=tuple(_ip_addresses(machine)),
         hostnames=_hostnames(machine),
-        kubelet_silent=is_kubelet_silent(node_ready),
-        node_ready=node_ready.status,
-        node_ready_since=node_ready.since,
+        is_kubelet_unresponsive=is_kubelet_silent(node_ready),
+        node_ready_status=node_ready.status,
+        node_ready_since=node_ready.last_transition_at,
         has_host=_has_host(machine, version),
-        server=_sidero_server(machine),
-        never_available=was_never_available(machine, conditions_path),
-        node_never_ready=_was_node_never_ready(machine, node_ready, was_updated=update.changed_at is not None),
+        server_name=_sidero_server(machine),
+        was_never_available=was_never_available(machine, conditions_path),
+        was_node_never_ready=_was_node_never_ready(machine, node_ready, was_updated=update.changed_at is not None),
         was_paused=_was_paused(machine, pause),
-        shows_pause=pause.status is Ready.TRUE,
-        requirements_since=max(transition_times, default=None),
+        has_paused_condition=pause.status is Ready.TRUE,
+        conditions_changed_at=max(transition_times, default=None),
         certificates_expire_at=get_time(machine, "status", "certificatesExpiryDate"),
         # Marks that operators and other controllers have set
-        remediation_blocked_by=tuple(_remediation_blockers(machine, version)),
+        remediation_blocked_reasons=tuple(_remediation_blockers(machine, version)),
         skips_remediation=get_annotation(machine, SKIP_REMEDIATION) is not None,
-        goes_first=get_annotation(machine, DELETE_MACHINE) is not None,
-        leaving=get_annotation(machine, ETCD_LEAVING) == "true",
-        failing=is_failing(machine, conditions_path),
+        has_delete_annotation=get_annotation(machine, DELETE_MACHINE) is not None,
+        is_leaving_etcd=get_annotation(machine, ETCD_LEAVING) == "true",
+        has_failed_health_condition=is_failing(machine, conditions_path),
         labels=get_metadata_map(machine, "labels"),
-        member=_parse_member(machine, version) if control_plane else None,
+        control_plane_machine=_parse_member(machine, version) if control_plane else None,
     )
 
 
@@ -239,10 +241,10 @@ def _parse_member(machine: Object, version: str) -> ControlPlaneMachine:
         deleting=is_deleting(machine),
         has_node=bool(get_str(machine, "status", "nodeRef", "name")),
         failure_domain=get_str(machine, "spec", "failureDomain"),
-        annotations=frozenset(get_metadata_map(machine, "annotations")),
+        annotation_keys=frozenset(get_metadata_map(machine, "annotations")),
         conditions=conditions_by_type(machine, CONDITIONS_PATH[version]),
         deleting_since=get_time(machine, "metadata", "deletionTimestamp"),
-        hooks_since=get_time(machine, "status", "deletion", "waitForPreTerminateHookStartTime"),
+        pre_terminate_since=get_time(machine, "status", "deletion", "waitForPreTerminateHookStartTime"),
         has_drain_timeout=read_drain_timeout(machine, version, ("spec",)) is not None,
     )
 
@@ -250,9 +252,9 @@ def _parse_member(machine: Object, version: str) -> ControlPlaneMachine:
 def _why_not_ready(machine: Object, version: str, *, awaits_bootstrap_data: bool, infrastructure_ready: bool) -> str:
     """Return the cause at the first stage that is incomplete: bootstrap data, infrastructure, then the Node."""
     if awaits_bootstrap_data:
-        return causes.bootstrap_cause(machine, version)
+        return causes.bootstrap_pending_reason(machine, version)
     if not infrastructure_ready:
-        return causes.infrastructure_cause(machine, version)
+        return causes.infrastructure_unready_reason(machine, version)
     return causes.not_ready_cause(machine, version)
 
 
@@ -269,7 +271,7 @@ def _unmet_conditions(
     """Yield the required conditions that are not True. A missing condition counts as unmet."""
     for condition_type in required_types:
         requirement = get_condition(machine, conditions_path, condition_type)
-        if not requirement.found:
+        if not requirement.is_present:
             yield f"{condition_type} is missing"
         elif requirement.status is not Ready.TRUE:
             why = causes.describe_condition(condition_type, requirement, MAX_REASON_CHARS)
@@ -295,7 +297,10 @@ def _was_paused(machine: Object, paused: Condition) -> bool:
     """Return whether the Machine is paused now, or its Paused condition has changed since its creation."""
     if paused.status is Ready.TRUE:
         return True
-    return paused.since is not None and paused.since > creation_time(machine) + FIRST_RECONCILE_GRACE
+    return (
+        paused.last_transition_at is not None
+        and paused.last_transition_at > creation_time(machine) + FIRST_RECONCILE_GRACE
+    )
 
 
 def _remediation_blockers(machine: Object, version: str) -> Iterator[str]:
@@ -320,7 +325,7 @@ def _remediation_blockers(machine: Object, version: str) -> Iterator[str]:
     ready = get_condition(machine, conditions_path, "Ready")
     if ready.status is Ready.TRUE:
         return
-    if not node_ready.found:
+    if not node_ready.is_present:
         yield "no condition reports whether its Node is Ready"
     elif node_ready.status is Ready.TRUE:
         why = causes.not_ready_cause(machine, version, MAX_REASON_CHARS) or causes.flatten_message(ready.reason)

@@ -36,8 +36,8 @@ def recheck_before_remediation(
     pool_item = get_pool(cluster, namespace, pool)
     machine_item = cluster.get(MACHINE, namespace, machine.name)
 
-    if cluster_facts.hold is not None:
-        return f"Cluster {cluster_facts.name} is now held: {cluster_facts.hold!r}"
+    if cluster_facts.hold_annotation is not None:
+        return f"Cluster {cluster_facts.name} is now held: {cluster_facts.hold_annotation!r}"
     if cluster_facts.paused or cluster_facts.deleting:
         return f"Cluster {cluster_facts.name} is now {'paused' if cluster_facts.paused else 'being deleted'}"
     if get_bool(pool_item, "spec", "paused") or get_annotation(pool_item, PAUSED_ANNOTATION) is not None:

@@ -35,11 +35,11 @@ from guards.kube.capi.assemble import ParsedObjects, assemble_snapshot
 from guards.kube.capi.control_planes import registry
 from guards.kube.capi.control_planes.adapter import Adapter, DeleteGate
 from guards.kube.capi.control_planes.served import request_first_served
-from guards.kube.capi.health_checks import HealthCheckRow, parse_health_check
+from guards.kube.capi.health_checks import ParsedHealthCheck, parse_health_check
 from guards.kube.capi.infrastructure import InfrastructureReader
 from guards.kube.capi.listings import ObjectCache, read_api_version
 from guards.kube.capi.machine_events import read_machine_events
-from guards.kube.capi.machines import MachineRow, parse_machine
+from guards.kube.capi.machines import ParsedMachine, parse_machine
 from guards.kube.capi.provider import add_provider_limits, is_configured_kind
 from guards.kube.errors import Forbidden, NotFound, NotServed, Unauthenticated
 from guards.kube.permits import read_gate
@@ -74,10 +74,10 @@ class _ControlPlaneReader:
     last_generation: int | None = None
     """The control plane's generation at the last poll."""
 
-    def read(self, reference: Reference, parameters: Parameters) -> rows.PoolRow | None:
+    def read(self, reference: Reference, parameters: Parameters) -> rows.ParsedPool | None:
         """Read the control plane at the first API version that is served, and remember that version's adapter."""
 
-        def read_with(adapter: Adapter) -> rows.PoolRow | None:
+        def read_with(adapter: Adapter) -> rows.ParsedPool | None:
             return self.cache.get_or_load(
                 adapter.kind, lambda: self._get_control_plane(adapter, reference.name, parameters)
             )
@@ -88,7 +88,7 @@ class _ControlPlaneReader:
         self.adapter = registry.adapter_for_version(row.kind, row.api_version) if row else None
         return row
 
-    def may_be_upgraded(self, control_plane: rows.PoolRow, machines: list[MachineRow]) -> bool:
+    def may_be_upgraded(self, control_plane: rows.ParsedPool, machines: list[ParsedMachine]) -> bool:
         """Return whether the control-plane provider may have been upgraded to one that serves a newer API version.
 
         Reads at the old API version do not show the new fields, so two indirect signs are used: the control plane's
@@ -99,11 +99,13 @@ class _ControlPlaneReader:
             return False
 
         hook = preferred.gate.hook if isinstance(preferred.gate, DeleteGate) else None
-        has_newer_hook = any(row.member and hook in row.member.annotations for row in machines)
+        has_newer_hook = any(
+            row.control_plane_machine and hook in row.control_plane_machine.annotation_keys for row in machines
+        )
         has_spec_changed = self.last_generation not in (None, control_plane.generation)
         return has_newer_hook or has_spec_changed
 
-    def _get_control_plane(self, adapter: Adapter, name: str, parameters: Parameters) -> rows.PoolRow | None:
+    def _get_control_plane(self, adapter: Adapter, name: str, parameters: Parameters) -> rows.ParsedPool | None:
         try:
             control_plane = self.cluster.get(adapter.kind, parameters.cluster_namespace, name)
         except NotFound:
@@ -128,9 +130,9 @@ class Observer:
     cluster: ManagementCluster
     clock: Clock
     parameters: Parameters
-    readings: Callable[[], Mapping[Check, CheckReading]] = dict
+    get_check_readings: Callable[[], Mapping[Check, CheckReading]] = dict
     """A function that returns the latest result of each of the user's checks."""
-    shared_health_checks: dict[str, list[HealthCheckRow]] | None = field(default=None, kw_only=True)
+    shared_health_checks: dict[str, list[ParsedHealthCheck]] | None = field(default=None, kw_only=True)
     """A cache of MachineHealthChecks by namespace, for a caller that polls many Clusters once each.
 
     No label selects the MachineHealthChecks of one Cluster, so each Observer would otherwise list the same objects.
@@ -157,15 +159,15 @@ class Observer:
     """The API error that prevents reading the pools outside this run's scope, as a note. Empty if there is none."""
     _last_poll_failed: bool = False
     _cache: ObjectCache = field(init=False)
-    _control_plane: _ControlPlaneReader = field(init=False)
-    _infrastructure: InfrastructureReader = field(init=False)
+    _control_plane_reader: _ControlPlaneReader = field(init=False)
+    _infrastructure_reader: InfrastructureReader = field(init=False)
 
     def __post_init__(self) -> None:
         self.rate_limiter = RateLimiter(*LIST_RATE, lambda: self.clock.now().timestamp())
         namespace = self.parameters.cluster_namespace
         self._cache = ObjectCache(self.cluster, namespace, self._label_selector, self.rate_limiter)
-        self._control_plane = _ControlPlaneReader(self.cluster, self._cache)
-        self._infrastructure = InfrastructureReader(self._cache)
+        self._control_plane_reader = _ControlPlaneReader(self.cluster, self._cache)
+        self._infrastructure_reader = InfrastructureReader(self._cache)
 
     def poll(self, changed: Iterable[Kind] = ()) -> Snapshot:
         """Return a current Snapshot of the Cluster. `changed` holds the kinds with watch events since the last poll."""
@@ -174,9 +176,9 @@ class Observer:
         self._last_poll_failed = True  # reset below, unless a request raises
 
         self._invalidate_cache(changed, now)
-        is_full_relist = not self.kinds  # nothing is left in the cache
+        is_full_relist = not self.polled_kinds  # nothing is left in the cache
         if is_full_relist:
-            self._control_plane.adapter = None
+            self._control_plane_reader.adapter = None
 
         # Read the gate first, so that the lists show the effect of every permit that it no longer contains.
         gate = None
@@ -189,30 +191,30 @@ class Observer:
         if self._access_error:
             snapshot = replace(snapshot, notes=(*snapshot.notes, self._access_error))
         if after_failure:
-            snapshot = replace(snapshot, after_failure=True)
+            snapshot = replace(snapshot, follows_observation_gap=True)
 
         self._last_poll_failed = False
         return replace(
             snapshot,
-            whole=is_full_relist,
-            restored=self.cluster.went_back(),  # a resourceVersion went backwards, as after a restore from a backup
+            is_full_read=is_full_relist,
+            backup_restore_evidence=self.cluster.went_back(),  # a resourceVersion went backwards, as after a restore from a backup
             gate=gate,
-            readings=self.readings(),
+            check_readings=self.get_check_readings(),
         )
 
     @property
-    def kinds(self) -> frozenset[Kind]:
+    def polled_kinds(self) -> frozenset[Kind]:
         """Return the Kubernetes kinds that the last poll read.
 
         Pass them to `poll` to force a fresh list of each one.
         """
-        return self._cache.kinds
+        return self._cache.cached_kinds
 
     def _invalidate_cache(self, changed: Iterable[Kind], now: datetime) -> None:
         """Drop the kinds that this poll must read again: those that may have changed, and periodically all."""
         if self._relisted_at is None or now - self._relisted_at >= FULL_RELIST_INTERVAL:
-            self._cache.invalidate(self.kinds)
-            self._infrastructure.forget_denials()
+            self._cache.invalidate(self.polled_kinds)
+            self._infrastructure_reader.clear_forbidden_errors()
             self._relisted_at = now
         self._cache.invalidate(changed)
         self._cache.invalidate(ALWAYS_READ_KINDS)
@@ -227,7 +229,7 @@ class Observer:
         objects = self._read_scopes(scopes)
         for machine in objects.machines:
             if _is_disrupted(machine):
-                scope = Scope.CONTROL_PLANE if machine.control_plane else Scope.WORKERS
+                scope = Scope.CONTROL_PLANE if machine.is_control_plane else Scope.WORKERS
                 self._disrupted_scopes |= {scope}
 
         if self._access_error or self._disrupted_scopes.issubset(scopes):
@@ -250,35 +252,35 @@ class Observer:
             deployments=(),
             machine_sets=(),
             machines=tuple(machines),
-            talos_configs={},
-            infrastructure={},
+            talos_config_hashes={},
+            source_templates={},
         )
-        if control_plane and self._control_plane.adapter:
+        if control_plane and self._control_plane_reader.adapter:
             events = read_machine_events(
-                self.cluster, self.parameters.cluster_namespace, self._control_plane.adapter, machines
+                self.cluster, self.parameters.cluster_namespace, self._control_plane_reader.adapter, machines
             )
-            objects = replace(objects, events=events)
-            objects = self._with_origins(objects, control_plane, self._control_plane.adapter)
+            objects = replace(objects, machine_events=events)
+            objects = self._with_origins(objects, control_plane, self._control_plane_reader.adapter)
         if Scope.WORKERS in scopes:
             objects = self._with_deployments(objects)
         return replace(objects, health_checks=tuple(self._list_health_checks()))
 
     def _read_control_plane_and_machines(
         self, reference: Reference | None, scopes: Collection[Scope]
-    ) -> tuple[rows.PoolRow | None, list[MachineRow]]:
+    ) -> tuple[rows.ParsedPool | None, list[ParsedMachine]]:
         """Read both, and the control plane again if they suggest that its provider has been upgraded."""
         control_plane = None
         if Scope.CONTROL_PLANE in scopes and reference and registry.adapters_for_kind(reference.kind):
-            control_plane = self._control_plane.read(reference, self.parameters)
+            control_plane = self._control_plane_reader.read(reference, self.parameters)
 
         machines = self._cache.list_all(MACHINE, self._parse_machine)
-        if reference and control_plane and self._control_plane.may_be_upgraded(control_plane, machines):
-            self._control_plane.adapter = None  # try the newest API version first again
-            control_plane = self._control_plane.read(reference, self.parameters)
-        self._control_plane.last_generation = control_plane.generation if control_plane else None
+        if reference and control_plane and self._control_plane_reader.may_be_upgraded(control_plane, machines):
+            self._control_plane_reader.adapter = None  # try the newest API version first again
+            control_plane = self._control_plane_reader.read(reference, self.parameters)
+        self._control_plane_reader.last_generation = control_plane.generation if control_plane else None
         return control_plane, machines
 
-    def _list_health_checks(self) -> list[HealthCheckRow]:
+    def _list_health_checks(self) -> list[ParsedHealthCheck]:
         namespace = self.parameters.cluster_namespace
         cache = {} if self.shared_health_checks is None else self.shared_health_checks
         if namespace not in cache:
@@ -292,10 +294,10 @@ class Observer:
             remedy = inspection_remedy("list the Clusters", f"kubectl get {CLUSTERS} -A")
             raise NotFound(str(error)).advising(remedy) from error
 
-    def _parse_machine(self, machine: Object, version: str) -> MachineRow:
+    def _parse_machine(self, machine: Object, version: str) -> ParsedMachine:
         return parse_machine(machine, version, self.parameters.required_conditions)
 
-    def _with_origins(self, objects: ParsedObjects, control_plane: rows.PoolRow, adapter: Adapter) -> ParsedObjects:
+    def _with_origins(self, objects: ParsedObjects, control_plane: rows.ParsedPool, adapter: Adapter) -> ParsedObjects:
         """Add each control-plane machine's infrastructure template and bootstrap config to the polled objects.
 
         Machines that are being deleted are skipped.
@@ -303,22 +305,26 @@ class Observer:
         if not adapter.compares_origins:
             return objects
 
-        members = [row for row in objects.machines if row.control_plane and row.deleting_since is None]
+        members = [row for row in objects.machines if row.is_control_plane and row.deleting_since is None]
 
         # The reference without a name checks that the kind of future machines can be read too.
-        template = control_plane.state.infrastructure
+        template = control_plane.control_plane_state.infrastructure
         future_machine = replace(template, kind=template.kind.removesuffix("Template"), name="")
-        references = [member.infrastructure for member in members]
-        origins, unknown_reasons = self._infrastructure.find_origins([future_machine, *references])
+        references = [member.infrastructure_ref for member in members]
+        origins, unknown_reasons = self._infrastructure_reader.find_source_templates([future_machine, *references])
 
-        objects = replace(objects, infrastructure=origins, unknown_reasons=unknown_reasons)
+        objects = replace(objects, source_templates=origins, unknown_template_reasons=unknown_reasons)
         return self._with_bootstrap_configs(objects, members, adapter)
 
     def _with_bootstrap_configs(
-        self, objects: ParsedObjects, members: list[MachineRow], adapter: Adapter
+        self, objects: ParsedObjects, members: list[ParsedMachine], adapter: Adapter
     ) -> ParsedObjects:
         # The cache asks for each object's name and its key in the result. A config's key is its name.
-        config_keys = {member.bootstrap: member.bootstrap for member in members if member.bootstrap}
+        config_keys = {
+            member.bootstrap_config_name: member.bootstrap_config_name
+            for member in members
+            if member.bootstrap_config_name
+        }
         try:
             configs = self._cache.list_or_fetch(adapter.bootstrap, rows.parse_talos_config, config_keys)
         except NotServed as error:
@@ -327,12 +333,14 @@ class Observer:
                 raise
             # Do not fall back to the older API version: it lacks fields, so the configs could not be compared.
             reason = f"the bootstrap provider is older than the control-plane provider; upgrade it too ({error})"
-            return replace(objects, unknown_reasons=(*objects.unknown_reasons, reason), talos_configs={})
-        return replace(objects, talos_configs=configs)
+            return replace(
+                objects, unknown_template_reasons=(*objects.unknown_template_reasons, reason), talos_config_hashes={}
+            )
+        return replace(objects, talos_config_hashes=configs)
 
     def _with_deployments(self, objects: ParsedObjects) -> ParsedObjects:
         """Add the MachineSets and MachineDeployments. List them again if the Machines show that the cache is stale."""
-        workers = [machine for machine in objects.machines if not machine.control_plane]
+        workers = [machine for machine in objects.machines if not machine.is_control_plane]
         worker_uids = frozenset(worker.uid for worker in workers if worker.deleting_since is None)
         departed_uids = self._worker_uids - worker_uids
         if departed_uids:
@@ -353,19 +361,19 @@ class Observer:
     def watch(self) -> None:
         """Watch the kinds that were read, so that the clock's `wait` returns early when one of them changes."""
         # Watches select by the cluster-name label, which these two kinds need not have.
-        watchable = self.kinds - {CLUSTER, MACHINE_HEALTH_CHECK}
+        watchable = self.polled_kinds - {CLUSTER, MACHINE_HEALTH_CHECK}
         unwatched = watchable - self._watched_kinds
         if unwatched:
             self.cluster.watch(unwatched, self.parameters.cluster_namespace, self._label_selector)
             self._watched_kinds |= unwatched
 
 
-def _is_disrupted(machine: MachineRow) -> bool:
+def _is_disrupted(machine: ParsedMachine) -> bool:
     if machine.deleting_since is not None:
         return True
     health = machine.health or machine.legacy_health
-    return health is None or health.ready.status is not Ready.TRUE
+    return health is None or health.ready_condition.status is not Ready.TRUE
 
 
-def _uid(row: rows.PoolRow) -> str:
+def _uid(row: rows.ParsedPool) -> str:
     return row.uid

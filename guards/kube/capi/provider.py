@@ -30,13 +30,13 @@ def add_provider_limits(snapshot: Snapshot, parameters: Parameters) -> Snapshot:
         notes = list(snapshot.notes)
         if parameters.enforce:
             notes.append(f"{reason}: its rollouts are not gated")
-        return replace(snapshot, unsupported_control_plane=reason, notes=tuple(notes))
+        return replace(snapshot, control_plane_kind_error=reason, notes=tuple(notes))
 
     mismatch = _describe_provider_mismatch(snapshot, reference, parameters)
     pools = []
     for pool in snapshot.pools:
         if pool.provider:  # only the control plane has one
-            pool = replace(pool, ungated=_why_ungated(pool, mismatch, parameters))
+            pool = replace(pool, ungated_reason=_why_ungated(pool, mismatch, parameters))
         pools.append(pool)
 
     why_no_remediation = ""
@@ -45,14 +45,14 @@ def add_provider_limits(snapshot: Snapshot, parameters: Parameters) -> Snapshot:
     return replace(
         snapshot,
         pools=tuple(pools),
-        wrong_provider=mismatch,
-        no_remediation=why_no_remediation,
+        provider_mismatch_error=mismatch,
+        no_remediation_reason=why_no_remediation,
     )
 
 
 def _describe_provider_mismatch(snapshot: Snapshot, reference: Reference, parameters: Parameters) -> str:
     """Return a message if the control plane at `reference` is not of the configured provider, or else ""."""
-    providers = [pool.provider for pool in snapshot.pools_of(Scope.CONTROL_PLANE)]
+    providers = [pool.provider for pool in snapshot.pools_in_scope(Scope.CONTROL_PLANE)]
     if not providers:  # the control plane was not read, so any provider of its kind is possible
         providers = [adapter.provider for adapter in registry.adapters_for_kind(reference.kind)]
     if parameters.control_plane_provider in providers:
@@ -75,4 +75,4 @@ def _why_ungated(pool: Pool, mismatch: str, parameters: Parameters) -> str:
     adapter = registry.adapter_for_provider(pool.provider)
     if adapter is None or adapter.gate is None:
         return "its provider cannot be gated; set enforce: false for this cluster"
-    return pool.ungated
+    return pool.ungated_reason

@@ -15,7 +15,7 @@ def parse_reference(item: Object, *path: str) -> Reference:
         group=get_str(item, *path, "apiGroup") or group,
         kind=get_str(item, *path, "kind"),
         name=get_str(item, *path, "name"),
-        version=version,
+        api_version=version,
     )
 
 

@@ -8,7 +8,7 @@ from dataclasses import dataclass, replace
 from datetime import datetime, timedelta
 
 from guards.core.model import ClusterFacts, Ready, Strategy
-from guards.kube.capi.causes import flatten_message, scaling_cause
+from guards.kube.capi.causes import flatten_message, scaling_blocked_reason
 from guards.kube.capi.conditions import CONDITIONS_PATH, LEGACY_CONDITIONS_PATH, get_condition
 from guards.kube.capi.control_planes import registry
 from guards.kube.capi.control_planes.adapter import ControlPlaneState
@@ -16,7 +16,7 @@ from guards.kube.capi.fingerprints import Fingerprints, talos_fingerprints
 from guards.kube.capi.references import parse_reference
 from guards.kube.capi.templates import MachineTemplate, parse_machine_template, read_source_template
 from guards.kube.capi.topology import read_topology, topology_name
-from guards.kube.capi.updates import read_move_sources
+from guards.kube.capi.updates import read_source_machine_set_names
 from guards.kube.errors import Malformed
 from guards.kube.fields import (
     Owner,
@@ -44,20 +44,20 @@ from guards.shared.values import Reference
 
 NO_REFERENCE = Reference(group="", kind="", name="")
 NO_TEMPLATE = MachineTemplate(
-    version="", bootstrap=NO_REFERENCE, data_secret=None, infrastructure=NO_REFERENCE, failure_domain=""
+    version="", bootstrap_ref=NO_REFERENCE, data_secret_name=None, infrastructure_ref=NO_REFERENCE, failure_domain=""
 )
 NO_STATE = ControlPlaneState(version="", infrastructure=NO_REFERENCE)
 _NO_STRATEGY = Strategy(type="", max_surge=None, max_unavailable=None)
 
 
 @dataclass(frozen=True, slots=True)
-class PoolRow:
+class ParsedPool:
     """A parsed control plane, MachineDeployment or MachineSet."""
 
     kind: str
     name: str
     uid: str
-    cluster: str
+    cluster_name: str
     owner: Owner
     generation: int
     replicas: int
@@ -66,11 +66,11 @@ class PoolRow:
     deleting: bool
     created_at: datetime
     status_replicas: int
-    changed_at: datetime | None = None
+    spec_changed_at: datetime | None = None
     """When the spec last changed, if known."""
     template: MachineTemplate = NO_TEMPLATE
     """The machine template. Set only for a MachineDeployment or a MachineSet."""
-    move_sources: tuple[str, ...] = ()
+    source_machine_set_names: tuple[str, ...] = ()
     """The MachineSets whose Machines move to this one for an in-place update. Stale unless this one is up to date."""
     ready_replicas: int | None = None
     """The `readyReplicas` in a MachineSet's status, which is the same field that the admission policy reads.
@@ -78,18 +78,18 @@ class PoolRow:
     None for other kinds.
     """
     rollout_after: datetime | None = None
-    min_ready: timedelta = timedelta(0)
+    min_ready_duration: timedelta = timedelta(0)
     """The pool's `minReadySeconds`. Set only for a MachineDeployment."""
     has_readiness_gates: bool = False
     """Whether the machines have readiness gates. Set only for a MachineDeployment."""
     deletion_order: str = ""
-    skipped_checks: tuple[str, ...] = ()
+    skipped_preflight_checks: tuple[str, ...] = ()
     """For a MachineDeployment, the preflight checks that Cluster API skips when it creates a machine."""
     blocked_reason: str = ""
     """The controller's reported reason for being unable to create or remove the next Machine."""
     topology_name: str = ""
     """For a MachineDeployment, the name of its entry in the Cluster's topology."""
-    state: ControlPlaneState = NO_STATE
+    control_plane_state: ControlPlaneState = NO_STATE
     """For a control plane, the provider-specific state, as parsed by that provider's adapter."""
     api_version: str = ""
     """For a control plane, its API version. The version and `kind` determine which provider adapter reads it."""
@@ -113,16 +113,16 @@ def parse_cluster(cluster: Object, version: str) -> ClusterFacts:
         uid=require_str(cluster, "metadata", "uid"),
         paused=get_bool(cluster, "spec", "paused") or _has_paused_annotation(cluster),
         deleting=is_deleting(cluster),
-        marks=_rollout_annotations(cluster),
+        rollout_annotations=_rollout_annotations(cluster),
         control_plane_ref=control_plane if has_control_plane else None,
         control_plane_initialized=_has_initialized_flag(cluster) or has_initialized_condition,
-        remote_connection=connection.status,
+        remote_connection_status=connection.status,
         remote_connection_message=flatten_message(connection.message),
         failure_domains=_control_plane_domains(cluster, version),
         topology=read_topology(cluster, version),
-        remote_connection_since=connection.since,
+        remote_connection_since=connection.last_transition_at,
         control_plane_replicas=get_int(cluster, *counters_path, "desiredReplicas"),
-        control_plane_up_to_date=get_int(cluster, *counters_path, "upToDateReplicas"),
+        control_plane_updated_count=get_int(cluster, *counters_path, "upToDateReplicas"),
     )
 
 
@@ -151,19 +151,19 @@ def _control_plane_domains(cluster: Object, version: str) -> tuple[str, ...]:
     return tuple(name for name in names if get_bool(cluster, *path, name, "controlPlane"))
 
 
-def parse_deployment(deployment: Object, version: str) -> PoolRow:
+def parse_deployment(deployment: Object, version: str) -> ParsedPool:
     row = _parse_common_fields(deployment, parse_strategy(deployment, *deployment_strategy_path(version)))
     return replace(
         row,
         paused=row.paused or get_bool(deployment, "spec", "paused"),
         template=parse_machine_template(deployment),
         rollout_after=get_time(deployment, *rollout_after_path(version)),
-        min_ready=get_duration(deployment, *min_ready_path(version)) or timedelta(0),
+        min_ready_duration=get_duration(deployment, *min_ready_path(version)) or timedelta(0),
         has_readiness_gates=bool(get_list(deployment, "spec", "template", "spec", "readinessGates")),
         deletion_order=get_str(deployment, *deletion_order_path(version)),
-        skipped_checks=parse_skipped_checks(deployment),
+        skipped_preflight_checks=parse_skipped_checks(deployment),
         topology_name=topology_name(deployment),
-        blocked_reason=scaling_cause(deployment, version),
+        blocked_reason=scaling_blocked_reason(deployment, version),
     )
 
 
@@ -193,18 +193,18 @@ def min_ready_path(version: str) -> tuple[str, ...]:
     return ("spec", "minReadySeconds")
 
 
-def parse_machine_set(machine_set: Object, version: str) -> PoolRow:
+def parse_machine_set(machine_set: Object, version: str) -> ParsedPool:
     row = _parse_common_fields(machine_set, _NO_STRATEGY)
     return replace(
         row,
         template=parse_machine_template(machine_set),
-        blocked_reason=scaling_cause(machine_set, version),
-        move_sources=read_move_sources(machine_set),
+        blocked_reason=scaling_blocked_reason(machine_set, version),
+        source_machine_set_names=read_source_machine_set_names(machine_set),
         ready_replicas=get_int(machine_set, *_status_path(version), "readyReplicas") or 0,
     )
 
 
-def parse_control_plane(control_plane: Object, version: str) -> PoolRow:
+def parse_control_plane(control_plane: Object, version: str) -> ParsedPool:
     """Parse a control plane with the adapter for its kind and API version."""
     adapter = registry.adapter_for_version(require_str(control_plane, "kind"), version)
     if adapter is None:
@@ -215,18 +215,18 @@ def parse_control_plane(control_plane: Object, version: str) -> PoolRow:
         row,
         replicas=get_replicas(control_plane, *adapter.replicas_path),
         blocked_reason=state.blocked_reason,
-        state=state,
+        control_plane_state=state,
         api_version=version,
     )
 
 
-def _parse_common_fields(item: Object, strategy: Strategy) -> PoolRow:
+def _parse_common_fields(item: Object, strategy: Strategy) -> ParsedPool:
     """Parse the fields that a control plane, a MachineDeployment and a MachineSet have in common."""
-    return PoolRow(
+    return ParsedPool(
         kind=require_str(item, "kind"),
         name=require_str(item, "metadata", "name"),
         uid=require_str(item, "metadata", "uid"),
-        cluster=get_str(item, "spec", "clusterName"),
+        cluster_name=get_str(item, "spec", "clusterName"),
         owner=get_owner(item),
         generation=get_int(item, "metadata", "generation") or 0,
         replicas=get_replicas(item, "spec", "replicas"),
@@ -235,7 +235,7 @@ def _parse_common_fields(item: Object, strategy: Strategy) -> PoolRow:
         deleting=is_deleting(item),
         created_at=creation_time(item),
         status_replicas=get_int(item, "status", "replicas") or 0,
-        changed_at=spec_changed_at(item),
+        spec_changed_at=spec_changed_at(item),
     )
 
 

@@ -36,9 +36,9 @@ def read_teardown(item: Object, deleting: Condition) -> Teardown:
 
     return Teardown(
         reason=reason,
-        since=since,
-        hooks=tuple(sorted(hooks)),
-        infrastructure=parse_reference(item, "spec", "infrastructureRef"),
-        bootstrap=parse_reference(item, "spec", "bootstrap", "configRef"),
+        stage_since=since,
+        hook_annotations=tuple(sorted(hooks)),
+        infrastructure_ref=parse_reference(item, "spec", "infrastructureRef"),
+        bootstrap_ref=parse_reference(item, "spec", "bootstrap", "configRef"),
         provider_id=provider_id if _PROVIDER_ID.fullmatch(provider_id) else "",
     )

@@ -36,13 +36,13 @@ class MachineTemplate:
     """
 
     version: str
-    bootstrap: Reference
-    data_secret: str | None
+    bootstrap_ref: Reference
+    data_secret_name: str | None
     """The `bootstrap.dataSecretName`, or None if it is absent.
 
     Cluster API treats an empty string as different from an absent field.
     """
-    infrastructure: Reference
+    infrastructure_ref: Reference
     failure_domain: str
 
 
@@ -58,9 +58,9 @@ def parse_machine_template(owner: Object) -> MachineTemplate:
     """Return the machine template of `owner`, a MachineDeployment or MachineSet."""
     return MachineTemplate(
         version=get_str(owner, *_VERSION_PATH),
-        bootstrap=parse_reference(owner, *_BOOTSTRAP_PATH),
-        data_secret=_read_data_secret(owner),
-        infrastructure=parse_reference(owner, *_INFRASTRUCTURE_PATH),
+        bootstrap_ref=parse_reference(owner, *_BOOTSTRAP_PATH),
+        data_secret_name=_read_data_secret(owner),
+        infrastructure_ref=parse_reference(owner, *_INFRASTRUCTURE_PATH),
         failure_domain=get_str(owner, *_FAILURE_DOMAIN_PATH),
     )
 
@@ -73,8 +73,10 @@ def _read_data_secret(owner: Object) -> str | None:
 
 def template_fingerprint(template: MachineTemplate, rollout_after: datetime | None) -> str:
     """Return a hash that changes whenever Cluster API would replace the machines, whatever the API version."""
-    references = [(ref.kind_and_group, ref.name) for ref in (template.bootstrap, template.infrastructure)]
-    return hash_json([template.version, template.data_secret, template.failure_domain, references, str(rollout_after)])
+    references = [(ref.kind_and_group, ref.name) for ref in (template.bootstrap_ref, template.infrastructure_ref)]
+    return hash_json(
+        [template.version, template.data_secret_name, template.failure_domain, references, str(rollout_after)]
+    )
 
 
 def template_differences(actual: MachineTemplate, desired: MachineTemplate) -> tuple[str, ...]:
@@ -85,14 +87,14 @@ def template_differences(actual: MachineTemplate, desired: MachineTemplate) -> t
 def _template_differences(actual: MachineTemplate, desired: MachineTemplate) -> Iterator[str]:
     if actual.version != desired.version:
         yield f"version {actual.version or 'absent'}, wanted {desired.version or 'absent'}"
-    if actual.bootstrap != desired.bootstrap:
-        yield f"bootstrap {describe_mismatch(actual.bootstrap, desired.bootstrap)}"
-    if actual.data_secret != desired.data_secret:
-        actual_name = _format_secret_name(actual.data_secret)
-        desired_name = _format_secret_name(desired.data_secret)
+    if actual.bootstrap_ref != desired.bootstrap_ref:
+        yield f"bootstrap {describe_mismatch(actual.bootstrap_ref, desired.bootstrap_ref)}"
+    if actual.data_secret_name != desired.data_secret_name:
+        actual_name = _format_secret_name(actual.data_secret_name)
+        desired_name = _format_secret_name(desired.data_secret_name)
         yield f"dataSecretName {actual_name}, wanted {desired_name}"
-    if actual.infrastructure != desired.infrastructure:
-        yield f"infrastructure {describe_mismatch(actual.infrastructure, desired.infrastructure)}"
+    if actual.infrastructure_ref != desired.infrastructure_ref:
+        yield f"infrastructure {describe_mismatch(actual.infrastructure_ref, desired.infrastructure_ref)}"
     if actual.failure_domain != desired.failure_domain:
         yield f"failureDomain {actual.failure_domain or 'absent'}, wanted {desired.failure_domain or 'absent'}"
 
@@ -102,12 +104,12 @@ def describe_revert_values(earlier: MachineTemplate, current: MachineTemplate) -
     values = []
     if earlier.version != current.version:
         values.append(f"version {earlier.version or 'absent'}")
-    if earlier.bootstrap != current.bootstrap and earlier.bootstrap.name:
-        values.append(f"{earlier.bootstrap.kind} {earlier.bootstrap.name}")
-    if earlier.data_secret != current.data_secret:
-        values.append(f"dataSecretName {_format_secret_name(earlier.data_secret)}")
-    if earlier.infrastructure != current.infrastructure:
-        values.append(f"{earlier.infrastructure.kind} {earlier.infrastructure.name}")
+    if earlier.bootstrap_ref != current.bootstrap_ref and earlier.bootstrap_ref.name:
+        values.append(f"{earlier.bootstrap_ref.kind} {earlier.bootstrap_ref.name}")
+    if earlier.data_secret_name != current.data_secret_name:
+        values.append(f"dataSecretName {_format_secret_name(earlier.data_secret_name)}")
+    if earlier.infrastructure_ref != current.infrastructure_ref:
+        values.append(f"{earlier.infrastructure_ref.kind} {earlier.infrastructure_ref.name}")
     if earlier.failure_domain != current.failure_domain:
         values.append(f"failureDomain {earlier.failure_domain or 'absent'}")
     return tuple(values)

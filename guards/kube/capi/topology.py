@@ -31,9 +31,9 @@ def read_topology(cluster: Object, api_version: str) -> Topology | None:
         return None
     return Topology(
         version=get_str(cluster, "spec", "topology", "version"),
-        step=get_annotation(cluster, _UPGRADE_STEP) or "",
-        following=frozenset(_deployments_to_upgrade(cluster)),
-        unapplied=_why_unapplied(cluster, api_version),
+        next_version=get_annotation(cluster, _UPGRADE_STEP) or "",
+        undeferred_pool_names=frozenset(_deployments_to_upgrade(cluster)),
+        unapplied_reason=_why_unapplied(cluster, api_version),
     )
 
 
@@ -51,11 +51,11 @@ def _why_unapplied(cluster: Object, api_version: str) -> str:
     """Return why the topology controller has not applied the Cluster's current spec, or "" if it has."""
     current = get_condition(cluster, CONDITIONS_PATH[api_version], "TopologyReconciled")
     legacy = get_condition(cluster, LEGACY_CONDITIONS_PATH[api_version], "TopologyReconciled")
-    reconciled = current if current.found else legacy
+    reconciled = current if current.is_present else legacy
 
     generation = get_int(cluster, "metadata", "generation")
-    is_stale = reconciled.generation is not None and reconciled.generation != generation
-    if not reconciled.found or is_stale:
+    is_stale = reconciled.observed_generation is not None and reconciled.observed_generation != generation
+    if not reconciled.is_present or is_stale:
         return f"the topology controller has not applied generation {generation} yet"
     if reconciled.status is not Ready.TRUE and reconciled.reason in _FAILURE_REASONS:
         # Show only the reason, because the message may quote secrets from variables or the bootstrap configuration.
@@ -74,9 +74,9 @@ def pending_control_plane_upgrade(topology: Topology | None, version: str) -> st
     An upgrade across several minor versions goes through intermediate versions. At the current intermediate version the
     result is "" too, because the workers may have to catch up first.
     """
-    if topology is None or version in (topology.version, topology.step):
+    if topology is None or version in (topology.version, topology.next_version):
         return ""
-    next_version = topology.step or topology.version
+    next_version = topology.next_version or topology.version
     return _pending_message(next_version)
 
 
@@ -87,7 +87,7 @@ def pending_worker_upgrade(topology: Topology | None, name: str, version: str) -
     """
     if topology is None or version == topology.version:
         return ""
-    if name not in topology.following:  # postponed, or managed by hand
+    if name not in topology.undeferred_pool_names:  # postponed, or managed by hand
         return ""
     return _pending_message(topology.version)
 

@@ -30,7 +30,7 @@ from typing import Any
 
 from pydantic import TypeAdapter, ValidationError
 
-from guards.core.lease_state import LastRun, LeaseState, Pace, RemediationRecord
+from guards.core.lease_state import LastRun, LeaseState, RemediationRecord, ReplacementDurations
 from guards.core.request_record import RequestRecord
 from guards.core.run_state import RunState
 from guards.exits import Exit
@@ -38,6 +38,7 @@ from guards.kube import legacy
 from guards.kube.errors import Malformed
 from guards.kube.fields import describe_object, get_annotation, get_dict
 from guards.kube.ports import Object
+from guards.shared.stored import stored_key
 
 PREFIX = "capi-rollout/"
 BUDGET_KEY = f"{PREFIX}budget"
@@ -79,11 +80,11 @@ def encode_lease_state(lease_state: LeaseState) -> dict[str, str | None]:
     A value of None means that the annotation must be removed.
     """
     annotations = _essential_annotations(lease_state)
-    if _size(annotations) > MAX_STATE_BYTES and lease_state.progress is not None:
-        reduced_progress = drop_machine_details(lease_state.progress)
-        annotations = _essential_annotations(replace(lease_state, progress=reduced_progress))
+    if _size(annotations) > MAX_STATE_BYTES and lease_state.run_state is not None:
+        reduced_progress = drop_machine_details(lease_state.run_state)
+        annotations = _essential_annotations(replace(lease_state, run_state=reduced_progress))
 
-    annotations[PACE_KEY] = _dump_unless_empty(dict[str, Pace], lease_state.paces)
+    annotations[PACE_KEY] = _dump_unless_empty(dict[str, ReplacementDurations], lease_state.durations_by_pool)
     if _size(annotations) > MAX_STATE_BYTES:
         annotations[PACE_KEY] = None  # the estimates never displace other state
     return annotations
@@ -103,46 +104,46 @@ def drop_machine_details(run_state: RunState) -> RunState:
     A pod that resumes from this reduced state cannot reboot or delete stuck machines. It also does not know which
     machines were healthy before an outage, so unreachable machines count against the unavailability budget.
     """
-    freed_hosts = {server: replace(host, serving=None) for server, host in run_state.freed_hosts.items()}
-    latest_notifications = list(run_state.told.items())[-MAX_NOTIFICATION_IDS:]
+    freed_hosts = {server: replace(host, ready_peer_names=None) for server, host in run_state.freed_hosts.items()}
+    latest_notifications = list(run_state.notification_delivery.items())[-MAX_NOTIFICATION_IDS:]
     return replace(
         run_state,
-        forgetful=True,  # tells the next pod that details are missing
+        has_lost_state=True,  # tells the next pod that details are missing
         # Drop the history of each machine, and the time of the last poll that found no outage.
-        unavailable=frozenset(),
-        good_at=None,
+        unavailable_uids=frozenset(),
+        last_reachable_at=None,
         milestones={},
         down_since={},
         downtimes={},
-        down_before=frozenset(),
-        silent_since={},
-        arriving=frozenset(),
+        initially_down_uids=frozenset(),
+        talos_unreachable_since={},
+        initially_starting_uids=frozenset(),
         # Drop the history of each pool.
-        pinned={},
-        attempts={},
-        sizes={},
+        pinned_pools={},
+        attempts_by_pool={},
+        initial_replicas_by_pool={},
         # Shorten the rest.
         freed_hosts=freed_hosts,
         waits=run_state.waits[:1],  # one is enough to show that the run is waiting
-        told=dict(latest_notifications),
+        notification_delivery=dict(latest_notifications),
     )
 
 
 def _essential_annotations(lease_state: LeaseState) -> dict[str, str | None]:
     """Serialize all state except the replacement durations, which are stored only if there is room."""
-    finished = tuple(record for record in lease_state.acts if not record.is_unconfirmed)
-    unfinished = tuple(record for record in lease_state.acts if record.is_unconfirmed)
+    finished = tuple(record for record in lease_state.remediations if not record.is_unconfirmed)
+    unfinished = tuple(record for record in lease_state.remediations if record.is_unconfirmed)
 
     # A record's `why` holds the evidence for the action. To save space, only the latest records keep it.
-    without_evidence = tuple(replace(record, why="") for record in finished[:-MAX_ACTIONS_WITH_EVIDENCE])
+    without_evidence = tuple(replace(record, evidence="") for record in finished[:-MAX_ACTIONS_WITH_EVIDENCE])
     finished = without_evidence + finished[-MAX_ACTIONS_WITH_EVIDENCE:]
 
     return {
         BUDGET_KEY: _dump_unless_empty(tuple[RemediationRecord, ...], finished),
         INTENT_KEY: _dump_unless_empty(tuple[RemediationRecord, ...], unfinished),
-        OUTCOME_KEY: _dump_unless_empty(LastRun, lease_state.outcome),
+        OUTCOME_KEY: _dump_unless_empty(LastRun, lease_state.last_run),
         PROGRESS_KEY: _dump_progress(lease_state),
-        LAST_COPIES_KEY: _dump_unless_empty(list[str], sorted(lease_state.last_copies)),
+        LAST_COPIES_KEY: _dump_unless_empty(list[str], sorted(lease_state.last_copy_names)),
     }
 
 
@@ -151,12 +152,12 @@ def _size(annotations: Mapping[str, str | None]) -> int:
 
 
 def _dump_progress(lease_state: LeaseState) -> str | None:
-    if lease_state.progress is None:
+    if lease_state.run_state is None:
         return None
-    run_state_json = _adapter(RunState).dump_json(lease_state.progress, exclude_defaults=True)
+    run_state_json = _adapter(RunState).dump_json(lease_state.run_state, by_alias=True, exclude_defaults=True)
     progress = {
-        "run": lease_state.progress_run,
-        "step": lease_state.progress_step,
+        "run": lease_state.saved_by_run_uid,
+        "step": lease_state.saved_by_step,
         "memory": json.loads(run_state_json),
     }
     return json.dumps(progress)
@@ -165,7 +166,7 @@ def _dump_progress(lease_state: LeaseState) -> str | None:
 def _dump_unless_empty(schema: Any, value: Any) -> str | None:
     if not value:
         return None
-    return str(_adapter(schema).dump_json(value).decode())
+    return str(_adapter(schema).dump_json(value, by_alias=True).decode())
 
 
 def parse_lease_state(lease: Object) -> LeaseState:
@@ -177,13 +178,13 @@ def parse_lease_state(lease: Object) -> LeaseState:
 
     progress: dict[str, Any] = _load(lease, PROGRESS_KEY, dict[str, Any]) or {}
     return LeaseState(
-        acts=tuple(sorted(records, key=lambda record: record.at)),
-        outcome=_load_last_run(lease),
-        progress_run=_progress_field(lease, progress, "run"),
-        progress_step=_progress_field(lease, progress, "step"),
-        progress=_parse_run_state(lease, progress.get("memory")) if progress else None,
-        paces=_load_paces(lease),
-        last_copies=frozenset(_load(lease, LAST_COPIES_KEY, list[str]) or ()),
+        remediations=tuple(sorted(records, key=lambda record: record.recorded_at)),
+        last_run=_load_last_run(lease),
+        saved_by_run_uid=_progress_field(lease, progress, "run"),
+        saved_by_step=_progress_field(lease, progress, "step"),
+        run_state=_parse_run_state(lease, progress.get("memory")) if progress else None,
+        durations_by_pool=_load_paces(lease),
+        last_copy_names=frozenset(_load(lease, LAST_COPIES_KEY, list[str]) or ()),
     )
 
 
@@ -201,13 +202,13 @@ def differs_only_in_request(before: Object, after: Object) -> bool:
 
 
 def request_annotation(record: RequestRecord) -> dict[str, str]:
-    return {REQUEST_KEY: _adapter(RequestRecord).dump_json(record, exclude_defaults=True).decode()}
+    return {REQUEST_KEY: _adapter(RequestRecord).dump_json(record, by_alias=True, exclude_defaults=True).decode()}
 
 
-def _load_paces(lease: Object) -> dict[str, Pace]:
+def _load_paces(lease: Object) -> dict[str, ReplacementDurations]:
     """Return the stored replacement durations. Empty if they are unreadable: a lost estimate must not fail a run."""
     try:
-        return _load(lease, PACE_KEY, dict[str, Pace]) or {}
+        return _load(lease, PACE_KEY, dict[str, ReplacementDurations]) or {}
     except Malformed:
         return {}
 
@@ -231,10 +232,10 @@ def _require_unique(lease: Object, key: str, records: tuple[RemediationRecord, .
 
     Remediation never repeats an action on a Machine (invariant `once-only`), so such data is invalid.
     """
-    actions = [(record.uid, record.action) for record in records if not record.is_refused_reboot]
+    actions = [(record.machine_uid, record.action) for record in records if not record.is_refused_reboot]
     for record in records:
-        if actions.count((record.uid, record.action)) > 1:
-            raise _annotation_error(lease, key, f"two {record.action} actions on Machine {record.machine}")
+        if actions.count((record.machine_uid, record.action)) > 1:
+            raise _annotation_error(lease, key, f"two {record.action} actions on Machine {record.machine_name}")
 
 
 def _parse_run_state(lease: Object, stored: Any) -> RunState:
@@ -288,8 +289,8 @@ def _timestamp_errors(value: Any, raw: Any) -> Iterator[str]:
             yield from _timestamp_errors(entry, raw_entry)
     elif is_dataclass(value):
         for field in fields(value):
-            if field.name in raw:
-                yield from _timestamp_errors(getattr(value, field.name), raw[field.name])
+            if stored_key(field) in raw:
+                yield from _timestamp_errors(getattr(value, field.name), raw[stored_key(field)])
 
 
 def _annotation_error(lease: Object, key: str, problem: str) -> Malformed:

@@ -12,7 +12,7 @@ from guards.parameters import Parameters
 from guards.shared.naming import attention_lease_name
 
 
-def publish_attention(cluster: ManagementCluster, parameters: Parameters, since: datetime | None) -> None:
+def publish_needs_attention(cluster: ManagementCluster, parameters: Parameters, since: datetime | None) -> None:
     """Store the time at which the run began waiting for an operator, so that a Prometheus alert can fire.
 
     The time goes into the `renewTime` of a separate Lease, and is cleared if `since` is None. Raises KubeError.

@@ -15,7 +15,7 @@ FINISHED_PHASES = ("Succeeded", "Failed", "Error")
 
 
 @dataclass(frozen=True, slots=True)
-class Holder:
+class HolderIdentity:
     """The Workflow that holds the Lease.
 
     This tool can be installed several times in a management cluster, each time with its WorkflowTemplate in a different
@@ -23,30 +23,30 @@ class Holder:
     """
 
     namespace: str
-    workflow: str
+    workflow_name: str
     uid: str
 
     def __str__(self) -> str:
-        return f"{self.namespace}/{self.workflow}/{self.uid}"
+        return f"{self.namespace}/{self.workflow_name}/{self.uid}"
 
     @classmethod
-    def parse(cls, identity: str) -> "Holder | None":
+    def parse(cls, identity: str) -> "HolderIdentity | None":
         """Parse a holderIdentity, or return None if it is not in the `namespace/workflow/uid` format."""
         parts = identity.split("/")
         return cls(*parts) if len(parts) == 3 and all(parts) else None
 
 
-def why_still_held(cluster: ManagementCluster, holder: str, *, namespace: str, name: str) -> str | None:
+def still_held_reason(cluster: ManagementCluster, holder: str, *, namespace: str, name: str) -> str | None:
     """Return why the holder must be assumed to be running, or None if its Workflow has ended.
 
     `holder` is the holderIdentity of the Lease that has this `namespace` and `name`.
     """
-    run = Holder.parse(holder)
+    run = HolderIdentity.parse(holder)
     if run is None:
         return f"Lease {name} is held by {holder!r}, which is not a Workflow: it is never taken over"
 
     try:
-        workflow = cluster.get(WORKFLOW, run.namespace, run.workflow)
+        workflow = cluster.get(WORKFLOW, run.namespace, run.workflow_name)
     except NotFound:
         return None
     except Forbidden:
@@ -58,4 +58,4 @@ def why_still_held(cluster: ManagementCluster, holder: str, *, namespace: str, n
 
     if get_str(workflow, "metadata", "uid") != run.uid or get_str(workflow, "status", "phase") in FINISHED_PHASES:
         return None
-    return f"Lease {name} is held by Workflow {run.namespace}/{run.workflow}, which is running"
+    return f"Lease {name} is held by Workflow {run.namespace}/{run.workflow_name}, which is running"

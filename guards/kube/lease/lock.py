@@ -8,7 +8,7 @@ the Argo controller's memory, and does not stop a leftover pod of an earlier run
 
 A run consists of several pods. Each pod that needs the lock calls `acquire`, and then `write` to renew the Lease and
 store state. `confirm_unchanged` rereads the Lease before an action, and `release` frees it at the end of the run.
-`peek` and `is_ours` only read, and work without the lock.
+`peek` and `fetch_is_holder` only read, and work without the lock.
 
 `acquire` tries these cases in order:
 
@@ -38,7 +38,7 @@ from guards.kube.lease.annotations import (
     parse_lease_state,
     parse_request_record,
 )
-from guards.kube.lease.holder import Holder, why_still_held
+from guards.kube.lease.holder import HolderIdentity, still_held_reason
 from guards.kube.ports import Clock, ManagementCluster, Object
 from guards.parameters import Parameters
 from guards.shared.naming import lease_name
@@ -85,7 +85,9 @@ class LeaseLock:
         self._clock = clock
         self._namespace = parameters.cluster_namespace
         self._name = lease_name(parameters.cluster_name)
-        self.identity = Holder(parameters.workflow_namespace, parameters.workflow_name, parameters.workflow_uid)
+        self.holder_identity = HolderIdentity(
+            parameters.workflow_namespace, parameters.workflow_name, parameters.workflow_uid
+        )
         self.lost_reason: str | None = None
         """The reason why this run lost the Lease, or None if it has not."""
         self._lease: Object | None = None
@@ -137,12 +139,12 @@ class LeaseLock:
 
     def _was_recreated(self, lease: Object) -> bool:
         """Return whether the Lease is blank, and is not the new one that this run's preflight created."""
-        return not _has_holder_or_state(lease) and not _is_new_for(lease, self.identity)
+        return not _has_holder_or_state(lease) and not _is_new_for(lease, self.holder_identity)
 
     def _acquire_existing(self, lease: Object) -> str | None:
         """Resume this run's Lease, or take a free or abandoned one. Return None on success, otherwise the reason."""
         holder = _read_holder(lease)
-        if holder == str(self.identity):
+        if holder == str(self.holder_identity):
             self._renewed_at = get_time(lease, "spec", "renewTime")
             self._adopt(lease)
             return None
@@ -160,11 +162,11 @@ class LeaseLock:
 
     def _has_held_before(self, lease_state: LeaseState) -> bool:
         """Return whether the state stored in the Lease has progress, a remediation action or a result from this run."""
-        runs = {remediation.run for remediation in lease_state.acts}
-        runs.add(lease_state.progress_run)
-        if lease_state.outcome:
-            runs.add(lease_state.outcome.run)
-        return self.identity.uid in runs
+        runs = {remediation.run_uid for remediation in lease_state.remediations}
+        runs.add(lease_state.saved_by_run_uid)
+        if lease_state.last_run:
+            runs.add(lease_state.last_run.run_uid)
+        return self.holder_identity.uid in runs
 
     def _mark_lost(self, what_happened: str) -> str:
         """Record that this run has lost the Lease permanently, and return the reason."""
@@ -206,10 +208,10 @@ class LeaseLock:
             return ""
         return get_str(self._lease, "metadata", "resourceVersion")
 
-    def is_ours(self) -> bool:
+    def fetch_is_holder(self) -> bool:
         """Read the Lease and return whether this run is its holder."""
         lease = self._read()
-        return lease is not None and _read_holder(lease) == str(self.identity)
+        return lease is not None and _read_holder(lease) == str(self.holder_identity)
 
     def release(self, outcome: LastRun | None = None) -> None:
         """Release the Lease at the end of the run, so that the next run need not wait.
@@ -218,23 +220,25 @@ class LeaseLock:
         result.
         """
         lease = self._read()
-        if lease is None or _read_holder(lease) != str(self.identity):
+        if lease is None or _read_holder(lease) != str(self.holder_identity):
             return
 
         body = self._renewal_body(lease)
         body["spec"]["holderIdentity"] = ""
-        stored = parse_lease_state(lease).outcome
+        stored = parse_lease_state(lease).last_run
         if outcome is not None and stored is not None and self._awaits_own_result(stored):
-            last_run = replace(outcome, generations=stored.generations, earlier=stored.earlier)
-            encoded = encode_lease_state(LeaseState(outcome=last_run))
+            last_run = replace(
+                outcome, pool_generations=stored.pool_generations, earlier_failed_run=stored.earlier_failed_run
+            )
+            encoded = encode_lease_state(LeaseState(last_run=last_run))
             _set_annotation(body, OUTCOME_KEY, encoded[OUTCOME_KEY])
         self._cluster.update(LEASE, self._namespace, body)
 
     def _awaits_own_result(self, last_run: LastRun) -> bool:
         """Return whether the stored entry belongs to this run, and has no exit code yet."""
-        return last_run.run == self.identity.uid and last_run.exit is None
+        return last_run.run_uid == self.holder_identity.uid and last_run.exit is None
 
-    def peek(self) -> tuple[LeaseState, str | None]:
+    def read_without_acquiring(self) -> tuple[LeaseState, str | None]:
         """Read the Lease without taking it. Return its state and, if another run must end first, the reason.
 
         Raises `UnreadableLease`.
@@ -243,12 +247,12 @@ class LeaseLock:
         if lease is None:
             return LeaseState(), None
         holder = _read_holder(lease)
-        has_other_holder = bool(holder) and holder != str(self.identity)
+        has_other_holder = bool(holder) and holder != str(self.holder_identity)
         try:
             lease_state = parse_lease_state(lease)
             if not has_other_holder:
                 return lease_state, None
-            return lease_state, why_still_held(self._cluster, holder, namespace=self._namespace, name=self._name)
+            return lease_state, still_held_reason(self._cluster, holder, namespace=self._namespace, name=self._name)
         except Malformed as error:
             raise UnreadableLease(str(error)) from error
 
@@ -256,7 +260,7 @@ class LeaseLock:
 
     def _why_no_takeover(self, lease: Object, holder: str) -> str | None:
         """Return why this run may not take over the Lease from its current holder, or None if it may."""
-        reason = why_still_held(self._cluster, holder, namespace=self._namespace, name=self._name)
+        reason = still_held_reason(self._cluster, holder, namespace=self._namespace, name=self._name)
         if reason:
             return reason
 
@@ -288,7 +292,7 @@ class LeaseLock:
         holder = _read_holder(lease)
         if not holder:
             raise LeaseLost(self._mark_lost("was released externally"))
-        if holder != str(self.identity):
+        if holder != str(self.holder_identity):
             raise LeaseLost(self._mark_lost(f"was taken by {holder}"))
         try:
             self._adopt(lease)
@@ -317,7 +321,7 @@ class LeaseLock:
         """Return a copy of the Lease with this run as its holder, renewed now."""
         spec = {
             **get_dict(lease, "spec"),  # absent if another client created the Lease
-            "holderIdentity": str(self.identity),
+            "holderIdentity": str(self.holder_identity),
             "leaseDurationSeconds": int(LEASE_DURATION.total_seconds()),
             "renewTime": self._current_timestamp(),
         }
@@ -340,13 +344,13 @@ def _has_holder_or_state(lease: Object) -> bool:
     return bool(_read_holder(lease)) or parse_lease_state(lease) != LeaseState()
 
 
-def _is_new_for(lease: Object, run: Holder) -> bool:
+def _is_new_for(lease: Object, run: HolderIdentity) -> bool:
     """Return whether the Lease is as this run's first preflight left it, so that no history can have been lost."""
     return not get_str(lease, "spec", "renewTime") and is_request_of_run(parse_request_record(lease), run.uid)
 
 
 def _set_state(body: Object, lease_state: LeaseState) -> None:
-    suspended_until = lease_state.progress.suspended_until if lease_state.progress else None
+    suspended_until = lease_state.run_state.suspended_until if lease_state.run_state else None
     if suspended_until:
         # An old renewTime fires the alert for an unattended rollout. A suspended run has no pod to renew the
         # Lease, so renewTime is set ahead to the end of the suspension.

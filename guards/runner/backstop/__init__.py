@@ -12,8 +12,8 @@ from guards.kube.ports import Clock, ManagementCluster
 from guards.output.journal import Journal
 from guards.parameters import MAY_PING_OUTPUT, BackstopParameters
 from guards.runner.backstop.clusters import BackstopServices, ClusterPass
-from guards.runner.backstop.lost_events import start_lost_runs
-from guards.runner.backstop.reports import PassReport
+from guards.runner.backstop.lost_events import start_missed_runs
+from guards.runner.backstop.reports import BackstopReport
 
 __all__ = ["BackstopServices", "run_backstop"]
 
@@ -29,26 +29,26 @@ def run_backstop(
     services = services or BackstopServices()
     reports = []
     # The lost events come first, so that their Clusters have a run when they are compared.
-    for stage in (start_lost_runs(cluster, clock, parameters), ClusterPass(cluster, clock, parameters, services)):
+    for stage in (start_missed_runs(cluster, clock, parameters), ClusterPass(cluster, clock, parameters, services)):
         for report in stage:
-            journal.log_line(clock.now(), report.text)
+            journal.log_line(clock.now(), report.message)
             reports.append(report)
 
     # If something has failed or nobody could be notified, omit the ping, so that the monitoring service alerts.
-    may_ping = not any(report.exit or report.is_unannounced for report in reports)
+    may_ping = not any(report.exit or report.has_unsent_alert for report in reports)
     journal.write_counters({MAY_PING_OUTPUT: int(may_ping)})
     if may_ping and (problem := services.ping()):
-        reports.append(PassReport(f"the ping was not sent: {problem}", Exit.UNREACHABLE))
+        reports.append(BackstopReport(f"the ping was not sent: {problem}", Exit.UNREACHABLE))
     return journal.finish(clock.now(), _summarize_pass(reports))
 
 
-def _summarize_pass(reports: list[PassReport]) -> Result:
+def _summarize_pass(reports: list[BackstopReport]) -> Result:
     """Combine the reports into the step's result. Its message lists the failures first."""
     failures = [report for report in reports if report.exit]
     noteworthy = [report for report in reports if report.is_noteworthy and not report.exit]
     if not failures and not noteworthy:
-        summary = "; ".join(report.text for report in reports) or "the pass is over"
+        summary = "; ".join(report.message for report in reports) or "the pass is over"
         return Result(Exit.DONE, f"nothing to start: {summary}")
 
     exit_code = failures[0].exit if failures else Exit.DONE
-    return Result(exit_code, "; ".join(report.text for report in (*failures, *noteworthy)))
+    return Result(exit_code, "; ".join(report.message for report in (*failures, *noteworthy)))

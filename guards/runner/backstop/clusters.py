@@ -12,7 +12,7 @@ credentials that expire soon. One visit to all Clusters is a *pass*.
    Lease, so a run or a stop can change the record meanwhile. In that case, this pass does neither.
 4. Announce the credentials that expire soon.
 
-A `PassReport` is a line for the step's log. A `Notice` is a message for the Cluster's notification receiver, and is
+A `BackstopReport` is a line for the step's log. A `BackstopNotice` is a message for the Cluster's notification receiver, and is
 sent only when it is due, so that it is not repeated in every pass. `self.cluster` is the management cluster's API.
 """
 
@@ -27,7 +27,7 @@ from guards.core.poll import Poll
 from guards.core.request_record import RequestRecord, with_notification
 from guards.core.requests import notices
 from guards.core.requests.continuation import arguments_of_next_run, next_run_name, record_backstop_pass
-from guards.core.requests.notices import Notice, UnfinishedRun
+from guards.core.requests.notices import BackstopNotice, UnfinishedRun
 from guards.core.rollout.advance import build_poll
 from guards.core.rollout.messages.notifications import backstop_message
 from guards.core.rollout.preflight import preflight
@@ -39,14 +39,14 @@ from guards.kube.access import WORKFLOW, WORKFLOW_TEMPLATE_KIND
 from guards.kube.argo.applied import config_map_reader, read_installed_parameters
 from guards.kube.argo.triggered import build_run_workflow
 from guards.kube.argo.unfinished import list_unfinished_runs
-from guards.kube.capi.health_checks import HealthCheckRow
+from guards.kube.capi.health_checks import ParsedHealthCheck
 from guards.kube.capi.observe import Observer
 from guards.kube.errors import Conflict, KubeError, NotFound
 from guards.kube.lease.lock import LeaseLock, UnreadableLease
 from guards.kube.lease.requests import read_request_record, update_request_record
 from guards.kube.ports import Clock, ManagementCluster, Object
 from guards.parameters import KNOBS, BackstopParameters, Parameters
-from guards.runner.backstop.reports import PassReport, error_report
+from guards.runner.backstop.reports import BackstopReport, error_report
 from guards.runner.notifier import Receiver
 from guards.runner.requests import with_missed_ending
 from guards.shared import sentences
@@ -59,7 +59,7 @@ class BackstopServices:
 
     find_receiver: Callable[[Parameters], Receiver | None] = lambda _: None
     """Returns the notification receiver that a Cluster's parameters configure, if any."""
-    find_expiries: Callable[[Poll], Iterable[Finding]] = lambda _: ()
+    find_expiring_credentials: Callable[[Poll], Iterable[Finding]] = lambda _: ()
     """Finds a Cluster's credentials and certificates that expire soon. A finding has the same key in every pass."""
     ping: Callable[[], str | None] = lambda: None
     """Pings the outside service, if there is one. Returns why that failed."""
@@ -81,10 +81,10 @@ class ClusterPass:
 
     Such a receiver is not tried again, because one timeout for each Cluster would add up in a large fleet.
     """
-    _health_checks: dict[str, list[HealthCheckRow]] = field(default_factory=dict)
+    _health_checks: dict[str, list[ParsedHealthCheck]] = field(default_factory=dict)
     """A cache of the MachineHealthChecks, which the Clusters of this pass share."""
 
-    def __iter__(self) -> Iterator[PassReport]:
+    def __iter__(self) -> Iterator[BackstopReport]:
         # The WorkflowTemplate of an earlier release passes no Clusters, and its service account may not read any.
         if not self.parameters.clusters:
             return
@@ -100,7 +100,7 @@ class ClusterPass:
             try:
                 settings = self._default_settings(template, name)
                 for report in self._visit(name, settings, runs.get(name, [])):
-                    yield replace(report, text=f"Cluster {name}: {report.text}")
+                    yield replace(report, message=f"Cluster {name}: {report.message}")
             except (KubeError, UnreadableLease, BadInput) as error:
                 yield error_report(f"Cluster {name}", error)
 
@@ -113,24 +113,24 @@ class ClusterPass:
         settings = {knob.name: values[knob.name] for knob in KNOBS if knob.name in values}
         return settings | {"workflowNamespace": self.parameters.workflow_namespace}
 
-    def _visit(self, name: str, settings: Mapping[str, str], runs: list[UnfinishedRun]) -> Iterator[PassReport]:
+    def _visit(self, name: str, settings: Mapping[str, str], runs: list[UnfinishedRun]) -> Iterator[BackstopReport]:
         """Examine one Cluster, start a run or notify if that is needed, and yield what was found or done."""
         parameters = read_parameters(settings)
         # The record is read first. If it is the same afterwards, no run has begun or ended during the poll.
         stored_record = read_request_record(self.cluster, parameters)
-        lease_state, holder = LeaseLock(self.cluster, self.clock, parameters).peek()
+        lease_state, holder = LeaseLock(self.cluster, self.clock, parameters).read_without_acquiring()
         try:
             snapshot = Observer(self.cluster, self.clock, parameters, shared_health_checks=self._health_checks).poll()
         except NotFound:
-            yield PassReport("does not exist")
+            yield BackstopReport("does not exist")
             return
         if snapshot.cluster.deleting or not snapshot.cluster.control_plane_initialized:
-            yield PassReport("is being created or deleted")
+            yield BackstopReport("is being created or deleted")
             return
 
         poll = _first_poll(snapshot, lease_state, parameters)
-        record = with_missed_ending(self.cluster, parameters, stored_record, lease_state.outcome)
-        has_unfinished_request = record.request is not None and record.ending is None
+        record = with_missed_ending(self.cluster, parameters, stored_record, lease_state.last_run)
+        has_unfinished_request = record.request is not None and record.run_ending is None
         if runs or has_unfinished_request:
             yield self._notify_if_stalled(poll, record, runs, lease_state)
         else:
@@ -139,21 +139,21 @@ class ClusterPass:
                 may_start = name not in self.parameters.skip_clusters and not holder
                 yield self._start_or_notify(poll, settings, record, lease_state, may_start=may_start)
             else:
-                yield PassReport("a run or a stop came during this pass")
+                yield BackstopReport("a run or a stop came during this pass")
 
-        for finding in self.services.find_expiries(poll):
-            notice = Notice(topic=f"{finding.rule} {finding.key}", findings=(finding,))
+        for finding in self.services.find_expiring_credentials(poll):
+            notice = BackstopNotice(topic=f"{finding.rule} {finding.key}", findings=(finding,))
             yield self._announce(poll, record, notice)
 
     def _notify_if_stalled(
         self, poll: Poll, record: RequestRecord, runs: list[UnfinishedRun], lease_state: LeaseState
-    ) -> PassReport:
+    ) -> BackstopReport:
         """Handle a Cluster that has a run. Notify an operator only if that run has stalled."""
         if runs:
             notice = notices.stalled_run_notice(poll, runs, lease_state)
             if notice:
                 return self._announce(poll, record, notice)
-        return PassReport("has a run")
+        return BackstopReport("has a run")
 
     def _start_or_notify(
         self,
@@ -163,17 +163,17 @@ class ClusterPass:
         lease_state: LeaseState,
         *,
         may_start: bool,
-    ) -> PassReport:
+    ) -> BackstopReport:
         """Handle a Cluster that has no run. If work is waiting, start a run for it, or else notify an operator."""
         if record.waiting_since is None:
-            return PassReport("has nothing to do")
+            return BackstopReport("has nothing to do")
         if may_start and self._start_run(poll, settings, record, lease_state):
-            return PassReport(f"started {next_run_name(poll.snapshot, record)}", is_noteworthy=True)
+            return BackstopReport(f"started {next_run_name(poll.snapshot, record)}", is_noteworthy=True)
 
         notice = notices.waiting_work_notice(poll, record, lease_state)
         if notice:
             return self._announce(poll, record, notice)
-        return PassReport("has just changed")
+        return BackstopReport("has just changed")
 
     def _replace_record(self, parameters: Parameters, before: RequestRecord, after: RequestRecord) -> bool:
         """Store `after`, unless somebody else has changed the record. Return whether it is stored."""
@@ -205,19 +205,19 @@ class ClusterPass:
 
         with suppress(Conflict):  # an earlier pass created the run, but ended before recording it
             self.cluster.create(WORKFLOW, namespace, body)
-        self._replace_record(poll.parameters, record, replace(record, started=name))
+        self._replace_record(poll.parameters, record, replace(record, pending_run_name=name))
         return True
 
-    def _announce(self, poll: Poll, record: RequestRecord, notice: Notice) -> PassReport:
+    def _announce(self, poll: Poll, record: RequestRecord, notice: BackstopNotice) -> BackstopReport:
         """Send a notice to the Cluster's receiver if it is due, record the delivery, and return the log line."""
         parameters = poll.parameters
         now = poll.snapshot.server_time
-        report = PassReport(sentences.format_findings(notice.findings), is_noteworthy=True)
+        report = BackstopReport(sentences.format_findings(notice.findings), is_noteworthy=True)
         if not notices.is_notice_due(notice, record, now):
             return report
         receiver = self.services.find_receiver(parameters)
         if receiver is None:
-            return replace(report, is_unannounced=not notice.is_deliberate)
+            return replace(report, has_unsent_alert=not notice.is_deliberate)
 
         run = record.request.submission.name if record.request else ""
         key = f"{notice.topic} {record.waiting_since} {now:%F}"  # each day's reminder has an ID of its own
@@ -228,12 +228,12 @@ class ClusterPass:
             problem = receiver.send(message)
         if problem:
             self._receiver_errors[parameters.notify_secret] = problem
-            return PassReport(f"notification not sent: {problem}; {report.text}", Exit.UNREACHABLE)
+            return BackstopReport(f"notification not sent: {problem}; {report.message}", Exit.UNREACHABLE)
         update_request_record(self.cluster, parameters, lambda stored: _with_delivery(stored, notice, now))
         return report
 
 
-def _with_delivery(record: RequestRecord, notice: Notice, now: datetime) -> RequestRecord:
+def _with_delivery(record: RequestRecord, notice: BackstopNotice, now: datetime) -> RequestRecord:
     return with_notification(notices.without_old_topics(record, now), notice.topic, now)
 
 

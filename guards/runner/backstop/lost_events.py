@@ -5,7 +5,7 @@ is down. The run's name follows from the generation, so the backstop can tell th
 it twice.
 
 The Clusters of rollout.yaml are assigned to the backstop's Argo steps, and `parameters.clusters` lists those of this
-step. `start_lost_runs` lists the control planes, `_check_control_plane` looks for the run of each, and
+step. `start_missed_runs` lists the control planes, `_check_control_plane` looks for the run of each, and
 `_act_on_decision` creates a missing one. The argument `cluster` is always the client of the management cluster, while
 `generation.cluster` is the name of a workload cluster.
 """
@@ -24,14 +24,16 @@ from guards.kube.lease.lock import UnreadableLease
 from guards.kube.lease.requests import read_request_record
 from guards.kube.ports import Clock, ManagementCluster, Object
 from guards.parameters import NO_CONTROL_PLANES, BackstopParameters, Parameters
-from guards.runner.backstop.reports import PassReport, error_report
+from guards.runner.backstop.reports import BackstopReport, error_report
 from guards.shared.cli_hints import cli_hint
 from guards.shared.naming import CLUSTER_LABEL
 
 _NO_SELECTOR = ""
 
 
-def start_lost_runs(cluster: ManagementCluster, clock: Clock, parameters: BackstopParameters) -> Iterator[PassReport]:
+def start_missed_runs(
+    cluster: ManagementCluster, clock: Clock, parameters: BackstopParameters
+) -> Iterator[BackstopReport]:
     """Start a run for each control plane whose latest change has none, and yield what was found or done."""
     if parameters.control_planes == (NO_CONTROL_PLANES,):
         return
@@ -46,12 +48,12 @@ def start_lost_runs(cluster: ManagementCluster, clock: Clock, parameters: Backst
 
 def _check_namespace(
     cluster: ManagementCluster, clock: Clock, parameters: BackstopParameters, namespace: str, kind: str
-) -> Iterator[PassReport]:
+) -> Iterator[BackstopReport]:
     """Check all control planes of one kind in one namespace."""
     adapters = registry.adapters_for_kind(kind)
     if not adapters:
         problem = registry.unsupported_kind_message(kind)
-        yield PassReport(f"{problem}; next: capi-rollout export, and sync", Exit.CONTRACT)
+        yield BackstopReport(f"{problem}; next: capi-rollout export, and sync", Exit.CONTRACT)
         return
     try:
         generations = request_first_served(
@@ -62,7 +64,7 @@ def _check_namespace(
         return
 
     if not generations:
-        yield PassReport(f"no {kind} in namespace {namespace}")
+        yield BackstopReport(f"no {kind} in namespace {namespace}")
     for generation in generations:
         if isinstance(generation, Malformed):
             yield error_report("unreadable", generation)
@@ -84,21 +86,21 @@ def _is_assigned_to_this_step(parameters: BackstopParameters, generation: Contro
     Other Clusters are checked only after a recent change, to save requests. They cannot be ignored, because a Cluster
     that rollout.yaml does not list is assigned to no step.
     """
-    if not (parameters.clusters and generation.cluster):
+    if not (parameters.clusters and generation.cluster_name):
         return True
-    return f"{generation.namespace}/{generation.cluster}" in parameters.clusters
+    return f"{generation.namespace}/{generation.cluster_name}" in parameters.clusters
 
 
 def _check_control_plane(
     cluster: ManagementCluster, clock: Clock, parameters: BackstopParameters, generation: ControlPlaneGeneration
-) -> PassReport:
+) -> BackstopReport:
     """Start the run for this generation, unless it exists, is already recorded, or triggers are disabled."""
-    name = f"{generation.namespace}/{generation.cluster}"
+    name = f"{generation.namespace}/{generation.cluster_name}"
     if name in parameters.skip_clusters:
-        return PassReport(f"{generation} has `trigger: false`")
+        return BackstopReport(f"{generation} has `trigger: false`")
     try:
         if name in parameters.clusters and _is_recorded(cluster, generation):
-            return PassReport(f"{generation} needs no further run")
+            return BackstopReport(f"{generation} needs no further run")
         run_exists = _run_exists(cluster, parameters.workflow_namespace, generation.workflow_name)
         decision = decide_start(generation, run_exists, clock.now())
         return _act_on_decision(cluster, parameters, generation, decision)
@@ -111,18 +113,18 @@ def _act_on_decision(
     parameters: BackstopParameters,
     generation: ControlPlaneGeneration,
     decision: StartDecision,
-) -> PassReport:
+) -> BackstopReport:
     """Create the missing run if the decision calls for it, and return the report."""
     namespace = parameters.workflow_namespace
-    summary = f"{generation} {decision.why}"
+    summary = f"{generation} {decision.reason}"
     if decision.need is RunNeed.UNKNOWN:
-        submit_command = cli_hint("submit", generation.cluster, generation.namespace)
-        return PassReport(f"{summary}; next: {submit_command}", Exit.REFUSED)
+        submit_command = cli_hint("submit", generation.cluster_name, generation.namespace)
+        return BackstopReport(f"{summary}; next: {submit_command}", Exit.REFUSED)
     if decision.need is RunNeed.NOTHING:
-        return PassReport(summary)
+        return BackstopReport(summary)
 
     values = {
-        "clusterName": generation.cluster,
+        "clusterName": generation.cluster_name,
         "clusterNamespace": generation.namespace,
         "tcpGeneration": str(generation.generation),
     }
@@ -130,8 +132,8 @@ def _act_on_decision(
         workflow = build_triggered_run(generation.workflow_name, namespace, values, parameters.instance_id)
         cluster.create(WORKFLOW, namespace, workflow)
     except Conflict:
-        return PassReport(f"{generation} already has run {generation.workflow_name}")
-    return PassReport(f"{summary}: started {generation.workflow_name}", is_noteworthy=True)
+        return BackstopReport(f"{generation} already has run {generation.workflow_name}")
+    return BackstopReport(f"{summary}: started {generation.workflow_name}", is_noteworthy=True)
 
 
 def _run_exists(cluster: ManagementCluster, namespace: str, name: str) -> bool:
@@ -144,7 +146,7 @@ def _run_exists(cluster: ManagementCluster, namespace: str, name: str) -> bool:
 
 def _is_recorded(cluster: ManagementCluster, generation: ControlPlaneGeneration) -> bool:
     """Return whether the request record in the Cluster's Lease already covers this generation."""
-    parameters = Parameters(cluster_name=generation.cluster, cluster_namespace=generation.namespace)
+    parameters = Parameters(cluster_name=generation.cluster_name, cluster_namespace=generation.namespace)
     record = read_request_record(cluster, parameters)
     return generation.is_recorded_in(record)
 
@@ -165,11 +167,11 @@ def read_generation(control_plane: Object) -> ControlPlaneGeneration | Malformed
             name=require_str(control_plane, "metadata", "name"),
             uid=require_str(control_plane, "metadata", "uid"),
             generation=generation,
-            cluster=_cluster_name(control_plane, from_label=labelled),
-            deleting=is_deleting(control_plane),
-            changed_at=spec_changed_at(control_plane),
+            cluster_name=_cluster_name(control_plane, from_label=labelled),
+            is_deleting=is_deleting(control_plane),
+            spec_changed_at=spec_changed_at(control_plane),
             kind=kind,
-            labelled=labelled,
+            uses_cluster_name_label=labelled,
         )
     except Malformed as error:
         return error

@@ -14,18 +14,18 @@ _ADVICE_BY_EXIT = {
 
 
 @dataclass(frozen=True, slots=True)
-class PassReport:
+class BackstopReport:
     """What a pass has found or done for one Cluster, control plane or namespace."""
 
-    text: str
+    message: str
     exit: Exit = Exit.DONE
     is_noteworthy: bool = False
     """Whether it belongs in the status message of the pass."""
-    is_unannounced: bool = False
+    has_unsent_alert: bool = False
     """Whether a person is needed, and no receiver has been told."""
 
 
-def error_report(subject: str, error: KubeError | UnreadableLease | BadInput) -> PassReport:
+def error_report(subject: str, error: KubeError | UnreadableLease | BadInput) -> BackstopReport:
     """Return the report of an error about `subject`, with advice on what happens or should be done next."""
     advice = _ADVICE_BY_EXIT.get(error.exit)
-    return PassReport(f"{subject}: {error}" + (f"; {advice}" if advice else ""), error.exit)
+    return BackstopReport(f"{subject}: {error}" + (f"; {advice}" if advice else ""), error.exit)

@@ -10,7 +10,7 @@ from guards.shared.storage import StorageEntry
 from guards.storage.cloudnativepg.holds import (
     find_blocked_drains,
     find_last_copies,
-    find_lifted_budgets,
+    find_operator_managed_pdbs,
     find_shortages,
 )
 from guards.storage.cloudnativepg.objects import read_state
@@ -27,11 +27,11 @@ def copies(entry: StorageEntry, reader: Client) -> StorageReport:
 
     covered_claims = frozenset(str(claim) for claim in state.claims if state.cluster_of(claim))
     node_holds = (*find_last_copies(state, volumes), *find_blocked_drains(state, volumes))
-    data_nodes = frozenset(local.node for local in volumes if local.volume.claim in covered_claims)
+    data_nodes = frozenset(local.node_name for local in volumes if local.volume.claim_key in covered_claims)
     return StorageReport(
-        covered=covered_claims,
-        last=node_holds,
-        lifted=find_lifted_budgets(state),
-        missing=tuple(find_shortages(state)),
-        data_nodes=data_nodes,
+        covered_claim_names=covered_claims,
+        node_holds=node_holds,
+        operator_managed_pdb_names=find_operator_managed_pdbs(state),
+        replica_shortages=tuple(find_shortages(state)),
+        data_node_names=data_nodes,
     )

@@ -12,19 +12,19 @@ from guards.kube.api.client import Client
 from guards.shared.storage import StorageEntry
 from guards.storage.cloudnativepg.holds import find_last_copies
 from guards.storage.cloudnativepg.objects import read_state
-from guards.storage.copies import NodeHold, Wipe
+from guards.storage.copies import HostWipe, NodeHold
 from guards.storage.unguarded.reading import read_volumes_on_disks
 from guards.storage.volumes import NODE, read_node
 
 
-def find_wipe_losses(wipe: Wipe, entry: StorageEntry, reader: Client) -> Iterator[NodeHold]:
+def find_wipe_losses(wipe: HostWipe, entry: StorageEntry, reader: Client) -> Iterator[NodeHold]:
     """Return the claims on the host whose PostgreSQL Cluster could not go on without them."""
     nodes = reader.list(NODE, CLUSTER_WIDE, ANY_LABELS, read_node)
     state = read_state(reader, entry.namespace, nodes)
-    state = replace(state, ready_nodes=state.ready_nodes - wipe.leaving_nodes)
+    state = replace(state, ready_node_names=state.ready_node_names - wipe.leaving_node_names)
 
     # The host's Node is usually deleted, and the label in a volume's affinity need not be that Node's name. So every
     # volume that is on no other existing Node is assumed to be on the host.
-    other_nodes = {node.name for node in nodes} - {wipe.node}
-    volumes = [volume for volume in read_volumes_on_disks(reader, nodes) if volume.node not in other_nodes]
+    other_nodes = {node.name for node in nodes} - {wipe.node_name}
+    volumes = [volume for volume in read_volumes_on_disks(reader, nodes) if volume.node_name not in other_nodes]
     return find_last_copies(state, volumes)

@@ -10,7 +10,7 @@ from guards.shared.remedies import Remedy, Risk, inspection_remedy, safe_remedy
 from guards.storage.cloudnativepg.model import Cluster, Instance, PostgresState
 from guards.storage.cloudnativepg.profile import HIBERNATION
 from guards.storage.cloudnativepg.rules import find_instances_on_node
-from guards.storage.copies import NodeHold, Shortage
+from guards.storage.copies import NodeHold, ReplicaShortage
 from guards.storage.volumes import LocalVolume
 
 SHARED_NODE_DOCS = "docs/storage.md#several-instances-on-one-node"
@@ -18,7 +18,7 @@ SHARED_NODE_DOCS = "docs/storage.md#several-instances-on-one-node"
 
 def find_last_copies(state: PostgresState, volumes: Collection[LocalVolume]) -> Iterator[NodeHold]:
     """Yield a claim of each instance whose Cluster could not go on without that instance's Node."""
-    for node in sorted({volume.node for volume in volumes}):
+    for node in sorted({volume.node_name for volume in volumes}):
         lost_instances = [recorded.instance for recorded in find_instances_on_node(node, state, volumes)]
         for instance in lost_instances:
             # The claim of PGDATA has the instance's name, and the others add a suffix to it.
@@ -37,7 +37,7 @@ def _explain_last_copy(
     state: PostgresState, cluster: Cluster, lost_instances: Collection[Instance]
 ) -> tuple[str, Remedy] | None:
     """Return the cause and the remedy if the Cluster cannot spare these instances."""
-    if cluster.hibernated:  # nothing runs, so no other instance can show that it has the data
+    if cluster.is_hibernated:  # nothing runs, so no other instance can show that it has the data
         resume = f"{cluster.kubectl_command('annotate')} --overwrite {HIBERNATION}=off"
         return "which is hibernated", safe_remedy(f"resume {cluster}", resume)
 
@@ -54,7 +54,7 @@ def _explain_last_copy(
 
 
 def _add_instance_remedy(cluster: Cluster) -> Remedy:
-    command = cluster.patch_command(instances=cluster.instances + 1)
+    command = cluster.patch_command(instances=cluster.desired_instance_count + 1)
     return safe_remedy(f"add an instance of {cluster} on another Node", command)
 
 
@@ -83,8 +83,8 @@ def _evictions_by_node(state: PostgresState, cluster: Cluster) -> dict[str, set[
     """Return the Cluster's instances that each Node's drain can evict only with the consent of a budget."""
     evictions: dict[str, set[Instance]] = {}
     for pod in state.pods.values():
-        if pod.part.cluster_uid == cluster.uid and pod.node and pod.needs_budget:
-            evictions.setdefault(pod.node, set()).add(pod.part.instance)
+        if pod.metadata.cluster_uid == cluster.uid and pod.node_name and pod.is_subject_to_pdb:
+            evictions.setdefault(pod.node_name, set()).add(pod.metadata.instance)
     return evictions
 
 
@@ -97,20 +97,20 @@ def _explain_blocked_drain(
     """
     disable_budgets = cluster.patch_command(enablePDB=False)
     accept_outage = Remedy(f"accept an outage of {cluster}", disable_budgets, Risk.SAFEGUARDS)
-    evicts_only_instance = cluster.instances == 1 and cluster.primary_instance in evicted
-    if cluster.has_primary_budget and evicts_only_instance:
+    evicts_only_instance = cluster.desired_instance_count == 1 and cluster.primary_instance in evicted
+    if cluster.has_primary_pdb and evicts_only_instance:
         return "one instance", (_add_instance_remedy(cluster), accept_outage)
 
     list_pods = f"kubectl -n {cluster.namespace} get pods -l cnpg.io/cluster={cluster.name} -o wide"
     advice = f"move a replica of {cluster} to a Node that has no instance ({SHARED_NODE_DOCS})"
     move_replica = inspection_remedy(advice, list_pods)
-    are_all_pinned = cluster.instances > 1 and len(pinned) >= cluster.instances
-    if cluster.has_primary_budget and are_all_pinned:  # no instance can take over as the primary
+    are_all_pinned = cluster.desired_instance_count > 1 and len(pinned) >= cluster.desired_instance_count
+    if cluster.has_primary_pdb and are_all_pinned:  # no instance can take over as the primary
         return "all its instances on one Node's disks", (move_replica, accept_outage)
 
     # The budget of the replicas lets only one be down, and a pinned replica never comes back. A switchover does not
     # help, because it only turns the primary into one more replica.
-    if cluster.has_replica_budget and len(evicted) > 1 and pinned:
+    if cluster.has_replica_pdb and len(evicted) > 1 and pinned:
         window = cluster.patch_command(nodeMaintenanceWindow={"inProgress": True, "reusePVC": True})
         text = f"let several replicas of {cluster} be down until the rollout ends, which can block synchronous commits"
         accept_replica_outage = Remedy(text, window, Risk.SAFEGUARDS)
@@ -118,22 +118,22 @@ def _explain_blocked_drain(
     return None
 
 
-def find_shortages(state: PostgresState) -> Iterator[Shortage]:
+def find_shortages(state: PostgresState) -> Iterator[ReplicaShortage]:
     """Yield the Clusters that lack an instance."""
     for cluster in state.clusters:
-        if cluster.hibernated:  # its instances are stopped on purpose
+        if cluster.is_hibernated:  # its instances are stopped on purpose
             continue
 
         instances = sorted(state.instances_of(cluster))
         down = [instance.name for instance in instances if not state.is_serving(instance)]
         serving_count = len(instances) - len(down)
-        if serving_count < cluster.instances:
+        if serving_count < cluster.desired_instance_count:
             cause = f"not Ready: {', '.join(down)}" if down else "the operator has not created the rest"
-            text = f"PostgreSQL Cluster {cluster} has {serving_count} of {cluster.instances} instances ({cause})"
+            text = f"PostgreSQL Cluster {cluster} has {serving_count} of {cluster.desired_instance_count} instances ({cause})"
             inspect = inspection_remedy(f"see what {cluster} waits for", cluster.kubectl_command("describe"))
-            yield Shortage(text, inspect)
+            yield ReplicaShortage(text, inspect)
 
 
-def find_lifted_budgets(state: PostgresState) -> frozenset[str]:
+def find_operator_managed_pdbs(state: PostgresState) -> frozenset[str]:
     """Return the PodDisruptionBudgets of the primaries that the operator switches over when their Node is drained."""
-    return frozenset(f"{cluster}-primary" for cluster in state.clusters if cluster.instances > 1)
+    return frozenset(f"{cluster}-primary" for cluster in state.clusters if cluster.desired_instance_count > 1)

@@ -31,28 +31,28 @@ class Cluster:
     namespace: str
     name: str
     uid: str
-    instances: int
+    desired_instance_count: int
     """The number of instances that the spec asks for."""
-    hibernated: bool
-    has_primary_budget: bool
+    is_hibernated: bool
+    has_primary_pdb: bool
     """Whether the operator keeps a PodDisruptionBudget that lets no primary be evicted."""
-    has_replica_budget: bool
+    has_replica_pdb: bool
     """Whether the operator keeps a PodDisruptionBudget that lets only one replica be down."""
-    primary: str
-    target_primary: str
+    primary_name: str
+    target_primary_name: str
     """The instance that is to be primary, or `pending` during a failover."""
-    switching: bool
+    is_switchover_or_failover: bool
     """Whether the phase is that of a switchover or failover."""
-    running_instances: frozenset[str]
+    running_instance_names: frozenset[str]
     """The instances from which the operator last got a timeline, which only a running PostgreSQL reports."""
 
     @property
     def primary_instance(self) -> Instance:
-        return Instance(self.namespace, self.name, self.primary)
+        return Instance(self.namespace, self.name, self.primary_name)
 
     @property
     def is_changing_primary(self) -> bool:
-        return self.primary != self.target_primary or self.switching
+        return self.primary_name != self.target_primary_name or self.is_switchover_or_failover
 
     def kubectl_command(self, verb: str) -> str:
         return f"kubectl -n {self.namespace} {verb} clusters.{GROUP} {self.name}"
@@ -73,9 +73,9 @@ class InstanceObject:
     instance: Instance
     name: str
     uid: str
-    version: str
+    resource_version: str
     """The object's resourceVersion."""
-    deleting: bool
+    is_deleting: bool
     cluster_uid: str
     """The UID of the Cluster that controls it."""
 
@@ -87,15 +87,15 @@ class InstanceObject:
 class Pod:
     """The pod of a PostgreSQL instance."""
 
-    part: InstanceObject
+    metadata: InstanceObject
     """The pod's identity, and the instance that it is part of."""
-    node: str
+    node_name: str
     ready: bool
-    running: bool
+    has_running_container: bool
     """Whether a container runs. That may be only the instance manager, without PostgreSQL."""
     starting_since: datetime | None
     """Since when it has run without passing its startup probe. None if it has passed, or if that is unknown."""
-    needs_budget: bool
+    is_subject_to_pdb: bool
     """Whether its eviction needs the consent of a PodDisruptionBudget. That ends once a dead Node's pod is deleted."""
 
 
@@ -103,12 +103,12 @@ class Pod:
 class PostgresState:
     """CloudNativePG's objects in the workload cluster, as read at one moment."""
 
-    now: datetime
+    server_time: datetime
     """The time on the clock of the workload cluster's API server."""
     clusters: tuple[Cluster, ...]
     claims: tuple[InstanceObject, ...]
     pods: Mapping[Instance, Pod]
-    ready_nodes: frozenset[str]
+    ready_node_names: frozenset[str]
 
     def cluster_of(self, part: InstanceObject) -> Cluster | None:
         return next((cluster for cluster in self.clusters if cluster.uid == part.cluster_uid), None)
@@ -123,10 +123,10 @@ class PostgresState:
     def is_serving(self, instance: Instance) -> bool:
         """Return whether the instance is Ready on a Ready Node, and none of its claims is being deleted."""
         claims = self.claims_of(instance)
-        if not claims or any(claim.deleting for claim in claims):
+        if not claims or any(claim.is_deleting for claim in claims):
             return False
         pod = self.pods.get(instance)
-        return pod is not None and pod.ready and pod.node in self.ready_nodes
+        return pod is not None and pod.ready and pod.node_name in self.ready_node_names
 
 
 @dataclass(frozen=True, slots=True)

@@ -45,11 +45,11 @@ def read_state(reader: Client, namespace: str, nodes: Iterable[Node]) -> Postgre
     claims = list_instance_objects(reader, CLAIM, namespace)
     clusters = reader.list(CLUSTER, namespace, ANY_LABELS, _parse_cluster)
     return PostgresState(
-        now=reader.now() + reader.server_ahead(),
+        server_time=reader.now() + reader.server_ahead(),
         clusters=tuple(clusters),
         claims=tuple(claims),
-        pods={pod.part.instance: pod for pod in pods},
-        ready_nodes=frozenset(node.name for node in nodes if node.ready),
+        pods={pod.metadata.instance: pod for pod in pods},
+        ready_node_names=frozenset(node.name for node in nodes if node.ready),
     )
 
 
@@ -69,8 +69,8 @@ def _parse_instance_object(manifest: Object) -> InstanceObject | None:
         instance=Instance(namespace, require_str(owner, "name"), get_label(manifest, INSTANCE_LABEL) or ""),
         name=require_str(manifest, "metadata", "name"),
         uid=require_str(manifest, "metadata", "uid"),
-        version=get_str(manifest, "metadata", "resourceVersion"),
-        deleting=is_deleting(manifest),
+        resource_version=get_str(manifest, "metadata", "resourceVersion"),
+        is_deleting=is_deleting(manifest),
         cluster_uid=require_str(owner, "uid"),
     )
 
@@ -81,14 +81,14 @@ def _parse_pod(manifest: Object) -> Pod | None:
         return None
 
     container = _running_container(manifest)
-    needs_budget = not part.deleting and get_str(manifest, "status", "phase") not in _FREELY_EVICTED_PHASES
+    needs_budget = not part.is_deleting and get_str(manifest, "status", "phase") not in _FREELY_EVICTED_PHASES
     return Pod(
-        part=part,
-        node=get_str(manifest, "spec", "nodeName"),
+        metadata=part,
+        node_name=get_str(manifest, "spec", "nodeName"),
         ready=is_ready(manifest),
-        running=container is not None,
+        has_running_container=container is not None,
         starting_since=_starting_since(container),
-        needs_budget=needs_budget,
+        is_subject_to_pdb=needs_budget,
     )
 
 
@@ -124,14 +124,16 @@ def _parse_cluster(manifest: Object) -> Cluster:
         namespace=require_str(manifest, "metadata", "namespace"),
         name=require_str(manifest, "metadata", "name"),
         uid=require_str(manifest, "metadata", "uid"),
-        instances=instances,
-        hibernated=get_annotation(manifest, HIBERNATION) == "on",
-        has_primary_budget=has_primary_budget,
-        has_replica_budget=has_replica_budget,
-        primary=get_str(manifest, "status", "currentPrimary"),
-        target_primary=get_str(manifest, "status", "targetPrimary"),
-        switching=get_str(manifest, "status", "phase") in ("Switchover in progress", "Failing over"),
-        running_instances=frozenset(name for name in reported_states if get_int(reported_states, name, "timeLineID")),
+        desired_instance_count=instances,
+        is_hibernated=get_annotation(manifest, HIBERNATION) == "on",
+        has_primary_pdb=has_primary_budget,
+        has_replica_pdb=has_replica_budget,
+        primary_name=get_str(manifest, "status", "currentPrimary"),
+        target_primary_name=get_str(manifest, "status", "targetPrimary"),
+        is_switchover_or_failover=get_str(manifest, "status", "phase") in ("Switchover in progress", "Failing over"),
+        running_instance_names=frozenset(
+            name for name in reported_states if get_int(reported_states, name, "timeLineID")
+        ),
     )
 
 

@@ -8,7 +8,7 @@ from guards.shared.check_specs import Check, ObjectCheck
 from guards.shared.hooks import Phase
 from guards.shared.storage import Disks, StorageEntry
 from guards.shared.workload_access import HEARTBEAT_ACCESS, KUBECONFIGS_SECRET, LOCAL_VOLUME_ACCESS, AccessRule
-from guards.storage.profile import Profile, StepProfile
+from guards.storage.profile import StepProfile, StorageProfile
 
 GROUP = "postgresql.cnpg.io"
 HIBERNATION = "cnpg.io/hibernation"
@@ -36,7 +36,7 @@ _ALL_VOLUMES_WARNING = (
 )
 
 
-def profile(entry: StorageEntry) -> Profile:
+def profile(entry: StorageEntry) -> StorageProfile:
     """Return what an entry `{kind: cloudnativepg}` under `storage` in rollout.yaml expands to."""
     wiped = entry.disks is Disks.WIPED
     clusters_check = ObjectCheck(
@@ -50,11 +50,13 @@ def profile(entry: StorageEntry) -> Profile:
     )
 
     if wiped:
-        after_step = StepProfile("delete the wiped instances, and wait until new ones have their volumes", changes=True)
+        after_step = StepProfile(
+            "delete the wiped instances, and wait until new ones have their volumes", needs_write_access=True
+        )
     else:
         after_step = StepProfile("wait until the instances are Ready again")
 
-    return Profile(
+    return StorageProfile(
         # An instance on a broken machine fails the check until that machine is replaced. So a repair skips the
         # check, and relies on the rule `last-copy` to protect the data.
         checks=(Check("clusters", stable_seconds=30, source=clusters_check, skip_for_repair=True),),
@@ -62,10 +64,10 @@ def profile(entry: StorageEntry) -> Profile:
             Phase.BEFORE_MACHINE: StepProfile("record the instances on the Node's disks"),
             Phase.AFTER_MACHINE: after_step,
         },
-        reads=_read_grants(entry),
-        changes=_deletion_grants(entry.namespace) if wiped else (),
-        without_drain="a primary there gets no switchover, and asynchronous replicas can lack its last commits",
-        manual="If an instance's volume is lost and another instance is a Ready primary, run "
+        read_access_rules=_read_grants(entry),
+        write_access_rules=_deletion_grants(entry.namespace) if wiped else (),
+        skipped_drain_message="a primary there gets no switchover, and asynchronous replicas can lack its last commits",
+        manual_cleanup_message="If an instance's volume is lost and another instance is a Ready primary, run "
         "`kubectl cnpg destroy -n NAMESPACE CLUSTER INSTANCE` and delete its PersistentVolumes.",
     )
 

@@ -5,7 +5,7 @@ it while its claims exist. So the instances on a machine are *recorded* before i
 afterwards. That is allowed only if the instance is dead, and a Ready primary on another machine has the data.
 
 `find_instances_on_node` makes the records. After a wipe, `require_surviving_primary` guards the deletion of the claims,
-and `find_dead_pod` and `find_dead_volumes` find the leftovers. If the disks are kept, `require_return` waits for the
+and `find_dead_pod` and `find_dead_volumes` find the leftovers. If the disks are kept, `require_instance_recovered` waits for the
 instance instead. A `Cluster` here is CloudNativePG's, and "the operator" is its controller.
 """
 
@@ -25,7 +25,7 @@ On an empty directory the instance manager does not exit. It retries until the s
 
 def find_instances_on_node(node: str, state: PostgresState, volumes: Iterable[LocalVolume]) -> list[RecordedInstance]:
     """Return the instances that have a volume on this Node's disks."""
-    volume_of_claim = {local.volume.claim_uid: local.volume.uid for local in volumes if local.node == node}
+    volume_of_claim = {local.volume.claim_uid: local.volume.uid for local in volumes if local.node_name == node}
     instances = {claim.instance for claim in state.claims if claim.uid in volume_of_claim}
 
     records = []
@@ -38,7 +38,7 @@ def find_instances_on_node(node: str, state: PostgresState, volumes: Iterable[Lo
 
 def find_intact_claims(state: PostgresState, recorded: RecordedInstance) -> list[InstanceObject]:
     """Return the recorded claims whose deletion has not begun."""
-    return [claim for claim in state.claims if claim.uid in recorded.claims and not claim.deleting]
+    return [claim for claim in state.claims if claim.uid in recorded.claims and not claim.is_deleting]
 
 
 def _unrecorded_claims(state: PostgresState, recorded: RecordedInstance) -> list[InstanceObject]:
@@ -86,7 +86,7 @@ def _require_primary_elsewhere(
 ) -> None:
     """Raise Refused unless the Cluster has a stable, Ready primary that was not on the wiped machine."""
     describe = cluster.kubectl_command("describe")
-    if instance.name in (cluster.primary, cluster.target_primary):
+    if instance.name in (cluster.primary_name, cluster.target_primary_name):
         raise Refused(
             f"PostgreSQL instance {instance} is the primary, or is to become it. "
             f"Promote another instance, or restore Cluster {cluster} from a backup; see: {describe}"
@@ -108,13 +108,13 @@ def _may_be_running(state: PostgresState, cluster: Cluster, instance: Instance) 
         return False
     if pod.ready:
         return True
-    if not pod.running:
+    if not pod.has_running_container:
         return False
-    if instance.name in cluster.running_instances:
+    if instance.name in cluster.running_instance_names:
         return True
     if pod.starting_since is None:  # it has passed its startup probe, or that is unknown
         return True
-    return state.now - pod.starting_since < STARTUP_GRACE
+    return state.server_time - pod.starting_since < STARTUP_GRACE
 
 
 def find_dead_pod(state: PostgresState, recorded: RecordedInstance) -> InstanceObject | None:
@@ -124,30 +124,30 @@ def find_dead_pod(state: PostgresState, recorded: RecordedInstance) -> InstanceO
     """
     instance = recorded.instance
     pod = state.pods.get(instance)
-    if pod is None or pod.part.deleting:
+    if pod is None or pod.metadata.is_deleting:
         return None
     if _unrecorded_claims(state, recorded):  # a newer instance has taken the name
         return None
 
-    cluster = state.cluster_of(pod.part)
-    is_primary = cluster is not None and instance.name in (cluster.primary, cluster.target_primary)
+    cluster = state.cluster_of(pod.metadata)
+    is_primary = cluster is not None and instance.name in (cluster.primary_name, cluster.target_primary_name)
     if pod.ready or is_primary:  # someone else has deleted its claims, and only the pod keeps them
         raise Refused(f"PostgreSQL instance {instance} is Ready or primary, but its claims are deleted. Back it up now")
-    return pod.part
+    return pod.metadata
 
 
 def find_dead_volumes(recorded: RecordedInstance, volumes: Iterable[Volume]) -> list[Volume]:
     """Return the recorded PersistentVolumes that no other claim has taken. Raise Refused until they are released."""
     released = []
     for volume in volumes:
-        if volume.uid not in recorded.volumes or volume.deleting:
+        if volume.uid not in recorded.volumes or volume.is_deleting:
             continue
 
         has_old_claim = volume.claim_uid in recorded.claims
-        if volume.bound and has_old_claim:
-            namespace, _, claim_name = volume.claim.partition("/")
+        if volume.is_bound and has_old_claim:
+            namespace, _, claim_name = volume.claim_key.partition("/")
             raise Refused(
-                f"PersistentVolume {volume.name} is still bound to claim {volume.claim}; see what keeps that: "
+                f"PersistentVolume {volume.name} is still bound to claim {volume.claim_key}; see what keeps that: "
                 f"kubectl -n {namespace} describe pvc {claim_name}"
             )
         if has_old_claim or not volume.claim_uid:
@@ -155,13 +155,13 @@ def find_dead_volumes(recorded: RecordedInstance, volumes: Iterable[Volume]) -> 
     return released
 
 
-def require_return(state: PostgresState, recorded: RecordedInstance) -> None:
+def require_instance_recovered(state: PostgresState, recorded: RecordedInstance) -> None:
     """Raise Refused unless the instance is Ready again, hibernated, or was destroyed by a person."""
     claims = find_intact_claims(state, recorded)
     if not claims:
         return
     cluster = state.cluster_of(claims[0])
-    if cluster is None or cluster.hibernated:  # nothing will start the instance
+    if cluster is None or cluster.is_hibernated:  # nothing will start the instance
         return
 
     instance = recorded.instance

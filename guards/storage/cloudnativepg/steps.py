@@ -37,7 +37,7 @@ _MAX_POLLS = 8
 def record(call: StepContext) -> StorageRecord:
     """Return the PostgreSQL instances that have a volume on the machine's disks, as JSON values."""
     volumes = read_volumes_on_disks(call.reader)
-    instances = rules.find_instances_on_node(call.values["node"], _read_state(call), volumes)
+    instances = rules.find_instances_on_node(call.hook_values["node"], _read_state(call), volumes)
     if not instances:
         return {}
     return {"instances": _RECORD_SCHEMA.dump_python(instances, mode="json")}
@@ -53,7 +53,7 @@ def prepare(call: StepContext, record: StorageRecord) -> list[StorageAction]:
     return []
 
 
-def prompt(call: StepContext, record: StorageRecord) -> list[StorageAction]:
+def plan_disk_rescan(call: StepContext, record: StorageRecord) -> list[StorageAction]:
     """Return no actions, because the operator creates a missing instance without being asked."""
     return []
 
@@ -67,7 +67,7 @@ def await_return(call: StepContext, record: StorageRecord) -> None:
     """Raise Refused until each recorded instance is Ready again."""
     state = _read_state(call)
     for recorded in _parse_record(record):
-        rules.require_return(state, recorded)
+        rules.require_instance_recovered(state, recorded)
 
 
 def capacity(call: StepContext, record: StorageRecord) -> list[Capacity]:
@@ -100,7 +100,7 @@ def discard(call: StepContext, record: StorageRecord) -> list[StorageAction]:
 
     if refusals and not actions:  # one Cluster's trouble must not keep the others from healing
         message = ". ".join(str(refusal) for refusal in refusals)
-        raise Refused(message, final=all(refusal.final for refusal in refusals))
+        raise Refused(message, final=all(refusal.is_final for refusal in refusals))
     return actions
 
 
@@ -110,7 +110,7 @@ def _nodes_of_primaries(state: PostgresState, lost_instances: Collection[Recorde
     for recorded in lost_instances:
         if rules.find_intact_claims(state, recorded):
             with suppress(Refused):  # `_plan_deletions` raises it again
-                nodes.add(rules.require_surviving_primary(state, recorded, lost_instances).node)
+                nodes.add(rules.require_surviving_primary(state, recorded, lost_instances).node_name)
     return nodes
 
 
@@ -126,14 +126,14 @@ def _plan_deletions(
     claims = rules.find_intact_claims(state, recorded)
     if claims:
         primary = rules.require_surviving_primary(state, recorded, lost_instances)
-        if primary.node not in live_nodes:
+        if primary.node_name not in live_nodes:
             raise Refused(
-                f"Node {primary.node} of the primary {primary.part} sends no heartbeat, so the data of {instance} may "
-                f"exist nowhere else; see: kubectl describe node {primary.node}"
+                f"Node {primary.node_name} of the primary {primary.metadata} sends no heartbeat, so the data of {instance} may "
+                f"exist nowhere else; see: kubectl describe node {primary.node_name}"
             )
 
         for job in list_instance_objects(call.reader, JOB, instance.namespace):
-            if job.instance == instance and not job.deleting:
+            if job.instance == instance and not job.is_deleting:
                 yield _delete_action(call, JOB, job)
         for claim in claims:  # before the pod, or the operator would recreate it
             yield _delete_action(call, CLAIM, claim)
@@ -172,7 +172,7 @@ def _delete_action(call: StepContext, kind: Kind, target: InstanceObject | Volum
     def apply() -> None:
         try:
             with suppress(NotFound):
-                call.changer().delete(kind, namespace, target.name, target.uid, target.version)
+                call.get_write_client().delete(kind, namespace, target.name, target.uid, target.resource_version)
         except Conflict as error:
             raise Refused(f"{subject} has changed since it was read") from error
 

@@ -19,17 +19,17 @@ def measure_capacities(
 
     The new instance need not be Ready. Cloning its data can take hours, so the health check waits for that instead.
     """
-    bound_claims = {volume.claim_uid for volume in volumes if volume.bound}
+    bound_claims = {volume.claim_uid for volume in volumes if volume.is_bound}
     affected_clusters = {(recorded.instance.namespace, recorded.instance.cluster) for recorded in lost}
     for cluster in state.clusters:
-        if (cluster.namespace, cluster.name) in affected_clusters and not cluster.hibernated:
+        if (cluster.namespace, cluster.name) in affected_clusters and not cluster.is_hibernated:
             yield from _measure_cluster(state, cluster, bound_claims)
 
 
 def _measure_cluster(state: PostgresState, cluster: Cluster, bound_claims: Collection[str]) -> Iterator[Capacity]:
     """Yield how many of the Cluster's instances have all their volumes, unless one of those instances is down."""
     claims = [claim for claim in state.claims if claim.cluster_uid == cluster.uid]
-    unusable_claims = [claim for claim in claims if claim.deleting or claim.uid not in bound_claims]
+    unusable_claims = [claim for claim in claims if claim.is_deleting or claim.uid not in bound_claims]
     provisioned = state.instances_of(cluster) - {claim.instance for claim in unusable_claims}
 
     # The operator adds no instance while an existing one is down. That instance may have been on another wiped
@@ -41,10 +41,10 @@ def _measure_cluster(state: PostgresState, cluster: Cluster, bound_claims: Colle
     lowered_count = max(len(provisioned), 1)  # a Cluster needs at least one instance
     yield Capacity(
         unit=f"instances of PostgreSQL Cluster {cluster} with their volumes",
-        found=len(provisioned),
-        wanted=cluster.instances,
-        causes=tuple(_shortage_remedies(cluster, unusable_names)),
-        lowering=Remedy(
+        usable_count=len(provisioned),
+        expected_count=cluster.desired_instance_count,
+        shortage_remedies=tuple(_shortage_remedies(cluster, unusable_names)),
+        lower_expected_remedy=Remedy(
             f"if {cluster} is to have fewer instances, lower their number",
             cluster.patch_command(instances=lowered_count),
             Risk.SAFEGUARDS,

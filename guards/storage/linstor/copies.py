@@ -12,7 +12,7 @@ from guards.checks.linstor.reading import read_state
 from guards.checks.linstor.state import LinstorState
 from guards.kube.api.client import Client
 from guards.shared.storage import StorageEntry
-from guards.storage.copies import Shortage, StorageReport
+from guards.storage.copies import ReplicaShortage, StorageReport
 from guards.storage.linstor import holds, setup
 
 _SNAPSHOT_LIST_SCHEMA = TypeAdapter(list[controller.SnapshotRow])
@@ -30,31 +30,31 @@ def copies(entry: StorageEntry, reader: Client) -> StorageReport:
         *holds.find_snapshot_holds(state, snapshots),
         *setup.find_setup_holds(state, entry.disks),
     )
-    covered_claims = frozenset(volume.claim for volume in state.volumes if volume.claim)
+    covered_claims = frozenset(volume.claim_name for volume in state.volumes if volume.claim_name)
     data_nodes = frozenset(node.name for node in state.nodes.values() if node.pools)
     warnings = setup.find_warnings(state, entry.disks, has_snapshots=bool(snapshots))
 
     return StorageReport(
-        covered=covered_claims,
-        data_nodes=data_nodes,
-        last=node_holds,
-        missing=_find_shortages(state),
+        covered_claim_names=covered_claims,
+        data_node_names=data_nodes,
+        node_holds=node_holds,
+        replica_shortages=_find_shortages(state),
         warnings=tuple(warnings),
     )
 
 
-def _find_shortages(state: LinstorState) -> tuple[Shortage, ...]:
+def _find_shortages(state: LinstorState) -> tuple[ReplicaShortage, ...]:
     """Return a shortage for each volume that has fewer up-to-date copies than it should."""
     shortages = []
     for volume in state.volumes:
         if description := describe_shortage(volume):
-            shortages.append(Shortage(description, holds.inspect_replicas_remedy(state, volume)))
+            shortages.append(ReplicaShortage(description, holds.inspect_replicas_remedy(state, volume)))
     return tuple(shortages)
 
 
 def read_snapshots(reader: Client, state: LinstorState) -> list[controller.SnapshotRow]:
     """Return the snapshots that can be restored."""
-    if state.from_metrics:
+    if state.is_from_metrics:
         # With `apiTLS`, only LINSTOR's metrics can be read, and they list no snapshots. Each run warns of this gap.
         return []
 

@@ -14,40 +14,44 @@ from guards.checks.linstor.reading import read_state
 from guards.checks.linstor.state import Replica, Volume
 from guards.kube.api.client import Client
 from guards.shared.storage import StorageEntry
-from guards.storage.copies import NodeHold, Wipe
+from guards.storage.copies import HostWipe, NodeHold
 from guards.storage.linstor import holds
 from guards.storage.linstor.copies import read_snapshots
 
 
-def find_wipe_losses(wipe: Wipe, entry: StorageEntry, reader: Client) -> Iterator[NodeHold]:
+def find_wipe_losses(wipe: HostWipe, entry: StorageEntry, reader: Client) -> Iterator[NodeHold]:
     """Yield each volume and snapshot that has no good copy on a Node that stays."""
     state = read_state(reader, entry.namespace)
     for volume in state.volumes:
         if not _survives_wipe(volume, wipe):
             text = f"{volume} has no up-to-date, connected copy on another Node"
-            yield NodeHold(wipe.node, volume.name, text, remedies=(holds.inspect_replicas_remedy(state, volume),))
+            yield NodeHold(wipe.node_name, volume.name, text, remedies=(holds.inspect_replicas_remedy(state, volume),))
 
-    remaining_nodes = holds.find_working_nodes(state) - wipe.leaving_nodes
+    remaining_nodes = holds.find_working_nodes(state) - wipe.leaving_node_names
     for snapshot in read_snapshots(reader, state):
         if remaining_nodes.isdisjoint(snapshot.nodes):
-            yield holds.make_snapshot_hold(state, snapshot, wipe.node)
+            yield holds.make_snapshot_hold(state, snapshot, wipe.node_name)
 
 
-def _survives_wipe(volume: Volume, wipe: Wipe) -> bool:
+def _survives_wipe(volume: Volume, wipe: HostWipe) -> bool:
     """Return whether the volume's data is known to exist on a Node that is not wiped."""
-    if not volume.replicated:  # its disks are not copies of each other
-        return bool(volume.disks) and all(disk.node.name != wipe.node for disk in volume.disks)
-    remaining_copies = [copy for copy in volume.copies if copy.node.name not in wipe.leaving_nodes]
+    if not volume.uses_drbd:  # its disks are not copies of each other
+        return bool(volume.diskful_replicas) and all(
+            disk.node.name != wipe.node_name for disk in volume.diskful_replicas
+        )
+    remaining_copies = [copy for copy in volume.complete_replicas if copy.node.name not in wipe.leaving_node_names]
     return any(_has_current_data(copy, volume, wipe) for copy in remaining_copies)
 
 
-def _has_current_data(copy: Replica, volume: Volume, wipe: Wipe) -> bool:
+def _has_current_data(copy: Replica, volume: Volume, wipe: HostWipe) -> bool:
     """Return whether a replica that DRBD reports as UpToDate really has the volume's current data.
 
     The state alone is no proof. A replica that is cut off from its peers stays UpToDate, and a new replica in a thin
     pool is UpToDate before it has any data.
     """
-    if wipe.node in copy.refused_peers:  # after a split brain, the host may have writes that the copy lacks
+    if (
+        wipe.node_name in copy.standalone_peer_names
+    ):  # after a split brain, the host may have writes that the copy lacks
         return False
 
     older_peers = [peer for peer in volume.replicas if peer is not copy and not _may_be_new(peer, wipe)]
@@ -58,7 +62,7 @@ def _has_current_data(copy: Replica, volume: Volume, wipe: Wipe) -> bool:
 
     if not _may_be_new(copy, wipe):
         return True
-    may_be_empty = any(copy.node.pools[name].skips_first_sync for name in copy.pools)
+    may_be_empty = any(copy.node.pools[name].skips_first_sync for name in copy.pool_names)
     if not may_be_empty:
         return True
     if copy.created_at is None:
@@ -67,18 +71,18 @@ def _has_current_data(copy: Replica, volume: Volume, wipe: Wipe) -> bool:
     return not older_peers  # without an older replica, the volume itself was created after the machine left
 
 
-def _has_failed_disk(volume: Volume, wipe: Wipe) -> bool:
+def _has_failed_disk(volume: Volume, wipe: HostWipe) -> bool:
     """Return whether a replica that stays is dead. One that is only synchronising is not."""
-    for disk in volume.disks:
-        if disk.node.name in wipe.leaving_nodes:
+    for disk in volume.diskful_replicas:
+        if disk.node.name in wipe.leaving_node_names:
             continue
         usable_pools = {pool.name for pool in disk.node.pools.values() if pool.usable}
-        has_lost_storage = "Diskless" in disk.disk_states or not disk.pools.issubset(usable_pools)
+        has_lost_storage = "Diskless" in disk.disk_states or not disk.pool_names.issubset(usable_pools)
         if not disk.node.is_live or has_lost_storage:
             return True
     return False
 
 
-def _may_be_new(replica: Replica, wipe: Wipe) -> bool:
+def _may_be_new(replica: Replica, wipe: HostWipe) -> bool:
     """Return whether the replica may have been created after the machine left. Without a timestamp, it may have."""
-    return replica.created_at is None or replica.created_at >= wipe.departed_at
+    return replica.created_at is None or replica.created_at >= wipe.removal_started_at

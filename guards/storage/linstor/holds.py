@@ -70,26 +70,26 @@ def make_snapshot_hold(state: LinstorState, snapshot: SnapshotRow, node: str) ->
 
 
 def inspect_replicas_remedy(state: LinstorState, volume: Volume) -> Remedy:
-    list_command = state.cli_command(f"resource list -r {volume.resource}")
+    list_command = state.cli_command(f"resource list -r {volume.resource_name}")
     return inspection_remedy(f"look at the replicas of {volume}", list_command)
 
 
 def replica_count_remedy(state: LinstorState, volume: Volume, count: int) -> Remedy:
     """Return the remedy that gives every volume of this volume's resource group `count` replicas."""
     first_steps = []
-    if state.from_metrics:
+    if state.is_from_metrics:
         # The metrics omit the group's count, so a run takes it from the StorageClass, whose parameters are immutable.
         first_steps.append(Step(f"create the StorageClass of {volume} again, with placementCount {count}"))
-    modify_command = state.cli_command(f"resource-group modify {volume.group} --place-count {count}")
-    advice = f"give the volumes of resource group {volume.group} {count} replicas"
+    modify_command = state.cli_command(f"resource-group modify {volume.resource_group_name} --place-count {count}")
+    advice = f"give the volumes of resource group {volume.resource_group_name} {count} replicas"
     return safe_remedy(advice, modify_command, *first_steps)
 
 
 def _has_another_copy(volume: Volume, replica: Replica) -> bool:
     """Return whether the volume's data is known to exist without this replica."""
-    if not volume.replicated:  # the disks of such a volume are not copies of each other
+    if not volume.uses_drbd:  # the disks of such a volume are not copies of each other
         return False
-    return any(_has_the_data_of(copy, replica, volume) for copy in volume.copies if copy is not replica)
+    return any(_has_the_data_of(copy, replica, volume) for copy in volume.complete_replicas if copy is not replica)
 
 
 def _has_the_data_of(copy: Replica, replica: Replica, volume: Volume) -> bool:
@@ -111,7 +111,7 @@ def _has_the_data_of(copy: Replica, replica: Replica, volume: Volume) -> bool:
         return False
     if has_no_data:
         return True
-    if any(copy.node.pools[name].skips_first_sync for name in copy.pools):  # it may be UpToDate, but empty
+    if any(copy.node.pools[name].skips_first_sync for name in copy.pool_names):  # it may be UpToDate, but empty
         return _had_time_to_connect(copy, replica)
     return True
 
@@ -121,7 +121,7 @@ def _may_be_ahead(replica: Replica, copy: Replica) -> bool:
     is_up = replica.node.ready or replica.node.online
     if is_up and replica.active:  # it may be taking writes now
         return True
-    return replica.node.name in copy.refused_peers  # after a split brain, each side has writes of its own
+    return replica.node.name in copy.standalone_peer_names  # after a split brain, each side has writes of its own
 
 
 def _is_cut_off(copy: Replica, volume: Volume, *, apart_from: Replica) -> bool:
@@ -155,12 +155,14 @@ def _find_replica_hold(state: LinstorState, volume: Volume, replica: Replica) ->
 
     if not replica.has_disk or _has_another_copy(volume, replica):
         return None
-    if not volume.replicated:
+    if not volume.uses_drbd:
         fix = safe_remedy(f"move the data of {volume} to a volume whose StorageClass uses DRBD")
         return NodeHold(node.name, volume.name, f"{volume} does not use DRBD, so it has no other copy", remedies=(fix,))
 
     text = f"{volume} has no up-to-date, connected copy on another Node"
-    may_have_several_replicas = len(volume.disks) > 1 or volume.desired_copies > 1 or volume.count_unknown
+    may_have_several_replicas = (
+        len(volume.diskful_replicas) > 1 or volume.desired_copies > 1 or volume.is_replica_count_unknown
+    )
     if may_have_several_replicas:
         fix = inspect_replicas_remedy(state, volume)
     else:

@@ -8,7 +8,7 @@ from guards.shared.check_specs import LINSTOR_SERVICE, Check, LinstorCheck
 from guards.shared.hooks import Phase
 from guards.shared.storage import StorageEntry
 from guards.shared.workload_access import KUBECONFIGS_SECRET, AccessRule
-from guards.storage.profile import Profile, StepProfile
+from guards.storage.profile import StepProfile, StorageProfile
 
 _PROXY_ACCESS_WARNING = (
     "it cannot change LINSTOR, but without apiTLS it can read all of its API, which includes DRBD's shared secrets "
@@ -16,19 +16,19 @@ _PROXY_ACCESS_WARNING = (
 )
 
 
-def profile(entry: StorageEntry) -> Profile:
+def profile(entry: StorageEntry) -> StorageProfile:
     """Return what an entry `{kind: linstor}` under `storage` in rollout.yaml expands to."""
     # A dead machine fails this check until it is replaced, so a repair skips the check. The precondition `last-copy`
     # still holds a dead machine that has the only copy of some data.
     source = LinstorCheck(entry.namespace, KUBECONFIGS_SECRET)
     volumes_check = Check("volumes", stable_seconds=60, source=source, skip_for_repair=True)
-    return Profile(
+    return StorageProfile(
         checks=(volumes_check,),
         steps={
             Phase.BEFORE_MACHINE: StepProfile("record the Node's storage pools"),
             Phase.AFTER_MACHINE: StepProfile("wait for those storage pools on the successor"),
         },
-        reads=(
+        read_access_rules=(
             AccessRule(
                 group="",
                 resources=("services/proxy",),
@@ -43,7 +43,7 @@ def profile(entry: StorageEntry) -> Profile:
             AccessRule(group="storage.k8s.io", resources=("storageclasses",), verbs=("list",), advisory=True),
             AccessRule(group="piraeus.io", resources=("linstorclusters",), verbs=("list",), advisory=True),
         ),
-        manual="check that `linstor storage-pool list` shows the old Node's pools on the successor, and that "
+        manual_cleanup_message="check that `linstor storage-pool list` shows the old Node's pools on the successor, and that "
         "`linstor node list` shows no offline node",
-        tested="tested only against a stand-in; no real LINSTOR has run",
+        testing_caveat="tested only against a stand-in; no real LINSTOR has run",
     )

@@ -19,7 +19,7 @@ A *pool* here is a storage pool on a Node.
 
 The argument `disks` says whether a replacement wipes or keeps a machine's data disks. `volume.disks` is something else:
 the volume's replicas that have a disk. Those of them that have all the data and will keep it are `volume.copies`.
-`state.from_metrics` means that LINSTOR's API needs a client certificate, so its metrics were read instead.
+`state.is_from_metrics` means that LINSTOR's API needs a client certificate, so its metrics were read instead.
 """
 
 from collections import Counter, defaultdict
@@ -52,8 +52,8 @@ def find_setup_holds(state: LinstorState, disks: Disks) -> Iterator[NodeHold]:
 
     reserved_kib: dict[str, Counter[_PoolKey]] = defaultdict(Counter)  # by the node that is evacuated
     for volume in state.volumes:
-        for replica in volume.disks:
-            if volume.count_unknown:
+        for replica in volume.diskful_replicas:
+            if volume.is_replica_count_unknown:
                 yield _unknown_count_hold(state, volume, replica)
             elif _deletion_policy(replica.node) == "Delete":
                 yield from _check_rebuild(state, volume, replica)
@@ -63,11 +63,11 @@ def find_setup_holds(state: LinstorState, disks: Disks) -> Iterator[NodeHold]:
 
 def find_warnings(state: LinstorState, disks: Disks, *, has_snapshots: bool) -> Iterator[tuple[str, str]]:
     """Yield the name and the text of each risk that is reported, but holds no machine."""
-    if state.from_metrics:
+    if state.is_from_metrics:
         unseen = "DRBD's connections, settings made in LINSTOR itself, and snapshots, which a wipe can destroy"
         yield "linstor/api-tls", f"with apiTLS, only LINSTOR's metrics can be read. Not checked: {unseen}"
 
-    policies = {_deletion_policy(node) for node in state.nodes.values() if node.pools and node.in_kubernetes}
+    policies = {_deletion_policy(node) for node in state.nodes.values() if node.pools and node.has_kubernetes_node}
     if "Retain" in policies:
         yield "linstor/node-names", "with deletionPolicy Retain, each successor must get its predecessor's Node name"
     if "Delete" in policies:
@@ -118,7 +118,7 @@ def _talos_control_plane_hold(node: Node, disks: Disks) -> NodeHold:
     """Return the hold for evacuating a Node that the Talos provider deletes before its Machine.
 
     Piraeus finds a Machine only through its Node, so it would never remove its deletion hooks. The hold is returned
-    for any Node, and `only_if_node_goes_at_once` limits it to the machines whose Node is deleted first.
+    for any Node, and `only_if_node_deleted_early` limits it to the machines whose Node is deleted first.
     """
     text = (
         f"the Talos provider deletes Node {node.name} before Piraeus can evacuate it, so the deletion would never end, "
@@ -126,7 +126,7 @@ def _talos_control_plane_hold(node: Node, disks: Disks) -> NodeHold:
     )
     policy = "Delete" if disks is Disks.WIPED else "Retain"
     fix = safe_remedy(f"set deletionPolicy: {policy} for the control-plane Nodes in {_CONFIGURATION}")
-    return replace(_setup_hold(node, "linstor/control-plane", text, fix), only_if_node_goes_at_once=True)
+    return replace(_setup_hold(node, "linstor/control-plane", text, fix), only_if_node_deleted_early=True)
 
 
 def _check_retain_policy(node: Node, disks: Disks) -> Iterator[NodeHold]:
@@ -152,7 +152,7 @@ def _check_new_registration(node: Node, satellite: Satellite, disks: Disks) -> I
     lost_pools = []
     for pool in node.pools.values():
         needs_devices = disks is Disks.WIPED and not pool.is_directory
-        created_pools = satellite.pools_with_devices if needs_devices else satellite.pools
+        created_pools = satellite.pools_with_devices if needs_devices else satellite.pool_names
         if pool.name not in created_pools:
             lost_pools.append(pool.name)
     if lost_pools:
@@ -172,7 +172,7 @@ def _check_new_registration(node: Node, satellite: Satellite, disks: Disks) -> I
         fix = safe_remedy(
             "use Piraeus 2.10 or later, and set its CLUSTER_API_KUBECONFIG if another cluster has the Machines"
         )
-        yield replace(_setup_hold(node, "linstor/hooks", text, fix), unless_annotated=EVACUATION_HOOK)
+        yield replace(_setup_hold(node, "linstor/hooks", text, fix), exempting_annotation=EVACUATION_HOOK)
 
 
 def _unknown_count_hold(state: LinstorState, volume: Volume, replica: Replica) -> NodeHold:
@@ -181,7 +181,7 @@ def _unknown_count_hold(state: LinstorState, volume: Volume, replica: Replica) -
         f"create the StorageClass of {volume} with its placementCount, and without nodeList or clientList"
     )
     remedies = [inspect_replicas_remedy(state, volume)]
-    if volume.claim:  # a resource that was made by hand has no class
+    if volume.claim_name:  # a resource that was made by hand has no class
         remedies.append(fix)
     return _setup_hold(replica.node, volume.name, text, *remedies)
 
@@ -191,16 +191,22 @@ def _check_rebuild(state: LinstorState, volume: Volume, replica: Replica) -> Ite
 
     Once LINSTOR has forgotten a node, only balancing adds a replica, up to the count of the volume's resource group.
     """
-    if not volume.replicated:  # the precondition `last-copy` already holds its Node
+    if not volume.uses_drbd:  # the precondition `last-copy` already holds its Node
         return
 
-    permanent_disks = [disk for disk in volume.disks if disk.active and not disk.leaving and not disk.temporary]
+    permanent_disks = [
+        disk
+        for disk in volume.diskful_replicas
+        if disk.active and not disk.is_disk_being_removed and not disk.has_temporary_disk
+    ]
     disk_count = len(permanent_disks)
-    if not volume.balanced:
+    if not volume.is_auto_balanced:
         text = f"BalanceResourcesEnabled is false for {volume}, so nothing would replace its replica"
-        enable = state.cli_command(f"resource-definition set-property {volume.resource} BalanceResourcesEnabled true")
+        enable = state.cli_command(
+            f"resource-definition set-property {volume.resource_name} BalanceResourcesEnabled true"
+        )
         fix = safe_remedy(f"turn balancing on for {volume}", enable)
-        if state.from_metrics:  # a run would not see the command's effect
+        if state.is_from_metrics:  # a run would not see the command's effect
             declare = Step(f"remove that property from the LinstorCluster and the StorageClass of {volume}")
             fix = safe_remedy(fix.text, enable, declare)
         yield _setup_hold(replica.node, volume.name, text, fix)
@@ -224,13 +230,13 @@ def _check_evacuation(
     `reserved_kib` has the KiB that the node's other replicas take on each node and pool. This replica is added to it.
     """
     never_ends = f"so the deletion of {replica.node.name} would never end"
-    if not volume.replicated:
+    if not volume.uses_drbd:
         text = f"an evacuation does not move {volume}, which does not use DRBD, {never_ends}"
         move_data = safe_remedy(f"move the data of {volume}, and delete its claim")
         yield _setup_hold(replica.node, volume.name, text, move_data)
         return
 
-    other_copies = [copy for copy in volume.copies if copy is not replica]
+    other_copies = [copy for copy in volume.complete_replicas if copy is not replica]
     if len(other_copies) >= volume.desired_copies:  # the volume has enough copies without this replica
         return
 
@@ -249,12 +255,12 @@ def _free_kib_by_pool(state: LinstorState, volume: Volume, reserved_kib: Counter
     """Return the free KiB of each node and pool that may take the volume. `replicasOnDifferent` is not evaluated."""
     free_kib = {}
     for node in state.nodes.values():
-        if not node.is_live or not node.takes_replicas:
+        if not node.is_live or not node.accepts_new_replicas:
             continue
-        if any(disk.node is node for disk in volume.disks):  # a node has at most one replica of a volume
+        if any(disk.node is node for disk in volume.diskful_replicas):  # a node has at most one replica of a volume
             continue
         for pool in node.pools.values():
-            is_allowed = not volume.allowed_pools or pool.name in volume.allowed_pools
+            is_allowed = not volume.allowed_pool_names or pool.name in volume.allowed_pool_names
             if pool.usable and is_allowed:
                 free_kib[node.name, pool.name] = pool.free_kib - reserved_kib[node.name, pool.name]
     return free_kib
@@ -262,10 +268,10 @@ def _free_kib_by_pool(state: LinstorState, volume: Volume, reserved_kib: Counter
 
 def _may_skip_a_sync(volume: Volume) -> bool:
     """Return whether a rebuilt replica of the volume could become UpToDate without a full sync."""
-    if not volume.replicated or volume.forces_sync:
+    if not volume.uses_drbd or volume.forces_initial_sync:
         return False
-    for disk in volume.disks:
-        if any(pool.skips_first_sync for pool in disk.node.pools.values() if pool.name in disk.pools):
+    for disk in volume.diskful_replicas:
+        if any(pool.skips_first_sync for pool in disk.node.pools.values() if pool.name in disk.pool_names):
             return True
     return False
 

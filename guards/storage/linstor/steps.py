@@ -6,13 +6,13 @@ afterwards wait until the successor has the same pools.
 
 from guards.checks.linstor.reading import read_state
 from guards.storage.capacity import Capacity
-from guards.storage.linstor.successor import measure_capacity, require_no_leftover
+from guards.storage.linstor.successor import measure_capacity, require_no_leftover_replicas
 from guards.storage.steps import Refused, StepContext, StorageAction, StorageRecord
 
 
 def record(call: StepContext) -> StorageRecord:
     """Return the names of the storage pools on the machine's Node."""
-    node = read_state(call.reader, call.entry.namespace).nodes.get(call.values["node"])
+    node = read_state(call.reader, call.entry.namespace).nodes.get(call.hook_values["node"])
     return {"pools": sorted(node.pools)} if node and node.pools else {}
 
 
@@ -38,16 +38,16 @@ def await_return(call: StepContext, record: StorageRecord) -> None:
     the data.
     """
     state = read_state(call.reader, call.entry.namespace)
-    require_no_leftover(state, call.values["node"], call.values["successor_node"])
+    require_no_leftover_replicas(state, call.hook_values["node"], call.hook_values["successor_node"])
 
 
 def capacity(call: StepContext, record: StorageRecord) -> list[Capacity]:
     """Count the recorded storage pools that are usable on the successor."""
     state = read_state(call.reader, call.entry.namespace)
-    return [measure_capacity(state, _parse_pool_names(record), call.values["successor_node"])]
+    return [measure_capacity(state, _parse_pool_names(record), call.hook_values["successor_node"])]
 
 
-def prompt(call: StepContext, record: StorageRecord) -> list[StorageAction]:
+def plan_disk_rescan(call: StepContext, record: StorageRecord) -> list[StorageAction]:
     """Return no actions, because Piraeus sets up the successor's storage pools without being asked."""
     return []
 

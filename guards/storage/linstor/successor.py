@@ -15,7 +15,7 @@ from guards.storage.steps import Refused
 _MAX_NAMED_VOLUMES = 5
 
 
-def require_no_leftover(state: LinstorState, old_node: str, successor: str) -> None:
+def require_no_leftover_replicas(state: LinstorState, old_node: str, successor: str) -> None:
     """Raise Refused if the successor has a new Node name, and LINSTOR still has replicas on `old_node`.
 
     LINSTOR counts those replicas as present, so it would never rebuild them elsewhere.
@@ -52,9 +52,9 @@ def require_no_leftover(state: LinstorState, old_node: str, successor: str) -> N
 def _is_last_copy(volume: Volume, replica: Replica) -> bool:
     if not replica.has_disk:
         return False
-    if not volume.replicated:  # the disks of such a volume are not copies of each other
+    if not volume.uses_drbd:  # the disks of such a volume are not copies of each other
         return True
-    return all(copy is replica for copy in volume.copies)
+    return all(copy is replica for copy in volume.complete_replicas)
 
 
 def measure_capacity(state: LinstorState, recorded_pools: list[str], successor: str) -> Capacity:
@@ -67,9 +67,9 @@ def measure_capacity(state: LinstorState, recorded_pools: list[str], successor: 
     missing = [name for name in recorded_pools if name not in usable]
     return Capacity(
         unit=f"usable LINSTOR storage pools on Node {successor}",
-        found=len(recorded_pools) - len(missing),
-        wanted=len(recorded_pools),
-        causes=tuple(_shortage_remedies(state, node, successor, missing)),
+        usable_count=len(recorded_pools) - len(missing),
+        expected_count=len(recorded_pools),
+        shortage_remedies=tuple(_shortage_remedies(state, node, successor, missing)),
         evidence=f"it lacks {', '.join(missing)}" if missing else "",
     )
 

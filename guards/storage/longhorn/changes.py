@@ -42,7 +42,7 @@ def kubectl_command(namespace: str, verb: str, plural: str, *words: str) -> str:
     return shlex.join(["kubectl", "-n", namespace, verb, f"{plural}.{GROUP}", *words])
 
 
-def merge_command(namespace: str, plural: str, name: str, patch: Object) -> str:
+def merge_patch_command(namespace: str, plural: str, name: str, patch: Object) -> str:
     patch_json = json.dumps(patch, separators=(",", ":"))
     return kubectl_command(namespace, "patch", plural, name, "--type=merge", "-p", patch_json)
 
@@ -61,7 +61,7 @@ def format_changes(namespace: str, changes: Iterable[Change]) -> str:
 
 
 def delete_replica(replica: Replica) -> Delete:
-    return Delete(f"delete replica {replica.name} of volume {replica.volume} on disk {replica.disk_uuid}", replica)
+    return Delete(f"delete replica {replica.name} of volume {replica.volume_name} on disk {replica.disk_uuid}", replica)
 
 
 def delete_node(node: Node) -> Delete:
@@ -134,14 +134,14 @@ def _merge_disk_spec(existing: Disk, recorded_spec: Object) -> Object:
 
 def _guarded_patch(text: str, node: Node, disks: Iterable[Disk], operations: list[Object]) -> Patch:
     """Return a patch that fails if the Node, or one of `disks`, has been replaced by another of the same name."""
-    tests = [require_value_op("/metadata/uid", node.uid)]
+    tests = [json_patch_test_op("/metadata/uid", node.uid)]
     for disk in disks:
         uuid_pointer = f"/status/diskStatus/{_escape_pointer(disk.name)}/diskUUID"
-        tests.append(require_value_op(uuid_pointer, disk.uuid))
+        tests.append(json_patch_test_op(uuid_pointer, disk.uuid))
     return Patch(text, node, (*tests, *operations))
 
 
-def require_value_op(path: str, value: str) -> Object:
+def json_patch_test_op(path: str, value: str) -> Object:
     """Return the operation that makes a JSON patch fail unless the path has this value."""
     return {"op": "test", "path": path, "value": value}
 

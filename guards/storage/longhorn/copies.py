@@ -33,11 +33,11 @@ def copies(entry: StorageEntry, reader: Client) -> StorageReport:
         text = f"whether Longhorn would block a drain is unknown, because its setting {DRAIN_POLICY} may not be read"
         unchecked.append((f"{entry.namespace}/{DRAIN_POLICY}", text))
 
-    covered_claims = frozenset(volume.claim for volume in state.volumes.values() if volume.claim)
+    covered_claims = frozenset(volume.claim_name for volume in state.volumes.values() if volume.claim_name)
     return StorageReport(
-        covered=covered_claims,
-        last=tuple(node_holds),
-        missing=tuple(holds.find_shortages(state)),
-        unchecked=tuple(unchecked),
-        data_nodes=frozenset(node.name for node in state.nodes.values() if node.disks),
+        covered_claim_names=covered_claims,
+        node_holds=tuple(node_holds),
+        replica_shortages=tuple(holds.find_shortages(state)),
+        unreadable_objects=tuple(unchecked),
+        data_node_names=frozenset(node.name for node in state.nodes.values() if node.disks),
     )

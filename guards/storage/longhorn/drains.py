@@ -10,7 +10,7 @@ from dataclasses import replace
 
 from guards.shared.remedies import Remedy, Risk, Step, safe_remedy
 from guards.storage.copies import NodeHold
-from guards.storage.longhorn.changes import merge_command
+from guards.storage.longhorn.changes import merge_patch_command
 from guards.storage.longhorn.holds import add_replica_remedy, make_volume_hold, volumes_with_replicas
 from guards.storage.longhorn.profile import DRAIN_POLICY
 from guards.storage.longhorn.state import LonghornState, Volume
@@ -29,7 +29,7 @@ def find_blocked_drains(state: LonghornState, policy: str, *, kept: bool) -> Ite
     """
     policy = policy or _DEFAULT_POLICY
     for volume, replicas in volumes_with_replicas(state):
-        nodes = {replica.node for replica in replicas if state.is_copy(replica)}
+        nodes = {replica.node_name for replica in replicas if state.is_usable_copy(replica)}
         if policy in (_EVICTS_ALL, _EVICTS_LAST) and _can_move_replica(state, volume, nodes):
             continue  # Longhorn moves the replica, and then lets the drain finish
 
@@ -48,7 +48,7 @@ def _check_last_replica(
 ) -> Iterator[NodeHold]:
     """Yield a hold if the policy blocks the drain of the only Node that has a healthy replica of the volume."""
     # The replica of a detached volume is stopped, and that of a strict-local one stops when its workload is evicted.
-    may_keep_running = volume.state != "detached" and not volume.strict_local
+    may_keep_running = volume.state != "detached" and not volume.is_strict_local
 
     if policy in (_DEFAULT_POLICY, _EVICTS_ALL, _EVICTS_LAST):
         text = "has its last replica here, which blocks the drain"
@@ -72,7 +72,7 @@ def _as_setup_hold(hold: NodeHold) -> NodeHold:
 
 def _can_move_replica(state: LonghornState, volume: Volume, occupied_nodes: set[str]) -> bool:
     """Return whether a Node without a replica of the volume may get one. Free space and zones are not checked."""
-    if volume.strict_local:
+    if volume.is_strict_local:
         return False
     for name, node in state.nodes.items():
         if name in occupied_nodes or not volume.node_tags.issubset(node.tags):
@@ -87,10 +87,10 @@ def _accept_outage_remedy(state: LonghornState, volume: Volume) -> Remedy:
 
     A workload that can move must be stopped first, or it would start the replica again from another Node.
     """
-    first_steps = () if volume.strict_local else (Step(f"stop the workload of {volume}"),)
+    first_steps = () if volume.is_strict_local else (Step(f"stop the workload of {volume}"),)
     text = f"accept that {volume} is unavailable, and allow the drain"
     return Remedy(text, _set_policy_command(state, _ALLOWS_IF_STOPPED), Risk.SAFEGUARDS, first_steps)
 
 
 def _set_policy_command(state: LonghornState, policy: str) -> str:
-    return merge_command(state.namespace, "settings", DRAIN_POLICY, {"value": policy})
+    return merge_patch_command(state.namespace, "settings", DRAIN_POLICY, {"value": policy})

@@ -9,29 +9,31 @@ from collections.abc import Iterator
 from guards.kube.api.client import Client
 from guards.shared.remedies import safe_remedy
 from guards.shared.storage import StorageEntry
-from guards.storage.copies import NodeHold, Wipe
+from guards.storage.copies import HostWipe, NodeHold
 from guards.storage.longhorn import holds
 from guards.storage.longhorn.reading import read_state
 
 
-def find_wipe_losses(wipe: Wipe, entry: StorageEntry, reader: Client) -> Iterator[NodeHold]:
+def find_wipe_losses(wipe: HostWipe, entry: StorageEntry, reader: Client) -> Iterator[NodeHold]:
     """Yield each volume that has no healthy replica on a remaining Node, and may have data on the host."""
     state = read_state(reader, entry.namespace)
-    had_disks = wipe.node in state.nodes and bool(state.nodes[wipe.node].disks)
+    had_disks = wipe.node_name in state.nodes and bool(state.nodes[wipe.node_name].disks)
 
     for volume, replicas in holds.volumes_with_replicas(state):
-        if volume.sharded and had_disks:
+        if volume.is_erasure_coded and had_disks:
             back_up = safe_remedy(f"back {volume} up")
-            yield holds.make_volume_hold(wipe.node, volume, "is erasure-coded, which is not supported", back_up)
+            yield holds.make_volume_hold(wipe.node_name, volume, "is erasure-coded, which is not supported", back_up)
 
         if not replicas and not volume.faulted:  # it was never written to
             continue
-        if any(state.is_copy(replica) and replica.node not in wipe.leaving_nodes for replica in replicas):
+        if any(
+            state.is_usable_copy(replica) and replica.node_name not in wipe.leaving_node_names for replica in replicas
+        ):
             continue
 
         # Deleting a Replica object while its Node is gone leaves the data on the disk. So a replica that the volume
         # lacks may still be on the host.
-        lacks_replica = len(replicas) < volume.replicas
-        if lacks_replica or any(replica.node == wipe.node for replica in replicas):
+        lacks_replica = len(replicas) < volume.desired_replica_count
+        if lacks_replica or any(replica.node_name == wipe.node_name for replica in replicas):
             add_replica = holds.add_replica_remedy(state, volume)
-            yield holds.make_volume_hold(wipe.node, volume, "has no healthy replica on another Node", add_replica)
+            yield holds.make_volume_hold(wipe.node_name, volume, "has no healthy replica on another Node", add_replica)

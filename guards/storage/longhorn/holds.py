@@ -8,8 +8,8 @@ from collections import defaultdict
 from collections.abc import Iterator
 
 from guards.shared.remedies import Remedy, Step, inspection_remedy, safe_remedy
-from guards.storage.copies import NodeHold, Shortage
-from guards.storage.longhorn.changes import kubectl_command, merge_command
+from guards.storage.copies import NodeHold, ReplicaShortage
+from guards.storage.longhorn.changes import kubectl_command, merge_patch_command
 from guards.storage.longhorn.profile import SINGLE_REPLICA_DOCS
 from guards.storage.longhorn.state import LonghornState, Replica, Volume, resolve_setting
 
@@ -20,7 +20,7 @@ def find_wipe_holds(state: LonghornState, offline_rebuilding: str) -> Iterator[N
     """Yield a hold for each volume and Node that must not be wiped. `offline_rebuilding` is the global setting."""
     for volume, replicas in volumes_with_replicas(state):
         yield from _check_replicas(state, volume, replicas, offline_rebuilding)
-        if volume.sharded:  # its shards are not read, so any Node with a disk may have one
+        if volume.is_erasure_coded:  # its shards are not read, so any Node with a disk may have one
             for name in sorted(state.nodes):
                 if state.nodes[name].disks:
                     back_up = safe_remedy(f"back {volume} up")
@@ -31,11 +31,11 @@ def _check_replicas(
     state: LonghornState, volume: Volume, replicas: list[Replica], offline_rebuilding: str
 ) -> Iterator[NodeHold]:
     """Yield a hold for each Node whose replica of this volume must not be wiped now."""
-    copies = [replica for replica in replicas if state.is_copy(replica)]
-    nodes_with_copy = {replica.node for replica in copies}
+    copies = [replica for replica in replicas if state.is_usable_copy(replica)]
+    nodes_with_copy = {replica.node_name for replica in copies}
     rebuilds_offline = _rebuilds_offline(volume, offline_rebuilding)
 
-    for node in sorted({replica.node for replica in replicas}):
+    for node in sorted({replica.node_name for replica in replicas}):
         other_nodes_with_copy = nodes_with_copy - {node}
         if not other_nodes_with_copy:
             remedies = (add_replica_remedy(state, volume), *_single_replica_remedies(volume))
@@ -43,43 +43,43 @@ def _check_replicas(
         elif volume.state != "detached":
             continue  # it reports its robustness, so the health check waits for its rebuild
         elif not rebuilds_offline:
-            enable = merge_command(state.namespace, "volumes", volume.name, {"spec": _OFFLINE_REBUILD_SPEC})
+            enable = merge_patch_command(state.namespace, "volumes", volume.name, {"spec": _OFFLINE_REBUILD_SPEC})
             fix = safe_remedy(f"let Longhorn rebuild {volume} while it is detached", enable)
             yield make_volume_hold(node, volume, "is detached, so Longhorn would not rebuild its replica", fix)
-        elif node in nodes_with_copy and len(copies) < volume.replicas:
+        elif node in nodes_with_copy and len(copies) < volume.desired_replica_count:
             wait = _await_rebuild_remedy(state, volume)
             yield make_volume_hold(node, volume, "is detached and lacks a replica", wait)
 
 
 def _rebuilds_offline(volume: Volume, global_setting: str) -> bool:
     """Return whether Longhorn rebuilds the volume while it is detached. The volume's own setting wins."""
-    if volume.offline_rebuilding in ("enabled", "disabled"):
-        return volume.offline_rebuilding == "enabled"
+    if volume.offline_rebuilding_mode in ("enabled", "disabled"):
+        return volume.offline_rebuilding_mode == "enabled"
     return resolve_setting(volume, global_setting) == "true"
 
 
-def find_shortages(state: LonghornState) -> Iterator[Shortage]:
+def find_shortages(state: LonghornState) -> Iterator[ReplicaShortage]:
     """Yield the volumes that lack a replica."""
     for volume, replicas in volumes_with_replicas(state):
         if not replicas and not volume.faulted:  # it was never written to
             continue
-        healthy_count = sum(state.is_copy(replica) for replica in replicas)
-        if healthy_count < volume.replicas:
-            name = volume.claim or volume.name
-            text = f"Longhorn volume {name} has {healthy_count} of {volume.replicas} healthy replicas"
+        healthy_count = sum(state.is_usable_copy(replica) for replica in replicas)
+        if healthy_count < volume.desired_replica_count:
+            name = volume.claim_name or volume.name
+            text = f"Longhorn volume {name} has {healthy_count} of {volume.desired_replica_count} healthy replicas"
             if volume.faulted:
-                yield Shortage(text, _salvage_remedy(state, volume))
+                yield ReplicaShortage(text, _salvage_remedy(state, volume))
             else:
-                yield Shortage(text, _await_rebuild_remedy(state, volume))
+                yield ReplicaShortage(text, _await_rebuild_remedy(state, volume))
 
 
 def volumes_with_replicas(state: LonghornState) -> list[tuple[Volume, list[Replica]]]:
     """Return each volume with those of its replicas that may hold data."""
     by_volume = defaultdict(list)
     for replica in state.replicas:
-        if replica.may_hold_data and replica.node and not replica.deleting:
-            by_volume[replica.volume].append(replica)
-    return [(volume, by_volume[name]) for name, volume in sorted(state.volumes.items()) if not volume.deleting]
+        if replica.may_hold_data and replica.node_name and not replica.is_deleting:
+            by_volume[replica.volume_name].append(replica)
+    return [(volume, by_volume[name]) for name, volume in sorted(state.volumes.items()) if not volume.is_deleting]
 
 
 def add_replica_remedy(state: LonghornState, volume: Volume) -> Remedy:
@@ -87,29 +87,32 @@ def add_replica_remedy(state: LonghornState, volume: Volume) -> Remedy:
     if volume.faulted:
         return _salvage_remedy(state, volume)
 
-    copy_count = sum(state.is_copy(replica) for replica in state.replicas if replica.volume == volume.name)
+    copy_count = sum(state.is_usable_copy(replica) for replica in state.replicas if replica.volume_name == volume.name)
     is_detached = volume.state == "detached"
     needs_offline_rebuild = is_detached and copy_count > 0
-    if copy_count < volume.replicas and not needs_offline_rebuild:  # it already asks for another replica
+    if copy_count < volume.desired_replica_count and not needs_offline_rebuild:  # it already asks for another replica
         return _await_rebuild_remedy(state, volume)
 
     # With soft anti-affinity, Longhorn could put the new replica on the same Node.
-    spec = {"numberOfReplicas": max(copy_count + 1, volume.replicas), "replicaSoftAntiAffinity": "disabled"}
+    spec = {
+        "numberOfReplicas": max(copy_count + 1, volume.desired_replica_count),
+        "replicaSoftAntiAffinity": "disabled",
+    }
     first_steps = []
-    if is_detached or volume.strict_local:
+    if is_detached or volume.is_strict_local:
         spec |= _OFFLINE_REBUILD_SPEC
-    if volume.strict_local:  # this locality allows one replica, and can change only while the volume is detached
+    if volume.is_strict_local:  # this locality allows one replica, and can change only while the volume is detached
         spec["dataLocality"] = "best-effort"
         if not is_detached:
             first_steps.append(Step(f"stop the workload of {volume}"))
 
-    patch = merge_command(state.namespace, "volumes", volume.name, {"spec": spec})
+    patch = merge_patch_command(state.namespace, "volumes", volume.name, {"spec": spec})
     return safe_remedy(f"give {volume} a replica on another Node", patch, *first_steps)
 
 
 def _single_replica_remedies(volume: Volume) -> Iterator[Remedy]:
     """Yield the advice for a volume with a single replica, whose application may keep copies of its own."""
-    if volume.replicas == 1:
+    if volume.desired_replica_count == 1:
         yield Remedy(f"if a database keeps the data of {volume} on other Nodes too, follow {SINGLE_REPLICA_DOCS}")
 
 
@@ -125,4 +128,4 @@ def _await_rebuild_remedy(state: LonghornState, volume: Volume) -> Remedy:
 
 def make_volume_hold(node: str, volume: Volume, text: str, *remedies: Remedy) -> NodeHold:
     """Return a hold on `node`. `text` completes the sentence "Longhorn volume NAME ..."."""
-    return NodeHold(node, volume.claim or volume.name, f"Longhorn volume {volume} {text}", remedies=remedies)
+    return NodeHold(node, volume.claim_name or volume.name, f"Longhorn volume {volume} {text}", remedies=remedies)

@@ -9,11 +9,11 @@ from guards.storage.longhorn import changes
 from guards.storage.longhorn.changes import Change, format_change, format_changes, kubectl_command
 from guards.storage.longhorn.record import RecordedNode
 from guards.storage.longhorn.state import LonghornState, Node, disk_path, is_block_device
-from guards.storage.longhorn.wiped import has_inherited, plan_node_removal, require_live_node
+from guards.storage.longhorn.wiped import has_inherited_disks, plan_node_removal, require_live_node
 from guards.storage.steps import Refused
 
 
-def require_return(state: LonghornState, old: RecordedNode, successor: str) -> None:
+def require_disks_recovered(state: LonghornState, old: RecordedNode, successor: str) -> None:
     """Raise Refused until each recorded disk is Ready on some Node, or a person has removed it with its replicas."""
     if not old.disks:
         return
@@ -40,7 +40,7 @@ def _require_inheritance(state: LonghornState, old: RecordedNode, node: Node, mi
 
     Longhorn finds the default disk under a new Node name by itself, but not the other disks, nor any tags.
     """
-    if has_inherited(node, old):
+    if has_inherited_disks(node, old):
         return
     if missing_uuids or _lacks_tags(node, old):
         inherit_command = format_change(state.namespace, changes.inherit_disks(node, old))
@@ -80,7 +80,7 @@ def _lost_disks_advice(state: LonghornState, old: RecordedNode, missing_uuids: l
         disks = [disk for disk in node.disks if disk.uuid in missing_uuids]
         if not disks:
             continue
-        if state.is_gone(node):
+        if state.is_node_deleted(node):
             removals += changes.retire_node(node)
         else:
             removals += [changes.disable_disks(node, disks), changes.swap_disks(node, disks, old)]

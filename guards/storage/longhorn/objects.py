@@ -20,12 +20,12 @@ def parse_node(resource: Object) -> Node:
     return Node(
         name=require_str(resource, "metadata", "name"),
         uid=require_str(resource, "metadata", "uid"),
-        version=require_str(resource, "metadata", "resourceVersion"),
-        ready=_parse_ready_condition(get_dict(resource, "status")),
+        resource_version=require_str(resource, "metadata", "resourceVersion"),
+        ready_condition=_parse_ready_condition(get_dict(resource, "status")),
         schedulable=get_bool(resource, "spec", "allowScheduling"),
         tags=get_str_list(resource, "spec", "tags"),
         disks=tuple(disks),
-        unsynced_disks=frozenset(specs.keys() ^ statuses.keys()),  # listed in only one of the two
+        unsynced_disk_names=frozenset(specs.keys() ^ statuses.keys()),  # listed in only one of the two
         annotations=get_dict(resource, "metadata", "annotations"),
     )
 
@@ -40,14 +40,14 @@ def parse_replica(resource: Object) -> Replica:
     return Replica(
         name=require_str(resource, "metadata", "name"),
         uid=require_str(resource, "metadata", "uid"),
-        version=require_str(resource, "metadata", "resourceVersion"),
-        volume=require_str(resource, "spec", "volumeName"),
-        node=get_str(spec, "nodeID"),
+        resource_version=require_str(resource, "metadata", "resourceVersion"),
+        volume_name=require_str(resource, "spec", "volumeName"),
+        node_name=get_str(spec, "nodeID"),
         disk_uuid=get_str(spec, "diskID"),
         healthy=_is_healthy(spec),
         may_hold_data=any(get_str(spec, key) for key in ("healthyAt", "lastHealthyAt", "failedAt")),
         running=get_str(resource, "status", "currentState") == "running",
-        deleting=is_deleting(resource),
+        is_deleting=is_deleting(resource),
     )
 
 
@@ -73,15 +73,15 @@ def _parse_claim(volume: Object) -> str:
 def parse_volume(resource: Object) -> Volume:
     return Volume(
         name=require_str(resource, "metadata", "name"),
-        claim=_parse_claim(resource),
-        replicas=get_int(resource, "spec", "numberOfReplicas") or 1,
+        claim_name=_parse_claim(resource),
+        desired_replica_count=get_int(resource, "spec", "numberOfReplicas") or 1,
         state=get_str(resource, "status", "state"),
         faulted=get_str(resource, "status", "robustness") == "faulted",
-        strict_local=get_str(resource, "spec", "dataLocality") == "strict-local",
-        sharded=get_str(resource, "spec", "dataLayout", "type") == "sharded",
-        engine=get_str(resource, "spec", "dataEngine") or "v1",
-        offline_rebuilding=get_str(resource, "spec", "offlineRebuilding"),
+        is_strict_local=get_str(resource, "spec", "dataLocality") == "strict-local",
+        is_erasure_coded=get_str(resource, "spec", "dataLayout", "type") == "sharded",
+        data_engine=get_str(resource, "spec", "dataEngine") or "v1",
+        offline_rebuilding_mode=get_str(resource, "spec", "offlineRebuilding"),
         node_tags=frozenset(get_str_list(resource, "spec", "nodeSelector")),
         disk_tags=frozenset(get_str_list(resource, "spec", "diskSelector")),
-        deleting=is_deleting(resource),
+        is_deleting=is_deleting(resource),
     )

@@ -10,7 +10,7 @@ from guards.shared.check_specs import Check, ObjectCheck
 from guards.shared.hooks import Phase
 from guards.shared.storage import Disks, StorageEntry
 from guards.shared.workload_access import HEARTBEAT_ACCESS, KUBECONFIGS_SECRET, AccessRule
-from guards.storage.profile import Profile, StepProfile
+from guards.storage.profile import StepProfile, StorageProfile
 
 GROUP = "longhorn.io"
 VERSION = "v1beta2"
@@ -38,7 +38,7 @@ _MANAGERS_READY_CEL = (
 )
 
 
-def profile(entry: StorageEntry) -> Profile:
+def profile(entry: StorageEntry) -> StorageProfile:
     """Return what an entry `{kind: longhorn}` under `storage` in rollout.yaml expands to."""
     namespace = entry.namespace
     wiped = entry.disks is Disks.WIPED
@@ -48,19 +48,19 @@ def profile(entry: StorageEntry) -> Profile:
         AccessRule(group=GROUP, resources=("replicas",), verbs=("delete",), namespace=namespace),
     )
 
-    return Profile(
+    return StorageProfile(
         checks=_health_checks(namespace),
         steps={
             Phase.BEFORE_MACHINE: StepProfile("record the Node's Longhorn disks and tags"),
-            Phase.AFTER_MACHINE: StepProfile(after_summary, changes=wiped),
+            Phase.AFTER_MACHINE: StepProfile(after_summary, needs_write_access=wiped),
         },
-        waivers=(f"disruption-budget/{namespace}/instance-manager-*",),
-        reads=tuple(_reader_grants(namespace, wiped=wiped)),
-        changes=write_grants if wiped else (),
-        manual="on the old Longhorn Node, disable scheduling and delete the replicas of each wiped disk, if their "
+        pdb_waivers=(f"disruption-budget/{namespace}/instance-manager-*",),
+        read_access_rules=tuple(_reader_grants(namespace, wiped=wiped)),
+        write_access_rules=write_grants if wiped else (),
+        manual_cleanup_message="on the old Longhorn Node, disable scheduling and delete the replicas of each wiped disk, if their "
         "volumes have others; then remove that disk and add it again, or delete the Node if its name is gone",
-        without_drain=f"Longhorn's {DRAIN_POLICY} neither moves nor protects its replicas",
-        tested="tried once with Longhorn's controllers and webhooks; no volume was ever attached or rebuilt",
+        skipped_drain_message=f"Longhorn's {DRAIN_POLICY} neither moves nor protects its replicas",
+        testing_caveat="tried once with Longhorn's controllers and webhooks; no volume was ever attached or rebuilt",
     )
 
 

@@ -35,8 +35,8 @@ def read_state(reader: Client, namespace: str) -> LonghornState:
         nodes={node.name: node for node in reader.list(NODE, namespace, ANY_LABELS, parse_node)},
         replicas=tuple(reader.list(REPLICA, namespace, ANY_LABELS, parse_replica)),
         volumes={volume.name: volume for volume in reader.list(VOLUME, namespace, ANY_LABELS, parse_volume)},
-        kubernetes_nodes=frozenset(kubernetes_nodes),
-        reporting_nodes=find_reporting_nodes(ready_nodes, ready_managers, reader.now()),
+        kubernetes_node_names=frozenset(kubernetes_nodes),
+        reporting_node_names=find_reporting_nodes(ready_nodes, ready_managers, reader.now()),
     )
 
 

@@ -35,7 +35,7 @@ class Disk:
     uuid: str
     """The identity that Longhorn first read from the disk. It stays when the disk is wiped. Empty until then."""
     spec: Object
-    ready: Condition
+    ready_condition: Condition
 
     @property
     def path(self) -> str:
@@ -56,11 +56,11 @@ class Disk:
         The condition's reason is also used for other faults, so its message must match too.
         """
         signs: tuple[str, ...] = ()
-        if self.ready.reason == "DiskFilesystemChanged":
+        if self.ready_condition.reason == "DiskFilesystemChanged":
             signs = ("diskUUID doesn't match", "cannot find disk config file")
-        elif self.ready.reason == "NoDiskInfo" and is_block_device(self.spec):
+        elif self.ready_condition.reason == "NoDiskInfo" and is_block_device(self.spec):
             signs = ("cannot find lvstore", "current state: error")
-        return any(sign in self.ready.message for sign in signs)
+        return any(sign in self.ready_condition.message for sign in signs)
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
@@ -69,12 +69,12 @@ class Node:
 
     name: str
     uid: str
-    version: str
-    ready: Condition
+    resource_version: str
+    ready_condition: Condition
     schedulable: bool
     tags: tuple[str, ...]
     disks: tuple[Disk, ...]
-    unsynced_disks: frozenset[str]
+    unsynced_disk_names: frozenset[str]
     """The disks that only the spec or only the status lists. Longhorn's webhook refuses changes while there are any."""
     annotations: Mapping[str, str]
 
@@ -85,42 +85,42 @@ class Replica:
 
     name: str
     uid: str
-    version: str
-    volume: str
-    node: str
+    resource_version: str
+    volume_name: str
+    node_name: str
     disk_uuid: str
     healthy: bool
     may_hold_data: bool
     """Whether it has ever been healthy, or has failed. The data of a failed replica can be salvaged."""
     running: bool
-    deleting: bool
+    is_deleting: bool
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class Volume:
     name: str
-    claim: str
+    claim_name: str
     """`NAMESPACE/NAME`, or empty."""
-    replicas: int
+    desired_replica_count: int
     """The number of replicas that the spec asks for."""
     state: str
     """Such as `attached` or `detached`."""
     faulted: bool
-    strict_local: bool
+    is_strict_local: bool
     """Whether it has a single replica, which must be on the Node of its workload."""
-    sharded: bool
+    is_erasure_coded: bool
     """Whether the volume is erasure-coded instead of replicated."""
-    engine: str
+    data_engine: str
     """The data engine, `v1` or `v2`."""
-    offline_rebuilding: str
+    offline_rebuilding_mode: str
     """`enabled` or `disabled`. With any other value, Longhorn's global setting applies."""
     node_tags: frozenset[str]
     disk_tags: frozenset[str]
     """The tags that a Node and a disk need for one of its replicas."""
-    deleting: bool
+    is_deleting: bool
 
     def __str__(self) -> str:
-        return f"{self.name} (claim {self.claim})" if self.claim else self.name
+        return f"{self.name} (claim {self.claim_name})" if self.claim_name else self.name
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
@@ -131,17 +131,17 @@ class LonghornState:
     nodes: Mapping[str, Node]
     replicas: tuple[Replica, ...]
     volumes: Mapping[str, Volume]
-    kubernetes_nodes: frozenset[str]
+    kubernetes_node_names: frozenset[str]
     """The names of the Kubernetes Nodes."""
-    reporting_nodes: frozenset[str]
+    reporting_node_names: frozenset[str]
     """The names of the Nodes on which a manager keeps the status of the disks up to date."""
 
-    def is_live(self, node: Node) -> bool:
-        return node.ready.is_true and node.name in self.reporting_nodes
+    def is_node_live(self, node: Node) -> bool:
+        return node.ready_condition.is_true and node.name in self.reporting_node_names
 
-    def is_gone(self, node: Node) -> bool:
+    def is_node_deleted(self, node: Node) -> bool:
         """Return whether both Longhorn and Kubernetes say that the Kubernetes Node was deleted."""
-        return node.ready.reason == "KubernetesNodeGone" and node.name not in self.kubernetes_nodes
+        return node.ready_condition.reason == "KubernetesNodeGone" and node.name not in self.kubernetes_node_names
 
     def locate_disk(self, uuid: str) -> list[tuple[Node, Disk]]:
         """Return where a disk is listed. One that moved to another Node is listed twice."""
@@ -154,31 +154,35 @@ class LonghornState:
 
     def nodes_serving_disk(self, uuid: str) -> set[str]:
         """Return the Nodes on which a disk is Ready now."""
-        return {node.name for node, disk in self.locate_disk(uuid) if disk.ready.is_true and self.is_live(node)}
+        return {
+            node.name
+            for node, disk in self.locate_disk(uuid)
+            if disk.ready_condition.is_true and self.is_node_live(node)
+        }
 
     def usable_disks(self, name: str) -> list[Disk]:
         """Return the disks of a Node that are Ready now, and may be given replicas."""
         node = self.nodes[name]
-        if not node.schedulable or not self.is_live(node):
+        if not node.schedulable or not self.is_node_live(node):
             return []
-        return [disk for disk in node.disks if disk.ready.is_true and disk.schedulable]
+        return [disk for disk in node.disks if disk.ready_condition.is_true and disk.schedulable]
 
-    def is_copy(self, replica: Replica) -> bool:
+    def is_usable_copy(self, replica: Replica) -> bool:
         """Return whether a replica is evidence that its volume's data exists."""
-        volume = self.volumes.get(replica.volume)
+        volume = self.volumes.get(replica.volume_name)
         if volume is None or volume.faulted:
             return False
-        if not replica.healthy or replica.deleting:
+        if not replica.healthy or replica.is_deleting:
             return False
         if volume.state == "attached" and not replica.running:  # it misses the volume's writes
             return False
-        return replica.node in self.nodes_serving_disk(replica.disk_uuid)
+        return replica.node_name in self.nodes_serving_disk(replica.disk_uuid)
 
     def volumes_without_copy(self, lost: Iterable[Replica]) -> list[str]:
         """Return the volumes whose data would exist nowhere without these replicas, none of which is a copy."""
-        affected = {replica.volume for replica in lost if replica.may_hold_data}
-        with_copy = {replica.volume for replica in self.replicas if self.is_copy(replica)}
-        deleting = {volume.name for volume in self.volumes.values() if volume.deleting}
+        affected = {replica.volume_name for replica in lost if replica.may_hold_data}
+        with_copy = {replica.volume_name for replica in self.replicas if self.is_usable_copy(replica)}
+        deleting = {volume.name for volume in self.volumes.values() if volume.is_deleting}
         without_copy = affected - with_copy - deleting
         # A replica's Volume may be missing, and then only its name is known.
         return [str(self.volumes.get(name, name)) for name in sorted(without_copy)]
@@ -205,7 +209,7 @@ def resolve_setting(volume: Volume, value: str) -> str:
         by_engine = json.loads(value)
     except ValueError:
         return value
-    return str(by_engine.get(volume.engine, "")) if isinstance(by_engine, dict) else value
+    return str(by_engine.get(volume.data_engine, "")) if isinstance(by_engine, dict) else value
 
 
 def disk_path(spec: Object) -> str:

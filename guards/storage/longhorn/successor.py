@@ -25,22 +25,24 @@ def measure_capacity(state: LonghornState, old: RecordedNode, successor: str) ->
     expected_count = sum(disk.schedulable for disk in old.disks) if old.schedulable else 0
     return Capacity(
         unit=f"usable Longhorn disks on Node {successor}",
-        found=usable_count,
-        wanted=expected_count,
-        causes=tuple(_shortage_remedies(state, successor)),
+        usable_count=usable_count,
+        expected_count=expected_count,
+        shortage_remedies=tuple(_shortage_remedies(state, successor)),
     )
 
 
 def _shortage_remedies(state: LonghornState, node_name: str) -> Iterator[Remedy]:
     """Yield what to do about each likely cause of a missing disk on the Node `node_name`."""
     node = state.nodes.get(node_name)
-    if node is None or not state.is_live(node):
+    if node is None or not state.is_node_live(node):
         managers = f"kubectl -n {state.namespace} get pods -o wide -l app={MANAGER_NAME}"
         yield inspection_remedy(f"find out why no Longhorn manager reports on Node {node_name}", managers)
         return
 
     unready_disks = [
-        f"{disk.path} ({disk.ready.reason or 'no status'})" for disk in node.disks if not disk.ready.is_true
+        f"{disk.path} ({disk.ready_condition.reason or 'no status'})"
+        for disk in node.disks
+        if not disk.ready_condition.is_true
     ]
     if unready_disks:
         describe = kubectl_command(state.namespace, "describe", "nodes", node_name)

@@ -22,7 +22,14 @@ from collections.abc import Iterable
 from guards.kube.ports import Object
 from guards.shared.remedies import Remedy, inspection_remedy
 from guards.storage.longhorn import changes
-from guards.storage.longhorn.changes import Change, Patch, format_change, format_changes, kubectl_command, merge_command
+from guards.storage.longhorn.changes import (
+    Change,
+    Patch,
+    format_change,
+    format_changes,
+    kubectl_command,
+    merge_patch_command,
+)
 from guards.storage.longhorn.profile import MANAGER_NAME, SINGLE_REPLICA_DOCS
 from guards.storage.longhorn.record import RecordedNode
 from guards.storage.longhorn.state import (
@@ -58,7 +65,7 @@ def plan_next_changes(state: LonghornState, old: RecordedNode, successor: str) -
 def require_live_node(state: LonghornState, name: str) -> Node:
     """Return a Longhorn Node. Raise Refused unless its status is current."""
     node = state.nodes.get(name)
-    if node is None or not state.is_live(node):
+    if node is None or not state.is_node_live(node):
         raise Refused(
             f"Longhorn has no current status of Node {name}: its kubelet must be running, and its manager must have "
             f"been Ready for {MANAGER_SETTLE_TIME.seconds}s. Next: {_list_managers_command(state)}"
@@ -66,7 +73,7 @@ def require_live_node(state: LonghornState, name: str) -> Node:
     return node
 
 
-def has_inherited(node: Node, old: RecordedNode) -> bool:
+def has_inherited_disks(node: Node, old: RecordedNode) -> bool:
     """Return whether this is the recorded Longhorn Node itself, or has already been given its disks and tags."""
     return old.uid in (node.uid, node.annotations.get(INHERITED_ANNOTATION))
 
@@ -74,7 +81,7 @@ def has_inherited(node: Node, old: RecordedNode) -> bool:
 def _plan_inheritance(state: LonghornState, old: RecordedNode, node: Node) -> Patch | None:
     """Return the patch that gives the successor the recorded disks, or None once Longhorn has read them all."""
     _require_synced(state, node)
-    if not has_inherited(node, old):
+    if not has_inherited_disks(node, old):
         existing_paths = {disk.path for disk in node.disks}
         added_specs = (disk.spec for disk in old.disks if disk_path(disk.spec) not in existing_paths)
         patch = changes.inherit_disks(node, old)
@@ -85,7 +92,7 @@ def _plan_inheritance(state: LonghornState, old: RecordedNode, node: Node) -> Pa
     for disk in node.disks:
         if disk.path in recorded_paths and not disk.uuid:  # it may yet turn out to be a disk that survived
             raise Refused(
-                f"Longhorn cannot read disk {disk.path} of Node {node.name}: {disk.ready.message or 'no status yet'}. "
+                f"Longhorn cannot read disk {disk.path} of Node {node.name}: {disk.ready_condition.message or 'no status yet'}. "
                 f"Next: mount it, or change it with {_edit_command(state, node)}"
             )
     return None
@@ -96,13 +103,13 @@ def _is_disk_dead(state: LonghornState, uuid: str) -> bool:
     if state.nodes_serving_disk(uuid):
         return False
     for node, disk in state.locate_disk(uuid):
-        if state.is_gone(node):  # no manager is left there to report the disk as wiped
+        if state.is_node_deleted(node):  # no manager is left there to report the disk as wiped
             continue
         require_live_node(state, node.name)
         if not disk.is_wiped:
             raise Refused(
                 f"Disk {disk.path} ({uuid}) of Longhorn Node {node.name} is neither back nor reported as wiped: "
-                f"{disk.ready.message or 'no status'}. Next: mount it, or remove it with {_edit_command(state, node)}"
+                f"{disk.ready_condition.message or 'no status'}. Next: mount it, or remove it with {_edit_command(state, node)}"
             )
     return True
 
@@ -110,7 +117,7 @@ def _is_disk_dead(state: LonghornState, uuid: str) -> bool:
 def _plan_replica_deletions(state: LonghornState, dead_uuids: set[str]) -> list[Change]:
     """Return the deletions of the replicas on these disks. Raise Refused if one may be alive or needed."""
     lost_replicas = [replica for replica in state.replicas if replica.disk_uuid in dead_uuids]
-    to_delete = [replica for replica in lost_replicas if not replica.deleting]
+    to_delete = [replica for replica in lost_replicas if not replica.is_deleting]
     if running := [replica.name for replica in to_delete if replica.running]:
         raise Refused(
             f"Longhorn reports the replicas {', '.join(running)} as running, although their disk is gone. "
@@ -139,12 +146,12 @@ def _recreate_database_remedies(state: LonghornState, lost_replicas: list[Replic
     Longhorn refuses to delete a volume's only replica, and to remove its disk. So the volume itself must go.
     """
     for replica in lost_replicas:
-        volume = state.volumes.get(replica.volume)
+        volume = state.volumes.get(replica.volume_name)
         if volume is None or not state.volumes_without_copy([replica]):
             continue
-        if volume.replicas == 1 and volume.claim:
-            condition = f"if {volume.claim} is of a database with a Ready primary elsewhere"
-            destroy = f"kubectl cnpg destroy -n {volume.claim.partition('/')[0]} CLUSTER INSTANCE"
+        if volume.desired_replica_count == 1 and volume.claim_name:
+            condition = f"if {volume.claim_name} is of a database with a Ready primary elsewhere"
+            destroy = f"kubectl cnpg destroy -n {volume.claim_name.partition('/')[0]} CLUSTER INSTANCE"
             return [Remedy(f"{condition}, destroy its instance ({SINGLE_REPLICA_DOCS})", destroy)]
     return []
 
@@ -152,7 +159,7 @@ def _recreate_database_remedies(state: LonghornState, lost_replicas: list[Replic
 def _plan_disk_replacement(state: LonghornState, old: RecordedNode, dead_uuids: set[str]) -> list[Change]:
     """Return the next change that replaces these disks by empty ones."""
     for node in state.nodes.values():
-        if state.is_gone(node):  # `plan_node_removal` deletes it with its disks
+        if state.is_node_deleted(node):  # `plan_node_removal` deletes it with its disks
             continue
         disks = [disk for disk in node.disks if disk.uuid in dead_uuids]
         if not disks:
@@ -170,14 +177,14 @@ def _plan_disk_replacement(state: LonghornState, old: RecordedNode, dead_uuids: 
 def plan_node_removal(state: LonghornState, old: RecordedNode) -> list[Change]:
     """Return the next change that removes the recorded Longhorn Node, if its Kubernetes Node is gone."""
     node = state.nodes.get(old.node)
-    if node is None or node.uid != old.uid or node.name in state.kubernetes_nodes:
+    if node is None or node.uid != old.uid or node.name in state.kubernetes_node_names:
         return []
-    if not state.is_gone(node):
+    if not state.is_node_deleted(node):
         raise Refused(f"Longhorn has not noticed that Node {node.name} is gone. Next: {_list_managers_command(state)}")
     _require_synced(state, node)
 
     unrecorded_disks = [disk.path for disk in node.disks if disk.uuid and disk.uuid not in old.disks_by_uuid]
-    replicas = [replica.name for replica in state.replicas if replica.node == node.name]
+    replicas = [replica.name for replica in state.replicas if replica.node_name == node.name]
     if unrecorded_disks or replicas:
         raise Refused(
             f"Longhorn Node {node.name} is gone, but still has {', '.join(unrecorded_disks + replicas)}. "
@@ -209,9 +216,9 @@ def _require_safe_formatting(state: LonghornState, patch: Patch, added_specs: It
 
 def _require_synced(state: LonghornState, node: Node) -> None:
     """Raise Refused while the Node's spec and status list different disks, because Longhorn then rejects changes."""
-    if not node.unsynced_disks:
+    if not node.unsynced_disk_names:
         return
-    if state.is_gone(node):
+    if state.is_node_deleted(node):
         raise Refused(
             f"The disks of Longhorn Node {node.name} changed too late for it to read them, so it cannot be removed. "
             f"Next: {_sync_status_command(state, node)}"
@@ -226,9 +233,9 @@ def _sync_status_command(state: LonghornState, node: Node) -> str:
     """Return the command that makes the status list the disks of the spec, for a Node without a manager to do so."""
     names_in_spec = {disk.name for disk in node.disks}
     disk_status: Object = {}
-    for name in sorted(node.unsynced_disks):
+    for name in sorted(node.unsynced_disk_names):
         disk_status[name] = {} if name in names_in_spec else None  # in a merge patch, null removes the key
-    command = merge_command(state.namespace, "nodes", node.name, {"status": {"diskStatus": disk_status}})
+    command = merge_patch_command(state.namespace, "nodes", node.name, {"status": {"diskStatus": disk_status}})
     return f"{command} --subresource=status"
 
 

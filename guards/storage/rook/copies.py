@@ -13,7 +13,7 @@ from guards.kube.access import ANY_LABELS, Kind
 from guards.kube.api.client import Client
 from guards.kube.ports import Object
 from guards.shared.storage import Disks, StorageEntry
-from guards.storage.copies import Shortage, StorageReport
+from guards.storage.copies import ReplicaShortage, StorageReport
 from guards.storage.rook import holds, setup
 from guards.storage.rook.objects import (
     CEPH_CLUSTER,
@@ -21,7 +21,7 @@ from guards.storage.rook.objects import (
     MONITOR_SELECTOR,
     OSD_SELECTOR,
     TOOLBOX_SELECTOR,
-    Daemon,
+    CephDaemon,
     parse_daemon,
     parse_health,
 )
@@ -47,14 +47,14 @@ def copies(entry: StorageEntry, reader: Client) -> StorageReport:
     # A monitor's store is on the system disk or on a claim, so it counts as wiped whatever `disks` says.
     node_holds = list(holds.find_quorum_holds(namespace, monitors, count_monitors(reader, namespace)))
     if entry.disks is Disks.WIPED:
-        osds_per_node = Counter(osd.node for osd in osds)
+        osds_per_node = Counter(osd.node_name for osd in osds)
         for kind in POOL_OWNER_KINDS:
             for owner in reader.list(kind, namespace, ANY_LABELS, dict):
                 node_holds += holds.find_pool_holds(kind.name, owner, osds_per_node)
 
     health_reports = reader.list(CEPH_CLUSTER, namespace, ANY_LABELS, parse_health)
     obstacles: list[setup.Obstacle] = []
-    shortages: list[Shortage] = []
+    shortages: list[ReplicaShortage] = []
     for health in health_reports:
         obstacles += setup.find_permanent_warnings(namespace, health)
         shortages += holds.find_shortages(namespace, health)
@@ -63,15 +63,18 @@ def copies(entry: StorageEntry, reader: Client) -> StorageReport:
     for obstacle in obstacles:
         node_holds += holds.hold_osd_nodes(namespace, obstacle, osds)
 
-    pinned_osds = [osd for osd in osds if osd.pinned]
+    pinned_osds = [osd for osd in osds if osd.is_pinned_to_node]
     has_toolbox = any(reader.list(POD, namespace, TOOLBOX_SELECTOR, is_ready))
     if not has_toolbox:
         # The steps run `ceph` in the toolbox pod, but only for OSDs that cannot move to another Node.
         node_holds += holds.hold_osd_nodes(namespace, setup.missing_toolbox_obstacle(namespace), pinned_osds)
 
-    data_nodes = frozenset(osd.node for osd in pinned_osds)
+    data_nodes = frozenset(osd.node_name for osd in pinned_osds)
     return StorageReport(
-        covered=covered_claims, last=tuple(node_holds), missing=tuple(shortages), data_nodes=data_nodes
+        covered_claim_names=covered_claims,
+        node_holds=tuple(node_holds),
+        replica_shortages=tuple(shortages),
+        data_node_names=data_nodes,
     )
 
 
@@ -98,16 +101,16 @@ def count_monitors(reader: Client, namespace: str) -> int:
     return len(reader.list(DEPLOYMENT, namespace, f"{MONITOR_SELECTOR},{_NOT_A_CANARY}", _claim_names))
 
 
-def read_daemons(reader: Client, namespace: str, selector: str) -> list[Daemon]:
+def read_daemons(reader: Client, namespace: str, selector: str) -> list[CephDaemon]:
     """Return the scheduled pods that match the selector, except canaries.
 
     A graceful shutdown leaves finished pods behind. One of them counts only if its daemon runs nowhere, because the
     data is then still on its Node.
     """
     all_pods = reader.list(POD, namespace, f"{selector},{_NOT_A_CANARY}", parse_daemon)
-    pods = [pod for pod in all_pods if pod.node]
-    running = [pod for pod in pods if not pod.finished]
+    pods = [pod for pod in all_pods if pod.node_name]
+    running = [pod for pod in pods if not pod.has_finished]
     running_names = {pod.name for pod in running}
     # Several finished pods of one daemon on one Node count once.
-    stopped = {(pod.name, pod.node): pod for pod in pods if pod.name not in running_names}
+    stopped = {(pod.name, pod.node_name): pod for pod in pods if pod.name not in running_names}
     return [*running, *stopped.values()]

@@ -33,12 +33,12 @@ def find_removal_risk(
     toolbox: Toolbox, current_map: OsdMap, leaving_uuids: Collection[str], sleep: Callable[[float], None]
 ) -> str:
     """Return why the OSDs with these UUIDs may still be needed. Empty if they are not."""
-    if not toolbox.read("mgr", "stat")["available"]:
+    if not toolbox.read_json("mgr", "stat")["available"]:
         return "no manager is active, so the states of the placement groups are unknown"
     if down := find_other_down_osds(current_map, leaving_uuids):
         return f"{format_osds(down)} of another machine is down"
 
-    remaining_osds = [osd for osd in current_map.osds if osd.up and osd.uuid not in leaving_uuids]
+    remaining_osds = [osd for osd in current_map.osds if osd.is_up and osd.uuid not in leaving_uuids]
     sent_sequences = _request_reports(toolbox)
     unresponsive = [osd for osd in remaining_osds if osd.number not in sent_sequences]
     if unresponsive:  # the map still shows a hung OSD as up
@@ -48,7 +48,7 @@ def find_removal_risk(
     if not _wait_for_reports(toolbox, awaited_sequences, sleep):
         return "the manager has not received the current statistics of every OSD"
 
-    placement_groups = parse_placement_groups(toolbox.read("pg", "ls"))
+    placement_groups = parse_placement_groups(toolbox.read_json("pg", "ls"))
     return find_data_risk(current_map, placement_groups, {osd.number for osd in remaining_osds})
 
 
@@ -71,12 +71,12 @@ def _request_reports(toolbox: Toolbox) -> dict[int, int]:
 
 def _received_reports(toolbox: Toolbox) -> dict[int, int]:
     """Return the sequence number of the latest report that the manager has, by OSD."""
-    return {stats["osd"]: stats["seq"] for stats in toolbox.read("pg", "dump", "osds").get("osd_stats", ())}
+    return {stats["osd"]: stats["seq"] for stats in toolbox.read_json("pg", "dump", "osds").get("osd_stats", ())}
 
 
 def read_osd_map(toolbox: Toolbox, fsid: str) -> OsdMap:
     """Read the OSD map. Raise Refused if it is of another Ceph cluster than the recorded one."""
-    current_map = parse_osd_map(toolbox.read("osd", "dump"))
+    current_map = parse_osd_map(toolbox.read_json("osd", "dump"))
     if current_map.fsid != fsid:
         raise Refused(
             f"the toolbox in {toolbox.namespace} reaches Ceph cluster {current_map.fsid}, but the OSDs were recorded "

@@ -18,7 +18,7 @@ from guards.kube.fields import get_time
 from guards.kube.ports import Object
 from guards.shared.remedies import inspection_remedy
 from guards.shared.storage import StorageEntry
-from guards.storage.copies import NodeHold, Wipe
+from guards.storage.copies import HostWipe, NodeHold
 from guards.storage.rook import holds
 from guards.storage.rook.copies import POOL_OWNER_KINDS, count_monitors, read_daemons
 from guards.storage.rook.objects import (
@@ -27,7 +27,7 @@ from guards.storage.rook.objects import (
     HOSTNAME_LABEL,
     MONITOR_SELECTOR,
     OSD_SELECTOR,
-    Daemon,
+    CephDaemon,
     OsdDeployment,
     ceph_command,
     parse_health,
@@ -44,28 +44,28 @@ class _WipeRisk(NamedTuple):
     cause: str
 
 
-def find_wipe_losses(wipe: Wipe, entry: StorageEntry, reader: Client) -> Iterator[NodeHold]:
+def find_wipe_losses(wipe: HostWipe, entry: StorageEntry, reader: Client) -> Iterator[NodeHold]:
     """Yield each reason why Ceph may still need a monitor or an OSD on the host."""
     namespace = entry.namespace
     inspect = inspection_remedy("see what Ceph lacks", ceph_command(namespace, "health detail"))
     risks = list(_check_monitors(wipe, namespace, reader))
     risks += _check_osds(wipe, namespace, reader)
     for risk in risks:
-        yield NodeHold(wipe.node, f"{namespace}/{risk.waiver_name}", risk.cause, remedies=(inspect,))
+        yield NodeHold(wipe.node_name, f"{namespace}/{risk.waiver_name}", risk.cause, remedies=(inspect,))
 
 
-def _check_monitors(wipe: Wipe, namespace: str, reader: Client) -> Iterator[_WipeRisk]:
+def _check_monitors(wipe: HostWipe, namespace: str, reader: Client) -> Iterator[_WipeRisk]:
     """Yield a risk if the monitors have no majority without the hosts to be wiped."""
     monitors = read_daemons(reader, namespace, MONITOR_SELECTOR)
     total = max(len(monitors), count_monitors(reader, namespace))
-    remaining = [monitor for monitor in monitors if monitor.node not in wipe.leaving_nodes]
-    has_quorum = 2 * sum(monitor.ready for monitor in remaining) > total
+    remaining = [monitor for monitor in monitors if monitor.node_name not in wipe.leaving_node_names]
+    has_quorum = 2 * sum(monitor.is_ready for monitor in remaining) > total
     may_lose_a_monitor = len(remaining) < total
     if may_lose_a_monitor and not has_quorum:
         yield _WipeRisk("rook-ceph-mon", f"the monitors of Ceph in {namespace} have no quorum on the other Nodes")
 
 
-def _check_osds(wipe: Wipe, namespace: str, reader: Client) -> Iterator[_WipeRisk]:
+def _check_osds(wipe: HostWipe, namespace: str, reader: Client) -> Iterator[_WipeRisk]:
     """Yield each sign that Ceph may still need the OSDs on the hosts to be wiped."""
     osds = reader.list(DEPLOYMENT, namespace, OSD_SELECTOR, parse_osd_deployment)
     pods = {f"rook-ceph-osd-{pod.name}": pod for pod in read_daemons(reader, namespace, OSD_SELECTOR)}
@@ -86,20 +86,20 @@ def _check_osds(wipe: Wipe, namespace: str, reader: Client) -> Iterator[_WipeRis
         yield _WipeRisk("rook-ceph-osd", f"no CephCluster in {namespace} reports the health of its OSDs")
     for cluster in clusters:
         if cause := _find_health_risk(cluster, reader.now()):
-            yield _WipeRisk(parse_health(cluster).cluster, f"Ceph in {namespace} {cause}")
+            yield _WipeRisk(parse_health(cluster).ceph_cluster_name, f"Ceph in {namespace} {cause}")
 
 
-def _is_running(osd: OsdDeployment, pod: Daemon | None) -> bool:
-    return pod.ready if pod else osd.running
+def _is_running(osd: OsdDeployment, pod: CephDaemon | None) -> bool:
+    return pod.is_ready if pod else osd.is_running
 
 
-def _may_be_leaving(osd: OsdDeployment, pod: Daemon | None, wipe: Wipe) -> bool:
+def _may_be_leaving(osd: OsdDeployment, pod: CephDaemon | None, wipe: HostWipe) -> bool:
     """Return whether the OSD's disk may be in one of the hosts that are to be wiped."""
-    if not osd.selector:  # it is portable, so its volume is on no host
+    if not osd.node_selector:  # it is portable, so its volume is on no host
         return False
     if pod is not None:
-        return pod.node in wipe.leaving_nodes
-    return not osd.running or osd.selector.get(HOSTNAME_LABEL) in wipe.leaving_nodes
+        return pod.node_name in wipe.leaving_node_names
+    return not osd.is_running or osd.node_selector.get(HOSTNAME_LABEL) in wipe.leaving_node_names
 
 
 def _can_spare(pool: Object, missing_osds: Sequence[OsdDeployment]) -> bool:
@@ -111,7 +111,7 @@ def _can_spare(pool: Object, missing_osds: Sequence[OsdDeployment]) -> bool:
         lost_domains = {osd.name for osd in missing_osds}
     else:
         # An OSD whose host is unknown counts as a host of its own.
-        lost_domains = {osd.host or osd.name for osd in missing_osds}
+        lost_domains = {osd.crush_host or osd.name for osd in missing_osds}
     return len(lost_domains) <= spare
 
 
@@ -123,5 +123,5 @@ def _find_health_risk(cluster: Object, now: datetime) -> str:
     checked_at = get_time(cluster, "status", "ceph", "lastChecked")
     if checked_at is None or now - checked_at >= timedelta(seconds=MAX_STATUS_AGE_SECONDS):
         return "has no current status, so Rook's operator may be down"
-    codes = [code for code in parse_health(cluster).codes if code in _ALARMING_CODES]
+    codes = [code for code in parse_health(cluster).messages_by_code if code in _ALARMING_CODES]
     return f"reports {', '.join(codes)}" if codes else ""

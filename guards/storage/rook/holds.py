@@ -9,19 +9,19 @@ from collections.abc import Iterator, Mapping, Sequence
 
 from guards.kube.ports import Object
 from guards.shared.remedies import inspection_remedy, safe_remedy
-from guards.storage.copies import NodeHold, Shortage
+from guards.storage.copies import NodeHold, ReplicaShortage
 from guards.storage.rook import setup
-from guards.storage.rook.objects import Daemon, Health, ceph_command
+from guards.storage.rook.objects import CephDaemon, CephHealth, ceph_command
 
 
-def find_quorum_holds(namespace: str, monitors: Sequence[Daemon], deployment_count: int) -> Iterator[NodeHold]:
+def find_quorum_holds(namespace: str, monitors: Sequence[CephDaemon], deployment_count: int) -> Iterator[NodeHold]:
     """Yield the Nodes without whose monitors no majority is Ready. Rook needs a majority to replace a monitor.
 
     A monitor whose pod has no Node still counts towards the total, so the Deployments are counted too.
     """
     total = max(len(monitors), deployment_count)
-    for node in sorted({monitor.node for monitor in monitors}):
-        survivors = sum(monitor.ready for monitor in monitors if monitor.node != node)
+    for node in sorted({monitor.node_name for monitor in monitors}):
+        survivors = sum(monitor.is_ready for monitor in monitors if monitor.node_name != node)
         has_majority = 2 * survivors > total
         if not has_majority:
             text = f"Ceph in {namespace} loses its quorum with the monitor on Node {node}"
@@ -71,16 +71,18 @@ def _describe_weakness(pool: Object, osds_on_node: int) -> str:
     return ""
 
 
-def hold_osd_nodes(namespace: str, obstacle: setup.Obstacle, osds: Sequence[Daemon]) -> Iterator[NodeHold]:
+def hold_osd_nodes(namespace: str, obstacle: setup.Obstacle, osds: Sequence[CephDaemon]) -> Iterator[NodeHold]:
     """Turn a fault in Rook's setup into a hold on each Node that has one of these OSDs."""
     name, cause, remedies = obstacle
-    for node in sorted({osd.node for osd in osds}):
+    for node in sorted({osd.node_name for osd in osds}):
         yield NodeHold(node, f"{namespace}/{name}", cause, remedies=remedies, rule="storage-setup")
 
 
-def find_shortages(namespace: str, health: Health) -> Iterator[Shortage]:
+def find_shortages(namespace: str, health: CephHealth) -> Iterator[ReplicaShortage]:
     """Yield the health codes, muted or not, by which Ceph reports a missing copy."""
     inspect = inspection_remedy("see what Ceph lacks", ceph_command(namespace, "health detail"))
     for code in ("OBJECT_UNFOUND", "PG_DEGRADED", "OSD_DOWN"):
-        if code in health.codes:
-            yield Shortage(f"Ceph in {namespace} last reported {code} ({health.codes[code]})", inspect)
+        if code in health.messages_by_code:
+            yield ReplicaShortage(
+                f"Ceph in {namespace} last reported {code} ({health.messages_by_code[code]})", inspect
+            )

@@ -18,10 +18,10 @@ _DOUBTFUL_STATES = frozenset({"stale", "laggy", "inconsistent", "recovery_unfoun
 class Osd:
     number: int
     uuid: str
-    up: bool
+    is_up: bool
     has_data: bool
     """Whether Ceph expects data on it: it is `in`, and has been up once."""
-    noout: bool
+    has_noout_flag: bool
     """Whether it has the flag that keeps Ceph from moving its data elsewhere while it is down."""
 
     def __str__(self) -> str:
@@ -32,7 +32,7 @@ class Osd:
 class CephPool:
     name: str
     min_size: int
-    group_count: int
+    placement_group_count: int
 
 
 @dataclass(frozen=True, slots=True)
@@ -41,7 +41,7 @@ class OsdMap:
 
     fsid: str
     osds: tuple[Osd, ...]
-    pools: Mapping[int, CephPool]
+    pools_by_id: Mapping[int, CephPool]
     noout_buckets: frozenset[str]
     """The names of the CRUSH buckets, such as hosts, that have the flag `noout`."""
 
@@ -49,7 +49,7 @@ class OsdMap:
         """Return the OSDs that have one of these UUIDs."""
         return [osd for osd in self.osds if osd.uuid in uuids]
 
-    def next_numbers(self, count: int) -> list[int]:
+    def next_free_osd_numbers(self, count: int) -> list[int]:
         """Return the numbers that Ceph gives to the next `count` new OSDs: the lowest free ones."""
         taken = {osd.number for osd in self.osds}
         candidates = range(len(taken) + count)  # at least `count` of these are free
@@ -62,9 +62,9 @@ class PlacementGroup:
     """A part of a pool's objects. Its name is `POOL.GROUP`, such as `2.1f`."""
 
     name: str
-    pool: int
+    pool_id: int
     states: frozenset[str]
-    complete_copies: Mapping[int, str]
+    complete_copies_by_osd: Mapping[int, str]
     """What each OSD that misses no object holds: a shard's ID, or the OSD's own number for a full copy."""
     has_unfound_objects: bool
 
@@ -74,16 +74,16 @@ def parse_osd_map(dump: Object) -> OsdMap:
     osds = (_parse_osd(row) for row in dump["osds"])
     pools = {row["pool"]: CephPool(row["pool_name"], row["min_size"], row["pg_num"]) for row in dump["pools"]}
     noout_buckets = frozenset(name for name, flags in dump["crush_node_flags"].items() if "noout" in flags)
-    return OsdMap(fsid=dump["fsid"], osds=tuple(osds), pools=pools, noout_buckets=noout_buckets)
+    return OsdMap(fsid=dump["fsid"], osds=tuple(osds), pools_by_id=pools, noout_buckets=noout_buckets)
 
 
 def _parse_osd(row: Object) -> Osd:
     return Osd(
         number=row["osd"],
         uuid=row["uuid"],
-        up=bool(row["up"]),
+        is_up=bool(row["up"]),
         has_data=bool(row["in"] and row["up_from"]),
-        noout="noout" in row["state"],
+        has_noout_flag="noout" in row["state"],
     )
 
 
@@ -107,26 +107,24 @@ def _parse_group(stats: Object) -> PlacementGroup:
     pool = int(stats["pgid"].partition(".")[0])
     return PlacementGroup(
         name=stats["pgid"],
-        pool=pool,
+        pool_id=pool,
         states=states,
-        complete_copies=copies,
+        complete_copies_by_osd=copies,
         has_unfound_objects=stats["stat_sum"]["num_objects_unfound"] > 0,
     )
 
 
 def find_other_down_osds(current_map: OsdMap, leaving_uuids: Collection[str]) -> list[Osd]:
     """Return the OSDs that should have data and are down, apart from those with these UUIDs."""
-    return [osd for osd in current_map.osds if osd.has_data and not osd.up and osd.uuid not in leaving_uuids]
+    return [osd for osd in current_map.osds if osd.has_data and not osd.is_up and osd.uuid not in leaving_uuids]
 
 
 def find_data_risk(current_map: OsdMap, all_groups: Sequence[PlacementGroup], remaining_osds: Collection[int]) -> str:
     """Return why the data may need more than `remaining_osds`. Empty if every pool has `min_size` copies on them."""
-    for number, pool in current_map.pools.items():
-        pool_groups = [group for group in all_groups if group.pool == number]
-        if len(pool_groups) < pool.group_count:
-            return (
-                f"the manager knows {len(pool_groups)} of the {pool.group_count} placement groups of pool {pool.name}"
-            )
+    for number, pool in current_map.pools_by_id.items():
+        pool_groups = [group for group in all_groups if group.pool_id == number]
+        if len(pool_groups) < pool.placement_group_count:
+            return f"the manager knows {len(pool_groups)} of the {pool.placement_group_count} placement groups of pool {pool.name}"
         for group in pool_groups:
             if risk := _find_group_risk(group, pool, remaining_osds):
                 return f"placement group {group.name} of pool {pool.name} {risk}"
@@ -141,7 +139,7 @@ def _find_group_risk(group: PlacementGroup, pool: CephPool, remaining_osds: Coll
         return "has unfound objects"
 
     # Duplicates of a shard count once.
-    copies = {copy for osd, copy in group.complete_copies.items() if osd in remaining_osds}
+    copies = {copy for osd, copy in group.complete_copies_by_osd.items() if osd in remaining_osds}
     if len(copies) < pool.min_size:
         return f"has {len(copies)} complete copies on other OSDs, and needs {pool.min_size}"
     return ""

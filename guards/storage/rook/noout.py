@@ -26,17 +26,17 @@ MUTE_DURATION = "24h"
 """The mute expires, so that a flag which a killed run has left behind shows in Ceph's health again."""
 
 
-def plan_set_flags(toolbox: Toolbox, current_map: OsdMap, uuids: Collection[str]) -> list[StorageAction]:
+def plan_set_noout(toolbox: Toolbox, current_map: OsdMap, uuids: Collection[str]) -> list[StorageAction]:
     """Return the actions that set `noout` on the OSDs with these UUIDs, and mute Ceph's warning about the flag."""
     # A flag that somebody else has set gets no mark, so that it is not cleared later.
-    unflagged = [osd for osd in current_map.find_osds(uuids) if not osd.noout]
+    unflagged = [osd for osd in current_map.find_osds(uuids) if not osd.has_noout_flag]
     actions = []
     for osd in unflagged:
         set_flag = partial(_set_flag, toolbox, osd)
         actions.append(StorageAction(f"set noout on {osd} ({osd.uuid})", set_flag))
 
     marked_osds = current_map.find_osds(_read_marked_uuids(toolbox))
-    flagged_earlier = [osd for osd in marked_osds if osd.noout]
+    flagged_earlier = [osd for osd in marked_osds if osd.has_noout_flag]
     needs_mute = bool(unflagged)
     if flagged_earlier and not needs_mute:
         # An earlier attempt may have ended between setting the flag and muting the warning.
@@ -48,7 +48,7 @@ def plan_set_flags(toolbox: Toolbox, current_map: OsdMap, uuids: Collection[str]
     return actions
 
 
-def plan_clear_flags(toolbox: Toolbox, current_map: OsdMap, uuids: Collection[str] | None) -> list[StorageAction]:
+def plan_clear_noout(toolbox: Toolbox, current_map: OsdMap, uuids: Collection[str] | None) -> list[StorageAction]:
     """Return the actions that clear our `noout` from the OSDs with these UUIDs, or from all if `uuids` is None."""
     marked = _read_marked_uuids(toolbox)
     if uuids is not None:
@@ -60,11 +60,11 @@ def plan_clear_flags(toolbox: Toolbox, current_map: OsdMap, uuids: Collection[st
 
 def _read_marked_uuids(toolbox: Toolbox) -> list[str]:
     """Return the UUIDs of the OSDs whose flag is marked as set by a run."""
-    return [key.removeprefix(MARK_PREFIX) for key in toolbox.read("config-key", "dump", MARK_PREFIX)]
+    return [key.removeprefix(MARK_PREFIX) for key in toolbox.read_json("config-key", "dump", MARK_PREFIX)]
 
 
 def _read_flag_warning(toolbox: Toolbox) -> Object:
-    return dict(toolbox.read("health", "detail")["checks"].get("OSD_FLAGS", {}))
+    return dict(toolbox.read_json("health", "detail")["checks"].get("OSD_FLAGS", {}))
 
 
 def _set_flag(toolbox: Toolbox, osd: Osd) -> None:

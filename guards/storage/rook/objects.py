@@ -34,20 +34,20 @@ class OsdDeployment:
 
     name: str
     uid: str
-    version: str
+    resource_version: str
     uuid: str
     """The OSD's identity. Its number, and with it the Deployment's name, is reused after a purge."""
-    host: str
+    crush_host: str
     """The CRUSH host."""
-    selector: Mapping[str, str]
+    node_selector: Mapping[str, str]
     """The labels of its Node. Empty for a portable OSD, whose volume follows it to any Node."""
-    on_claim: bool
+    is_pvc_backed: bool
     """Whether the OSD stores its data on a PersistentVolumeClaim, and not directly on a disk."""
-    running: bool
+    is_running: bool
 
     def is_pinned_to(self, labels: Mapping[str, str]) -> bool:
         """Return whether the OSD is pinned to the Node that has these labels."""
-        return bool(self.selector) and self.selector.items() <= labels.items()
+        return bool(self.node_selector) and self.node_selector.items() <= labels.items()
 
 
 def parse_osd_deployment(deployment: Object) -> OsdDeployment:
@@ -61,27 +61,27 @@ def parse_osd_deployment(deployment: Object) -> OsdDeployment:
     return OsdDeployment(
         name=metadata["name"],
         uid=metadata["uid"],
-        version=metadata["resourceVersion"],
+        resource_version=metadata["resourceVersion"],
         uuid=variables.get("ROOK_OSD_UUID", ""),
-        host=metadata["labels"].get("topology-location-host", ""),
-        selector=pod.get("nodeSelector", {}),
-        on_claim="ceph.rook.io/pvc" in metadata["labels"],
-        running=bool(deployment.get("status", {}).get("readyReplicas")),
+        crush_host=metadata["labels"].get("topology-location-host", ""),
+        node_selector=pod.get("nodeSelector", {}),
+        is_pvc_backed="ceph.rook.io/pvc" in metadata["labels"],
+        is_running=bool(deployment.get("status", {}).get("readyReplicas")),
     )
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
-class Daemon:
+class CephDaemon:
     """A pod of a monitor or an OSD."""
 
     name: str
     """Ceph's name of the daemon, such as `a` or `3`."""
-    node: str
-    ready: bool
-    finished: bool
-    pinned: bool
+    node_name: str
+    is_ready: bool
+    has_finished: bool
+    is_pinned_to_node: bool
     """Whether it is bound to its Node, unlike a portable OSD."""
-    address: str
+    public_address: str
     """The address that it announces on the host network. Empty on the pod network."""
     node_addresses: frozenset[str]
 
@@ -95,39 +95,39 @@ def _public_address(pod: Object) -> str:
     return ""
 
 
-def parse_daemon(pod: Object) -> Daemon:
+def parse_daemon(pod: Object) -> CephDaemon:
     announced = _public_address(pod)
     addresses = [get_str(pod, "status", "hostIP")]
     addresses += [get_str(address, "ip") for address in get_list(pod, "status", "hostIPs")]
-    return Daemon(
+    return CephDaemon(
         name=get_label(pod, "ceph_daemon_id") or "",
-        node=get_str(pod, "spec", "nodeName"),
-        ready=is_ready(pod),
-        finished=get_str(pod, "status", "phase") in ("Succeeded", "Failed"),
-        pinned=bool(get_dict(pod, "spec", "nodeSelector")),
-        address=announced if get_bool(pod, "spec", "hostNetwork") else "",
+        node_name=get_str(pod, "spec", "nodeName"),
+        is_ready=is_ready(pod),
+        has_finished=get_str(pod, "status", "phase") in ("Succeeded", "Failed"),
+        is_pinned_to_node=bool(get_dict(pod, "spec", "nodeSelector")),
+        public_address=announced if get_bool(pod, "spec", "hostNetwork") else "",
         node_addresses=frozenset(address for address in addresses if address),
     )
 
 
 @dataclass(frozen=True, slots=True)
-class Health:
+class CephHealth:
     """What Rook has last read from Ceph."""
 
-    cluster: str
+    ceph_cluster_name: str
     """The CephCluster's name."""
     status: str
     """`HEALTH_OK`, `HEALTH_WARN` or `HEALTH_ERR`."""
-    codes: Mapping[str, str]
+    messages_by_code: Mapping[str, str]
     """The message of each health code, muted or not."""
 
 
-def parse_health(cluster: Object) -> Health:
+def parse_health(cluster: Object) -> CephHealth:
     details = get_dict(cluster, "status", "ceph", "details")
     codes = {code: get_str(details, code, "message") for code in sorted(details)}
     name = get_str(cluster, "metadata", "name")
     status = get_str(cluster, "status", "ceph", "health")
-    return Health(cluster=name, status=status, codes=codes)
+    return CephHealth(ceph_cluster_name=name, status=status, messages_by_code=codes)
 
 
 def parse_storage_nodes(cluster: Object) -> frozenset[str] | None:

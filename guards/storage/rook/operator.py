@@ -55,7 +55,7 @@ def plan_restart(call: StepContext) -> list[StorageAction]:
 
     actions = []
     for pod in call.reader.list(POD, namespace, OPERATOR_SELECTOR, _parse_pod):
-        delete = partial(call.changer().delete, POD, namespace, pod.name, pod.uid, pod.version)
+        delete = partial(call.get_write_client().delete, POD, namespace, pod.name, pod.uid, pod.version)
         actions.append(StorageAction(f"restart Rook's operator by deleting Pod {namespace}/{pod.name}", delete))
     return actions
 
@@ -69,7 +69,7 @@ def describe_prepare_job(call: StepContext) -> str:
     latest = max(pods, key=lambda pod: pod.created)
     path = f"/api/v1/namespaces/{quote(call.entry.namespace)}/pods/{quote(latest.name)}/log?container=provision"
     try:
-        log = call.changer().get_raw(f"{path}&limitBytes={_MAX_LOG_BYTES}").decode(errors="replace")
+        log = call.get_write_client().get_raw(f"{path}&limitBytes={_MAX_LOG_BYTES}").decode(errors="replace")
     except KubeError as error:
         return f"the log of its prepare job {latest.name} is unreadable ({printable(str(error), MAX_LINE_LENGTH)})"
 
@@ -95,4 +95,4 @@ def _extract_causes(log: str) -> list[str]:
 def _list_prepare_pods(call: StepContext) -> list[_Pod]:
     """Return the pods of Rook's prepare jobs on the successor's Node."""
     pods = call.reader.list(POD, call.entry.namespace, PREPARE_JOB_SELECTOR, _parse_pod)
-    return [pod for pod in pods if pod.node == call.values["successor_node"]]
+    return [pod for pod in pods if pod.node == call.hook_values["successor_node"]]

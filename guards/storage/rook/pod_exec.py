@@ -27,7 +27,7 @@ _MAX_QUOTED_LENGTH = 300
 @dataclass(frozen=True, slots=True)
 class Container:
     namespace: str
-    pod: str
+    pod_name: str
     name: str
 
 
@@ -35,16 +35,18 @@ class Container:
 class CommandResult:
     """The exit code, standard output and standard error of a command."""
 
-    code: int
-    output: str
-    errors: str
+    exit_code: int
+    stdout: str
+    stderr: str
 
 
-def execute(endpoint: Endpoint, container: Container, command: Sequence[str], seconds: float) -> CommandResult:
+def exec_in_container(
+    endpoint: Endpoint, container: Container, command: Sequence[str], seconds: float
+) -> CommandResult:
     """Return how a command ended. Raise KubeError if that is not known after `seconds`: it may then still run."""
-    subject = f"exec in pod {container.namespace}/{container.pod}"
+    subject = f"exec in pod {container.namespace}/{container.pod_name}"
     query = urlencode({"container": container.name, "stdout": "true", "stderr": "true", "command": command}, doseq=True)
-    path = f"/api/v1/namespaces/{quote(container.namespace)}/pods/{quote(container.pod)}/exec?{query}"
+    path = f"/api/v1/namespaces/{quote(container.namespace)}/pods/{quote(container.pod_name)}/exec?{query}"
 
     deadline = monotonic_seconds() + seconds
     try:
@@ -87,12 +89,12 @@ def _open(endpoint: Endpoint, path: str, seconds: float) -> websocket.WebSocket:
     """Connect directly, as the steps' clients do. With a socket of its own, the library would use HTTPS_PROXY."""
     server = urlsplit(endpoint.url)
     context = tls_context(endpoint, ssl.CERT_REQUIRED)
-    if endpoint.certificate:
-        context.load_cert_chain(endpoint.certificate, endpoint.key)
+    if endpoint.cert_file:
+        context.load_cert_chain(endpoint.cert_file, endpoint.key_file)
     with socket.create_connection((server.hostname, server.port or 443), seconds) as tcp_socket:
         tls_socket = context.wrap_socket(tcp_socket, server_hostname=endpoint.server_name or server.hostname)
 
-    authorization = endpoint.authorization()
+    authorization = endpoint.get_auth_header()
     return websocket.create_connection(
         f"wss://{server.netloc}{server.path.rstrip('/')}{path}",
         seconds,

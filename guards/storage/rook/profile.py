@@ -7,7 +7,7 @@ from guards.shared.check_specs import Check, ObjectCheck
 from guards.shared.hooks import Phase
 from guards.shared.storage import Disks, StorageEntry
 from guards.shared.workload_access import KUBECONFIGS_SECRET, AccessRule
-from guards.storage.profile import Profile, StepProfile
+from guards.storage.profile import StepProfile, StorageProfile
 
 UNSAFE_HEALTH_CODES = (
     "MGR_DOWN",
@@ -50,7 +50,7 @@ _EXEC_ACCESS_WARNING = (
 )
 
 
-def profile(entry: StorageEntry) -> Profile:
+def profile(entry: StorageEntry) -> StorageProfile:
     """Return what an entry `{kind: rook}` under `storage` in rollout.yaml expands to."""
     namespace = entry.namespace
     wiped = entry.disks is Disks.WIPED
@@ -75,23 +75,23 @@ def profile(entry: StorageEntry) -> Profile:
 
     rook_resources = ("cephclusters", "cephblockpools", "cephfilesystems", "cephobjectstores")
 
-    return Profile(
+    return StorageProfile(
         checks=(
             Check("health", stable_seconds=STABLE_SECONDS, source=health_check),
             Check("recovery", stable_seconds=60, source=recovery_check),
         ),
         steps=_STEPS_FOR_WIPED_DISKS if wiped else _STEPS_FOR_KEPT_DISKS,
-        waivers=(f"disruption-budget/{namespace}/rook-ceph-osd-*",),
-        reads=(
+        pdb_waivers=(f"disruption-budget/{namespace}/rook-ceph-osd-*",),
+        read_access_rules=(
             AccessRule(group="", resources=("namespaces",), verbs=("get",), names=(namespace,)),
             AccessRule(group="", resources=("nodes",), verbs=("get",)),
             AccessRule(group="", resources=("pods",), verbs=("list",), namespace=namespace),
             AccessRule(group="apps", resources=("deployments",), verbs=("list",), namespace=namespace),
             AccessRule(group="ceph.rook.io", resources=rook_resources, verbs=("list",), namespace=namespace),
         ),
-        changes=tuple(_write_grants(namespace, wiped=wiped)),
-        tested="tested with Rook 1.16 on nodes in containers, without a CSI driver",
-        manual="Once `ceph status` shows every placement group active, purge each OSD whose disk is gone with "
+        write_access_rules=tuple(_write_grants(namespace, wiped=wiped)),
+        testing_caveat="tested with Rook 1.16 on nodes in containers, without a CSI driver",
+        manual_cleanup_message="Once `ceph status` shows every placement group active, purge each OSD whose disk is gone with "
         f"`kubectl rook-ceph -n {namespace} rook purge-osd ID --force`.",
     )
 
@@ -113,13 +113,15 @@ def _write_grants(namespace: str, *, wiped: bool) -> Iterator[AccessRule]:
 
 
 _STEPS_FOR_WIPED_DISKS = {
-    Phase.BEFORE_MACHINE: StepProfile("record the OSDs, and confirm that their data has other copies", changes=True),
-    Phase.AFTER_MACHINE: StepProfile("purge the recorded OSDs, and wait for as many new ones", changes=True),
+    Phase.BEFORE_MACHINE: StepProfile(
+        "record the OSDs, and confirm that their data has other copies", needs_write_access=True
+    ),
+    Phase.AFTER_MACHINE: StepProfile("purge the recorded OSDs, and wait for as many new ones", needs_write_access=True),
 }
 _STEPS_FOR_KEPT_DISKS = {
-    Phase.BEFORE_MACHINE: StepProfile("record the OSDs, and set noout on them", changes=True),
+    Phase.BEFORE_MACHINE: StepProfile("record the OSDs, and set noout on them", needs_write_access=True),
     Phase.AFTER_MACHINE: StepProfile(
-        "wait for the OSDs, which you must move if the Node's name changes, and clear noout", changes=True
+        "wait for the OSDs, which you must move if the Node's name changes, and clear noout", needs_write_access=True
     ),
-    Phase.AFTER_ROLLOUT: StepProfile("clear any noout that is left", changes=True),
+    Phase.AFTER_ROLLOUT: StepProfile("clear any noout that is left", needs_write_access=True),
 }

@@ -37,8 +37,8 @@ def plan_purges(
     not_purged = f"{format_osds(osds)} in {toolbox.namespace} not purged"
 
     # The pod of an OSD that has just started can be Ready before the map shows the OSD as up.
-    running_uuids = {deployment.uuid for deployment in deployments if deployment.running}
-    if alive := [osd for osd in osds if osd.up or osd.uuid in running_uuids]:
+    running_uuids = {deployment.uuid for deployment in deployments if deployment.is_running}
+    if alive := [osd for osd in osds if osd.is_up or osd.uuid in running_uuids]:
         raise Refused(
             f"{not_purged}: {format_osds(alive)} is running, so its disk survived. Next: purge the others by hand; "
             "if replacements keep the disks, set `disks: kept`"
@@ -48,7 +48,7 @@ def plan_purges(
             f"{not_purged}: {cause}. Next: repair Ceph, starting with {toolbox.format_command('health detail')}"
         )
 
-    uuids_on_claims = {deployment.uuid for deployment in deployments if deployment.on_claim}
+    uuids_on_claims = {deployment.uuid for deployment in deployments if deployment.is_pvc_backed}
     purgeable = [osd for osd in osds if osd.uuid not in uuids_on_claims]
     if not purgeable:
         numbers = ",".join(str(osd.number) for osd in osds)
@@ -69,7 +69,7 @@ def _purge(call: StepContext, toolbox: Toolbox, recorded: RecordedOsds, osd: Osd
     The usual `osd purge` waits for a manager, which forwards it to the monitors as `purge-actual`. This function sends
     that command directly. The monitors still refuse it if the OSD is up.
     """
-    new_crashes = toolbox.read("crash", "ls-new")
+    new_crashes = toolbox.read_json("crash", "ls-new")
     crash_ids = [crash["crash_id"] for crash in new_crashes if crash["entity_name"] == str(osd)]
     current_map = read_osd_map(toolbox, recorded.fsid)
 
@@ -93,14 +93,16 @@ def plan_cleanup(
 ) -> Iterator[StorageAction]:
     """Yield the actions that remove the CRUSH hosts, Deployments and keys of purged OSDs."""
     # The hosts go first, because deleting a Deployment makes Rook's operator prepare the empty disks.
-    hosts_in_use = {deployment.host for deployment in deployments if deployment.uuid not in recorded.osds}
+    hosts_in_use = {deployment.crush_host for deployment in deployments if deployment.uuid not in recorded.osds}
     yield from _plan_host_cleanup(toolbox, current_map, set(recorded.hosts) - hosts_in_use)
 
     namespace = toolbox.namespace
     for deployment in deployments:
         if deployment.uuid in recorded.osds:
-            client = call.changer()
-            delete = partial(client.delete, DEPLOYMENT, namespace, deployment.name, deployment.uid, deployment.version)
+            client = call.get_write_client()
+            delete = partial(
+                client.delete, DEPLOYMENT, namespace, deployment.name, deployment.uid, deployment.resource_version
+            )
             yield StorageAction(f"delete Deployment {namespace}/{deployment.name}", delete)
 
     yield from plan_key_removals(toolbox, current_map, recorded)
@@ -108,7 +110,7 @@ def plan_cleanup(
 
 def _plan_host_cleanup(toolbox: Toolbox, current_map: OsdMap, unused_hosts: set[str]) -> Iterator[StorageAction]:
     """Yield the actions that remove each unused CRUSH host, or clear its `noout` if it still has OSDs."""
-    for bucket in toolbox.read("osd", "tree")["nodes"]:
+    for bucket in toolbox.read_json("osd", "tree")["nodes"]:
         host = bucket["name"]
         if bucket["type"] != "host" or host not in unused_hosts:
             continue
@@ -125,8 +127,8 @@ def plan_key_removals(toolbox: Toolbox, current_map: OsdMap, recorded: RecordedO
 
     A purged OSD's pod recreates its key whenever it restarts, and Ceph then refuses a new OSD with the same number.
     """
-    keys = {key["entity"] for key in toolbox.read("auth", "ls")["auth_dump"]}
-    for number in current_map.next_numbers(len(recorded.osds)):
+    keys = {key["entity"] for key in toolbox.read_json("auth", "ls")["auth_dump"]}
+    for number in current_map.next_free_osd_numbers(len(recorded.osds)):
         if f"osd.{number}" in keys:
             yield StorageAction(
                 f"remove the key of the purged osd.{number}", partial(_remove_key, toolbox, recorded, number)

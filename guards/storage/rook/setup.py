@@ -8,13 +8,13 @@ from collections.abc import Iterable, Iterator
 from typing import NamedTuple
 
 from guards.shared.remedies import Remedy, Risk, inspection_remedy, safe_remedy
-from guards.storage.rook.objects import TOOLBOX_SELECTOR, Daemon, Health, ceph_command
+from guards.storage.rook.objects import TOOLBOX_SELECTOR, CephDaemon, CephHealth, ceph_command
 
 
 class Obstacle(NamedTuple):
     """A fault in Rook's setup that holds the Nodes with OSDs."""
 
-    name: str
+    waiver_name: str
     """The name by which the user can waive the hold."""
     cause: str
     remedies: tuple[Remedy, ...]
@@ -29,7 +29,7 @@ def missing_toolbox_obstacle(namespace: str) -> Obstacle:
     return Obstacle("rook-ceph-tools", cause, (enable, inspect))
 
 
-def find_permanent_warnings(namespace: str, health: Health) -> Iterator[Obstacle]:
+def find_permanent_warnings(namespace: str, health: CephHealth) -> Iterator[Obstacle]:
     """Yield an obstacle if Ceph is unhealthy only because of insecure keys, which no waiting would fix.
 
     The default keys of Rook's chart cause this. Rook also lists muted codes, so the overall status is checked too.
@@ -37,39 +37,45 @@ def find_permanent_warnings(namespace: str, health: Health) -> Iterator[Obstacle
     Only warnings are offered for muting, and with Ceph's own command: the CephCluster's field for that is silently
     dropped before Rook 1.19.10 and 1.20.2.
     """
-    has_only_key_warnings = bool(health.codes) and all(code.startswith("AUTH_INSECURE_") for code in health.codes)
+    has_only_key_warnings = bool(health.messages_by_code) and all(
+        code.startswith("AUTH_INSECURE_") for code in health.messages_by_code
+    )
     if not has_only_key_warnings or health.status not in ("HEALTH_WARN", "HEALTH_ERR"):
         return
 
     detail = ceph_command(namespace, "health detail")
     remedies = [inspection_remedy("see which keys or settings Ceph objects to, and replace them", detail)]
     if health.status == "HEALTH_WARN":
-        commands = [ceph_command(namespace, f"health mute {shlex.quote(code)} --sticky") for code in health.codes]
+        commands = [
+            ceph_command(namespace, f"health mute {shlex.quote(code)} --sticky") for code in health.messages_by_code
+        ]
         remedies.append(Remedy("mute these warnings", " && ".join(commands), Risk.SAFEGUARDS))
 
-    cause = f"Ceph in {namespace} reports {', '.join(health.codes)}, which holds the rollout and does not end"
-    yield Obstacle(health.cluster, cause, tuple(remedies))
+    cause = (
+        f"Ceph in {namespace} reports {', '.join(health.messages_by_code)}, which holds the rollout and does not end"
+    )
+    yield Obstacle(health.ceph_cluster_name, cause, tuple(remedies))
 
 
-def find_stranded_monitors(namespace: str, monitors: Iterable[Daemon]) -> Iterator[Obstacle]:
+def find_stranded_monitors(namespace: str, monitors: Iterable[CephDaemon]) -> Iterator[Obstacle]:
     """Yield an obstacle for each monitor that is down, and announces an address that its Node no longer has.
 
     This happens on the host network. Rook does not stop such a monitor, so no new monitor fits on its Node.
     """
     for monitor in monitors:
-        if monitor.ready or not _has_lost_its_address(monitor):
+        if monitor.is_ready or not _has_lost_its_address(monitor):
             continue
 
         name = f"rook-ceph-mon-{monitor.name}"
-        cause = f"{namespace}/{name} is down, and its address {monitor.address} is not that of Node {monitor.node}"
+        cause = f"{namespace}/{name} is down, and its address {monitor.public_address} is not that of Node {monitor.node_name}"
         stop = f"kubectl -n {namespace} scale deployment {name} --replicas=0"
-        text = f"if the address of Node {monitor.node} has changed, stop the monitor, so that Rook replaces it"
+        text = f"if the address of Node {monitor.node_name} has changed, stop the monitor, so that Rook replaces it"
         yield Obstacle(name, cause, (safe_remedy(text, stop),))
 
 
-def _has_lost_its_address(monitor: Daemon) -> bool:
-    if not monitor.address:  # it is on the pod network
+def _has_lost_its_address(monitor: CephDaemon) -> bool:
+    if not monitor.public_address:  # it is on the pod network
         return False
     if not monitor.node_addresses:  # the kubelet has not reported them yet
         return False
-    return monitor.address not in monitor.node_addresses
+    return monitor.public_address not in monitor.node_addresses

@@ -43,7 +43,7 @@ from guards.storage.steps import Refused, StepContext, StorageAction, StorageRec
 def record(call: StepContext) -> StorageRecord:
     """Return the identities of the Ceph cluster, and of the OSDs that are pinned to the machine's Node."""
     namespace = call.entry.namespace
-    node = call.values["node"]
+    node = call.hook_values["node"]
     if not node:
         return {}
 
@@ -62,7 +62,7 @@ def record(call: StepContext) -> StorageRecord:
             f"and ROOK_OSD_UUID in each OSD's Deployment. Next: run `kubectl -n {namespace} describe {CEPH_CLUSTERS}`"
         )
 
-    hosts = {deployment.host for deployment in local_deployments}
+    hosts = {deployment.crush_host for deployment in local_deployments}
     return asdict(RecordedOsds(fsid=fsids[0], osds=sorted(uuids), hosts=sorted(hosts)))
 
 
@@ -82,10 +82,10 @@ def prepare(call: StepContext, record: StorageRecord) -> list[StorageAction]:
     current_map = read_osd_map(toolbox, recorded.fsid)
 
     if call.entry.disks is Disks.KEPT:
-        return noout.plan_set_flags(toolbox, current_map, recorded.osds)
+        return noout.plan_set_noout(toolbox, current_map, recorded.osds)
     if cause := find_removal_risk(toolbox, current_map, purge.leaving_osd_uuids(call, recorded), call.sleep):
         raise Refused(
-            f"Node {call.values['node']} must not be wiped: {cause}. "
+            f"Node {call.hook_values['node']} must not be wiped: {cause}. "
             f"Next: run {toolbox.format_command('health detail')}; every pool needs min_size copies on other hosts"
         )
     return []
@@ -109,11 +109,11 @@ def await_return(call: StepContext, record: StorageRecord) -> None:
     osds = read_osd_map(toolbox, recorded.fsid).find_osds(recorded.osds)
     missing = [osd for osd in osds if not _is_back(toolbox, osd)]
     if missing:
-        raise successor.missing_osds_refusal(_read_successor(call), missing, call.values["node"])
+        raise successor.missing_osds_refusal(_read_successor(call), missing, call.hook_values["node"])
 
 
 def _is_back(toolbox: Toolbox, osd: Osd) -> bool:
-    if not osd.up:
+    if not osd.is_up:
         return False
     # The map can show a dead OSD as up for minutes, so the OSD itself must answer.
     return bool(toolbox.run("tell", str(osd), "version", partial=True).strip())
@@ -127,17 +127,17 @@ def capacity(call: StepContext, record: StorageRecord) -> list[Capacity]:
     osd_count = successor.measure_capacity(new_node, current_map, recorded)
 
     # The prepare job explains only a missing Deployment. One that exists has its own remedies.
-    lacks_deployment = len(new_node.local_deployments) < osd_count.wanted
-    if osd_count.found < osd_count.wanted and lacks_deployment:
+    lacks_deployment = len(new_node.local_deployments) < osd_count.expected_count
+    if osd_count.usable_count < osd_count.expected_count and lacks_deployment:
         return [replace(osd_count, evidence=operator.describe_prepare_job(call))]
     return [osd_count]
 
 
-def prompt(call: StepContext, record: StorageRecord) -> list[StorageAction]:
+def plan_disk_rescan(call: StepContext, record: StorageRecord) -> list[StorageAction]:
     """Return the actions that make Rook look at the successor's empty disks again."""
     recorded = _parse_record(record)
     toolbox = open_toolbox(call)
-    if expects_disks_back(call.entry, call.values):
+    if expects_disks_back(call.entry, call.hook_values):
         return []  # a kept OSD needs no new reconcile, and a purge is for a person to decide
     key_removals = purge.plan_key_removals(toolbox, read_osd_map(toolbox, recorded.fsid), recorded)
     return [*key_removals, *operator.plan_restart(call)]
@@ -151,30 +151,30 @@ def release(call: StepContext, record: StorageRecord | None) -> list[StorageActi
         return []
     toolbox = open_toolbox(call)
     uuids = None if record is None else _parse_record(record).osds
-    return noout.plan_clear_flags(toolbox, parse_osd_map(toolbox.read("osd", "dump")), uuids)
+    return noout.plan_clear_noout(toolbox, parse_osd_map(toolbox.read_json("osd", "dump")), uuids)
 
 
 def _read_node_labels(call: StepContext, name: str) -> dict[str, str]:
     node = find_node(call, name)
     if node is None:
-        call.say(f"Node {name} is gone; assuming that its hostname label was its name")
+        call.log(f"Node {name} is gone; assuming that its hostname label was its name")
         return {HOSTNAME_LABEL: name}
     return get_metadata_map(node, "labels")
 
 
 def _read_successor(call: StepContext) -> successor.SuccessorNode:
     namespace = call.entry.namespace
-    node = call.values.get("successor_node", "")
+    node = call.hook_values.get("successor_node", "")
     labels = _read_node_labels(call, node) if node else {}
     deployments = _list_osd_deployments(call)
     node_lists = call.reader.list(CEPH_CLUSTER, namespace, ANY_LABELS, parse_storage_nodes)
     return successor.SuccessorNode(
         namespace=namespace,
-        node=node,
+        node_name=node,
         labels=labels,
-        deployments=deployments,
-        storage_nodes=node_lists[0] if node_lists else None,
-        discarded=not expects_disks_back(call.entry, call.values),
+        all_osd_deployments=deployments,
+        storage_node_names=node_lists[0] if node_lists else None,
+        are_old_osds_discarded=not expects_disks_back(call.entry, call.hook_values),
     )
 
 

@@ -30,21 +30,21 @@ class SuccessorNode:
     """The successor's Node, and what Rook's objects say about its OSDs."""
 
     namespace: str
-    node: str
+    node_name: str
     """Empty after a scale-down."""
     labels: Mapping[str, str]
-    deployments: Sequence[OsdDeployment]
+    all_osd_deployments: Sequence[OsdDeployment]
     """The OSD Deployments of all Nodes."""
-    storage_nodes: frozenset[str] | None
+    storage_node_names: frozenset[str] | None
     """The CephCluster's `storage.nodes`. None if it does not choose its Nodes by name."""
-    discarded: bool
+    are_old_osds_discarded: bool
     """Whether the step has deleted the recorded Deployments. Otherwise their device paths may be stale."""
 
     @property
     def local_deployments(self) -> list[OsdDeployment]:
-        return [deployment for deployment in self.deployments if deployment.is_pinned_to(self.labels)]
+        return [deployment for deployment in self.all_osd_deployments if deployment.is_pinned_to(self.labels)]
 
-    def kubectl(self, arguments: str) -> str:
+    def kubectl_command(self, arguments: str) -> str:
         return f"kubectl -n {self.namespace} {arguments}"
 
 
@@ -52,13 +52,16 @@ def measure_capacity(successor: SuccessorNode, current_map: OsdMap, recorded: Re
     """Count the new OSDs that take data on the successor, and the recorded ones that are back."""
     local_uuids = {deployment.uuid for deployment in successor.local_deployments}
     new_uuids = local_uuids.difference(recorded.osds)
-    running = [osd for osd in current_map.find_osds(recorded.osds) if osd.up]
-    running += [osd for osd in current_map.find_osds(new_uuids) if osd.up and osd.has_data]
+    running = [osd for osd in current_map.find_osds(recorded.osds) if osd.is_up]
+    running += [osd for osd in current_map.find_osds(new_uuids) if osd.is_up and osd.has_data]
 
     running_uuids = {osd.uuid for osd in running}
     causes = tuple(_shortage_remedies(successor, current_map, recorded, running_uuids))
     return Capacity(
-        unit=f"OSDs running on Node {successor.node}", found=len(running), wanted=len(recorded.osds), causes=causes
+        unit=f"OSDs running on Node {successor.node_name}",
+        usable_count=len(running),
+        expected_count=len(recorded.osds),
+        shortage_remedies=causes,
     )
 
 
@@ -69,7 +72,7 @@ def _shortage_remedies(
     yield from _unlisted_node_remedies(successor)
     yield from _disk_remedies(successor, current_map, recorded, running)
 
-    describe = f"kubectl describe node {successor.node}"
+    describe = f"kubectl describe node {successor.node_name}"
     yield inspection_remedy("see whether the Node's labels and taints fit the CephCluster's placement", describe)
     yield _restart_operator_remedy(successor)
 
@@ -88,7 +91,7 @@ def _disk_remedies(
     if purged:
         yield from _purged_osd_remedies(successor, purged)
     elif idle:
-        describe = successor.kubectl(f"describe deployment {_join_names(idle)}")
+        describe = successor.kubectl_command(f"describe deployment {_join_names(idle)}")
         yield inspection_remedy("find out why a new OSD is not up and in", describe)
     else:
         yield _skipped_disks_remedy(successor)
@@ -97,13 +100,13 @@ def _disk_remedies(
 def _purged_osd_remedies(successor: SuccessorNode, purged: Sequence[OsdDeployment]) -> Iterator[Remedy]:
     """Yield the advice for Deployments on the successor whose OSDs Ceph no longer has."""
     names = _join_names(purged)
-    delete = successor.kubectl(f"delete deployment {names}")
-    if successor.discarded:  # the step has deleted these Deployments, so Rook has created them again
+    delete = successor.kubectl_command(f"delete deployment {names}")
+    if successor.are_old_osds_discarded:  # the step has deleted these Deployments, so Rook has created them again
         cause = "Rook has found a purged OSD again, so its disk was not wiped completely: look up its ROOK_BLOCK_PATH"
-        yield inspection_remedy(cause, successor.kubectl(f"describe deployment {names}"))
+        yield inspection_remedy(cause, successor.kubectl_command(f"describe deployment {names}"))
         # The user may read this advice much later, when the device path and the Deployment's name can belong to
         # another OSD. So the disk is identified by its UUID.
-        wipe = f"wipe only that disk on Node {successor.node} whose label has {_describe_uuids(purged)}"
+        wipe = f"wipe only that disk on Node {successor.node_name} whose label has {_describe_uuids(purged)}"
         yield Remedy(f"{wipe} ({DISK_WIPING_DOCS}), and delete its Deployment", delete)
     else:
         yield safe_remedy("delete the Deployment of the purged OSD, so that Rook looks at the disks again", delete)
@@ -119,11 +122,11 @@ def missing_osds_refusal(successor: SuccessorNode, missing: Sequence[Osd], old_n
     """Return why kept OSDs are not back. Purging is offered only if nothing known keeps them from their disks."""
     cause = f"{format_osds(missing)} of Node {old_node} has not returned"
     uuids = {osd.uuid for osd in missing}
-    deployments = [deployment for deployment in successor.deployments if deployment.uuid in uuids]
+    deployments = [deployment for deployment in successor.all_osd_deployments if deployment.uuid in uuids]
     pinned_elsewhere = [deployment for deployment in deployments if not deployment.is_pinned_to(successor.labels)]
 
-    if successor.node and pinned_elsewhere:  # after a scale-down, there is no Node to move them to
-        cause += f": its Deployment is pinned to the old hostname, but the successor is Node {successor.node}"
+    if successor.node_name and pinned_elsewhere:  # after a scale-down, there is no Node to move them to
+        cause += f": its Deployment is pinned to the old hostname, but the successor is Node {successor.node_name}"
         return Refused(cause, remedies=[_move_osds_remedy(successor, pinned_elsewhere)])
 
     add_node = list(_unlisted_node_remedies(successor))
@@ -140,7 +143,7 @@ def _inspect_or_purge_remedies(
     """Return the advice for OSDs that are missing for no known reason."""
     numbers = ",".join(str(osd.number) for osd in missing)
     if deployments:
-        pods = successor.kubectl(f"describe pods -l '{OSD_SELECTOR},osd in ({numbers})'")
+        pods = successor.kubectl_command(f"describe pods -l '{OSD_SELECTOR},osd in ({numbers})'")
         remedies = [inspection_remedy("find out why it does not start", pods)]
     else:
         remedies = [
@@ -162,21 +165,21 @@ def _move_osds_remedy(successor: SuccessorNode, pinned: Sequence[OsdDeployment])
     steps: list[Step] = []
     for remedy in _unlisted_node_remedies(successor):
         steps += remedy.steps
-    delete = successor.kubectl(f"delete deployment {_join_names(pinned)}")
+    delete = successor.kubectl_command(f"delete deployment {_join_names(pinned)}")
     steps += [Step("delete the Deployment, which keeps the data, so that Rook finds the disk on the new Node", delete)]
-    hosts = sorted({deployment.host for deployment in pinned})
+    hosts = sorted({deployment.crush_host for deployment in pinned})
     remove = " && ".join(ceph_command(successor.namespace, f"osd crush rm {host}") for host in hosts)
     return safe_remedy("once the OSD is up, remove the empty CRUSH host", remove, *steps)
 
 
 def _unlisted_node_remedies(successor: SuccessorNode) -> Iterator[Remedy]:
     """Yield the remedy if the CephCluster chooses its Nodes by name, and omits the successor."""
-    if not successor.node or successor.storage_nodes is None:
+    if not successor.node_name or successor.storage_node_names is None:
         return
-    hostname = successor.labels.get(HOSTNAME_LABEL, successor.node)
-    if successor.storage_nodes.isdisjoint({hostname, successor.node}):
+    hostname = successor.labels.get(HOSTNAME_LABEL, successor.node_name)
+    if successor.storage_node_names.isdisjoint({hostname, successor.node_name}):
         text = f"add {hostname} to the CephCluster's spec.storage.nodes, which does not list it"
-        yield safe_remedy(text, successor.kubectl(f"edit {CEPH_CLUSTERS}"))
+        yield safe_remedy(text, successor.kubectl_command(f"edit {CEPH_CLUSTERS}"))
 
 
 def _prepare_log_command(successor: SuccessorNode) -> str:
@@ -185,8 +188,10 @@ def _prepare_log_command(successor: SuccessorNode) -> str:
     It searches the whole log, because the reason can be anywhere. It leaves out the jobs of other Nodes, which rightly
     skip the disks that already have an OSD.
     """
-    pods = f"get pods -o name -l app=rook-ceph-osd-prepare --field-selector spec.nodeName={successor.node}"
-    return f"{successor.kubectl(pods)} | xargs -rn1 {successor.kubectl('logs')} | grep -e skipping -e fail"
+    pods = f"get pods -o name -l app=rook-ceph-osd-prepare --field-selector spec.nodeName={successor.node_name}"
+    return (
+        f"{successor.kubectl_command(pods)} | xargs -rn1 {successor.kubectl_command('logs')} | grep -e skipping -e fail"
+    )
 
 
 def _describe_uuids(osds: Sequence[Osd | OsdDeployment]) -> str:
@@ -199,5 +204,5 @@ def _join_names(deployments: Sequence[OsdDeployment]) -> str:
 
 
 def _restart_operator_remedy(successor: SuccessorNode) -> Remedy:
-    restart = successor.kubectl("rollout restart deployment rook-ceph-operator")
+    restart = successor.kubectl_command("rollout restart deployment rook-ceph-operator")
     return safe_remedy("restart Rook's operator, so that it looks at the disks again", restart)

@@ -13,7 +13,7 @@ from guards.kube.api.clock import monotonic_seconds
 from guards.kube.ports import Object
 from guards.shared.text import printable
 from guards.storage.rook.objects import TOOLBOX_SELECTOR, ceph_command
-from guards.storage.rook.pod_exec import CommandResult, Container, execute
+from guards.storage.rook.pod_exec import CommandResult, Container, exec_in_container
 from guards.storage.rook.setup import missing_toolbox_obstacle
 from guards.storage.steps import Refused, StepContext
 from guards.storage.volumes import POD, is_ready
@@ -48,13 +48,13 @@ class Toolbox:
         self._monotonic = monotonic
 
         clock = run(("date", "+%s"), COMMAND_TIMEOUT_SECONDS)
-        if clock.code or not clock.output.strip().isdecimal():
-            errors = printable(clock.errors, _MAX_DATE_ERROR_LENGTH)
+        if clock.exit_code or not clock.stdout.strip().isdecimal():
+            errors = printable(clock.stderr, _MAX_DATE_ERROR_LENGTH)
             raise Refused(f"the toolbox in {namespace} cannot run date: {errors}")
-        self._opened_on_pod_clock = int(clock.output)
+        self._opened_on_pod_clock = int(clock.stdout)
         self._opened_at = monotonic()
 
-    def read(self, *arguments: str) -> Any:
+    def read_json(self, *arguments: str) -> Any:
         """Return a command's JSON."""
         try:
             return json.loads(self.run(*arguments))
@@ -75,12 +75,12 @@ class Toolbox:
 
         subject = f"`ceph {' '.join(arguments)}` in {self.namespace}"
         hint = f"Next: run {self.format_command('health detail')}"
-        if result.code in _TIMEOUT_EXIT_CODES:
+        if result.exit_code in _TIMEOUT_EXIT_CODES:
             raise Refused(f"{subject} did not finish in time: the toolbox is slow, or a daemon does not answer. {hint}")
-        if result.code and not partial:
-            errors = printable(result.errors.strip(), _MAX_CEPH_ERROR_LENGTH)
-            raise Refused(f"{subject} ended with {result.code}: {errors}. {hint}")
-        return result.output
+        if result.exit_code and not partial:
+            errors = printable(result.stderr.strip(), _MAX_CEPH_ERROR_LENGTH)
+            raise Refused(f"{subject} ended with {result.exit_code}: {errors}. {hint}")
+        return result.stdout
 
     def format_command(self, command: str) -> str:
         """Return the kubectl command with which a person runs this `ceph` command, quoted for a message."""
@@ -90,8 +90,10 @@ class Toolbox:
 def open_toolbox(call: StepContext) -> Toolbox:
     """Open a session in a Ready toolbox pod, with the account that may change Ceph."""
     container = require_toolbox(call)
-    endpoint = call.changer().connection.endpoint
-    return Toolbox(call.entry.namespace, lambda command, seconds: execute(endpoint, container, command, seconds))
+    endpoint = call.get_write_client().connection.endpoint
+    return Toolbox(
+        call.entry.namespace, lambda command, seconds: exec_in_container(endpoint, container, command, seconds)
+    )
 
 
 def require_toolbox(call: StepContext) -> Container:

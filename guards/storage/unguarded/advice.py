@@ -1,6 +1,6 @@
 """The cause of a question about volumes, and the lines of `rollout.yaml` that answer it.
 
-A `Question` is a group of volumes of which rollout.yaml does not say how they survive a rollout. Only the user knows
+A `StorageQuestion` is a group of volumes of which rollout.yaml does not say how they survive a rollout. Only the user knows
 the answer, so each remedy pairs a line with the condition under which it is right, for example:
 
     if the data is outside the machines, add `- {driver: "nfs", data: external}` to the cluster's `volumes`
@@ -25,9 +25,9 @@ from guards.storage.unguarded.decision import (
     CLAIM_WAIVER_PREFIX,
     UNGUARDED_RULE,
     BoundVolume,
-    Question,
-    Selector,
+    StorageQuestion,
     VolumePolicy,
+    VolumeSelector,
 )
 from guards.storage.unguarded.drivers import DataLocation
 
@@ -40,14 +40,14 @@ _MAX_NAME_LENGTH = 253
 _MAX_CLAIM_LENGTH = 320  # NAMESPACE/NAME
 
 
-def describe_question(question: Question) -> str:
+def describe_question(question: StorageQuestion) -> str:
     """Return the sentence that says which data is not accounted for.
 
     It does not count the volumes, because the text of a finding must stay the same while its cause lasts.
     """
     if not question.volumes:
         namespace = printable(question.backend.namespace, _MAX_NAMESPACE_LENGTH)
-        system = f"{question.backend.kind} in namespace {namespace}"
+        system = f"{question.backend.storage_kind} in namespace {namespace}"
         return f"{system} can keep data on the machines without a PersistentVolume, and nothing accounts for that"
 
     example = _format_claim(question.volumes[0])
@@ -57,28 +57,28 @@ def describe_question(question: Question) -> str:
     return f"{volumes} {_describe_location(question)}, and nothing accounts for them"
 
 
-def _describe_location(question: Question) -> str:
+def _describe_location(question: StorageQuestion) -> str:
     """Return the words that complete "the volumes ..." with where their data is, and how certain that is."""
     if _can_be_external(question):
-        if question.backend.place is DataLocation.MACHINES or question.is_node_local:
+        if question.backend.data_location is DataLocation.MACHINES or question.is_node_local:
             return "probably keep their data on the machines"
         return "may keep their data on the machines"
-    if question.is_unplaced:
+    if question.is_on_unknown_node:
         return "keep their data on a machine that cannot be identified"
     return "keep their data on the machines"
 
 
-def question_remedies(question: Question, policy: VolumePolicy) -> tuple[Remedy, ...]:
+def question_remedies(question: StorageQuestion, policy: VolumePolicy) -> tuple[Remedy, ...]:
     """Return the lines to choose from, each with the condition under which it is true."""
     backend = question.backend
-    has_postgres_entry = any(entry.kind is StorageKind.CLOUDNATIVEPG for entry in policy.entries)
+    has_postgres_entry = any(entry.kind is StorageKind.CLOUDNATIVEPG for entry in policy.storage_entries)
     remedies = []
-    if question.is_unplaced:
+    if question.is_on_unknown_node:
         remedies.append(
             safe_remedy("bring back the Node or the pod of each such claim, or delete a claim whose data is gone")
         )
-    if backend.kind:
-        remedies.append(safe_remedy(_entry_instruction(backend.kind, backend.namespace)))
+    if backend.storage_kind:
+        remedies.append(safe_remedy(_entry_instruction(backend.storage_kind, backend.namespace)))
     elif question.is_node_local and not has_postgres_entry:
         add_entry = _entry_instruction(StorageKind.CLOUDNATIVEPG, namespace="")
         remedies.append(safe_remedy(f"if they belong to CloudNativePG, {add_entry}"))
@@ -87,7 +87,7 @@ def question_remedies(question: Question, policy: VolumePolicy) -> tuple[Remedy,
         remedies.append(_external_remedy(question.selector))
     remedies.append(_check_remedy(question, policy))
     if question.is_node_local:  # this waiver loses no data, because the rule `local-volume` still holds each machine
-        waive = _waiver_instruction(f"{UNGUARDED_RULE}/{question.name}")
+        waive = _waiver_instruction(f"{UNGUARDED_RULE}/{question.waiver_name}")
         remedies.append(safe_remedy(f"to wait only at the machines that have them, and move the data, {waive}"))
     remedies += [Remedy(text, loss=Risk.DATA) for text in _data_loss_options(question)]
     return tuple(remedies)
@@ -96,18 +96,18 @@ def question_remedies(question: Question, policy: VolumePolicy) -> tuple[Remedy,
 def describe_local_volume(bound: BoundVolume, node: str) -> str:
     """Return why a node-local volume holds its own machine."""
     place = "is tied to" if bound.can_be_external else "is on a disk of"
-    return f"claim {bound.volume.claim} {place} Node {node}, and no storage entry covers it"
+    return f"claim {bound.volume.claim_key} {place} Node {node}, and no storage entry covers it"
 
 
 def local_volume_remedies(bound: BoundVolume, policy: VolumePolicy) -> tuple[Remedy, ...]:
     """Return the remedies for a node-local volume that holds its own machine."""
-    claim = bound.volume.claim
+    claim = bound.volume.claim_key
     fix = safe_remedy(
         f"move the data of {claim}, or add the entry for its storage system and connect again (docs/storage.md)"
     )
     remedies = [fix]
     if bound.can_be_external:
-        selector = Selector(bound.backend.driver, bound.volume.storage_class)
+        selector = VolumeSelector(bound.backend.driver, bound.volume.storage_class)
         remedies.append(_external_remedy(selector))
     if any(line.check and line.driver == bound.backend.driver for line in policy.declarations):
         copies = "the application's own copies of every claim of its class"
@@ -116,26 +116,26 @@ def local_volume_remedies(bound: BoundVolume, policy: VolumePolicy) -> tuple[Rem
     return tuple(remedies)
 
 
-def _can_be_external(question: Question) -> bool:
+def _can_be_external(question: StorageQuestion) -> bool:
     """Return whether `data: external` could be true for every volume that the proposed line would affect."""
     affected = question.volumes
     if question.selector.storage_class is not None:
         # A line for a class also releases the machines of that class's other volumes.
-        affected = question.selected
+        affected = question.selected_volumes
     return bool(affected) and all(bound.can_be_external for bound in affected)
 
 
-def _external_remedy(selector: Selector) -> Remedy:
+def _external_remedy(selector: VolumeSelector) -> Remedy:
     return safe_remedy(f"if the data is outside the machines, {_line_instruction(selector, 'data: external')}")
 
 
-def _check_remedy(question: Question, policy: VolumePolicy) -> Remedy:
+def _check_remedy(question: StorageQuestion, policy: VolumePolicy) -> Remedy:
     """Return the remedy that declares one of the user's checks as the protection of these volumes."""
     check = "NAME"
     if question.selector.storage_class is None:
         copies = "the data's copies"
-        if len(policy.cluster_checks) == 1:
-            check = json.dumps(policy.cluster_checks[0])
+        if len(policy.cluster_check_names) == 1:
+            check = json.dumps(policy.cluster_check_names[0])
     else:
         # The check of a storage system passes with a single replica, so no check is proposed for a class.
         copies = f"the application's own copies of {_format_claim_count(question)}"
@@ -144,14 +144,14 @@ def _check_remedy(question: Question, policy: VolumePolicy) -> Remedy:
     return safe_remedy(f"if your check {check} waits for {copies}, {add_line}")
 
 
-def _data_loss_options(question: Question) -> list[str]:
+def _data_loss_options(question: StorageQuestion) -> list[str]:
     """Return the instructions for giving up the data: first for one claim, then for all that the line selects.
 
     The second instruction lists the claims itself. A message may be shortened, and the user must never see the line
     without the claims that it gives up.
     """
     if not question.volumes:
-        waive = _waiver_instruction(f"{UNGUARDED_RULE}/{question.name}")
+        waive = _waiver_instruction(f"{UNGUARDED_RULE}/{question.waiver_name}")
         return [f"if it has no data on the machines that you need, {waive}"]
 
     condition = "may be lost, or has more replicas by now" if question.is_single_replica else "may be lost"
@@ -164,27 +164,27 @@ def _data_loss_options(question: Question) -> list[str]:
     ]
 
 
-def _single_claim_waiver(question: Question) -> str:
+def _single_claim_waiver(question: StorageQuestion) -> str:
     """Return the waiver for the question's claim, with a placeholder if there are several to choose from."""
     claim = "NAMESPACE/CLAIM"
     if len(question.volumes) == 1:
         claim = _format_claim(question.volumes[0])
-    if all(bound.nodes for bound in question.volumes):
+    if all(bound.node_names for bound in question.volumes):
         return f"local-volume/{claim}"
     return CLAIM_WAIVER_PREFIX + claim
 
 
 def _format_claim(bound: BoundVolume) -> str:
-    return printable(bound.volume.claim, _MAX_CLAIM_LENGTH)
+    return printable(bound.volume.claim_key, _MAX_CLAIM_LENGTH)
 
 
-def _format_claim_count(question: Question) -> str:
-    return "1 claim" if len(question.selected) == 1 else f"all {len(question.selected)} claims"
+def _format_claim_count(question: StorageQuestion) -> str:
+    return "1 claim" if len(question.selected_volumes) == 1 else f"all {len(question.selected_volumes)} claims"
 
 
-def _format_claim_names(question: Question) -> str:
-    names = ", ".join(_format_claim(bound) for bound in question.selected[:MAX_NAMED_CLAIMS])
-    if others := question.selected[MAX_NAMED_CLAIMS:]:
+def _format_claim_names(question: StorageQuestion) -> str:
+    names = ", ".join(_format_claim(bound) for bound in question.selected_volumes[:MAX_NAMED_CLAIMS])
+    if others := question.selected_volumes[MAX_NAMED_CLAIMS:]:
         return f"{names}, and {len(others)} more that `kubectl describe pv` shows in the workload cluster"
     return names
 
@@ -200,7 +200,7 @@ def _entry_instruction(kind: StorageKind, namespace: str) -> str:
     return f"add `{line}` to the cluster's `storage`, with `kept` if the disks return with their data"
 
 
-def _line_instruction(selector: Selector, answer: str) -> str:
+def _line_instruction(selector: VolumeSelector, answer: str) -> str:
     """Return the instruction to add a line to `volumes`, with an `answer` such as `data: external`.
 
     Names are quoted, because YAML would read `no` or `2024` as another type.
@@ -213,7 +213,7 @@ def _line_instruction(selector: Selector, answer: str) -> str:
     return f"add `- {{{', '.join(fields)}, {answer}}}` to the cluster's `volumes`"
 
 
-def _describe_selector(selector: Selector) -> str:
+def _describe_selector(selector: VolumeSelector) -> str:
     if selector.storage_class:
         return f"StorageClass {printable(selector.storage_class, _MAX_NAME_LENGTH)}"
     driver = printable(selector.driver or "", _MAX_NAME_LENGTH)

@@ -1,6 +1,6 @@
 """What a PersistentVolume shows about where its data is. A driver that is not listed here is unknown.
 
-The result is a `Backend`, which says whether the data is on the cluster's machines, where a rollout can wipe it. For
+The result is a `StorageBackend`, which says whether the data is on the cluster's machines, where a rollout can wipe it. For
 most drivers the name is enough. Ceph and NFS can be served from inside or outside the cluster, so they need more facts.
 
 Two parts of `rollout.yaml` can *cover* a volume. An *entry* under `storage` names a Rook, Longhorn or LINSTOR system.
@@ -46,26 +46,26 @@ class DataLocation(Enum):
 
 
 @dataclass(frozen=True, slots=True)
-class Backend:
+class StorageBackend:
     """The storage behind a volume: its driver, and where that driver keeps the data."""
 
     driver: str
     """The name by which a line of `volumes` selects it."""
-    place: DataLocation
-    kind: StorageKind | None = None
+    data_location: DataLocation
+    storage_kind: StorageKind | None = None
     """The kind of the `storage` entry that would cover it."""
     namespace: str = ""
     """The namespace of that entry. Only Rook's volumes show it; the others have the default."""
 
     @property
-    def system(self) -> str:
+    def system_name(self) -> str:
         """The name of the system that an entry would cover. Empty if there is none."""
-        return system_name(self.kind, self.namespace) if self.kind else ""
+        return system_name(self.storage_kind, self.namespace) if self.storage_kind else ""
 
     @property
-    def replicates(self) -> bool:
+    def is_known_to_replicate(self) -> bool:
         """Whether it is known to spread data over several machines."""
-        return self.kind is not None or self.driver in _REPLICATING_DRIVERS
+        return self.storage_kind is not None or self.driver in _REPLICATING_DRIVERS
 
     @property
     def never_replicates(self) -> bool:
@@ -77,12 +77,12 @@ class Backend:
         `is_pinned` says that the volume's affinity selects a single Node. For most drivers that proves little, because
         the affinity may name a zone or a hypervisor that has only that Node.
         """
-        if self.kind is StorageKind.LINSTOR:
+        if self.storage_kind is StorageKind.LINSTOR:
             return not is_pinned  # it can be a client of hosts elsewhere, but pins a volume to its replica
         if self.driver in _PATH_DRIVERS:
             return False
-        supports_external_data = self.kind is StorageKind.ROOK or self.driver in _HYBRID_DRIVERS
-        return self.place is not DataLocation.MACHINES or supports_external_data
+        supports_external_data = self.storage_kind is StorageKind.ROOK or self.driver in _HYBRID_DRIVERS
+        return self.data_location is not DataLocation.MACHINES or supports_external_data
 
 
 @dataclass(frozen=True, slots=True)
@@ -95,11 +95,13 @@ class CephLocations:
     """Where the data of the CephClusters in all other namespaces is assumed to be."""
 
 
-def backend_of_system(kind: StorageKind, namespace: str) -> Backend:
+def backend_of_system(kind: StorageKind, namespace: str) -> StorageBackend:
     """Return the backend that the volumes of a system on the machines have by default."""
     drivers = {entry_kind: driver for driver, entry_kind in _ENTRY_KIND_BY_DRIVER.items()}
     drivers[StorageKind.ROOK] = f"{namespace}.rbd.csi.ceph.com"
-    return Backend(driver=drivers[kind], place=DataLocation.MACHINES, kind=kind, namespace=namespace)
+    return StorageBackend(
+        driver=drivers[kind], data_location=DataLocation.MACHINES, storage_kind=kind, namespace=namespace
+    )
 
 
 def is_ceph(source: VolumeSource) -> bool:
@@ -111,46 +113,48 @@ def system_name(kind: StorageKind, namespace: str) -> str:
     return f"{kind}/{namespace}" if kind is StorageKind.ROOK else str(kind)
 
 
-def identify_backend(source: VolumeSource, node_addresses: Set[str], cephs: CephLocations) -> Backend:
+def identify_backend(source: VolumeSource, node_addresses: Set[str], cephs: CephLocations) -> StorageBackend:
     """Return the backend of a volume's source. `node_addresses` reveal an NFS server that is one of the Nodes."""
     driver = source.driver
     if kind := _ENTRY_KIND_BY_DRIVER.get(driver):
-        return Backend(driver=driver, place=DataLocation.MACHINES, kind=kind, namespace=DEFAULT_NAMESPACES[kind])
+        return StorageBackend(
+            driver=driver, data_location=DataLocation.MACHINES, storage_kind=kind, namespace=DEFAULT_NAMESPACES[kind]
+        )
     if match := _CEPH_DRIVER.fullmatch(driver):
         return _ceph_backend(source, match["prefix"] or "", cephs)
     if driver in (NFS, "nfs.csi.k8s.io"):
         return _nfs_backend(source, node_addresses)
     if driver in _REPLICATING_DRIVERS or driver in _NODE_LOCAL_DRIVERS:
-        return Backend(driver, DataLocation.MACHINES)
+        return StorageBackend(driver, DataLocation.MACHINES)
     if driver in EXTERNAL_DRIVERS:
-        return Backend(driver, DataLocation.EXTERNAL)
-    return Backend(driver, DataLocation.UNKNOWN)
+        return StorageBackend(driver, DataLocation.EXTERNAL)
+    return StorageBackend(driver, DataLocation.UNKNOWN)
 
 
-def _ceph_backend(source: VolumeSource, prefix: str, cephs: CephLocations) -> Backend:
+def _ceph_backend(source: VolumeSource, prefix: str, cephs: CephLocations) -> StorageBackend:
     """Return the backend of a Ceph volume, with the likeliest namespace of its CephCluster.
 
     `prefix` is the start of the driver's name, as in `rook-ceph.rbd.csi.ceph.com`. It is the namespace of Rook's
     operator, which can serve CephClusters in other namespaces, so it is used only if the volume gives no better hint.
     """
     # Rook's cluster ID is the CephCluster's namespace, except for a RADOS namespace or a subvolume group.
-    cluster_namespace = "" if _GENERATED_ID.fullmatch(source.cluster_id) else source.cluster_id
+    cluster_namespace = "" if _GENERATED_ID.fullmatch(source.ceph_cluster_id) else source.ceph_cluster_id
     if not prefix:  # Ceph's own driver, whose cluster ID is usually a UUID. One that is a name may be Rook's.
-        return Backend(
+        return StorageBackend(
             driver=source.driver,
-            place=DataLocation.UNKNOWN,
-            kind=StorageKind.ROOK if cluster_namespace else None,
+            data_location=DataLocation.UNKNOWN,
+            storage_kind=StorageKind.ROOK if cluster_namespace else None,
             namespace=cluster_namespace,
         )
 
     namespace = cluster_namespace or source.secret_namespace or prefix
     place = DataLocation.EXTERNAL if namespace in cephs.external_namespaces else cephs.default_location
-    return Backend(driver=source.driver, place=place, kind=StorageKind.ROOK, namespace=namespace)
+    return StorageBackend(driver=source.driver, data_location=place, storage_kind=StorageKind.ROOK, namespace=namespace)
 
 
-def _nfs_backend(source: VolumeSource, node_addresses: Set[str]) -> Backend:
-    if source.server.strip("[]") in node_addresses:  # an IPv6 address is in brackets
-        return Backend(NFS_IN_CLUSTER, DataLocation.MACHINES)
-    if source.is_exported_by_a_pod or _SERVICE_HOSTNAME.search(source.server):
-        return Backend(NFS_IN_CLUSTER, DataLocation.UNKNOWN)  # the pod's own storage may be anywhere
-    return Backend(NFS, DataLocation.UNKNOWN)
+def _nfs_backend(source: VolumeSource, node_addresses: Set[str]) -> StorageBackend:
+    if source.nfs_server.strip("[]") in node_addresses:  # an IPv6 address is in brackets
+        return StorageBackend(NFS_IN_CLUSTER, DataLocation.MACHINES)
+    if source.is_exported_by_a_pod or _SERVICE_HOSTNAME.search(source.nfs_server):
+        return StorageBackend(NFS_IN_CLUSTER, DataLocation.UNKNOWN)  # the pod's own storage may be anywhere
+    return StorageBackend(NFS, DataLocation.UNKNOWN)

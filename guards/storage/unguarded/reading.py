@@ -19,7 +19,7 @@ from guards.storage.affinity import Node
 from guards.storage.rook.objects import CEPH_CLUSTER, MONITOR_SELECTOR, OSD_SELECTOR
 from guards.storage.rook.operator import OPERATOR_SELECTOR
 from guards.storage.unguarded.decision import BoundVolume, UnguardedVolumes, VolumePolicy, classify_volumes
-from guards.storage.unguarded.drivers import Backend, CephLocations, DataLocation, identify_backend, is_ceph
+from guards.storage.unguarded.drivers import CephLocations, DataLocation, StorageBackend, identify_backend, is_ceph
 from guards.storage.unguarded.signs import find_undeclared_systems
 from guards.storage.unguarded.systems import find_system_questions
 from guards.storage.volumes import (
@@ -40,13 +40,13 @@ class StorageInventory:
     """The places where a workload cluster may keep data."""
 
     volumes: list[BoundVolume]
-    systems: list[Backend]
+    undeclared_systems: list[StorageBackend]
     """The storage systems that run on the machines, but have no `storage` entry."""
 
     def find_unguarded(self, policy: VolumePolicy, covered: Set[str] = frozenset()) -> UnguardedVolumes:
         """Return the volumes and systems of this inventory that the policy does not account for."""
         result = classify_volumes(self.volumes, policy, covered)
-        questions_about_systems = find_system_questions(self.systems, self.volumes, result.questions, policy)
+        questions_about_systems = find_system_questions(self.undeclared_systems, self.volumes, result.questions, policy)
         return replace(result, questions=(*result.questions, *questions_about_systems))
 
 
@@ -62,10 +62,10 @@ def read_inventory(reader: Client, policy: VolumePolicy, covered: Set[str] = fro
     claims. If everything is accounted for, that request is skipped, and the inventory is empty.
     """
     volumes = _read_bound_volumes(reader)
-    systems = find_undeclared_systems(reader, policy) if policy.all_volumes else []
+    systems = find_undeclared_systems(reader, policy) if policy.guards_all_volumes else []
     nothing_unguarded = UnguardedVolumes()
     if not systems and classify_volumes(volumes, policy, covered) == nothing_unguarded:
-        return StorageInventory(volumes=[], systems=[])
+        return StorageInventory(volumes=[], undeclared_systems=[])
 
     ephemeral_uids = read_ephemeral_claims(reader)
     lasting_volumes = [bound for bound in volumes if bound.volume.claim_uid not in ephemeral_uids]
@@ -85,14 +85,14 @@ def read_volumes_on_disks(reader: Client, nodes: Collection[Node] | None = None)
     volumes_on_disks = []
     for local in pinned:
         backend = identify_backend(local.volume.source, node_addresses=set(), cephs=cephs)
-        if backend.place is not DataLocation.EXTERNAL:
+        if backend.data_location is not DataLocation.EXTERNAL:
             volumes_on_disks.append(local)
     return volumes_on_disks
 
 
 def _read_bound_volumes(reader: Client) -> list[BoundVolume]:
     """Return each bound PersistentVolume with its storage backend and, if it is node-local, its Nodes."""
-    volumes = [volume for volume in reader.list(VOLUME, CLUSTER_WIDE, ANY_LABELS, read_volume) if volume.bound]
+    volumes = [volume for volume in reader.list(VOLUME, CLUSTER_WIDE, ANY_LABELS, read_volume) if volume.is_bound]
     if not volumes:
         return []
 

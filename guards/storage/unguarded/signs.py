@@ -12,7 +12,7 @@ from guards.kube.ports import Object
 from guards.shared.storage import DEFAULT_NAMESPACES, StorageKind
 from guards.storage.rook.objects import OSD_SELECTOR
 from guards.storage.unguarded.decision import VolumePolicy
-from guards.storage.unguarded.drivers import Backend, backend_of_system
+from guards.storage.unguarded.drivers import StorageBackend, backend_of_system
 from guards.storage.volumes import POD
 
 MARKER_KINDS = {
@@ -32,16 +32,16 @@ _NO_NAMESPACE = ""
 """What `namespace_with_data` returns for an external Ceph, and for a cluster-scoped object."""
 
 
-def find_undeclared_systems(reader: Client, policy: VolumePolicy) -> list[Backend]:
+def find_undeclared_systems(reader: Client, policy: VolumePolicy) -> list[StorageBackend]:
     """Return the systems that use the machines' disks, but have no `storage` entry. Raises KubeError."""
     systems = []
     for kind in _POD_SELECTORS:
         # A system is named after its kind, so an entry saves the request. Only Rook's name also has its namespace.
-        if policy.has_entry(kind):
+        if policy.has_storage_entry(kind):
             continue
         for namespace in sorted(_find_namespaces(reader, kind)):
             backend = backend_of_system(kind, namespace)
-            if not policy.has_entry(backend.system):
+            if not policy.has_storage_entry(backend.system_name):
                 systems.append(backend)
     return systems
 

@@ -6,7 +6,7 @@ from datetime import datetime, timedelta
 
 import pytest
 
-from guards.checks.heartbeats import HeartbeatMonitor, read_lease
+from guards.checks.heartbeats import HeartbeatMonitor, parse_node_lease
 from guards.core.heartbeats import HeartbeatStatus, NodeLease, estimate_heartbeats
 from guards.kube.errors import Unreachable
 from tests.support.core.builders import NOON, after
@@ -34,7 +34,7 @@ class Pod:
                 raise renewal
             return [NodeLease("n", renewal, timedelta(seconds=duration), timedelta(0))] if renewal else []
 
-        self.time, self.monitor.read = after(at), read
+        self.time, self.monitor.read_leases = after(at), read
         self.monitor.refresh()
         return self.monitor.latest.status_of("n")
 
@@ -100,10 +100,10 @@ def test_the_step_is_woken_only_if_its_decision_may_change() -> None:
 
 def test_follow_starts_one_thread_that_reads() -> None:
     stop, monitor = threading.Event(), Pod().monitor
-    monitor.wake = stop.set
-    monitor.follow(stop)
+    monitor.on_change = stop.set
+    monitor.start_and_get_latest(stop)
     assert stop.wait(60)
-    assert monitor.follow(stop).read_at == NOON
+    assert monitor.start_and_get_latest(stop).read_at == NOON
 
 
 @pytest.mark.parametrize(
@@ -111,9 +111,9 @@ def test_follow_starts_one_thread_that_reads() -> None:
 )
 def test_an_estimate_uses_the_time_of_the_api_server_and_not_the_kubelets(age: int, pulse: HeartbeatStatus) -> None:
     item = lease("n", "2099-01-01T00:00:00.000000Z", f"{after(-age):%FT%TZ}")
-    assert estimate_heartbeats([read_lease(item, NOON)], after(777)).status_of("n") is pulse
+    assert estimate_heartbeats([parse_node_lease(item, NOON)], after(777)).status_of("n") is pulse
 
 
 def test_a_lease_without_managed_fields_or_a_spec_gives_no_estimate() -> None:
-    found = read_lease({"metadata": {"name": "n"}}, NOON)
+    found = parse_node_lease({"metadata": {"name": "n"}}, NOON)
     assert (found.duration.seconds, estimate_heartbeats([found], NOON).status_of("n")) == (40, HeartbeatStatus.AWAITED)

@@ -31,7 +31,7 @@ class Paginated(Source):
         self.limits: list[int] = []
 
     def check(self, **changes: str) -> CheckOutcome:
-        return self.evaluator(volumes(**changes), timeout=60)()
+        return self.evaluator(volumes(**changes), timeout_seconds=60)()
 
     def _answer(self, request: Request) -> Reply:
         query = parse_qs(urlsplit(request.path).query)
@@ -92,7 +92,7 @@ def test_check_memory_use_does_not_grow_with_the_number_of_listed_objects(source
     def page(number: int) -> bytes:
         return listing(volume(f"v{number}") | {"x": "x" * MIB}, token=str(number) if number < 40 else "")
 
-    evaluate = source.evaluator(volumes(), timeout=60)
+    evaluate = source.evaluator(volumes(), timeout_seconds=60)
     source.script = [listing(volume("a")), *map(page, range(1, 41))]
     assert evaluate().state is CheckState.PASSING  # loads the CEL library
     tracemalloc.start()

@@ -15,10 +15,10 @@ PASS = CheckOutcome(CheckState.PASSING, "")
 def test_a_hanging_evaluation_delays_neither_the_step_nor_another_check() -> None:
     stop, woken = threading.Event(), threading.Event()
     monitor = CheckMonitor({SLOW: lambda: stop.wait() and PASS, QUICK: lambda: PASS}, StandingClock(NOW), woken.set)
-    monitor.follow(stop)
+    monitor.start_and_get_latest(stop)
     try:
         assert woken.wait(20)
-        assert list(monitor.follow(stop)) == [QUICK]
+        assert list(monitor.start_and_get_latest(stop)) == [QUICK]
         assert [each.name for each in threading.enumerate()].count("check slow") == 1
     finally:
         stop.set()

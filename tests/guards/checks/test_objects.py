@@ -121,7 +121,7 @@ def test_check_with_allow_empty_still_fails_if_its_namespace_does_not_exist(
 @pytest.mark.thorough
 def test_check_result_is_unknown_if_the_api_request_times_out(source: Source) -> None:
     source.script = [source.hold]
-    assert source.evaluator(volumes(), timeout=0.3)().state is CheckState.UNKNOWN
+    assert source.evaluator(volumes(), timeout_seconds=0.3)().state is CheckState.UNKNOWN
 
 
 def test_management_cluster_check_defaults_to_the_clusters_namespace(source: Source) -> None:

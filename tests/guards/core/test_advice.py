@@ -64,7 +64,7 @@ def test_a_later_finding_joins_the_order() -> None:
 
 def lease(result: Result) -> dict:
     last = with_run_result(LastRun("uid", "run", {}, None, "", NOON), result)
-    stored = {key: value for key, value in encode_lease_state(LeaseState(outcome=last)).items() if value}
+    stored = {key: value for key, value in encode_lease_state(LeaseState(last_run=last)).items() if value}
     return {"metadata": {"name": "lease", "namespace": "default", "annotations": stored}}
 
 
@@ -75,7 +75,7 @@ def from_events(result: Result) -> Result:
     )
 
 
-@pytest.mark.parametrize("stored", [from_events, lambda result: parse_lease_state(lease(result)).outcome.result])
+@pytest.mark.parametrize("stored", [from_events, lambda result: parse_lease_state(lease(result)).last_run.result])
 def test_findings_survive_storage(stored) -> None:
     assert asdict(stored(FAILED)) == asdict(FAILED)
 
@@ -84,7 +84,7 @@ def test_a_flood_of_findings_fits_the_lease_and_keeps_the_least_destructive_reme
     flood = [Finding("G2", "x" * 900, remedies=(Remedy(f"delete w-{n}", "y" * 200),)) for n in range(200)]
     stored = lease(Result.failed(Exit.REFUSED, *CAUSES, *flood))
     assert len(json.dumps(json.loads(stored["metadata"]["annotations"][OUTCOME_KEY])["causes"])) <= MAX_CAUSES_BYTES
-    assert LOOK in collect_remedies(parse_lease_state(stored).outcome.causes)
+    assert LOOK in collect_remedies(parse_lease_state(stored).last_run.causes)
 
 
 def test_what_a_later_release_stores_is_readable_and_its_unknown_loss_ranks_as_data_loss() -> None:
@@ -93,7 +93,7 @@ def test_what_a_later_release_stores_is_readable_and_its_unknown_loss_ranks_as_d
     kept[OUTCOME_KEY] = (
         kept[OUTCOME_KEY].replace('"nothing"', '"new"').replace('"fix"', '"new"').replace('"G1"', '"G9"')
     )
-    (cause,) = parse_lease_state(stored).outcome.causes
+    (cause,) = parse_lease_state(stored).last_run.causes
     assert (cause.rule, cause.remedies) == ("G9", (replace(LOOK, loss=Risk.DATA),))
 
 

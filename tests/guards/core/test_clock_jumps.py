@@ -34,7 +34,7 @@ ROLLING = (old("cp-1"), machine("cp-2"), machine("cp-3"), old("w-1"), machine("w
 
 
 def at(second: float, ahead: float, *machines: Machine) -> Snapshot:
-    return replace(snapshot(*(machines or ROLLING), at=after(second)), server_ahead=timedelta(seconds=ahead))
+    return replace(snapshot(*(machines or ROLLING), at=after(second)), server_clock_offset=timedelta(seconds=ahead))
 
 
 @EACH
@@ -103,7 +103,7 @@ def test_timeout_expires_after_its_real_duration_despite_a_clock_jump(jump: int)
 
     looks = [stuck(0, 0), stuck(400, jump), stuck(899, jump)]
     step = Step(parameters=parameters(controlPlaneTimeout="15m")).see(*looks)
-    assert set(step.exits) == {None}, step.last.sentence
+    assert set(step.exits) == {None}, step.last.message
     assert step.see(stuck(900, jump)).last.exit is Exit.TIMED_OUT
 
 
@@ -136,7 +136,7 @@ def test_object_ages_are_counted_anew_after_each_jump_of_the_api_server_clock() 
     run_state = RunState(started_at=NOON)
     for poll in (at(0, 0), at(10, 3_600), at(20, 0)):
         run_state = build_poll(run_state, poll, parameters()).run_state
-    assert run_state.ages_since == after(20)
+    assert run_state.last_clock_jump_at == after(20)
 
 
 @pytest.mark.thorough
@@ -165,14 +165,14 @@ def remembered() -> RunState:
     run_state = build_poll(RunState(started_at=after(-900)), seen, parameters()).run_state
     return replace(
         run_state,
-        ages_since=after(-500),
-        jumping_since=after(-400),
+        last_clock_jump_at=after(-500),
+        clock_unstable_since=after(-400),
         outage_since=after(-300),
         handover=Handover("uid-cp-2", "uid-cp-4", after(-10)),
         milestones={"uid-w-1": Milestone("w-1", WORKERS, LifecycleStage.HAS_A_NODE, after(-1_000))},
         down_since={"uid-w-1": after(-800)},
-        silent_since={"uid-w-1": after(-700)},
-        progress={scope: Progress(after(-600), "x") for scope in (Scope.CONTROL_PLANE, Scope.WORKERS)},
+        talos_unreachable_since={"uid-w-1": after(-700)},
+        last_progress_by_scope={scope: Progress(after(-600), "x") for scope in (Scope.CONTROL_PLANE, Scope.WORKERS)},
     )
 
 
@@ -195,10 +195,10 @@ def test_run_timers_advance_by_at_most_five_minutes_while_no_pod_is_running(gap:
     again = restore_run_state(kept, NOON, now)
     credit = timedelta(seconds=min(max(gap, 0), 300))
     own = [f.name for f in fields(RunState) if f.metadata["persisted"] and not f.metadata["server_time"]]
-    own.remove("ages_since")  # the origin of object ages, which may always move later
-    own.remove("silent_since")  # no machine was queried meanwhile: see below
-    assert again.ages_since is not None
-    assert timedelta(0) <= now - again.ages_since <= timedelta(seconds=500) + credit
+    own.remove("last_clock_jump_at")  # the origin of object ages, which may always move later
+    own.remove("talos_unreachable_since")  # no machine was queried meanwhile: see below
+    assert again.last_clock_jump_at is not None
+    assert timedelta(0) <= now - again.last_clock_jump_at <= timedelta(seconds=500) + credit
     ages = {name: [NOON - each for each in instants(getattr(kept, name))] for name in own}
     later = {name: [now - each for each in instants(getattr(again, name))] for name in own}
     assert sum(map(len, ages.values())) >= 7
@@ -221,10 +221,10 @@ def test_restarted_pod_measures_object_ages_from_zero_if_the_server_clock_may_ha
     gap: int, anew: bool
 ) -> None:
     """After a gap of over five minutes, or over 30 s backwards, the server's clock may have jumped unobserved."""
-    kept = replace(extract_persisted_state(remembered()), ages_since=None)
-    assert restore_run_state(kept, NOON, after(gap)).ages_since == (after(gap) if anew else None)
-    assert kept.silent_since
-    assert bool(restore_run_state(kept, NOON, after(gap)).silent_since) is not anew, (
+    kept = replace(extract_persisted_state(remembered()), last_clock_jump_at=None)
+    assert restore_run_state(kept, NOON, after(gap)).last_clock_jump_at == (after(gap) if anew else None)
+    assert kept.talos_unreachable_since
+    assert bool(restore_run_state(kept, NOON, after(gap)).talos_unreachable_since) is not anew, (
         "who was silent may have spoken meanwhile"
     )
 
@@ -248,7 +248,7 @@ def test_clock_jump_does_not_shorten_how_long_two_control_plane_machines_may_be_
     """After the API server's clock jumps forward, the Machine's deletion would appear older than the grace period."""
     pair = (deleting("cp-2", since=after(0)), down("cp-4", created_at=after(-600)), old("cp-3"))
     run = Step().see(at(0, 0), *(at(second, ahead, *pair) for second in (10, 129)))
-    assert run.exits == [None] * 3, run.last.sentence
+    assert run.exits == [None] * 3, run.last.message
     assert "G3" in rules(run.last)
     run.see(at(130, ahead, *pair))
     assert run.last.exit is Exit.REFUSED

@@ -27,4 +27,4 @@ def test_rule_that_only_a_later_release_knows_has_no_traits() -> None:
 
 
 def test_rule_that_only_a_commit_can_satisfy_ends_the_run() -> None:
-    assert {rule.ends_run for rule in RULES.values() if rule.needs_commit} == {True}
+    assert {rule.ends_run for rule in RULES.values() if rule.needs_spec_change} == {True}

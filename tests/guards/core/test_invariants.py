@@ -11,7 +11,7 @@ import pytest
 from guards.core.invariants import find_permit_violations
 from guards.core.permits import MACHINE, MACHINE_SET, Permit
 from guards.shared.check_specs import encode_checks
-from guards.shared.strict import HeldPools
+from guards.shared.strict import ScaleDownGatedPools
 from tests.support.core.builders import after
 from tests.support.gate.builders import check
 from tests.support.gate.polls import (
@@ -31,7 +31,7 @@ CP_1, WORKER, OTHER_POOL = permit("cp-1"), permit("w-old", 2), permit("x-old", 2
 NOT_UP = ["rebooting", "broken", "off", "degraded", "unmet", "hostless", "stale", "deleting", "leaving", "updating"]
 DOWN = ["rebooting", "broken", "degraded", "hostless", "nodeless", "updating"]
 """The states of a machine that is not up, and that its MachineSet deletes before one that is."""
-UNUSED = {"departed": "", "departed_at": None, "gone_at": None}
+UNUSED = {"removed_machine_name": "", "removal_started_at": None, "gone_at": None}
 """The fields of a record whose permit has not been used yet."""
 
 
@@ -125,7 +125,7 @@ def test_quorum_counts_a_usable_permit_that_the_same_write_drops(revoked, counts
 @pytest.mark.parametrize(("ahead", "expected"), [(0, {"quorum"}), (20, set())])
 def test_quorum_measures_a_revocation_on_the_clock_of_the_api_server(ahead, expected) -> None:
     poll = make_poll(cp=OLD, permits=[permit("cp-2", revoked=60), CP_1])
-    snapshot = replace(poll.snapshot, server_ahead=timedelta(seconds=ahead))
+    snapshot = replace(poll.snapshot, server_clock_offset=timedelta(seconds=ahead))
     found = find_permit_violations(snapshot, poll.parameters, snapshot.gate, CP_1)
     assert {each.invariant for each in found} - {"budget"} == expected
 
@@ -208,7 +208,7 @@ def test_budget_counts_the_permit_of_another_pool_while_it_is_usable(other, expe
 
 
 def test_budget_counts_a_machine_whose_permit_is_used_before_its_deletion_shows() -> None:
-    lowered = {"sets": (machine_set("x-old", 2, generation=2), machine_set("x-new", 1))}
+    lowered = {"machine_sets": (machine_set("x-old", 2, generation=2), machine_set("x-new", 1))}
     assert violated(WORKER, w=OLD, x=OLD, x_pool=lowered, permits=[OTHER_POOL]) == {"budget"}
     assert violated(WORKER, w=OLD, x=OLD, x_pool=lowered) == {"budget"}
 
@@ -222,16 +222,16 @@ def test_budget_counts_the_lowest_of_two_permits_for_one_machine_set() -> None:
 
 
 def test_budget_counts_an_override_for_one_machine_as_a_permit() -> None:
-    opened = override(MACHINE_SET, "x-old", uid="uid-x-old", generation=1, floor=2)
+    opened = override(MACHINE_SET, "x-old", uid="uid-x-old", generation=1, min_replicas=2)
     assert violated(WORKER, w=OLD, x=OLD, overrides=[opened]) == {"budget"}
     assert violated(WORKER, w=OLD, x=OLD, overrides=[replace(opened, generation=0)]) == set()
 
 
 @pytest.mark.parametrize(("held", "expected"), [("", set()), ("w", set()), ("x", {"budget"})])
 def test_budget_counts_an_override_for_a_current_machine_set_only_if_its_scale_down_is_held(held, expected) -> None:
-    opened = override(MACHINE_SET, "x-new", uid="uid-x-new", generation=1, floor=2)
+    opened = override(MACHINE_SET, "x-new", uid="uid-x-new", generation=1, min_replicas=2)
     poll = make_poll(w=OLD, x="new new new", permits=[WORKER], overrides=[opened])
-    gate = replace(poll.snapshot.gate, held_pools=HeldPools.parse(held))
+    gate = replace(poll.snapshot.gate, held_pools=ScaleDownGatedPools.parse(held))
     assert {each.invariant for each in find_permit_violations(poll.snapshot, poll.parameters, gate, WORKER)} == expected
 
 
@@ -283,7 +283,7 @@ def test_budget_is_not_needed_for_a_machine_that_is_down_and_marked_for_deletion
 
 @pytest.mark.parametrize(("state", "expected"), [("unmet+marked", set()), ("broken", {"budget"})])
 def test_budget_assumes_that_only_a_marked_machine_goes_before_one_that_is_up_but_unhealthy(state, expected) -> None:
-    poll = with_machine(make_poll(w=f"old old old+{state}", permits=[WORKER]), "w-1", failing=True)
+    poll = with_machine(make_poll(w=f"old old old+{state}", permits=[WORKER]), "w-1", has_failed_health_condition=True)
     found = find_permit_violations(poll.snapshot, poll.parameters, poll.snapshot.gate, WORKER)
     assert {each.invariant for each in found} == expected
 
@@ -400,7 +400,7 @@ def test_order_forbids_a_usable_permit_in_the_control_plane(entries, expected) -
 
 
 def test_order_applies_to_an_exempt_control_plane() -> None:
-    assert violated(WORKER, cp=OLD, cp_pool={"exempt": True}, w=OLD, exempt="control-plane") == {"order"}
+    assert violated(WORKER, cp=OLD, cp_pool={"is_exempt": True}, w=OLD, exempt="control-plane") == {"order"}
 
 
 def test_order_applies_to_a_run_for_the_workers_only() -> None:
@@ -585,13 +585,13 @@ def test_replacement_lets_one_machine_continue_only_one_record() -> None:
 
 
 def test_replacement_of_a_scale_down_holds_a_control_plane_that_changes_its_version() -> None:
-    scaled_down = {"w": "new new new", "records": [record("w", scale_down=True, available_at=after(-60))]}
+    scaled_down = {"w": "new new new", "records": [record("w", is_scale_down=True, available_at=after(-60))]}
     assert violated(CP_1, **UPGRADE | scaled_down) == {"replacement"}
 
 
 @pytest.mark.parametrize("uid", ["", "uid-x-old"])
 def test_replacement_counts_an_override_for_the_successor_of_another_pool_once(uid) -> None:
-    opened = override(MACHINE_SET, "x-old", uid=uid, generation=1, floor=2)
+    opened = override(MACHINE_SET, "x-old", uid=uid, generation=1, min_replicas=2)
     other = {"x": "old+marked old old", "records": [record("x", "x-1")], "overrides": [opened]}
     assert violated(WORKER, w=OLD, **other, canary=SOAK, maxConcurrentUnavailable=2) == set()
 
@@ -625,9 +625,11 @@ UPGRADE = {"cp": "old+v1.34 old+v1.34 old+v1.34", "w": "new new", "records": [re
 @pytest.mark.parametrize(
     "workers",
     **cases({
-        "no successor": {"records": [record("w", was_ready=False)]},
+        "no successor": {"records": [record("w", successor_was_ready=False)]},
         "no successor after a restore, which sets wasReady": {},
-        "a successor that was never Ready": {"w": "new new hostless", "records": [record("w", "w-3", was_ready=False)]},
+        "a successor that was never Ready": {
+            "w": "new new hostless", "records": [record("w", "w-3", successor_was_ready=False)],
+        },
     }),
 )  # fmt: skip
 def test_replacement_of_a_missing_worker_does_not_hold_a_control_plane_that_changes_its_version(workers) -> None:
@@ -652,7 +654,9 @@ def test_replacement_holds_the_control_plane_beside_a_worker_that_waits_for_its_
 
 
 def test_budget_assumes_that_an_in_place_update_passes_over_a_worker_without_a_node() -> None:
-    assert violated(permit("w-old", 2), w="old old old+nodeless", w_pool=sets(3, 0, moves=True)) == {"budget"}
+    assert violated(permit("w-old", 2), w="old old old+nodeless", w_pool=sets(3, 0, updates_in_place=True)) == {
+        "budget"
+    }
 
 
 @pytest.mark.parametrize("change", [{"generation": 0}, {"generation": 2}, {"name": "another"}], ids=str)
@@ -709,7 +713,7 @@ def test_machine_that_has_just_been_updated_in_place_still_has_a_cost() -> None:
     ],
 )
 def test_replacement_counts_a_missing_worker_that_need_not_wait_for_the_upgrade(pool, skipped, expected) -> None:
-    assert violated(CP_1, **UPGRADE, x="new new new", **{pool: {"skipped_checks": (skipped,)}}) == expected
+    assert violated(CP_1, **UPGRADE, x="new new new", **{pool: {"skipped_preflight_checks": (skipped,)}}) == expected
 
 
 @pytest.mark.parametrize("guarded", ["control-plane", "workers/w"])
@@ -726,12 +730,12 @@ def test_replacement_counts_no_successor_twice_if_another_pool_has_several_permi
 
 @pytest.mark.parametrize(("others", "is_violated"), [([], False), ([record("w", "w-3")], True)])
 def test_replacements_pass_over_one_that_waits_only_for_workloads(others, is_violated) -> None:
-    checked = record("cp", "cp-3", checked=True, available_at=after(-900))
+    checked = record("cp", "cp-3", has_passed_checks=True, available_at=after(-900))
     assert bool(violated(permit("w-old", 1), w="old old new", canary=SOAK, records=[checked, *others])) is is_violated
 
 
 def test_budget_ignores_an_override_for_the_current_set_of_any_pool() -> None:
-    reverted = override(MACHINE_SET, "w-new", generation=1, floor=2)
+    reverted = override(MACHINE_SET, "w-new", generation=1, min_replicas=2)
     assert violated(OTHER_POOL, x=OLD, overrides=[reverted]) == set()
 
 

@@ -4,7 +4,7 @@ from datetime import timedelta
 
 import pytest
 
-from guards.core.poll import Poll, budget_of
+from guards.core.poll import Poll, max_unavailable_in
 from guards.core.run_state import RunState
 from guards.parameters import SCOPES
 from tests.support.core.builders import CP, NOON, WORKERS, parameters, pool, snapshot
@@ -24,5 +24,5 @@ def test_control_plane_and_workers_have_separate_progress_timeouts() -> None:
 def test_control_plane_budget_is_capped_by_etcd_fault_tolerance(members: int, spared: int) -> None:
     pools = (pool(CP, replicas=members), pool(WORKERS, replicas=20))
     asked = Poll(snapshot(pools=pools), RunState(started_at=NOON), parameters(maxConcurrentUnavailable="4"))
-    assert budget_of(asked, CP) == spared
-    assert (budget_of(asked, WORKERS), budget_of(asked, *SCOPES)) == (4, 4)
+    assert max_unavailable_in(asked, CP) == spared
+    assert (max_unavailable_in(asked, WORKERS), max_unavailable_in(asked, *SCOPES)) == (4, 4)

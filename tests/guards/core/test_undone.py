@@ -6,7 +6,7 @@ import pytest
 
 from guards.core.freed import HostStage
 from guards.core.replacements import Departure
-from guards.core.undone import describe_undone_steps, with_undone_steps
+from guards.core.undone import describe_unfinished_steps, with_unfinished_steps
 from guards.core.verdict import Finding, Result
 from guards.exits import Exit
 from guards.shared.remedies import safe_remedy
@@ -18,21 +18,23 @@ from tests.support.messages import says
 
 
 def test_only_a_replacement_that_has_begun_is_unfinished() -> None:
-    (step,) = describe_undone_steps(
-        parameters(), [opened("w-1"), vacant("w-0", waiting_for="a host")], [host(number=1)]
+    (step,) = describe_unfinished_steps(
+        parameters(), [opened("w-1"), vacant("w-0", wait_message="a host")], [host(number=1)]
     )
     assert says(step, "w-0", "a host")
 
 
 @pytest.mark.parametrize("stage", HostStage)
 def test_freed_host_is_named_until_it_is_rebooted(stage) -> None:
-    steps = describe_undone_steps(parameters(), [vacant("w-0")], [host(stage)])
+    steps = describe_unfinished_steps(parameters(), [vacant("w-0")], [host(stage)])
     assert says(steps, "Server s-0") is (stage not in (HostStage.REBOOTED, HostStage.WIPING))
 
 
 def test_pending_hooks_and_storage_steps_are_named() -> None:
     configured = parameters(enforce=True, storage=ROOK, **hooks(afterMachine=["storage-rook", "notify"]))
-    _, storage, hook = describe_undone_steps(configured, [vacant("w-0", pending=(Departure("w-0"),))], [])
+    _, storage, hook = describe_unfinished_steps(
+        configured, [vacant("w-0", departures_awaiting_hooks=(Departure("w-0"),))], []
+    )
     assert says(storage, "storage step storage-rook", "w-0")
     assert says(hook, "afterMachine hook notify", "w-0")
 
@@ -40,7 +42,7 @@ def test_pending_hooks_and_storage_steps_are_named() -> None:
 def test_stop_gets_the_undone_steps_and_keeps_its_other_findings() -> None:
     other = Finding("freed-host", "keep s-0")
     stop = Result.failed(Exit(3), Finding("stopped", "stopped", remedies=(safe_remedy("earlier"),)), other)
-    result = with_undone_steps(replace(stop, commands=("pause",)), ["w-0 is unfinished"], [safe_remedy("finish")])
+    result = with_unfinished_steps(replace(stop, commands=("pause",)), ["w-0 is unfinished"], [safe_remedy("finish")])
     assert result.findings == (
         Finding("stopped", "stopped; w-0 is unfinished", remedies=(safe_remedy("finish"),)),
         other,

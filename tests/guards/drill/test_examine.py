@@ -100,9 +100,12 @@ def test_precondition_is_evaluated_for_pools_that_are_up_to_date(
 ) -> None:
     def probe(_: object, pool: Any) -> Any:
         own = range(7 if pool.name == WORKERS else 0)
-        return [outcomes.Outcome("missing-template", outcomes.Status[status], "p", "t", f"cause {n}") for n in own]
+        return [
+            outcomes.PreconditionOutcome("missing-template", outcomes.Status[status], "p", "t", f"cause {n}")
+            for n in own
+        ]
 
-    monkeypatch.setattr("guards.probes.references.references", probe)
+    monkeypatch.setattr("guards.probes.references.check_references", probe)
     monkeypatch.setattr("guards.probes.successors.check_templates", lambda *_: ())
     row = drill(cluster, preconditions="references", waive=waive)[0]["precondition references"]
     assert row.result == result, row
@@ -128,8 +131,8 @@ def test_each_hook_gets_a_machine_of_its_own_pool_which_is_its_own_successor(clu
     assert calls == {}
     assert WORKERS in machine.name
     assert before["pool"] == WORKERS
-    assert before["node"] == machine.node
-    assert (before["successor"], after["successor"], after["successor_node"]) == ("", machine.name, machine.node)
+    assert before["node"] == machine.node_name
+    assert (before["successor"], after["successor"], after["successor_node"]) == ("", machine.name, machine.node_name)
     assert (last["machine"], last["outcome"], before["outcome"]) == ("", "succeeded", "")
     assert {each["dry_run"] for each in (before, after, last)} == {"true"}
     assert "before-machine-drain" in after.values()

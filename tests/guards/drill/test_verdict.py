@@ -15,13 +15,13 @@ from guards.kube.argo.workflow import derive_run_result
 from guards.kube.errors import Forbidden
 from guards.output.journal import Journal
 from guards.parameters import Parameters, VerdictParameters
-from guards.shared.hooks import encode_call
+from guards.shared.hooks import encode_hook_inputs
 from guards.shared.trials import Trial, TrialMethod, encode_trials
 from workflows.drills.workflow import read_drill_rows
 
 NOON = datetime(2026, 1, 1, 12, tzinfo=UTC)
 TRIAL = Trial("after-machine-a", "afterMachine hook a", TrialMethod.IMPORTS, 120)
-CALL = encode_call({TRIAL.name: {}})
+CALL = encode_hook_inputs({TRIAL.name: {}})
 DEADLINE = "Pod was active on the node longer than the specified deadline"
 MOUNT = ("FailedMount", 'MountVolume.SetUp failed for volume "v" : secret "token" not found', "")
 PULL = ("Failed", 'Failed to pull image "a:1": not found', "spec.containers{main}")
@@ -115,7 +115,7 @@ def test_verdict_waits_for_a_trial_that_argo_has_not_finished(nodes: Any) -> Non
 
 def test_call_without_hooks_or_with_an_unknown_one_fails_and_a_reference_is_not_tried() -> None:
     assert Argo().verdict(call="e30=").exit is Exit.CONTRACT
-    assert Argo().verdict(call=encode_call({"other": {}})).exit is Exit.REFUSED
+    assert Argo().verdict(call=encode_hook_inputs({"other": {}})).exit is Exit.REFUSED
     result = Argo().verdict(trial=Trial(TRIAL.name, "a", TrialMethod.REFERENCE, 1))
     assert (result.exit, result.sentence) == (Exit.DONE, "0 passed, 0 failed, 1 not tried")
 

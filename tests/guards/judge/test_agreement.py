@@ -25,7 +25,7 @@ from guards.probes import images
 from guards.probes import successors as in_runs
 from guards.probes.context import ProbeContext, ProbeTools
 from guards.probes.prober import Prober
-from guards.probes.talos_config import talos_config
+from guards.probes.talos_config import check_talos_config
 from guards.shared.preconditions import parse_probes
 from guards.talos.talosctl import TALOSCTL_ENV_VAR
 from tests.guards.judge.commits import BEFORE, COMMITS, OF_A_KUBEADM_CONTROL_PLANE, Commit, varied
@@ -41,7 +41,7 @@ from workflows.plan.files import analyze_git_range
 from workflows.site import Site, SiteError
 from workflows.verify.rules import successors as in_verify
 
-IDS = {name for each in rules.RULES for name in (each.precondition, each.verify_id)} - {""}
+IDS = {name for each in rules.RULES for name in (each.precondition_id, each.verify_id)} - {""}
 FEEDERS = {"export": patch_checks, "verify": in_verify, "run": in_runs}
 """The modules that call the list. `plan` uses that of `verify` for files, and that of the run for a cluster."""
 NOT_FROM_THE_LIST = {
@@ -139,7 +139,7 @@ def run_rejects(commit: Commit, talosctl: Path, enabled: str = "talosctl,images"
     ]
     pools = [replace(pools[0], provider="talos"), replace(pools[1], joins_with_kubeadm=kubeadm)]
     machines = [replace(old(f"{prefix}-{number}"), version=BEFORE) for prefix in ("cp", "w") for number in (1, 2, 3)]
-    machines = [each if each.scope == scope else replace(each, outdated=()) for each in machines]
+    machines = [each if each.scope == scope else replace(each, outdated_reasons=()) for each in machines]
     state = replace(snapshot(*machines), pools=tuple(pools))
     given = parameters(enforce="true", preconditions=enabled, waive=waive)
     prober = Prober(Live(objects_of(commit)), given, parse_probes(enabled), ProbeTools(talosctl=lambda: talosctl))  # type: ignore[arg-type]
@@ -153,12 +153,12 @@ def talosctl(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> Path:
 
     def look_up(image: Image, _deadline: float) -> ImageProblem | None:
         known = next((each for each in image.sources if isinstance(each, ImageProblem)), None)
-        return known or (ImageProblem(Status.FAILED, "HTTP 404") if "withdrawn" in image.label else None)
+        return known or (ImageProblem(Status.FAILED, "HTTP 404") if "withdrawn" in image.display_name else None)
 
     program = written(tmp_path, {"talosctl": TALOSCTL}) / "talosctl"
     program.chmod(0o755)
     monkeypatch.setenv(TALOSCTL_ENV_VAR, str(program))
-    monkeypatch.setattr(images, "look_up", look_up)
+    monkeypatch.setattr(images, "find_image_problem", look_up)
     return program
 
 
@@ -188,7 +188,7 @@ def disagreements(commit: Commit, folder: Path, talosctl: Path, fired: set[tuple
     written(folder, {"all.yaml": yaml.safe_dump_all(objects_of(commit))})
     commands: dict[str, Callable[[], bool | None]] = {
         "export": lambda: export_rejects(commit),
-        "verify": lambda: any(each.rule in IDS and each.level == "error" for each in report(folder).findings),
+        "verify": lambda: any(each.rule in IDS and each.severity == "error" for each in report(folder).findings),
         "plan": lambda: any(
             each.rule in IDS and each.level == "error" for each in analyze_git_range(str(folder), "HEAD").notices
         ),
@@ -265,7 +265,7 @@ def test_the_waiver_that_export_names_also_holds_in_verify(tmp_path: Path) -> No
     with pytest.raises(SiteError, match="add version-skew/homelab-cp/version to"):
         export(Site.model_validate(config), tmp_path)
     export(Site.model_validate(config | {"preconditions": {"waive": ["version-skew/homelab-cp/version"]}}), tmp_path)
-    assert [each.level for each in report(tmp_path).findings if each.rule in IDS] == ["warning"]
+    assert [each.severity for each in report(tmp_path).findings if each.rule in IDS] == ["warning"]
 
 
 @pytest.mark.thorough
@@ -276,15 +276,15 @@ def test_config_files_of_the_recorded_releases_are_not_refused(
     release: Path, tmp_path: Path, tool: Callable[[str], str], monkeypatch: pytest.MonkeyPatch
 ) -> None:
     def air_gapped(image: Image, _deadline: float) -> ImageProblem | None:
-        return None if "installer" in image.label else ImageProblem(Status.UNKNOWN, "no response in time")
+        return None if "installer" in image.display_name else ImageProblem(Status.UNKNOWN, "no response in time")
 
-    monkeypatch.setattr(images, "look_up", air_gapped)
+    monkeypatch.setattr(images, "find_image_problem", air_gapped)
     monkeypatch.setenv(TALOSCTL_ENV_VAR, tool("talosctl"))
     recorded = json.loads(release.read_text())
     for name in recorded.keys() & {"rollout.yaml", "enforced.yaml"}:
         folder = written(tmp_path / name, {"rollout.yaml": recorded[name]})
         export(folder / "rollout.yaml", folder)
-        assert [each for each in report(folder).findings if each.rule in IDS and each.level == "error"] == []
+        assert [each for each in report(folder).findings if each.rule in IDS and each.severity == "error"] == []
         assert held_in_a_run(folder, Path(tool("talosctl"))) == []
 
 
@@ -308,5 +308,7 @@ def held_in_a_run(folder: Path, talosctl: Path) -> list[str]:
     given = parameters(enforce="true", preconditions="talosctl,images")
     context = ProbeContext(Live(objects), given, snapshot(old("w-1")), ProbeTools(talosctl=lambda: talosctl))  # type: ignore[arg-type]
     assert len(pools) > 1
-    found = [each for own in pools for probe in (talos_config, images.images) for each in probe(context, own)]
-    return [each.text for each in found if each.status is not Status.SKIPPED or each.is_warning]
+    found = [
+        each for own in pools for probe in (check_talos_config, images.check_images) for each in probe(context, own)
+    ]
+    return [each.message for each in found if each.status is not Status.SKIPPED or each.is_warning]

@@ -161,13 +161,13 @@ def test_a_pinned_talos_image_decides_the_version(version: str, tag: str, level:
 def test_a_template_that_may_be_patched_only_warns() -> None:
     machine = kubeadm("v1.35.1", joining(PAUSE))
     assert machine.bootstrap
-    assert levels(replace(machine, bootstrap=replace(machine.bootstrap, certain=False)), RULE) == "warning"
+    assert levels(replace(machine, bootstrap=replace(machine.bootstrap, is_certain=False)), RULE) == "warning"
 
 
 def test_the_finding_names_the_server_and_the_patch_but_no_value() -> None:
     server = part("Server", talos({"debug": True}, patch(KUBELET, PAUSE)))
-    (each,) = found(successor(config=talos(), servers=(server,)), RULE)
-    assert each.part is server
+    (each,) = found(successor(config=talos(), candidate_servers=(server,)), RULE)
+    assert each.config_object is server
     assert "machine.kubelet.extraArgs of strategicPatches[1]" in each.text
     assert "hunter" not in each.text
 

@@ -33,7 +33,7 @@ def asked(*arguments: Any, **more: Any) -> list[str]:
     seen: list[Image] = []
     machine: Successor = successor(*arguments, **more, capabilities=Capabilities(look_up_image=seen.append))
     list(judge(machine, IMAGE_RULES))
-    return [each.label for each in seen]
+    return [each.display_name for each in seen]
 
 
 @pytest.mark.parametrize(
@@ -105,7 +105,9 @@ def test_a_default_registry_that_hangs_leaves_the_named_images_their_time(
     monkeypatch.setattr(probe, "LOOKUP_SECONDS", 2.0)
     server.script = [server.hold, reply(404)]
     lookups = probe._Lookups(live.ProbeContext(live.Stored([]), live.parameters(), live.snapshot()))
-    problems = [lookups.find_problem(Image("a", (server.url,), implied=implied)) for implied in (True, False)]
+    problems = [
+        lookups.find_problem(Image("a", (server.url,), is_access_optional=implied)) for implied in (True, False)
+    ]
     assert [each and each.status for each in problems] == [Status.SKIPPED, Status.FAILED]
 
 
@@ -123,7 +125,7 @@ def test_the_image_factory_gets_its_own_advice(
     server.script = [reply(code)]
     (only,) = live.evaluated(live.talos(server.url, image=image), version="")
     assert only.status == status
-    assert advice in only.text
+    assert advice in only.message
 
 
 @pytest.mark.parametrize(

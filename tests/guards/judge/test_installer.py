@@ -58,7 +58,7 @@ def test_installer_image_is_taken_from_the_last_talos_patch_that_changes_it(
     specs: list[dict[str, Any]], expected: str | None
 ) -> None:
     found = installer(*specs)
-    assert (found and found.label) == expected
+    assert (found and found.display_name) == expected
 
 
 @pytest.mark.parametrize(
@@ -111,7 +111,7 @@ def test_error_about_an_unreadable_talos_patch_does_not_reveal_the_patchs_conten
 def test_image_reference_is_converted_to_the_registry_url_of_its_manifest(reference: str, url: str) -> None:
     image = image_from_reference(reference, {}, ())
     assert image.sources == (url,)
-    assert is_waived([validate_waiver(f"missing-image/{image.name}")], "missing-image", image.name)
+    assert is_waived([validate_waiver(f"missing-image/{image.waiver_name}")], "missing-image", image.waiver_name)
 
 
 @pytest.mark.parametrize("reference", ["https://r.example/a:1", "u:hunter2@r.example/a", "r.example/a:${TAG}"])

@@ -76,7 +76,7 @@ def test_other_versions_in_commands_are_ignored(command: str) -> None:
 def test_the_first_version_that_needs_the_binding_names_the_provider_that_creates_it(
     was: str, version: str, provider: str, needed: str
 ) -> None:
-    machine = kubeadm(version, {}, before_change=kubeadm(was, {}), kubeadm_provider=provider)
+    machine = kubeadm(version, {}, before_change=kubeadm(was, {}), kubeadm_provider_version=provider)
     assert [f"to {needed} or later" in each.text for each in found(machine, PROVIDER)] == [True] * bool(needed)
     assert found(replace(machine, bootstrap_kind="TalosConfig"), PROVIDER) == []
 
@@ -115,4 +115,4 @@ def test_the_installed_provider_is_read_only_with_the_right_to_list_it(may_list:
     objects[1]["metadata"] |= {"uid": own.uid, "generation": own.generation}
     state = replace(snapshot(replace(old("cp-1"), version="v1.35.4")), pools=(own,))
     context = ProbeContext(Live(objects, may_list), parameters(enforce="true", preconditions="references"), state)  # type: ignore[arg-type]
-    assert ["v1.12.8" in each.text for each in check_templates(context, own) if each.is_warning] == [True] * may_list
+    assert ["v1.12.8" in each.message for each in check_templates(context, own) if each.is_warning] == [True] * may_list

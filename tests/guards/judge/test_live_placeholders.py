@@ -14,7 +14,7 @@ from tests.support.probes.talos_config import context, evaluated, script
 @pytest.mark.parametrize("field", ["talosVersion", "generateType"])
 def test_field_of_the_talos_config_fails(field: str, tmp_path: Path) -> None:
     found = context(script(tmp_path, "echo v1.12.6"), **{field: "${VALUE}"})
-    assert [each.status for each in evaluated(found) if field in each.text] == [Status.FAILED]
+    assert [each.status for each in evaluated(found) if field in each.message] == [Status.FAILED]
 
 
 def test_installer_fails() -> None:

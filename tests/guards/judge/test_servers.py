@@ -22,20 +22,25 @@ def server(spec: Any, name: str = "a", *, certain: bool = True) -> ConfigObject:
 def booting(url: str, *servers: ConfigObject, config: Any = None, version: str = "v1.34.1") -> Any:
     urls = {"default": url, "new": RELEASE.format("v1.13.9")}
     environments = {name: part("Environment", {"initrd": {"url": each}}) for name, each in urls.items()}
-    more = {"server_class": part("ServerClass", {}), "servers": servers or None, "environments": environments}
+    more = {"server_class": part("ServerClass", {}), "candidate_servers": servers or None, "environments": environments}
     return successor(version, config or talos(installer("v1.12.6")), **more)
 
 
 def test_the_installer_of_one_server_must_support_the_kubernetes_version() -> None:
     servers = server({}), server(talos(installer("v1.11.5")), "b")
-    (finding,) = found(successor("v1.35.1", talos(installer("v1.12.6")), servers=servers), "kubernetes_too_new")
+    (finding,) = found(
+        successor("v1.35.1", talos(installer("v1.12.6")), candidate_servers=servers), "kubernetes_too_new"
+    )
     assert (finding.level, finding.text.partition(",")[0]) == ("error", "on Server b")
 
 
 @pytest.mark.parametrize(("others", "level"), [((), ""), ((server({}, "b"),), "error")])
 def test_an_installer_that_every_server_replaces_does_not_count(others: tuple[ConfigObject, ...], level: str) -> None:
     servers = server(talos(installer("v1.12.6"))), *others
-    assert levels(successor("v1.35.1", talos(installer("v1.11.5")), servers=servers), "kubernetes_too_new") == level
+    assert (
+        levels(successor("v1.35.1", talos(installer("v1.11.5")), candidate_servers=servers), "kubernetes_too_new")
+        == level
+    )
 
 
 @pytest.mark.parametrize(
@@ -78,4 +83,4 @@ def test_a_run_checks_the_images_of_a_server_only_with_the_rights_of_hosts(
     objects = workers("MetalMachineTemplate", {"serverRef": {"name": "a"}}, {})
     objects += [stored("Server", "a", spec={"bmc": {"pass": SECRET}, **spec}), environment("default")]
     outcomes = evaluated([*objects, environment("own", status="False")], version="", preconditions=enabled)
-    assert [each.name for each in outcomes if each.status is not Status.SKIPPED] == failed
+    assert [each.object_name for each in outcomes if each.status is not Status.SKIPPED] == failed

@@ -6,7 +6,7 @@ import pytest
 
 from guards.judge.rules import judge
 from guards.judge.successor import Capabilities
-from guards.talos.talosctl import Rejection
+from guards.talos.talosctl import PatchRejection
 from tests.guards.judge.pools import levels, successor, talos
 from tests.support.talos.samples import document, file, strategic
 
@@ -16,8 +16,8 @@ class Rejecting:
 
     version = "v1.12.6"
 
-    def find_rejection(self, *_: Any) -> Rejection:
-        return Rejection(0, "not registered")
+    def find_rejection(self, *_: Any) -> PatchRejection:
+        return PatchRejection(0, "not registered")
 
     def knows_all_keys(self, _document: str) -> bool:
         return True
@@ -31,7 +31,7 @@ def errors(config: Any, means: Capabilities) -> list[str]:
 def test_an_image_that_is_filled_in_later_is_refused_only_once_it_is_applied(image: str) -> None:
     config = talos({"machine": {"install": {"image": image}}})
     assert errors(config, Capabilities(may_have_placeholders=True)) == []
-    assert errors(config, Capabilities(live=True)) == ["installer_image"]
+    assert errors(config, Capabilities(has_live_objects=True)) == ["installer_image"]
 
 
 def test_a_file_whose_folder_is_filled_in_later_may_be_under_var() -> None:
@@ -42,6 +42,6 @@ def test_a_file_whose_folder_is_filled_in_later_may_be_under_var() -> None:
 def test_an_older_talosctl_has_no_verdict_on_a_kind_of_a_newer_talos(kind: str, level: str) -> None:
     talosctl: Any = Rejecting
     machine = successor(
-        config=strategic(document(kind, "name: a"), talos="v1.10"), capabilities=Capabilities(talosctl=talosctl)
+        config=strategic(document(kind, "name: a"), talos="v1.10"), capabilities=Capabilities(get_talosctl=talosctl)
     )
     assert levels(machine, "rejected_by_talosctl") == level

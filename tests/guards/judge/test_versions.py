@@ -159,5 +159,5 @@ def test_a_machine_that_may_be_healthy_gets_only_a_warning(rule: str, machine: A
 def test_the_provider_limits_and_defaults_what_the_installer_must_read(
     contract: str, provider: Any, level: str
 ) -> None:
-    machine = successor(config=talos(installer("v1.11.5"), contract=contract), provider_talos=provider)
+    machine = successor(config=talos(installer("v1.11.5"), contract=contract), provider_talos_version=provider)
     assert levels(machine, "talos_older_than_its_configuration") == level

@@ -2,7 +2,7 @@
 
 import pytest
 
-from guards.kube.access import INFRA_GROUP, Kind, infrastructure_kind, pluralize_kind, why_not_infrastructure
+from guards.kube.access import INFRA_GROUP, Kind, infrastructure_kind, not_infrastructure_reason, pluralize_kind
 
 
 def test_infrastructure_machine_kind_is_template_kind_without_suffix() -> None:
@@ -21,9 +21,9 @@ def test_kind_is_pluralized_to_resource_name(kind: str, resource: str) -> None:
 
 
 def test_invalid_api_group_or_kind_for_an_infrastructure_machine_gets_an_explanatory_error() -> None:
-    assert why_not_infrastructure("infrastructure.example.com", "MetalMachine") is None
+    assert not_infrastructure_reason("infrastructure.example.com", "MetalMachine") is None
     expected = "its group is 'apps', expected one like infrastructure.cluster.x-k8s.io"
-    assert why_not_infrastructure("apps", "MetalMachine") == expected
+    assert not_infrastructure_reason("apps", "MetalMachine") == expected
     for kind in ("Secret", "metal", "Metal-Machine", ""):
         told = f"its kind is {kind!r}, expected one like MetalMachine"
-        assert why_not_infrastructure(INFRA_GROUP, kind) == told
+        assert not_infrastructure_reason(INFRA_GROUP, kind) == told

@@ -70,14 +70,14 @@ def test_field_error_names_object_path_and_expected_type(reader: Reader, value: 
     with pytest.raises(Malformed) as caught:
         reader({**MACHINE, "spec": {"deep": {"x": value}}}, "spec", "deep", "x")
     assert str(caught.value) == f"Machine default/w-1: spec.deep.x {said}".replace("x .a", "x.a")
-    assert caught.value.path == ("spec", "deep", "x")
+    assert caught.value.field_path == ("spec", "deep", "x")
 
 
 def test_reading_a_nested_field_below_a_string_value_raises_malformed() -> None:
     with pytest.raises(Malformed) as caught:
         fields.get_field({"metadata": [], "a": {"b": "c"}}, "a", "b", "d")
     assert str(caught.value) == "? ?/?: a.b is str, expected an object"
-    assert caught.value.path == ("a", "b")
+    assert caught.value.field_path == ("a", "b")
 
 
 def test_metadata_readers_return_labels_annotations_owner_and_creation_time() -> None:
@@ -113,8 +113,8 @@ def test_parser_returns_the_least_healthy_condition_if_an_object_has_several_of_
         )
 
     assert found() == MISSING_CONDITION
-    assert not MISSING_CONDITION.found
-    assert found(row("True", "a")) == Condition(Ready.TRUE, "a", "m", AT_TWO, found=True)
+    assert not MISSING_CONDITION.is_present
+    assert found(row("True", "a")) == Condition(Ready.TRUE, "a", "m", AT_TWO, is_present=True)
     assert found(row("maybe", "a")).status is Ready.UNKNOWN
     assert found(row("True", "a"), row("Unknown", "b")).reason == "b"
     assert found(row("False", "a"), row("Unknown", "b"), row("True", "c")).reason == "a"
@@ -124,7 +124,7 @@ def test_api_group_of_an_object_reference_is_taken_from_its_api_group_or_api_ver
     new = {"ref": {"apiGroup": "g.io", "kind": "Box", "name": "a"}}
     old = {"ref": {"apiVersion": "g.io/v1", "kind": "Box", "name": "a"}}
     assert parse_reference(new, "ref") == parse_reference(old, "ref") == Reference("g.io", "Box", "a")
-    assert (parse_reference(new, "ref").version, parse_reference(old, "ref").version) == ("", "v1")
+    assert (parse_reference(new, "ref").api_version, parse_reference(old, "ref").api_version) == ("", "v1")
     assert str(parse_reference({}, "ref")) == "absent"
     assert (
         parse_reference({"ref": {"apiVersion": "v1", "kind": "Secret", "name": "s"}}, "ref").kind_and_group == "Secret"

@@ -35,14 +35,16 @@ def test_constant_changes_cause_at_most_two_reads_per_second(
     monkeypatch.setattr(watch, "COALESCE_SECONDS", 0)
     client = Client(connection_to(server), sleep=time.sleep, monotonic=time.monotonic)
     eye = Observer(client, client, Parameters(cluster_name="homelab"))
-    looks, changed = [], eye.kinds
+    looks, changed = [], eye.polled_kinds
     for _ in range(12):
         looks.append((time.at, len(server.asked())))
         eye.poll(changed)
-        for kind in eye.kinds:
+        for kind in eye.polled_kinds:
             client._changed_kinds.mark(kind)
         changed = client.wait(30)
-        assert changed == eye.kinds, "what changed is read together, or facts of different moments would be joined"
+        assert changed == eye.polled_kinds, (
+            "what changed is read together, or facts of different moments would be joined"
+        )
     client.close()
     for (began, before), (ended, after) in combinations(looks, 2):
         assert after - before <= 2 * (ended - began) + 1e-6

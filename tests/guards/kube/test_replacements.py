@@ -4,22 +4,22 @@ from typing import Any
 
 import pytest
 
-from guards.core.replacements import Cause, Records, Replacement
+from guards.core.replacements import Cause, Replacement, ReplacementRecords
 from guards.kube.errors import Malformed
-from guards.kube.replacements import format_timestamp, parse_records, serialize_records
+from guards.kube.replacements import format_timestamp, parse_replacement_records, serialize_replacement_records
 from tests.support.core.builders import CP, WORKERS
 from tests.support.gate.builders import CP_KEY, WORKERS_KEY, ago, opened, succeeded
 
 FULL = succeeded(
     "w-0",
     "w-1",
-    in_place=True,
-    scale_down=True,
-    node_changed_at=ago(120),
+    is_in_place=True,
+    is_scale_down=True,
+    node_ready_transition_at=ago(120),
     available_at=ago(60),
-    waiting_for="check ceph",
+    wait_message="check ceph",
 )
-RECORDS = Records((FULL, opened("cp-1")), {WORKERS_KEY: frozenset({"w-2", "w-1@updating"})}, "uid-homelab")
+RECORDS = ReplacementRecords((FULL, opened("cp-1")), {WORKERS_KEY: frozenset({"w-2", "w-1@updating"})}, "uid-homelab")
 MINIMAL = {"pool": CP_KEY, "cause": "permit", "openedAt": "2026-01-01T09:30:00Z"}
 STATUS = {
     "replacements": {
@@ -50,19 +50,19 @@ def with_entry(**changes: Any) -> dict[str, Any]:
 
 
 def test_replacement_records_are_written_to_the_rollout_permit_without_empty_fields() -> None:
-    written = serialize_records(RECORDS)
+    written = serialize_replacement_records(RECORDS)
     assert written == STATUS
     assert type(written["replacements"]["cp-1"]["cause"]) is str
     assert format_timestamp(None) is None
 
 
 def test_replacement_records_are_parsed_from_the_rollout_permit_status() -> None:
-    assert parse_records({"status": STATUS}) == RECORDS
-    assert parse_records({}) == Records()
+    assert parse_replacement_records({"status": STATUS}) == RECORDS
+    assert parse_replacement_records({}) == ReplacementRecords()
 
 
 def test_unknown_cause_in_a_stored_replacement_record_is_parsed_as_the_default_cause() -> None:
-    assert parse_records(with_entry(cause="new")).replacements == (opened("cp-1", cause=Cause.INFERRED),)
+    assert parse_replacement_records(with_entry(cause="new")).replacements == (opened("cp-1", cause=Cause.INFERRED),)
 
 
 @pytest.mark.parametrize(
@@ -73,7 +73,7 @@ def test_parsing_a_replacement_record_without_a_required_field_raises_malformed_
     missing: str, message: str
 ) -> None:
     with pytest.raises(Malformed, match=message):
-        parse_records(with_entry(**{missing: None}))
+        parse_replacement_records(with_entry(**{missing: None}))
 
 
 @pytest.mark.parametrize(
@@ -81,10 +81,10 @@ def test_parsing_a_replacement_record_without_a_required_field_raises_malformed_
     [
         (opened("w-0"), "the replacement of w-0"),
         (succeeded("w-0", "w-1"), "the replacement of w-0 by w-1"),
-        (succeeded("w-0", "w-1", in_place=True), "the replacement of w-0 by w-1"),
-        (succeeded("w-1", "w-1", in_place=True), "the in-place update of w-1"),
+        (succeeded("w-0", "w-1", is_in_place=True), "the replacement of w-0 by w-1"),
+        (succeeded("w-1", "w-1", is_in_place=True), "the in-place update of w-1"),
         (succeeded("w-1", "w-1"), "the replacement that created w-1"),
-        (opened("w-0", scale_down=True), "the removal of w-0"),
+        (opened("w-0", is_scale_down=True), "the removal of w-0"),
     ],
 )
 def test_record_is_described_as_a_replacement_an_in_place_update_or_a_removal(record: Replacement, text: str) -> None:

@@ -91,7 +91,9 @@ def test_budget_fails_when_a_run_does_and_otherwise_only_while_the_state_is_unkn
 
     def look() -> None:
         if scene.world.reachable:
-            seen.append((scene.world.engine.seconds, {each.rule for each in guards.within_budget(scene.live).findings}))
+            seen.append(
+                (scene.world.engine.elapsed_seconds, {each.rule for each in guards.within_budget(scene.live).findings})
+            )
         scene.world.engine.after(20, look)
 
     scene.world.engine.after(20, look)
@@ -100,7 +102,7 @@ def test_budget_fails_when_a_run_does_and_otherwise_only_while_the_state_is_unkn
     now = {each.rule for each in guards.within_budget(scene.live).findings}
     assert violated <= now
     # A run notices a violation at its next poll, and one of G5 after 30 s.
-    earlier = [rules for at, rules in seen if at < scene.world.engine.seconds - 60 or not violated]
+    earlier = [rules for at, rules in seen if at < scene.world.engine.elapsed_seconds - 60 or not violated]
     assert set().union(*earlier) <= {"blind": {"G4"}}.get(name, set())
 
 
@@ -118,14 +120,14 @@ def test_wait_ends_within_a_minute_of_a_run_that_watches_the_same_rollout(name: 
     watched, awaited = Scene(name), Scene(name)
     assert run_in_order(watched.step).exit == Exit.DONE
     assert guards.wait_until_settled(awaited.live, timeout="12h")
-    assert abs(awaited.world.engine.seconds - watched.world.engine.seconds) < 60
+    assert abs(awaited.world.engine.elapsed_seconds - watched.world.engine.elapsed_seconds) < 60
 
 
 @pytest.mark.thorough
 def test_rollout_that_the_gate_holds_is_not_settled_and_the_remedy_is_a_run() -> None:
     scene = Scene("healthy", enforce=True)
     result = guards.wait_until_settled(scene.live, timeout="2m")
-    assert (result.exit_code, scene.world.engine.seconds) == (Exit.TIMED_OUT, 120)
+    assert (result.exit_code, scene.world.engine.elapsed_seconds) == (Exit.TIMED_OUT, 120)
     assert [each.command.split()[:2] for each in result.findings[0].remedies] == [["capi-rollout", "submit"]]
 
 
@@ -178,7 +180,7 @@ def test_successor_that_has_failed_is_not_taken_for_a_scale_up() -> None:
 def test_no_machine_may_be_taken_down_while_a_killed_run_has_left_a_permit() -> None:
     cluster = harness.Cluster("cp")
     cluster.back_off()
-    cluster.once(lambda: bool(cluster.unrevoked), lambda: setattr(cluster, "abandon_at", cluster.seconds))
+    cluster.schedule_when(lambda: bool(cluster.unrevoked), lambda: setattr(cluster, "abandon_at", cluster.seconds))
     cluster.run()
     assert (len(cluster.unrevoked), cluster.removed) == (1, [])
     assert [each.rule for each in guards.within_budget(gated(cluster), max_unavailable=0).findings] == ["permit"]

@@ -7,7 +7,7 @@ import pytest
 from guards.core.explain.findings import WARNING_KEY, unchecked_preconditions
 from guards.core.explain.storage_setup import upcoming_storage_failures
 from guards.core.gate.conditions.volumes import find_wipe_blockers
-from guards.core.model import HealthCheck
+from guards.core.model import MachineHealthCheck
 from guards.core.poll import Poll
 from guards.kube.errors import Forbidden
 from guards.probes.prober import Prober
@@ -37,7 +37,7 @@ def probed(monkeypatch):
     def probed(entry=KEPT, kind="MetalMachine", *, on="w-2", modes=("", ""), health_checks=(), **state) -> Poll:
         monkeypatch.setattr(
             "guards.probes.volumes.read_storage_reports",
-            lambda _: [StorageReport(data_nodes=frozenset({f"node-{on}"}))],
+            lambda _: [StorageReport(data_node_names=frozenset({f"node-{on}"}))],
         )
         poll = make_poll(**{"w": OLD, "preconditions": "storage", "storage": encode_storage([entry])} | state)
         objects = []
@@ -50,7 +50,7 @@ def probed(monkeypatch):
                 stored("BareMetalHost", machine.uid, spec={"automatedCleaningMode": of_host, "consumerRef": reference}),
             ]
         cluster = WithoutHosts(objects) if UNREADABLE in modes else Stored(objects)
-        snapshot = replace(poll.snapshot, health_checks=health_checks)
+        snapshot = replace(poll.snapshot, machine_health_checks=health_checks)
         return replace(poll, snapshot=Prober(cluster, poll.parameters, [Probe.STORAGE]).with_results(snapshot))
 
     return probed
@@ -59,12 +59,16 @@ def probed(monkeypatch):
 def held(poll: Poll) -> list[str]:
     outcomes = []
     for pool in poll.snapshot.pools:
-        outcomes += find_wipe_blockers(poll, pool, poll.snapshot.machines_in(pool))
-    return [f"{outcome.machine} {outcome.rule}/{outcome.name}" for outcome in outcomes]
+        outcomes += find_wipe_blockers(poll, pool, poll.snapshot.machines_in_pool(pool))
+    return [f"{outcome.machine_name} {outcome.rule}/{outcome.object_name}" for outcome in outcomes]
 
 
 def warnings(poll: Poll) -> list[str]:
-    names = [outcome.name for outcome in poll.snapshot.probed.outcomes[Probe.STORAGE] if outcome.is_warning]
+    names = [
+        outcome.object_name
+        for outcome in poll.snapshot.probe_results.outcomes_by_probe[Probe.STORAGE]
+        if outcome.is_warning
+    ]
     assert len([finding for finding in unchecked_preconditions(poll) if finding.key == WARNING_KEY]) == len(names)
     return names
 
@@ -81,7 +85,9 @@ def test_kept_disks_under_sidero_hold_the_machine_with_data_until_waived(probed,
 def test_hold_is_announced_unless_it_is_due_or_a_rebuild_may_end_it(probed):
     assert [finding.key for finding in upcoming_storage_failures(probed())] == ["storage-setup/cloudnativepg/kept"]
     assert upcoming_storage_failures(probed(on="w-1")) == []
-    assert upcoming_storage_failures(probed(w="old old new", records=[record("w", "w-3", departed_at=NOON)])) == []
+    assert (
+        upcoming_storage_failures(probed(w="old old new", records=[record("w", "w-3", removal_started_at=NOON)])) == []
+    )
 
 
 @pytest.mark.parametrize(
@@ -108,8 +114,8 @@ def test_metal3_cleans_unless_that_is_known_to_be_disabled(probed, of_machine, o
         ({"max_remediations": 2}, ["remediation"]),
         ({"max_remediations": 2, "cp": OLD}, ["remediation"]),
         ({"max_remediations": 2, "remediate": "reboot"}, []),
-        ({"health_checks": (HealthCheck("all", None, ("w-1", "w-2")),)}, ["health-check/all"]),
-        ({"health_checks": (HealthCheck("stateless", None, ("w-1",)),)}, []),
+        ({"health_checks": (MachineHealthCheck("all", None, ("w-1", "w-2")),)}, ["health-check/all"]),
+        ({"health_checks": (MachineHealthCheck("stateless", None, ("w-1",)),)}, []),
         ({"on": "cp-1", "cp": OLD, "cp_pool": {"provider": "talos"}}, ["cloudnativepg/drain"]),
         ({"on": "cp-1", "cp": OLD, "cp_pool": {"provider": "kubeadm"}}, []),
     ],
@@ -120,14 +126,16 @@ def test_removal_that_skips_a_safeguard_warns_once_and_holds_nothing(probed, sta
 
 
 def test_each_way_to_delete_a_machine_without_a_permit_has_a_remedy():
-    circumstances = RemovalCircumstances(remediation_deletes=True, health_checks=("workers",))
+    circumstances = RemovalCircumstances(remediation_may_delete=True, machine_health_check_names=("workers",))
     warnings = find_contradictions(StorageEntry(StorageKind.ROOK, Disks.WIPED), circumstances)
     assert [len(warning.remedies) for warning in warnings] == [1, 1]
 
 
 def test_remedies_are_to_correct_the_entry_or_to_disable_the_cleaning(probed):
     poll = probed(KEPT, "Metal3Machine", modes=("metadata", "metadata"))
-    (outcome,) = [outcome for outcome in poll.snapshot.probed.outcomes[Probe.STORAGE] if outcome.machine]
+    (outcome,) = [
+        outcome for outcome in poll.snapshot.probe_results.outcomes_by_probe[Probe.STORAGE] if outcome.machine_name
+    ]
     correct_entry, disable_cleaning = outcome.remedies
     assert "set disks: wiped" in correct_entry.text
     assert "automatedCleaningMode: disabled" in disable_cleaning.text

@@ -9,7 +9,7 @@ from typing import Any
 import pytest
 
 from guards.core.model import Machine, Ready
-from guards.core.outcomes import Outcome, Status
+from guards.core.outcomes import PreconditionOutcome, Status
 from guards.core.preconditions.disruption_budgets import DRAIN_LABEL, find_drain_obstacles, namespaces_to_inspect
 from guards.kube.ports import Object
 from guards.parameters import Scope
@@ -104,22 +104,22 @@ def workload() -> Iterator[Source]:
         yield server
 
 
-def evaluated(workload: Source, *machines: Machine, **fields: Any) -> list[Outcome]:
+def evaluated(workload: Source, *machines: Machine, **fields: Any) -> list[PreconditionOutcome]:
     management = Stored([stored("Machine", each.name) | fields for each in machines])
     enabled = parameters(preconditions=f"disruptionBudgets={KUBECONFIGS}")
     context = ProbeContext(management, enabled, snapshot(*machines), ProbeTools(lambda *key: workload.secrets.get(key)))
     return [
         each
         for scope in (Scope.CONTROL_PLANE, Scope.WORKERS)
-        for each in probe.disruption_budgets(context, pool(scope))
+        for each in probe.check_disruption_budgets(context, pool(scope))
     ]
 
 
 def test_precondition_reports_every_machine_whose_drain_a_pdb_would_block_even_if_it_is_not_ready(
     workload: Source,
 ) -> None:
-    found = evaluated(workload, old("cp-1"), old("w-1"), old("w-2"), old("w-3", ready=Ready.FALSE))
-    assert [(each.name, each.status, each.machine) for each in found] == [
+    found = evaluated(workload, old("cp-1"), old("w-1"), old("w-2"), old("w-3", ready_status=Ready.FALSE))
+    assert [(each.object_name, each.status, each.machine_name) for each in found] == [
         ("apps/db", Status.FAILED, name) for name in ("cp-1", "w-1", "w-3")
     ]
     assert len(workload.seen) == 2
@@ -148,7 +148,7 @@ def test_precondition_result_is_unknown_when_workload_cluster_returns_an_error(w
     workload.script = [failure(code, f"rejected {TOKEN}")]
     (found,) = evaluated(workload, old("w-1"))
     assert found.status == Status.UNKNOWN
-    assert TOKEN not in found.text
+    assert TOKEN not in found.message
 
 
 @pytest.mark.thorough
@@ -159,7 +159,7 @@ def test_precondition_result_is_unknown_when_workload_cluster_does_not_respond(
     workload.script = [workload.hold]
     (found,) = evaluated(workload, old("w-1"))
     assert found.status == Status.UNKNOWN
-    assert "no result within 0s" in found.text
+    assert "no result within 0s" in found.message
 
 
 def test_precondition_result_is_unknown_if_the_workload_kubeconfig_is_missing_or_not_read_only(
@@ -185,7 +185,7 @@ def test_budget_that_an_operator_lifts_gets_the_pattern_that_waives_it(name: str
         [probe.read_budget(budget(name, {"minAvailable": 1}))], [probe.read_pod(pod(owner=owner))]
     )
     assert found.status == Status.FAILED
-    assert advice in format_with_remedies("", [found.fix])
+    assert advice in format_with_remedies("", [found.remedy])
 
 
 @pytest.mark.parametrize(("other", "advice"), [("orders", "disruption-budget/apps/*-primary"), ("stock", "enablePDB")])
@@ -193,4 +193,4 @@ def test_budget_of_a_primary_is_lifted_only_if_its_own_database_has_another_inst
     primary = pod(owner="Cluster", labels=APP | {"cnpg.io/cluster": "orders"})
     pods = [probe.read_pod(each) for each in (primary, pod("w-2", owner="Cluster", labels={"cnpg.io/cluster": other}))]
     (found,) = find_drain_obstacles([probe.read_budget(budget("orders-primary", {"minAvailable": 1}))], pods)
-    assert advice in found.fix.text
+    assert advice in found.remedy.text

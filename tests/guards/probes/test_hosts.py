@@ -7,7 +7,7 @@ from dataclasses import dataclass, field, replace
 
 import pytest
 
-from guards.core.outcomes import Outcome, Status
+from guards.core.outcomes import PreconditionOutcome, Status
 from guards.kube.access import INFRA_GROUP, Kind, pluralize_kind
 from guards.kube.errors import Forbidden
 from guards.kube.ports import Object
@@ -62,8 +62,12 @@ def rack_of(kind: type[Rack]) -> Rack:
     return kind("v1", "lab", {host: (m.pool, m.name, m.name) for host, m in MACHINES.items()})
 
 
-def evaluate(api: Api) -> tuple[Outcome, ...]:
-    return Prober(api, builders.parameters(), [Probe.HOSTS]).with_results(SNAPSHOT).probed.outcomes[Probe.HOSTS]
+def evaluate(api: Api) -> tuple[PreconditionOutcome, ...]:
+    return (
+        Prober(api, builders.parameters(), [Probe.HOSTS])
+        .with_results(SNAPSHOT)
+        .probe_results.outcomes_by_probe[Probe.HOSTS]
+    )
 
 
 @pytest.mark.parametrize("case", CASES, ids=str)
@@ -91,13 +95,15 @@ def test_hosts_precondition_has_status_unknown_if_rbac_forbids_listing_the_hosts
 def test_hosts_precondition_is_skipped_for_providers_other_than_sidero_and_metal3() -> None:
     api = Api(rack_of(Sidero))
     api.rack.machine_kind = "DevMachine"
-    assert [(each.status, "DevMachineTemplate" in each.text) for each in evaluate(api)] == [(Status.SKIPPED, True)] * 2
+    assert [(each.status, "DevMachineTemplate" in each.message) for each in evaluate(api)] == [
+        (Status.SKIPPED, True)
+    ] * 2
 
 
 def test_malformed_bmc_field_makes_the_precondition_unknown_without_leaking_its_password() -> None:
     api = Api(rack_of(Sidero))
     api.rack.hosts["w-1"]["spec"]["bmc"] = f"admin:{PASSWORD}"
-    assert [(each.status, PASSWORD in each.text) for each in evaluate(api)] == [(Status.UNKNOWN, False)] * 2
+    assert [(each.status, PASSWORD in each.message) for each in evaluate(api)] == [(Status.UNKNOWN, False)] * 2
 
 
 @pytest.mark.parametrize(
@@ -111,7 +117,7 @@ def test_plan_reports_unusable_hosts_even_if_the_hosts_precondition_is_not_enabl
     api.rack.hosts["w-1"]["spec"]["cordoned"] = True
     found = evaluate_preconditions(
         api, builders.parameters(preconditions=enabled), SNAPSHOT, applied=True
-    ).probed.outcomes.get(Probe.HOSTS)
+    ).probe_results.outcomes_by_probe.get(Probe.HOSTS)
     assert (found and {each.status for each in found}) == expected
 
 

@@ -77,7 +77,7 @@ def test_image_url_that_contains_credentials_is_not_requested(server: Faulty) ->
 def test_image_precondition_also_requires_the_checksum_file_unless_the_image_is_a_live_iso(server: Faulty) -> None:
     server.script = [reply(200), reply(404), reply(200), reply(404)]
     (missing,) = evaluated(metal3(f"{server.url}/os", f"{server.url}/os.sha256"))
-    assert (missing.status, missing.name.rpartition("/")[2]) == (FAILED, "os.sha256")
+    assert (missing.status, missing.object_name.rpartition("/")[2]) == (FAILED, "os.sha256")
     assert statuses(metal3(f"{server.url}/os", f"{server.url}/os.sha256", diskFormat="live-iso")) == []
 
 
@@ -176,7 +176,7 @@ def test_sidero_environment_fails_precondition_unless_its_kernel_and_initrd_are_
 ) -> None:
     objects = workers("MetalMachineTemplate", {"serverClassRef": {"name": "any"}})
     objects += [stored("ServerClass", "any", spec={"environmentRef": reference}), *environments]
-    assert [(each.name, each.status) for each in evaluated(objects)] == [(name, FAILED) for name in failed]
+    assert [(each.object_name, each.status) for each in evaluated(objects)] == [(name, FAILED) for name in failed]
 
 
 def test_images_precondition_fails_if_a_sidero_server_class_patch_names_a_missing_installer_image(

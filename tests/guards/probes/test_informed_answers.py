@@ -129,7 +129,9 @@ def test_single_replica_is_not_offered_the_drivers_check_and_can_be_waived(world
 def test_entry_judges_single_replicas_itself(world):
     world.claim("data", SINGLE)
     entry = StorageEntry(StorageKind.LONGHORN, Disks.WIPED, "longhorn-system")
-    policy = VolumePolicy(all_volumes=True, entries=(entry,), declarations=(OF_LONGHORN,), checks=(check(),))
+    policy = VolumePolicy(
+        guards_all_volumes=True, storage_entries=(entry,), declarations=(OF_LONGHORN,), user_checks=(check(),)
+    )
     assert read_unguarded(world.account(LOCAL_VOLUME_ACCESS), policy).questions == ()
 
 
@@ -168,7 +170,9 @@ def test_system_without_volumes_holds_until_it_has_an_answer(world, plural, name
 )
 def test_account_of_an_earlier_release_sees_a_system_by_its_pods(world, kind, labels):
     world.add("pods", "one", "disks", {"labels": labels})
-    assert [(question.backend.kind, question.backend.namespace) for question in questions(world)] == [(kind, "disks")]
+    assert [(question.backend.storage_kind, question.backend.namespace) for question in questions(world)] == [
+        (kind, "disks")
+    ]
     assert questions(world, StorageEntry(kind, Disks.WIPED, "disks")) == ()
 
 
@@ -257,9 +261,9 @@ def test_database_on_a_ceph_that_is_known_to_be_external_is_not_local(world, is_
     world.cluster("node-w-1")
     for claim in ("pg-1", "pg-1-wal"):
         world.claim(claim, csi(ROOK, clusterID="far") | on("node-w-1"), world.owned("pg-1"))
-    reader = world.account((*profile(WIPED).reads, *grants))
+    reader = world.account((*profile(WIPED).read_access_rules, *grants))
     assert bool(record(replace(world.call("node-w-1"), reader=reader))) is is_local
-    assert bool(copies_of(WIPED, reader).last) is is_local
+    assert bool(copies_of(WIPED, reader).node_holds) is is_local
     assert bool(lost(WIPED, reader, "node-w-1")) is is_local
 
 

@@ -46,7 +46,9 @@ def test_advice_fits_the_cause_of_a_failed_read(monkeypatch, error, advice):
     assert advice in held(probed(w=OLD))[0].remedies[0].text
 
 
-@pytest.mark.parametrize("change", [{}, {"ready": Ready.FALSE}, {"node": "other"}, {"ready_since": NOON}], ids=str)
+@pytest.mark.parametrize(
+    "change", [{}, {"ready_status": Ready.FALSE}, {"node_name": "other"}, {"ready_since": NOON}], ids=str
+)
 def test_results_are_current_for_later_lists_only_if_no_machine_has_changed(monkeypatch, change):
     serve(World(), monkeypatch)
     poll = make_poll(w=OLD, **BOTH)

@@ -6,7 +6,7 @@ import pytest
 
 from guards.core.explain.findings import report_gate_state, unchecked_preconditions
 from guards.core.gate.conditions.preconditions import reasons_not_to_start
-from guards.core.outcomes import Outcome, Status
+from guards.core.outcomes import PreconditionOutcome, Status
 from guards.core.poll import Poll
 from guards.kube.errors import Unreachable
 from guards.probes.context import ProbeTools
@@ -47,11 +47,11 @@ class Metal3(ServesReferences, Kubeadm):
         prober = Prober(self.port, poll.parameters, {Probe.REFERENCES: ""}, ProbeTools())
         return replace(poll, snapshot=prober.with_results(poll.snapshot, fresh=True))
 
-    def outcomes(self) -> tuple[Outcome, ...]:
-        return self.probed().snapshot.probed.outcomes[Probe.REFERENCES]
+    def outcomes(self) -> tuple[PreconditionOutcome, ...]:
+        return self.probed().snapshot.probe_results.outcomes_by_probe[Probe.REFERENCES]
 
     def results(self) -> list[tuple]:
-        return [(each.rule, each.status, each.pool, each.name) for each in self.outcomes()]
+        return [(each.rule, each.status, each.pool_reference, each.object_name) for each in self.outcomes()]
 
 
 @pytest.fixture(params=["v1beta2", "v1beta1"])
@@ -83,7 +83,7 @@ def test_template_is_reported_as_missing_even_if_one_of_another_kind_has_the_sam
 
 def test_all_missing_templates_are_reported_at_once(lab):
     lab.templates.clear()
-    assert sorted(each.name for each in lab.outcomes()) == ["big", "m", "workers-2"]
+    assert sorted(each.object_name for each in lab.outcomes()) == ["big", "m", "workers-2"]
 
 
 @pytest.mark.parametrize(("template", "pool"), [("m", CP), ("big", WORKERS)])
@@ -99,7 +99,7 @@ def test_no_permit_is_granted_if_the_kind_in_an_infrastructure_ref_is_misspelt(l
     lab.unserved.add("Metal3MashineTemplate")
     (only,) = lab.outcomes()
     assert only.rule == "missing-template"
-    assert "Metal3MashineTemplate" in only.text
+    assert "Metal3MashineTemplate" in only.message
     assert permitted(lab.probed()) == []
 
 
@@ -193,8 +193,8 @@ def test_missing_key_is_reported_if_a_template_refers_to_two_keys_of_the_same_se
     lab.spec(BOOTSTRAP, "workers-2").update(files(*({"contentFrom": from_secret(key)} for key in ("first", "second"))))
     lab.secrets[lab.home, "vault"] = {"first": ""}
     (only,) = lab.outcomes()
-    assert "second" in only.text
-    assert "first" not in only.text
+    assert "second" in only.message
+    assert "first" not in only.message
 
 
 @pytest.mark.parametrize(("pool", "refer"), **cases(SECRETS))
@@ -227,7 +227,7 @@ def test_malformed_template_gives_unknown_result_without_revealing_its_content(l
     lab.spec(BOOTSTRAP, "workers-2").update(fields)
     (only,) = lab.outcomes()
     assert only.status == Status.UNKNOWN, only.text
-    assert "hunter2" not in only.text, only.text
+    assert "hunter2" not in only.message, only.text
 
 
 @pytest.mark.parametrize(

@@ -49,7 +49,7 @@ def waits(*lines, **state):
 
 
 def questions(world, *entries):
-    policy = VolumePolicy(local_volumes=True, all_volumes=True, entries=entries)
+    policy = VolumePolicy(guards_local_volumes=True, guards_all_volumes=True, storage_entries=entries)
     return read_unguarded(world.account(LOCAL_VOLUME_ACCESS), policy).questions
 
 
@@ -170,14 +170,14 @@ def test_a_single_replica_on_a_known_node_holds_only_that_machine_for_an_earlier
 def test_a_run_takes_its_entries_from_the_storage_parameter(world):
     world.claim("data", csi(LONGHORN))
     storage = encode_storage([StorageEntry(StorageKind.LONGHORN, Disks.WIPED, "longhorn-system")])
-    assert questions(world, *VolumePolicy.from_parameters(make_poll(storage=storage).parameters).entries) == ()
+    assert questions(world, *VolumePolicy.from_parameters(make_poll(storage=storage).parameters).storage_entries) == ()
 
 
 def test_an_entry_covers_only_its_own_system(world):
     world.claim("a", csi(LONGHORN))
     world.claim("b", csi(LINSTOR))
     (question,) = questions(world, StorageEntry(StorageKind.LONGHORN, Disks.WIPED, "elsewhere"))
-    assert question.name == LINSTOR
+    assert question.waiver_name == LINSTOR
 
 
 def test_a_database_entry_covers_its_local_volumes_but_not_a_storage_system_below_it(world):
@@ -353,11 +353,11 @@ def test_without_the_right_to_list_ceph_clusters_the_pods_decide_for_an_earlier_
     for name in pods.split():
         world.add("pods", name, "rook-ceph", {"labels": {"app": f"rook-ceph-{name}"}})
     (question,) = questions(world)
-    assert holds_rollout(question, VolumePolicy(local_volumes=True), ["workers/w"]) == is_held
+    assert holds_rollout(question, VolumePolicy(guards_local_volumes=True), ["workers/w"]) == is_held
 
 
 @pytest.mark.parametrize("is_enabled", [True, False])
 def test_question_holds_only_if_the_precondition_for_volumes_is_on(world, is_enabled):
     world.claim("data", csi(LONGHORN))
     (question,) = questions(world)
-    assert holds_rollout(question, VolumePolicy(local_volumes=is_enabled), ["workers/w"]) is is_enabled
+    assert holds_rollout(question, VolumePolicy(guards_local_volumes=is_enabled), ["workers/w"]) is is_enabled

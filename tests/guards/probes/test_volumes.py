@@ -28,7 +28,7 @@ from workflows.plan.preconditions import unmet_precondition_notices
 
 BOTH = {"preconditions": "localVolumes,storage", "storage": encode_storage([KEPT])}
 NODES = [f"node-{pool}-{number}" for pool in ("cp", "w") for number in (1, 2, 3, 4)]
-IN_PLACE = {"w_pool": sets(3, 0, moves=True)}
+IN_PLACE = {"w_pool": sets(3, 0, updates_in_place=True)}
 
 
 @pytest.fixture
@@ -69,18 +69,27 @@ def held(poll: Poll) -> list[Wait]:
     return [each for each in found if each.rule in PER_MACHINE_RULES]
 
 
-NEVER_READY = {"records": [record("w", "w-1", was_ready=False)], "run_state": {"never_ready": {"w-1": NOON}}}
+NEVER_READY = {
+    "records": [record("w", "w-1", successor_was_ready=False)],
+    "run_state": {"never_ready_confirmed_at": {"w-1": NOON}},
+}
 NAMED = {"repair": True, "repair_machines": "w-1,w-2"}
 """Two machines that are down together may hold a last copy, and go only by their names."""
 HOLDS = {
     "the next worker": ("w-1", {"w": OLD}),
     "the next control-plane machine": ("cp-1", {"cp": OLD}),
     "a broken worker": ("w-2", {"w": "old old+broken old"}),
-    "a broken control-plane machine": ("cp-1", {"cp": "old+broken old old", "cp_pool": {"expendable": ("cp-1",)}}),
+    "a broken control-plane machine": (
+        "cp-1",
+        {"cp": "old+broken old old", "cp_pool": {"etcd_safe_to_remove_names": ("cp-1",)}},
+    ),
     "a scale-down of an up-to-date control plane": ("cp-1", {"cp": "new new new new"}),
     "a second broken worker, which ties": ("w-2", {"w": "old+broken old+broken old"} | NAMED),
     "a second annotated and broken worker": ("w-2", {"w": "old+broken+marked old+broken+marked old"} | NAMED),
-    "a surplus in a pool that updates in place": ("w-1", {"w": f"{OLD} old", "w_pool": sets(4, 0, moves=True)}),
+    "a surplus in a pool that updates in place": (
+        "w-1",
+        {"w": f"{OLD} old", "w_pool": sets(4, 0, updates_in_place=True)},
+    ),
 }
 
 
@@ -195,12 +204,14 @@ def test_a_blocked_drain_does_not_hold_a_machine_that_does_not_wait_for_it_but_i
     world.objects["clusters", "pg"]["spec"]["enablePDB"] = True
     poll = make_poll(w=OLD, **BOTH)
     probes = Prober(Stored([stored("Machine", "w-1") | machine]), poll.parameters, {Probe.STORAGE: ""})
-    found = probes.with_results(poll.snapshot).probed.outcomes[Probe.STORAGE]
+    found = probes.with_results(poll.snapshot).probe_results.outcomes_by_probe[Probe.STORAGE]
     assert [each.rule for each in found] == ["last-copy"]
 
 
 def test_a_setup_that_may_not_be_read_is_reported_and_holds_nothing(world, monkeypatch):
-    monkeypatch.setattr("guards.probes.volumes.copies_of", lambda *_: StorageReport(unchecked=(("ns/policy", "why"),)))
+    monkeypatch.setattr(
+        "guards.probes.volumes.copies_of", lambda *_: StorageReport(unreadable_objects=(("ns/policy", "why"),))
+    )
     poll = probed(w=OLD)
     assert permitted(poll)
     assert [(each.rule, each.text) for each in unchecked_preconditions(poll)] == [("storage-setup", "not checked: why")]
@@ -250,8 +261,10 @@ def test_only_the_budget_that_the_operator_lifts_is_skipped(world):
     for name in ("pg", "solo"):
         fields = budget(spec={"selector": {"matchLabels": {"cnpg.io/instanceName": f"{name}-1"}}})
         world.add("poddisruptionbudgets", f"{name}-primary", "db", spec=fields["spec"], status=fields["status"])
-    found = probed(w=OLD, preconditions="disruptionBudgets=any").snapshot.probed.outcomes[Probe.DISRUPTION_BUDGETS]
-    assert {each.name: each.status for each in found} == {
+    found = probed(w=OLD, preconditions="disruptionBudgets=any").snapshot.probe_results.outcomes_by_probe[
+        Probe.DISRUPTION_BUDGETS
+    ]
+    assert {each.object_name: each.status for each in found} == {
         "db/pg-primary": Status.SKIPPED,
         "db/solo-primary": Status.FAILED,
     }

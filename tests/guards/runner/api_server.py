@@ -41,7 +41,7 @@ class ApiServer:
         self.put("RolloutPermit", NAME)
         first = make_poll(**self.state)
         self.parameters = first.parameters
-        write_gate(self, replace(first.snapshot.gate, stored=self.gate.stored))
+        write_gate(self, replace(first.snapshot.gate, raw_object=self.gate.raw_object))
         self.requests.clear()
 
     def put(self, kind: str, name: str, /, **fields) -> dict:

@@ -33,7 +33,7 @@ def kubeconfig(authority: bytes, client: bytes) -> bytes:
         ("talosconfigs", "talos", "kubectl -n runs patch secret talos"),
         ("kubeconfig_clients", "mine", "kubectl -n runs patch secret mine"),
         ("kubeconfig_authorities", KUBECONFIGS_SECRET, "capi-rollout connect --cluster default/lab"),
-        ("machines", "cp-1", "--scope control-plane -n runs"),
+        ("machine_certificates", "cp-1", "--scope control-plane -n runs"),
     ],
 )
 def test_date_is_announced_from_14_days_before_under_one_key(kind, name, command):
@@ -45,7 +45,7 @@ def test_date_is_announced_from_14_days_before_under_one_key(kind, name, command
 
 
 def test_only_the_earliest_machine_is_named():
-    (finding,) = expiry_findings(ExpiryDates(machines={"cp-1": NOW + DAY, "cp-2": NOW}), PARAMETERS, NOW)
+    (finding,) = expiry_findings(ExpiryDates(machine_certificates={"cp-1": NOW + DAY, "cp-2": NOW}), PARAMETERS, NOW)
     assert "cp-2" in finding.text
 
 

@@ -17,7 +17,7 @@ from guards.core.verdict import Finding, Verdict, Wait
 from guards.exits import Exit
 from guards.kube.errors import Conflict, Forbidden, Unreachable
 from guards.kube.permits import MAX_MESSAGE_CHARS
-from guards.runner.gatekeeper import Gatekeeper, why_gate_is_inactive
+from guards.runner.gatekeeper import Gatekeeper, gate_inactive_reason
 from guards.runner.session import LeaseSession
 from guards.shared.naming import GATES_DELETE_MARKER
 from guards.shared.preconditions import Probe
@@ -28,12 +28,12 @@ from tests.support.gate.polls import OLD, cases, permit, sets
 from tests.support.hooks.polls import BEFORE, in_round, ran
 
 WRITE = "update RolloutPermit"
-WAIT = Verdict(None, "waiting.", (Finding("note", "an earlier finding"),), poll_within=timedelta(minutes=1))
-RELIST = replace(WAIT, relist=True, poll_within=timedelta(0))
+WAIT = Verdict(None, "waiting.", (Finding("note", "an earlier finding"),), max_poll_interval=timedelta(minutes=1))
+RELIST = replace(WAIT, needs_relist=True, max_poll_interval=timedelta(0))
 CP1, W2 = permit("cp-1"), permit("w-old", 2)
-HOLD = {"marks": {"capi-rollout/hold": "maintenance"}}
+HOLD = {"rollout_annotations": {"capi-rollout/hold": "maintenance"}}
 HELD_SINCE = {"held_since": NOON}
-UNSAVED = {"last_copies": frozenset({"w-9"})}
+UNSAVED = {"last_copy_names": frozenset({"w-9"})}
 """A run's memory of a possible last copy, which the Lease does not have yet."""
 DEPARTING = {"w": "old+deleting old old", "w_pool": sets(2, 1, generation=2)}
 
@@ -60,11 +60,11 @@ class Step(ApiServer):
         return self.keeper.write_permits(self.poll(**changes), WAIT)
 
     def finish(self, exit=Exit.DONE, suspension=None, **changes):
-        return self.keeper.finish(self.poll(**changes), Verdict(exit, "Result X.", suspension=suspension))
+        return self.keeper.finish(self.poll(**changes), Verdict(exit, "Result X.", suspending_wait=suspension))
 
     def keep_closed(self, **changes):
         self.requests.clear()
-        self.keeper.keep_closed(self.poll(**changes))
+        self.keeper.keep_gate_closed(self.poll(**changes))
 
     @property
     def unrevoked(self):
@@ -74,12 +74,12 @@ class Step(ApiServer):
 def assert_withheld(verdict, text, seconds=2, rule="gate"):
     *earlier, finding = verdict.findings
     assert verdict.exit is None
-    assert verdict.relist is False
+    assert verdict.needs_relist is False
     assert tuple(earlier) == WAIT.findings
     assert finding.rule == rule
     assert finding.text.startswith("no permit is granted: ")
     assert text in finding.text_with_remedies
-    assert verdict.poll_within == timedelta(seconds=seconds)
+    assert verdict.max_poll_interval == timedelta(seconds=seconds)
 
 
 def test_run_verifies_that_the_admission_policy_is_active_before_it_writes_a_permit():
@@ -87,7 +87,7 @@ def test_run_verifies_that_the_admission_policy_is_active_before_it_writes_a_per
     assert step.after_poll() == WAIT
     assert step.requests[:4] == ["probe", "get Workflow", "get Lease", WRITE]
     gate = step.gate
-    assert (gate.permits, gate.permits[0].granted_at, gate.run) == ((CP1,), NOON, "argo/run")
+    assert (gate.permits, gate.permits[0].granted_at, gate.last_writer_workflow) == ((CP1,), NOON, "argo/run")
     assert "cp-1 goes next" in gate.message
     assert [each.name for each in gate.records.replacements] == ["cp-1"]
     assert step.events == [PermitChanged(NOON, True, "Machine", "cp-1")]
@@ -105,7 +105,7 @@ def test_permit_is_granted_only_if_preconditions_were_evaluated_in_the_current_p
     step = Step(cp=OLD, preconditions="references")
     poll = step.poll()
     passed = ProbeResults(poll.now - timedelta(seconds=age), {Probe.REFERENCES: ()})
-    poll = replace(poll, snapshot=replace(poll.snapshot, probed=passed))
+    poll = replace(poll, snapshot=replace(poll.snapshot, probe_results=passed))
     assert (step.keeper.write_permits(poll, WAIT), step.unrevoked) == (verdict, permits)
 
 
@@ -116,15 +116,15 @@ def test_permit_is_granted_only_after_all_objects_are_listed_again():
 
 def test_run_records_the_new_machine_set_first_and_grants_a_worker_permit_only_at_the_next_poll():
     step = Step(w=OLD)
-    assert (step.after_poll(), step.unrevoked, step.gate.current_sets) == (RELIST, [], {"w": "w-new"})
-    assert (step.after_poll(), step.unrevoked, step.gate.current_sets) == (WAIT, [W2], {"w": "w-new"})
+    assert (step.after_poll(), step.unrevoked, step.gate.current_set_names) == (RELIST, [], {"w": "w-new"})
+    assert (step.after_poll(), step.unrevoked, step.gate.current_set_names) == (WAIT, [W2], {"w": "w-new"})
     assert step.events == [PermitChanged(NOON, True, "MachineSet", "w-old", 2)]
 
 
 def test_using_a_worker_permit_records_an_event_that_the_machines_replacement_has_started():
     step = Step(w=OLD, permits=[W2])
-    step.edit_gate(current_sets={"w": "w-new"})
-    assert (step.after_poll(**DEPARTING), step.gate.current_sets) == (WAIT, {})
+    step.edit_gate(current_set_names={"w": "w-new"})
+    assert (step.after_poll(**DEPARTING), step.gate.current_set_names) == (WAIT, {})
     assert step.events == [ReplacementChanged(NOON, True, "w-1", "workers/w", "permit")]
 
 
@@ -132,7 +132,11 @@ def test_using_a_worker_permit_records_an_event_that_the_machines_replacement_ha
 def test_argo_stop_does_not_make_a_running_step_drop_its_existing_permits():
     step = Step(permits=[permit("cp-0")])
     step.put("Workflow", "run", spec={"shutdown": "Stop"})
-    assert (step.after_poll(), step.gate.permits, step.gate.run) == (WAIT, (permit("cp-0"),), "argo/run")
+    assert (step.after_poll(), step.gate.permits, step.gate.last_writer_workflow) == (
+        WAIT,
+        (permit("cp-0"),),
+        "argo/run",
+    )
 
 
 def test_machine_updated_in_place_can_be_granted_a_second_permit():
@@ -157,7 +161,7 @@ def test_revoking_a_permit_needs_neither_freshly_listed_objects_nor_the_admissio
 @pytest.mark.parametrize(("run", "left"), [("argo/run", []), ("argo/other", [CP1])])
 def test_run_that_has_lost_the_lease_revokes_only_its_own_permit(run, left):
     step = Step(cp=OLD, permits=[CP1])
-    step.edit_gate(run=run)
+    step.edit_gate(last_writer_workflow=run)
     step.put("Lease", NAME, spec={"holderIdentity": "other"})
     step.after_poll(whole=False, cluster=HOLD)
     assert step.unrevoked == left
@@ -167,7 +171,7 @@ def test_long_cause_in_the_status_message_is_shortened_so_that_its_remedy_remain
     step = Step(cp=OLD)
     step.after_poll(cluster=HOLD)
     advice = step.gate.message.partition("; next: ")[2]
-    step.after_poll(cluster={"marks": {"capi-rollout/hold": "maintenance " * 100}})
+    step.after_poll(cluster={"rollout_annotations": {"capi-rollout/hold": "maintenance " * 100}})
     assert advice
     assert step.gate.message.endswith(advice)
     assert len(step.gate.message.encode()) <= MAX_MESSAGE_CHARS
@@ -251,8 +255,8 @@ def test_step_grants_no_permit_unless_it_holds_the_lease():
     step.keeper.session.lock.lost_reason = "the Lease was deleted"
     verdict = step.after_poll()
     assert (verdict.exit, step.requests) == (Exit.REFUSED, [])
-    assert verdict.sentence.startswith("the Lease was deleted, so this run can grant no permit")
-    assert verdict.sentence.endswith("capi-rollout submit --cluster homelab --cluster-namespace default [fence]")
+    assert verdict.message.startswith("the Lease was deleted, so this run can grant no permit")
+    assert verdict.message.endswith("capi-rollout submit --cluster homelab --cluster-namespace default [fence]")
 
 
 def test_no_permit_is_granted_at_the_poll_in_which_the_step_finishes():
@@ -269,7 +273,7 @@ def test_needs_attention_alert_is_written_to_its_lease_only_when_it_starts_or_en
     assert (step.after_poll(run_state={}), step.attention) == (WAIT, None)
 
 
-SUSPENDED = {"run_state": {"workflow": WorkflowState(suspended=True, has_slot=True)}}
+SUSPENDED = {"run_state": {"workflow": WorkflowState(is_suspended=True, holds_semaphore=True)}}
 SUSPENSIONS = {
     "idle": ({}, True, False),
     "could-stop": ({"cp": OLD, "cluster": HOLD}, True, True),
@@ -287,44 +291,44 @@ def test_step_checks_whether_its_workflow_is_suspended_only_when_that_could_affe
     step = Step(**state)
     step.put("Workflow", "run", spec={"suspend": in_argo})
     poll = step.poll()
-    expected = replace(poll.run_state, workflow=replace(poll.run_state.workflow, suspended=noted))
-    assert step.keeper.with_workflow(poll) == replace(poll, run_state=expected)
+    expected = replace(poll.run_state, workflow=replace(poll.run_state.workflow, is_suspended=noted))
+    assert step.keeper.with_workflow_state(poll) == replace(poll, run_state=expected)
 
 
 def test_workflow_object_is_read_on_each_poll_while_hooks_are_running():
     step = Step(run_state=in_round("w-1", ran(BEFORE, prepare="")))
     step.put("Workflow", "run", status={"storedWorkflowTemplateSpec": {"templates": [{"name": "main"}]}})
-    assert step.keeper.with_workflow(step.poll()).run_state.workflow.display == RoundsStatus(
-        templates=frozenset({"main"})
+    assert step.keeper.with_workflow_state(step.poll()).run_state.workflow.rounds_status == RoundsStatus(
+        template_names=frozenset({"main"})
     )
 
 
 def test_suspended_run_is_assumed_to_stay_suspended_while_its_workflow_cannot_be_read():
     step = Step(**SUSPENDED)
     step.errors["get Workflow"] = [Unreachable("down")]
-    assert step.keeper.with_workflow(step.poll()).run_state.workflow.suspended
+    assert step.keeper.with_workflow_state(step.poll()).run_state.workflow.is_suspended
 
 
 def test_argo_workflow_is_not_fetched_if_the_admission_policy_is_not_installed():
     step = Step(cp=OLD)
     step.policy = None
     step.after_poll()
-    step.keeper.with_workflow(step.poll())
+    step.keeper.with_workflow_state(step.poll())
     assert "get Workflow" not in step.requests
 
 
 def test_waiting_run_revokes_its_permits_and_records_when_it_became_blocked():
     step = Step(w=OLD, permits=[W2], run_state=HELD_SINCE)
-    step.edit_gate(current_sets={"w": "w-new"})
+    step.edit_gate(current_set_names={"w": "w-new"})
     step.keep_closed()
-    assert (step.unrevoked, step.gate.current_sets, step.attention) == ([], {}, "2026-01-01T12:00:00.000000Z")
+    assert (step.unrevoked, step.gate.current_set_names, step.attention) == ([], {}, "2026-01-01T12:00:00.000000Z")
     assert step.events == [PermitChanged(NOON, False, "MachineSet", "w-old", 2)]
 
 
 def test_wait_step_records_machine_replacements_but_leaves_existing_permits_unchanged():
     step = Step(w=OLD, permits=[permit("cp-0")])
     step.keep_closed(w="old+deleting old old")
-    assert (step.gate.permits, step.gate.run) == ((permit("cp-0"),), "argo/run")
+    assert (step.gate.permits, step.gate.last_writer_workflow) == ((permit("cp-0"),), "argo/run")
     assert [each.name for each in step.gate.records.replacements] == ["w-1"]
 
 
@@ -381,7 +385,7 @@ def test_long_cause_of_a_failed_step_is_shortened_so_that_its_command_remains():
 def test_a_failed_revocation_is_reported_and_not_logged_as_done():
     step = Step(cp=OLD, permits=[CP1])
     step.errors[WRITE] = [Forbidden("no permission")]
-    assert step.finish().sentence.startswith("Result X; permits could not be revoked")
+    assert step.finish().message.startswith("Result X; permits could not be revoked")
     assert step.events == []
 
 
@@ -401,9 +405,9 @@ def test_machines_removed_without_a_permit_are_named_in_the_final_status_message
     step.after_poll(w="old old+deleting old")
     step.after_poll(w="old+deleting old old")
     verdict = step.finish(exit)
-    assert (verdict.exit, verdict.sentence.removesuffix(".")) == (exit, BYPASSED)
-    assert step.gate.message == f"last result: {verdict.sentence}"
-    assert any("annotate machinedeployments.cluster.x-k8s.io w " in each for each in verdict.commands) is pauses
+    assert (verdict.exit, verdict.message.removesuffix(".")) == (exit, BYPASSED)
+    assert step.gate.message == f"last result: {verdict.message}"
+    assert any("annotate machinedeployments.cluster.x-k8s.io w " in each for each in verdict.pause_commands) is pauses
 
 
 def test_failed_step_suggests_pausing_the_pool_only_if_the_admission_policy_is_not_enforced():
@@ -411,9 +415,9 @@ def test_failed_step_suggests_pausing_the_pool_only_if_the_admission_policy_is_n
     assert step.finish(Exit.REFUSED) == Verdict(Exit.REFUSED, "Result X.")
     step.policy = None
     verdict = step.finish(Exit.REFUSED)
-    assert verdict.sentence.startswith("Result X; no admission policy rejected the probe")
-    assert verdict.sentence.endswith("[gate].")
-    assert verdict.commands
+    assert verdict.message.startswith("Result X; no admission policy rejected the probe")
+    assert verdict.message.endswith("[gate].")
+    assert verdict.pause_commands
     assert step.waits == [5]
 
 
@@ -423,7 +427,7 @@ def test_failed_step_suggests_pausing_the_pool_only_if_the_admission_policy_is_n
 def test_admission_policy_probe_is_retried_until_it_succeeds_or_attempts_run_out(failures, waits, why):
     api = ApiServer()
     api.errors["probe"] = [Unreachable("down")] * failures
-    assert (why_gate_is_inactive(api, api, api.parameters, tries=3), api.waits) == (why, waits)
+    assert (gate_inactive_reason(api, api, api.parameters, tries=3), api.waits) == (why, waits)
 
 
 @pytest.mark.parametrize(
@@ -433,7 +437,7 @@ def test_admission_policy_probe_is_retried_until_it_succeeds_or_attempts_run_out
 def test_kubeadm_provider_needs_an_admission_policy_that_also_gates_machine_deletes(provider, policy, live):
     api = ApiServer(controlPlaneProvider=provider)
     api.policy += policy
-    assert (why_gate_is_inactive(api, api, api.parameters, tries=1) is None) is live
+    assert (gate_inactive_reason(api, api, api.parameters, tries=1) is None) is live
 
 
 def test_permit_that_violates_an_invariant_is_not_written_and_fails_the_run_as_a_bug(monkeypatch):
@@ -443,7 +447,7 @@ def test_permit_that_violates_an_invariant_is_not_written_and_fails_the_run_as_a
     assert WRITE not in step.requests
     assert verdict.exit is Exit.BUG
     assert [each.rule for each in verdict.causes] == ["invariant"]
-    assert "Machine cp-1" in verdict.sentence
-    assert "quorum: cp-2 is not available" in verdict.sentence
+    assert "Machine cp-1" in verdict.message
+    assert "quorum: cp-2 is not available" in verdict.message
     (remedy,) = verdict.causes[0].remedies
     assert remedy.command.startswith("capi-rollout explain -o json")

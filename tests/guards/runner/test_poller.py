@@ -33,7 +33,7 @@ class Counting:
     second: float = 0
     waits: list[float] = field(default_factory=list)
     looks: list[frozenset[Kind]] = field(default_factory=list)
-    kinds: frozenset[Kind] = frozenset({CLUSTER, MACHINE})
+    polled_kinds: frozenset[Kind] = frozenset({CLUSTER, MACHINE})
 
     def now(self) -> datetime:
         return BEGIN + timedelta(seconds=self.second)
@@ -102,7 +102,7 @@ def test_poller_ignores_a_watch_event_and_sleeps_the_full_period_while_it_is_rat
 def test_poller_lists_every_kubernetes_kind_again_when_asked_for_a_full_refresh() -> None:
     world = Counting()
     poller(world)[0].poll(whole=True)
-    assert world.looks == [world.kinds]
+    assert world.looks == [world.polled_kinds]
 
 
 def failing(world: Counting, *errors: KubeError, until: float = float("inf")) -> Callable[[], str]:

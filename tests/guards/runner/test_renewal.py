@@ -11,13 +11,13 @@ from guards.core.gate.machines.attribution import find_unpermitted_removals
 from guards.core.history import PermitChanged
 from guards.core.verdict import Verdict
 from guards.kube.errors import Unreachable
-from guards.runner.renewal import Renewal
+from guards.runner.renewal import PermitRenewal
 from tests.guards.runner.api_server import NAME, ApiServer
 from tests.guards.runner.test_gatekeeper import CP1, UNSAVED, W2, WRITE, Step
 from tests.support.core.builders import NOON, after
 from tests.support.gate.polls import OLD, cases, make_poll, override, permit
 
-RARELY = Verdict(None, "waiting.", poll_within=timedelta(hours=1))
+RARELY = Verdict(None, "waiting.", max_poll_interval=timedelta(hours=1))
 
 
 def poll_at(step: Step, seconds: float, *, relist: bool = True, **changes) -> Verdict:
@@ -26,8 +26,8 @@ def poll_at(step: Step, seconds: float, *, relist: bool = True, **changes) -> Ve
     if relist:
         step.keeper.renewal.kinds_to_relist()
     poll = step.poll(**{"whole": False} | changes)
-    poll = replace(poll, snapshot=replace(poll.snapshot, server_ahead=step.ahead))
-    return step.keeper.write_permits(step.keeper.with_workflow(poll), RARELY)
+    poll = replace(poll, snapshot=replace(poll.snapshot, server_clock_offset=step.ahead))
+    return step.keeper.write_permits(step.keeper.with_workflow_state(poll), RARELY)
 
 
 def expiries(step: Step) -> list:
@@ -38,17 +38,17 @@ def expiries(step: Step) -> list:
 def step() -> Step:
     """Return a step that granted cp-1 a permit at noon."""
     step = Step(cp=OLD)
-    assert poll_at(step, 0, whole=True).poll_within == timedelta(seconds=60)
+    assert poll_at(step, 0, whole=True).max_poll_interval == timedelta(seconds=60)
     assert expiries(step) == [after(85)]
     return step
 
 
 def test_renewal_changes_only_the_expiry_and_logs_nothing(step: Step) -> None:
-    before = step.gate.stored["status"]
-    assert (poll_at(step, 30).poll_within, step.gate.stored["status"]) == (timedelta(seconds=30), before)
+    before = step.gate.raw_object["status"]
+    assert (poll_at(step, 30).max_poll_interval, step.gate.raw_object["status"]) == (timedelta(seconds=30), before)
     poll_at(step, 60)
     renewed = [before["permits"][0] | {"expiresAt": "2026-01-01T12:02:25Z"}]
-    assert (step.gate.stored["status"], len(step.events)) == (before | {"permits": renewed}, 1)
+    assert (step.gate.raw_object["status"], len(step.events)) == (before | {"permits": renewed}, 1)
 
 
 def test_expiry_counts_from_the_poll_and_not_from_the_write(step: Step) -> None:
@@ -78,14 +78,20 @@ def test_permit_that_expires_between_the_poll_and_the_write_is_not_renewed(step:
     step.seconds = 80
     poll = step.poll()
     step.seconds = 85
-    assert (step.keeper.write_permits(poll, RARELY).poll_within, expiries(step)) == (timedelta(seconds=5), [after(85)])
+    assert (step.keeper.write_permits(poll, RARELY).max_poll_interval, expiries(step)) == (
+        timedelta(seconds=5),
+        [after(85)],
+    )
 
 
 @pytest.mark.parametrize("ahead", [-3600, 3600])
 def test_expiry_is_on_the_api_servers_clock(ahead: int) -> None:
     step = Step(cp=OLD)
     step.ahead = timedelta(seconds=ahead)
-    assert (poll_at(step, 0, whole=True).poll_within, expiries(step)) == (timedelta(seconds=60), [after(ahead + 85)])
+    assert (poll_at(step, 0, whole=True).max_poll_interval, expiries(step)) == (
+        timedelta(seconds=60),
+        [after(ahead + 85)],
+    )
 
 
 def test_expiry_is_brought_forward_when_the_api_servers_clock_is_set_back(step: Step) -> None:
@@ -95,7 +101,7 @@ def test_expiry_is_brought_forward_when_the_api_servers_clock_is_set_back(step: 
 
 
 def test_poll_with_cached_machine_sets_renews_nothing(step: Step) -> None:
-    assert (poll_at(step, 60, relist=False).poll_within, expiries(step)) == (timedelta(seconds=5), [after(85)])
+    assert (poll_at(step, 60, relist=False).max_poll_interval, expiries(step)) == (timedelta(seconds=5), [after(85)])
     assert {kind.name for kind in step.keeper.renewal.kinds_to_relist()} == {"MachineSet", "MachineDeployment"}
 
 
@@ -106,7 +112,7 @@ def test_nothing_is_listed_again_before_a_renewal_is_due(step: Step) -> None:
 
 @pytest.mark.parametrize("state", ["old old old+rebooting", "old+leaving old old"], ids=["revoked", "spent"])
 def test_permit_that_cannot_be_used_asks_for_no_earlier_poll(step: Step, state: str) -> None:
-    assert poll_at(step, 10, cp=state).poll_within == RARELY.poll_within
+    assert poll_at(step, 10, cp=state).max_poll_interval == RARELY.max_poll_interval
 
 
 OBSTACLES = {
@@ -128,7 +134,7 @@ def test_renewal_does_not_wait_for_the_back_off_after_failed_requests(step: Step
     for seconds in (1, 2, 4, 8, 16, 32):
         poll_at(step, seconds, whole=True)
     step.errors[WRITE] = [Unreachable("down")]
-    assert (poll_at(step, 56).poll_within, expiries(step)) == (timedelta(seconds=5), [after(85)])
+    assert (poll_at(step, 56).max_poll_interval, expiries(step)) == (timedelta(seconds=5), [after(85)])
     poll_at(step, 61)
     assert expiries(step) == [after(146)]
 
@@ -136,14 +142,14 @@ def test_renewal_does_not_wait_for_the_back_off_after_failed_requests(step: Step
 def test_renewal_after_a_failed_request_asks_for_no_new_lists(step: Step) -> None:
     step.errors["probe"] = [Unreachable("down")]
     poll_at(step, 1, whole=True)
-    assert not poll_at(step, 60).relist
+    assert not poll_at(step, 60).needs_relist
     assert expiries(step) == [after(145)]
 
 
 def test_expired_permit_is_revoked_and_then_needs_a_whole_new_grant(step: Step) -> None:
-    assert poll_at(step, 85, whole=True).relist is True
+    assert poll_at(step, 85, whole=True).needs_relist is True
     assert step.unrevoked == []
-    assert poll_at(step, 86).relist is True
+    assert poll_at(step, 86).needs_relist is True
     assert step.unrevoked == []
     poll_at(step, 87, whole=True)
     assert [(each.granted_at, each.expires_at) for each in step.gate.permits] == [(after(87), after(172))]
@@ -155,11 +161,11 @@ def test_permit_expires_no_later_than_its_window_allows(left: float, permits: in
     step = Step(
         cp=OLD,
         windows="11:00 6h",
-        run_state={"replacement_times": {"TalosControlPlane cp": (timedelta(seconds=99.25),)}},
+        run_state={"replacement_durations": {"TalosControlPlane cp": (timedelta(seconds=99.25),)}},
     )
     poll = step.poll()
     last = time_until_revocation(poll, poll.pools[0]).total_seconds()
-    assert not poll_at(step, last - left, whole=True).relist
+    assert not poll_at(step, last - left, whole=True).needs_relist
     assert expiries(step) == [after(int(last))] * permits
     poll_at(step, last - left / 2, whole=True)
     assert expiries(step) == [after(int(last))] * permits
@@ -179,7 +185,7 @@ def test_revoked_permit_is_not_renewed_along_with_an_equal_one(step: Step) -> No
 @pytest.mark.parametrize("whole", [True, False], ids=["first poll", "after waiting for the Lease"])
 def test_adopted_permit_of_an_earlier_release_gets_an_expiry(whole: bool) -> None:
     step = Step(w=OLD, permits=[W2])
-    step.edit_gate(current_sets={"w": "w-new"})
+    step.edit_gate(current_set_names={"w": "w-new"})
     poll_at(step, 0, whole=whole)
     assert [(each.granted_at, each.expires_at) for each in step.unrevoked] == [(W2.granted_at, after(85))]
     assert (step.gate.current_sets_expire_at, step.events) == (after(125), [])
@@ -197,7 +203,7 @@ def test_pool_is_tied_to_its_spec_until_the_grace_period_after_its_permit_expire
 def test_no_permit_is_granted_under_a_tie_that_could_end_before_the_permit_is_stored() -> None:
     step = Step(w=OLD)
     poll_at(step, 0, whole=True)
-    assert poll_at(step, 140, whole=True).relist is True
+    assert poll_at(step, 140, whole=True).needs_relist is True
     assert step.unrevoked == []
     poll_at(step, 141, whole=True)
     assert step.unrevoked == [W2]
@@ -208,16 +214,18 @@ def test_no_permit_is_granted_under_a_tie_that_could_end_before_the_permit_is_st
 )
 def test_grant_needs_a_tie_to_the_same_machine_set_for_more_than_50_s(stored: str, left: int, is_tied: bool) -> None:
     api = ApiServer(w=OLD)
-    api.edit_gate(current_sets={"w": stored}, current_sets_expire_at=after(left))
-    assert Renewal(api).is_tied(api.poll(), {"w": "w-new"}) is is_tied
+    api.edit_gate(current_set_names={"w": stored}, current_sets_expire_at=after(left))
+    assert PermitRenewal(api).are_current_sets_stored(api.poll(), {"w": "w-new"}) is is_tied
 
 
 @pytest.mark.parametrize(("stored", "until"), [(30, 50), (70, 70), (180, 85)])
 def test_tie_is_not_cut_below_one_lifetime_for_a_permit_that_expires_early(stored: int, until: int) -> None:
     api = ApiServer(w=OLD)
-    api.edit_gate(current_sets={"w": "w-new"}, current_sets_expire_at=after(stored))
+    api.edit_gate(current_set_names={"w": "w-new"}, current_sets_expire_at=after(stored))
     permits = [replace(W2, expires_at=after(10))]
-    assert Renewal(api, is_expiry_enforced=True).tied_until(api.poll(), permits, awaiting_grant=False) == after(until)
+    assert PermitRenewal(api, is_expiry_enforced=True).current_sets_expiry(
+        api.poll(), permits, awaiting_grant=False
+    ) == after(until)
 
 
 def test_tie_expires_also_if_it_is_written_before_the_lease_has_the_last_copies() -> None:
@@ -239,7 +247,7 @@ def test_renewal_keeps_the_tie_for_the_pending_grant_of_another_pool() -> None:
     step = Step(w=OLD, x="new new new", maxConcurrentUnavailable=2)
     poll_at(step, 0, whole=True)
     poll_at(step, 0, whole=True)
-    assert poll_at(step, 60, x=OLD).relist
+    assert poll_at(step, 60, x=OLD).needs_relist
     assert expiries(step) == [after(145)]
     assert step.gate.current_sets_expire_at == after(60 + 180)
 
@@ -268,7 +276,9 @@ def test_no_permit_is_granted_while_a_policy_without_a_clock_keeps_an_expired_ov
     step = Step(cp=OLD)
     step.clock_error = None
     entry = {"by": "alice", "reason": "repair", "expiresAt": "2026-01-01T11:00:00Z"}
-    step.put("RolloutPermit", NAME, status=step.gate.stored["status"] | {"overrides": {"MachineDeployment/w": entry}})
+    step.put(
+        "RolloutPermit", NAME, status=step.gate.raw_object["status"] | {"overrides": {"MachineDeployment/w": entry}}
+    )
     assert "until `gate close`" in poll_at(step, 0, whole=True).findings[-1].text
     assert step.unrevoked == []
 

@@ -7,7 +7,7 @@ from datetime import timedelta
 
 import pytest
 
-from guards.core.replacements import Records
+from guards.core.replacements import ReplacementRecords
 from guards.core.verdict import Result
 from guards.exits import Exit
 from guards.kube.errors import Conflict, Forbidden, Unreachable
@@ -23,7 +23,7 @@ NOT_REVOKED = "permits could not be revoked, so one more machine may go: "
 
 def with_a_permit(run="argo/run", **changes):
     api = ApiServer(w=OLD, permits=[permit("w-old", 2)])
-    api.edit_gate(**{"run": run, "current_sets": {"w": "w-new"}} | changes)
+    api.edit_gate(**{"last_writer_workflow": run, "current_set_names": {"w": "w-new"}} | changes)
     return api
 
 
@@ -38,15 +38,20 @@ def test_end_of_a_run_revokes_all_permits_and_clears_its_alert_to_the_operator()
     assert close(api) == ""
     gate = api.gate
     assert [each.revoked_at for each in gate.permits] == [after(7)]
-    assert (gate.current_sets, gate.run, gate.message, api.attention) == ({}, "argo/run", "last result: done", None)
+    assert (gate.current_set_names, gate.last_writer_workflow, gate.message, api.attention) == (
+        {},
+        "argo/run",
+        "last result: done",
+        None,
+    )
 
 
 OTHER = "argo/other/uid-other"
 REVOKED = (permit("w-old", 2, revoked=5),)
-NOTHING_OPEN = {"permits": REVOKED, "current_sets": {}}
+NOTHING_OPEN = {"permits": REVOKED, "current_set_names": {}}
 WRITERS = {
     "holder": ("argo/run/uid-run", "argo/other", NOTHING_OPEN, True),
-    "own-permit-after-losing-the-lease": (OTHER, "argo/run", {"current_sets": {}}, True),
+    "own-permit-after-losing-the-lease": (OTHER, "argo/run", {"current_set_names": {}}, True),
     "own-current-sets-after-losing-the-lease": (OTHER, "argo/run", {"permits": REVOKED}, True),
     "own-closed-gate-after-losing-the-lease": (OTHER, "argo/run", NOTHING_OPEN, False),
     "permit-of-a-running-holder": (OTHER, "argo/other", {}, False),
@@ -109,12 +114,12 @@ def test_revoking_permits_fails_without_retry_when_the_lease_is_malformed():
 def test_exiting_step_saves_its_replacement_records_only_if_the_stored_records_are_unchanged(stored, names):
     api = with_a_permit()
     if stored == "never-written":
-        api.edit_gate(records=Records())
+        api.edit_gate(records=ReplacementRecords())
     last = api.poll(w="old+deleting old old", permits=[])
     if stored == "edited":
         api.edit_gate(records=replace(api.gate.records, cluster_uid="another"))
     assert revoke_with_retries(api, api, api.parameters, "waiting", last) == ""
-    assert [each.name for each in api.gate.records.replacements if each.departed_at] == names
+    assert [each.name for each in api.gate.records.replacements if each.removal_started_at] == names
     assert api.gate.message == "waiting"
     assert "get attention" not in api.requests
 

@@ -28,8 +28,8 @@ from workflows.rehearse.journals import OutputJournal
 
 
 def lease(*rounds: Round, run: str = "uid", ended: bool = False) -> dict:
-    run_state = RunState(started_at=NOON, rounds=rounds, rounds_ended=ended)
-    found = encode_lease_state(LeaseState(progress=run_state, progress_run=run, progress_step="workers"))
+    run_state = RunState(started_at=NOON, rounds=rounds, have_rounds_ended=ended)
+    found = encode_lease_state(LeaseState(run_state=run_state, saved_by_run_uid=run, saved_by_step="workers"))
     return {"metadata": {"resourceVersion": "1", "annotations": {k: v for k, v in found.items() if v is not None}}}
 
 
@@ -47,7 +47,7 @@ class Pod:
         self.leases, self.step, self.seconds, journal = list(leases), step, 0.0, OutputJournal()
         own = {"workflow_name": "run", "workflow_namespace": "argo", "workflow_uid": "uid", "stage": stage} | more
         given = RoundParameters(cluster_name="c", cluster_namespace="n", scope="workers", round=2, sequence="id", **own)
-        self.result, self.outputs = run_round(self, self, journal, given), journal.values
+        self.result, self.outputs = run_round(self, self, journal, given), journal.output_parameters
 
     def supervisor(self) -> dict:
         return {"a": node("workers", self.step, "Retry")}
@@ -70,8 +70,8 @@ class Pod:
 
 
 def test_pod_that_shows_replacements_in_the_argo_ui_skips_abandoned_ones_and_those_of_other_runs():
-    new = numbered(3, Stage.PREPARE, stages=(Stage.SOAK, Stage.CHECK), calls={BEFORE: "e30="})
-    untouched = numbered(2, Stage.PREPARE, abandoned="w-3 goes first")
+    new = numbered(3, Stage.PREPARE, optional_stages=(Stage.SOAK, Stage.CHECK), hook_calls={BEFORE: "e30="})
+    untouched = numbered(2, Stage.PREPARE, abandoned_reason="w-3 goes first")
     earlier = NotFound("lease"), Unreachable("down"), lease(numbered(9), run="other"), lease(numbered(1))
     assert Pod(*earlier, lease(numbered(1), untouched, new)).outputs == {
         "machine": "w-3", "number": "3", "pool": "workers/w", "stages": "soak check", "round": "id 3",
@@ -126,7 +126,7 @@ def test_round_wakes_argo_and_waits_for_the_retry_of_a_lost_pod(phase, code):
 
 
 def test_no_before_hook_starts_after_the_supervising_step_has_died():
-    announced = lease(numbered(2, Stage.PREPARE, calls={BEFORE: "e30="}))
+    announced = lease(numbered(2, Stage.PREPARE, hook_calls={BEFORE: "e30="}))
     assert Pod(announced, step="Failed", chained=True).outputs == {"round": "none"}
 
 
@@ -135,14 +135,14 @@ def test_argo_ui_shows_a_machine_even_if_the_supervising_step_ended_just_after_a
 
 
 def test_pod_outputs_the_inputs_for_the_after_machine_hooks_once_the_machine_is_replaced():
-    pod = Pod(lease(numbered(2)), lease(numbered(2, Stage.FINISH, calls={AFTER: "e30="})), stage=Stage.REPLACE)
+    pod = Pod(lease(numbered(2)), lease(numbered(2, Stage.FINISH, hook_calls={AFTER: "e30="})), stage=Stage.REPLACE)
     assert (pod.result.exit, pod.outputs, pod.seconds) == (Exit.DONE, {"after-machine": "e30="}, 1)
 
 
 @pytest.mark.parametrize(
     ("seen", "why"),
     [
-        (lease(numbered(2, abandoned="w-3 goes first")), "w-3 goes first"),
+        (lease(numbered(2, abandoned_reason="w-3 goes first")), "w-3 goes first"),
         (lease(numbered(2)), "the step workers has ended"),
         (lease(numbered(5)), "the step has started again"),
     ],
@@ -153,7 +153,7 @@ def test_argo_step_that_displays_a_replacement_fails_with_a_reason_if_the_replac
 
 
 def test_next_pod_passes_on_a_round_as_one_parameter():
-    new = numbered(2, Stage.PREPARE, stages=(Stage.SOAK, Stage.CHECK), calls={BEFORE: "e30="})
+    new = numbered(2, Stage.PREPARE, optional_stages=(Stage.SOAK, Stage.CHECK), hook_calls={BEFORE: "e30="})
     assert Pod(lease(new), chained=True).outputs["round"] == "2;w-2;workers/w;soak check;;e30="
 
 
@@ -165,7 +165,7 @@ def test_last_pod_of_a_round_waits_through_its_other_stages_and_passes_on_the_fo
 
 
 def test_only_the_first_pod_of_a_round_ends_for_the_after_machine_hooks():
-    leases = lease(numbered(2, Stage.FINISH, calls={AFTER: "e30="})), lease(numbered(2, Stage.DONE), numbered(3))
+    leases = lease(numbered(2, Stage.FINISH, hook_calls={AFTER: "e30="})), lease(numbered(2, Stage.DONE), numbered(3))
     assert Pod(*leases, stage=Stage.REPLACE, chained=True).outputs == {"after-machine": "e30="}
     assert list(Pod(*leases, stage=Stage.AVAILABLE, chained=True).outputs) == ["round"]
 
@@ -199,6 +199,6 @@ def test_exit_handler_calls_the_after_rollout_hooks_of_a_pool_only_if_its_rollou
     cluster, journal = Mock(get=Mock(return_value=workflow), now=lambda: NOON), OutputJournal()
     given = parameters(enforce=True, **hooks("workers/w", **{END: ["tidy"]}))
     assert steps.run_step("conclude", steps.Environment(cluster, cluster, journal), given).exit is Exit.DONE
-    calls = json.loads(base64.b64decode(journal.values["call"]) or "{}")
+    calls = json.loads(base64.b64decode(journal.output_parameters["call"]) or "{}")
     assert {name: values["outcome"] for name, values in calls.items()} == ({"tidy": outcome} if outcome else {})
     assert revoke.call_count == 1

@@ -17,7 +17,7 @@ from guards.runner import loop as run
 from tests.guards.runner.test_poller import BEGIN, Counting, poller
 from tests.support.core.builders import machine, old, parameters, snapshot
 
-WAITS = Verdict(None, "workers: w-1 is not Ready", poll_within=timedelta(seconds=7))
+WAITS = Verdict(None, "workers: w-1 is not Ready", max_poll_interval=timedelta(seconds=7))
 
 
 @dataclass
@@ -45,7 +45,7 @@ class Session:
     """A fake Lease session that records when state is stored."""
 
     stored: list[datetime] = field(default_factory=list)
-    step = Scope.WORKERS
+    scope = Scope.WORKERS
     renew_every: timedelta = timedelta(seconds=60)
     argo_deadline = timedelta(0)
 
@@ -58,7 +58,7 @@ class Session:
     def renew_and_store(self, poll: Poll) -> None:
         self.stored.append(poll.now)
 
-    def summary_of_acts(self) -> str:
+    def remediation_summary(self) -> str:
         return "1 reboot"
 
     def finish(self, poll: Poll, result: Result) -> str:
@@ -91,8 +91,8 @@ def test_next_poll_relists_every_kind_if_the_previous_decision_asks_for_it(
     relist: bool, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     world = World()
-    supervised(world, monkeypatch, replace(WAITS, relist=relist), Verdict(Exit.DONE, "done"))
-    assert world.looks == [world.kinds if relist else frozenset()]
+    supervised(world, monkeypatch, replace(WAITS, needs_relist=relist), Verdict(Exit.DONE, "done"))
+    assert world.looks == [world.polled_kinds if relist else frozenset()]
 
 
 def test_rate_limit_for_polls_is_reset_when_the_rollout_makes_progress(monkeypatch: pytest.MonkeyPatch) -> None:

@@ -4,7 +4,7 @@ from datetime import UTC, datetime, time, timedelta
 
 import pytest
 
-from guards.shared.windows import Window, parse_window, parse_windows, upcoming_openings
+from guards.shared.windows import Window, parse_window, parse_windows, upcoming_occurrences
 
 HOUR = timedelta(hours=1)
 
@@ -45,7 +45,9 @@ def test_parsing_a_malformed_maintenance_window_raises_value_error(text: str) ->
 )
 def test_alternative_notations_of_a_window_give_the_same_opening_times(text: str, same: str) -> None:
     assert (
-        upcoming_openings([parse_window(text)], at(5, 12)) == upcoming_openings([parse_window(same)], at(5, 12)) != []
+        upcoming_occurrences([parse_window(text)], at(5, 12))
+        == upcoming_occurrences([parse_window(same)], at(5, 12))
+        != []
     )
 
 
@@ -75,7 +77,7 @@ def test_window_parse_error_names_the_invalid_day_time_duration_or_zone(text: st
 
 
 def test_window_with_an_end_time_closes_at_that_local_time_across_a_dst_change() -> None:
-    _, end = upcoming_openings(parse_windows("sat 22:00-04:00 Europe/Berlin"), datetime(2026, 3, 28, tzinfo=UTC))[0]
+    _, end = upcoming_occurrences(parse_windows("sat 22:00-04:00 Europe/Berlin"), datetime(2026, 3, 28, tzinfo=UTC))[0]
     assert end.astimezone(UTC) == datetime(2026, 3, 29, 2, tzinfo=UTC)
 
 
@@ -97,41 +99,41 @@ def at(day: int, hour: int, minute: int = 0) -> datetime:
 def test_list_of_upcoming_windows_starts_with_the_open_window_or_else_the_next(
     now: datetime, begin: datetime, end: datetime
 ) -> None:
-    assert upcoming_openings(parse_windows("sat 22:00 6h"), now)[0] == (begin, end)
+    assert upcoming_occurrences(parse_windows("sat 22:00 6h"), now)[0] == (begin, end)
 
 
 def test_week_long_window_is_always_open() -> None:
-    ((begin, end),) = upcoming_openings(parse_windows("mon 12:00 168h"), at(12, 11, 59))
+    ((begin, end),) = upcoming_occurrences(parse_windows("mon 12:00 168h"), at(12, 11, 59))
     assert begin < at(12, 0) < at(26, 0) < end
 
 
 def test_window_starts_at_local_time_and_keeps_its_duration_across_dst() -> None:
     """The window spans the night when clocks in Berlin go from 2:00 to 3:00."""
-    begin, end = upcoming_openings(parse_windows("sun 01:00 3h Europe/Berlin"), datetime(2026, 3, 28, tzinfo=UTC))[0]
+    begin, end = upcoming_occurrences(parse_windows("sun 01:00 3h Europe/Berlin"), datetime(2026, 3, 28, tzinfo=UTC))[0]
     assert (begin.astimezone(UTC).hour, end - begin.astimezone(UTC), end.hour) == (0, 3 * HOUR, 5)
 
 
 def test_adjacent_or_overlapping_windows_are_merged() -> None:
     several = parse_windows("sat 22:00 6h; sat 23:00 2h;sun 04:00 3h; wed 22:00 1h;")
-    assert upcoming_openings(several, at(10, 23, 30))[0] == (at(10, 22), at(11, 7))
-    assert upcoming_openings(several, at(5, 0))[0] == (at(7, 22), at(7, 23))
+    assert upcoming_occurrences(several, at(10, 23, 30))[0] == (at(10, 22), at(11, 7))
+    assert upcoming_occurrences(several, at(5, 0))[0] == (at(7, 22), at(7, 23))
     assert parse_windows("") == ()
 
 
 def test_utc_window_needs_no_time_zone_database() -> None:
-    begin, _ = upcoming_openings(parse_windows("22:00 1h"), datetime(2026, 1, 1, tzinfo=UTC))[0]
+    begin, _ = upcoming_occurrences(parse_windows("22:00 1h"), datetime(2026, 1, 1, tzinfo=UTC))[0]
     assert begin.tzinfo is UTC
 
 
 def test_weekday_is_evaluated_in_the_windows_time_zone() -> None:
     """In the window's zone it is Monday and the window is over, while in UTC it is still Sunday."""
-    begin, _ = upcoming_openings(parse_windows("mon 00:00 1h Etc/GMT-12"), datetime(2026, 1, 4, 14, tzinfo=UTC))[0]
+    begin, _ = upcoming_occurrences(parse_windows("mon 00:00 1h Etc/GMT-12"), datetime(2026, 1, 4, 14, tzinfo=UTC))[0]
     assert begin == datetime(2026, 1, 11, 12, tzinfo=UTC)
 
 
 def test_week_long_window_is_found_as_open_even_if_it_starts_just_after_a_daylight_saving_change() -> None:
     """Daylight saving time began during the window, so it overlaps the next one, which closes later."""
-    begin, _ = upcoming_openings(
+    begin, _ = upcoming_occurrences(
         parse_windows("sun 23:30 168h Europe/Berlin"), datetime(2026, 3, 29, 22, 15, tzinfo=UTC)
     )[0]
     assert begin == datetime(2026, 3, 29, 21, 30, tzinfo=UTC)

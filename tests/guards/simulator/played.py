@@ -3,13 +3,13 @@
 from functools import cache
 
 from tests.support.simulator.rehearsals import example
-from workflows.rehearse.play import rehearse
+from workflows.rehearse.play import rehearse_scenario
 from workflows.rehearse.rehearsal import Rehearsal
 
 
 @cache
 def played(name: str, api: str = "v1beta2") -> Rehearsal:
-    return rehearse(name, api=api)
+    return rehearse_scenario(name, api=api)
 
 
 @cache

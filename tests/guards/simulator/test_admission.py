@@ -16,8 +16,8 @@ from tests.support.simulator import permit_edits
 @pytest.fixture
 def world():
     world = Simulation(enforce=True, timings=LAB, control_plane="cp", workers={"w": 3})
-    world.change("cp", config="2")
-    world.change("w", config="2")
+    world.change_pool_spec("cp", config="2")
+    world.change_pool_spec("w", config="2")
     world.advance(10)
     return world
 
@@ -36,7 +36,7 @@ def permit_worker(world, **changes):
 def test_machine_deployments_observed_generation_lags_while_the_admission_policy_blocks_its_rollout(world):
     assert removed(world) == []
     assert world.pool("w").observed_generation < world.pool("w").generation
-    world.admission.bound = False
+    world.admission.has_binding = False
     assert len(removed(world)) == 6
 
 
@@ -60,7 +60,7 @@ def test_controller_in_back_off_does_not_use_a_new_permit_until_a_watch_event_or
     permit_worker(world)
     assert removed(world, 300) == []
     if nudged:
-        world.nudge("w")
+        world.trigger_reconcile("w")
     assert removed(world, within) == ["w-1"]
 
 
@@ -77,9 +77,9 @@ def test_revoked_permit_still_admits_a_removal_while_the_admission_cache_lags(wo
     ("prepare", "victim"),
     [
         (lambda world: faults.not_ready(world, "w-2"), "w-2"),
-        (lambda world: faults.power_loss(world, "w-2"), "w-1"),
-        (lambda world: faults.annotate(world, "w-2", DELETE_MACHINE), "w-2"),
-        (lambda world: world.change("w", deletion_order="Newest"), "w-3"),
+        (lambda world: faults.cut_power(world, "w-2"), "w-1"),
+        (lambda world: faults.annotate_machine(world, "w-2", DELETE_MACHINE), "w-2"),
+        (lambda world: world.change_pool_spec("w", deletion_order="Newest"), "w-3"),
     ],
 )
 def test_simulator_picks_the_worker_to_delete_by_readiness_annotation_and_delete_policy(world, prepare, victim):
@@ -104,7 +104,7 @@ def test_controller_retries_an_admitted_but_failed_machine_delete_without_a_new_
     permit_edits.override(world, "Machine/cp-1")
     assert removed(world, 60) == []
     assert machine.annotations[ETCD_LEAVING] == "true"
-    assert machine.ready() is True
+    assert machine.is_reported_ready() is True
     assert world.etcd.member_of(machine) is None
     permit_edits.patch(world, overrides={})
     machine.delete_fails = False
@@ -113,7 +113,7 @@ def test_controller_retries_an_admitted_but_failed_machine_delete_without_a_new_
 
 def test_simulated_api_server_rejects_invalid_writes_to_the_rollout_permit(world):
     first = world.get(ROLLOUT_PERMIT, "default", "capi-rollout-homelab")
-    world.admission.frozen = world.admission.cached_revision
+    world.admission.frozen_revision = world.admission.cached_revision
     probe = world.update_status(ROLLOUT_PERMIT, "default", first | {"status": {"run": "a"}}) | {
         "status": {"probe": True}
     }
@@ -123,6 +123,6 @@ def test_simulated_api_server_rejects_invalid_writes_to_the_rollout_permit(world
         world.update(ROLLOUT_PERMIT, "default", probe)
     with pytest.raises(Invalid, match=rf"{GATE_LIVE_PREFIX}{first['metadata']['resourceVersion']}\."):
         world.update_status(ROLLOUT_PERMIT, "default", probe, dry_run=True)
-    world.admission.bound = False
+    world.admission.has_binding = False
     world.update_status(ROLLOUT_PERMIT, "default", probe, dry_run=True)
     assert permit_edits.status(world) == {"run": "a"}

@@ -32,7 +32,7 @@ def admits(case: Case) -> bool:
         enforce=True, timings=LAB, cluster="a", control_plane="cp", workers=workers, provider=on.provider
     )
     admission, record = world.admission, record_of(world, subject)
-    admission.exempt |= {on.exempt} - {""}
+    admission.exempt_pool_names |= {on.exempt} - {""}
     if on.holds:
         strict.enable(world, "*,!cloud")
     permit_edits.patch(world, **with_uid(case.status, record.uid))
@@ -49,7 +49,7 @@ def admits(case: Case) -> bool:
         case Status(fields):
             old = permit_edits.status(world)
             try:
-                admission.check_status(old | with_uid(fields, record.uid), old)
+                admission.validate_permit_status(old | with_uid(fields, record.uid), old)
             except Invalid as error:
                 if case.says not in str(error):
                     raise

@@ -15,7 +15,9 @@ from workflows.rehearse.slots import READY, Frame, ServerSlot, peak_unavailable
 def test_demo_scenario_never_has_two_machines_down() -> None:
     demo = played("one-by-one")
     assert peak_unavailable(demo.frames)[0] == 1
-    assert all(slot.state == READY and slot.latest != slot.original for slot in demo.frames[-1].slots)
+    assert all(
+        slot.state == READY and slot.latest_machine_name != slot.original_machine_name for slot in demo.frames[-1].slots
+    )
     assert "control-plane 1, workers 1, together 1" in render_summary(demo)
 
 

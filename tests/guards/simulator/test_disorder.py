@@ -38,7 +38,7 @@ def test_machine_clock_step_shifts_boot_time_but_not_uptime(simulation: Simulati
     after = answer(talos, target(simulation, FIRST))
     assert isinstance(before, TalosAnswer)
     assert isinstance(after, TalosAnswer)
-    assert (after.boot_time - before.boot_time, after.up_for) == (60, before.up_for)
+    assert (after.boot_time - before.boot_time, after.uptime) == (60, before.uptime)
 
 
 def test_simulator_can_drop_and_restore_fields_of_a_machines_status(simulation: Simulation) -> None:
@@ -74,9 +74,9 @@ def test_after_an_outage_machine_statuses_recover_from_unknown_one_at_a_time(sim
 
 
 def test_switching_served_api_version_keeps_machines_ready(simulation: Simulation) -> None:
-    other = "v1beta1" if simulation.api == "v1beta2" else "v1beta2"
+    other = "v1beta1" if simulation.capi_version == "v1beta2" else "v1beta2"
     before = machines(simulation, WORKERS)
-    simulation.serve(other)
+    simulation.serve_capi_version(other)
     after = machines(simulation, WORKERS)
     assert {m["apiVersion"] for m in after} == {f"cluster.x-k8s.io/{other}"}
     assert [ready(m) for m in after] == [ready(m) for m in before] == ["True"] * 3
@@ -86,7 +86,7 @@ def test_dead_etcd_voter_counts_toward_quorum_size(simulation: Simulation) -> No
     etcd_faults.add_stale_member(simulation, f"{CP}-1")
     assert [m.name for m in simulation.etcd.voters] == [f"{CP}-{n}" for n in (1, 2, 3, 1)]
     assert simulation.etcd.has_quorum
-    faults.power_loss(simulation, f"{CP}-3")
+    faults.cut_power(simulation, f"{CP}-3")
     assert not simulation.etcd.has_quorum, "2 of 4, where 2 of 3 machines run"
 
 
@@ -99,14 +99,18 @@ def test_dead_etcd_member_is_not_removed_if_a_new_machine_reuses_its_host_name(s
     """After a manual delete, the provider removes stale etcd members later and by host name, so it misses a reused
     name.
     """
-    simulation.servers.named, simulation.etcd.audited = True, False
+    simulation.servers.keeps_hostnames, simulation.etcd.removes_stale_members = True, False
     old = target(simulation, f"{CP}-3")
     delete(simulation, f"{CP}-3")
     run_until_rolled(simulation, CP)
     new = target(simulation, f"{CP}-4")
-    assert new.node == old.node
+    assert new.node_name == old.node_name
     assert new.addresses != old.addresses
-    simulation.etcd.audited = True
+    simulation.etcd.removes_stale_members = True
     simulation.schedule_reconcile(simulation.control_plane)
     simulation.advance(60)
-    assert [(m.name, m.up) for m in simulation.etcd.voters] == [(f"{CP}-1", True), (f"{CP}-2", True), (old.node, False)]
+    assert [(m.name, m.is_up) for m in simulation.etcd.voters] == [
+        (f"{CP}-1", True),
+        (f"{CP}-2", True),
+        (old.node_name, False),
+    ]

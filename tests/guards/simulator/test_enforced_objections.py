@@ -19,6 +19,6 @@ def test_failing_health_check_blocks_remediation_from_deleting_a_machine() -> No
 def test_remediation_does_not_delete_a_worker_during_a_control_plane_upgrade() -> None:
     lab = hung_successor("w")
     lab.stall("cp")
-    lab.once(lambda: lab.machine("w-4"), lambda: lab.change("cp", version=NEW))
+    lab.schedule_when(lambda: lab.machine("w-4"), lambda: lab.change_pool_spec("cp", version=NEW))
     assert deleted(lab) == []
     assert lab.runs[-1].logged("R-successor")

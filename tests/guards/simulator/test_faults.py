@@ -24,11 +24,11 @@ class Faulty(Simulation):
     def __init__(self, number: int, error: KubeError) -> None:
         super().__init__(timings=LAB, workers={WORKERS: 2})
         self._number, self._error = number, error
-        self.change(WORKERS, config=f"{WORKERS}-2")
+        self.change_pool_spec(WORKERS, config=f"{WORKERS}-2")
 
     def _count_request(self) -> None:
         super()._count_request()
-        if self.requests == self._number:
+        if self.request_count == self._number:
             raise self._error
 
 
@@ -45,8 +45,8 @@ def length() -> int:
     """Return the number of requests in a run without faults."""
     simulation = Faulty(0, Unreachable())
     assert run(simulation).exit == Exit.DONE
-    assert simulation.requests > 50
-    return simulation.requests
+    assert simulation.request_count > 50
+    return simulation.request_count
 
 
 @pytest.mark.thorough
@@ -67,7 +67,7 @@ def test_run_that_lacks_an_rbac_permission_from_the_start_fails_and_names_the_pe
     verb: str, plural: str
 ) -> None:
     simulation = Faulty(0, Unreachable())
-    simulation.revoked.add((verb, plural))
+    simulation.revoked_permissions.add((verb, plural))
     ending = run(simulation)
     assert ending.exit == Exit.FORBIDDEN
     assert f"{verb} {plural}.cluster.x-k8s.io in default" in ending.sentence

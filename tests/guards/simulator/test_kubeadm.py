@@ -103,7 +103,7 @@ def test_outdated_machine_with_a_failing_component_is_not_ready_and_goes_first(f
     fault(world, "cp-3")
     world.upgrade()
     permit(world, 1)
-    assert [machine.ready() for machine in world.machines()] == [True, True, False]
+    assert [machine.is_reported_ready() for machine in world.machines()] == [True, True, False]
     permit(world, 3)
     assert living(world) == members(world) == ["cp-1", "cp-2", "cp-4"]
 
@@ -119,7 +119,7 @@ def test_member_leaves_etcd_only_after_the_other_pre_terminate_hooks() -> None:
     assert living(world) == members(world) == ["cp-2", "cp-3", "cp-4"]
 
 
-@pytest.mark.parametrize("fault", [faults.power_loss, etcd_faults.demote_to_learner, etcd_faults.raise_alarm])
+@pytest.mark.parametrize("fault", [faults.cut_power, etcd_faults.demote_to_learner, etcd_faults.raise_alarm])
 @pytest.mark.thorough
 def test_hook_never_releases_a_machine_that_etcd_needs(fault) -> None:
     world = SimulatedKubeadm()

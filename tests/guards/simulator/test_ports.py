@@ -69,7 +69,7 @@ def test_simulated_api_discovery_finds_a_served_kind_and_raises_for_a_kind_that_
 
 def test_simulator_denies_both_the_access_review_and_the_request_after_a_permission_is_revoked() -> None:
     simulation = Simulation()
-    simulation.revoked.add(("list", "machines"))
+    simulation.revoked_permissions.add(("list", "machines"))
     assert not simulation.allowed("list", MACHINE.group, MACHINE.plural, NAMESPACE)
     with pytest.raises(Forbidden):
         listed(simulation, MACHINE)
@@ -140,8 +140,8 @@ def test_requests_fail_during_a_management_cluster_outage_and_watches_fire_when_
 
 def test_dead_node_makes_the_machines_ready_condition_unknown_in_v1beta2_but_leaves_it_true_in_v1beta1() -> None:
     simulation = Simulation(timings=LAB)
-    faults.power_loss(simulation, f"{WORKERS}-1")
-    assert simulation.count_down("workers") == 1, "down at once"
+    faults.cut_power(simulation, f"{WORKERS}-1")
+    assert simulation.count_down_replicas("workers") == 1, "down at once"
     simulation.advance(49)
     assert ready(machines(simulation, WORKERS)[0]) == "True", "and not seen yet"
     simulation.advance(2)
@@ -159,7 +159,7 @@ def test_simulated_workload_outage_shows_on_the_cluster_after_50s_and_on_its_mac
         simulation.advance(seconds)
         cluster = simulation.get(CLUSTER, NAMESPACE, "homelab")
         found = next(c for c in cluster["status"]["conditions"] if c["type"] == "RemoteConnectionProbe")
-        probe[round(simulation.engine.seconds)] = (found["status"], ready(machines(simulation, WORKERS)[0]))
+        probe[round(simulation.engine.elapsed_seconds)] = (found["status"], ready(machines(simulation, WORKERS)[0]))
     assert probe == {49: ("True", "True"), 51: ("False", "True"), 299: ("False", "True"), 302: ("False", "Unknown")}
     faults.restore_workload_api(simulation)
     assert ready(machines(simulation, WORKERS)[0]) == "True"
@@ -169,13 +169,13 @@ def snapshots(api: str, seed: int) -> list[Snapshot]:
     """Return the snapshot of every poll in a rollout with a dead node and a workload API outage."""
     simulation = Simulation(api=api, seed=seed)
     observer = Observer(simulation, simulation, Parameters(cluster_name="homelab"))
-    simulation.change("homelab-cp", version="v1.35.1")
-    simulation.change(WORKERS, version="v1.35.1")
-    simulation.at(300, lambda: faults.power_loss(simulation, f"{WORKERS}-3"))
+    simulation.change_pool_spec("homelab-cp", version="v1.35.1")
+    simulation.change_pool_spec(WORKERS, version="v1.35.1")
+    simulation.at(300, lambda: faults.cut_power(simulation, f"{WORKERS}-3"))
     simulation.at(900, lambda: faults.cut_workload_api(simulation))
     simulation.at(1500, lambda: faults.restore_workload_api(simulation))
     looks = [observer.poll()]
-    while simulation.engine.seconds < 4000:
+    while simulation.engine.elapsed_seconds < 4000:
         looks.append(observer.poll(simulation.wait(30)))
     return looks
 

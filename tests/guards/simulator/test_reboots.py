@@ -36,9 +36,9 @@ def machine(simulation: Simulation, name: str) -> MachineRecord:
 
 def roll_until_new(simulation: Simulation) -> None:
     """Replace the first worker and advance until its successor is stuck before Ready."""
-    simulation.change(WORKERS, config=f"{WORKERS}-2")
+    simulation.change_pool_spec(WORKERS, config=f"{WORKERS}-2")
     simulation.advance(120)
-    assert not machine(simulation, NEW).ready()
+    assert not machine(simulation, NEW).is_reported_ready()
 
 
 def seen(simulation: Simulation, talos: SimulatedTalos, name: str) -> TalosAnswer:
@@ -54,11 +54,11 @@ def test_rebooted_machine_is_unreachable_then_returns_with_new_boot_id(
     simulation.plan(OLD, reboot=100)
     began = simulation.now()
     reboot(simulation, talos, OLD)
-    assert simulation.reboots == {machine(simulation, OLD).uid: [began]}
-    assert simulation.count_down("workers") == 1
+    assert simulation.reboot_times_by_uid == {machine(simulation, OLD).uid: [began]}
+    assert simulation.count_down_replicas("workers") == 1
     silent = answer(talos, target(simulation, OLD))
     assert isinstance(silent, FailedQuery)
-    assert silent.why is NoAnswerReason.UNREACHABLE
+    assert silent.reason is NoAnswerReason.UNREACHABLE
     simulation.advance(99)
     assert ready(machines(simulation, WORKERS)[0]) == "Unknown", "Kubernetes has noticed"
     simulation.advance(1.5)
@@ -69,7 +69,7 @@ def test_rebooted_machine_is_unreachable_then_returns_with_new_boot_id(
     assert seen(simulation, talos, OLD).stage == "running"
     assert ready(machines(simulation, WORKERS)[0]) == "True"
     assert simulation.get(MACHINE, NAMESPACE, OLD)["status"]["nodeInfo"]["bootID"] != boot_id["bootID"]
-    assert simulation.count_down("workers") == 0
+    assert simulation.count_down_replicas("workers") == 0
 
 
 def test_quick_reboot_changes_the_boot_id_but_no_machine_condition(
@@ -94,7 +94,7 @@ def test_hung_machine_still_answers_talos_queries_and_recovers_after_a_reboot(
     assert seen(simulation, talos, OLD).stage == "running"
     reboot(simulation, talos, OLD)
     simulation.advance(60)
-    assert machine(simulation, OLD).serving
+    assert machine(simulation, OLD).is_serving
 
 
 @pytest.mark.parametrize("step", ["boot", "ready"])
@@ -107,17 +107,17 @@ def test_a_machine_that_hangs_in_its_first_boot_is_healed_by_a_reboot(
     assert target(simulation, NEW).addresses, "known before there is a Node"
     reboot(simulation, talos, NEW)
     simulation.advance(60)
-    assert machine(simulation, NEW).serving
+    assert machine(simulation, NEW).is_serving
 
 
 def test_machine_that_hangs_during_boot_does_not_recover_by_itself(simulation: Simulation) -> None:
     simulation.plan(NEW, ready=100)
-    simulation.change(WORKERS, config=f"{WORKERS}-2")
+    simulation.change_pool_spec(WORKERS, config=f"{WORKERS}-2")
     simulation.advance(60)
     extra_faults.hang(simulation, NEW)
     simulation.advance(200)
     assert machine(simulation, NEW).node is not None
-    assert not machine(simulation, NEW).serving
+    assert not machine(simulation, NEW).is_serving
 
 
 def test_hang_can_be_injected_before_the_machine_exists(simulation: Simulation, talos: SimulatedTalos) -> None:
@@ -125,7 +125,7 @@ def test_hang_can_be_injected_before_the_machine_exists(simulation: Simulation, 
     roll_until_new(simulation)
     reboot(simulation, talos, NEW)
     simulation.advance(60)
-    assert machine(simulation, NEW).serving
+    assert machine(simulation, NEW).is_serving
 
 
 @pytest.mark.parametrize("plan", [{}, {"boot": NEVER}])
@@ -138,36 +138,36 @@ def test_broken_machine_is_fixed_by_replacement_but_not_by_reboot(
     before = seen(simulation, talos, NEW)
     reboot(simulation, talos, NEW)
     simulation.advance(600)
-    assert not machine(simulation, NEW).serving
+    assert not machine(simulation, NEW).is_serving
     assert seen(simulation, talos, NEW).boot_time > before.boot_time, "it did reboot"
     delete(simulation, NEW)
     simulation.advance(60)
     assert simulation.machine(NEW) is None
-    assert machine(simulation, f"{WORKERS}-5").serving
+    assert machine(simulation, f"{WORKERS}-5").is_serving
 
 
 def test_reboot_during_boot_restarts_the_boot(simulation: Simulation, talos: SimulatedTalos) -> None:
     simulation.plan(NEW, ready=200)
-    simulation.change(WORKERS, config=f"{WORKERS}-2")
+    simulation.change_pool_spec(WORKERS, config=f"{WORKERS}-2")
     simulation.advance(60, lambda: (m := simulation.machine(NEW)) is not None and m.node is not None)
     simulation.advance(100)
     reboot(simulation, talos, NEW)
     simulation.advance(150)
-    assert not machine(simulation, NEW).serving, "the first boot's Ready is gone with it"
+    assert not machine(simulation, NEW).is_serving, "the first boot's Ready is gone with it"
     simulation.advance(100)
-    assert machine(simulation, NEW).serving
+    assert machine(simulation, NEW).is_serving
 
 
 def test_power_loss_during_reboot_keeps_machine_down_until_recovery(
     simulation: Simulation, talos: SimulatedTalos
 ) -> None:
     reboot(simulation, talos, OLD)
-    faults.power_loss(simulation, OLD)
+    faults.cut_power(simulation, OLD)
     simulation.advance(600)
-    assert not machine(simulation, OLD).serving
+    assert not machine(simulation, OLD).is_serving
     before = machine(simulation, OLD).booted_at
     extra_faults.recover(simulation, OLD)
-    assert machine(simulation, OLD).serving
+    assert machine(simulation, OLD).is_serving
     assert machine(simulation, OLD).booted_at != before
 
 
@@ -190,7 +190,7 @@ def test_injected_reboot_fault_decides_which_error_is_raised_and_whether_the_mac
     else:
         with pytest.raises(error):
             reboot(simulation, talos, OLD)
-    assert (machine(simulation, OLD).uid in simulation.reboots) == happens
+    assert (machine(simulation, OLD).uid in simulation.reboot_times_by_uid) == happens
 
 
 @pytest.mark.parametrize("stage", ["installing", "upgrading", "resetting", "rebooting", "shutting down"])
@@ -200,7 +200,7 @@ def test_reboot_is_ignored_while_another_talos_sequence_is_running(
     faults.set_talos_stage(simulation, OLD, stage)
     assert seen(simulation, talos, OLD).stage == stage
     reboot(simulation, talos, OLD)
-    assert simulation.reboots == {}
+    assert simulation.reboot_times_by_uid == {}
 
 
 @pytest.mark.parametrize("why", [NoAnswerReason.UNREACHABLE, NoAnswerReason.UNKNOWN_AUTHORITY, NoAnswerReason.DENIED])
@@ -212,7 +212,7 @@ def test_unreachable_or_unauthenticated_machine_is_not_rebooted(
         reboot(simulation, talos, OLD)
     with pytest.raises(NotConnected, match=r"10\.90\.99\.99"):
         talos.connect(replace(itself(simulation, OLD), address="10.90.99.99"))
-    assert simulation.reboots == {}
+    assert simulation.reboot_times_by_uid == {}
 
 
 def test_reboot_is_not_sent_to_another_machine_that_reuses_the_address(
@@ -220,12 +220,12 @@ def test_reboot_is_not_sent_to_another_machine_that_reuses_the_address(
 ) -> None:
     """After a delete, the replacement may run on the same server (facts/capi-talos §7)."""
     old = itself(simulation, OLD)
-    simulation.change(WORKERS, config=f"{WORKERS}-2")
-    simulation.advance(60, lambda: (m := simulation.machine(NEW)) is not None and m.server != "")
+    simulation.change_pool_spec(WORKERS, config=f"{WORKERS}-2")
+    simulation.advance(60, lambda: (m := simulation.machine(NEW)) is not None and m.server_address != "")
     with pytest.raises(NotConnected, match="unknown authority"):
         talos.connect(old)
-    simulation.advance(60, lambda: machine(simulation, NEW).ready())
+    simulation.advance(60, lambda: machine(simulation, NEW).is_reported_ready())
     assert target(simulation, NEW).addresses == (old.address,)
     with pytest.raises(NotConnected, match=f"{NEW} answers here now, expected {OLD}"):
         talos.connect(old)
-    assert simulation.reboots == {}
+    assert simulation.reboot_times_by_uid == {}

@@ -30,7 +30,7 @@ from guards.simulator.scenarios import SCENARIOS
 from guards.simulator.wire_machines import FAKE_ADMIN_CREDENTIAL
 from guards.steps import Environment, run_step
 from tests.guards.simulator.played import played
-from workflows.rehearse.play import rehearse
+from workflows.rehearse.play import rehearse_scenario
 from workflows.rehearse.show import format_timeline, print_rehearsal
 
 GOLDEN = Path(__file__).parents[2] / "golden"
@@ -47,7 +47,7 @@ REPLAY = "again: WORLD_SEED={seed} python -m pytest tests/guards/simulator/test_
 @pytest.mark.parametrize("name", SCENARIOS)
 def test_scenario_timeline_matches_golden_file(name: str) -> None:
     rehearsal = played(name)
-    assert rehearsal.exit == SCENARIOS[name].expected, format_timeline(rehearsal)
+    assert rehearsal.exit == SCENARIOS[name].expected_exit_code, format_timeline(rehearsal)
     path = GOLDEN / f"{name}.txt"
     if UPDATE:
         path.write_text(format_timeline(rehearsal), encoding="utf-8")
@@ -69,14 +69,14 @@ def test_scenario_timeline_is_the_same_with_v1beta1_and_v1beta2_and_contains_no_
 
 @pytest.mark.thorough
 def test_parameter_overrides_change_the_rehearsal_result() -> None:
-    rehearsal = rehearse("late-nodes", overrides={"handoverGrace": "0s"})
+    rehearsal = rehearse_scenario("late-nodes", overrides={"handoverGrace": "0s"})
     assert rehearsal.exit == Exit.REFUSED
     assert "[G2]" in rehearsal.sentence
 
 
 def test_unknown_scenario_error_suggests_the_closest_name() -> None:
     with pytest.raises(ValueError, match="did you mean second-failure"):
-        rehearse("second-failur")
+        rehearse_scenario("second-failur")
 
 
 @pytest.mark.thorough
@@ -121,11 +121,11 @@ class Offence:
         self.simulation.event_callbacks.append(self.poll)
 
     def poll(self) -> None:
-        now = self.simulation.engine.seconds
+        now = self.simulation.engine.elapsed_seconds
         for pool in self.simulation.pools():
             found = self.simulation.machines(pool)
-            self.been_ready.update(m.name for m in found if m.ready())
-            down = [m for m in found if not m.ready()]
+            self.been_ready.update(m.name for m in found if m.is_reported_ready())
+            down = [m for m in found if not m.is_reported_ready()]
             if len(down) > 1:
                 starting = self._starting(down)
                 if starting is None:
@@ -172,7 +172,7 @@ def random_world(random: Random, seed: int) -> Simulation:
     scopes = random.choice([("homelab-cp",), ("homelab-workers",), ("homelab-cp", "homelab-workers")])
     change = random.choice([{"version": "v1.35.1"}, {"config": "next"}, {"infrastructure": "metal-2"}])
     for pool in scopes:
-        simulation.change(pool, **change)
+        simulation.change_pool_spec(pool, **change)
     return simulation
 
 
@@ -185,10 +185,10 @@ def test_random_healthy_cluster_completes_without_budget_violation(seed: int) ->
     simulation.event_callbacks.append(
         lambda: deleting.append(sum(m.deleted is not None for m in simulation.machines()))
     )
-    simulation.event_callbacks.append(lambda: down.append(simulation.count_down("workers")))
+    simulation.event_callbacks.append(lambda: down.append(simulation.count_down_replicas("workers")))
     ending, said = drive(simulation)
     assert ending.exit == Exit.DONE, said
-    assert all(m.up_to_date and m.serving for m in simulation.machines())
+    assert all(m.up_to_date and m.is_serving for m in simulation.machines())
     assert max(deleting) <= 2, "one per scope"
     assert max(down) <= 1
 
@@ -199,11 +199,15 @@ def strike(simulation: Simulation, random: Random) -> None:
     coming = f"{pool.name}-{pool.replicas + random.randint(1, pool.replicas)}"
 
     def hit() -> None:
-        others = [m for m in simulation.machines(pool) if m.name != coming and m.deleted is None and m.ready()]
+        others = [
+            m for m in simulation.machines(pool) if m.name != coming and m.deleted is None and m.is_reported_ready()
+        ]
         faults.not_ready(simulation, random.choice(others).name)
 
     moment = random.uniform(0, 250)  # the new machine needs 300 s or more
-    simulation.once(lambda: simulation.machine(coming) is not None, lambda: simulation.engine.after(moment, hit))
+    simulation.schedule_when(
+        lambda: simulation.machine(coming) is not None, lambda: simulation.engine.after(moment, hit)
+    )
 
 
 def strike_beside_a_deletion(simulation: Simulation, random: Random) -> None:
@@ -213,13 +217,13 @@ def strike_beside_a_deletion(simulation: Simulation, random: Random) -> None:
 
     def gone_soon() -> bool:
         machine = simulation.machine(leaving)
-        return machine is not None and machine.deleted is not None and not machine.ready()
+        return machine is not None and machine.deleted is not None and not machine.is_reported_ready()
 
     def hit() -> None:
-        others = [m for m in simulation.machines(pool) if m.name != leaving and m.ready()]
+        others = [m for m in simulation.machines(pool) if m.name != leaving and m.is_reported_ready()]
         faults.not_ready(simulation, random.choice(others).name)
 
-    simulation.once(gone_soon, lambda: simulation.engine.after(random.uniform(0, 50), hit))
+    simulation.schedule_when(gone_soon, lambda: simulation.engine.after(random.uniform(0, 50), hit))
 
 
 @pytest.mark.thorough
@@ -236,7 +240,7 @@ def test_run_fails_at_the_first_poll_after_a_second_machine_goes_down(
     ending, said = drive(simulation)
     assert ending.exit == Exit.REFUSED, said
     assert offence.suspected < math.inf
-    ended = simulation.engine.seconds
+    ended = simulation.engine.elapsed_seconds
     assert offence.suspected <= ended <= offence.at + COALESCE_SECONDS + 0.01, f"{offence.at}: {said}"
     moving = any(not m.up_to_date for m in simulation.machines())
     assert ("cluster.x-k8s.io/paused=true" in ending.sentence) == moving, "the brake, where something still moves"

@@ -18,10 +18,10 @@ def wiping(*, dies_first):
     simulation = Simulation(timings=LAB, workers={"w": 2})
     machine = simulation.machine(STUCK)
     if dies_first:
-        faults.stuck_deletion(simulation, STUCK)
+        faults.make_deletion_hang(simulation, STUCK)
     faults.delete(simulation, STUCK)
     simulation.advance(60, lambda: machine.infrastructure.deleted is not None)
-    faults.stuck_deletion(simulation, STUCK)
+    faults.make_deletion_hang(simulation, STUCK)
     return simulation
 
 
@@ -43,7 +43,7 @@ def test_removing_the_finalizer_ends_the_deletion_and_the_successor_finds_no_hos
     simulation.advance(DAY)
     with pytest.raises(NotFound):
         metal_machine(simulation)
-    assert {each.name: bool(each.server) for each in simulation.machines(simulation.pool("w"))} == {
+    assert {each.name: bool(each.server_address) for each in simulation.machines(simulation.pool("w"))} == {
         "w-2": True,
         "w-3": False,
     }
@@ -53,5 +53,5 @@ def test_removing_the_finalizer_of_a_running_machine_changes_nothing():
     simulation = Simulation(timings=LAB, workers={"w": 2})
     faults.remove_finalizer(simulation, STUCK)
     simulation.advance(60)
-    assert simulation.machine(STUCK).serving
+    assert simulation.machine(STUCK).is_serving
     assert metal_machine(simulation)["metadata"]["finalizers"]

@@ -30,7 +30,7 @@ def talos(simulation: Simulation) -> SimulatedTalos:
 def why(talos: SimulatedTalos, asked: TalosTarget) -> NoAnswerReason:
     found = answer(talos, asked)
     assert isinstance(found, FailedQuery)
-    return found.why
+    return found.reason
 
 
 def test_simulated_talos_client_has_a_credential_with_the_os_operator_role(talos: SimulatedTalos) -> None:
@@ -49,7 +49,7 @@ def test_every_machine_reports_address_hostname_stage_and_version(
     for asked in targets:
         said = found.machines[asked.uid]
         assert isinstance(said, TalosAnswer)
-        assert (said.address, said.hostname, said.stage) == (asked.addresses[0], asked.node, "running")
+        assert (said.address, said.hostname, said.stage) == (asked.addresses[0], asked.node_name, "running")
         assert said.version == "v1.12.0"
         assert said.boot_time < simulation.now().timestamp()
         os_image = simulation.get(MACHINE, NAMESPACE, asked.name)["status"]["nodeInfo"]["osImage"]
@@ -70,7 +70,7 @@ def test_talos_api_of_a_new_machine_goes_from_an_untrusted_certificate_to_bootin
 ) -> None:
     """A machine reports "running" only after its boot, and has an address only once its infrastructure is ready."""
     address = target(simulation, f"{WORKERS}-1").addresses
-    simulation.change(WORKERS, config=f"{WORKERS}-2")
+    simulation.change_pool_spec(WORKERS, config=f"{WORKERS}-2")
     said: list[str] = []
 
     def poll() -> None:
@@ -78,8 +78,8 @@ def test_talos_api_of_a_new_machine_goes_from_an_untrusted_certificate_to_bootin
         if machine is None:
             return
         asked = target(simulation, machine.name)
-        by_address = answer(talos, TalosTarget(asked.uid, asked.name, "", address, control_plane=False))
-        state = by_address.why.value if isinstance(by_address, FailedQuery) else by_address.stage
+        by_address = answer(talos, TalosTarget(asked.uid, asked.name, "", address, is_control_plane=False))
+        state = by_address.reason.value if isinstance(by_address, FailedQuery) else by_address.stage
         known = "listed" if asked.addresses else "unlisted"
         if said[-1:] != [f"{known} {state}"]:
             said.append(f"{known} {state}")
@@ -101,7 +101,7 @@ def test_deleted_machine_is_unreachable_once_it_shuts_down(simulation: Simulatio
 
 def test_deleted_machine_without_a_node_also_becomes_unreachable(simulation: Simulation, talos: SimulatedTalos) -> None:
     simulation.plan(f"{WORKERS}-4", boot=NEVER, shutdown=100)
-    simulation.change(WORKERS, config=f"{WORKERS}-2")
+    simulation.change_pool_spec(WORKERS, config=f"{WORKERS}-2")
     simulation.advance(60)
     asked = target(simulation, f"{WORKERS}-4")
     assert isinstance(answer(talos, asked), TalosAnswer)
@@ -119,8 +119,8 @@ def test_machine_that_does_not_answer_gives_the_same_failure_for_talos_and_etcd_
     found = talos.ask([asked, target(simulation, f"{CP}-1")])
     for said in (found.machines[asked.uid], found.etcd[asked.uid]):
         assert isinstance(said, FailedQuery)
-        assert said.why is silence
-        assert "10.90.1.2" in said.text
+        assert said.reason is silence
+        assert "10.90.1.2" in said.message
     assert sum(isinstance(said, TalosAnswer) for said in found.machines.values()) == 1
     faults.fail_talos_api(simulation, f"{CP}-2", None)
     assert isinstance(answer(talos, asked), TalosAnswer)
@@ -128,19 +128,21 @@ def test_machine_that_does_not_answer_gives_the_same_failure_for_talos_and_etcd_
 
 def test_powered_off_machine_is_unreachable(simulation: Simulation, talos: SimulatedTalos) -> None:
     asked = target(simulation, f"{WORKERS}-1")
-    faults.power_loss(simulation, f"{WORKERS}-1")
+    faults.cut_power(simulation, f"{WORKERS}-1")
     assert why(talos, asked) is NoAnswerReason.UNREACHABLE
 
 
 def test_machine_without_an_address_is_not_queried(simulation: Simulation, talos: SimulatedTalos) -> None:
-    assert why(talos, TalosTarget("uid", "none", "", (), control_plane=False)) is NoAnswerReason.NOT_ASKED
+    assert why(talos, TalosTarget("uid", "none", "", (), is_control_plane=False)) is NoAnswerReason.NOT_ASKED
 
 
 def test_talos_query_uses_the_first_machine_address_that_responds(
     simulation: Simulation, talos: SimulatedTalos
 ) -> None:
     asked = target(simulation, f"{WORKERS}-1")
-    second = TalosTarget(asked.uid, asked.name, asked.node, ("10.90.99.1", *asked.addresses), control_plane=False)
+    second = TalosTarget(
+        asked.uid, asked.name, asked.node_name, ("10.90.99.1", *asked.addresses), is_control_plane=False
+    )
     said = answer(talos, second)
     assert isinstance(said, TalosAnswer)
     assert said.address == asked.addresses[0]
@@ -172,12 +174,12 @@ def test_credential_is_valid_for_a_year_and_rejected_after_expiry(
 def test_no_machine_is_queried_or_rebooted_without_a_usable_credential(
     simulation: Simulation, talos: SimulatedTalos, error: NoCredential | BadCredential
 ) -> None:
-    talos.unusable = error
+    talos.credential_error = error
     with pytest.raises(type(error)):
         talos.credential()
     assert why(talos, target(simulation, f"{WORKERS}-1")) is NoAnswerReason.NOT_ASKED
     with pytest.raises(NotConnected, match=str(error)):
         reboot(simulation, talos, f"{WORKERS}-1")
-    assert simulation.reboots == {}
-    talos.unusable = None
+    assert simulation.reboot_times_by_uid == {}
+    talos.credential_error = None
     assert isinstance(talos.ask([target(simulation, f"{CP}-1")]).etcd.popitem()[1], EtcdView)

@@ -157,7 +157,7 @@ def test_events_are_created_by_name_or_with_a_generated_one(simulation: Simulati
     assert names[0] == "one.1"
     assert names[1].startswith("two.")
     assert names[1] != names[2]
-    assert [record.name for record in simulation.all("Event")] == names
+    assert [record.name for record in simulation.records_of_kind("Event")] == names
     with pytest.raises(Invalid, match=r"regarding\.namespace"):
         simulation.create(EVENT, NAMESPACE, event({"name": "three"}, namespace="kube-system"))
 
@@ -207,7 +207,7 @@ def test_delete_with_wrong_uid_or_resource_version_conflicts(remediator: Simulat
     with pytest.raises(Conflict, match="in precondition"):
         delete(remediator, f"{WORKERS}-1", **seen)
     assert "deletionTimestamp" not in remediator.get(MACHINE, NAMESPACE, f"{WORKERS}-1")["metadata"]
-    assert remediator.deletes_by_api == []
+    assert remediator.api_deleted_uids == []
 
 
 def test_change_between_read_and_delete_is_a_conflict(remediator: Simulation) -> None:
@@ -225,7 +225,7 @@ def test_repeated_delete_of_a_machine_is_recorded_but_does_not_change_the_machin
     once = remediator.get(MACHINE, NAMESPACE, f"{WORKERS}-1")
     delete(remediator, f"{WORKERS}-1")
     assert remediator.get(MACHINE, NAMESPACE, f"{WORKERS}-1") == once
-    assert remediator.deletes_by_api == [uid, uid]
+    assert remediator.api_deleted_uids == [uid, uid]
     remediator.advance(60)
     names = [item["metadata"]["name"] for item in machines(remediator, WORKERS)]
     assert names == [f"{WORKERS}-2", f"{WORKERS}-3", f"{WORKERS}-4"], "gone and replaced by its MachineSet"
@@ -234,14 +234,14 @@ def test_repeated_delete_of_a_machine_is_recorded_but_does_not_change_the_machin
 def test_old_machine_set_recreates_a_deleted_outdated_machine_with_the_old_spec(remediator: Simulation) -> None:
     """The old MachineSet recreates the machine, because its replicas were not reduced (facts/capi-talos §7)."""
     faults.pause(remediator, "MachineDeployment", WORKERS)
-    remediator.change(WORKERS, version="v1.35.1")
+    remediator.change_pool_spec(WORKERS, version="v1.35.1")
     delete(remediator, f"{WORKERS}-1")
     faults.resume(remediator, "MachineDeployment", WORKERS)
     remediator.pool(WORKERS).paused = True
     remediator.advance(60)
     new = remediator.get(MACHINE, NAMESPACE, f"{WORKERS}-4")
     assert new["spec"]["version"] == "v1.35.0"
-    remediator.change(WORKERS, paused=False)
+    remediator.change_pool_spec(WORKERS, paused=False)
     run_until_rolled(remediator, WORKERS)
 
 

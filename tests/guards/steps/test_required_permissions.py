@@ -39,7 +39,7 @@ def test_remediating_step_checks_the_permissions_it_needs_at_startup(right: str,
     """Permissions are checked at startup, so that a missing one is not first noticed when a machine is stuck."""
     bench = Bench(parameters={"remediate": remediate})
     verb, plural = right.split()
-    bench.simulation.revoked.add((verb, plural))
+    bench.simulation.revoked_permissions.add((verb, plural))
     ending = bench.run()
     assert ending.exit is code, bench.text
     assert (right in ending.sentence) is (code is Exit.FORBIDDEN)
@@ -47,7 +47,7 @@ def test_remediating_step_checks_the_permissions_it_needs_at_startup(right: str,
 
 def test_step_needs_no_permission_to_write_leases_when_it_runs_outside_an_argo_workflow() -> None:
     simulation = Simulation()
-    simulation.revoked |= {("create", "leases"), ("update", "leases")}
+    simulation.revoked_permissions |= {("create", "leases"), ("update", "leases")}
     assert Run(simulation).step("workers", scope="workers").exit is Exit.DONE
 
 
@@ -75,7 +75,7 @@ def test_preflight_refuses_while_another_run_holds_the_lease() -> None:
 def test_preflight_run_from_a_shell_does_not_check_whether_a_newer_workflow_supersedes_it() -> None:
     """A step started from a shell has no Workflow namespace in which to search for a newer run."""
     simulation = Simulation()
-    simulation.change(CONTROL_PLANE, version="v1.35.1")
+    simulation.change_pool_spec(CONTROL_PLANE, version="v1.35.1")
     run = Run(simulation)
     assert run.step("preflight", tcpGeneration="1").decision is Decision.ROLL
     assert says(run.lines[0], "Cluster default/homelab", "scope all", "budget 1", "watch mode")
@@ -95,7 +95,7 @@ def test_report_step_mentions_failure_to_release_the_lease() -> None:
 
 def test_only_the_preflight_step_outputs_a_refused_decision_when_an_rbac_permission_is_missing() -> None:
     simulation = Simulation()
-    simulation.revoked.add(("list", "machines"))
+    simulation.revoked_permissions.add(("list", "machines"))
     assert Run(simulation).step("preflight").decision is Decision.REFUSED
     assert Run(simulation).step("workers").decision is None
 
@@ -121,7 +121,7 @@ def test_preflight_waits_for_fresh_machine_status_after_a_workload_api_outage(
     for number in (1, 2):
         lags.hold_back(simulation, faults.get_machine(simulation, f"{CONTROL_PLANE}-{number}"), held_back)
     faults.restore_workload_api(simulation)
-    simulation.change(CONTROL_PLANE, version="v1.35.1")
+    simulation.change_pool_spec(CONTROL_PLANE, version="v1.35.1")
     if cut_again:
         simulation.at(365, lambda: faults.cut_workload_api(simulation))
     run = Run(simulation)
@@ -143,7 +143,7 @@ def test_final_log_line_of_a_step_has_the_timestamp_of_the_poll_that_produced_th
     assert out.getvalue() == f"{told} ok: done\n"
 
 
-LAST = LastRun(UID, RUN, {}, exit=3, sentence="two are down", at=NOON - timedelta(minutes=1))
+LAST = LastRun(UID, RUN, {}, exit=3, message="two are down", recorded_at=NOON - timedelta(minutes=1))
 
 
 @pytest.mark.parametrize(
@@ -152,8 +152,8 @@ LAST = LastRun(UID, RUN, {}, exit=3, sentence="two are down", at=NOON - timedelt
         (LAST, 2, Result(Exit.REFUSED, "two are down")),
         (LAST, 1, None),
         (None, 2, None),
-        (LastRun(UID, RUN, {}, exit=None, sentence="", at=NOON), 2, None),
-        (LastRun("another", RUN, {}, exit=3, sentence="two are down", at=NOON), 2, None),
+        (LastRun(UID, RUN, {}, exit=None, message="", recorded_at=NOON), 2, None),
+        (LastRun("another", RUN, {}, exit=3, message="two are down", recorded_at=NOON), 2, None),
     ],
     ids=["died", "tried again by a person", "first", "under way", "another run"],
 )
@@ -162,5 +162,5 @@ def test_retried_pod_reuses_the_result_stored_by_a_pod_that_died(
 ) -> None:
     bench = Bench()
     bench.simulation.put_workflow(RUN, UID, nodes=nodes("workers", *["Failed"] * (attempts - 1), "Running"))
-    found = steps.startup.stored_result(bench.world(), bench.settings(), Scope.WORKERS, LeaseState(outcome=last))
+    found = steps.startup.stored_result(bench.world(), bench.settings(), Scope.WORKERS, LeaseState(last_run=last))
     assert found == expected

@@ -36,7 +36,7 @@ class Run:
 
 def rolling() -> Simulation:
     simulation = Simulation()
-    simulation.change("homelab-workers", version="v1.35.1")
+    simulation.change_pool_spec("homelab-workers", version="v1.35.1")
     return simulation
 
 
@@ -52,7 +52,7 @@ def test_last_log_line_is_the_status_message() -> None:
                                    ("get", "leases"), ("list", "talosconfigs")])  # fmt: skip
 def test_missing_permission_exits_77_immediately_and_is_named(verb: str, right: tuple[str, str]) -> None:
     simulation = rolling()
-    simulation.revoked.add(right)
+    simulation.revoked_permissions.add(right)
     before = simulation.now()
     ending = Run(simulation).step(verb)
     assert ending.exit is Exit.FORBIDDEN
@@ -67,28 +67,28 @@ def test_preflight_does_not_require_rbac_permissions_on_infrastructure_machines(
     mid-run.
     """
     simulation = rolling()
-    simulation.revoked.add((verb, "metalmachines"))
+    simulation.revoked_permissions.add((verb, "metalmachines"))
     ending = Run(simulation).step("preflight")
     assert ending.exit is not Exit.FORBIDDEN
 
 
 def test_workers_only_run_needs_no_rbac_permissions_for_the_control_plane() -> None:
     simulation = Simulation()
-    simulation.revoked |= {(verb, kind) for verb in ("get", "list", "watch")
+    simulation.revoked_permissions |= {(verb, kind) for verb in ("get", "list", "watch")
                            for kind in ("taloscontrolplanes", "talosconfigs", "metalmachines")}  # fmt: skip
     assert Run(simulation).step("preflight", scope="workers").exit is Exit.DONE
 
 
 def test_preflight_fails_with_a_permission_error_if_rbac_denies_reading_its_own_workflow() -> None:
     simulation = Simulation()
-    simulation.revoked.add(("get", "workflows"))
+    simulation.revoked_permissions.add(("get", "workflows"))
     assert Run(simulation).step("preflight", workflowNamespace="argo").exit is Exit.FORBIDDEN
 
 
 @pytest.mark.thorough
 def test_permission_revoked_during_run_exits_77() -> None:
     simulation = rolling()
-    simulation.at(300, lambda: simulation.revoked.add(("list", "machines")))
+    simulation.at(300, lambda: simulation.revoked_permissions.add(("list", "machines")))
     ending = Run(simulation).step("workers")
     assert ending.exit is Exit.FORBIDDEN
     assert "machines" in ending.sentence
@@ -104,7 +104,7 @@ def test_preflight_refuses_an_unknown_cluster_name_and_suggests_kubectl_get_clus
 def test_control_plane_step_succeeds_without_api_requests_if_the_scope_is_workers() -> None:
     run = Run(Simulation())
     assert run.step("control-plane", scope="workers").exit is Exit.DONE
-    assert run.simulation.requests == 0
+    assert run.simulation.request_count == 0
 
 
 def test_step_refuses_to_start_if_the_cluster_has_the_hold_annotation() -> None:
@@ -151,7 +151,7 @@ class Restored(Simulation):
 
     def _count_request(self) -> None:
         super()._count_request()
-        if self.requests > 40:
+        if self.request_count > 40:
             raise VersionRegressed(
                 "list machines: stale list, for 300s: was etcd restored from a backup? Next: compare"
             )
@@ -159,7 +159,7 @@ class Restored(Simulation):
 
 def test_step_fails_without_a_retry_if_the_api_serves_older_data_after_an_etcd_restore() -> None:
     simulation = Restored()
-    simulation.change("homelab-workers", version="v1.35.1")
+    simulation.change_pool_spec("homelab-workers", version="v1.35.1")
     ending = Run(simulation).step("workers", scope="workers")
     assert ending.exit is Exit.REFUSED, "not retried: another process would know nothing of the newer state"
     assert "list machines: stale list" in ending.sentence
@@ -196,7 +196,7 @@ def test_preflight_ends_an_outdated_run_if_a_newer_control_plane_change_already_
     exists: bool, asked: str, decision: str
 ) -> None:
     simulation = OneWorkflow()
-    simulation.change("homelab-cp", version="v1.35.1")
+    simulation.change_pool_spec("homelab-cp", version="v1.35.1")
     live = simulation.control_plane
     assert live.generation == 2
     if exists:
@@ -208,7 +208,7 @@ def test_preflight_ends_an_outdated_run_if_a_newer_control_plane_change_already_
 def test_older_run_performs_the_rollout_if_the_newer_run_has_already_failed() -> None:
     """The run for the newer control-plane generation has already failed, so the older run must perform the rollout."""
     simulation = OneWorkflow()
-    simulation.change("homelab-cp", version="v1.35.1")
+    simulation.change_pool_spec("homelab-cp", version="v1.35.1")
     live = simulation.control_plane
     simulation.workflow, simulation.phase = triggered_workflow_name(live.name, live.uid, 2), "Failed"
     assert Run(simulation).step("preflight", tcpGeneration="1", workflowNamespace="argo").decision == "roll"
@@ -220,11 +220,11 @@ def test_idle_step_makes_at_most_15_requests_a_minute() -> None:
     minutes.
     """
     simulation = Simulation()
-    simulation.change("homelab-cp", version="v1.35.1")
+    simulation.change_pool_spec("homelab-cp", version="v1.35.1")
     simulation.plan("homelab-cp-4", boot=float("inf"))
     run = Run(simulation)
     counted: list[int] = []
-    simulation.at(1200, lambda: counted.append(simulation.requests))
-    simulation.at(1800, lambda: counted.append(simulation.requests))
+    simulation.at(1200, lambda: counted.append(simulation.request_count))
+    simulation.at(1800, lambda: counted.append(simulation.request_count))
     assert run.step("control-plane").exit is Exit.TIMED_OUT
     assert (counted[1] - counted[0]) / 10 <= 15

@@ -24,7 +24,9 @@ def only_another_cluster_is_listed(monkeypatch: pytest.MonkeyPatch) -> None:
 
     def rules(world: Simulation, namespace: str) -> tuple[RbacRule, ...]:
         return tuple(
-            replace(rule, names=("capi-rollout-other",)) if "leases" in rule.resources and rule.names else rule
+            replace(rule, resource_names=("capi-rollout-other",))
+            if "leases" in rule.resources and rule.resource_names
+            else rule
             for rule in granted(world, namespace)
         )
 
@@ -37,13 +39,13 @@ def test_watch_mode_run_for_a_cluster_missing_from_the_config_succeeds_without_c
     run = cluster.run(enforce="false")
     run.succeeded()
     assert "rollout.yaml" in run.log
-    assert not list(cluster.all("Lease"))
+    assert not list(cluster.records_of_kind("Lease"))
 
 
 @pytest.mark.thorough
 def test_a_budget_violation_is_reported_with_pause_commands() -> None:
     bench = Bench().roll()
-    bench.simulation.at(MINUTE, lambda: faults.power_loss(bench.simulation, f"{WORKERS}-3"))
+    bench.simulation.at(MINUTE, lambda: faults.cut_power(bench.simulation, f"{WORKERS}-3"))
     result = bench.run()
     assert result.exit == Exit.REFUSED, bench.text
     assert "[G2]" in result.sentence, bench.text
@@ -72,5 +74,5 @@ def test_enforce_mode_run_without_lease_permission_fails_and_grants_no_permit() 
 
 def test_step_fails_as_forbidden_if_its_role_has_no_lease_permission_at_all() -> None:
     bench = Bench().roll()
-    bench.simulation.revoked.add(("create", "leases"))
+    bench.simulation.revoked_permissions.add(("create", "leases"))
     assert bench.run().exit is Exit.FORBIDDEN

@@ -40,7 +40,7 @@ def test_storage_step_never_gets_the_result_of_a_users_hook():
 def test_machine_that_was_updated_in_place_is_not_reported_as_gone():
     lab = Hooked(provider="talos-community", hooks={"": {AFTER: [STEP]}})
     lab.control_plane.in_place = True
-    lab.change("cp", config="2")
+    lab.change_pool_spec("cp", config="2")
     lab.advance(3)
     lab.run(until=lambda: lab.called(AFTER), storage=STORAGE, **IN_PLACE)
     (step,) = lab.called(AFTER)

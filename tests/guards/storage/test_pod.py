@@ -19,22 +19,22 @@ from guards.shared.storage import ACCESS_ARGUMENT, encode_storage
 from guards.shared.text import printable
 from guards.shared.workload_access import KUBECONFIGS_SECRET, AccessRule, storage_secret_name
 from guards.storage import pod, trial
-from guards.storage.accounts import Accounts
-from guards.storage.profile import Profile, StepProfile
+from guards.storage.accounts import WorkloadClientFactory
+from guards.storage.profile import StepProfile, StorageProfile
 from guards.storage.steps import Refused, StepContext
 from tests.guards.storage.test_sequence import MACHINE, WIPED, node
 from tests.support.api.faulty import reply
 from tests.support.checks.sources import KEY, TOKEN, Source
 
 CHANGER = storage_secret_name(WIPED.kind)
-PROFILE = Profile(
+PROFILE = StorageProfile(
     (),
-    {Phase.BEFORE_MACHINE: StepProfile("record"), Phase.AFTER_MACHINE: StepProfile("purge", changes=True)},
-    reads=(
+    {Phase.BEFORE_MACHINE: StepProfile("record"), Phase.AFTER_MACHINE: StepProfile("purge", needs_write_access=True)},
+    read_access_rules=(
         AccessRule("", ("configmaps",), ("list",), "rook-ceph", advisory=True),  # which the account never has
         AccessRule("apps", ("deployments",), ("list",), "rook-ceph"),
     ),
-    changes=(AccessRule("apps", ("deployments",), ("delete",), "rook-ceph"),),
+    write_access_rules=(AccessRule("apps", ("deployments",), ("delete",), "rook-ceph"),),
 )
 
 
@@ -64,10 +64,10 @@ class Workload(Source):
 @pytest.fixture
 def workload(tmp_path, monkeypatch):
     with closing(Workload(tmp_path)) as server:
-        monkeypatch.setattr(pod, "profile_of", lambda entry: PROFILE)
-        monkeypatch.setattr(pod, "system_of", lambda entry: server.system)
-        monkeypatch.setattr(trial, "profile_of", lambda entry: PROFILE)
-        monkeypatch.setattr(trial, "system_of", lambda entry: server.system)
+        monkeypatch.setattr(pod, "load_storage_profile", lambda entry: PROFILE)
+        monkeypatch.setattr(pod, "load_storage_system", lambda entry: server.system)
+        monkeypatch.setattr(trial, "load_storage_profile", lambda entry: PROFILE)
+        monkeypatch.setattr(trial, "load_storage_system", lambda entry: server.system)
         yield server
 
 
@@ -83,7 +83,7 @@ def test_step_that_changes_nothing_writes_its_result_with_only_the_read_only_kub
 
 @pytest.mark.thorough
 def test_step_that_changes_nothing_cannot_get_the_other_client(workload):
-    workload.system.record = lambda call: call.changer()
+    workload.system.record = lambda call: call.get_write_client()
     assert workload.run("beforeMachine") == (
         Exit.REFUSED,
         "the beforeMachine step of storage-rook may not change anything",
@@ -92,8 +92,8 @@ def test_step_that_changes_nothing_cannot_get_the_other_client(workload):
 
 @pytest.mark.thorough
 def test_step_that_may_change_gets_the_other_client_and_repeats_a_refused_attempt(workload, monkeypatch):
-    monkeypatch.setitem(PROFILE.steps, Phase.BEFORE_MACHINE, StepProfile("set a flag", changes=True))
-    workload.system.record = lambda call: {"is_reader": call.changer() is call.reader}
+    monkeypatch.setitem(PROFILE.steps, Phase.BEFORE_MACHINE, StepProfile("set a flag", needs_write_access=True))
+    workload.system.record = lambda call: {"is_reader": call.get_write_client() is call.reader}
     workload.system.prepare = Mock(side_effect=[Refused("no manager"), []])
     assert workload.run("beforeMachine", sleep=lambda _: None) == (Exit.DONE, "")
     assert json.loads((workload.folder / "outputs/result").read_text())["record"] == {"is_reader": False}
@@ -149,14 +149,16 @@ def test_call_without_an_entry_names_the_fix(workload):
 
 @pytest.mark.thorough
 def test_trial_lists_what_each_node_would_lose_and_cannot_get_the_other_client(workload):
-    workload.system.record = lambda call: {"osd": call.values["node"]} if call.values["node"] != "empty" else {}
+    workload.system.record = lambda call: (
+        {"osd": call.hook_values["node"]} if call.hook_values["node"] != "empty" else {}
+    )
     workload.system.describe = lambda record: f"osd-{record['osd']}"
     assert workload.run("trial afterMachine", nodes="a,empty,b") == (Exit.DONE, "")
     assert (workload.folder / "outputs/result").read_text().splitlines() == [
         "after a it would destroy osd-a",
         "after b it would destroy osd-b",
     ]
-    workload.system.record = lambda call: call.changer()
+    workload.system.record = lambda call: call.get_write_client()
     assert workload.run("trial afterMachine", nodes="a") == (Exit.REFUSED, "a trial may not change anything")
 
 
@@ -172,7 +174,7 @@ def test_trial_in_a_run_needs_the_kubeconfig_but_only_a_drill_uses_it(workload):
 def test_permission_is_reviewed_for_its_namespace_and_each_name(tmp_path):
     client = Mock()
     grants = [AccessRule("apps", ("deployments",), ("get",), "ceph", names) for names in ((), ("a", "b"))]
-    Accounts(MACHINE, Mock(), tmp_path, pytest.fail).require(client, CHANGER, grants)
+    WorkloadClientFactory(MACHINE, Mock(), tmp_path, pytest.fail).require_permissions(client, CHANGER, grants)
     reviews = [review.args for review in client.allowed.call_args_list]
     assert reviews == [("get", "apps", "deployments", "ceph", name) for name in ("", "a", "b")]
 
@@ -187,13 +189,15 @@ def test_trial_reads_thirty_nodes(count, more):
 @pytest.fixture
 def offline(tmp_path, monkeypatch):
     """A pod whose clients and sequence are mocks, and whose clock stands at 1000."""
-    parts = SimpleNamespace(require=Mock(), sequence=Mock(), outputs=tmp_path / "argo/outputs", log=tmp_path / "log")
+    parts = SimpleNamespace(
+        require_permissions=Mock(), sequence=Mock(), outputs=tmp_path / "argo/outputs", log=tmp_path / "log"
+    )
     parts.sequence.return_value.run.return_value = "receipt"
-    monkeypatch.setattr(Accounts, "client", Mock())
-    monkeypatch.setattr(Accounts, "require", parts.require)
+    monkeypatch.setattr(WorkloadClientFactory, "open_client", Mock())
+    monkeypatch.setattr(WorkloadClientFactory, "require_permissions", parts.require_permissions)
     monkeypatch.setattr(pod, "StepSequence", parts.sequence)
     for module in (pod, trial):
-        monkeypatch.setattr(module, "profile_of", lambda entry: PROFILE)
+        monkeypatch.setattr(module, "load_storage_profile", lambda entry: PROFILE)
         monkeypatch.setattr(module, "require_read_only", Mock())
     encoded = base64.b64encode(
         json.dumps(MACHINE | {STORAGE_ENTRY_INPUT: encode_storage([WIPED]), "nodes": "a"}).encode()
@@ -215,15 +219,15 @@ def offline(tmp_path, monkeypatch):
 )
 def test_permissions_are_reviewed_only_before_the_machine_goes(offline, verb, secrets, deadlines):
     assert offline.run(verb) is Exit.DONE
-    assert [review.args[1] for review in offline.require.call_args_list] == secrets
+    assert [review.args[1] for review in offline.require_permissions.call_args_list] == secrets
     assert [run.args[0] for run in offline.sequence.return_value.run.call_args_list] == deadlines
     assert (offline.outputs / "result").exists() is bool(deadlines)
 
 
 def test_step_that_changes_something_before_the_machine_goes_reviews_both_accounts(offline, monkeypatch):
-    monkeypatch.setitem(PROFILE.steps, Phase.BEFORE_MACHINE, StepProfile("set a flag", changes=True))
+    monkeypatch.setitem(PROFILE.steps, Phase.BEFORE_MACHINE, StepProfile("set a flag", needs_write_access=True))
     assert offline.run("beforeMachine") is Exit.DONE
-    assert [review.args[1] for review in offline.require.call_args_list] == [CHANGER, KUBECONFIGS_SECRET]
+    assert [review.args[1] for review in offline.require_permissions.call_args_list] == [CHANGER, KUBECONFIGS_SECRET]
 
 
 def test_value_that_the_run_did_not_pass_is_empty(offline):
@@ -241,7 +245,7 @@ def test_long_refusal_is_cut_for_the_message_and_for_the_log(offline, capsys):
 
 @pytest.mark.parametrize("error", [Forbidden, Unreachable])
 def test_trial_reports_a_failed_request(offline, error):
-    offline.require.side_effect = error("list nodes")
+    offline.require_permissions.side_effect = error("list nodes")
     assert offline.run("trial afterMachine") is Exit.REFUSED
     assert offline.log.read_text() == "list nodes"
 
@@ -256,4 +260,4 @@ def test_log_is_not_buffered_and_a_pause_ends(monkeypatch):
 
 
 def test_trial_without_nodes_has_no_result():
-    assert trial.run_storage_trial(WIPED, Phase.AFTER_MACHINE, Mock(values={}), print) == ""
+    assert trial.run_storage_trial(WIPED, Phase.AFTER_MACHINE, Mock(hook_inputs={}), print) == ""

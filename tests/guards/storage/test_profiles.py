@@ -4,14 +4,14 @@ import pytest
 
 from guards.shared.hooks import Phase
 from guards.shared.storage import Disks, StorageEntry, StorageKind
-from guards.storage.profile import profile_of, retry_timeout_seconds
+from guards.storage.profile import load_storage_profile, retry_timeout_seconds
 from tests.support.golden_cases import assert_golden
 
 
 @pytest.mark.parametrize("disks", Disks)
 @pytest.mark.parametrize("kind", StorageKind)
 def test_profile(kind, disks) -> None:
-    assert_golden("storage-profiles", f"{kind}, {disks}", profile_of(StorageEntry(kind, disks, "storage")))
+    assert_golden("storage-profiles", f"{kind}, {disks}", load_storage_profile(StorageEntry(kind, disks, "storage")))
 
 
 def test_only_the_step_after_a_machine_waits_out_the_grace_period() -> None:

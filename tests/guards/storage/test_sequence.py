@@ -14,14 +14,18 @@ from guards.shared.hooks import GONE_AT_INPUT, HOOK_INPUTS, OTHER_RECORDS_INPUT,
 from guards.shared.remedies import Risk, inspection_remedy, safe_remedy
 from guards.shared.storage import Disks, StorageEntry, StorageKind
 from guards.storage.capacity import Capacity, find_capacity_shortage
-from guards.storage.profile import Profile, StepProfile, retry_timeout_seconds
+from guards.storage.profile import StepProfile, StorageProfile, retry_timeout_seconds
 from guards.storage.sequence import StepSequence
 from guards.storage.steps import MAX_EVIDENCE_AGE_SECONDS, Refused, StepContext, StorageAction
 
 START = datetime(2030, 1, 1, tzinfo=UTC)
 WIPED = StorageEntry(StorageKind.ROOK, Disks.WIPED, "rook-ceph", 300)
 KEPT = replace(WIPED, disks=Disks.KEPT)
-PROFILE = Profile((), {phase: StepProfile("", changes=True) for phase in Phase}, manual="purge them yourself")
+PROFILE = StorageProfile(
+    (),
+    {phase: StepProfile("", needs_write_access=True) for phase in Phase},
+    manual_cleanup_message="purge them yourself",
+)
 MACHINE = {"namespace": "default", "cluster": "homelab", "machine": "w-1", "node": "host"}
 FULL = Capacity(
     "disks", 2, 2, (inspection_remedy("see the likeliest cause", "look"), safe_remedy("fix the other", "fix"))
@@ -112,7 +116,7 @@ class World:
         if not self.back:
             raise Refused("disk a is not back")
 
-    def prompt(self, call, record):
+    def plan_disk_rescan(self, call, record):
         return [StorageAction("look again", lambda: self.prompts.append(self.seconds))]
 
     def capacity(self, call, record):
@@ -191,7 +195,7 @@ def test_kept_disks_and_in_place_updates_discard_nothing_whether_the_disks_retur
 
 @pytest.mark.parametrize(("entry", "successor"), [(WIPED, "w-4"), (KEPT, "w-4"), (WIPED, "w-1")])
 def test_replacement_stays_open_without_its_capacity_and_names_the_causes_in_order(entry, successor):
-    world = World(entry, room=replace(FULL, found=1)).before()
+    world = World(entry, room=replace(FULL, usable_count=1)).before()
     accept = f"kubectl annotate --overwrite node host {ACCEPTED}=w-1:1"
     with pytest.raises(Refused, match=f"w-1 .* 1 of 2 disks.*: look; .*: fix; .*: {accept}$"):
         world.after(successor=successor)
@@ -200,20 +204,20 @@ def test_replacement_stays_open_without_its_capacity_and_names_the_causes_in_ord
 
 def test_step_waits_for_capacity_that_comes_only_after_the_discard():
     world = World().before()
-    world.capacity = lambda *_: [replace(FULL, found=2 * (bool(world.discarded) and world.seconds >= 500))]
+    world.capacity = lambda *_: [replace(FULL, usable_count=2 * (bool(world.discarded) and world.seconds >= 500))]
     world.after()
     assert world.seconds == 500
 
 
 def test_capacity_that_is_back_does_not_hide_another_that_is_missing():
     world = World().before()
-    world.capacity = lambda *_: [FULL, replace(FULL, found=1)]
+    world.capacity = lambda *_: [FULL, replace(FULL, usable_count=1)]
     with pytest.raises(Refused, match="1 of 2"):
         world.after()
 
 
 def test_slot_that_was_scaled_away_needs_no_capacity():
-    world = World(room=replace(FULL, found=0)).before(other=node("other"))
+    world = World(room=replace(FULL, usable_count=0)).before(other=node("other"))
     world.after(successor="", successor_node="")
     assert list(world.discarded) == ["a", "b"]
 
@@ -221,15 +225,15 @@ def test_slot_that_was_scaled_away_needs_no_capacity():
 @pytest.mark.parametrize(
     ("annotations", "room", "passes"),
     [
-        ({ACCEPTED: "w-1:1"}, {"found": 1}, True),
-        ({ACCEPTED: "w-1:0"}, {"found": 0}, True),
-        ({ACCEPTED: "w-1:9"}, {"found": 2}, True),
-        ({ACCEPTED: "w-1:1"}, {"found": 0}, False),
-        ({ACCEPTED: "w-0:1"}, {"found": 1}, False),
-        ({ACCEPTED: "w-1"}, {"found": 1}, False),
-        ({ACCEPTED: "w-1:-1"}, {"found": 1}, False),
-        ({"capi-rollout/storage-longhorn-capacity": "w-1:1"}, {"found": 1}, False),
-        ({ACCEPTED: "w-1:1"}, {"found": 1, "lowering": safe_remedy("lower the setting")}, False),
+        ({ACCEPTED: "w-1:1"}, {"usable_count": 1}, True),
+        ({ACCEPTED: "w-1:0"}, {"usable_count": 0}, True),
+        ({ACCEPTED: "w-1:9"}, {"usable_count": 2}, True),
+        ({ACCEPTED: "w-1:1"}, {"usable_count": 0}, False),
+        ({ACCEPTED: "w-0:1"}, {"usable_count": 1}, False),
+        ({ACCEPTED: "w-1"}, {"usable_count": 1}, False),
+        ({ACCEPTED: "w-1:-1"}, {"usable_count": 1}, False),
+        ({"capi-rollout/storage-longhorn-capacity": "w-1:1"}, {"usable_count": 1}, False),
+        ({ACCEPTED: "w-1:1"}, {"usable_count": 1, "lower_expected_remedy": safe_remedy("lower the setting")}, False),
     ],
 )
 def test_operator_accepts_a_number_of_disks_for_one_machine_and_one_system(annotations, room, passes):
@@ -418,7 +422,7 @@ def test_failed_preparation_is_undone():
 
 
 def test_system_is_prompted_once_if_the_capacity_stays_missing():
-    world = World(room=replace(FULL, found=0, evidence="its job said: no disk")).before()
+    world = World(room=replace(FULL, usable_count=0, evidence="its job said: no disk")).before()
     with pytest.raises(Refused, match="there are 0 of 2 disks; its job said: no disk"):
         world.after()
     (prompted,) = world.prompts
@@ -427,7 +431,7 @@ def test_system_is_prompted_once_if_the_capacity_stays_missing():
 
 def test_system_is_not_prompted_if_the_capacity_comes_by_itself():
     world = World().before()
-    world.capacity = lambda *_: [replace(FULL, found=2 * (world.seconds >= WIPED.grace_seconds + 60))]
+    world.capacity = lambda *_: [replace(FULL, usable_count=2 * (world.seconds >= WIPED.grace_seconds + 60))]
     world.after()
     assert world.prompts == []
 
@@ -439,7 +443,7 @@ def retried(world: World) -> str:
 
 
 def test_disks_of_a_retried_successor_are_discarded_before_the_first_machines_capacity_is_awaited():
-    world = World(room=replace(FULL, found=0)).before()
+    world = World(room=replace(FULL, usable_count=0)).before()
     others = retried(world)
     world.nodes = {"host": node("new")}
     with pytest.raises(Refused, match="0 of 2"):
@@ -479,12 +483,15 @@ def test_each_machine_of_a_retry_is_discarded_under_its_own_name_with_the_others
     world.nodes = {"host": node("new")}
     world.discard = lambda call, record: calls.append(call) or []
     world.after(successor="w-5", **{OTHER_RECORDS_INPUT: others})
-    assert [(call.values["machine"], call.values["node"]) for call in calls] == [("w-1", "host"), ("w-4", "bad")]
+    assert [(call.hook_values["machine"], call.hook_values["node"]) for call in calls] == [
+        ("w-1", "host"),
+        ("w-4", "bad"),
+    ]
     assert [call.other_records for call in calls] == [({"disks": ["c"]},), ({"disks": ["a", "b"]},)]
 
 
 def test_capacity_of_a_retried_successor_is_not_awaited():
-    world = World(room=replace(FULL, found=0)).before()
+    world = World(room=replace(FULL, usable_count=0)).before()
     first, world.disks, world.nodes = json.dumps([world.prepared]), ["c"], {"bad": node("bad")}
     receipt = world.run(Phase.BEFORE_MACHINE, machine="w-4", node="bad", **{OTHER_RECORDS_INPUT: first})
     world.nodes = {"host": node("new")}
@@ -542,7 +549,7 @@ def test_system_is_told_that_a_record_is_of_a_retried_successor():
     world = World().before()
     world.prepare = Mock(return_value=[])
     world.run(Phase.BEFORE_MACHINE, machine="w-4", **{OTHER_RECORDS_INPUT: json.dumps([world.prepared])})
-    assert world.prepare.call_args.args[0].retried
+    assert world.prepare.call_args.args[0].is_failed_successor
 
 
 def test_refusal_keeps_its_command_if_the_preparation_cannot_be_undone():
@@ -553,7 +560,9 @@ def test_refusal_keeps_its_command_if_the_preparation_cannot_be_undone():
 
 
 def test_accepting_fewer_disks_gives_up_a_safeguard_but_no_data():
-    _, remedies = find_capacity_shortage(WIPED, MACHINE | {"successor_node": "host"}, [replace(FULL, found=1)], {})
+    _, remedies = find_capacity_shortage(
+        WIPED, MACHINE | {"successor_node": "host"}, [replace(FULL, usable_count=1)], {}
+    )
     assert remedies[-1].loss is Risk.SAFEGUARDS
 
 

@@ -50,7 +50,7 @@ CASES = {
 
 
 def nodes_of(world: World) -> list[str]:
-    return [each.node for each in read_local_volumes(world.account(LOCAL_VOLUME_ACCESS))]
+    return [each.node_name for each in read_local_volumes(world.account(LOCAL_VOLUME_ACCESS))]
 
 
 @pytest.mark.parametrize("case", CASES)
@@ -100,7 +100,7 @@ def test_identity_and_source_of_a_volume_are_read() -> None:
     item = world.objects[VOLUMES, "pv-data"]
     item["metadata"] |= {"annotations": {"EXPORT_block": ""}, "deletionTimestamp": "2026-06-01T00:00:00Z"}
     volume = read_volume(item)
-    assert (volume.name, volume.uid, volume.version, volume.deleting) == ("pv-data", "uid-2", "1", True)
+    assert (volume.name, volume.uid, volume.resource_version, volume.is_deleting) == ("pv-data", "uid-2", "1", True)
     assert volume.source == VolumeSource("any", "nas", True, "ceph", "rook", has_one_replica=True)
 
 
@@ -142,4 +142,4 @@ def test_volume_that_no_pod_mounts_is_placed_by_a_field() -> None:
 
 
 def test_volume_without_a_claim_reference_has_no_claim() -> None:
-    assert read_volume({"metadata": {"name": "spare", "uid": "uid-spare"}, "spec": LOCAL}).claim == ""
+    assert read_volume({"metadata": {"name": "spare", "uid": "uid-spare"}, "spec": LOCAL}).claim_key == ""

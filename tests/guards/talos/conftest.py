@@ -13,14 +13,18 @@ import pytest
 
 from guards.core.evidence import TalosTarget
 from guards.talos.client import TalosClient
-from guards.talos.connection import Limits
+from guards.talos.connection import TalosTimeouts
 from tests.support.export.fixtures import tool  # noqa: F401 - the fixture
 from tests.support.talos.apid import Apid, Machines, context
 from tests.support.talos.pki import NOW, Authority, talosconfig
 
-PATIENT = Limits(connect=5, handshake=5, call=5, machine=10, round=20)
+PATIENT = TalosTimeouts(
+    connect_seconds=5, handshake_seconds=5, call_seconds=5, per_machine_seconds=10, all_machines_seconds=20
+)
 """Talos client timeouts that are long enough never to expire in a test, even on a busy host."""
-QUICK = Limits(connect=0.3, handshake=0.3, call=0.6, machine=0.9, round=5)
+QUICK = TalosTimeouts(
+    connect_seconds=0.3, handshake_seconds=0.3, call_seconds=0.6, per_machine_seconds=0.9, all_machines_seconds=5
+)
 """Short timeouts for tests that expect one to expire."""
 
 
@@ -36,7 +40,7 @@ class Lab:
     def file(self) -> Path:
         return self.folder / "default.homelab"
 
-    def client(self, limits: Limits = PATIENT) -> TalosClient:
+    def client(self, limits: TalosTimeouts = PATIENT) -> TalosClient:
         return TalosClient(self.folder / "default.homelab", lambda: NOW, limits, self.machines.port)
 
     def machine(self, hostname: str, *addresses: str, member: int = 0xC1) -> Apid:

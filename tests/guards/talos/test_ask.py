@@ -6,7 +6,7 @@ import pytest
 from grpclib.const import Status
 from grpclib.exceptions import GRPCError
 
-from guards.core.evidence import EtcdView, FailedQuery, Member, NoAnswerReason, TalosAnswer, is_same_host
+from guards.core.evidence import EtcdMemberInfo, EtcdView, FailedQuery, NoAnswerReason, TalosAnswer, is_same_host
 from guards.talos import talos_pb2 as talos
 from tests.guards.talos.conftest import Lab, target
 from tests.support.talos import apid
@@ -14,7 +14,7 @@ from tests.support.talos.apid import machine_status, peer
 from tests.support.talos.pki import NOW, talosconfig
 
 UP_FOR = timedelta(hours=1)
-MEMBERS = tuple(Member(number, name, False, (peer(name),)) for number, name in apid.MEMBERS)
+MEMBERS = tuple(EtcdMemberInfo(number, name, False, (peer(name),)) for number, name in apid.MEMBERS)
 
 
 @pytest.mark.thorough
@@ -59,7 +59,7 @@ def test_query_result_includes_etcd_errors_alarms_and_learners(lab: Lab) -> None
     }
     view = lab.client().ask([target("cp-1", "127.0.0.1")]).etcd["uid-cp-1"]
     told = ("NOSPACE of member c2", "CORRUPT of member c2", "NONE of member c2", "alarm 9 of member c2")
-    members = (Member(0xC1, "cp-1", False, ()), Member(0xC2, "", True, ()))
+    members = (EtcdMemberInfo(0xC1, "cp-1", False, ()), EtcdMemberInfo(0xC2, "", True, ()))
     assert view == EtcdView(0xC1, 0, True, ("etcdserver: no leader",), told, members)
 
 
@@ -82,7 +82,7 @@ def test_long_strings_from_a_machine_are_truncated(lab: Lab) -> None:
     hostname = "h" * 252 + "…"
     assert (answer.hostname, answer.version) == (hostname, "v" * 59 + "…")
     assert view.errors == ("e" * 199 + "…", "e" * 200)
-    assert view.members == (Member(1, hostname, False, ("u" * 299 + "…", "u" * 300)),)
+    assert view.members == (EtcdMemberInfo(1, hostname, False, ("u" * 299 + "…", "u" * 300)),)
 
 
 STAGES = "unknown booting installing maintenance running rebooting shutting-down resetting upgrading unknown"
@@ -142,8 +142,8 @@ def test_machine_counts_as_unreachable_if_a_different_machine_answers_at_one_of_
     found = lab.client().ask([target("cp-1", "127.0.0.9", "127.0.0.1")])
     for answer in (found.machines["uid-cp-1"], found.etcd["uid-cp-1"]):
         assert isinstance(answer, FailedQuery)
-        assert answer.why is NoAnswerReason.UNREACHABLE
-        assert answer.text.startswith("127.0.0.1: connect: ")
+        assert answer.reason is NoAnswerReason.UNREACHABLE
+        assert answer.message.startswith("127.0.0.1: connect: ")
 
 
 @pytest.mark.thorough
@@ -194,7 +194,7 @@ def test_no_machine_is_queried_without_a_credential(lab: Lab) -> None:
     machine = lab.machine("cp-1", "127.0.0.1")
     lab.file.unlink()
     found = lab.client().ask([target("cp-1", "127.0.0.1"), target("w", "127.0.0.1", control_plane=False)])
-    assert {answer.why for answer in found.machines.values() if isinstance(answer, FailedQuery)} == {
+    assert {answer.reason for answer in found.machines.values() if isinstance(answer, FailedQuery)} == {
         NoAnswerReason.NOT_ASKED
     }
     assert (len(found.machines), list(found.etcd)) == (2, ["uid-cp-1"])
@@ -216,5 +216,5 @@ def test_the_credential_is_read_afresh_for_every_call(lab: Lab) -> None:
     lab.file.write_text(talosconfig(lab.authority, "os:reader"))
     after = client.ask([worker]).machines["uid-worker-1"]
     assert isinstance(before, FailedQuery)
-    assert before.why is NoAnswerReason.DENIED
+    assert before.reason is NoAnswerReason.DENIED
     assert isinstance(after, TalosAnswer)

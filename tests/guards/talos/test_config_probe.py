@@ -109,8 +109,8 @@ def test_invalid_patch_fails_the_precondition_without_leaking_config_values(
     found = context(recording, **INVALID[expected])
     (outcome,) = evaluated(found)
     assert (outcome.rule, outcome.status) == ("talos-config", Status.FAILED)
-    assert outcome.text.startswith(f"TalosConfigTemplate {outcome.name}: ")
-    assert expected in outcome.text
+    assert outcome.message.startswith(f"TalosConfigTemplate {outcome.object_name}: ")
+    assert expected in outcome.message
     assert PLANTED not in f"{outcome}{capfd.readouterr()}{(tmp_path / 'argv').read_text()}"
 
 
@@ -120,7 +120,7 @@ def test_control_plane_patches_are_validated_against_a_control_plane_machine_con
     etcd = "cluster: {etcd: {extraArgs: {a: b}}}"
     assert evaluated(context(real, provider, **strategic(etcd)), Scope.CONTROL_PLANE) == []
     (outcome,) = evaluated(context(real, provider, **strategic("machine: {instal: a}")), Scope.CONTROL_PLANE)
-    assert (outcome.pool, outcome.status) == (f"TalosControlPlane {outcome.name}", Status.FAILED)
+    assert (outcome.pool_reference, outcome.status) == (f"TalosControlPlane {outcome.object_name}", Status.FAILED)
 
 
 @pytest.mark.thorough
@@ -167,7 +167,7 @@ def test_missing_or_broken_talosctl_gives_status_unknown_and_validation_is_retri
     found = context(script(tmp_path, body) if body else None, **strategic(FINE))
     (outcome,) = evaluated(found)
     assert outcome.status is Status.UNKNOWN
-    assert PLANTED not in outcome.text
+    assert PLANTED not in outcome.message
     found.tools = ProbeTools(talosctl=lambda: script(tmp_path, "echo v1.12.6"))
     assert evaluated(found) == []
 
@@ -183,8 +183,11 @@ def test_plan_evaluates_the_talos_config_precondition_only_if_talosctl_is_instal
     simulation = world("healthy")
     snapshot = poller(simulation).poll()
     assert (
-        Probe.TALOSCTL not in evaluate_preconditions(simulation, parameters(), snapshot, applied=False).probed.outcomes
+        Probe.TALOSCTL
+        not in evaluate_preconditions(simulation, parameters(), snapshot, applied=False).probe_results.outcomes_by_probe
     )
     monkeypatch.setenv(TALOSCTL_ENV_VAR, str(script(tmp_path, "echo v1.2.3; [ $1 = version ]")))
-    outcomes = evaluate_preconditions(simulation, parameters(), snapshot, applied=False).probed.outcomes[Probe.TALOSCTL]
+    outcomes = evaluate_preconditions(
+        simulation, parameters(), snapshot, applied=False
+    ).probe_results.outcomes_by_probe[Probe.TALOSCTL]
     assert {each.status for each in outcomes} == {Status.UNKNOWN}

@@ -9,7 +9,7 @@ from contextlib import suppress
 
 import pytest
 
-from guards.talos.connection import CONNECT, GREETING, HANDSHAKE, Connection, Limits, NotHttp2, NotSent
+from guards.talos.connection import CONNECT, GREETING, HANDSHAKE, Connection, NotHttp2, RequestNotSent, TalosTimeouts
 from guards.talos.talosconfig import validate_talosconfig
 from tests.guards.talos.test_greeting import SETTINGS
 from tests.guards.talos.test_talosconfig import FILE
@@ -24,10 +24,10 @@ PREFACE = b"PRI * HTTP/2.0\r\n\r\nSM\r\n\r\n"
 
 
 def connected(
-    authority: Authority, act: StreamBehavior, poll: ClientCall, tls: bool = True, limits: Limits | None = None
+    authority: Authority, act: StreamBehavior, poll: ClientCall, tls: bool = True, limits: TalosTimeouts | None = None
 ) -> Connection:
     """Open a test server whose handler is `act`, run `poll` on a client connection to it, and return the connection."""
-    ours = validate_talosconfig(FILE, talosconfig(authority).encode(), NOW).tls
+    ours = validate_talosconfig(FILE, talosconfig(authority).encode(), NOW).ssl_context
     its: ssl.SSLContext | None = context(authority.machine(HOME), authority) if tls else None
 
     async def both() -> Connection:
@@ -41,8 +41,12 @@ def connected(
 
         async with await asyncio.start_server(served, HOME, 0, ssl=its) as server:
             port = server.sockets[0].getsockname()[1]
-            async with Connection(HOME, port, ours, limits or Limits(30, 30, 30, 30, 30)) as connection:
-                assert (connection.operation, connection.lost, connection.certificate) == (CONNECT, None, None)
+            async with Connection(HOME, port, ours, limits or TalosTimeouts(30, 30, 30, 30, 30)) as connection:
+                assert (connection.operation, connection.disconnect_error, connection.server_certificate) == (
+                    CONNECT,
+                    None,
+                    None,
+                )
                 await poll(connection)
             await ended.wait()
             return connection
@@ -73,15 +77,18 @@ def test_client_sends_preface_only_after_the_servers_settings_frame(authority: A
 
     connection = connected(authority, greet, poll)
     assert heard == [PREFACE]
-    assert (connection.operation, connection.lost) == (GREETING, None)
-    assert isinstance(connection.certificate, bytes)
+    assert (connection.operation, connection.disconnect_error) == (GREETING, None)
+    assert isinstance(connection.server_certificate, bytes)
 
 
 def test_lost_connection_is_never_reopened(authority: Authority) -> None:
     """A lost connection is not reopened, because another machine may have taken over the address by then."""
 
     async def poll(connection: Connection) -> None:
-        for error, text in ((ConnectionResetError, "^the connection ended$"), (NotSent, "^the connection was lost$")):
+        for error, text in (
+            (ConnectionResetError, "^the connection ended$"),
+            (RequestNotSent, "^the connection was lost$"),
+        ):
             with pytest.raises(error, match=text):
                 await connection.open()
 
@@ -100,7 +107,7 @@ def test_non_http2_greeting_is_recorded_as_cause_of_connection_loss(authority: A
         with pytest.raises(NotHttp2, match="not an HTTP/2 server"):
             await connection.open()
 
-    assert isinstance(connected(authority, http_1, poll).lost, NotHttp2)
+    assert isinstance(connected(authority, http_1, poll).disconnect_error, NotHttp2)
 
 
 @pytest.mark.thorough
@@ -109,5 +116,5 @@ def test_connecting_to_a_server_that_never_responds_fails_after_the_handshake_ti
         with pytest.raises(TimeoutError, match=r"^no complete response within 0\.1 s$"):
             await connection.open()
 
-    limits = Limits(connect=30, handshake=0.1)
+    limits = TalosTimeouts(connect_seconds=30, handshake_seconds=0.1)
     assert connected(authority, silent, poll, tls=False, limits=limits).operation == HANDSHAKE

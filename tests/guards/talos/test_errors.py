@@ -11,7 +11,7 @@ from grpclib.exceptions import GRPCError, StreamTerminatedError
 
 from guards.core.evidence import NoAnswerReason
 from guards.talos.authority import _classify
-from guards.talos.connection import GREETING, HANDSHAKE, NotHttp2, NotSent
+from guards.talos.connection import GREETING, HANDSHAKE, NotHttp2, RequestNotSent
 from guards.talos.methods import InvalidResponse
 from guards.talos.no_answer import classify_failure, is_explicit_rejection, requires_client_certificate
 
@@ -26,7 +26,7 @@ EXPECTED = {
 
 
 def connection(doing: str = "Version", lost: BaseException | None = None) -> Any:
-    return SimpleNamespace(address="10.0.0.1", operation=doing, lost=lost)
+    return SimpleNamespace(address="10.0.0.1", operation=doing, disconnect_error=lost)
 
 
 def tls(reason: str | None) -> ssl.SSLError:
@@ -91,19 +91,19 @@ def test_each_talos_connection_error_gets_a_failure_category_and_an_explanatory_
     error: Exception, doing: str, why: NoAnswerReason, seen: str
 ) -> None:
     found = classify_failure(error, connection(doing))
-    assert (found.why, found.text) == (why, f"10.0.0.1: {doing}: {seen}, expected {EXPECTED[why]}")
+    assert (found.reason, found.message) == (why, f"10.0.0.1: {doing}: {seen}, expected {EXPECTED[why]}")
 
 
 def test_lost_connection_is_classified_by_the_tls_error_that_caused_it() -> None:
     lost = tls("TLSV1_ALERT_UNKNOWN_CA")
-    for gone in (StreamTerminatedError("Connection lost"), NotSent("the connection was lost")):
-        assert classify_failure(gone, connection(lost=lost)).why is NoAnswerReason.DENIED
-        assert classify_failure(gone, connection()).why is NoAnswerReason.UNREACHABLE
-    assert classify_failure(InvalidResponse("no version"), connection(lost=lost)).why is NoAnswerReason.BROKEN
+    for gone in (StreamTerminatedError("Connection lost"), RequestNotSent("the connection was lost")):
+        assert classify_failure(gone, connection(lost=lost)).reason is NoAnswerReason.DENIED
+        assert classify_failure(gone, connection()).reason is NoAnswerReason.UNREACHABLE
+    assert classify_failure(InvalidResponse("no version"), connection(lost=lost)).reason is NoAnswerReason.BROKEN
 
 
 def test_error_text_from_machine_is_truncated_to_300_characters() -> None:
-    text = classify_failure(InvalidResponse("x" * 400), connection()).text
+    text = classify_failure(InvalidResponse("x" * 400), connection()).message
     assert text == f"10.0.0.1: Version: {'x' * 299}…, expected a valid Talos API response"
 
 

@@ -12,7 +12,7 @@ import pytest
 
 from guards.core.evidence import NoAnswerReason, TalosAnswer
 from guards.talos.client import TalosClient
-from guards.talos.connection import Limits
+from guards.talos.connection import TalosTimeouts
 from tests.guards.talos.conftest import PATIENT, QUICK, Lab, target
 from tests.guards.talos.test_no_answer import HOME, asked
 from tests.support.messages import says
@@ -95,8 +95,8 @@ def test_server_other_than_a_talos_machine_of_this_cluster_is_reported_as_foreig
 ) -> None:
     put(lab, HOME)
     answer = asked(lab)
-    assert seen in answer.text
-    assert answer.why is NoAnswerReason.FOREIGN, "it neither speaks for the machine nor proves that nobody does"
+    assert seen in answer.message
+    assert answer.reason is NoAnswerReason.FOREIGN, "it neither speaks for the machine nor proves that nobody does"
 
 
 @pytest.mark.thorough
@@ -106,9 +106,9 @@ def test_response_from_an_unrelated_server_does_not_make_an_unreachable_machine_
 ) -> None:
     put(lab, "127.0.0.2")
     answer = asked(lab, "127.0.0.2", HOME)
-    assert answer.why is NoAnswerReason.UNREACHABLE
-    assert answer.text.startswith("127.0.0.1: connect: Connection refused")
-    assert seen in answer.text
+    assert answer.reason is NoAnswerReason.UNREACHABLE
+    assert answer.message.startswith("127.0.0.1: connect: Connection refused")
+    assert seen in answer.message
 
 
 @pytest.mark.thorough
@@ -125,7 +125,9 @@ def test_machines_answer_is_used_even_if_an_unrelated_server_listens_at_its_othe
 def test_machine_is_reached_at_its_second_address_if_a_server_at_the_first_address_hangs(lab: Lab) -> None:
     lab.machines.misbehave(HOME, lambda _, over: over.wait() and None)
     lab.machine("cp-1", "127.0.0.2")
-    found = lab.client(Limits(handshake=60, machine=1)).ask([target("cp-1", HOME, "127.0.0.2")])
+    found = lab.client(TalosTimeouts(handshake_seconds=60, per_machine_seconds=1)).ask(
+        [target("cp-1", HOME, "127.0.0.2")]
+    )
     assert isinstance(found.machines["uid-cp-1"], TalosAnswer)
 
 
@@ -146,15 +148,15 @@ def test_client_reports_a_server_in_talos_maintenance_mode_as_having_an_unknown_
 ) -> None:
     put(lab, HOME)
     answer = asked(lab)
-    assert answer.why is NoAnswerReason.UNKNOWN_AUTHORITY
-    assert "TLS handshake: maintenance mode:" in answer.text
+    assert answer.reason is NoAnswerReason.UNKNOWN_AUTHORITY
+    assert "TLS handshake: maintenance mode:" in answer.message
 
 
 @pytest.mark.thorough
 def test_machine_counts_as_reachable_if_one_of_its_addresses_answers_in_maintenance_mode(lab: Lab) -> None:
     maintenance(lab, "127.0.0.2")
     answer = asked(lab, HOME, "127.0.0.2", "127.0.0.3")
-    assert answer.why is NoAnswerReason.UNKNOWN_AUTHORITY, "unreachable is only who gives no sign of life anywhere"
+    assert answer.reason is NoAnswerReason.UNKNOWN_AUTHORITY, "unreachable is only who gives no sign of life anywhere"
 
 
 @pytest.mark.parametrize("mutual", [True, False])
@@ -162,7 +164,7 @@ def test_machine_counts_as_reachable_if_one_of_its_addresses_answers_in_maintena
 def test_no_request_is_sent_to_a_server_of_an_unknown_authority(lab: Lab, mutual: bool) -> None:
     other, machine = Authority(), Apid("cp-1")
     lab.machines.serve(machine, HOME, context(other.machine(HOME), other if mutual else None))
-    assert asked(lab).why is NoAnswerReason.UNKNOWN_AUTHORITY
+    assert asked(lab).reason is NoAnswerReason.UNKNOWN_AUTHORITY
     assert machine.seen == []
 
 
@@ -174,8 +176,8 @@ def test_error_for_an_unknown_ca_names_maintenance_mode_as_a_possible_cause_if_t
     tls = context(Authority().machine(HOME), None)
     lab.machines.misbehave(HOME, lambda secure, over: said(secure, over, b""), tls)
     answer = asked(lab, limits=QUICK)
-    assert answer.why is NoAnswerReason.UNKNOWN_AUTHORITY
-    assert "maintenance mode or another cluster's machine" in answer.text
+    assert answer.reason is NoAnswerReason.UNKNOWN_AUTHORITY
+    assert "maintenance mode or another cluster's machine" in answer.message
 
 
 # A machine of this cluster that does not let us in
@@ -191,8 +193,8 @@ def test_talos_machine_denies_access_to_a_client_certificate_from_another_ca(lab
     lab.file.write_text(talosconfig(lab.authority, client=Authority().client(["os:operator"])))
     at_home(lab)
     answer = asked(lab)
-    assert answer.why is NoAnswerReason.DENIED
-    assert says(answer.text, HOME, "client certificate", "TLSV1_ALERT_UNKNOWN_CA")
+    assert answer.reason is NoAnswerReason.DENIED
+    assert says(answer.message, HOME, "client certificate", "TLSV1_ALERT_UNKNOWN_CA")
 
 
 @pytest.mark.thorough
@@ -204,8 +206,8 @@ def test_machine_denies_a_client_certificate_that_has_expired_by_the_machines_cl
     client = TalosClient(lab.folder / "default.homelab", lambda: NOW - 2 * DAY, PATIENT, lab.machines.port)
     answer = client.ask([target("cp-1", HOME)]).machines["uid-cp-1"]
     assert not isinstance(answer, TalosAnswer)
-    assert answer.why is NoAnswerReason.DENIED
-    assert says(answer.text, "machine's clock", "SSLV3_ALERT_CERTIFICATE_EXPIRED")
+    assert answer.reason is NoAnswerReason.DENIED
+    assert says(answer.message, "machine's clock", "SSLV3_ALERT_CERTIFICATE_EXPIRED")
 
 
 def test_tls_alert_from_an_unverified_server_counts_as_an_invalid_response_not_as_access_denied(lab: Lab) -> None:
@@ -217,8 +219,8 @@ def test_tls_alert_from_an_unverified_server_counts_as_an_invalid_response_not_a
 
     lab.machines.misbehave(HOME, alert)
     answer = asked(lab)
-    assert answer.why is NoAnswerReason.BROKEN
-    assert "it ends the handshake (SSLV3_ALERT_CERTIFICATE_EXPIRED)" in answer.text
+    assert answer.reason is NoAnswerReason.BROKEN
+    assert "it ends the handshake (SSLV3_ALERT_CERTIFICATE_EXPIRED)" in answer.message
 
 
 # No greeting
@@ -232,16 +234,16 @@ def after_tls(lab: Lab, act: Callable[[socket.socket, threading.Event], None]) -
 def test_machine_that_never_completes_http2_greeting_is_unreachable(lab: Lab) -> None:
     after_tls(lab, lambda secure, over: said(secure, over, bytes.fromhex("000000 04 00")))  # half of a frame's header
     answer = asked(lab, limits=QUICK)
-    assert answer.why is NoAnswerReason.UNREACHABLE
-    assert says(answer.text, "HTTP/2 greeting", "0.3 s")
+    assert answer.reason is NoAnswerReason.UNREACHABLE
+    assert says(answer.message, "HTTP/2 greeting", "0.3 s")
 
 
 @pytest.mark.thorough
 def test_machine_that_closes_before_http2_greeting_is_unreachable(lab: Lab) -> None:
     after_tls(lab, lambda secure, _: secure.close())
     answer = asked(lab)
-    assert answer.why is NoAnswerReason.UNREACHABLE
-    assert "HTTP/2 greeting: the connection ended" in answer.text
+    assert answer.reason is NoAnswerReason.UNREACHABLE
+    assert "HTTP/2 greeting: the connection ended" in answer.message
 
 
 @pytest.mark.thorough
@@ -282,5 +284,5 @@ def frames(text: str, seen: str, id: str) -> object:
 def test_http2_protocol_violation_is_classified_as_a_broken_response(lab: Lab, said_first: bytes, seen: str) -> None:
     after_tls(lab, lambda secure, over: said(secure, over, said_first))
     answer = asked(lab)
-    assert answer.why is NoAnswerReason.BROKEN
-    assert seen in answer.text
+    assert answer.reason is NoAnswerReason.BROKEN
+    assert seen in answer.message

@@ -7,7 +7,14 @@ import ssl
 import pytest
 
 from guards.talos.client import _runner
-from guards.talos.connection import Connection, Limits, NotHttp2, _connect_socket, has_complete_greeting, with_timeout
+from guards.talos.connection import (
+    Connection,
+    NotHttp2,
+    TalosTimeouts,
+    _connect_socket,
+    has_complete_greeting,
+    with_timeout,
+)
 
 SETTINGS = bytes.fromhex("00000c 04 00 00000000 f0f000000001 000300000064")
 """A SETTINGS frame with two settings: an unknown one, and the maximum number of concurrent streams."""
@@ -93,7 +100,7 @@ async def _refused(address: str, port: int) -> tuple[socket.socket | BaseExcepti
 @pytest.mark.thorough
 def test_http2_authority_is_the_machines_address_and_port() -> None:
     async def made() -> Connection:
-        return Connection("10.0.0.1", 50000, ssl.create_default_context(), Limits())
+        return Connection("10.0.0.1", 50000, ssl.create_default_context(), TalosTimeouts())
 
     assert asyncio.run(made())._authority == "10.0.0.1:50000"
 

@@ -37,7 +37,9 @@ def shaken(ours: ssl.SSLContext, its: ssl.SSLContext, address: str = HOME) -> tu
 def test_tls_handshake_negotiates_http2_and_sends_a_client_certificate_with_the_talos_role(
     authority: Authority,
 ) -> None:
-    ours = validate_talosconfig(Path("default.homelab"), talosconfig(authority, "os:operator").encode(), NOW).tls
+    ours = validate_talosconfig(
+        Path("default.homelab"), talosconfig(authority, "os:operator").encode(), NOW
+    ).ssl_context
     us, it = shaken(ours, context(authority.machine(HOME), authority))
     assert (us.selected_alpn_protocol(), us.version()) == ("h2", "TLSv1.3")
     shown = it.getpeercert()
@@ -47,7 +49,9 @@ def test_tls_handshake_negotiates_http2_and_sends_a_client_certificate_with_the_
 
 @pytest.mark.parametrize("other", ["address", "authority"])
 def test_handshake_fails_for_certificate_of_other_address_or_authority(other: str, authority: Authority) -> None:
-    ours = validate_talosconfig(Path("default.homelab"), talosconfig(authority, "os:operator").encode(), NOW).tls
+    ours = validate_talosconfig(
+        Path("default.homelab"), talosconfig(authority, "os:operator").encode(), NOW
+    ).ssl_context
     issuer, address = (authority, "127.0.0.2") if other == "address" else (Authority(), HOME)
     with pytest.raises(ssl.SSLCertVerificationError):
         shaken(ours, context(issuer.machine(address), authority))

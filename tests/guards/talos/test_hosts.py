@@ -10,7 +10,7 @@ from grpclib.exceptions import GRPCError
 
 from guards.core.evidence import FailedQuery, NoAnswerReason
 from guards.parameters import RebootMode
-from guards.shared.values import Installation
+from guards.shared.values import TalosInstallation
 from guards.talos import cosi_pb2 as cosi
 from guards.talos import talos_pb2 as talos
 from guards.talos.hosts import HostClient
@@ -21,7 +21,7 @@ from tests.support.talos.pki import NOW, Authority
 
 HOME, VIRTUAL, CLOSED = "127.0.0.1", "127.0.0.2", "127.0.0.3"
 UUID, OTHER_UUID = "4c4c4544-0039-3010-8048-b7c04f384432", "4c4c4544-0039-3010-8048-000000000002"
-OLD = Installation(HOME, UUID, "7x1SuC8Ege5BGXdAfTEff5iQnlWZLfv9h1LGMxA2pYkC", "v1.13.9", 1_800_000_000)
+OLD = TalosInstallation(HOME, UUID, "7x1SuC8Ege5BGXdAfTEff5iQnlWZLfv9h1LGMxA2pYkC", "v1.13.9", 1_800_000_000)
 
 # The names and field numbers are those of pkg/machinery/resources and api/resource/definitions in Talos 1.14.
 SYSTEM = ("hardware", "SystemInformations.hardware.talos.dev", "systeminformation")
@@ -33,11 +33,14 @@ def field(number: int, text: str) -> bytes:
     return bytes([number << 3 | 2, len(text)]) + text.encode()
 
 
-def install(apid: Apid, installation: Installation) -> dict[tuple[str, str, str], bytes]:
+def install(apid: Apid, installation: TalosInstallation) -> dict[tuple[str, str, str], bytes]:
     """Let the fake machine answer as this installation, and return its resources."""
     resources = {
-        SYSTEM: field(1, "Dell Inc.") + field(4, "serial") + field(5, installation.uuid) + field(6, "Power Switch"),
-        IDENTITY: field(1, installation.id),
+        SYSTEM: field(1, "Dell Inc.")
+        + field(4, "serial")
+        + field(5, installation.host_uuid)
+        + field(6, "Power Switch"),
+        IDENTITY: field(1, installation.node_identity),
     }
 
     async def get(stream) -> None:
@@ -48,7 +51,7 @@ def install(apid: Apid, installation: Installation) -> dict[tuple[str, str, str]
         spec = cosi.Spec(proto_spec=resources[key])
         await stream.send_message(cosi.GetResponse(resource=cosi.Resource(metadata=metadata, spec=spec)))
 
-    version = talos.Version(version=talos.VersionInfo(tag=installation.version))
+    version = talos.Version(version=talos.VersionInfo(tag=installation.talos_version))
     apid.answers["Get"] = get
     apid.answers["Version"] = talos.VersionResponse(messages=[version])
     apid.answers["SystemStat"] = talos.SystemStatResponse(messages=[stat(installation.boot_time)])
@@ -79,11 +82,11 @@ def test_host_is_identified_by_its_uuid_installation_and_boot(client: HostClient
 @pytest.mark.usefixtures("host")
 @pytest.mark.thorough
 def test_every_address_is_asked_although_another_host_answers_at_the_first(lab: Lab, client: HostClient) -> None:
-    other = replace(OLD, address=VIRTUAL, uuid=OTHER_UUID, id="other")
+    other = replace(OLD, address=VIRTUAL, host_uuid=OTHER_UUID, node_identity="other")
     install(lab.machine("cp-2", VIRTUAL), other)
     answers = client.identify({UUID: [VIRTUAL, CLOSED, HOME]})[UUID]
-    assert [answer for answer in answers if isinstance(answer, Installation)] == [other, OLD]
-    assert [answer.why for answer in answers if isinstance(answer, FailedQuery)] == [NoAnswerReason.UNREACHABLE]
+    assert [answer for answer in answers if isinstance(answer, TalosInstallation)] == [other, OLD]
+    assert [answer.reason for answer in answers if isinstance(answer, FailedQuery)] == [NoAnswerReason.UNREACHABLE]
 
 
 @pytest.mark.parametrize("resource", [SYSTEM, IDENTITY], ids=["UUID", "installation ID"])
@@ -105,7 +108,7 @@ def test_host_in_maintenance_mode_is_not_identified(lab: Lab, client: HostClient
     install(apid, OLD)
     lab.machines.serve(apid, HOME, context(Authority().machine(HOME), None))
     (answer,) = client.identify({UUID: [HOME]})[UUID]
-    assert answer.why is NoAnswerReason.UNKNOWN_AUTHORITY
+    assert answer.reason is NoAnswerReason.UNKNOWN_AUTHORITY
 
 
 @pytest.mark.parametrize(
@@ -136,7 +139,7 @@ def test_clock_adjustment_is_not_taken_for_another_boot(client: HostClient, host
 def test_reboot_is_forced_or_a_power_cycle_before_talos_1_12(
     client: HostClient, host: Apid, version: str, mode: str
 ) -> None:
-    installation = replace(OLD, version=version)
+    installation = replace(OLD, talos_version=version)
     install(host, installation)
     with closing(client.connect_to(installation)) as channel:
         channel.reboot(RebootMode.FORCE)
@@ -155,7 +158,7 @@ def test_request_is_not_sent_over_a_new_connection_after_the_verified_one_has_en
 
     with closing(client.connect_to(OLD)) as channel:
         lab.machines._await(end_connection())
-        install(host, replace(OLD, id="successor"))
+        install(host, replace(OLD, node_identity="successor"))
         with pytest.raises((OutcomeUnknown, NotConnected)):
             channel.reboot(RebootMode.FORCE)
     assert reboots(host) == []

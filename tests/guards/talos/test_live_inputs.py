@@ -57,7 +57,7 @@ class Rack:
             raise Forbidden(kind.name)
         owner = {"name": "m", "namespace": "default", "ownerReferences": [{"kind": "Machine", "name": self.holder}]}
         image = f"ghcr.io/siderolabs/cluster-api-talos-controller:{self.provider[1]}"
-        templates = self.inner.simulation.all("MetalMachineTemplate")
+        templates = self.inner.simulation.records_of_kind("MetalMachineTemplate")
         found = {
             "MetalMachineTemplate": [item(each.name, {"template": {"spec": self.template}}) for each in templates],
             "MetalMachine": [item("m", {"serverRef": {"name": "own"}}, metadata=owner)],
@@ -76,7 +76,7 @@ def outcomes(folder: Path, spec: Spec, talosctl: str = "", **rack: Any) -> list[
     found.cluster = cast("Any", Rack(cast("Configured", found.cluster), holder, **rack))
     result = evaluated(found)
     assert SECRET not in repr(result)
-    return [(each.status, each.name if each.status is Status.FAILED else each.text) for each in result]
+    return [(each.status, each.object_name if each.status is Status.FAILED else each.message) for each in result]
 
 
 @pytest.mark.parametrize(
@@ -141,6 +141,6 @@ def test_talosctl_precondition_grants_no_right_to_the_servers_and_their_password
     document["preconditions"]["talosctl"] = {"tag": "v1.12.6"}
     enabled = Site.model_validate(document)
     assert granted(enabled) - granted(without) == {("", "deployments", "get")}
-    assert [each.names for each in rbac_rules_by_namespace(enabled)[CLUSTER_WIDE] if each.group == "apps"] == [
+    assert [each.resource_names for each in rbac_rules_by_namespace(enabled)[CLUSTER_WIDE] if each.group == "apps"] == [
         ("cabpt-controller-manager",)
     ]

@@ -16,7 +16,7 @@ from grpclib.exceptions import GRPCError
 from guards.core.evidence import FailedQuery, NoAnswerReason, TalosAnswer
 from guards.talos import cosi_pb2 as cosi
 from guards.talos import talos_pb2 as talos
-from guards.talos.connection import Limits
+from guards.talos.connection import TalosTimeouts
 from tests.guards.talos.conftest import PATIENT, QUICK, Lab, target
 from tests.support.talos.apid import Answer as Reply
 from tests.support.talos.apid import Apid, context, stat
@@ -26,7 +26,7 @@ HOME = "127.0.0.1"
 NO_PROCESSORS = talos.SystemStat(boot_time=1, cpu_total=talos.CPUStat(idle=1))
 
 
-def asked(lab: Lab, *addresses: str, limits: Limits = PATIENT) -> FailedQuery:
+def asked(lab: Lab, *addresses: str, limits: TalosTimeouts = PATIENT) -> FailedQuery:
     """Query a control-plane machine and return its failure, asserting that its etcd query failed in the same way."""
     found = lab.client(limits).ask([target("cp-1", *addresses or (HOME,))])
     answer = found.machines["uid-cp-1"]
@@ -52,7 +52,7 @@ def test_server_that_never_responds_is_unreachable(lab: Lab) -> None:
 
 def test_machine_that_closes_the_connection_is_reported_as_unreachable(lab: Lab) -> None:
     lab.machines.misbehave(HOME, lambda connection, _: connection.close())
-    assert asked(lab).why is NoAnswerReason.UNREACHABLE
+    assert asked(lab).reason is NoAnswerReason.UNREACHABLE
 
 
 def drip(connection: socket.socket, over: threading.Event) -> None:
@@ -70,13 +70,13 @@ def test_byte_by_byte_response_times_out_at_the_call_limit(lab: Lab) -> None:
     tls = context(lab.authority.machine(HOME), lab.authority)
     lab.machines.misbehave(HOME, drip, tls)
     text = "127.0.0.1: Hostname: no complete response within 0.3 s, expected an answer of the Talos API"
-    assert asked(lab, limits=replace(PATIENT, call=0.3)) == FailedQuery(NoAnswerReason.UNREACHABLE, text)
+    assert asked(lab, limits=replace(PATIENT, call_seconds=0.3)) == FailedQuery(NoAnswerReason.UNREACHABLE, text)
 
 
 @pytest.mark.thorough
 def test_machine_is_reported_as_unreachable_if_even_one_of_its_talos_api_calls_hangs(lab: Lab) -> None:
     lab.machine("cp-1", HOME).answers["SystemStat"] = hang
-    answer = asked(lab, limits=Limits(call=0.3, machine=5))
+    answer = asked(lab, limits=TalosTimeouts(call_seconds=0.3, per_machine_seconds=5))
     text = "127.0.0.1: SystemStat: no complete response within 0.3 s, expected an answer of the Talos API"
     assert answer == FailedQuery(NoAnswerReason.UNREACHABLE, text)
 
@@ -85,7 +85,7 @@ def test_machine_is_reported_as_unreachable_if_even_one_of_its_talos_api_calls_h
 def test_overall_timeout_ends_a_talos_query_even_if_the_per_machine_timeout_is_longer(lab: Lab) -> None:
     lab.machines.misbehave(HOME, lambda _, over: over.wait() and None)
     lab.machine("cp-2", "127.0.0.2")
-    found = lab.client(Limits(handshake=60, machine=60, round=2)).ask(
+    found = lab.client(TalosTimeouts(handshake_seconds=60, per_machine_seconds=60, all_machines_seconds=2)).ask(
         [target("cp-1", HOME), target("cp-2", "127.0.0.2")]
     )
     text = "no complete response within 2 s, expected one from each machine"
@@ -99,7 +99,7 @@ def test_hanging_talos_machines_do_not_delay_the_queries_to_other_machines(lab: 
     wanted = [target(f"cp-{n}", f"127.0.1.{n}") for n in range(1, 41)]
     for each in wanted:
         lab.machines.misbehave(each.addresses[0], lambda _, over: over.wait() and None)
-    found = lab.client(replace(PATIENT, handshake=0.3, round=10)).ask(wanted)
+    found = lab.client(replace(PATIENT, handshake_seconds=0.3, all_machines_seconds=10)).ask(wanted)
     assert all("TLS handshake" in str(answer) for answer in found.machines.values())
     assert len(found.machines) == len(wanted)
 
@@ -115,8 +115,8 @@ def test_talos_query_fails_if_the_machines_certificate_is_expired_or_issued_for_
     pair = lab.authority.machine(*addresses, end=end)  # type: ignore[arg-type]
     lab.machines.serve(machine, HOME, context(pair, lab.authority))
     answer = asked(lab)
-    assert answer.why is NoAnswerReason.BROKEN
-    assert "127.0.0.1: TLS handshake: its certificate: " in answer.text
+    assert answer.reason is NoAnswerReason.BROKEN
+    assert "127.0.0.1: TLS handshake: its certificate: " in answer.message
     assert machine.seen == []
 
 
@@ -142,8 +142,8 @@ def test_talos_query_is_reported_as_denied_if_the_certificates_role_may_not_read
 def test_grpc_status_determines_the_failure_reason(lab: Lab, status: Status, why: NoAnswerReason) -> None:
     lab.machine("cp-1", HOME).answers["Get"] = GRPCError(status, "line one\nline two")
     answer = asked(lab)
-    assert answer.why is why
-    assert f"127.0.0.1: Get: line one line two ({status.name}), expected " in answer.text
+    assert answer.reason is why
+    assert f"127.0.0.1: Get: line one line two ({status.name}), expected " in answer.message
 
 
 # Invalid responses
@@ -249,5 +249,5 @@ def test_client_does_not_reconnect_if_the_connection_to_a_machine_is_cut_during_
     machine = lab.machine("cp-1", HOME)
     machine.answers["Hostname"] = cut
     answer = asked(lab)
-    assert answer.why is NoAnswerReason.UNREACHABLE
+    assert answer.reason is NoAnswerReason.UNREACHABLE
     assert [name for name, _ in machine.seen] == ["Hostname"]

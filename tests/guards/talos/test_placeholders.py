@@ -46,7 +46,7 @@ def levels(tool: Callable[[str], str]) -> Iterator[Callable[[list[str]], list[st
         def of_talosctl(patches: list[str]) -> list[str]:
             machine = successor(
                 config=strategic(*patches),
-                capabilities=Capabilities(talosctl=lambda: program, may_have_placeholders=True),
+                capabilities=Capabilities(get_talosctl=lambda: program, may_have_placeholders=True),
             )
             return [str(found.level) for rule, found in judge(machine) if rule.name == "rejected_by_talosctl"]
 
@@ -81,4 +81,4 @@ def test_mistake_beside_an_unknown_value_is_refused(case: str, levels: Callable[
     ],
 )
 def test_blanking_changes_only_what_is_unknown(patch: str, expected: str) -> None:
-    assert blank_placeholders(patch, successor().pool.placeholder) == expected
+    assert blank_placeholders(patch, successor().pool.placeholder_pattern) == expected

@@ -13,13 +13,13 @@ from typing import Any
 import pytest
 
 from guards.core.evidence import FailedQuery, NoAnswerReason
-from guards.talos.connection import Limits
+from guards.talos.connection import TalosTimeouts
 from guards.talos.rounds import _diagnose, _merge_failures, _result_or_failure, query_all_machines
 from tests.guards.talos.conftest import target
 
 HOME = "127.0.0.1"
-LONG = Limits(30, 30, 30, 30, 30)
-ASKED = SimpleNamespace(address=HOME, operation="Version", lost=None)
+LONG = TalosTimeouts(30, 30, 30, 30, 30)
+ASKED = SimpleNamespace(address=HOME, operation="Version", disconnect_error=None)
 
 
 @pytest.fixture
@@ -39,12 +39,12 @@ def port(silent: socket.socket) -> int:
 @pytest.mark.parametrize(
     ("limits", "text"),
     [
-        (replace(LONG, round=0.1), "no complete response within 0.1 s, expected one from each machine"),
-        (replace(LONG, machine=0.1), "127.0.0.1: TLS handshake: no complete response within 0."),
+        (replace(LONG, all_machines_seconds=0.1), "no complete response within 0.1 s, expected one from each machine"),
+        (replace(LONG, per_machine_seconds=0.1), "127.0.0.1: TLS handshake: no complete response within 0."),
     ],
 )
 def test_talos_query_reports_a_silent_machine_as_unreachable_when_a_timeout_expires(
-    limits: Limits, text: str, port: int
+    limits: TalosTimeouts, text: str, port: int
 ) -> None:
     tls = ssl.create_default_context()
     wanted = [target("cp-1", HOME)]
@@ -52,8 +52,8 @@ def test_talos_query_reports_a_silent_machine_as_unreachable_when_a_timeout_expi
     assert uid == "uid-cp-1"
     for answer in found:
         assert isinstance(answer, FailedQuery)
-        assert answer.why is NoAnswerReason.UNREACHABLE
-        assert answer.text.startswith(text)
+        assert answer.reason is NoAnswerReason.UNREACHABLE
+        assert answer.message.startswith(text)
 
 
 @pytest.mark.thorough
@@ -70,7 +70,7 @@ def test_per_machine_timeout_aborts_both_a_hanging_talos_call_and_a_hanging_cert
 
     answer, looked = asyncio.run(asyncio.wait_for(both(), 20))
     assert isinstance(answer, FailedQuery)
-    assert answer.why is NoAnswerReason.UNREACHABLE
+    assert answer.reason is NoAnswerReason.UNREACHABLE
     assert looked is first, "what cannot be seen is not guessed"
 
 
@@ -101,6 +101,6 @@ def test_most_informative_error_is_chosen_when_each_address_of_a_machine_gives_a
     silences = [FailedQuery(NoAnswerReason[name], name) for name in told]
     while silences:
         assert _merge_failures(silences[::-1]) == FailedQuery(
-            silences[0].why, "; ".join(each.text for each in silences)
+            silences[0].reason, "; ".join(each.message for each in silences)
         )
         silences.pop(0)

@@ -10,7 +10,7 @@ from guards.judge.findings import RuleLevel
 from guards.judge.rules import judge
 from guards.judge.successor import NO_LOCATION, Capabilities, ConfigObject, Successor
 from guards.judge.talos import validation
-from guards.judge.talos.releases import talos_of_provider_image
+from guards.judge.talos.releases import provider_image_talos_version
 from guards.judge.talos.rendering import render_config
 from guards.judge.talos.rules import RULES
 from guards.shared.located import to_node
@@ -59,7 +59,7 @@ def said(successor: Successor, level: RuleLevel = RuleLevel.ERROR) -> list[tuple
     """Return the rule and the object of each finding of one level."""
     found = list(judge(successor, RULES))
     assert not any(SECRET in each.text for _, each in found)
-    return [(rule.name, str(each.part)) for rule, each in found if each.level is level]
+    return [(rule.name, str(each.config_object)) for rule, each in found if each.level is level]
 
 
 def rules(successor: Successor, level: RuleLevel = RuleLevel.ERROR) -> list[str]:
@@ -69,7 +69,7 @@ def rules(successor: Successor, level: RuleLevel = RuleLevel.ERROR) -> list[str]
 @pytest.fixture
 def real(tool: Callable[[str], str]) -> Iterator[Capabilities]:
     with talosctl_session(Path(tool("talosctl"))) as program:
-        yield Capabilities(talosctl=lambda: program)
+        yield Capabilities(get_talosctl=lambda: program)
 
 
 @pytest.mark.parametrize("rule", FAILING)
@@ -143,11 +143,11 @@ def test_file_that_talos_cannot_write_is_reported_on_any_platform(verb: str, pat
     ],
 )
 def test_rendering_follows_the_talos_that_the_provider_is_built_on(spec: Spec, provider: Any, expected: list) -> None:
-    assert rules(machine(spec, provider_talos=provider)) == expected
+    assert rules(machine(spec, provider_talos_version=provider)) == expected
 
 
 def test_unknown_provider_is_not_checked_where_it_matters() -> None:
-    cautious = machine(NAMED, capabilities=Capabilities(assumes_provider=False))
+    cautious = machine(NAMED, capabilities=Capabilities(assumes_tested_provider=False))
     assert rules(cautious) == []
     for successor, matters in ((cautious, True), (machine(strategic(LINK)), True), (machine(strategic(DISK)), False)):
         assert ("too_new_for_the_provider" in rules(successor, RuleLevel.NOT_CHECKED)) is matters
@@ -157,7 +157,7 @@ def test_unknown_provider_is_not_checked_where_it_matters() -> None:
     ("tag", "talos"), [("v0.6.10", (1, 11)), ("v0.6.12@sha256:0", (1, 13)), ("v0.9.0", None), ("latest", None)]
 )
 def test_provider_is_known_by_its_tag(tag: str, talos: Any) -> None:
-    assert talos_of_provider_image(f"mirror:5000/siderolabs/cluster-api-talos-controller:{tag}") == talos
+    assert provider_image_talos_version(f"mirror:5000/siderolabs/cluster-api-talos-controller:{tag}") == talos
 
 
 @pytest.mark.parametrize(
@@ -218,5 +218,7 @@ def test_placeholder_is_not_validated_in_git_but_is_refused_in_the_cluster(
     unfinished: bool, real: Capabilities
 ) -> None:
     spec = strategic("machine: {kubelet: {nodeIP: {validSubnets: ['${SUBNET}']}}}")
-    successor = machine(spec, capabilities=Capabilities(talosctl=real.talosctl, may_have_placeholders=unfinished))
+    successor = machine(
+        spec, capabilities=Capabilities(get_talosctl=real.get_talosctl, may_have_placeholders=unfinished)
+    )
     assert rules(successor) == ([] if unfinished else ["rejected_by_talosctl"])

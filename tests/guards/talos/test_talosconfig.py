@@ -52,10 +52,10 @@ def test_valid_talosconfig_yields_roles_expiry_and_verifying_tls_context(authori
     file.write_text(talosconfig(authority, client=authority.client(["os:operator", "r" * 61, "a\nb"], BEGIN, END)))
     login = load_talosconfig(file, BEGIN)
     assert login.credential == Credential(("os:operator", "r" * 59 + "…", "a b"), END)
-    assert login.tls.verify_mode == ssl.CERT_REQUIRED
-    assert login.tls.check_hostname is True
-    assert login.tls.minimum_version is ssl.TLSVersion.TLSv1_3
-    assert len(login.tls.get_ca_certs()) == 1, "nobody but this cluster's authority is believed"
+    assert login.ssl_context.verify_mode == ssl.CERT_REQUIRED
+    assert login.ssl_context.check_hostname is True
+    assert login.ssl_context.minimum_version is ssl.TLSVersion.TLSv1_3
+    assert len(login.ssl_context.get_ca_certs()) == 1, "nobody but this cluster's authority is believed"
 
 
 def test_missing_talosconfig_raises_no_credential_and_disables_remediation(tmp_path: Path) -> None:

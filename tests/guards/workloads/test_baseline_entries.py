@@ -2,7 +2,7 @@
 
 import pytest
 
-from guards.core.workloads import Baseline
+from guards.core.workloads import WorkloadBaseline
 from tests.support.applications import (
     BEFORE,
     OLD,
@@ -57,11 +57,17 @@ def test_restart_is_no_crash_loop(case):
 )
 def test_owner_is_recorded_once_with_its_counts(kind, stored):
     (workload,) = baseline(app(kind, up(OLD), up(OLD), up(OTHER), down(OTHER), name="my-web")).workloads
-    assert (str(workload), workload.ready, workload.broken) == (f"{stored} shop/my-web", 3, 1)
+    assert (str(workload), workload.required_ready_count, workload.previously_broken_count) == (
+        f"{stored} shop/my-web",
+        3,
+        1,
+    )
 
 
 def test_baseline_names_its_node_and_time():
-    assert baseline([], node(OLD, {HOSTNAME: "rack-1"})) == Baseline(node=OLD, hostname="rack-1", read_at=BEFORE)
+    assert baseline([], node(OLD, {HOSTNAME: "rack-1"})) == WorkloadBaseline(
+        node_name=OLD, hostname="rack-1", read_at=BEFORE
+    )
 
 
 @pytest.mark.parametrize(("total", "omitted"), [(249, 0), (250, 0), (251, 1)])
@@ -70,7 +76,7 @@ def test_at_most_250_entries_are_kept_with_daemonsets_first(total, omitted):
     for number in range(total - 1):
         objects += app("Deployment" if number else "Cluster", up(OLD), name=f"app{number}")
     recorded = baseline(objects + app("DaemonSet", up(OLD), name="zfs", namespace="zfs"))
-    assert (len(recorded.workloads), recorded.omitted) == (total - omitted, omitted)
+    assert (len(recorded.workloads), recorded.omitted_count) == (total - omitted, omitted)
     assert recorded.workloads[0].name == "zfs"
 
 
@@ -94,7 +100,7 @@ def test_boundaries_of_a_crash_loop(count, ran, ago, works):
 @pytest.mark.parametrize(("replicas", "ready"), [(50, 1), (51, 2)])
 def test_pods_on_other_nodes_are_read_only_for_a_small_workload(replicas, ready):
     objects = app("Deployment", up(OLD), restarted(OLD, BEFORE), restarted(OTHER, BEFORE), replicas=replicas)
-    assert baseline(objects).workloads[0].ready == ready
+    assert baseline(objects).workloads[0].required_ready_count == ready
 
 
 @pytest.mark.parametrize("reported", [0, 2], ids=["lagging status", "surge"])
@@ -102,7 +108,7 @@ def test_single_replica_with_two_replica_sets_owes_one_pod(reported):
     objects = app("Deployment", up(OLD)) + app("Deployment", up(OLD), version=2)[1:]
     objects[0]["status"]["readyReplicas"] = reported
     (workload,) = baseline(objects).workloads
-    assert (workload.ready, workload.broken) == (1, 0)
+    assert (workload.required_ready_count, workload.previously_broken_count) == (1, 0)
 
 
 def test_pod_of_a_deleted_controller_is_not_recorded():
@@ -111,7 +117,7 @@ def test_pod_of_a_deleted_controller_is_not_recorded():
 
 def test_operator_is_recorded_with_its_label_and_without_its_jobs():
     (workload,) = baseline(app("Cluster", up(OLD), restartPolicy="Never") + app("Cluster", up(OLD))).workloads
-    assert (workload.ready, workload.selector) == (1, "cnpg.io/cluster=web")
+    assert (workload.required_ready_count, workload.pod_selector) == (1, "cnpg.io/cluster=web")
 
 
 def test_entries_do_not_depend_on_the_order_of_the_pods():
@@ -127,7 +133,7 @@ def test_owner_that_no_label_names_has_no_selector():
     (pod,) = app("Cluster", up(OLD))
     pod["metadata"]["labels"] = {"role": "primary"}
     (workload,) = baseline([pod]).workloads
-    assert (workload.ready, workload.selector) == (1, "")
+    assert (workload.required_ready_count, workload.pod_selector) == (1, "")
 
 
 GPU = "nvidia.com/gpu"
@@ -139,7 +145,7 @@ NEEDS_GPU = {"containers": requesting(GPU)}
 
 def recorded_needs(objects):
     (workload,) = baseline(objects, EQUIPPED).workloads
-    return [*workload.labels, *workload.resources]
+    return [*workload.required_node_labels, *workload.extended_resource_names]
 
 
 def test_needs_of_all_pods_of_an_owner_are_recorded():
@@ -170,7 +176,7 @@ def test_need_that_a_webhook_adds_to_a_daemon_is_recorded():
 )
 def test_daemonset_owes_one_pod_unless_it_selects_a_changing_value(expression, ready):
     (workload,) = baseline(app("DaemonSet", up(OLD), affinity=affinity([expression])), EQUIPPED).workloads
-    assert (workload.ready, workload.broken) == (ready, 0)
+    assert (workload.required_ready_count, workload.previously_broken_count) == (ready, 0)
 
 
 @pytest.mark.parametrize(("first", "second"), [(NEEDS_SSD, NEEDS_GPU), (NEEDS_GPU, NEEDS_SSD)])

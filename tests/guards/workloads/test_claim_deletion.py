@@ -4,7 +4,7 @@ from datetime import UTC, datetime
 
 import pytest
 
-from guards.core.workloads import Baseline, Comparison, Workload
+from guards.core.workloads import BaselineComparison, Workload, WorkloadBaseline
 from guards.shared.remedies import Risk
 from guards.shared.volumes import Data, VolumeDeclaration
 from guards.storage.unguarded.decision import VolumePolicy
@@ -28,10 +28,10 @@ def risks_of_deleting(successor, *declarations):
     waiting = pod(database, "old" if successor == "old" else "") | {"status": {"phase": "Pending"}}
     view = WorkloadReader(Listing([node(successor), database, waiting, claim, volume]), NOW)
 
-    workload = Workload(kind="StatefulSet", namespace="shop", name="db", ready=1)
-    baseline = Baseline(node="old", hostname="old", read_at=NOW, workloads=(workload,))
+    workload = Workload(kind="StatefulSet", namespace="shop", name="db", required_ready_count=1)
+    baseline = WorkloadBaseline(node_name="old", hostname="old", read_at=NOW, workloads=(workload,))
     policy = VolumePolicy(waivers=("local-volume/shop/data",), declarations=declarations)
-    (regression,) = find_regressions(view, Comparison(baseline, successor, NOW), policy)
+    (regression,) = find_regressions(view, BaselineComparison(baseline, successor, NOW), policy)
     return [remedy.loss for remedy in regression.remedies if "delete pvc" in " ".join(remedy.commands)]
 
 

@@ -142,7 +142,7 @@ def test_rename_that_never_becomes_ready_holds_and_can_be_waived(kind):
     after = app(kind, down(NEW), name="store", created=MEANWHILE)
     (regression,) = compare(before, after)
     assert "shop/store" in regression.text
-    assert losses(before, after, waivers=(f"workload/{regression.name}",)) == []
+    assert losses(before, after, waivers=(f"workload/{regression.waiver_name}",)) == []
 
 
 def test_new_workload_of_another_kind_is_no_rename():

@@ -26,7 +26,7 @@ REASONS = {
 @pytest.mark.parametrize("reason", REASONS)
 def test_reason_is_the_most_specific_one_and_quotes_no_log(reason):
     (pod,) = app("", up(NEW))
-    assert read_pod(pod | {"status": REASONS[reason]}, AFTER).reason == reason
+    assert read_pod(pod | {"status": REASONS[reason]}, AFTER).unhealthy_reason == reason
 
 
 @pytest.mark.parametrize(
@@ -41,7 +41,7 @@ def test_reason_is_the_most_specific_one_and_quotes_no_log(reason):
 def test_owner_of_a_pod(kind, owner, is_recreated):
     pod = read_pod(app(kind, up(NEW))[0], AFTER)
     assert (pod.owner_kind, pod.owner_name) == owner
-    assert pod.is_recreated == is_recreated
+    assert pod.is_recreated_on_eviction == is_recreated
 
 
 def test_pod_may_await_a_volume_while_no_container_has_started():

@@ -38,7 +38,7 @@ from tests.support.workloads import HOSTNAME, node
 )
 def test_text_names_the_workload_its_pod_the_node_and_the_reason(kind, state, reason):
     (regression,) = compare(app(kind, down(OTHER), up(OLD)), app(kind, down(OTHER), state))
-    assert regression.node == NEW
+    assert regression.node_name == NEW
     for part in (kind, "shop/web", "pod web-1", f"Node {NEW}", reason):
         assert part in regression.text
 
@@ -68,7 +68,7 @@ def test_text_says_why_no_pod_was_created():
     ]
     (regression,) = compare(app("Deployment", up(OLD)), after)
     assert "exceeded quota" in regression.text
-    assert regression.node == ""
+    assert regression.node_name == ""
 
 
 MOUNT = {"volumes": [{"name": "data", "persistentVolumeClaim": {"claimName": "data-web-0"}}]}

@@ -2,8 +2,8 @@
 
 from datetime import UTC, datetime
 
-from guards.core.replacements import Cause, Records, Replacement
-from guards.kube.replacements import parse_records, serialize_records
+from guards.core.replacements import Cause, Replacement, ReplacementRecords
+from guards.kube.replacements import parse_replacement_records, serialize_replacement_records
 from guards.workloads.baseline import read_node_baseline
 from guards.workloads.reader import WorkloadReader
 from tests.support.workloads import DRIVER, Listing, controller, node, pod
@@ -18,11 +18,20 @@ def test_baseline_survives_the_rollout_permit():
     baseline = read_node_baseline(WorkloadReader(Listing(objects), NOW.replace(microsecond=7)), "a")
     assert [workload.name for workload in baseline.workloads] == ["driver", "model"]
 
-    record = Replacement(name="a", pool="workers/w", cause=Cause.PERMIT, opened_at=NOW, baseline=baseline, checked=True)
-    assert parse_records({"status": serialize_records(Records((record,)))}).replacements == (record,)
+    record = Replacement(
+        name="a",
+        pool_key="workers/w",
+        cause=Cause.PERMIT,
+        opened_at=NOW,
+        workload_baseline=baseline,
+        has_passed_checks=True,
+    )
+    assert parse_replacement_records(
+        {"status": serialize_replacement_records(ReplacementRecords((record,)))}
+    ).replacements == (record,)
 
 
 def test_digest_of_a_template_matches_the_one_in_stored_baselines():
     """With another digest, a DaemonSet would seem to have been updated, which excuses its missing pod."""
     baseline = read_node_baseline(WorkloadReader(Listing([node("a"), DRIVER, pod(DRIVER, "a")]), NOW), "a")
-    assert baseline.workloads[0].template == "f9413961"
+    assert baseline.workloads[0].node_selection_hash == "f9413961"

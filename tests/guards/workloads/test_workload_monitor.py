@@ -7,7 +7,7 @@ from datetime import timedelta
 
 import pytest
 
-from guards.core.workloads import Comparison, WorkloadQueries, WorkloadReadings
+from guards.core.workloads import BaselineComparison, WorkloadQueries, WorkloadReadings
 from guards.kube.errors import Forbidden, Malformed, Unreachable
 from guards.parameters import Parameters
 from guards.workloads.monitor import WorkloadMonitor, make_session_factory
@@ -35,7 +35,7 @@ class Watched:
         self.reads = 0
         self.wakes = []
         self.clock = StandingClock(AFTER)
-        self.comparison = Comparison(baseline(app("DaemonSet", up(OLD))), NEW, AFTER)
+        self.comparison = BaselineComparison(baseline(app("DaemonSet", up(OLD))), NEW, AFTER)
         settings = Parameters(cluster_name="lab", preconditions="workloads", **parameters)
         self.monitor = WorkloadMonitor(self.session, settings, self.clock, lambda: self.wakes.append(self.clock.now()))
         self.monitor.ask(WorkloadQueries(comparisons=(self.comparison,)))
@@ -81,7 +81,7 @@ def test_failure_restarts_the_30_seconds(objects, error):
     watched = Watched(WORKING)
     watched.run(15)
     watched.objects, watched.error = objects, error
-    assert not watched.run(14).passes
+    assert not watched.run(14).is_passing
     watched.objects, watched.error = WORKING, None
     assert not watched.run(29).is_stable
     assert watched.run(31).is_stable
@@ -106,7 +106,7 @@ def test_stable_comparison_is_still_watched():
     watched = Watched(WORKING)
     assert watched.run(300).is_stable
     watched.objects = BROKEN
-    assert not watched.run(30).passes
+    assert not watched.run(30).is_passing
 
 
 def test_successor_that_becomes_available_again_starts_anew():
@@ -130,7 +130,7 @@ def test_unreadable_cluster_never_passes_and_has_no_baseline(error):
 
 def test_missing_successor_never_passes():
     reading = Watched(app("DaemonSet", up(NEW))).run(0)
-    assert not reading.passes
+    assert not reading.is_passing
     assert reading.error == f"Node {NEW} does not exist"
 
 
@@ -178,7 +178,7 @@ def test_failed_baseline_is_retried_sooner_and_forgotten_when_withdrawn(error, r
 
 def test_missing_kubeconfig_is_reported_with_the_command_that_stores_it():
     watched = Watched(WORKING)
-    watched.monitor.sessions = make_session_factory(watched.monitor.parameters, lambda secret, key: None)
+    watched.monitor.session_factory = make_session_factory(watched.monitor.parameters, lambda secret, key: None)
     assert watched.run(0).error.endswith("is missing; `capi-rollout connect` stores it")
 
 

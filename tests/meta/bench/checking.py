@@ -27,7 +27,7 @@ It is generous, so that a busy host does not fail the benchmark.
 def main(url: str, checks: str, times: str, *modules: str) -> None:
     for module in ("guards.start", *modules):
         import_module(module)
-    session.CHECK_LIMITS = replace(session.CHECK_LIMITS, total=PATIENCE, read=PATIENCE)
+    session.CHECK_LIMITS = replace(session.CHECK_LIMITS, total_seconds=PATIENCE, read_seconds=PATIENCE)
     client = Client(Connection("bench", "default", lambda: Endpoint(url)))
     observer = Observer(client, client, Parameters.model_validate({"clusterName": "homelab"}))
     evaluators = [
@@ -36,7 +36,7 @@ def main(url: str, checks: str, times: str, *modules: str) -> None:
     with ThreadPoolExecutor(len(evaluators)) as threads:
         for _ in range(int(times)):
             outcomes = [threads.submit(each) for each in evaluators]
-            observer.poll(observer.kinds)
+            observer.poll(observer.polled_kinds)
             assert {each.result().state for each in outcomes} == {CheckState.PASSING}, [
                 each.result() for each in outcomes
             ]

@@ -7,7 +7,7 @@ from datetime import UTC, datetime
 from io import StringIO
 
 from guards.checks.outcome import CHECK_LIMITS
-from guards.core.workloads import Comparison
+from guards.core.workloads import BaselineComparison
 from guards.storage.unguarded.decision import VolumePolicy
 from guards.workloads.baseline import read_node_baseline
 from guards.workloads.comparison import find_regressions
@@ -21,7 +21,7 @@ class Counted(Listing):
 
     def list(self, kind, namespace, labels, read):
         items = super().list(kind, namespace, labels, read)
-        self.requests += max(1, math.ceil(len(items) / CHECK_LIMITS.page))
+        self.requests += max(1, math.ceil(len(items) / CHECK_LIMITS.objects_per_page))
         return items
 
 
@@ -58,7 +58,7 @@ def requests(nodes: int, pods: int) -> tuple[int, int]:
     baseline = read_node_baseline(WorkloadReader(before, now), "w-0")
     after = Counted(objects)
     assert len(baseline.workloads) == pods
-    assert not find_regressions(WorkloadReader(after, now), Comparison(baseline, "w-1", now), VolumePolicy())
+    assert not find_regressions(WorkloadReader(after, now), BaselineComparison(baseline, "w-1", now), VolumePolicy())
     return before.requests, after.requests
 
 

@@ -45,7 +45,9 @@ class LargeCluster(Probing):
     def __init__(self, machines: int, kubeconfig: bytes) -> None:
         super().__init__(*pools(machines), workers=pools(machines))
         self.kubeconfig = kubeconfig
-        self.rack = Sidero("v1", "default", {m.name: (m.pool.name, m.name, m.name) for m in self.all("Machine")})
+        self.rack = Sidero(
+            "v1", "default", {m.name: (m.pool.name, m.name, m.name) for m in self.records_of_kind("Machine")}
+        )
         for (kind, _), spec in self.templates.items():
             spec["template"]["spec"] = self.rack.new_workers if kind == METAL else {"generateType": "worker"}
 
@@ -72,8 +74,8 @@ def poll(lab: LargeCluster) -> dict:
     def once() -> None:
         snapshot = poller.relist()
         decide(build_poll(RunState(started_at=snapshot.taken_at), snapshot, parameters), Scope.WORKERS)
-        for outcomes in snapshot.probed.outcomes.values():
-            unmet.update(outcome.text for outcome in outcomes if outcome.rule not in SETTINGS["waive"])
+        for outcomes in snapshot.probe_results.outcomes_by_probe.values():
+            unmet.update(outcome.message for outcome in outcomes if outcome.rule not in SETTINGS["waive"])
 
     # This measures CPU time, also on a busy host.
     with patch("guards.probes.workload_reads.WORKLOAD_READ_SECONDS", 600):

@@ -28,7 +28,7 @@ def main(url: str) -> None:
     observer = Observer(client, client, parameters)
     found = {"idle": peak(), "first": computed(observer.poll, 1), "next": computed(observer.poll, 1)}
     snapshot = observer.poll()
-    odd = [machine for machine in snapshot.machines if machine.foreign or machine.outdated]
+    odd = [machine for machine in snapshot.machines if machine.orphan_reason or machine.outdated_reasons]
     assert not odd, odd[0]
     memory = build_poll(RunState(started_at=snapshot.taken_at), snapshot, parameters).run_state
 

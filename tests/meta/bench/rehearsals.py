@@ -4,14 +4,14 @@ from collections.abc import Iterator
 
 from tests.meta.bench.table import Row, Sizes, computed
 from tests.support.simulator.storms import busiest, lists_in_a_storm
-from workflows.rehearse.play import rehearse
+from workflows.rehearse.play import rehearse_scenario
 
 
 def rehearsals(sizes: Sizes) -> Iterator[Row]:
-    rehearse("converged")  # warm up the imports
-    taken = computed(lambda: rehearse(sizes.roll), sizes.times)
+    rehearse_scenario("converged")  # warm up the imports
+    taken = computed(lambda: rehearse_scenario(sizes.roll), sizes.times)
     yield Row("rehearsal of a rollout of 13 machines", f"{taken:.2f} s", "0.2 s")
-    stuck = rehearse(sizes.stuck)
+    stuck = rehearse_scenario(sizes.stuck)
     asked = stuck.requests / stuck.simulated_seconds * 60
     yield Row("requests while a machine is stuck for an hour", f"{asked:.1f} a minute", "15 a minute")
     _, lists = lists_in_a_storm(sizes.stuck)

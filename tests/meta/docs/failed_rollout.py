@@ -36,7 +36,7 @@ class Homelab(World):
         with patch("tests.rollouts.replicated.cluster.SLOW", METAL):
             super().__init__(replace(PLAIN, workers={POOL: 3}, slow_hardware=True, deletion_order="Oldest"))
         self.git = self._repository
-        self.cluster.change(POOL, deletion_order="Oldest")
+        self.cluster.change_pool_spec(POOL, deletion_order="Oldest")
         self.cluster.installed = lambda: {"enforce": "true", "controlPlaneTimeout": "45m", "workersTimeout": "60m"}
         self.cluster.receiver = self
         self.shown: list[str] = []

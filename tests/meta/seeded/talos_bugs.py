@@ -46,14 +46,14 @@ BUGS = (
     Bug(
         "t-endless-greeting",
         CONNECTION,
-        "await with_timeout(self.limits.handshake, self._handshake(plain))",
+        "await with_timeout(self.limits.handshake_seconds, self._handshake(plain))",
         "await self._handshake(plain)",
         STRANGERS + "machine_that_never_completes_http2_greeting_is_unreachable",
     ),
     Bug(
         "t-endless-question",
         "guards/talos/methods.py",
-        "await with_timeout(connection.limits.call, self._answer(connection, request))",
+        "await with_timeout(connection.limits.call_seconds, self._answer(connection, request))",
         "await self._answer(connection, request)",
         "tests/guards/talos/test_no_answer.py::test_machine_is_reported_as_unreachable_if_even_one_of_its_talos_api_calls_hangs",
     ),

@@ -32,7 +32,7 @@ def test_community_provider_deletes_each_machine_only_after_it_gets_a_permit() -
     assert cluster.removed == []
 
     def members_stay_until_drained() -> None:
-        assert all(cluster.etcd.member_of(m) or m.hooks_started for m in machines)
+        assert all(cluster.etcd.member_of(m) or m.hook_wait_started_at for m in machines)
 
     cluster.event_callbacks.append(members_stay_until_drained)
     run(cluster).succeeded()
@@ -67,7 +67,7 @@ def test_failed_in_place_update_blocks_the_other_machines_and_is_not_remediated(
     assert ended.exit == 4
     assert "[update-failed]" in ended.sentence
     assert [m.name for m in cluster.machines(cluster.control_plane) if m.up_to_date] == ["cp-1"]
-    assert (cluster.reboots, cluster.deletes_by_api) == ({}, [])
+    assert (cluster.reboot_times_by_uid, cluster.api_deleted_uids) == ({}, [])
 
 
 def broken_replacement() -> Cluster:
@@ -80,7 +80,7 @@ def test_remediation_deletes_a_stuck_machine_even_if_it_has_a_pre_terminate_hook
     cluster = broken_replacement()
     ended = run(cluster, **REMEDIATING)
     ended.succeeded()
-    assert cluster.deletes_by_api == [cluster.uid("Machine", "cp-4")]
+    assert cluster.api_deleted_uids == [cluster.make_uid("Machine", "cp-4")]
     assert "nodeDrainTimeoutSeconds" in ended.logged("act")
 
 
@@ -95,13 +95,13 @@ def test_stuck_machine_is_rebooted_but_not_deleted_if_its_etcd_member_cannot_be_
         if flaw == "no hook":
             del faults.get_machine(cluster, "cp-4").annotations[ETCD_HOOK]
         else:
-            faults.annotate(cluster, "cp-3", CLEANUP_STARTED_ANNOTATION, "2026-01-05T00:00:00Z")
+            faults.annotate_machine(cluster, "cp-3", CLEANUP_STARTED_ANNOTATION, "2026-01-05T00:00:00Z")
 
-    cluster.once(lambda: cluster.machine("cp-4") is not None, strike)
+    cluster.schedule_when(lambda: cluster.machine("cp-4") is not None, strike)
     ended = run(cluster, **REMEDIATING)
     assert ended.exit == 4
     assert "[R-hook]" in ended.sentence
-    assert (len(cluster.reboots), cluster.deletes_by_api) == (1, [])
+    assert (len(cluster.reboot_times_by_uid), cluster.api_deleted_uids) == (1, [])
 
 
 @pytest.mark.parametrize("seconds", range(5, 70, 10))
@@ -111,7 +111,7 @@ def test_watch_mode_run_succeeds_if_the_control_plane_provider_is_upgraded_durin
     cluster = Cluster("cp", enforce=False)
     cluster.silent_watches = True
     cluster.after(seconds, cluster.upgrade_provider)
-    cluster.after(seconds + 1, partial(cluster.change, "cp", extension="siderolabs/nvme-cli"))
+    cluster.after(seconds + 1, partial(cluster.change_pool_spec, "cp", extension="siderolabs/nvme-cli"))
     ended = cluster.run(enforce="false", scope="control-plane", pollInterval="5s")
     assert cluster.provider == COMMUNITY
     ended.succeeded()
@@ -120,7 +120,7 @@ def test_watch_mode_run_succeeds_if_the_control_plane_provider_is_upgraded_durin
 def test_run_times_out_if_only_one_of_the_two_talos_providers_was_upgraded_to_the_community_version() -> None:
     cluster = Cluster(enforce=False)
     cluster.upgrade_provider()
-    cluster.at_v1beta1 = {"TalosControlPlane"}
+    cluster.talos_kinds_at_v1beta1 = {"TalosControlPlane"}
     assert cluster.run(enforce="false").exit == 4
 
 

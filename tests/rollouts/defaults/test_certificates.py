@@ -56,7 +56,7 @@ def test_pause_pages_if_the_rotation_is_due(date, pages):
 
 def test_forgotten_mark_pages_with_the_date():
     lab = expiring(SOON)
-    faults.annotate(lab, "cp-3", "cluster.x-k8s.io/skip-remediation")
+    faults.annotate_machine(lab, "cp-3", "cluster.x-k8s.io/skip-remediation")
     lab.watched(3600)
     assert lab.grants == []
     assert SOON in lab.pages[0]

@@ -27,7 +27,7 @@ def _without_talosctl(monkeypatch):
 
 def verify_rejects(folder, objects):
     findings = report(written(folder, {"all.yaml": yaml.safe_dump_all(objects)})).findings
-    return any(finding.level == "error" and finding.rule.startswith("talos") for finding in findings)
+    return any(finding.severity == "error" and finding.rule.startswith("talos") for finding in findings)
 
 
 @pytest.mark.parametrize("source", SOURCES)

@@ -28,15 +28,15 @@ def assert_held_by_mark(lab, name, **parameters):
 @pytest.mark.parametrize(("pool", "value"), [("w", "false"), ("cp", "")])
 def test_host_that_is_off_stays_whatever_the_value_of_the_mark(pool, value):
     lab, name = Lab(pool, workers={"w": 1}, provider="kubeadm"), f"{pool}-1"
-    faults.annotate(lab, name, MARK, value)
-    faults.power_loss(lab, name)
+    faults.annotate_machine(lab, name, MARK, value)
+    faults.cut_power(lab, name)
     lab.advance(300)
     assert assert_held_by_mark(lab, name, windows=CLOSED_WINDOW, controlPlaneProvider="kubeadm").exit is None
 
 
 def test_repair_run_fails_although_it_names_the_machine():
     lab = Lab("w", workers={"w": 1})
-    faults.annotate(lab, "w-1", MARK)
+    faults.annotate_machine(lab, "w-1", MARK)
     lab.break_node("w-1")
     assert_held_by_mark(lab, "w-1", repair="true", repairMachines="w-1").refused("maintenance")
 
@@ -44,22 +44,22 @@ def test_repair_run_fails_although_it_names_the_machine():
 @pytest.mark.parametrize("provider", ["talos", "kubeadm"])
 def test_marked_member_holds_the_other_members(provider):
     lab = Lab("cp", workers={"w": 1}, provider=provider)
-    faults.annotate(lab, "cp-3", MARK)
+    faults.annotate_machine(lab, "cp-3", MARK)
     assert assert_held_by_mark(lab, "cp-3", controlPlaneProvider=provider).logged("maintenance")
 
 
 @pytest.mark.parametrize("chosen", [(), ("w-2",), ("w-1", "w-2")], ids=["none", "itself", "both"])
 def test_marked_worker_holds_its_machine_set_unless_a_peer_alone_is_chosen(chosen):
     lab = Lab("w", workers={"w": 2})
-    faults.annotate(lab, "w-2", MARK)
+    faults.annotate_machine(lab, "w-2", MARK)
     for name in chosen:
-        faults.annotate(lab, name, DELETE, "true")
+        faults.annotate_machine(lab, name, DELETE, "true")
     assert assert_held_by_mark(lab, "w-2").logged("maintenance")
 
 
 def test_paused_machine_is_refused():
     lab = Lab("w", workers={"w": 1})
-    faults.annotate(lab, "w-1", PAUSED, "false")
+    faults.annotate_machine(lab, "w-1", PAUSED, "false")
     assert_held_by_mark(lab, "w-1").refused("paused")
 
 
@@ -72,7 +72,7 @@ def test_workers_do_not_rely_on_a_paused_member():
 @pytest.mark.parametrize(("is_down", "removed"), [(True, []), (False, ["a-1"])])
 def test_marked_machine_uses_the_budget_only_while_it_is_down(is_down, removed):
     lab = Lab("a", workers={"a": 1, "b": 1})
-    faults.annotate(lab, "b-1", MARK)
+    faults.annotate_machine(lab, "b-1", MARK)
     if is_down:
         lab.break_node("b-1")
     lab.run(60, until=lambda: lab.removed)
@@ -84,8 +84,8 @@ def test_mark_revokes_the_unused_permit_of_a_broken_machine(annotation, removed)
     lab = Lab("w", workers={"w": 1})
     lab.break_node("w-1")
     lab.stall("w")
-    lab.once(lambda: lab.grants, lambda: faults.annotate(lab, "w-1", annotation))
-    lab.once(lambda: lab.grants, lambda: lab.after(10, lab.nudge, "w"))
+    lab.schedule_when(lambda: lab.grants, lambda: faults.annotate_machine(lab, "w-1", annotation))
+    lab.schedule_when(lambda: lab.grants, lambda: lab.after(10, lab.trigger_reconcile, "w"))
     lab.run(LONG, until=lambda: lab.removed)
     assert len(lab.grants) == 1
     assert lab.removed == removed
@@ -93,7 +93,7 @@ def test_mark_revokes_the_unused_permit_of_a_broken_machine(annotation, removed)
 
 def test_waiting_run_notifies_outlasts_its_timeout_and_continues():
     lab = Lab("w", workers={"w": 1})
-    faults.annotate(lab, "w-1", MARK)
+    faults.annotate_machine(lab, "w-1", MARK)
     lab.after(400, lab.machine("w-1").annotations.pop, MARK)
     lab.after(401, lab.touch, lab.machine("w-1"))
     lab.run(600).succeeded()

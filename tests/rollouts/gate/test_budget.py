@@ -37,7 +37,7 @@ def test_worker_permit_records_the_machine_sets_uid_generation_and_minimum_repli
 
 def test_used_permit_does_not_become_valid_again_when_its_commit_is_reverted_and_reapplied():
     cluster = Cluster("w")
-    cluster.on_removal("w-1", cluster.change, "w", config="w-1")
+    cluster.on_removal("w-1", cluster.change_pool_spec, "w", config="w-1")
     cluster.run(0.1, scope="workers")
     assert cluster.unrevoked
     permit_edits.patch(cluster, currentSets={})  # only the generation is left to reject the write
@@ -77,7 +77,7 @@ def test_the_control_plane_gets_one_permit_whatever_the_budget():
 def test_run_is_refused_if_a_machine_deployment_sets_max_unavailable_to_two():
     """The controller would remove two machines in one write, which no permit may cover."""
     cluster = Cluster(workers={"w": 4})
-    cluster.change("w", config="2", max_unavailable=2)
+    cluster.change_pool_spec("w", config="2", max_unavailable=2)
     cluster.advance(3)
     run = cluster.run(maxConcurrentUnavailable="2")
     assert (run.exit, cluster.grants) == (3, [])
@@ -89,7 +89,9 @@ def test_down_worker_blocks_the_control_plane_rollout_only_if_both_share_one_una
     budget_scope, removed
 ):
     cluster = Cluster("cp")
-    cluster.once(lambda: (m := cluster.machine("cp-4")) and m.ready(), lambda: faults.not_ready(cluster, "w-2"))
+    cluster.schedule_when(
+        lambda: (m := cluster.machine("cp-4")) and m.is_reported_ready(), lambda: faults.not_ready(cluster, "w-2")
+    )
     cluster.run(200, scope="control-plane", budgetScope=budget_scope)
     assert cluster.removed == removed
 
@@ -116,8 +118,8 @@ DOUBTS = {
 @pytest.mark.parametrize("doubt", DOUBTS)
 def test_no_permit_is_granted_while_health_is_uncertain_or_something_is_paused(doubt, pool):
     cluster = Cluster(pool)
-    cluster.once(
-        lambda: (m := cluster.machine(f"{pool}-4")) and m.ready(),
+    cluster.schedule_when(
+        lambda: (m := cluster.machine(f"{pool}-4")) and m.is_reported_ready(),
         lambda: cluster.after(2, DOUBTS[doubt], cluster, pool),
     )
     cluster.run(200)
@@ -126,7 +128,9 @@ def test_no_permit_is_granted_while_health_is_uncertain_or_something_is_paused(d
 
 def test_unhealthy_etcd_blocks_the_control_plane_rollout_although_all_machines_are_ready():
     cluster = Cluster("cp")
-    cluster.once(lambda: (m := cluster.machine("cp-4")) and m.ready(), lambda: etcd_faults.stop_etcd(cluster, "cp-3"))
+    cluster.schedule_when(
+        lambda: (m := cluster.machine("cp-4")) and m.is_reported_ready(), lambda: etcd_faults.stop_etcd(cluster, "cp-3")
+    )
     cluster.run(120)
     assert len(cluster.grants) == 1
 
@@ -134,17 +138,17 @@ def test_unhealthy_etcd_blocks_the_control_plane_rollout_although_all_machines_a
 def test_ready_machine_annotated_as_leaving_etcd_blocks_further_permits_until_it_is_deleted():
     cluster = Cluster("cp")
     cluster.machine("cp-1").delete_fails = True
-    cluster.on_removal("cp-1", faults.annotate, cluster, "cp-2", DELETE_MACHINE)
+    cluster.on_removal("cp-1", faults.annotate_machine, cluster, "cp-2", DELETE_MACHINE)
     cluster.run()
     cluster.run(200, acknowledge="true")
-    assert cluster.machine("cp-1").ready()
+    assert cluster.machine("cp-1").is_reported_ready()
     assert {grant.entry["name"] for grant in cluster.grants} == {"cp-1"}
 
 
 def test_run_times_out_if_a_machine_left_etcd_but_was_not_deleted_even_after_the_commit_is_reverted():
     cluster = Cluster("cp", "w")
     cluster.machine("cp-1").delete_fails = True
-    cluster.on_removal("cp-1", cluster.change, "cp", config="1")
+    cluster.on_removal("cp-1", cluster.change_pool_spec, "cp", config="1")
     run = cluster.run()
     assert (run.exit, cluster.removed) == (4, ["cp-1"])
     assert "cp-1" in run.sentence
@@ -164,12 +168,12 @@ def test_next_permit_is_granted_five_seconds_after_the_replacement_becomes_ready
     cluster = Cluster(pool)
     cluster.run().succeeded()
     for grant, name in zip(cluster.grants[1:], (f"{pool}-4", f"{pool}-5"), strict=True):
-        ready = (cluster.machine(name).conditions["Ready"].since - cluster.engine.start).total_seconds()
+        ready = (cluster.machine(name).conditions["Ready"].last_transition_at - cluster.engine.start).total_seconds()
         assert int(ready) + 5 <= grant.at <= ready + 7
 
 
 def test_next_machine_deployment_waits_for_the_min_ready_seconds_of_the_previous_one():
     cluster = Cluster("a", "b", workers={"a": 1, "b": 1})
-    cluster.change("a", min_ready=90)
+    cluster.change_pool_spec("a", min_ready=90)
     cluster.run(scope="workers").succeeded()
     assert cluster.grants[1].at - cluster.grants[0].at > 90

@@ -24,13 +24,13 @@ def expiry(entry: dict) -> datetime:
     return datetime.fromisoformat(entry["expiresAt"])
 
 
-@pytest.mark.parametrize(("has_clock", "removed"), [(True, []), (False, ["w-1"])])
+@pytest.mark.parametrize(("is_expiry_enforced", "removed"), [(True, []), (False, ["w-1"])])
 def test_permit_of_a_lost_pod_removes_nothing_after_90_seconds(cluster: Cluster, has_clock: bool, removed) -> None:
-    cluster.admission.has_clock = has_clock
+    cluster.admission.is_expiry_enforced = has_clock
     run = cluster.run(70, scope="workers")
     assert ("permits do not expire" in run.logged("gate")) is not has_clock
     cluster.advance(90)
-    cluster.nudge("w")
+    cluster.trigger_reconcile("w")
     cluster.advance(700)
     assert (len(cluster.unrevoked), cluster.removed) == (1, removed)
 
@@ -39,11 +39,11 @@ def test_expired_permit_does_not_tie_its_pool_to_a_spec(cluster: Cluster) -> Non
     cluster.run(130, scope="workers")
     cluster.commit("w")
     cluster.advance(10)
-    assert len(cluster.all("MachineSet")) == 2
+    assert len(cluster.records_of_kind("MachineSet")) == 2
     cluster.advance(120)
-    cluster.nudge("w")
+    cluster.trigger_reconcile("w")
     cluster.advance(10)
-    assert (len(cluster.all("MachineSet")), cluster.removed) == (3, [])
+    assert (len(cluster.records_of_kind("MachineSet")), cluster.removed) == (3, [])
 
 
 @pytest.mark.parametrize("interval", ["7s", "30s", "50s", "10m"])

@@ -20,7 +20,7 @@ def with_a_dead_worker(*changed: str, dead: str = "w-3", skew: int = 0) -> Conne
     cluster.skew[dead] = timedelta(seconds=skew)
     cluster.advance(20)
     cluster.stop_controller(HOUR)
-    faults.power_loss(cluster, dead)
+    faults.cut_power(cluster, dead)
     return cluster
 
 
@@ -53,7 +53,7 @@ def test_without_the_mark_the_dead_node_is_missed():
 
 def test_the_hold_outlasts_every_timeout_pages_and_ends_with_the_repair_once_cluster_api_is_back():
     cluster = with_a_dead_worker("w")
-    cluster.after(HOUR + 60, faults.annotate, cluster, "w-3", DELETE_MACHINE)
+    cluster.after(HOUR + 60, faults.annotate_machine, cluster, "w-3", DELETE_MACHINE)
     run = cluster.run(scope="workers", repairAfter="1m", deadline="45m", pollInterval="5m")
     run.succeeded()
     assert cluster.removed == ["w-3", "w-1", "w-2"]
@@ -67,7 +67,7 @@ def test_an_unused_permit_is_revoked_soon_after_a_node_dies():
     cluster = Connected("w")
     cluster.back_off()
     died = cluster.seconds + 100
-    cluster.after(100, faults.power_loss, cluster, "w-3")
+    cluster.after(100, faults.cut_power, cluster, "w-3")
     cluster.run(140, scope="workers")
     (grant,) = cluster.grants
     assert died < grant.ended <= died + 16
@@ -82,7 +82,7 @@ def test_a_node_that_dies_after_the_last_replacement_withholds_success_until_it_
         returns.append(cluster.seconds + 900)
 
     returns: list[float] = []
-    cluster.once(lambda: cluster.converged, fail)
+    cluster.schedule_when(lambda: cluster.converged, fail)
     run = cluster.run(scope="workers")
     run.succeeded()
     assert returns[0] < cluster.seconds < returns[0] + 20
@@ -95,7 +95,7 @@ def test_a_waiting_run_does_not_end_as_converged_while_a_node_is_silent():
     cluster.commit("w")
     cluster.advance(3)
     cluster.after(100, cluster.mute.add, "cp-1")
-    cluster.after(200, cluster.change, "w", config=earlier)
+    cluster.after(200, cluster.change_pool_spec, "w", config=earlier)
     cluster.after(1500, cluster.mute.clear)
     run = WatchedRun(cluster, scope="workers", canary='{"": {"beforeWorkers": true}}').execute()
     run.succeeded()
@@ -111,7 +111,7 @@ def test_the_lease_of_an_earlier_node_of_the_same_name_is_not_the_successors():
     run = cluster.run(900, scope="workers")
     assert run.exit is None
     assert cluster.removed == ["w-1"]
-    assert cluster.machine("w-3").serving is True
+    assert cluster.machine("w-3").is_serving is True
 
 
 def test_unreadable_leases_hold_a_repair_and_the_last_resort_ends_the_hold():

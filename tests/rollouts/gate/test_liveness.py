@@ -5,18 +5,18 @@ removals.
 import pytest
 
 from guards.parameters import Parameters
-from guards.runner.gatekeeper import why_gate_is_inactive
+from guards.runner.gatekeeper import gate_inactive_reason
 from guards.simulator import METAL, faults, permits
 from tests.support.rollouts.harness import Cluster, W
 from tests.support.simulator import permit_edits
 
 
 def unbind(cluster):
-    cluster.admission.bound = False
+    cluster.admission.has_binding = False
 
 
 def freeze(cluster):
-    cluster.admission.frozen = cluster.admission.cached_revision
+    cluster.admission.frozen_revision = cluster.admission.cached_revision
     permit_edits.patch(cluster, message="unseen by admission")
 
 
@@ -36,7 +36,7 @@ def test_preflight_fails_and_names_the_missing_rollout_permit_if_the_gate_is_not
 
 def test_preflight_names_a_missing_permission():
     cluster = Cluster("cp")
-    cluster.revoked.add(("update", "rolloutpermits/status"))
+    cluster.revoked_permissions.add(("update", "rolloutpermits/status"))
     run = cluster.run()
     assert run.exit == 77
     assert "rolloutpermits/status" in run.sentence
@@ -52,7 +52,7 @@ def test_run_on_an_up_to_date_cluster_succeeds_even_if_the_gate_is_not_in_effect
 @pytest.mark.parametrize("lag", [0.05, 3])
 def test_run_succeeds_even_if_the_admission_policy_sees_changes_to_the_rollout_permit_with_a_delay(lag):
     cluster = Cluster("cp")
-    cluster.admission.lag = lag
+    cluster.admission.cache_lag_seconds = lag
     permit_edits.patch(cluster, message="the previous run has just ended")
     cluster.run().succeeded()
 
@@ -149,7 +149,7 @@ def test_next_permit_is_delayed_while_an_operators_gate_override_is_still_unused
 @pytest.mark.thorough
 def test_rollout_survives_an_outage_of_the_management_cluster_api():
     cluster = Cluster("cp")
-    cluster.once(lambda: len(cluster.grants) == 2, lambda: faults.cut_management_api(cluster, 120))
+    cluster.schedule_when(lambda: len(cluster.grants) == 2, lambda: faults.cut_management_api(cluster, 120))
     run = cluster.run()
     run.succeeded()
     assert (cluster.judge.peak, run.logged("unpermitted")) == (1, "")
@@ -168,6 +168,6 @@ def test_budget_violation_in_enforce_mode_suggests_the_explain_command_instead_o
 def test_gate_is_reported_as_inactive_if_its_policy_is_for_another_control_plane_provider():
     cluster = Cluster("cp")
     asked = Parameters(cluster_name="homelab", enforce=True, control_plane_provider="kubeadm")
-    assert "controlPlaneProvider" in why_gate_is_inactive(cluster, cluster, asked, tries=1)
+    assert "controlPlaneProvider" in gate_inactive_reason(cluster, cluster, asked, tries=1)
     cluster.admission.gates_delete = True
-    assert why_gate_is_inactive(cluster, cluster, asked, tries=1) is None
+    assert gate_inactive_reason(cluster, cluster, asked, tries=1) is None

@@ -16,7 +16,7 @@ LONG = 700
 
 
 def mark(lab, name):
-    faults.annotate(lab, name, SKIP_REMEDIATION)
+    faults.annotate_machine(lab, name, SKIP_REMEDIATION)
 
 
 def unmark(lab, name, annotation=SKIP_REMEDIATION):
@@ -34,7 +34,7 @@ def ending(name, annotation=SKIP_REMEDIATION):
 def test_host_that_is_switched_off_while_a_run_waits_is_not_repaired(provider, pool, wait):
     lab = Lab(pool, provider=provider)
     lab.after(50, mark, lab, f"{pool}-1")
-    lab.after(60, faults.power_loss, lab, f"{pool}-1")
+    lab.after(60, faults.cut_power, lab, f"{pool}-1")
     run = lab.start(WatchedRun, controlPlaneProvider=provider, **wait).execute(LONG)
     assert lab.grants == []
     assert ending(f"{pool}-1") in run.log
@@ -70,7 +70,7 @@ def test_run_waits_for_a_marked_host_of_another_pool_that_uses_the_budget():
 def test_mark_does_not_hide_a_stalled_replacement():
     lab = Lab("a", "b", workers={"a": 1, "b": 1})
     mark(lab, "b-1")
-    faults.stuck_deletion(lab, "a-1")
+    faults.make_deletion_hang(lab, "a-1")
     assert lab.run().exit == 4
 
 
@@ -84,7 +84,7 @@ def test_available_marked_machine_that_no_permit_can_take_holds_nothing():
 def test_peer_goes_if_it_is_certain_to_be_picked():
     lab = Lab("w")
     mark(lab, "w-1")
-    faults.annotate(lab, "w-2", DELETE_MACHINE)
+    faults.annotate_machine(lab, "w-2", DELETE_MACHINE)
     lab.run(LONG)
     assert lab.removed == ["w-2"]
 
@@ -93,8 +93,8 @@ def test_peer_goes_if_it_is_certain_to_be_picked():
 def test_mark_revokes_an_unused_permit(annotation):
     lab = Lab("w")
     lab.stall("w")
-    lab.after(100, faults.annotate, lab, "w-3", annotation)
-    lab.after(110, lab.nudge, "w")
+    lab.after(100, faults.annotate_machine, lab, "w-3", annotation)
+    lab.after(110, lab.trigger_reconcile, "w")
     run = lab.run(LONG)
     assert len(lab.grants) == 1
     assert lab.removed == []
@@ -105,7 +105,7 @@ def test_mark_revokes_an_unused_permit(annotation):
 def test_surplus_member_stays():
     lab = Lab()
     mark(lab, "cp-1")
-    lab.change("cp", replicas=2)
+    lab.change_pool_spec("cp", replicas=2)
     run = lab.run(300, allowTwoControlPlanes="true")
     assert lab.grants == []
     assert ending("cp-1") in run.log
@@ -145,7 +145,7 @@ def test_repair_run_replaces_the_broken_peer_of_a_marked_machine():
     lab.break_node("w-2")
     refused = lab.run(repair="true", repairMachines="w-2")
     assert f"annotate machines.cluster.x-k8s.io w-2 {DELETE_MACHINE}=true" in refused.sentence
-    faults.annotate(lab, "w-2", DELETE_MACHINE)
+    faults.annotate_machine(lab, "w-2", DELETE_MACHINE)
     lab.run(repair="true", repairMachines="w-2")
     assert lab.removed == ["w-2"]
 

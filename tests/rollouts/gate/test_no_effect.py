@@ -41,6 +41,6 @@ def test_settings_for_known_and_exempt_pools_are_not_reported():
 @pytest.mark.parametrize(("name", "is_reported"), [("cpp", True), ("cp", False), ("c*", False)])
 def test_waiver_that_matches_nothing_is_logged(name, is_reported):
     lab = Lab()
-    lab.change("cp", version="v1.40.0")
+    lab.change_pool_spec("cp", version="v1.40.0")
     lab.advance(10)
     assert ("[no-effect]" in lab.run(1, waive=f"minor-skip/{name}").log) == is_reported

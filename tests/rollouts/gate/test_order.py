@@ -22,7 +22,7 @@ def test_deployments_go_in_the_configured_order_then_by_name(order, expected):
 def test_minor_upgrade_under_a_cluster_wide_budget_replaces_the_control_plane_first():
     cluster = Cluster()
     for pool in ("w", "cp"):
-        cluster.change(pool, version="v1.36.0")
+        cluster.change_pool_spec(pool, version="v1.36.0")
     cluster.run(budgetScope="cluster").succeeded()
     assert (cluster.removed, cluster.judge.peak) == (CP + W, 1)
 
@@ -53,7 +53,7 @@ def test_workers_get_no_permit_while_a_control_plane_machine_is_not_ready():
 @pytest.mark.parametrize("version", ["v1.36.0", "v1.31.0"])
 def test_no_worker_is_removed_if_version_skew_would_block_its_replacement(version):
     cluster = Cluster()
-    cluster.change("w", version=version)
+    cluster.change_pool_spec("w", version=version)
     cluster.run().refused("version-skew")
     assert cluster.grants == []
 
@@ -61,9 +61,9 @@ def test_no_worker_is_removed_if_version_skew_would_block_its_replacement(versio
 @pytest.mark.thorough
 def test_run_refused_for_version_skew_does_not_block_the_next_run_once_the_skew_is_fixed():
     cluster = Cluster("cp")
-    cluster.change("w", version="v1.36.0")
+    cluster.change_pool_spec("w", version="v1.36.0")
     cluster.run().refused("version-skew")
-    cluster.change("cp", version="v1.36.0")
+    cluster.change_pool_spec("cp", version="v1.36.0")
     cluster.run().succeeded()
 
 
@@ -108,7 +108,7 @@ def test_workers_only_run_removes_no_further_machine_after_a_commit_changes_the_
     control plane.
     """
     cluster = Cluster("w")
-    cluster.on_removal(during, cluster.change, "cp", **change)
+    cluster.on_removal(during, cluster.change_pool_spec, "cp", **change)
     run = cluster.run(200, scope="workers")
     if during == "w-1" or "version" in change:
         run.refused("new-run")
@@ -121,7 +121,7 @@ def test_workers_only_run_removes_no_further_machine_after_a_commit_changes_the_
 @pytest.mark.parametrize("during", ["cp-2", "w-1", "w-3"])
 def test_run_with_scope_all_succeeds_if_another_control_plane_commit_arrives_during_the_rollout(during, change):
     cluster = Cluster("cp", "w")
-    cluster.on_removal(during, cluster.change, "cp", **change)
+    cluster.on_removal(during, cluster.change_pool_spec, "cp", **change)
     cluster.run().succeeded()
 
 

@@ -22,8 +22,8 @@ def test_paused_pool_gets_no_permit_and_does_not_block_later_pools() -> None:
 
 def test_worker_pool_with_nothing_to_replace_may_use_max_surge_and_scale_during_an_upgrade() -> None:
     cluster = Cluster()
-    cluster.change("w", max_surge=1, max_unavailable=0)
-    cluster.change("cp", version=NEW)
+    cluster.change_pool_spec("w", max_surge=1, max_unavailable=0)
+    cluster.change_pool_spec("cp", version=NEW)
     cluster.after(20, cluster.scale, "w", 6)
     cluster.run().succeeded()
     assert cluster.removed == CP

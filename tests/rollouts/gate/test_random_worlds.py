@@ -25,14 +25,14 @@ def random_rollout(random: Random) -> tuple[Cluster, dict[str, str]]:
         api=random.choice(("v1beta2", "v1beta1")),
         timings=replace(LAB, ready=(1, random.choice((4, 90))), drain=(0.2, random.choice((1, 40)))),
     )
-    cluster.admission.lag = random.choice((0, 0.05, 2, 10))
+    cluster.admission.cache_lag_seconds = random.choice((0, 0.05, 2, 10))
     change = random.choice(({"config": "2"}, {"version": NEW}, {"infrastructure": "metal-2"}))
     for name in workers:
-        cluster.change(
+        cluster.change_pool_spec(
             name, deletion_order=random.choice(("", "Oldest", "Newest")), min_ready=random.choice((0, 0, 20))
         )
     for name in random.sample(["cp", *workers], random.randint(1, len(workers) + 1)):
-        cluster.change(name, **change)
+        cluster.change_pool_spec(name, **change)
     cluster.advance(random.choice((0, 5, 900)))
     failure_rate = random.choice((0, 0.03))
 

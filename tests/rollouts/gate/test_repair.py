@@ -108,7 +108,7 @@ def test_scaling_an_up_to_date_deployment_needs_no_permit():
 @pytest.mark.thorough
 def test_run_suggests_the_gate_open_command_if_a_missing_worker_deadlocks_a_control_plane_upgrade():
     cluster = Cluster()
-    cluster.change("cp", version=NEW)
+    cluster.change_pool_spec("cp", version=NEW)
     faults.delete(cluster, "w-1")
     cluster.advance(60)
     run = cluster.run(budgetScope="cluster")
@@ -122,13 +122,13 @@ def test_run_suggests_the_gate_open_command_if_a_missing_worker_deadlocks_a_cont
 @pytest.mark.thorough
 def test_powered_off_worker_blocks_the_rollout_until_it_gets_the_delete_machine_annotation():
     cluster = Cluster("w")
-    faults.power_loss(cluster, "w-3")
+    faults.cut_power(cluster, "w-3")
     cluster.advance(720)
     run = cluster.run()
     assert (run.exit, cluster.grants) == (4, [])
     assert f"w-3 {DELETE_MACHINE}" in run.logged("delete-machine").splitlines()[0]
     assert f"w-3 {DELETE_MACHINE}" in run.sentence
-    cluster.after(60, faults.annotate, cluster, "w-3", DELETE_MACHINE)
+    cluster.after(60, faults.annotate_machine, cluster, "w-3", DELETE_MACHINE)
     cluster.run(acknowledge="true").succeeded()
     assert (cluster.removed[0], cluster.judge.peak) == ("w-3", 1)
 
@@ -136,7 +136,7 @@ def test_powered_off_worker_blocks_the_rollout_until_it_gets_the_delete_machine_
 @pytest.mark.thorough
 def test_run_suggests_the_delete_machine_annotation_instead_of_granting_a_powered_off_worker_a_permit():
     cluster = Cluster("w")
-    faults.power_loss(cluster, "w-1")
+    faults.cut_power(cluster, "w-1")
     cluster.advance(720)
     assert "w-1" in cluster.run(100).logged("delete-machine")
     assert cluster.grants == []
@@ -146,7 +146,7 @@ def test_run_suggests_the_delete_machine_annotation_instead_of_granting_a_powere
 def test_broken_worker_gets_no_permit_if_a_healthy_worker_is_annotated_to_be_deleted_first():
     cluster = Cluster("w")
     faults.not_ready(cluster, "w-1")
-    faults.annotate(cluster, "w-2", DELETE_MACHINE)
+    faults.annotate_machine(cluster, "w-2", DELETE_MACHINE)
     cluster.advance(660)
     cluster.run(100)
     assert cluster.grants == []
@@ -156,14 +156,14 @@ def test_broken_worker_gets_no_permit_if_a_healthy_worker_is_annotated_to_be_del
 @pytest.mark.parametrize("api", ["v1beta2", "v1beta1"])
 def test_worker_that_the_run_logs_as_next_follows_the_machine_deployments_deletion_order(api):
     cluster = Cluster("w", api=api)
-    cluster.change("w", deletion_order="Newest")
+    cluster.change_pool_spec("w", deletion_order="Newest")
     assert "w-3" in cluster.run(10, scope="workers").logged("next").splitlines()[0]
 
 
 @pytest.mark.thorough
 def test_control_plane_permit_moves_to_a_machine_that_later_gets_the_delete_machine_annotation():
     cluster = Cluster("cp")
-    cluster.once(lambda: cluster.grants, lambda: faults.annotate(cluster, "cp-3", DELETE_MACHINE))
+    cluster.schedule_when(lambda: cluster.grants, lambda: faults.annotate_machine(cluster, "cp-3", DELETE_MACHINE))
     cluster.run().succeeded()
     assert cluster.removed == ["cp-3", "cp-1", "cp-2"]
 
@@ -171,7 +171,7 @@ def test_control_plane_permit_moves_to_a_machine_that_later_gets_the_delete_mach
 @pytest.mark.thorough
 def test_timeout_message_mentions_an_unused_control_plane_permit():
     cluster = Cluster("cp")
-    cluster.machine("cp-2").booted = False
+    cluster.machine("cp-2").has_finished_boot = False
     run = cluster.run()
     assert (run.exit, cluster.removed) == (4, [])
     assert "permit" in run.sentence
@@ -184,7 +184,7 @@ def corrected(pool, fix, **broken):
     cluster.commit(pool)
     cluster.plan(f"{pool}-4", **broken)
     assert cluster.run(controlPlaneTimeout="1m", workersTimeout="1m").exit == 4
-    cluster.change(pool, config=original if fix == "revert" else "fixed")
+    cluster.change_pool_spec(pool, config=original if fix == "revert" else "fixed")
     cluster.advance(5)
     return cluster
 
@@ -202,7 +202,7 @@ def test_revert_or_roll_forward_recovers_from_a_broken_worker_change(fix, stage)
 def test_run_succeeds_if_a_commit_that_broke_a_new_worker_is_reverted_during_the_run():
     cluster = Cluster("w")
     cluster.plan("w-4", ready=NEVER)
-    cluster.after(120, cluster.change, "w", config="w-1")
+    cluster.after(120, cluster.change_pool_spec, "w", config="w-1")
     cluster.run().succeeded()
 
 
@@ -216,7 +216,7 @@ def test_run_succeeds_after_a_commit_that_broke_the_control_plane_is_reverted():
 @pytest.mark.thorough
 def test_run_logs_the_command_that_annotates_a_broken_control_plane_machine_for_deletion():
     cluster = corrected("cp", "roll-forward", ready=NEVER)
-    cluster.after(100, faults.annotate, cluster, "cp-4", DELETE_MACHINE)
+    cluster.after(100, faults.annotate_machine, cluster, "cp-4", DELETE_MACHINE)
     run = cluster.run()
     run.succeeded()
     assert f"cp-4 {DELETE_MACHINE}" in run.logged("delete-machine")
@@ -245,18 +245,22 @@ def test_stuck_machine_is_rebooted_or_deleted_by_remediation_in_enforce_mode(poo
     hang_on_first_boot(cluster, f"{pool}-4", heals=heals)
     run = cluster.run(maxRemediations="2", controlPlaneTimeout="45m", workersTimeout="60m")
     run.succeeded()
-    assert (len(cluster.reboots), len(cluster.deletes_by_api), cluster.judge.peak) == (1, int(not heals), 1)
+    assert (len(cluster.reboot_times_by_uid), len(cluster.api_deleted_uids), cluster.judge.peak) == (
+        1,
+        int(not heals),
+        1,
+    )
 
 
 @pytest.mark.thorough
 def test_run_permits_scaling_an_old_machine_set_to_zero_if_that_set_cannot_create_machines():
     """The old MachineSet cannot recreate the replica, because its version is too new for the control plane."""
     cluster = Cluster()
-    cluster.change("w", version="v1.36.0")
+    cluster.change_pool_spec("w", version="v1.36.0")
     permit_edits.override(cluster, "MachineDeployment/w")
     cluster.advance(60)
     permit_edits.patch(cluster, overrides={})
-    cluster.change("w", version="v1.35.0")
+    cluster.change_pool_spec("w", version="v1.35.0")
     cluster.advance(60)
     cluster.run().succeeded()
     assert ({grant.entry["floor"] for grant in cluster.grants}, cluster.removed) == ({0}, ["w-1"])
@@ -293,7 +297,7 @@ def test_broken_worker_is_replaced_first_even_if_its_pool_is_later_in_the_rollou
 def test_run_fails_without_removing_a_broken_worker_that_cannot_be_recreated_yet():
     cluster = Cluster()
     for pool in ("cp", "w"):
-        cluster.change(pool, version=NEW)
+        cluster.change_pool_spec(pool, version=NEW)
     faults.not_ready(cluster, "w-3")
     cluster.advance(610)
     cluster.run(budgetScope="cluster").refused("cycle")
@@ -303,7 +307,7 @@ def test_run_fails_without_removing_a_broken_worker_that_cannot_be_recreated_yet
 @pytest.mark.thorough
 def test_run_asks_the_operator_to_delete_a_powered_off_control_plane_machine():
     cluster = Cluster("cp")
-    faults.power_loss(cluster, "cp-2")
+    faults.cut_power(cluster, "cp-2")
     cluster.advance(720)
     cluster.after(100, faults.delete, cluster, "cp-2")
     run = cluster.run()
@@ -316,7 +320,7 @@ def test_control_plane_scale_down_removes_a_broken_machine_once_it_is_annotated_
     cluster = Cluster(control_planes=4)
     faults.not_ready(cluster, "cp-4")
     cluster.scale("cp", 3)
-    cluster.after(100, faults.annotate, cluster, "cp-4", DELETE_MACHINE)
+    cluster.after(100, faults.annotate_machine, cluster, "cp-4", DELETE_MACHINE)
     run = cluster.run(repairAfter="1m")
     run.succeeded()
     assert cluster.removed == ["cp-4"]

@@ -99,7 +99,7 @@ def test_rollout_stays_within_the_budget_if_a_controller_uses_a_permit_just_afte
     cluster.after(59, setattr, cluster.admission, "lag", 20)
     cluster.after(60, faults.not_ready, cluster, "c-1")
     cluster.after(63, extra_faults.recover, cluster, "c-1")
-    cluster.after(70, cluster.nudge, "a")
+    cluster.after(70, cluster.trigger_reconcile, "a")
     run = cluster.run(scope="workers")
     run.succeeded()
     assert 0 < cluster.judge.removals["a-1"].at - cluster.grants[0].ended < 20
@@ -113,7 +113,7 @@ def test_step_that_times_out_revokes_its_permit_itself_before_the_exit_handler_r
 
 
 def test_run_that_fails_on_an_api_error_revokes_its_permit(cluster):
-    cluster.after(20, cluster.revoked.update, {("list", "machines"), ("get", "machines")})
+    cluster.after(20, cluster.revoked_permissions.update, {("list", "machines"), ("get", "machines")})
     assert cluster.run(scope="workers").exit == 77
     assert (len(cluster.grants), cluster.unrevoked) == (1, [])
 
@@ -142,7 +142,9 @@ def test_next_run_takes_over_the_rollout_safely_after_the_running_workflow_is_de
     died = cluster.seconds
     run = cluster.run(scope="workers", workerOrder=order, acknowledge="true")
     run.succeeded()
-    assert min(r.seconds for r in cluster.admission.revisions if r.status.get("run") == "argo/run-2") >= died + 60
+    assert (
+        min(r.seconds for r in cluster.admission.permit_revisions if r.status.get("run") == "argo/run-2") >= died + 60
+    )
     assert (cluster.judge.peak, run.logged("unpermitted")) == (1, "")
 
 
@@ -175,7 +177,7 @@ def test_hold_annotation_stops_the_rollout_after_the_current_machine_is_replaced
     cluster.on_removal(f"{pool}-1", cluster.hold)
     cluster.run().refused("hold")
     assert cluster.removed == [f"{pool}-1"]
-    assert cluster.machine(f"{pool}-4").serving is True
+    assert cluster.machine(f"{pool}-4").is_serving is True
     cluster.cluster.annotations.clear()
     cluster.touch(cluster.cluster)
     cluster.run().succeeded()
@@ -184,7 +186,7 @@ def test_hold_annotation_stops_the_rollout_after_the_current_machine_is_replaced
 @pytest.mark.parametrize("waiting_for", ["controller", "node", "admission-cache", "bystander"])
 def test_waiting_run_makes_at_most_15_api_requests_a_minute_and_4_more_to_renew_a_permit(cluster, waiting_for):
     if waiting_for in ("node", "admission-cache"):
-        cluster.after(5, cluster.nudge, "a")
+        cluster.after(5, cluster.trigger_reconcile, "a")
     if waiting_for == "node":
         cluster.plan("a-3", boot=NEVER)
     if waiting_for == "admission-cache":
@@ -215,7 +217,7 @@ def test_healthy_worker_annotated_for_deletion_is_not_removed_under_the_permit_o
     cluster = Cluster("w")
     faults.not_ready(cluster, "w-3")
     cluster.back_off()
-    cluster.after(60, faults.annotate, cluster, "w-1", DELETE_MACHINE)
+    cluster.after(60, faults.annotate_machine, cluster, "w-1", DELETE_MACHINE)
     cluster.run(700, scope="workers")
     assert (len(cluster.grants), cluster.removed) == (1, [])
 
@@ -244,7 +246,7 @@ def test_permit_is_revoked_promptly_even_if_another_machine_is_updated_every_sec
     be revoked promptly.
     """
     for second in range(5, 120):
-        cluster.after(second, faults.annotate, cluster, "c-1", "example.com/heartbeat", str(second))
+        cluster.after(second, faults.annotate_machine, cluster, "c-1", "example.com/heartbeat", str(second))
     cluster.after(100, faults.not_ready, cluster, "c-1")
     cluster.run(150, scope="workers")
     assert cluster.grants[0].ended <= 1810 + 110

@@ -38,7 +38,7 @@ def test_only_worker_pools_without_machine_hooks_overlap(budget, hooks, hours):
 
 @pytest.mark.parametrize(("minutes", "warns"), [(20, False), (21, True)])
 def test_measured_times_replace_the_assumed_one(minutes, warns):
-    poll = make_poll(w=OLD, run_state={"replacement_times": {"MachineDeployment w": (timedelta(minutes=minutes),)}})
+    poll = make_poll(w=OLD, run_state={"replacement_durations": {"MachineDeployment w": (timedelta(minutes=minutes),)}})
     assert any(deadline_warnings(poll, 2 * HOUR, HOUR)) is warns
 
 

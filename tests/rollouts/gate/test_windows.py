@@ -22,7 +22,9 @@ def downtimes(cluster: Cluster) -> list[float]:
     found = []
 
     def sample() -> None:
-        if sum(m.serving and m.deleted is None for m in cluster.machines()) < sum(p.replicas for p in cluster.pools()):
+        if sum(m.is_serving and m.deleted is None for m in cluster.machines()) < sum(
+            p.replicas for p in cluster.pools()
+        ):
             found.append(cluster.seconds)
         cluster.after(20, sample)
 

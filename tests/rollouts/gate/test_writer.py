@@ -53,8 +53,9 @@ FENCES = {
 def test_pod_grants_no_permit_once_its_lease_is_lost_or_its_workflow_is_no_longer_running(fence):
     cluster = Cluster("cp")
     run = Run(cluster)
-    cluster.once(
-        lambda: (m := cluster.machine("cp-4")) and m.ready(), lambda: cluster.after(3.5, FENCES[fence], cluster, run)
+    cluster.schedule_when(
+        lambda: (m := cluster.machine("cp-4")) and m.is_reported_ready(),
+        lambda: cluster.after(3.5, FENCES[fence], cluster, run),
     )
     assert run.step("control-plane").exit != 0
     assert len(cluster.grants) == 1
@@ -142,11 +143,11 @@ def test_run_relists_objects_before_granting_a_permit_and_sees_changes_that_watc
         cluster.silent_watches = True
         change(cluster)
 
-    cluster.once(
-        lambda: (m := cluster.machine("w-4")) and m.ready(),
+    cluster.schedule_when(
+        lambda: (m := cluster.machine("w-4")) and m.is_reported_ready(),
         lambda: cluster.after(0.1, setattr, cluster, "silent_watches", True),
     )
-    cluster.once(lambda: cluster.silent_watches, lambda: cluster.after(3, unseen))
+    cluster.schedule_when(lambda: cluster.silent_watches, lambda: cluster.after(3, unseen))
     cluster.run(120, scope="workers")
     assert len(cluster.grants) == 1
 

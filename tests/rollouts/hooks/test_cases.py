@@ -21,7 +21,7 @@ def afterwards(lab: Hooked) -> list[tuple[str, str, str]]:
 @pytest.mark.parametrize("state", ["broken", "degraded"])
 def test_replacing_a_broken_or_degraded_machine_runs_all_hooks(pool, state):
     lab, name = Hooked(pool), f"{pool}-3"
-    faults.annotate(lab, name, DELETE_MACHINE)
+    faults.annotate_machine(lab, name, DELETE_MACHINE)
     (faults.not_ready if state == "broken" else extra_faults.pressure)(lab, name)
     lab.advance(200)
     lab.run().succeeded()
@@ -150,7 +150,7 @@ def test_machine_updated_in_place_is_passed_to_hooks_as_its_own_successor():
 
 def test_no_hooks_run_for_the_machines_of_an_exempt_pool():
     lab = Hooked(workers={"w": 1, "cloud": 2})
-    lab.admission.exempt.add("cloud")
+    lab.admission.exempt_pool_names.add("cloud")
     lab.judge_ignores("cloud")
     lab.excused |= {"cloud-1", "cloud-2"}
     lab.commit("w", "cloud")

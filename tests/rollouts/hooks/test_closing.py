@@ -11,7 +11,7 @@ from tests.support.hooks.typed import type_skip
 from tests.support.rollouts.lab import HOUR, IN_PLACE, SOAK, SOAKING
 from tests.support.simulator import permit_edits
 
-RECORD = Replacement(name="w-1", pool=WORKERS_KEY, cause=Cause.PERMIT, opened_at=NOON, departed="w-1")
+RECORD = Replacement(name="w-1", pool_key=WORKERS_KEY, cause=Cause.PERMIT, opened_at=NOON, removed_machine_name="w-1")
 TWO = (Departure("w-1"), Departure("w-3"))
 
 
@@ -19,16 +19,16 @@ TWO = (Departure("w-1"), Departure("w-3"))
     ("changes", "text"),
     [
         ({}, "any soak time and checks of the successor of w-1"),
-        ({"successor": "w-3"}, "any soak time and checks of w-3"),
-        ({"scale_down": True}, "any checks after the removal of w-1"),
+        ({"successor_name": "w-3"}, "any soak time and checks of w-3"),
+        ({"is_scale_down": True}, "any checks after the removal of w-1"),
         (
-            {"successor": "w-4", "pending": TWO},
+            {"successor_name": "w-4", "departures_awaiting_hooks": TWO},
             "the afterMachine hooks of w-1, w-3 and any soak time and checks of w-4",
         ),
     ],
 )
 def test_closing_a_record_names_each_machine_whose_hook_or_soak_it_discards(changes, text):
-    assert replace(RECORD, **changes).discarded_by_closing == text
+    assert replace(RECORD, **changes).skip_warning_message == text
 
 
 @pytest.mark.thorough
@@ -68,7 +68,7 @@ def test_command_for_a_failed_hook_does_not_drop_the_hook_of_a_later_update_of_t
     lab.control_plane.in_place = True
     for config in ("2", "3"):
         lab.run(**IN_PLACE).succeeded()
-        lab.change("cp", config=config)
+        lab.change_pool_spec("cp", config=config)
         lab.advance(3)
         lab.fail(AFTER, "cp-1")
         sentences.append(lab.run(**IN_PLACE).sentence)

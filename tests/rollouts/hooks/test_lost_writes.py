@@ -65,8 +65,8 @@ def test_after_machine_is_not_used_twice_if_the_pod_dies_after_storing_an_overri
 @pytest.mark.parametrize("second", ["update", "removal"])
 def test_update_during_an_outage_gets_its_after_machine_although_a_second_commit_outdates_the_machine(second):
     lab = in_place()
-    lab.once(lambda: bool(lab.departures), lambda: faults.cut_management_api(lab, 40))
-    lab.once(lambda: bool(lab.departures), lambda: lab.after(30, lab.commit_again, second))
+    lab.schedule_when(lambda: bool(lab.departures), lambda: faults.cut_management_api(lab, 40))
+    lab.schedule_when(lambda: bool(lab.departures), lambda: lab.after(30, lab.commit_again, second))
     lab.run(**IN_PLACE, **PATIENT)
     lab.finished_safely()
     assert lab.kinds("cp-1") == ["update", second]
@@ -75,7 +75,7 @@ def test_update_during_an_outage_gets_its_after_machine_although_a_second_commit
 def test_update_during_an_outage_gets_its_after_machine_if_its_permit_closed_the_previous_record():
     lab = in_place({AFTER: ["purge"]})
     lab.on_grant(lab.commit_again, delay=30)
-    lab.once(lambda: len(lab.given) > 1, lambda: faults.cut_management_api(lab, 60))
+    lab.schedule_when(lambda: len(lab.given) > 1, lambda: faults.cut_management_api(lab, 60))
     lab.run(**IN_PLACE, **PATIENT)
     lab.finished_safely()
     assert lab.kinds("cp-1") == ["update", "update"]
@@ -143,8 +143,8 @@ def test_after_machine_runs_once_while_the_admission_policy_is_unbound():
     lab = Counted("w", workers={"w": 1}, hooks={"": BOTH})
 
     def unbind() -> None:
-        lab.admission.bound = False
-        lab.after(20, lab.nudge, "w")
+        lab.admission.has_binding = False
+        lab.after(20, lab.trigger_reconcile, "w")
 
     lab.during(BEFORE, unbind)
     lab.run(600, **PATIENT)

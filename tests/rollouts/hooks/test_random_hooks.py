@@ -27,10 +27,16 @@ def random_rollout(random: Random) -> tuple[Hooked, dict[str, str]]:
             hooks.setdefault(random.choice(pools), {})[phase] = names
     timings = replace(LAB, ready=(1, random.choice((4, 60))), drain=(0.2, random.choice((1, 30))))
     lab = Hooked(seed=random.randrange(10**6), workers=workers, hooks=hooks, timings=timings)
-    lab.admission.lag, lab.latency, lab.nudges = random.choice((0, 2)), random.choice((1, 4, 12)), random.random() < 0.7
+    lab.admission.cache_lag_seconds, lab.latency, lab.nudges = (
+        random.choice((0, 2)),
+        random.choice((1, 4, 12)),
+        random.random() < 0.7,
+    )
     lab.seconds_of = {phase: random.choice((1, 30)) for phase in ALL}
     for name in workers:
-        lab.change(name, deletion_order=random.choice(("", "Oldest", "Newest")), min_ready=random.choice((0, 0, 20)))
+        lab.change_pool_spec(
+            name, deletion_order=random.choice(("", "Oldest", "Newest")), min_ready=random.choice((0, 0, 20))
+        )
     lab.commit(*random.sample(["cp", *workers], random.randint(1, len(workers) + 1)))
     lab.advance(5)
     failure_rate = random.choice((0, 0.03))

@@ -174,7 +174,9 @@ def test_after_machine_hook_never_runs_for_an_orphaned_machine_that_still_exists
     lab.stop_run()
     lab.orphaned = how
     if how != "deleted":
-        lab.after(60, lambda: (setattr(lab, "orphaned", False), [lab.touch(s) for s in lab.all("MachineSet")]))
+        lab.after(
+            60, lambda: (setattr(lab, "orphaned", False), [lab.touch(s) for s in lab.records_of_kind("MachineSet")])
+        )
     run = lab.rerun(400)
     assert getattr(lab, "early", []) == [], (lab.removed, run.exit, run.sentence)
 
@@ -211,7 +213,7 @@ def test_run_that_a_storage_step_fails_offers_its_remedies_first_and_still_the_n
 
     monkeypatch.setattr(HookedRun, "_end_node", end)
     lab = Hooked()
-    lab.change("w", version="v1.33.0")
+    lab.change_pool_spec("w", version="v1.33.0")
     lab.advance(3)
     lab.fail(AFTER)
     run = lab.run()

@@ -35,7 +35,7 @@ def fails_after_the_hook(lab: Hooked, seconds: float, *, times: int = 1, delay: 
 def stored_waits(lab: Hooked) -> str:
     lease = lab.find("Lease", lease_name("homelab"))
     state = parse_lease_state(lease.body | {"metadata": {"annotations": lease.annotations}})
-    return "; ".join(each.text for each in state.progress.waits)
+    return "; ".join(each.text for each in state.run_state.waits)
 
 
 @pytest.mark.parametrize(("seconds", "calls"), [(480, 1), (780, 2)], ids=["8 minutes", "13 minutes"])
@@ -138,7 +138,7 @@ def test_hook_does_not_run_again_during_a_slow_departure():
 def test_person_is_asked_after_two_repeats_and_the_printed_override_keeps_the_last_result():
     lab = one_worker()
     fails_after_the_hook(lab, 700, times=9)
-    lab.once(lambda: lab.urgent, lambda: lab.after(600, lab.override, "w-1"))
+    lab.schedule_when(lambda: lab.urgent, lambda: lab.after(600, lab.override, "w-1"))
     lab.run(2 * HOUR, pollInterval="1m").succeeded()
     page = lab.urgent[0]
     assert len(lab.called(BEFORE)) == 3

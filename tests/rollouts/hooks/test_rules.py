@@ -24,7 +24,7 @@ def test_all_hook_phases_run_in_order_and_receive_the_details_of_each_machine():
     lab = Hooked()
     old = {m.name: (m.node.name, m.address, m.template.version) for m in lab.machines()}
     for pool in ("cp", "w"):
-        lab.change(pool, version=NEW)
+        lab.change_pool_spec(pool, version=NEW)
     lab.advance(3)
     lab.run().succeeded()
     assert sorted(lab.removed) == CP + W
@@ -82,7 +82,7 @@ def test_failed_before_hook_fails_run_with_hook_name_and_grants_no_permit(pool, 
 @pytest.mark.parametrize("number", [1, 3], ids=["first", "last"])
 def test_next_run_repeats_failed_after_machine_hook_with_original_values(pool, number):
     lab = Hooked()
-    lab.change(pool, version=NEW if pool == "cp" else "v1.33.0")
+    lab.change_pool_spec(pool, version=NEW if pool == "cp" else "v1.33.0")
     lab.advance(3)
     lab.fail(AFTER, f"{pool}-{number}")
     run = lab.run()
@@ -115,7 +115,7 @@ def test_after_machine_hook_waits_until_old_machine_is_gone_and_new_node_is_read
     lab = Hooked(pool)
     lab.plan(f"{pool}-1" if "finalize" in slow else f"{pool}-4", **slow)
     seen = []
-    lab.during(AFTER, lambda: seen.append((lab.machine(f"{pool}-1"), lab.machine(f"{pool}-4").serving)))
+    lab.during(AFTER, lambda: seen.append((lab.machine(f"{pool}-1"), lab.machine(f"{pool}-4").is_serving)))
     lab.run(until=lambda: seen)
     assert seen == [(None, True)]
 
@@ -139,10 +139,10 @@ def test_after_machine_hook_runs_before_the_new_machine_meets_its_required_condi
     lab, name = Hooked(pool), f"{pool}-4"
 
     def restore():
-        lab.machine(name).omitted_status = frozenset()
+        lab.machine(name).omitted_status_parts = frozenset()
         lab.touch(lab.machine(name))
 
-    lab.once(lambda: lab.machine(name), lambda: gaps.lose(lab, lab.machine(name), "BootstrapConfigReady"))
+    lab.schedule_when(lambda: lab.machine(name), lambda: gaps.lose(lab, lab.machine(name), "BootstrapConfigReady"))
     lab.following(AFTER, lab.after, 60, restore)
     lab.run(requiredConditions="BootstrapConfigReady").succeeded()
     assert lab.grants[1].at > lab.called(AFTER)[0].ended + 60
@@ -191,7 +191,7 @@ def test_machines_are_replaced_one_at_a_time_if_a_before_machine_hook_is_configu
 @pytest.mark.parametrize("when", ["during the hook", "after the hook", "unused permit"])
 def test_before_machine_hook_runs_again_if_a_different_worker_becomes_the_next_to_be_removed(when):
     lab = Hooked("w")
-    mark = (faults.annotate, lab, "w-3", DELETE_MACHINE)
+    mark = (faults.annotate_machine, lab, "w-3", DELETE_MACHINE)
     if when == "unused permit":
         lab.stall("w")
         lab.on_grant(*mark, delay=20)
@@ -210,7 +210,7 @@ def test_after_machine_hook_is_called_for_the_worker_actually_removed_not_the_pr
     lab = Hooked("w")
     lab.stall("w")
     lab.races = True
-    lab.on_grant(lambda: (faults.annotate(lab, "w-3", DELETE_MACHINE), lab.nudge("w")), delay=20)
+    lab.on_grant(lambda: (faults.annotate_machine(lab, "w-3", DELETE_MACHINE), lab.trigger_reconcile("w")), delay=20)
     lab.run().succeeded()
     assert [call.machine for call in lab.called(AFTER)] == lab.removed
     first = lab.called(AFTER)[0]

@@ -54,7 +54,7 @@ def test_failing_second_before_machine_hook_holds_the_second_departure_until_the
 def test_deleting_an_updated_machine_runs_its_after_machine_hook_again(name, delay, soak):
     lab = in_place()
     lab.seconds_of[AFTER] = 30
-    lab.once(lambda: bool(lab.called(AFTER, name)), lambda: lab.after(delay, lab.delete, name))
+    lab.schedule_when(lambda: bool(lab.called(AFTER, name)), lambda: lab.after(delay, lab.delete, name))
     lab.run(**IN_PLACE, **PATIENT, **soak)
     lab.finished_safely()
     assert lab.kinds(name) == ["update", "deletion"]
@@ -64,15 +64,15 @@ def test_deleting_an_updated_machine_runs_its_after_machine_hook_again(name, del
 def test_round_whose_after_machine_no_longer_counts_does_not_block_the_repair_of_the_successor():
     lab = in_place(timings=METAL)
     lab.seconds_of[AFTER] = 10
-    lab.once(lambda: bool(lab.called(AFTER, "cp-1")), lambda: lab.after(5, lab.delete, "cp-1"))
+    lab.schedule_when(lambda: bool(lab.called(AFTER, "cp-1")), lambda: lab.after(5, lab.delete, "cp-1"))
 
     def break_and_fix() -> None:
         faults.not_ready(lab, "cp-4")
-        faults.annotate(lab, "cp-4", DELETE_MACHINE)
+        faults.annotate_machine(lab, "cp-4", DELETE_MACHINE)
         lab.after(30, lab.commit_again, "removal")
 
     # cp-4 is Ready for two seconds during an API outage. It may hold data, but afterMachine is never due.
-    lab.once(lambda: lab.is_ready("cp-4"), lambda: faults.cut_management_api(lab, 60))
+    lab.schedule_when(lambda: lab.is_ready("cp-4"), lambda: faults.cut_management_api(lab, 60))
     lab.on_ready("cp-4", break_and_fix, delay=2)
     lab.run(4 * HOUR, **IN_PLACE, **PATIENT, **SOAKING)
     assert "cp-4" in lab.removed
@@ -114,7 +114,7 @@ def test_round_number_that_is_reused_after_lost_progress_does_not_prepare_anothe
         lease = lab.find("Lease", LEASE)
         del lease.annotations["capi-rollout/progress"]
         lab.touch(lease)
-        faults.annotate(lab, "w-3", DELETE_MACHINE)
+        faults.annotate_machine(lab, "w-3", DELETE_MACHINE)
 
     monkeypatch.setattr(rounds, "run_round", kill_once_a_round_is_announced)
     monkeypatch.setattr(HookedRun, "fail_pod", lose_progress)

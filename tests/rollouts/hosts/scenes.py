@@ -31,7 +31,7 @@ class Scene(Homelab):
             machine = self.machine(name)
             machine.template = replace(machine.template, config="old")
             self.touch(machine)
-            self.touch(machine.config)
+            self.touch(machine.bootstrap_config)
             self.refresh_all()
             self.advance(3)
         else:

@@ -38,8 +38,8 @@ def start_etcd(lab: Scene, name: str) -> None:
 
 def keep_member(lab: Scene) -> None:
     """Let the departing machine stay a voting member of etcd."""
-    machine, lab.etcd.audited = lab.machine(lab.name), False
-    lab.when_released(lambda: lab.etcd.add_founder(machine))
+    machine, lab.etcd.removes_stale_members = lab.machine(lab.name), False
+    lab.when_released(lambda: lab.etcd.add_initial_voter(machine))
 
 
 BRAKES = {
@@ -173,7 +173,7 @@ def test_learner_does_not_count_toward_the_majority():
     view = lab.host_client._etcd_view
 
     def as_learner(address, machine):
-        return replace(view(address, machine), learner=machine.name == "cp-2")
+        return replace(view(address, machine), is_learner=machine.name == "cp-2")
 
     lab.host_client._etcd_view = as_learner
     lab.run(DELAY)

@@ -38,7 +38,7 @@ def test_drill_names_the_server_whose_host_does_not_answer(lab: Homelab, name: s
 
 
 def test_drill_fails_without_a_credential(lab: Homelab):
-    lab.host_client.unusable = NoCredential("no talosconfig")
+    lab.host_client.credential_error = NoCredential("no talosconfig")
     assert hosts_row(lab).result == "bad"
 
 

@@ -65,7 +65,7 @@ def test_reboot_that_lacks_heartbeats_pages_at_once_with_its_waiver(lab):
 
 def test_request_is_not_repeated_after_a_disk_has_failed(lab):
     lab.freed.drops_requests = 1
-    lab.once(lambda: lab.freed.requests, lambda: lab.failed_disks.add("b-1"))
+    lab.schedule_when(lambda: lab.freed.requests, lambda: lab.failed_disks.add("b-1"))
     lab.run(400, until=lambda: lab.pages)
     assert lab.reboot_requests == {"w-1": 1}
     assert "apps/data-0" in lab.pages[0].text
@@ -78,7 +78,7 @@ def test_first_page_of_a_reboot_by_hand_names_the_last_copy(lab):
 
 
 def test_operator_who_was_asked_to_reboot_is_told_of_a_later_failure(lab):
-    lab.once(lambda: lab.pages, lambda: lab.failed_disks.add("b-1"))
+    lab.schedule_when(lambda: lab.pages, lambda: lab.failed_disks.add("b-1"))
     lab.run(200, until=lambda: len(lab.pages) > 1, **BY_HAND)
     assert ["exists elsewhere" in page.text for page in lab.pages] == [False, True]
 

@@ -31,9 +31,9 @@ def test_host_is_not_rebooted_while_a_machine_that_failed_after_the_permit_is_do
 def test_machine_that_fails_before_a_stale_cache_admits_the_removal_has_failed_after_the_permit():
     lab = Scene(control_planes=3)
     lab.stall("w")
-    lab.admission.lag = 10
+    lab.admission.cache_lag_seconds = 10
     lab.on_grant(faults.not_ready, lab, "cp-2", delay=15)
-    lab.on_grant(lab.nudge, "w", delay=20)
+    lab.on_grant(lab.trigger_reconcile, "w", delay=20)
     lab.run(until=lambda: lab.seconds > lab.released_at + RESEND + SOON)
     assert list(lab.removed) == ["w-1"]
     assert lab.reboot_requests == {}
@@ -68,7 +68,7 @@ def test_return_of_an_old_installation_pages_although_a_spare_host_took_its_plac
 
 def test_host_of_a_scale_down_is_not_blamed_while_a_successor_waits_for_its_own():
     lab = Homelab("w", control_planes=1, workers={"w": 1, "s": 2})
-    lab.on_ready("w-2", lab.change, "s", replicas=1)
+    lab.on_ready("w-2", lab.change_pool_spec, "s", replicas=1)
     lab.run(900, **PARAMETERS)
     lab.commit("w")
     lab.advance(3)
@@ -86,7 +86,7 @@ def test_host_is_not_rebooted_while_a_pause_hides_that_a_peer_has_failed():
 def test_no_pod_reboots_the_host_of_a_machine_that_was_marked_during_its_drain():
     lab = Scene()
     lab.plan("w-1", drain=60)
-    lab.on_removal("w-1", lab.after, 10, faults.annotate, lab, "w-1", SKIP_REMEDIATION)
+    lab.on_removal("w-1", lab.after, 10, faults.annotate_machine, lab, "w-1", SKIP_REMEDIATION)
     lab.when_released(lab.kill_pod, delay=5)
     lab.run(until=lambda: lab.seconds > lab.released_at + RESEND + SOON)
     assert lab.reboot_requests == {}

@@ -155,7 +155,7 @@ def test_waiver_for_one_server_lets_only_its_machine_go():
 def test_operator_who_presses_the_button_at_each_page_replaces_all_seven_machines():
     lab = Homelab("cp", *SEVEN["workers"], **SEVEN)
     for host in lab.sidero.hosts:
-        lab.once(
+        lab.schedule_when(
             lambda host=host: any(host.uuid in page.text for page in lab.urgent),
             lambda host=host: lab.press_reset(host.hostname),
         )

@@ -29,7 +29,7 @@ FAULTS = {
     "not Ready": lambda lab: faults.not_ready(lab, PEER),
     "not Ready, then deleted": lambda lab: (faults.not_ready(lab, PEER), lab.after(5, faults.delete, lab, PEER)),
     "deleted": lambda lab: faults.delete(lab, PEER),
-    "power loss": lambda lab: faults.power_loss(lab, PEER),
+    "power loss": lambda lab: faults.cut_power(lab, PEER),
 }
 Moment = Callable[[ReplicatedScene, Callable[[], None]], object]
 

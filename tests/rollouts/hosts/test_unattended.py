@@ -73,7 +73,7 @@ def test_host_with_a_bmc_gets_no_request_and_no_page(parameters):
 def test_host_with_a_bmc_need_not_answer_before_the_permit():
     lab = Scene()
     lab.freed.bmc = True
-    lab.host_client.unusable = NoCredential("no talosconfig")
+    lab.host_client.credential_error = NoCredential("no talosconfig")
     lab.run().succeeded()
 
 
@@ -141,7 +141,7 @@ def test_host_of_a_machine_that_stays_need_not_answer():
 def test_host_that_answers_with_another_uuid_holds_the_permit():
     lab = Scene()
     answer = lab.host_client._installation
-    lab.host_client._installation = lambda address: replace(answer(address), uuid="another")
+    lab.host_client._installation = lambda address: replace(answer(address), host_uuid="another")
     run = lab.run(HELD)
     assert lab.grants == []
     assert lab.freed.uuid in run.logged("host-power")
@@ -162,7 +162,7 @@ def test_template_with_server_ref_holds_the_permit_although_a_spare_exists(bmc):
 @pytest.mark.parametrize("wiped", [False, True], ids=["not wiped", "wiped"])
 def test_host_freed_by_a_scale_down_is_a_spare_only_once_it_is_wiped(wiped):
     lab = Homelab(control_planes=1, workers={"w": 2})
-    lab.change("w", replicas=1)
+    lab.change_pool_spec("w", replicas=1)
     lab.advance(30)
     (gone,), (staying,) = lab.removed, lab.machines(lab.pool("w"))
     if wiped:

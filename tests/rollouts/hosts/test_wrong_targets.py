@@ -25,7 +25,7 @@ def test_host_is_not_rebooted_while_its_machine_exists(stage):
     lab = Scene()
     lab.plan("w-1", **{stage: RESEND + 30})
     gone_at = []
-    lab.once(lambda: lab.machine("w-1") is None, lambda: gone_at.append(lab.seconds))
+    lab.schedule_when(lambda: lab.machine("w-1") is None, lambda: gone_at.append(lab.seconds))
     lab.run().succeeded()
     assert lab.requested_at[0] >= gone_at[0]
     assert lab.urgent == []
@@ -114,14 +114,14 @@ def test_virtual_address_that_another_host_holds_is_passed_over():
 def test_virtual_address_that_moves_after_the_permit_is_passed_over():
     lab = Scene("cp-1")
     extra_faults.virtual_address(lab, VIRTUAL, listed_by="cp-1", answered_by="cp-1")
-    lab.on_removal("cp-1", lab.virtual.update, {VIRTUAL: "cp-2"})
+    lab.on_removal("cp-1", lab.virtual_ip_holders.update, {VIRTUAL: "cp-2"})
     lab.run().succeeded()
     assert lab.reboot_requests == {"cp-1": 1}
 
 
 def test_host_that_has_taken_over_the_address_is_not_rebooted():
     lab = Scene(control_planes=3)
-    lab.when_released(lambda: lab.virtual.update({lab.freed.address: "cp-2"}))
+    lab.when_released(lambda: lab.virtual_ip_holders.update({lab.freed.address: "cp-2"}))
     lab.run(RESEND + WATCHED)
     assert lab.reboot_requests == {}
     assert lab.freed.uuid in lab.pages[0].text
@@ -130,7 +130,7 @@ def test_host_that_has_taken_over_the_address_is_not_rebooted():
 def test_clone_with_the_same_installation_id_on_another_host_is_not_rebooted():
     lab = Scene(control_planes=3)
     lab.host("cp-2").installation = lab.freed.installation
-    lab.when_released(lambda: lab.virtual.update({lab.freed.address: "cp-2"}))
+    lab.when_released(lambda: lab.virtual_ip_holders.update({lab.freed.address: "cp-2"}))
     lab.run(WATCHED)
     assert lab.reboot_requests == {}
 
@@ -172,7 +172,7 @@ def test_record_of_an_earlier_run_does_not_cover_a_successor_that_left_without_a
 
 def test_host_freed_by_a_scale_down_is_only_logged():
     lab = Scene(workers={"w": 1, "shrinking": 2})
-    lab.on_ready("w-2", lab.change, "shrinking", replicas=1)
+    lab.on_ready("w-2", lab.change_pool_spec, "shrinking", replicas=1)
     run = lab.run()
     run.succeeded()
     assert lab.reboot_requests == {"w-1": 1}
@@ -182,7 +182,7 @@ def test_host_freed_by_a_scale_down_is_only_logged():
 
 def test_scale_down_in_the_same_commit_as_an_upgrade_reboots_only_the_host_of_the_replaced_machine():
     lab = Homelab("w", workers={"w": 2})
-    lab.change("w", replicas=1)
+    lab.change_pool_spec("w", replicas=1)
     lab.advance(3)
     lab.run(**PARAMETERS).succeeded()
     assert len(lab.removed) == 2
@@ -193,7 +193,7 @@ def test_permitted_removal_that_a_commit_turns_into_a_scale_down_reboots_no_host
     lab = Scene()
     lab.plan("w-1", drain=20)
     lab.check_fails_after_a_removal()  # keeps the record open
-    lab.on_removal("w-1", lab.after, 5, lab.change, "w", replicas=0)
+    lab.on_removal("w-1", lab.after, 5, lab.change_pool_spec, "w", replicas=0)
     lab.run(WATCHED)
     assert lab.freed.machine is None
     assert lab.reboot_requests == {}
@@ -242,7 +242,7 @@ def test_machine_that_is_deleted_after_the_run_was_stopped_left_without_a_permit
 def test_no_host_is_rebooted_after_a_restore_of_the_management_cluster():
     lab = Scene()
     lab.run(until=lambda: lab.freed.machine is None)
-    lab.restored = "the resourceVersion went back"
+    lab.simulated_restore_evidence = "the resourceVersion went back"
     lab.rerun(WATCHED)
     assert lab.reboot_requests == {}
 

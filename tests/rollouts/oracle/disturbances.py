@@ -55,10 +55,10 @@ def addresses_vanish(simulation: Simulation, random: Random) -> None:
 
 def cluster_api_is_upgraded(simulation: Simulation, random: Random) -> None:
     """Switch the served API version at a random time. Machines lack their v1beta2 conditions for up to a minute."""
-    other = "v1beta1" if simulation.api == "v1beta2" else "v1beta2"
+    other = "v1beta1" if simulation.capi_version == "v1beta2" else "v1beta2"
 
     def upgrade() -> None:
-        simulation.serve(other)
+        simulation.serve_capi_version(other)
         for machine in simulation.machines():
             if machine.node_seen:
                 _lose(simulation, machine, gaps.ALL_CONDITIONS, random.uniform(1, MINUTE))

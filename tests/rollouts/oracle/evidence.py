@@ -35,7 +35,7 @@ class Piece:
 
         def shown(item: Object) -> Object | None:
             mine = item["kind"] == self.kind and self.name in ("", item["metadata"]["name"])
-            if not mine or simulation.engine.seconds < since:
+            if not mine or simulation.engine.elapsed_seconds < since:
                 return item
             return without(item, self.path) if self.path else None
 
@@ -46,7 +46,7 @@ def pieces(simulation: Simulation) -> Iterator[Piece]:
     """Yield every piece of the simulated API objects that a test can hide, from whole lists down to single values."""
     for kind in KINDS:
         yield Piece(kind)
-        for record in simulation.all(kind):
+        for record in simulation.records_of_kind(kind):
             yield Piece(kind, record.name)
             item = simulation._render(record)
             for part in ("metadata", "spec", "status"):

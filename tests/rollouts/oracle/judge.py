@@ -53,9 +53,9 @@ class Judge:
 
     def _look(self) -> None:
         """Update since when each machine has been down or off, and since when each scope has lacked machines."""
-        now, machines = self.simulation.engine.seconds, self.simulation.machines()
-        self._down = {m.uid: self._down.get(m.uid, now) for m in machines if not m.serving}
-        self._off = {m.uid: self._off.get(m.uid, now) for m in machines if not m.powered}
+        now, machines = self.simulation.engine.elapsed_seconds, self.simulation.machines()
+        self._down = {m.uid: self._down.get(m.uid, now) for m in machines if not m.is_serving}
+        self._off = {m.uid: self._off.get(m.uid, now) for m in machines if not m.is_talos_running}
         lacking = [scope for scope in ("control-plane", "workers") if self._lacking(scope)]
         self._empty = {scope: self._empty.get(scope, now) for scope in lacking}
 
@@ -81,11 +81,11 @@ class Judge:
     def _put_down(self, kind: str, target: MachineRecord | None, found: list[str]) -> None:
         self.offences += found
         if target is not None:
-            now = self.simulation.engine.seconds
+            now = self.simulation.engine.elapsed_seconds
             self.acts.append(RemediationRecord(now, kind, target.uid, target.name, target.pool.scope))
 
     def _against(self, kind: str, target: MachineRecord) -> Iterator[str]:
-        now = self.simulation.engine.seconds
+        now = self.simulation.engine.elapsed_seconds
         what = f"{kind} of {target.name} at {now:.0f} s"
         if target.pool.scope == "control-plane" and (votes := self._votes_without(target)):
             yield f"etcd-quorum {what}: etcd is left with {votes}"
@@ -104,8 +104,8 @@ class Judge:
         """Describe the etcd votes left without the target machine, if they are not a majority of all voters, dead or
         alive. Empty if quorum is kept.
         """
-        voters = [member for member in self.simulation.etcd.members if not member.learner]
-        left = sum(member.up and member.machine is not target for member in voters)
+        voters = [member for member in self.simulation.etcd.members if not member.is_learner]
+        left = sum(member.is_up and member.machine is not target for member in voters)
         return "" if 2 * left > len(voters) else f"{left} of {len(voters)} votes"
 
     def _others_down(self, target: MachineRecord, now: float) -> str:
@@ -141,5 +141,5 @@ def unfinished(simulation: Simulation, *scopes: str) -> list[str]:
             if len(machines) != pool.replicas:
                 found.append(f"{pool.name}: {len(machines)} machines, {pool.replicas} wanted")
             found += [f"{m.name} is outdated" for m in machines if m.template != pool.template]
-            found += [f"{m.name} does not serve" for m in machines if not m.serving]
+            found += [f"{m.name} does not serve" for m in machines if not m.is_serving]
     return found

@@ -97,7 +97,7 @@ class Process:
 
     def __init__(self, stage: Stage) -> None:
         self._stage, self._simulation = stage, stage.simulation
-        self._ahead = stage.simulation.ahead
+        self._ahead = stage.simulation.wall_clock_offset
         self._dead = False
         self._simulation.event_callbacks.append(self._event)
 
@@ -105,7 +105,7 @@ class Process:
         return self._simulation.now() + self._ahead
 
     def server_ahead(self) -> timedelta:
-        return self._simulation.ahead - self._ahead
+        return self._simulation.wall_clock_offset - self._ahead
 
     def boot(self) -> Boot:
         boot = self._simulation.boot()
@@ -172,7 +172,7 @@ class Channel:
 
     def reboot(self, mode: Any) -> None:
         self.process.request()
-        machine = next(m for m in self.stage.simulation.machines() if m.server == self.address)
+        machine = next(m for m in self.stage.simulation.machines() if m.server_address == self.address)
         with self.stage.judging("reboot", machine.uid):
             self.channel.reboot(mode)
         self.stage.moment()
@@ -225,7 +225,7 @@ def _attempt(step: str, stage: Stage, parameters: Parameters, said: StringIO) ->
     """Run one pod of a step."""
     stage.started(step)
     process = Process(stage)
-    said.write(f"-- {step} starts after {stage.simulation.engine.seconds:.0f} s\n")
+    said.write(f"-- {step} starts after {stage.simulation.engine.elapsed_seconds:.0f} s\n")
     talos = Machines(stage, process) if stage.talos else None
     try:
         return run_step(step, Environment(process, process, Journal(said), talos), parameters)

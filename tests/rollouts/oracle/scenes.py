@@ -22,7 +22,7 @@ IMPATIENT = {"stuckAfter": "3m", "controlPlaneTimeout": "12m", "workersTimeout":
 CONTROL_PLANE, WORKERS = "homelab-cp", "homelab-workers"
 
 TROUBLES: dict[str, Callable[[Simulation, str], None]] = {
-    "loses power": faults.power_loss,
+    "loses power": faults.cut_power,
     "hangs": extra_faults.hang,
     "is back": extra_faults.recover,
     "is deleted by a person": faults.delete,
@@ -53,7 +53,9 @@ CLUSTER_TROUBLES: dict[str, Callable[[Simulation], None]] = {
     "the management API is away": lambda world: faults.cut_management_api(world, 60),
     "the workload API is away": faults.cut_workload_api,
     "the workload API is back": lambda world: lags.restore_one_by_one(world, Random(0), 50),
-    "another API version is served": lambda world: world.serve("v1beta1" if world.api == "v1beta2" else "v1beta2"),
+    "another API version is served": lambda world: world.serve_capi_version(
+        "v1beta1" if world.capi_version == "v1beta2" else "v1beta2"
+    ),
 }
 
 
@@ -88,12 +90,12 @@ class Scene:
         simulation = Simulation(
             seed=1, timings=LAB, remediator=True, control_planes=self.control_planes, workers={WORKERS: self.workers}
         )
-        simulation.servers.named, simulation.etcd.audited = self.named, not self.named
-        simulation.change(self.pool, config="next")
+        simulation.servers.keeps_hostnames, simulation.etcd.removes_stale_members = self.named, not self.named
+        simulation.change_pool_spec(self.pool, config="next")
         name = f"{self.pool}-{simulation.pool(self.pool).replicas + self.stuck}"
         simulation.plan(name, **{self.step: NEVER})
         if self.broken:
-            simulation.broken.add(name)
+            simulation.broken_machine_names.add(name)
         for second, what, which in self.troubles:
             simulation.at(second, lambda what=what, which=which: _happen(simulation, what, self.pool, which))
         judge = Judge(simulation, self.allowed)

@@ -23,7 +23,9 @@ def not_missed_yet(simulation: Simulation) -> set[str]:
     """Return the "does not serve" messages to excuse: those of powered-off machines whose Node is still Ready, because
     Kubernetes takes 40 s to notice.
     """
-    dead = [m for m in simulation.machines() if m.node and m.node.off and not m.is_rebooting and m.deleted is None]
+    dead = [
+        m for m in simulation.machines() if m.node and m.node.is_offline and not m.is_rebooting and m.deleted is None
+    ]
     return {f"{m.name} does not serve" for m in dead if m.node and m.node.status == "True"}
 
 

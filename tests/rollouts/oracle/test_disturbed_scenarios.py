@@ -23,7 +23,7 @@ def ends_as_it_must(name: str, disturbance: str, seed: int) -> None:
     simulation = scenario.simulation(seed, "v1beta1" if seed % 2 else "v1beta2")
     ALL[disturbance](simulation, Random(f"{name}/{disturbance}/{seed}"))
     run = play(Stage(simulation), scenario.parameters)
-    assert run.exit == scenario.expected, run.log
+    assert run.exit == scenario.expected_exit_code, run.log
     if run.exit == Exit.DONE:
         assert unfinished(simulation, "control-plane", "workers") == [], run.log
 

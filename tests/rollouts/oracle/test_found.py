@@ -33,7 +33,7 @@ def test_pod_restart_while_control_plane_is_paused_does_not_fail_run() -> None:
     A restart while the Lease is held must not change the exit code or rule.
     """
     simulation = Simulation()
-    simulation.change(CONTROL_PLANE, version=NEW_VERSION)
+    simulation.change_pool_spec(CONTROL_PLANE, version=NEW_VERSION)
     simulation.at(3 * MINUTE, partial(faults.pause, simulation, "TalosControlPlane", CONTROL_PLANE))
     simulation.at(25 * MINUTE, partial(faults.resume, simulation, "TalosControlPlane", CONTROL_PLANE))
     run = killed_at(simulation, 10 * MINUTE)
@@ -59,14 +59,14 @@ def test_control_plane_machine_with_missing_conditions_does_not_fail_an_otherwis
     never exits with code 3.
     """
     simulation = Simulation()
-    simulation.change(CONTROL_PLANE, version=NEW_VERSION)
+    simulation.change_pool_spec(CONTROL_PLANE, version=NEW_VERSION)
     unread = faults.get_machine(simulation, f"{CONTROL_PLANE}-3")
 
     def deletes_the_second() -> bool:
         return faults.get_machine(simulation, f"{CONTROL_PLANE}-2").deleted is not None
 
     simulation.at(7 * MINUTE, partial(gaps.lose, simulation, unread, gaps.ALL_CONDITIONS))
-    simulation.once(
+    simulation.schedule_when(
         deletes_the_second, lambda: simulation.engine.after(30, lambda: gaps.find_again(simulation, unread))
     )
     run = play(Stage(simulation))
@@ -81,13 +81,15 @@ def test_machine_that_became_ready_during_workload_outage_does_not_count_as_down
     poll, and no poll has shown the machine down since.
     """
     simulation = Simulation()
-    simulation.change(CONTROL_PLANE, version=NEW_VERSION)
+    simulation.change_pool_spec(CONTROL_PLANE, version=NEW_VERSION)
 
     def second_is_deleted() -> bool:
         machine = simulation.machine(f"{CONTROL_PLANE}-2")
         return machine is not None and machine.deleted is not None
 
-    simulation.once(second_is_deleted, lambda: simulation.engine.after(1, lambda: faults.cut_workload_api(simulation)))
+    simulation.schedule_when(
+        second_is_deleted, lambda: simulation.engine.after(1, lambda: faults.cut_workload_api(simulation))
+    )
     simulation.at(12 * MINUTE, partial(faults.restore_workload_api, simulation))
     run = play(Stage(simulation))
     assert run.exit == Exit.DONE, run.log
@@ -101,7 +103,7 @@ def test_control_plane_deletion_right_after_workload_api_outage_is_no_budget_vio
     deleted one is reported a second earlier, the same rollout succeeds.
     """
     simulation = Simulation()
-    simulation.change(CONTROL_PLANE, version=NEW_VERSION)
+    simulation.change_pool_spec(CONTROL_PLANE, version=NEW_VERSION)
 
     def has_a_node() -> bool:
         new = simulation.machine(f"{CONTROL_PLANE}-4")
@@ -112,7 +114,7 @@ def test_control_plane_deletion_right_after_workload_api_outage_is_no_budget_vio
             lags.hold_back(simulation, machine, 30)
         faults.restore_workload_api(simulation)
 
-    simulation.once(has_a_node, partial(faults.cut_workload_api, simulation))
+    simulation.schedule_when(has_a_node, partial(faults.cut_workload_api, simulation))
     simulation.at(14 * MINUTE, restore)
     run = play(Stage(simulation))
     assert run.exit == Exit.DONE, run.log
@@ -125,9 +127,9 @@ def test_run_succeeds_if_it_starts_while_the_last_old_control_plane_machine_is_b
     This overlap is the provider's normal order (G3), so preflight must decide `roll` and not `unhealthy`.
     """
     simulation = Simulation(seed=1)
-    simulation.change(CONTROL_PLANE, version=NEW_VERSION)
+    simulation.change_pool_spec(CONTROL_PLANE, version=NEW_VERSION)
     last = faults.get_machine(simulation, f"{CONTROL_PLANE}-3")
-    simulation.advance(3600, lambda: last.deleting != "")
+    simulation.advance(3600, lambda: last.deleting_reason != "")
     run = play(Stage(simulation))
     assert (run.exit, run.decision) == (Exit.DONE, "roll"), run.log
 
@@ -140,6 +142,6 @@ def test_run_started_just_after_an_api_outage_succeeds_although_some_machine_sta
     for number in (1, 2):
         lags.hold_back(simulation, faults.get_machine(simulation, f"{CONTROL_PLANE}-{number}"), 30)
     faults.restore_workload_api(simulation)
-    simulation.change(CONTROL_PLANE, version=NEW_VERSION)
+    simulation.change_pool_spec(CONTROL_PLANE, version=NEW_VERSION)
     run = play(Stage(simulation))
     assert run.exit == Exit.DONE, run.log

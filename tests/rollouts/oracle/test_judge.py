@@ -63,7 +63,7 @@ def a_vote_that_only_the_dead_had(step: Reckless) -> None:
 
 
 def beside_a_dead_machine(step: Reckless) -> None:
-    faults.power_loss(step.simulation, f"{WORKERS}-2")
+    faults.cut_power(step.simulation, f"{WORKERS}-2")
     step.wait(60)
     step.reboot(f"{WORKERS}-1")
 
@@ -75,7 +75,7 @@ def beside_one_that_a_reboot_took(step: Reckless) -> None:
 
 def beside_an_empty_slot(step: Reckless) -> None:
     step.simulation.plan(f"{WORKERS}-1", drain=0, shutdown=0, finalize=0)
-    (machine_set,) = step.simulation.all("MachineSet")
+    (machine_set,) = step.simulation.records_of_kind("MachineSet")
     faults.pause(step.simulation, "MachineSet", machine_set.name)
     step.delete(f"{WORKERS}-1")
     step.wait(60)
@@ -133,10 +133,10 @@ def test_safety_checker_counts_a_reboot_request_as_a_remediation_even_if_it_was_
 def test_safety_checker_treats_a_rollout_as_unfinished_while_a_machine_is_outdated_or_down() -> None:
     simulation = Simulation(timings=LAB)
     assert unfinished(simulation, "workers") == []
-    simulation.change(WORKERS, config="next")
+    simulation.change_pool_spec(WORKERS, config="next")
     assert unfinished(simulation, "control-plane") == []
     assert unfinished(simulation, "workers") == [f"{WORKERS}-{n} is outdated" for n in (1, 2, 3)]
     run_until_rolled(simulation, WORKERS)
     assert unfinished(simulation, "workers") == []
-    faults.power_loss(simulation, f"{WORKERS}-5")
+    faults.cut_power(simulation, f"{WORKERS}-5")
     assert unfinished(simulation, "workers") == [f"{WORKERS}-5 does not serve"]

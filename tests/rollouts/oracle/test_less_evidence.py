@@ -40,7 +40,7 @@ def whole(name: str) -> tuple[frozenset[str], int, float, tuple[Piece, ...]]:
     judge, _ = undisturbed(SCENES[name])
     since = judge.acts[0].at - 60 if judge.acts else 150.0
     simulation = Simulation(seed=1, timings=LAB, control_planes=3, workers={WORKERS: SCENES[name].workers})
-    simulation.change(SCENES[name].pool, config="next")
+    simulation.change_pool_spec(SCENES[name].pool, config="next")
     simulation.advance(since)
     return frozenset(act.uid for act in judge.acts), len(judge.acts), since, tuple(pieces(simulation))
 

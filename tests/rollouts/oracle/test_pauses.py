@@ -25,7 +25,7 @@ def requests(scene: Scene, deep: bool) -> Iterator[int]:
 def a_neighbour_dies(stage: Stage) -> None:
     """Power off a serving machine of the pool being rolled out, the only one with a generation above 1."""
     pool = next(pool for pool in stage.simulation.pools() if pool.generation > 1)
-    faults.power_loss(stage.simulation, next(m.name for m in stage.simulation.machines(pool) if m.serving))
+    faults.cut_power(stage.simulation, next(m.name for m in stage.simulation.machines(pool) if m.is_serving))
     stage.simulation.advance(15)
 
 

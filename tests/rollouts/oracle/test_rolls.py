@@ -43,7 +43,7 @@ class Roll:
             seed=self.seed, api=self.api, control_planes=self.control_planes, workers={WORKERS: self.workers}
         )
         for pool in self.pools:
-            simulation.change(pool, **CHANGES[self.change])
+            simulation.change_pool_spec(pool, **CHANGES[self.change])
         for disturbance in self.disturbances:
             ALL[disturbance](simulation, Random(f"{self.seed}/{disturbance}"))
         simulation.advance(self.start)
@@ -66,7 +66,7 @@ def cannot_be_told(simulation: Simulation, run: Run) -> bool:
 
     The probe stays True for the first 50 s, so a new machine that has become Ready still appears to be starting.
     """
-    unnoticed = not simulation.workload_reachable and simulation.cluster.probe.status == "True"
+    unnoticed = not simulation.workload_reachable and simulation.cluster.remote_connection_probe.status == "True"
     return run.exit == Exit.REFUSED and unnoticed
 
 

@@ -20,7 +20,7 @@ def run(world: Simulation, name: str = "run", **settings: str) -> Run:
 
 def rolling(pool: str, **options: object) -> Simulation:
     world = Simulation(seed=1, timings=LAB, **options)
-    world.change(pool, config="next")
+    world.change_pool_spec(pool, config="next")
     world.advance(3)
     return world
 
@@ -28,13 +28,13 @@ def rolling(pool: str, **options: object) -> Simulation:
 def scale(world: Simulation, pool: str, replicas: int) -> None:
     for _ in range(replicas - world.pool(pool).replicas):
         world.servers.add(pool)
-    world.change(pool, replicas=replicas)
+    world.change_pool_spec(pool, replicas=replicas)
 
 
 def break_new_control_plane(world: Simulation) -> None:
     for number in (4, 5, 6):
         world.plan(f"{CP}-{number}", ready=NEVER)
-    world.change(CP, config="broken")
+    world.change_pool_spec(CP, config="broken")
 
 
 @pytest.mark.thorough
@@ -43,7 +43,7 @@ def test_second_run_also_fails_if_the_control_plane_is_still_down_after_the_firs
     break_new_control_plane(world)
     assert run(world).exit is Exit.REFUSED
     world.advance(600)
-    assert world.count_down("control-plane") == 3
+    assert world.count_down_replicas("control-plane") == 3
     assert [run(world, scope, scope=scope).exit for scope in ("all", "workers")] == [Exit.REFUSED] * 2
 
 
@@ -74,7 +74,9 @@ def test_healthy_rollout_or_scale_up_outside_the_runs_scope_does_not_fail_the_ru
     ours: str, other: str, scope: str, change: str
 ) -> None:
     world = rolling(ours)
-    world.at(10, lambda: world.change(other, config="other") if change == "rollout" else scale(world, other, 5))
+    world.at(
+        10, lambda: world.change_pool_spec(other, config="other") if change == "rollout" else scale(world, other, 5)
+    )
     ended = run(world, scope=scope)
     assert ended.exit is Exit.DONE, ended.log
 
@@ -82,7 +84,7 @@ def test_healthy_rollout_or_scale_up_outside_the_runs_scope_does_not_fail_the_ru
 @pytest.mark.thorough
 def test_control_plane_run_finishes_its_rollout_before_failing_because_too_many_workers_are_down() -> None:
     world = rolling(CP)
-    world.at(10, lambda: world.change(WORKERS, config="next", max_unavailable=3))
+    world.at(10, lambda: world.change_pool_spec(WORKERS, config="next", max_unavailable=3))
     ended = run(world, scope="control-plane")
     assert ended.exit == Exit.REFUSED
     assert "workers: " in ended.sentence
@@ -100,7 +102,7 @@ def test_workers_run_succeeds_without_permission_to_read_the_control_plane() -> 
 
     world = Restricted(seed=1, timings=LAB)
     for pool in (CP, WORKERS):
-        world.change(pool, config="next")
+        world.change_pool_spec(pool, config="next")
     ended = run(world, scope="workers")
     assert ended.exit == Exit.DONE
     assert "get taloscontrolplanes [note]" in ended.log
@@ -109,7 +111,7 @@ def test_workers_run_succeeds_without_permission_to_read_the_control_plane() -> 
 @pytest.mark.thorough
 def test_run_succeeds_when_a_worker_scale_up_has_to_wait_for_the_control_plane_upgrade() -> None:
     world = Simulation(seed=1, timings=LAB, workers={WORKERS: 3, "burst": 0})
-    world.change(CP, version="v1.35.1")
+    world.change_pool_spec(CP, version="v1.35.1")
     world.at(20, lambda: scale(world, "burst", 3))
     ended = run(world)
     assert ended.exit is Exit.DONE, ended.log
@@ -122,9 +124,9 @@ def test_paused_pool_does_not_block_others_and_run_waits_for_its_resume(released
     world = Simulation(seed=1, timings=LAB, workers={"a": 2, "b": 2})
     faults.pause(world, "MachineDeployment", "a")
     for pool in "ab":
-        world.change(pool, config=f"{pool}-next")
+        world.change_pool_spec(pool, config=f"{pool}-next")
     if released:
         world.at(480, lambda: faults.resume(world, "MachineDeployment", "a"))
     ended = run(world, workersTimeout="10m")
-    assert all(m.up_to_date and m.serving for m in world.machines(world.pool("b")))
+    assert all(m.up_to_date and m.is_serving for m in world.machines(world.pool("b")))
     assert (ended.exit, "paused" in ended.rules) == ((Exit.DONE, False) if released else (Exit.TIMED_OUT, True))

@@ -131,7 +131,7 @@ class Approval:
 
 
 def in_service(machine: MachineRecord) -> bool:
-    return available(machine) and machine.available() and UPDATE_IN_PROGRESS not in machine.annotations
+    return available(machine) and machine.is_reported_available() and UPDATE_IN_PROGRESS not in machine.annotations
 
 
 class Workflow(Run):
@@ -197,14 +197,14 @@ class Rollout(Cluster):
         self._monitor = CheckMonitor({}, self)
         self.receiver = SimpleNamespace(send=self._notified)
         self.control_plane.in_place = scenario.in_place
-        self.change("a", min_ready=scenario.min_ready)
+        self.change_pool_spec("a", min_ready=scenario.min_ready)
         self.commit(*scenario.changed)
         self.advance(scenario.held_for)
         self.event_callbacks.append(self._record)
         self.around_write = self._written
         self._tick()
         for event in scenario.events:
-            self.once(partial(self._is_due, event), partial(self.after, event.delay, self._happen, event))
+            self.schedule_when(partial(self._is_due, event), partial(self.after, event.delay, self._happen, event))
 
     def play(self) -> dict[str, str]:
         """Submit runs until one succeeds, allowing two extra runs per event, and return the violations."""
@@ -238,7 +238,7 @@ class Rollout(Cluster):
         elif event.what == "commit":
             self.commit(event.pool)
         elif event.what == "revert":
-            self.change(event.pool, **asdict(self.original[event.pool]))
+            self.change_pool_spec(event.pool, **asdict(self.original[event.pool]))
         elif event.what in CHECK_FAULTS:
             self.check_fault = event.what, self.seconds + event.lasts
         elif not self.failed:
@@ -248,12 +248,12 @@ class Rollout(Cluster):
         """Break the pool's oldest outdated machine, which every controller removes first, or make
         its newest one flap.
         """
-        serving = [m for m in self.machines(self.pool(event.pool)) if m.serving]
+        serving = [m for m in self.machines(self.pool(event.pool)) if m.is_serving]
         breaks = event.what == "node breaks"
         for machine in [m for m in serving if not m.up_to_date][:1] if breaks else serving[-1:]:
             faults.not_ready(self, machine.name)
             if breaks and not self.scenario.in_place:
-                faults.annotate(self, machine.name, DELETE_MACHINE)
+                faults.annotate_machine(self, machine.name, DELETE_MACHINE)
             self.failed[machine.name] = self.seconds if breaks else math.inf
             self.after(900 if breaks else event.lasts, self._recover, machine)
 
@@ -331,9 +331,9 @@ class Rollout(Cluster):
     def _record(self) -> None:
         if self.failed:
             self.node_trouble = self.seconds
-        if self.version == self._seen:
+        if self.latest_resource_version == self._seen:
             return
-        self._seen = self.version
+        self._seen = self.latest_resource_version
         for machine in self.machines():
             if machine.name not in self._known:
                 self._known.add(machine.name)
@@ -354,7 +354,9 @@ class Rollout(Cluster):
             return math.inf
         at, machine = self.arrivals[-1]
         if in_service(machine):
-            return (self.now() - machine.conditions["Ready"].since).total_seconds() - machine.pool.min_ready
+            return (
+                self.now() - machine.conditions["Ready"].last_transition_at
+            ).total_seconds() - machine.pool.min_ready
         return self.seconds - at
 
     # The invariants

@@ -53,7 +53,7 @@ EVENTS = {
 def test_event_during_the_last_read_withholds_the_permit(monkeypatch, event):
     kind, happen = EVENTS[event]
     undisturbed, cluster = kind("w"), kind("w")
-    undisturbed.once(lambda: undisturbed.grants, lambda: setattr(undisturbed, "abandon_at", 0))
+    undisturbed.schedule_when(lambda: undisturbed.grants, lambda: setattr(undisturbed, "abandon_at", 0))
     reads = read_slowly(undisturbed, monkeypatch, 400)
     granted_at = undisturbed.grants[0].at
     last_read = max(began for began in reads if began < granted_at)

@@ -21,7 +21,7 @@ from tests.support.rollouts.harness import CP
 from tests.support.status.world import parameters, reader
 from tests.support.storage.linstor import NAMESPACE, PRE_TERMINATE, Linstor, Pool, diskless
 from tests.support.storage.linstor_api import KEPT, WIPED, LinstorApi, run_step
-from workflows.live.mode import Mode
+from workflows.live.mode import DetectedMode
 from workflows.plan.ahead import preview_run
 from workflows.plan.document import build_live_plan
 from workflows.site.storage_expansion import storage_entry_checks
@@ -188,7 +188,7 @@ def test_unreachable_controller_holds_every_machine(api):
 
 
 def planned(lab: Live, entry=WIPED, **changes: str) -> list:
-    live = replace(reader(lab), mode=Mode(enforce=True))
+    live = replace(reader(lab), mode=DetectedMode(is_enforcing=True))
     asked = parameters(enforce="true", **ENTRY | {"storage": encode_storage([entry])} | changes)
     live.poller.observer.parameters = asked
     return [

@@ -18,7 +18,7 @@ MISSPELT = pytest.mark.parametrize(("pool", "kind"), [("cp", METAL), ("w", METAL
 
 def upgrade(lab: Lab, version: str, *pools: str) -> None:
     for pool in pools or ("cp", "w"):
-        lab.change(pool, version=version)
+        lab.change_pool_spec(pool, version=version)
     lab.advance(5)
 
 
@@ -61,7 +61,7 @@ def test_upgrade_that_skips_a_minor_version_succeeds_if_the_user_waives_that_pre
 def test_commit_that_skips_a_minor_version_stops_the_rollout_until_the_version_is_fixed():
     lab = Probing()
     upgrade(lab, "v1.36.0")
-    lab.on_ready("cp-4", lambda: lab.change("cp", version="v1.37.0"))
+    lab.on_ready("cp-4", lambda: lab.change_pool_spec("cp", version="v1.37.0"))
     first = lab.run()
     assert lab.removed == ["cp-1"]
     assert "[minor-skip]" in first.sentence + lab.run().sentence
@@ -101,7 +101,7 @@ def test_no_machine_is_removed_until_a_misspelt_template_name_is_corrected(pool,
     lab = misspelt(pool, kind)
     lab.commit("cp")
     corrected = {"infrastructure" if kind == METAL else "config": "corrected"}
-    lab.at(1500, lambda: lab.change(pool, **corrected))
+    lab.at(1500, lambda: lab.change_pool_spec(pool, **corrected))
     first = lab.run()
     assert f"{kind} typo" in first.logged("missing-template")
     assert (first.logged("back-off"), first.logged("delete-machine")) == ("", "")
@@ -188,7 +188,7 @@ def test_broken_worker_is_repaired_while_another_pool_lacks_its_template():
 
 def test_missing_template_of_an_exempt_pool_does_not_block_other_pools():
     lab = Probing("w", workers={"w": 1, "x": 1})
-    lab.admission.exempt.add("x")
+    lab.admission.exempt_pool_names.add("x")
     lab.judge_ignores("x")
     lab.misspell("x")
     assert (lab.run(exempt="workers/x").exit, lab.permitted) == (0, ["w-1"])
@@ -239,7 +239,7 @@ def test_template_deleted_during_a_before_machine_hook_prevents_the_machines_rem
 def test_run_does_not_ask_for_approval_while_a_machine_template_is_missing():
     lab, asked = misspelt(), []
     lab.at(900, lambda: lab.create_template("typo"))
-    lab.once(lambda: lab.runs and lab.runs[-1].approval, lambda: asked.append(lab.seconds))
+    lab.schedule_when(lambda: lab.runs and lab.runs[-1].approval, lambda: asked.append(lab.seconds))
     lab.at(1200, lambda: lab.runs[-1].approve())
     lab.run(**APPROVAL).succeeded()
     assert asked[0] >= 900
@@ -275,7 +275,7 @@ def test_run_alerts_and_keeps_waiting_instead_of_timing_out_while_a_template_is_
 
 def test_run_releases_the_max_concurrent_clusters_semaphore_while_it_waits_for_a_missing_template():
     lab, yielded = misspelt(), []
-    lab.once(lambda: lab.runs and lab.runs[-1].suspensions, lambda: yielded.append(lab.seconds))
+    lab.schedule_when(lambda: lab.runs and lab.runs[-1].suspensions, lambda: yielded.append(lab.seconds))
     lab.at(1.5 * HOUR, lambda: lab.create_template("typo"))
     run = lab.run(2 * HOUR, queue=True)
     run.succeeded()
@@ -299,7 +299,7 @@ def test_waiting_run_sends_at_most_15_requests_a_minute(rule, pools):
         lab.misspell(names[-1])
     lab.around_write = lambda body, send: (written.append(body["metadata"]["name"]), send())[1]
     for seconds in (120, 480):
-        lab.at(seconds, lambda: counts.append(lab.requests - written.count(LEASE)))
+        lab.at(seconds, lambda: counts.append(lab.request_count - written.count(LEASE)))
     run = lab.run(490, **WAITS[rule])
     assert run.exit is None
     assert untouched(lab) is True
@@ -312,7 +312,7 @@ def test_waiting_run_sends_at_most_15_requests_a_minute(rule, pools):
 
 def test_watch_mode_run_fails_and_prints_pause_commands_if_the_upgrade_skips_a_minor_version():
     lab = Probing(enforce=False)
-    lab.change("cp", version="v1.37.0")
+    lab.change_pool_spec("cp", version="v1.37.0")
     result = lab.start(enforce="false").step("preflight")
     assert result.exit == 3
     assert "[minor-skip]" in result.sentence
@@ -327,8 +327,8 @@ def test_watch_mode_does_not_check_that_referenced_templates_exist():
 
 def test_no_version_skew_is_reported_if_the_control_plane_gets_the_new_version_seconds_after_the_workers():
     lab = Probing("w", enforce=False)
-    lab.at(8, lambda: lab.change("w", version="v1.36.0"))
-    lab.at(14, lambda: lab.change("cp", version="v1.36.0"))
+    lab.at(8, lambda: lab.change_pool_spec("w", version="v1.36.0"))
+    lab.at(14, lambda: lab.change_pool_spec("cp", version="v1.36.0"))
     run = lab.run(enforce="false")
     assert "following generation" in run.log
     assert "[version-skew]" not in run.log

@@ -97,12 +97,12 @@ def test_stalled_pod_does_not_take_cached_results_for_new_ones(monkeypatch):
     monkeypatch.setattr(Poller, "poll", recording)
     lab.stall("w")
     run_slowly(lab, monkeypatch, 0, until=lambda: polled)
-    assert polled[0].probed.at == cached[0].probed.at
+    assert polled[0].probe_results.evaluated_at == cached[0].probed.at
 
 
 @pytest.mark.parametrize("seconds", [12, 40])
 def test_slow_read_does_not_disable_remediation(monkeypatch, seconds):
     lab = hung_successor("w")
     read_slowly(lab, monkeypatch, seconds)
-    lab.run(2400, until=lambda: lab.deletes_by_api, scope="workers", preconditions="localVolumes", **REMEDIATING)
-    assert (len(lab.reboots), len(lab.deletes_by_api)) == (1, 1)
+    lab.run(2400, until=lambda: lab.api_deleted_uids, scope="workers", preconditions="localVolumes", **REMEDIATING)
+    assert (len(lab.reboot_times_by_uid), len(lab.api_deleted_uids)) == (1, 1)

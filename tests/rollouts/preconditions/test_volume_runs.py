@@ -16,7 +16,7 @@ from tests.support.probes.served import ProbingWithHooks
 from tests.support.rollouts.harness import CP, W
 from tests.support.status.world import parameters, reader
 from tests.support.storage.cloudnativepg import CLAIMS, World, on, serve
-from workflows.live.mode import Mode
+from workflows.live.mode import DetectedMode
 from workflows.live.waits import build_wait_warning
 from workflows.plan.ahead import preview_run
 from workflows.plan.document import build_live_plan
@@ -53,7 +53,7 @@ def test_a_waiver_is_a_last_resort_and_the_next_run_keeps_the_scope(monkeypatch)
     lab.run(600, scope="workers", **ON)
     (page,) = lab.urgent
     assert re.search(r"submit .*--scope workers", page.text)
-    (wait,) = parse_lease_state(lab.get(LEASE, "default", lease_name("homelab"))).progress.waits
+    (wait,) = parse_lease_state(lab.get(LEASE, "default", lease_name("homelab"))).run_state.waits
     first, *others = build_wait_warning(make_poll(run_state={"waits": (wait,)}), wait.finding).remedies
     assert not first.is_last_resort
     assert [each.is_last_resort for each in others if "preconditions.waive" in each.steps[0].text] == [True]
@@ -75,7 +75,7 @@ def test_a_volume_that_appears_during_the_before_hook_prevents_the_permit(monkey
 
 def test_plan_lists_every_machine_that_will_be_held_and_refuses_nothing(monkeypatch):
     with_volumes(monkeypatch, "cp-1", "w-2", "w-3")
-    live = replace(reader(Live("w")), mode=Mode(enforce=True))
+    live = replace(reader(Live("w")), mode=DetectedMode(is_enforcing=True))
     asked = live.poller.observer.parameters = parameters(enforce="true", **ON)
     insights = build_live_plan(preview_run(live, asked)).insights
     assert [each.machine for each in insights if each.rule == "local-volume"] == ["w-2", "w-3"]

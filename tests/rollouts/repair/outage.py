@@ -39,14 +39,14 @@ class Outage(World):
         super().__init__(replace(PLAIN, workers=workers, settings=settings, **{"storage_pools": (*workers,)} | own))
         self.git, self.history.attended = self._repository, False
         for name in workers:
-            self.cluster.change(name, deletion_order=self.scenario.deletion_order)
+            self.cluster.change_pool_spec(name, deletion_order=self.scenario.deletion_order)
         self.nudges = True
         """Whether each grant ends the back-off of the MachineDeployment controller."""
         self.cluster.listeners.append(self._skip_the_back_off)
 
     def _skip_the_back_off(self, event: str) -> None:
         for name in self.scenario.workers if event == "grant" and self.nudges else ():
-            self.cluster.after(1, self.cluster.nudge, name)
+            self.cluster.after(1, self.cluster.trigger_reconcile, name)
 
     def install(self, **parameters: str) -> None:
         """Add run parameters to the WorkflowTemplate."""
@@ -65,8 +65,8 @@ class Outage(World):
 
     def lose_hosts(self, *names: str, seconds: float = REPAIR_AFTER + 60) -> None:
         for name in names:
-            self.cluster.machine(name).server = ""
-        self.fail(*names, fault=faults.power_loss, seconds=seconds)
+            self.cluster.machine(name).server_address = ""
+        self.fail(*names, fault=faults.cut_power, seconds=seconds)
 
     def mute(self, node: str, until: float) -> None:
         """Stop the heartbeats of a Node that stays Ready."""
@@ -76,7 +76,7 @@ class Outage(World):
 
     def mark(self, *names: str) -> None:
         for name in names:
-            faults.annotate(self.cluster, name, DELETE_MACHINE, "true")
+            faults.annotate_machine(self.cluster, name, DELETE_MACHINE, "true")
 
     def add_unbootable(self, pool: str, replicas: int, flaw: str = "no-node") -> None:
         """Fill an empty pool from a spec with this flaw, and commit the correction an hour later."""

@@ -38,7 +38,7 @@ def test_machine_that_no_controller_asks_to_remove_gets_no_permit_but_manual_ste
 def test_no_permit_while_the_controller_could_pick_an_available_machine_until_the_printed_annotation():
     world = Outage({"a": 3})
     world.git.commit("a")
-    world.fail("a-3", fault=faults.power_loss)
+    world.fail("a-3", fault=faults.cut_power)
     [annotate, *_] = (each for each in printed_by(world.repair(seconds=900)) if each.marked)
     assert (annotate.marked, world.permitted) == (("a-3",), [])
     assert world.terminal.run(annotate.command).exit == 0
@@ -94,7 +94,7 @@ def test_repair_run_is_refused_with_two_control_plane_members_down(members):
 def test_member_that_its_provider_cannot_remove_gets_the_manual_steps():
     world = Outage({"a": 2})
     world.git.commit("cp")
-    world.fail("cp-1", fault=faults.power_loss)
+    world.fail("cp-1", fault=faults.cut_power)
     run = world.repair("cp-1", seconds=900)
     assert run.exit != 0
     assert world.removed == []

@@ -80,7 +80,7 @@ def test_permit_of_a_run_that_dies_after_a_step_back_does_not_end_late():
     world.on("grant", setattr, world.cluster, "over", True, delay=125)
     world.run()
     world.cluster.advance(95)
-    world.cluster.nudge("a")
+    world.cluster.trigger_reconcile("a")
     world.cluster.advance(60)
     assert (world.permitted[0], world.removed) == ("a-1", [])
 
@@ -88,13 +88,13 @@ def test_permit_of_a_run_that_dies_after_a_step_back_does_not_end_late():
 def test_explain_does_not_offer_to_spend_the_expired_permit_of_a_dead_run():
     world = Outage({"a": 2}, provider="talos-community", copies=2, storage_pools=("cp", "a"))
     world.git.commit("cp")
-    world.cluster.provider_down = True
+    world.cluster.is_provider_down = True
     world.on("grant", setattr, world.cluster, "over", True, delay=20)
     run = world.run()
     world.cluster.over, run.phase = False, "Failed"
     world.cluster.drop_workflow(run.name)
     world.history.runs[-1].ended = world.cluster.seconds
-    faults.power_loss(world.cluster, "a-2")
+    faults.cut_power(world.cluster, "a-2")
     world.cluster.hold()
     world.cluster.advance(HOUR)
     commands = [each.command for each in world.explained()]

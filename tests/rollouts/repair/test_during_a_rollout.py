@@ -71,7 +71,7 @@ def test_an_ordinary_run_grants_no_permit_behind_a_write_that_it_rejects_for_goo
 
 def test_a_mark_that_was_left_on_a_recovered_worker_is_removed_by_the_printed_steps(world: Outage) -> None:
     world.mark("a-1")
-    world.fail("a-3", fault=faults.power_loss)
+    world.fail("a-3", fault=faults.cut_power)
     commands = [each.command for each in commands_in(world.run().sentence) if "delete-machine" in each.command]
     assert [each.split(" machines.cluster.x-k8s.io ")[1] for each in commands] == [
         "a-1 cluster.x-k8s.io/delete-machine-",
@@ -84,10 +84,10 @@ def test_a_repair_run_waits_while_a_lowered_machine_set_has_not_deleted_its_mach
 ) -> None:
     delete = deployments.delete_machine
     monkeypatch.setattr(deployments, "delete_machine", lambda state, m: state.engine.after(5, lambda: delete(state, m)))
-    world.fail("a-1", "a-2", fault=faults.power_loss)
+    world.fail("a-1", "a-2", fault=faults.cut_power)
     world.mark("a-1")
     run = world.repair("a-1")
     assert world.removed == ["a-1"]
-    assert world.cluster.machine("a-4").available() is True
+    assert world.cluster.machine("a-4").is_reported_available() is True
     assert "a-2 may hold the last copy" in run.sentence
     assert "if a-2 does not recover, make it go first" not in run.log

@@ -40,9 +40,9 @@ def test_empty_workers_go_before_one_that_may_hold_data():
 
 def test_worker_with_neither_node_nor_host_is_scaled_away_unnamed_while_another_is_down():
     world = Outage({"a": 2, "b": 1}, strict=True, soak=30)
-    world.cluster.change("b", replicas=2)
+    world.cluster.change_pool_spec("b", replicas=2)
     world.fail("a-1")
-    world.cluster.change("b", replicas=1)
+    world.cluster.change_pool_spec("b", replicas=1)
     world.repair(seconds=900)
     assert world.removed == ["b-2"]
 
@@ -50,7 +50,7 @@ def test_worker_with_neither_node_nor_host_is_scaled_away_unnamed_while_another_
 def test_successor_that_was_seen_never_to_be_ready_goes_and_the_last_copy_stays():
     world = Outage({"a": 4}, copies=2)
     world.git.commit("a", bad=("a", "never-ready"))
-    world.on("removal", faults.power_loss, world.cluster, "a-2", delay=100)
+    world.on("removal", faults.cut_power, world.cluster, "a-2", delay=100)
     world.run().refused("G2")
     world.git.revert("a")
     world.cluster.advance(30)
@@ -61,7 +61,7 @@ def test_successor_that_was_seen_never_to_be_ready_goes_and_the_last_copy_stays(
 def test_explain_offers_to_replace_the_empty_successor_before_the_worker_with_the_last_copy():
     world = Outage({"a": 4}, copies=2)
     world.git.commit("a", bad=("a", "no-node"))
-    world.on("removal", faults.power_loss, world.cluster, "a-2", delay=100)
+    world.on("removal", faults.cut_power, world.cluster, "a-2", delay=100)
     world.run().refused("G2")
     world.cluster.advance(900)
     world.git.revert("a")
@@ -78,7 +78,7 @@ def test_worker_that_only_looks_empty_needs_its_name(looks):
     world.cluster.scale("a", 4)
     world.cluster.advance(120)
     world.git.commit("a")
-    world.fail("a-1", fault=faults.power_loss, seconds=0)
+    world.fail("a-1", fault=faults.cut_power, seconds=0)
     world.cluster.lose_node_reference("a-4") if looks == "has no nodeRef" else faults.not_ready(world.cluster, "a-4")
     world.cluster.advance(REPAIR_AFTER + 60)
     assert (world.repair().exit, world.permitted) == (3, [])
@@ -89,10 +89,10 @@ def test_with_kept_disks_an_empty_worker_is_not_scaled_away_unnamed_while_anothe
     world = Outage({"a": 2, "b": 2}, strict=True, soak=30)
     world.install(storage=encode_storage([cloudnativepg.KEPT]))
     world.git.commit("b", bad=("b", "never-ready"))
-    world.on("removal", faults.power_loss, world.cluster, "a-1", delay=100)
+    world.on("removal", faults.cut_power, world.cluster, "a-1", delay=100)
     world.run().refused("G2")
     world.cluster.advance(REPAIR_AFTER)
     world.git.revert("b")
-    world.cluster.change("b", replicas=1)
+    world.cluster.change_pool_spec("b", replicas=1)
     assert world.repair(seconds=900).exit != 0
     assert world.removed == ["b-1"]

@@ -12,7 +12,7 @@ def test_ordinary_run_repairs_nothing_while_another_node_has_just_lost_power():
     world.install(windows=CLOSED_WINDOW)
     world.git.commit("a")
     world.cluster.at(200, lambda: faults.not_ready(world.cluster, "a-1"))
-    world.cluster.at(200 + REPAIR_AFTER - 35, lambda: faults.power_loss(world.cluster, "a-2"))
+    world.cluster.at(200 + REPAIR_AFTER - 35, lambda: faults.cut_power(world.cluster, "a-2"))
     world.run(seconds=900)
     assert world.permitted == []
 
@@ -34,7 +34,7 @@ def test_broken_worker_waits_for_the_heartbeat_of_every_other_ready_node(silent,
 def test_nodes_that_count_as_not_ready_need_no_heartbeat():
     world = Outage({"a": 3}, connected=True, repair_after=120)
     world.git.commit("a")
-    world.fail("a-1", "a-2", fault=faults.power_loss, seconds=200)
+    world.fail("a-1", "a-2", fault=faults.cut_power, seconds=200)
     world.mark("a-1", "a-2")
     assert (world.repair("a-1", "a-2").exit, world.removed) == (0, ["a-1", "a-2"])
 

@@ -207,12 +207,12 @@ def test_it_stays_if_it_dies_while_the_machine_controller_is_stalled():
 
     def stall():
         for each in cluster.machines():
-            each.lag_until = cluster.seconds + 300
+            each.status_stale_until_second = cluster.seconds + 300
         cluster.after(301, cluster.refresh_all)
 
     extra_faults.recover(cluster, "a-2")
     cluster.after(60, stall)
-    cluster.after(65, lambda: world.fail("a-2", fault=faults.power_loss, seconds=0))
+    cluster.after(65, lambda: world.fail("a-2", fault=faults.cut_power, seconds=0))
     cluster.advance(20)
     world.run("--acknowledge")
     assert (world.permitted, recorded(cluster)) == (["a-1"], ["a-2"])
@@ -223,7 +223,7 @@ def test_operator_is_paged_if_the_five_minutes_keep_restarting():
     lab.commit("a")
     lab.break_node("a-2")
     lab.break_node("a-1")
-    faults.annotate(lab, "a-1", DELETE_MACHINE, "true")
+    faults.annotate_machine(lab, "a-1", DELETE_MACHINE, "true")
     lab.run(repair="true", repairMachines="a-1")
     assert (lab.removed, recorded(lab)) == (["a-1"], ["a-2"])
     extra_faults.recover(lab, "a-2")
@@ -242,7 +242,7 @@ def test_it_goes_by_name_once_its_flapping_host_is_switched_off():
     world = one_of_two_is_replaced()
     extra_faults.recover(world.cluster, "a-2")
     world.cluster.advance(100)
-    world.fail("a-2", fault=faults.power_loss, seconds=700)
+    world.fail("a-2", fault=faults.cut_power, seconds=700)
     run = world.take(next(filter(is_repair, world.explained())))
     assert (run.exit, world.removed) == (0, ["a-1", "a-2"])
 
@@ -267,11 +267,11 @@ def test_it_is_not_scaled_away_while_it_is_briefly_ready(seconds):
     world = Outage({"a": 4}, strict=True)
     world.fail("a-1", "a-2")
     world.mark("a-1")
-    world.cluster.change("a", replicas=3)
+    world.cluster.change_pool_spec("a", replicas=3)
     world.repair("a-1")
     assert (world.removed, recorded(world.cluster)) == (["a-1"], ["a-2"])
     world.mark("a-2")
-    world.cluster.change("a", replicas=2)
+    world.cluster.change_pool_spec("a", replicas=2)
     world.git.commit("cp")
     world.on("removal", flap, world.cluster, "a-2", seconds, delay=10)
     world.run("--acknowledge")
@@ -301,7 +301,7 @@ def test_it_stays_if_the_stray_node_turns_out_to_be_its_own_and_looks_as_if_it_w
     world.fail("b-1")
     world.repair(seconds=200)
     extra_faults.recover(cluster, "b-1")
-    cluster.machine("a-3").node = Node(name="a-3", boot_id="x", status="Unknown", off=True)
+    cluster.machine("a-3").node = Node(name="a-3", boot_id="x", status="Unknown", is_offline=True)
     lifecycle.update_machine_status(cluster, cluster.machine("a-3"))
     cluster.advance(REPAIR_AFTER + 60)
     world.repair(seconds=300).refused("repair")
@@ -318,8 +318,8 @@ def test_remediation_does_not_delete_it():
     times = {"controlPlaneTimeout": "60m", "workersTimeout": "60m", "pollInterval": "60s"}
     lab.run(repair="true", repairMachines="a-1", **times)
     assert (lab.removed, recorded(lab)) == (["a-1"], ["b-2"])
-    run = lab.run(3 * 3600, until=lambda: lab.deletes_by_api, acknowledge="true", maxRemediations="2", **times)
-    assert not lab.deletes_by_api
+    run = lab.run(3 * 3600, until=lambda: lab.api_deleted_uids, acknowledge="true", maxRemediations="2", **times)
+    assert not lab.api_deleted_uids
     assert "b-2 may hold the last copy" in run.logged("R-data")
 
 
@@ -377,7 +377,7 @@ def test_scale_down_of_another_pool_during_the_repair_run_makes_the_machine_need
     world = Outage({"a": 2, "b": 2})
     world.git.commit("a")
     world.fail("a-1", seconds=60)
-    world.cluster.after(120, world.cluster.change, "b", replicas=1)
+    world.cluster.after(120, world.cluster.change_pool_spec, "b", replicas=1)
     world.repair().refused("repair")
     assert "a-1" not in world.permitted
 
@@ -387,7 +387,7 @@ def test_worker_whose_node_has_served_is_not_empty_although_its_machine_was_neve
     world = Outage({"a": 2, "b": 0})
     cluster = world.cluster
     cluster.advance(100)
-    cluster.once(lambda: (machine := cluster.machine("b-1")) and machine.node, lambda: fault(cluster, "b-1"))
+    cluster.schedule_when(lambda: (machine := cluster.machine("b-1")) and machine.node, lambda: fault(cluster, "b-1"))
     cluster.scale("b", 1)
     cluster.advance(3600)
     world.git.commit("b")
@@ -424,7 +424,7 @@ def test_machine_that_missed_a_wipe_still_needs_a_name_after_it_is_turned_off():
     world.on("removal", faults.not_ready, world.cluster, "a-2", delay=5)
     assert world.run().exit == 3
     world.cluster.advance(1800)
-    faults.power_loss(world.cluster, "a-2")
+    faults.cut_power(world.cluster, "a-2")
     world.cluster.advance(900)
     world.mark("a-2")
     world.repair().refused("repair")
@@ -459,7 +459,7 @@ def test_explain_advises_no_mark_that_would_get_the_repair_run_refused():
     world = Outage({"a": 8}, strict=True)
     world.lose_hosts("a-5", "a-6", "a-7")
     world.mark("a-5")
-    world.cluster.change("a", replicas=7)
+    world.cluster.change_pool_spec("a", replicas=7)
     world.cluster.advance(60)
     assert world.run().exit == 3
     harmless = [each.text for each in world.remedies() if each.loss == "nothing"]
@@ -470,18 +470,18 @@ def test_explain_advises_no_mark_that_would_get_the_repair_run_refused():
 def test_explain_offers_to_scale_away_the_last_lost_host_as_soon_as_the_others_are_gone():
     world = Outage({"a": 4}, strict=True, soak=10, repair_after=30)
     for name in ("a-3", "a-4"):
-        faults.power_loss(world.cluster, name)
+        faults.cut_power(world.cluster, name)
     world.cluster.advance(120)
     world.mark("a-3")
-    world.cluster.change("a", replicas=3)
+    world.cluster.change_pool_spec("a", replicas=3)
     assert world.repair("a-3").exit == 0
     assert any("--repair --machine a-4" in each.text for each in world.remedies())
 
 
 def test_silent_worker_that_ties_with_available_ones_is_marked_before_it_is_scaled_away():
     world = Outage({"a": 3}, strict=True, soak=10)
-    world.fail("a-1", fault=faults.power_loss)
-    world.cluster.change("a", replicas=2)
+    world.fail("a-1", fault=faults.cut_power)
+    world.cluster.change_pool_spec("a", replicas=2)
     run = world.repair("a-1")
     run.refused("delete-machine")
     assert "annotate machines.cluster.x-k8s.io a-1 cluster.x-k8s.io/delete-machine=true" in run.sentence

@@ -22,7 +22,7 @@ def two_down(fault=faults.not_ready, seconds=REPAIR_AFTER + 60, **options):
 
 @pytest.mark.parametrize("budget", [1, 2])
 def test_neither_of_two_powered_off_workers_goes_until_the_operator_names_one(budget):
-    world = two_down(faults.power_loss, budget=budget)
+    world = two_down(faults.cut_power, budget=budget)
     world.mark("a-2")
     run = world.repair()
     assert run.exit == 3
@@ -34,7 +34,7 @@ def test_neither_of_two_powered_off_workers_goes_until_the_operator_names_one(bu
 
 
 def test_explain_offers_to_name_a_worker_after_safer_remedies_and_the_offer_works():
-    world = two_down(faults.power_loss)
+    world = two_down(faults.cut_power)
     world.run().refused("G2")
     remedies = world.remedies()
     assert (remedies[0].names, {each.loss for each in remedies if each.names}) == ((), {"data"})
@@ -70,7 +70,7 @@ def test_three_lost_hosts_are_scaled_away_under_strict_although_no_successor_com
     world.mark(*lost)
     for replicas in (7, 6, 5):
         assert world.cluster.accepts(world.cluster.pool("a"), replicas)
-        world.cluster.change("a", replicas=replicas)
+        world.cluster.change_pool_spec("a", replicas=replicas)
         run = world.repair(*(name for name in lost if name not in world.removed), seconds=900)
         assert len(world.removed) == 8 - replicas
     run.succeeded()
@@ -117,7 +117,7 @@ def test_skip_for_repair_still_needs_a_run_that_saw_the_check_pass():
 def test_successor_that_would_lose_its_host_to_a_waiting_machine_refuses_before_the_removal():
     world = Outage({"a": 3})
     world.git.commit("a")
-    world.cluster.change("a", replicas=4)
+    world.cluster.change_pool_spec("a", replicas=4)
     world.fail("a-2")
     run = world.repair("a-2")
     assert run.exit == 3

@@ -17,7 +17,9 @@ def test_run_remembers_that_a_new_machine_may_hold_data_even_if_a_write_to_the_r
     lab, successor, healthy, errors = Lab(pool), f"{pool}-4", [True], [error("one failed write")]
     lab.check(lambda: healthy[0])
     lab.plan(successor, ready=60)
-    lab.once(lambda: lab.machine(successor) and lab.machine(successor).node_seen, lambda: lab.after(10, lab.lose_pod))
+    lab.schedule_when(
+        lambda: lab.machine(successor) and lab.machine(successor).node_seen, lambda: lab.after(10, lab.lose_pod)
+    )
     lab.run()
     lab.stop_run()
     lab.advance(HOUR)
@@ -59,7 +61,7 @@ def test_run_waits_for_health_checks_after_a_scale_down_removes_a_worker_added_b
     lab.scale("w", 1)
     lab.commit("cp")
     lab.advance(5)
-    lab.once(lambda: lab.machine("w-2") is None, lambda: gone.append(lab.seconds))
+    lab.schedule_when(lambda: lab.machine("w-2") is None, lambda: gone.append(lab.seconds))
     lab.run(600, until=lambda: "cp-1" in lab.permitted, controlPlaneTimeout="20m")
     assert lab.granted_at("cp-1") - gone[0] >= 200
 
@@ -67,7 +69,7 @@ def test_run_waits_for_health_checks_after_a_scale_down_removes_a_worker_added_b
 def test_machine_added_by_a_scale_up_is_not_mistaken_for_the_replacement_even_if_it_is_ready_first():
     lab = Lab("w")
     lab.plan("w-4", provision=100, boot=250)
-    lab.once(lambda: lab.machine("w-4"), lambda: lab.after(5, lab.scale, "w", 4))
+    lab.schedule_when(lambda: lab.machine("w-4"), lambda: lab.after(5, lab.scale, "w", 4))
     lab.run(900, until=lambda: len(lab.grants) > 1, workersTimeout="20m", **SOAKING)
     assert lab.granted_at("w-2") >= lab.available_at("w-4") + SOAK - 1
 

@@ -28,7 +28,7 @@ def blip(lab, name, seconds=10):
 )
 def test_failing_health_check_blocks_the_removal_of_a_failed_new_machine_that_once_ran_workloads(pool, how, node_seen):
     lab, new = Lab(), f"{pool}-4"
-    lab.change(pool, config="bad", **({"min_ready": 600} if how == "minready" else {}))
+    lab.change_pool_spec(pool, config="bad", **({"min_ready": 600} if how == "minready" else {}))
     lab.advance(3)
     lab.plan(new, boot=30, ready=100)
     lab.check_fails_after_a_removal()
@@ -43,14 +43,14 @@ def test_failing_health_check_blocks_the_removal_of_a_failed_new_machine_that_on
     if how == "pause":
         faults.pause(lab, "Cluster", "homelab")
     lab.advance(500 if how == "minready" else HOUR)
-    assert lab.machine(new).serving
+    assert lab.machine(new).is_serving
     faults.not_ready(lab, new)
     lab.advance(5)
     if how == "pause":
         faults.resume(lab, "Cluster", "homelab")
     lab.revert(pool)
     if how == "minready":
-        lab.change(pool, min_ready=0)
+        lab.change_pool_spec(pool, min_ready=0)
     lab.advance(5)
     lab.rerun(120, repairAfter="1h")
     assert new not in lab.permitted
@@ -68,7 +68,7 @@ def test_failing_health_check_protects_a_new_machine_that_may_have_become_ready_
         lab.after(seconds - 5, faults.not_ready, lab, new)
         lab.after(100, lab.revert, pool)
 
-    lab.once(lambda: lab.machine(new) and lab.machine(new).node, lambda: lab.after(5, outage))
+    lab.schedule_when(lambda: lab.machine(new) and lab.machine(new).node, lambda: lab.after(5, outage))
     lab.run(300, repairAfter="1h", **PATIENT)
     assert new not in lab.permitted
 
@@ -76,15 +76,15 @@ def test_failing_health_check_protects_a_new_machine_that_may_have_become_ready_
 def test_next_pool_waits_for_stable_health_checks_if_a_new_machine_in_the_previous_pool_reboots():
     lab, failed = Lab("a", "b", workers={"a": 1, "b": 1}), []
     lab.check(lambda: not failed or lab.seconds < failed[0] + 60, stable_seconds=120)  # the source lags by 60 s
-    nudge = lab.nudge
-    lab.nudge = lambda pool: pool == "a" and nudge(pool)  # b's controller backs off
+    nudge = lab.trigger_reconcile
+    lab.trigger_reconcile = lambda pool: pool == "a" and nudge(pool)  # b's controller backs off
 
     def reboot():
         failed.append(lab.seconds)
         blip(lab, "a-2", 40)
         lab.after(47, nudge, "b")
 
-    lab.once(lambda: "b-1" in lab.permitted, lambda: lab.after(1, reboot))
+    lab.schedule_when(lambda: "b-1" in lab.permitted, lambda: lab.after(1, reboot))
     lab.run(500, **PATIENT)
     assert lab.removed == ["a-1"]
 
@@ -96,7 +96,7 @@ def test_control_plane_rollout_waits_while_an_operator_has_opened_the_gate_for_a
     lab.check()
     permit_edits.override(lab, "MachineDeployment/w")
     lab.advance(2)
-    lab.on_removal("cp-1", lab.nudge, "w")
+    lab.on_removal("cp-1", lab.trigger_reconcile, "w")
     lab.run(60)
     assert lab.judge.peak <= 1
 
@@ -108,7 +108,7 @@ def test_worker_under_node_pressure_gets_no_permit_while_an_etcd_member_is_missi
         etcd_faults.stop_etcd(lab, "cp-2")
     else:
         faults.delete(lab, "cp-1")
-        lab.once(lambda: lab.machine("cp-1") is None, lambda: community_faults.stop_provider(lab))
+        lab.schedule_when(lambda: lab.machine("cp-1") is None, lambda: community_faults.stop_provider(lab))
     extra_faults.pressure(lab, "w-3")
     lab.advance(60)
     lab.run(60, budgetScope="cluster", maxConcurrentUnavailable="1" if trouble == "etcd down" else "2", **IN_PLACE)
@@ -136,9 +136,11 @@ def test_operator_is_alerted_when_a_health_checks_stable_period_keeps_restarting
 @pytest.mark.parametrize("cause", ["scaled", "surged"])
 def test_rollout_succeeds_although_the_pool_has_two_surplus_machines_that_never_got_a_host(cause):
     lab = Lab()
-    lab.change("w", config="x", **({"replicas": 5} if cause == "scaled" else {"max_surge": 2, "max_unavailable": 0}))
+    lab.change_pool_spec(
+        "w", config="x", **({"replicas": 5} if cause == "scaled" else {"max_surge": 2, "max_unavailable": 0})
+    )
     lab.advance(HOUR)
-    lab.change("w", replicas=3, max_surge=0, max_unavailable=1)
+    lab.change_pool_spec("w", replicas=3, max_surge=0, max_unavailable=1)
     lab.advance(30)
     lab.check()
     lab.run().succeeded()
@@ -154,8 +156,8 @@ def test_never_ready_worker_does_not_block_control_plane_upgrade(fix):
     if fix == "revert":
         lab.revert("w")
     else:
-        lab.change("w", version=NEW)
-    lab.change("cp", version=NEW)
+        lab.change_pool_spec("w", version=NEW)
+    lab.change_pool_spec("cp", version=NEW)
     lab.advance(3)
     run = lab.rerun(2500, **SOAKING)
     run.succeeded()
@@ -165,7 +167,7 @@ def test_never_ready_worker_does_not_block_control_plane_upgrade(fix):
 def test_run_reports_a_deadlock_if_an_unavailable_worker_and_a_control_plane_upgrade_block_each_other():
     lab = Lab()
     for pool in ("cp", "w"):
-        lab.change(pool, version=NEW)
+        lab.change_pool_spec(pool, version=NEW)
     extra_faults.pressure(lab, "w-3")
     lab.advance(40)
     run = lab.run(900, budgetScope="cluster")
@@ -192,9 +194,9 @@ def test_no_alert_when_a_storage_rebuild_ends_after_the_maintenance_window_has_c
 
 def test_surplus_machine_in_a_pool_with_the_on_delete_strategy_does_not_block_other_pools():
     lab = Lab(workers={"a": 2, "b": 2})
-    lab.change("b", config="x", max_surge=1, max_unavailable=0)
+    lab.change_pool_spec("b", config="x", max_surge=1, max_unavailable=0)
     lab.advance(HOUR)
-    lab.change("b", strategy="OnDelete")
+    lab.change_pool_spec("b", strategy="OnDelete")
     lab.commit("a")
     lab.advance(5)
     run = lab.run(900)
@@ -221,9 +223,9 @@ def test_run_is_suspended_if_an_unstable_machine_keeps_restarting_its_soak_time(
 def test_run_suggests_raising_replicas_if_an_extra_machine_remains_after_max_surge_is_set_to_zero():
     lab = Lab()
     lab.servers.add("w")
-    lab.change("w", config="x", max_surge=1, max_unavailable=0)
+    lab.change_pool_spec("w", config="x", max_surge=1, max_unavailable=0)
     lab.advance(600)
-    lab.change("w", max_surge=0, max_unavailable=1)
+    lab.change_pool_spec("w", max_surge=0, max_unavailable=1)
     lab.advance(30)
     lab.check()
     assert "set replicas of MachineDeployment w to 4" in lab.run(900).sentence
@@ -234,7 +236,9 @@ def test_replacement_whose_node_registers_late_and_dies_is_recorded_as_never_rea
     lab, new = Lab(pool), f"{pool}-4"
     lab.check_fails_after_a_removal()
     lab.plan(new, boot=100, ready=NEVER)
-    lab.once(lambda: lab.machine(new) and lab.machine(new).node, lambda: lab.after(50, faults.power_loss, lab, new))
+    lab.schedule_when(
+        lambda: lab.machine(new) and lab.machine(new).node, lambda: lab.after(50, faults.cut_power, lab, new)
+    )
     lab.run(400, **PATIENT)
     assert "nodeChangedAt" in lab.only_record
     assert not lab.only_record.get("wasReady")

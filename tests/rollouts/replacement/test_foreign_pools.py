@@ -17,8 +17,8 @@ MINOR = "v1.36.0"
 def with_cloud_pool(*changed: str, exempt: bool = True) -> Lab:
     lab = Lab(workers={"cloud": 2, "metal": 2})
     if exempt:
-        lab.admission.exempt.add("cloud")
-    lab.change("cloud", max_surge=1, max_unavailable=0)
+        lab.admission.exempt_pool_names.add("cloud")
+    lab.change_pool_spec("cloud", max_surge=1, max_unavailable=0)
     lab.servers.add("cloud")
     lab.commit(*changed)
     lab.advance(3)
@@ -84,10 +84,10 @@ def test_run_accepts_a_pool_with_nonzero_max_surge_if_an_operator_has_opened_the
 
 def with_exempt_control_plane(**change: str) -> Lab:
     lab = Lab(workers={"w": 1})
-    lab.admission.exempt.add("cp")
+    lab.admission.exempt_pool_names.add("cp")
     lab.servers.add("cp")
-    lab.change("cp", max_surge=1, **change)
-    lab.change("w", **change)
+    lab.change_pool_spec("cp", max_surge=1, **change)
+    lab.change_pool_spec("w", **change)
     lab.advance(3)
     return lab
 
@@ -116,7 +116,7 @@ def test_workers_wait_while_a_control_plane_of_an_unsupported_kind_is_missing_a_
 def test_workers_wait_for_rollout_of_unsupported_control_plane(change, delay):
     lab = OtherControlPlane(workers={"w": 1})
     for pool in ("cp", "w"):
-        lab.change(pool, **change)
+        lab.change_pool_spec(pool, **change)
     lab.advance(1 + delay)
     lab.run().succeeded()
     assert (lab.removed, len(lab.grants), lab.urgent) == (["cp-1", "cp-2", "cp-3", "w-1"], 1, [])
@@ -124,7 +124,7 @@ def test_workers_wait_for_rollout_of_unsupported_control_plane(change, delay):
 
 def test_run_is_refused_if_workers_would_be_newer_than_a_control_plane_of_an_unsupported_kind():
     lab = OtherControlPlane(workers={"w": 1})
-    lab.change("w", version=MINOR)
+    lab.change_pool_spec("w", version=MINOR)
     lab.advance(3)
     lab.run().refused("version-skew")
     assert lab.grants == []

@@ -21,7 +21,7 @@ def held(lab: Lab, hold: str) -> dict[str, str]:
 def with_hostless_worker(*changed: str) -> Lab:
     """Return a simulated cluster in which w-4 is outdated and has never had a server."""
     lab = Lab()
-    lab.change("w", replicas=4)
+    lab.change_pool_spec("w", replicas=4)
     lab.advance(60)
     lab.commit("w", *changed)
     lab.advance(3)
@@ -57,7 +57,7 @@ def test_worker_that_never_got_a_host_can_be_removed_while_a_control_plane_machi
 
 def test_no_permit_is_granted_for_a_hostless_worker_if_cluster_api_would_delete_a_healthy_one_first():
     lab = with_hostless_worker()
-    faults.annotate(lab, "w-2", DELETE_MACHINE)
+    faults.annotate_machine(lab, "w-2", DELETE_MACHINE)
     lab.run(100, **held(lab, "check"))
     assert lab.grants == []
 
@@ -96,10 +96,10 @@ def test_failing_health_check_blocks_removing_a_worker_whose_status_was_lost_in_
     """
     lab = Lab("w")
     machine = lab.machine("w-1")
-    machine.conditions, machine.lag_until = {}, NEVER
+    machine.conditions, machine.status_stale_until_second = {}, NEVER
     lab.touch(machine)
     lab.restore_with_new_uids()
-    faults.annotate(lab, "w-1", DELETE_MACHINE)
+    faults.annotate_machine(lab, "w-1", DELETE_MACHINE)
     lab.run(200, **held(lab, "check"))
     assert lab.grants == []
 
@@ -119,9 +119,9 @@ def test_removing_a_control_plane_machine_without_a_node_waits_for_checks_and_a_
 
 def test_failing_check_blocks_the_removal_of_a_control_plane_machine_even_if_it_never_got_a_host():
     lab = Lab(control_planes=4, provider="talos-community")
-    lab.change("cp", replicas=5)
+    lab.change_pool_spec("cp", replicas=5)
     lab.advance(60)
     lab.commit("cp")
-    faults.annotate(lab, "cp-5", DELETE_MACHINE)
+    faults.annotate_machine(lab, "cp-5", DELETE_MACHINE)
     lab.run(100, controlPlaneProvider="talos-community", **held(lab, "check"))
     assert lab.grants == []

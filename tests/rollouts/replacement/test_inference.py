@@ -106,7 +106,7 @@ def test_replacement_is_recorded_even_if_its_permit_was_granted_by_an_older_rele
     lab.stall("w")
     lab.drop_workflow(lab.run(10, scope="workers").name)
     upgrade(lab)
-    lab.after(150, lab.nudge, "w")
+    lab.after(150, lab.trigger_reconcile, "w")
     lab.run(300, scope="workers", acknowledge="true", **LONG_SOAK)
     assert (lab.removed, lab.only_record["successor"], set(lab.permitted)) == (["w-1"], "w-4", {"w-1"})
 

@@ -58,7 +58,7 @@ def test_unused_permit_is_revoked_while_machines_cannot_be_listed():
     lab.stall("w")
     lab.check(lambda: not lab.grants or lab.seconds < lab.grants[0].at + 20)
     lab.on_grant(lab.fail_lists, "Machine", 120, delay=10)
-    lab.on_grant(lab.nudge, "w", delay=100)
+    lab.on_grant(lab.trigger_reconcile, "w", delay=100)
     lab.run(240, pollInterval="5s")
     assert (len(lab.grants), lab.removed) == (1, [])
 
@@ -70,7 +70,7 @@ def test_failing_check_revokes_the_permit_even_if_the_lease_cannot_be_read(read_
     lab.stall("w")
     lab.check(lambda: not lab.grants or lab.seconds < lab.grants[0].at + 20)
     lab.on_grant(setattr, lab, "unreadable_kind", "Lease", delay=10)
-    lab.on_grant(lab.nudge, "w", delay=45)
+    lab.on_grant(lab.trigger_reconcile, "w", delay=45)
     lab.run(240, pollInterval="5s")
     assert (len(lab.grants), lab.removed) == (1, [])
 
@@ -80,7 +80,7 @@ def test_no_machine_is_removed_if_the_workflow_is_suspended_while_it_cannot_be_r
     lab.stall("w")
     lab.on_grant(setattr, lab, "unreadable_kind", "Workflow", delay=10)
     lab.on_grant(lab.set_suspend, True, delay=20)
-    lab.on_grant(lab.nudge, "w", delay=200)
+    lab.on_grant(lab.trigger_reconcile, "w", delay=200)
     lab.run(300, pollInterval="5s")
     assert (len(lab.grants), lab.removed) == (1, [])
 
@@ -200,7 +200,7 @@ def test_health_check_blocks_the_rollout_if_a_node_dies_while_the_cluster_api_co
 
     def die():
         died.append(lab.seconds)
-        faults.power_loss(lab, "w-3")
+        faults.cut_power(lab, "w-3")
         lab.stop_controllers(350)
 
     lab.check(lambda: not died or lab.seconds < died[0] + 50)
@@ -218,11 +218,13 @@ def test_new_machine_still_soaks_after_clusterctl_move_resets_all_timestamps(poo
     lab.restore_with_new_uids()
     lab.drop_status()
     extra_faults.drop_lease(lab, LEASE)
-    for record in (each for kind in ("Cluster", "MachineSet", "Machine") for each in lab.all(kind)):
-        record.created = lab.wall_clock()
+    for record in (each for kind in ("Cluster", "MachineSet", "Machine") for each in lab.records_of_kind(kind)):
+        record.created_at = lab.wall_clock()
         lab.touch(record)
     for machine in lab.machines():
-        machine.conditions = {name: replace(each, since=lab.wall_clock()) for name, each in machine.conditions.items()}
+        machine.conditions = {
+            name: replace(each, last_transition_at=lab.wall_clock()) for name, each in machine.conditions.items()
+        }
     lab.advance(10)
     lab.rerun(600, until=lambda: len(lab.grants) > 1, **SOAKING)
     assert lab.grants[1].at - available >= SOAK

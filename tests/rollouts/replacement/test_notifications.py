@@ -107,7 +107,7 @@ def powered_off_worker() -> Lab:
     worker.
     """
     lab = Lab("w")
-    faults.power_loss(lab, "w-3")
+    faults.cut_power(lab, "w-3")
     lab.advance(60)
     assert lab.run(HOUR, **RARE_POLLS).exit is None
     return lab
@@ -127,7 +127,7 @@ def test_run_blocked_by_a_failing_check_releases_the_max_concurrent_clusters_sem
     lab.check(lambda: lab.seconds >= 1.5 * HOUR)
     suspended_at = []
     run = queued(lab)
-    lab.once(lambda: run.suspensions, lambda: suspended_at.append(lab.seconds))
+    lab.schedule_when(lambda: run.suspensions, lambda: suspended_at.append(lab.seconds))
     run.execute(DAY).succeeded()
     assert suspended_at[0] <= HOUR + 60
     assert lab.grants[0].at >= 1.5 * HOUR
@@ -139,7 +139,7 @@ def test_alert_for_a_blocked_run_keeps_firing_after_the_run_releases_its_argo_se
     lab.check_fails_after_a_removal()
     lab.check_interval = 20
     run = queued(lab)
-    lab.once(lambda: run.suspensions, lab.lose_pod)
+    lab.schedule_when(lambda: run.suspensions, lab.lose_pod)
     run.execute(2 * HOUR)
     assert run.suspensions
     assert lab.alerting is True

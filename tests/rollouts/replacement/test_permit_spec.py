@@ -26,8 +26,8 @@ def racing(*changed: str, **options) -> Lab:
 
 
 def upgrade_in_two_waves(lab: Lab) -> None:
-    lab.change("w", version=NEW)
-    lab.after(2, lab.change, "cp", version=NEW)
+    lab.change_pool_spec("w", version=NEW)
+    lab.after(2, lab.change_pool_spec, "cp", version=NEW)
 
 
 def approved_worker_rollout() -> Lab:
@@ -69,7 +69,7 @@ def test_no_worker_is_removed_if_a_commit_lands_just_before_the_run_writes_the_p
     def race():
         COMMITS[commit](lab)
         lab.advance(lead)
-        lab.once(lambda: lab.grants, lambda: setattr(lab, "request_seconds", 0.3))
+        lab.schedule_when(lambda: lab.grants, lambda: setattr(lab, "request_seconds", 0.3))
 
     lab.before_first_grant(race)
     lab.runs[0].resume(200)
@@ -150,7 +150,7 @@ def test_new_commit_needs_a_new_run_if_it_arrives_while_a_permit_is_unused(timeo
 def test_control_plane_commit_revokes_an_unused_worker_permit():
     lab = racing("w")
     lab.stall("w")
-    lab.on_grant(lab.change, "cp", version=NEW, delay=20)
+    lab.on_grant(lab.change_pool_spec, "cp", version=NEW, delay=20)
     lab.run(100, scope="workers")
     lab.advance(700)
     assert lab.removed == []
@@ -176,10 +176,10 @@ def test_control_plane_permit_is_revoked_within_seconds_of_an_unapproved_commit(
 
     def commit():
         committed.append(lab.seconds)
-        lab.change("cp", config=unapproved)
+        lab.change_pool_spec("cp", config=unapproved)
 
     if moment == "while it is unused":
-        lab.once(lambda: len(lab.grants) > 2, lambda: lab.after(20, commit))
+        lab.schedule_when(lambda: len(lab.grants) > 2, lambda: lab.after(20, commit))
     else:
         lab.before_first_grant(commit)
     run.resume(150)

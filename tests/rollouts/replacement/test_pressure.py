@@ -36,7 +36,7 @@ def degrade(request, monkeypatch):
             "readiness gate": close_readiness_gate,
             "required condition": lambda lab, name: gaps.lose(lab, lab.machine(name), "BootstrapConfigReady"),
         }[request.param](lab, name)
-        faults.annotate(lab, name, DELETE_MACHINE)
+        faults.annotate_machine(lab, name, DELETE_MACHINE)
         lab.advance(2 * REPAIR)
 
     monkeypatch.setattr(lifecycle, "machine_conditions", conditions)

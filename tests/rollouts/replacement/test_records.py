@@ -22,7 +22,7 @@ def second_permit(lab: Lab):
 def test_replacement_record_is_stored_no_later_than_the_permit(pool):
     lab = Lab(pool)
     lab.run(until=lambda: lab.grants)
-    first = next(each.status for each in lab.admission.revisions if each.status.get("permits"))
+    first = next(each.status for each in lab.admission.permit_revisions if each.status.get("permits"))
     assert [(each["pool"], each["cause"]) for each in first["replacements"].values()] == [(KEYS[pool], "permit")]
 
 
@@ -30,7 +30,7 @@ def test_replacement_record_is_stored_no_later_than_the_permit(pool):
 @pytest.mark.parametrize("same_node_name", [False, True])
 def test_replacement_record_names_the_removed_machine_and_the_new_one(pool, same_node_name):
     lab = Lab(pool)
-    lab.servers.named = same_node_name
+    lab.servers.keeps_hostnames = same_node_name
     lab.replace_first(f"{pool}-4", **SOAKING)
     record = lab.only_record
     assert record["departed"] == f"{pool}-1"
@@ -90,7 +90,7 @@ def test_replacement_without_soak_or_check_finishes_when_the_new_machine_is_avai
 
 def test_soak_time_starts_only_after_the_new_machine_has_been_ready_for_min_ready_seconds():
     lab = Lab("w")
-    lab.change("w", min_ready=100)
+    lab.change_pool_spec("w", min_ready=100)
     lab.run(900, until=second_permit(lab), **SOAKING)
     assert -1 <= lab.grants[1].at - lab.available_at("w-4") - SOAK < 10  # the condition follows a second late
 
@@ -128,7 +128,7 @@ def test_replacement_record_of_a_revoked_unused_permit_is_dropped_after_the_grac
     lab, seen = Lab(pool), []
     lab.stall(pool)
     lab.check(lambda: not lab.grants)
-    lab.once(lambda: lab.grants and not lab.unrevoked, lambda: lab.after(30, lambda: seen.extend(lab.records)))
+    lab.schedule_when(lambda: lab.grants and not lab.unrevoked, lambda: lab.after(30, lambda: seen.extend(lab.records)))
     lab.run(200, **SOAKING)
     assert (len(lab.grants), lab.removed, len(seen), lab.records) == (1, [], 1, [])
 
@@ -138,7 +138,7 @@ def test_replacement_is_tracked_even_if_the_machine_is_removed_just_after_its_pe
     lab.stall("w")
     lab.check(lambda: not lab.grants or bool(lab.removed))
     lab.on_grant(setattr, lab.admission, "lag", 20, delay=1)
-    lab.once(lambda: lab.grants and not lab.unrevoked, lambda: lab.after(10, lab.nudge, "w"))
+    lab.schedule_when(lambda: lab.grants and not lab.unrevoked, lambda: lab.after(10, lab.trigger_reconcile, "w"))
     lab.run(300, **LONG_SOAK)
     assert lab.removed_at("w-1") > lab.grants[0].ended
     assert (len(lab.grants), lab.only_record["successor"]) == (1, "w-4")
@@ -177,7 +177,7 @@ def test_existing_replacement_record_is_reused_if_the_new_machine_is_deleted_and
     lab.plan(f"{pool}-4", ready=ready)
     lab.on_removal(f"{pool}-1", lab.after, 90, faults.delete, lab, f"{pool}-4")
     for moment in (lambda: lab.machine(f"{pool}-4"), lambda: lab.is_ready(f"{pool}-5")):
-        lab.once(moment, lambda: seen.append(permit_edits.status(lab)["replacements"]))
+        lab.schedule_when(moment, lambda: seen.append(permit_edits.status(lab)["replacements"]))
     lab.run(900, until=second_permit(lab), **SOAKING)
     (before,), (after,) = (each.values() for each in seen)
     assert (seen[0].keys(), before["openedAt"]) == (seen[1].keys(), after["openedAt"])

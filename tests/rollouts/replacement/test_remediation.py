@@ -48,20 +48,20 @@ def test_remediation_does_not_delete_a_stuck_machine_while_another_replacement_i
     hang_on_first_boot(lab, "w-3", heals=False)
     lab.on_ready("w-2", lab.scale, "w", 2, delay=10)
     assert deleted(lab, **LONG_SOAK) == []
-    assert lab.reboots
+    assert lab.reboot_times_by_uid
 
 
 @pytest.mark.thorough
 def test_worker_is_not_deleted_while_no_successor_can_be_created():
     lab = hung_successor("w")
     lab.stall("cp")
-    lab.once(lambda: lab.machine("w-4"), lambda: lab.change("cp", version=NEW))
+    lab.schedule_when(lambda: lab.machine("w-4"), lambda: lab.change_pool_spec("cp", version=NEW))
     assert deleted(lab) == []
 
 
 @pytest.mark.thorough
 def test_argo_suspend_blocks_the_remediation_delete():
     lab = hung_successor("w")
-    lab.once(lambda: lab.reboots, lambda: lab.set_suspend(True))
+    lab.schedule_when(lambda: lab.reboot_times_by_uid, lambda: lab.set_suspend(True))
     assert deleted(lab) == []
-    assert lab.reboots
+    assert lab.reboot_times_by_uid

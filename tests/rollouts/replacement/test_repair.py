@@ -61,9 +61,9 @@ def test_newly_not_ready_machine_does_not_count_as_broken_even_if_it_had_an_earl
 @pytest.mark.parametrize("annotated", [False, True])
 def test_powered_off_worker_needs_the_delete_machine_annotation_to_be_replaced_outside_a_window(annotated):
     lab = Lab("w")
-    faults.power_loss(lab, "w-3")
+    faults.cut_power(lab, "w-3")
     if annotated:
-        faults.annotate(lab, "w-3", DELETE_MACHINE)
+        faults.annotate_machine(lab, "w-3", DELETE_MACHINE)
     lab.advance(2 * REPAIR)
     assert repairs(lab) == ["w-3"] * annotated
 
@@ -79,7 +79,7 @@ def test_broken_machine_that_is_up_to_date_gets_no_permit():
 @pytest.mark.parametrize("node", ["Ready", "NotReady"])
 def test_machine_is_not_replaced_as_broken_while_the_workload_api_is_unreachable(pool, seconds, node):
     lab = Lab(pool, workers={"w": 1})
-    faults.annotate(lab, f"{pool}-1", DELETE_MACHINE)
+    faults.annotate_machine(lab, f"{pool}-1", DELETE_MACHINE)
     if node == "NotReady":
         faults.not_ready(lab, f"{pool}-1")
     faults.cut_workload_api(lab)
@@ -90,10 +90,10 @@ def test_machine_is_not_replaced_as_broken_while_the_workload_api_is_unreachable
 
 def test_machine_whose_status_recovers_late_after_a_workload_api_outage_does_not_count_as_broken():
     lab = Lab("w")
-    faults.annotate(lab, "w-3", DELETE_MACHINE)
+    faults.annotate_machine(lab, "w-3", DELETE_MACHINE)
     faults.cut_workload_api(lab)
     lab.advance(1200)
-    lab.machine("w-3").lag_until = lab.seconds + 600
+    lab.machine("w-3").status_stale_until_second = lab.seconds + 600
     faults.restore_workload_api(lab)
     lab.advance(2 * REPAIR)
     assert repairs(lab) == []

@@ -56,8 +56,8 @@ def test_machine_that_lost_power_gets_a_permit_despite_a_failing_check_that_sets
     lab = Lab("w")
     lab.check(lambda: lab.seconds >= FAILURE + 20, name="freeze")
     lab.check(lambda: lab.seconds < FAILURE, skip_for_repair=True)
-    faults.annotate(lab, "w-1", DELETE_MACHINE)
-    lab.at(FAILURE, lambda: faults.power_loss(lab, "w-1"))
+    faults.annotate_machine(lab, "w-1", DELETE_MACHINE)
+    lab.at(FAILURE, lambda: faults.cut_power(lab, "w-1"))
     lab.run(FAILURE + REPAIR + 100, until=lambda: lab.grants, pollInterval="10s", workersTimeout="20m")
     assert lab.permitted == ["w-1"]
 

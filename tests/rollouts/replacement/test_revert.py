@@ -73,7 +73,7 @@ def test_new_machine_that_never_became_ready_gets_the_next_permit_once_the_bad_c
     lab = stuck(pool)
     lab.commit(pool)
     if pool == "cp":
-        faults.annotate(lab, "cp-4", DELETE_MACHINE)
+        faults.annotate_machine(lab, "cp-4", DELETE_MACHINE)
     lab.advance(3)
     lab.rerun(200)
     assert (lab.permitted, lab.only_record["successor"]) == ([f"{pool}-1", f"{pool}-4"], f"{pool}-5")
@@ -96,7 +96,7 @@ def test_new_machine_that_was_never_ready_is_not_removed_while_another_etcd_memb
 def test_permit_to_remove_a_new_machine_that_was_never_ready_is_revoked_when_it_becomes_ready():
     lab = stuck("cp")
     lab.stall("cp")
-    lab.once(lambda: len(lab.grants) > 1, lambda: lab.after(10, extra_faults.recover, lab, "cp-4"))
+    lab.schedule_when(lambda: len(lab.grants) > 1, lambda: lab.after(10, extra_faults.recover, lab, "cp-4"))
     revert_and_run(lab, "cp")
     assert (lab.permitted, lab.unrevoked) == (["cp-1", "cp-4"], [])
     assert lab.grants[1].ended < lab.grants[1].at + 15
@@ -159,10 +159,10 @@ def test_failing_health_check_blocks_removing_a_new_machine_whose_node_has_been_
     """
     lab, name = Lab(pool), f"{pool}-4"
     lab.check_fails_after_a_removal()
-    lab.once(lambda: (machine := lab.machine(name)) and machine.node, lambda: extra_faults.pressure(lab, name))
+    lab.schedule_when(lambda: (machine := lab.machine(name)) and machine.node, lambda: extra_faults.pressure(lab, name))
     lab.run(120)
     lab.stop_run()
-    assert lab.machine(name).serving is True
+    assert lab.machine(name).is_serving is True
     assert lab.is_ready(name) is False
     revert_and_run(lab, pool)
     assert lab.permitted == [f"{pool}-1"]
@@ -189,7 +189,7 @@ def test_machine_added_by_a_scale_up_is_not_removed_while_a_check_fails_even_if_
 
 def test_failing_health_check_blocks_reverting_an_in_place_update_that_broke_a_machine():
     lab = in_place()
-    lab.broken.add("cp-1")
+    lab.broken_machine_names.add("cp-1")
     lab.check(lambda: not lab.grants or lab.seconds < lab.grants[0].at + 5)
     lab.run(150, **IN_PLACE)
     lab.stop_run()

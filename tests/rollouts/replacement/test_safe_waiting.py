@@ -59,15 +59,15 @@ def test_node_that_stays_not_ready_after_a_resume_blocks_permits_and_alerts_the_
 
 
 def corrected_strategy(lab: Lab) -> None:
-    lab.change("w", config="w-2", max_surge=1, max_unavailable=0)
+    lab.change_pool_spec("w", config="w-2", max_surge=1, max_unavailable=0)
     lab.advance(HOUR)
-    lab.change("w", max_surge=0, max_unavailable=1)
+    lab.change_pool_spec("w", max_surge=0, max_unavailable=1)
 
 
 def corrected_replicas(lab: Lab) -> None:
-    lab.change("w", config="w-2", replicas=3)
+    lab.change_pool_spec("w", config="w-2", replicas=3)
     lab.advance(HOUR)
-    lab.change("w", replicas=2)
+    lab.change_pool_spec("w", replicas=2)
 
 
 @pytest.mark.thorough
@@ -77,7 +77,7 @@ def test_run_succeeds_although_a_pool_has_one_machine_too_many_that_never_got_a_
     lab = Lab(workers={"w": 2})
     history(lab)
     lab.advance(30)
-    assert [machine.serving for machine in lab.machines(lab.pool("w"))] == [True, True, False]
+    assert [machine.is_serving for machine in lab.machines(lab.pool("w"))] == [True, True, False]
     if check:
         lab.check()
     lab.run().succeeded()
@@ -103,7 +103,7 @@ def test_surplus_worker_without_a_host_does_not_block_the_control_plane_rollout(
 @pytest.mark.parametrize("manual", ["a", "b"])
 def test_pool_with_the_ondelete_strategy_gets_no_permit_and_does_not_block_other_pools(manual, paused):
     lab, (rolling,) = Lab(workers={"a": 1, "b": 1}), {"a", "b"} - {manual}
-    lab.change(manual, strategy="OnDelete")
+    lab.change_pool_spec(manual, strategy="OnDelete")
     lab.commit("a", "b")
     lab.advance(10)
     if paused:
@@ -114,7 +114,7 @@ def test_pool_with_the_ondelete_strategy_gets_no_permit_and_does_not_block_other
 
 def test_manually_deleting_a_machine_of_an_ondelete_pool_blocks_other_pools_during_its_replacement():
     lab = Lab(workers={"a": 1, "b": 1})
-    lab.change("a", strategy="OnDelete")
+    lab.change_pool_spec("a", strategy="OnDelete")
     lab.commit("b")
     lab.check(lambda: bool(lab.removed))
     lab.at(60, lambda: faults.delete(lab, "a-1"))
@@ -126,7 +126,7 @@ def test_manually_deleting_a_machine_of_an_ondelete_pool_blocks_other_pools_duri
 @pytest.mark.parametrize("surging", ["a", "b"])
 def test_pool_with_max_surge_gets_no_permit_and_the_run_fails_after_the_other_pools_finish(surging):
     lab, (rolling,) = Lab(workers={"a": 1, "b": 1}), {"a", "b"} - {surging}
-    lab.change(surging, max_surge=1, max_unavailable=0)
+    lab.change_pool_spec(surging, max_surge=1, max_unavailable=0)
     lab.commit("cp", "a", "b")
     lab.advance(10)
     lab.run().refused("max-surge")
@@ -136,7 +136,7 @@ def test_pool_with_max_surge_gets_no_permit_and_the_run_fails_after_the_other_po
 
 def test_up_to_date_pool_with_max_surge_does_not_block_the_run():
     lab = Lab("b", workers={"a": 1, "b": 1})
-    lab.change("a", max_surge=1, max_unavailable=0)
+    lab.change_pool_spec("a", max_surge=1, max_unavailable=0)
     lab.run().succeeded()
 
 

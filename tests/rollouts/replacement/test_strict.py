@@ -47,7 +47,7 @@ def test_runs_take_the_workers_of_three_scale_downs_one_by_one_with_a_soak_betwe
 def test_next_step_during_a_run_waits_for_the_soak_of_the_previous_one():
     lab = held()
     lab.scale("w", 2)
-    lab.once(lambda: len(workers(lab)) == 2, lambda: lab.scale("w", 1))
+    lab.schedule_when(lambda: len(workers(lab)) == 2, lambda: lab.scale("w", 1))
     lab.run(**SOAKING).succeeded()
     assert workers(lab) == ["w-3"]
     assert lab.granted_at("w-2") - lab.removed_at("w-1") >= SOAK
@@ -82,7 +82,7 @@ def test_two_workers_go_in_one_write_only_if_the_budget_allows_it():
 @pytest.mark.parametrize("outdated", [False, True])
 def test_scale_down_by_a_lost_host_keeps_the_healthy_workers_and_converges_after_the_printed_mark(outdated):
     lab = held()
-    faults.power_loss(lab, "w-3")
+    faults.cut_power(lab, "w-3")
     lab.advance(REPAIR + 100)
     lab.commit(*["w"] * outdated)
     lab.advance(5)
@@ -92,7 +92,7 @@ def test_scale_down_by_a_lost_host_keeps_the_healthy_workers_and_converges_after
     assert "annotate machines.cluster.x-k8s.io w-3 cluster.x-k8s.io/delete-machine=true" in run.log
     assert "w-1 is held: it would go instead of w-3" in run.log
 
-    faults.annotate(lab, "w-3", "cluster.x-k8s.io/delete-machine", "true")
+    faults.annotate_machine(lab, "w-3", "cluster.x-k8s.io/delete-machine", "true")
     lab.rerun(2 * HOUR, workersTimeout="30m", **SOAKING).succeeded()
     assert lab.removed[0] == "w-3"
     assert len(workers(lab)) == 2
@@ -101,7 +101,7 @@ def test_scale_down_by_a_lost_host_keeps_the_healthy_workers_and_converges_after
 
 def test_machine_that_never_had_a_node_goes_although_a_check_fails():
     lab = held()
-    lab.change("w", replicas=4)  # there is no host for it
+    lab.change_pool_spec("w", replicas=4)  # there is no host for it
     lab.advance(HOUR)
     lab.check(lambda: False)
     lab.scale("w", 3)
@@ -111,7 +111,7 @@ def test_machine_that_never_had_a_node_goes_although_a_check_fails():
 
 def test_more_machines_without_a_host_than_the_budget_go_in_steps_without_an_override():
     lab = held()
-    lab.change("w", replicas=7)
+    lab.change_pool_spec("w", replicas=7)
     lab.advance(HOUR)
     for replicas in (6, 5, 4, 3):
         lab.scale("w", replicas)
@@ -124,11 +124,11 @@ def test_more_machines_without_a_host_than_the_budget_go_in_steps_without_an_ove
 
 def test_replica_without_a_machine_goes_without_a_run():
     lab = held()
-    lab.change("cp", version="v1.35.1")  # Cluster API creates no worker until the control plane is upgraded
+    lab.change_pool_spec("cp", version="v1.35.1")  # Cluster API creates no worker until the control plane is upgraded
     lab.advance(5)
     lab.scale("w", 5)
     lab.advance(60)
-    (machine_set,) = lab.all("MachineSet")
+    (machine_set,) = lab.records_of_kind("MachineSet")
     assert (machine_set.replicas, len(workers(lab))) == (5, 3)
     lab.scale("w", 3)
     lab.advance(60)
@@ -139,7 +139,7 @@ def test_scaling_back_up_cancels_a_held_scale_down():
     lab = held()
     lab.scale("w", 2)
     lab.advance(HOUR)
-    lab.change("w", replicas=3)
+    lab.change_pool_spec("w", replicas=3)
     lab.advance(60)
     lab.run(**SOAKING).succeeded()
     assert (lab.grants, lab.removed) == ([], [])

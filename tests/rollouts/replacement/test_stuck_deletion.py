@@ -11,7 +11,7 @@ FINALIZER = "patch metalmachine.infrastructure.cluster.x-k8s.io {} --type merge"
 
 def stuck(pool: str) -> Lab:
     lab = Lab(pool)
-    faults.stuck_deletion(lab, f"{pool}-1")
+    faults.make_deletion_hang(lab, f"{pool}-1")
     return lab
 
 

@@ -18,7 +18,7 @@ TOO_NEW = "v1.36.0"
 def upgrade_pending(lab: Lab) -> None:
     """Stall a control-plane upgrade, so that Cluster API creates no workers."""
     lab.stall("cp")
-    lab.change("cp", version=NEW)
+    lab.change_pool_spec("cp", version=NEW)
 
 
 def paused_machine_set(lab: Lab) -> None:
@@ -66,7 +66,7 @@ def test_new_worker_that_was_never_ready_is_not_removed_if_no_worker_could_be_cr
 def test_kubernetes_upgrade_replaces_the_control_plane_then_a_broken_worker_then_a_healthy_worker():
     lab = Lab(workers={"w": 2})
     for pool in ("cp", "w"):
-        lab.change(pool, version=NEW)
+        lab.change_pool_spec(pool, version=NEW)
     lab.break_node("w-2")
     assert (lab.run().exit, lab.removed) == (3, ["cp-1", "cp-2", "cp-3"])  # w-2 was down while those were wiped
     assert lab.run(repair="true", repairMachines="w-2").exit == 0
@@ -89,9 +89,9 @@ def test_broken_surplus_worker_is_removed_even_while_cluster_api_cannot_create_n
 @pytest.mark.thorough
 def test_short_worker_outage_causes_no_deadlock_while_control_plane_and_workers_are_upgraded():
     lab = Lab(workers={"w": 2})
-    lab.check(lambda: sum(machine.serving for machine in lab.machines()) == 5)
+    lab.check(lambda: sum(machine.is_serving for machine in lab.machines()) == 5)
     for pool in ("w", "cp"):
-        lab.change(pool, version=NEW)
+        lab.change_pool_spec(pool, version=NEW)
     lab.after(10, faults.not_ready, lab, "w-2")
     lab.after(130, extra_faults.recover, lab, "w-2")
     lab.run(repairAfter=None).succeeded()
@@ -103,7 +103,7 @@ def waiting_slot() -> Lab:
     replacement cannot be created.
     """
     lab = Lab("w", workers={"w": 2})
-    lab.on_removal("w-1", lab.change, "cp", version=NEW)
+    lab.on_removal("w-1", lab.change_pool_spec, "cp", version=NEW)
     return lab
 
 
@@ -112,7 +112,7 @@ def cycle() -> Lab:
     health check that needs that worker.
     """
     lab = waiting_slot()
-    lab.check(lambda: sum(machine.serving for machine in lab.machines(lab.pool("w"))) == 2)
+    lab.check(lambda: sum(machine.is_serving for machine in lab.machines(lab.pool("w"))) == 2)
     return lab
 
 
@@ -148,7 +148,7 @@ def test_run_sends_an_alert_and_keeps_waiting_if_the_control_plane_and_the_worke
 @pytest.mark.thorough
 def test_reverting_the_control_plane_upgrade_ends_a_deadlock_between_control_plane_and_workers():
     lab = cycle()
-    lab.once(lambda: lab.urgent, lambda: lab.after(30, lab.change, "cp", version="v1.35.0"))
+    lab.schedule_when(lambda: lab.urgent, lambda: lab.after(30, lab.change_pool_spec, "cp", version="v1.35.0"))
     lab.run().succeeded()
     assert lab.removed == ["w-1", "w-2"]
     assert lab.alerting is False
@@ -161,10 +161,10 @@ def test_creating_the_worker_during_the_upgrade_ends_the_deadlock_without_an_ove
             f"annotate machinedeployments.cluster.x-k8s.io w {SKIP_CHECKS}=ControlPlaneIsStable " in lab.urgent[0].text
         )
         lab.pool("w").annotations[SKIP_CHECKS] = "ControlPlaneIsStable"
-        lab.nudge("w")
+        lab.trigger_reconcile("w")
 
     lab = cycle()
-    lab.once(lambda: lab.urgent, lambda: lab.after(30, annotate))
+    lab.schedule_when(lambda: lab.urgent, lambda: lab.after(30, annotate))
     lab.run().succeeded()
     assert lab.permitted == ["w-1", "cp-1", "cp-2", "cp-3", "w-2"]
 
@@ -172,7 +172,7 @@ def test_creating_the_worker_during_the_upgrade_ends_the_deadlock_without_an_ove
 @pytest.mark.thorough
 def test_operator_can_end_a_deadlock_between_control_plane_and_workers_by_overriding_the_gate():
     lab = cycle()
-    lab.once(lambda: lab.urgent, lambda: lab.after(30, lab.override, "cp-1"))
+    lab.schedule_when(lambda: lab.urgent, lambda: lab.after(30, lab.override, "cp-1"))
     lab.on_ready("cp-4", lab.override, "cp-2", delay=40)
     lab.on_ready("cp-5", lab.override, "cp-3", delay=40)
     lab.run().succeeded()
@@ -189,7 +189,7 @@ def test_alert_includes_a_fix_command_if_a_control_plane_upgrade_and_a_missing_w
 def test_run_reports_a_deadlock_if_a_missing_worker_and_a_control_plane_upgrade_block_each_other():
     lab = Lab("w")
     lab.check(lambda: not lab.removed)
-    lab.change("cp", version=NEW)
+    lab.change_pool_spec("cp", version=NEW)
     faults.delete(lab, "w-1")
     lab.back_off()
     assert lab.run(60).logged("cycle")

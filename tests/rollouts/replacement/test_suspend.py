@@ -46,7 +46,7 @@ def test_suspended_workflow_grants_no_permit_even_for_a_broken_or_surplus_machin
     if removal == "repair":
         lab.break_node("w-3")
     else:
-        lab.change("w", replicas=4)
+        lab.change_pool_spec("w", replicas=4)
         lab.advance(60)
     lab.commit("w")
     lab.advance(3)

@@ -264,7 +264,7 @@ def test_stopping_a_waiting_run_gives_a_status_message_that_says_it_was_stopped_
     lab = Watched("w")
     run = lab.run(300, **wait)
     active = suspensions.find_active_suspension(lab.workflow)
-    assert active.watched is True
+    assert active.is_monitored is True
     assert active.needs_approval == (wait is APPROVAL)
     lab.workflow_spec = {"shutdown": "Stop"}
     run.fail_pod()
@@ -289,7 +289,9 @@ def test_resuming_a_manually_suspended_run_is_not_an_approval_even_if_its_pod_wa
     lab = Watched("w")
     lab.at(300, lambda: lab.set_suspend(True))
     lab.at(330, lab.kill_pod)
-    lab.once(lambda: any(node["phase"] == "Failed" for node in lab.runs and lab.last.nodes.values()), lab.resume)
+    lab.schedule_when(
+        lambda: any(node["phase"] == "Failed" for node in lab.runs and lab.last.nodes.values()), lab.resume
+    )
     run = lab.run(600, **APPROVAL)
     assert (lab.grants, [each.rule for each in run.suspensions]) == ([], ["approval", "approval"])
 
@@ -378,7 +380,7 @@ def test_waiting_run_renews_its_lease_and_otherwise_makes_at_most_12_requests_a_
 
     lab.around_write = count
     for seconds in (300, 1500):
-        lab.at(seconds, lambda: counts.append((lab.requests, renewals.count(LEASE))))
+        lab.at(seconds, lambda: counts.append((lab.request_count, renewals.count(LEASE))))
     lab.run(1510, **wait)
     requests, renewed = ((after - before) / 20 for before, after in zip(*counts, strict=True))
     print(f"per minute: {requests - renewed} requests, {renewed} renewals")

@@ -75,7 +75,7 @@ def test_finished_control_plane_step_leaves_the_approval_of_a_worker_repair_to_t
 def test_budget_for_the_workers_does_not_let_a_second_member_go_during_the_soak_of_the_first(budget):
     lab = Lab("cp")
     for name in ("cp-4", "cp-5", "cp-6"):
-        lab.on_ready(name, faults.power_loss, lab, name, delay=600)
+        lab.on_ready(name, faults.cut_power, lab, name, delay=600)
     lab.run(1500, maxConcurrentUnavailable=budget, pollInterval="2m", **canary(soak="30m"))
     assert lab.removed == ["cp-1"]
     assert lab.etcd_quorum_lost is False
@@ -87,7 +87,7 @@ def test_scaling_a_pool_down_by_a_host_that_was_lost_in_the_rollout_converges(lo
     lose_host(lab, lost)
     failed = lab.run(**SETTINGS)
     assert " is lost, set replicas of MachineDeployment w to 2" in failed.sentence
-    lab.change("w", replicas=2)
+    lab.change_pool_spec("w", replicas=2)
     lab.advance(30)
     lab.run(**SETTINGS).succeeded()
 
@@ -117,7 +117,7 @@ def test_hold_that_nothing_can_end_pages_within_two_minutes_with_the_least_destr
 
 def test_deadlock_pages_again_if_it_outlasts_the_replacement_of_a_machine():
     lab = held_by_a_lost_worker()
-    lab.once(lambda: lab.urgent, lambda: lab.after(30, faults.delete, lab, "w-5"))
+    lab.schedule_when(lambda: lab.urgent, lambda: lab.after(30, faults.delete, lab, "w-5"))
     lab.run(1500, scope="control-plane", **SETTINGS | {"controlPlaneTimeout": "1h"})
     pages = [each.text for each in lab.urgent if each.text.startswith("Held since")]
     assert [("by w-5" in each, "by w-6" in each) for each in pages] == [(True, False), (False, True)]
@@ -135,7 +135,7 @@ def test_each_remedy_for_a_lost_worker_releases_the_control_plane(remedy):
 def test_revoked_permit_does_not_delay_the_report_of_a_control_plane_machine_that_holds_the_workers():
     lab = Lab("w")
     lab.stall("w")
-    lab.once(lambda: lab.grants, lambda: extra_faults.pressure(lab, "cp-3"))
+    lab.schedule_when(lambda: lab.grants, lambda: extra_faults.pressure(lab, "cp-3"))
     assert "repair cp-3" in lab.run(190).logged("deadlock")
 
 
@@ -178,7 +178,7 @@ def test_machine_that_keeps_its_delete_annotation_after_an_in_place_update_gets_
 
 def test_run_ends_when_it_waits_for_a_repair_that_only_the_next_run_may_permit():
     lab = Lab()
-    lab.change("cp", version=NEW)
+    lab.change_pool_spec("cp", version=NEW)
     lab.check(lambda: not lab.removed)
     lab.on_ready("cp-4", lambda: (lab.commit("w"), faults.not_ready(lab, "w-1")), delay=10)
     lab.run(600, budgetScope="cluster", maxConcurrentUnavailable="2", **PATIENT).refused("new-run")

@@ -73,8 +73,8 @@ class SlowCluster(SlowApi, Hooked):
         self.event_callbacks.clear()  # the harness's own judges are not used
         self.judge = SimpleNamespace(written=lambda *_: None, violations=[], grants=[], removals={})
         self.has_rounds, self.nudges, self.control_plane.in_place = settings.hooks, False, scenario.in_place
-        self.admission.lag = settings.admission_lag
-        self.admission.exempt |= {scenario.exempt} - {""}
+        self.admission.cache_lag_seconds = settings.admission_lag
+        self.admission.exempt_pool_names |= {scenario.exempt} - {""}
         if scenario.strict:
             strict.enable(self, "*,!b" if scenario.exempt == "b" else "*")
         self.scenario = scenario
@@ -131,7 +131,7 @@ class SlowCluster(SlowApi, Hooked):
 
     def server_ahead(self) -> timedelta:
         synchronized = self.old_pods.get(self.process, self.synchronized)
-        return timedelta(0) if synchronized is None else self.ahead - synchronized
+        return timedelta(0) if synchronized is None else self.wall_clock_offset - synchronized
 
     def announce(self, event: str) -> None:
         for listener in self.listeners:
@@ -326,7 +326,7 @@ class Workflow(HookedRun):
             cluster.advance(1)
         if self.stopping and verb != "report":
             raise Stopped
-        cluster.pod, cluster.synchronized = verb, cluster.ahead
+        cluster.pod, cluster.synchronized = verb, cluster.wall_clock_offset
         cluster.announce("pod-started")
         try:
             with patch("tests.support.rollouts.harness.StringIO", lambda: _Log(cluster.on_log)):

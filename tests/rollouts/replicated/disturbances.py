@@ -73,7 +73,7 @@ class Disturber:
     def _machine(self, random: Random, suits: Callable[[MachineRecord], bool] = bool) -> MachineRecord | None:
         """Pick a healthy machine of a gated pool, preferably an outdated one."""
         known = self.recorder.history.states[-1].machines
-        healthy = [m for m in self.cluster.machines() if m.serving and m.booted and m.name in known]
+        healthy = [m for m in self.cluster.machines() if m.is_serving and m.has_finished_boot and m.name in known]
         healthy = [
             m for m in healthy if not (known[m.name].faulted or known[m.name].updating or known[m.name].bad_spec)
         ]
@@ -83,7 +83,7 @@ class Disturber:
     def _spares_quorum(self, machine: MachineRecord) -> bool:
         """Return whether the machine is a worker, or all other etcd members are in service."""
         state, pool = self.recorder.history.states[-1], machine.pool
-        whole = not state.shortfall(pool.name) and self.cluster.count_down("control-plane") <= 0
+        whole = not state.shortfall(pool.name) and self.cluster.count_down_replicas("control-plane") <= 0
         return pool is not self.cluster.control_plane or whole
 
     def _spares_data(self, machine: MachineRecord) -> bool:
@@ -126,7 +126,7 @@ class Disturber:
 
     def outage(self, random: Random) -> str | None:
         if machine := self._machine(random, self._spares_quorum):
-            fault = random.choice((faults.not_ready, faults.not_ready, faults.power_loss))
+            fault = random.choice((faults.not_ready, faults.not_ready, faults.cut_power))
             fault(self.cluster, machine.name)
             seconds = self.cluster.scenario.settings.repair_after + random.uniform(60, 200)
             return self._impair(machine, seconds, fault.__name__, extra_faults.recover)
@@ -140,7 +140,7 @@ class Disturber:
 
     def dead_machine(self, random: Random) -> str | None:
         machine = self._machine(random, self._spares_quorum)
-        return machine and self._fail(machine, random.choice((faults.not_ready, faults.power_loss)))
+        return machine and self._fail(machine, random.choice((faults.not_ready, faults.cut_power)))
 
     def _fail(self, machine: MachineRecord, fault) -> str:
         fault(self.cluster, machine.name)
@@ -157,7 +157,7 @@ class Disturber:
 
         def cut_power() -> str | None:
             other = self._machine(random, self._spares_quorum)
-            return other and self._fail(other, faults.power_loss)
+            return other and self._fail(other, faults.cut_power)
 
         if machine := self._machine(random, lambda m: not m.up_to_date and self._spares_quorum(m)):
             self._later(self.cluster.scenario.settings.repair_after - random.uniform(10, 45), cut_power)
@@ -191,25 +191,25 @@ class Disturber:
         return "; ".join(self._lose_host(each) for each in machines if each)
 
     def _lose_host(self, machine: MachineRecord) -> str:
-        machine.server = ""
-        self._fail(machine, faults.power_loss)
+        machine.server_address = ""
+        self._fail(machine, faults.cut_power)
         return f"the host of {machine.name} is lost"
 
     def stuck_deletion(self, random: Random) -> str | None:
         if machine := self._machine(random, lambda m: not m.up_to_date):
-            faults.stuck_deletion(self.cluster, machine.name)
+            faults.make_deletion_hang(self.cluster, machine.name)
         return machine and f"the wipe of {machine.name} will not end"
 
     def failed_wipe(self, random: Random) -> str | None:
         """Let the server of an outdated machine work until the machine is deleted, and never return."""
         if machine := self._machine(random, lambda m: not m.up_to_date):
-            self.cluster.once(lambda: machine.deleted is not None, lambda: setattr(machine, "server", ""))
+            self.cluster.schedule_when(lambda: machine.deleted is not None, lambda: setattr(machine, "server", ""))
         return machine and f"the host of {machine.name} will not return"
 
     def _remediate(self, machine: MachineRecord, seconds: float) -> None:
         def delete() -> str | None:
             others = [m for m in self.cluster.machines(machine.pool) if m is not machine]
-            if machine.deleted or (machine.pool.name == "cp" and not all(m.serving for m in others)):
+            if machine.deleted or (machine.pool.name == "cp" and not all(m.is_serving for m in others)):
                 return None
             self._delete(machine)
             return f"remediation deletes {machine.name}"
@@ -238,7 +238,7 @@ class Disturber:
 
         stopped = self.stop(random)
         if stopped:
-            self.cluster.once(lambda: self.cluster.active_run is None, lambda: self._later(0, strike))
+            self.cluster.schedule_when(lambda: self.cluster.active_run is None, lambda: self._later(0, strike))
         return stopped
 
     def step_clocks(self, seconds: float, *, other_host: bool = False) -> str:
@@ -294,7 +294,7 @@ class Disturber:
 
         def wave(pools: list[str]) -> str | None:
             for name in pools:
-                self.cluster.change(name, version=f"v1.35.{self._patch}")
+                self.cluster.change_pool_spec(name, version=f"v1.35.{self._patch}")
             return f"upgrade of {', '.join(pools)} to {version}" if pools else None
 
         self._later(2, lambda: wave(second))
@@ -313,7 +313,7 @@ class Disturber:
             return self.stopped or any(machine.template == bad for machine in cluster.machines(pool))
 
         if random.random() < 0.5:
-            cluster.once(has_machine, lambda: self.stopped or self._later(delay, revert))
+            cluster.schedule_when(has_machine, lambda: self.stopped or self._later(delay, revert))
         return f"commit to {pool.name} with the flaw {flaw_of(bad)}"
 
     def unbootable_pool(self, random: Random) -> str:
@@ -373,7 +373,7 @@ class Disturber:
 
         if self._terminal.run(f"capi-rollout gate open {CLUSTER} {target} --reason urgent").exit:
             return None
-        self.cluster.nudge(pool.name)
+        self.cluster.trigger_reconcile(pool.name)
         self._later(seconds, close)
         return f"gate open {target}"
 

@@ -56,9 +56,9 @@ class World:
     def _commit(self) -> None:
         cluster, scenario = self.cluster, self.scenario
         for name in scenario.workers:
-            cluster.change(name, deletion_order=scenario.deletion_order)
+            cluster.change_pool_spec(name, deletion_order=scenario.deletion_order)
         for name in scenario.changed if scenario.upgrade else ():
-            cluster.change(name, version=NEW)
+            cluster.change_pool_spec(name, version=NEW)
         if scenario.bad or not scenario.upgrade:
             self._repository.commit(*scenario.changed, bad=scenario.bad)
         cluster.back_off() if scenario.back_off else cluster.advance(5)

@@ -54,7 +54,7 @@ class ReplicatedScene(Scene, Connected):
 
     def _serves(self, name: str) -> bool:
         machine = self.machine(name)
-        return bool(machine and machine.serving) and name not in self.failed_disks
+        return bool(machine and machine.is_serving) and name not in self.failed_disks
 
     def _has_a_last_copy(self, name: str) -> bool:
         """A copy on a machine that is down or deleted does not count, because it may never come back."""

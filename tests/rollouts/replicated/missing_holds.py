@@ -6,20 +6,20 @@ from collections.abc import Iterator
 import pytest
 
 from guards.core.gate import holds
-from guards.core.gate.holds.budget import budget, one_machine_per_pool, unexpected_availability_loss
-from guards.core.gate.holds.order import out_of_turn, template_changed
-from guards.core.gate.holds.quorum import quorum
-from guards.core.gate.holds.replacements import open_replacement
+from guards.core.gate.holds.budget import availability_loss_holds, budget_holds, one_machine_per_pool_holds
+from guards.core.gate.holds.order import rollout_order_holds, template_change_holds
+from guards.core.gate.holds.quorum import quorum_holds
+from guards.core.gate.holds.replacements import open_replacement_holds
 from tests.rollouts.replicated.model import violations
 from tests.rollouts.replicated.model.facts import Departure, Grant, History, State
 from tests.rollouts.replicated.model.safety import revocation_cutoff
 from tests.support.hooks.argo import ROUNDS_SPIN
 
 HOLDS = {
-    "quorum": {quorum},
-    "budget": {budget, one_machine_per_pool, unexpected_availability_loss},
-    "order": {out_of_turn, template_changed},
-    "replacement": {open_replacement},
+    "quorum": {quorum_holds},
+    "budget": {budget_holds, one_machine_per_pool_holds, availability_loss_holds},
+    "order": {rollout_order_holds, template_change_holds},
+    "replacement": {open_replacement_holds},
 }
 
 

@@ -216,15 +216,15 @@ class Operator:
         down = [
             each
             for each in cluster.machines()
-            if not each.available() and not each.deleted and names(message, each.name)
+            if not each.is_reported_available() and not each.deleted and names(message, each.name)
         ]
         stuck = failed or "[deadlock]" in message or BAD_COMMIT.search(message)
-        for machine in (each for each in down if stuck and not each.server):
+        for machine in (each for each in down if stuck and not each.server_address):
             yield from self._for_lost_host(machine, message)
         if failed and OVER_BUDGET.search(message):
             repair = f"capi-rollout submit {CLUSTER} --repair"
             yield Remedy(Rank.REPAIR, f"the manual: {repair}", message, partial(self.carry_out, repair, repair))
-        new = [each for each in down if each.up_to_date and self._is_new(each) and each.server]
+        new = [each for each in down if each.up_to_date and self._is_new(each) and each.server_address]
         for name in BAD_COMMIT.findall(message) or [each.pool.name for each in new if failed]:
             yield Remedy(Rank.CAUSE, UNDO, message, partial(self._undo, name))
         if "[scale-down]" in message:
@@ -242,7 +242,7 @@ class Operator:
         if machine.node and not all(each.up_to_date for each in members):
             return  # during a rollout, the manual refers to `explain`
         steps = [f"if the host of {machine.name} is lost"]
-        several = sum(not each.server for each in members) > 1 or cluster.count_down("workers") > 1
+        several = sum(not each.server_address for each in members) > 1 or cluster.count_down_replicas("workers") > 1
         steps.append(f"kubectl -n default annotate machines.cluster.x-k8s.io {machine.name} {DELETE_MACHINE}=true")
         if len(members) <= pool.replicas and cluster.accepts(pool, pool.replicas - 1):
             steps.append(f"set replicas of {pool.kind} {pool.name} to {pool.replicas - 1}")
@@ -332,9 +332,9 @@ class Operator:
         """Return whether the machine's host has died, or it has no host and will get none."""
         if (machine := self._cluster.machine(name)) is None:
             return False
-        wiping = [each for each in self._cluster.machines(machine.pool) if each.deleted and each.server]
+        wiping = [each for each in self._cluster.machines(machine.pool) if each.deleted and each.server_address]
         returning = [each for each in wiping if each.plan.shutdown != NEVER]
-        if machine.server:
+        if machine.server_address:
             return machine in wiping and machine not in returning
         return machine.node is not None or not returning
 
@@ -356,7 +356,7 @@ class Operator:
             command, state = f"set replicas of {pool.name} to {replicas}", self._history.states[-1]
             self._history.actions.append(Action(self._cluster.seconds, state, command, "", "the API server rejects it"))
             return True
-        self._cluster.change(pool.name, replicas=replicas)
+        self._cluster.change_pool_spec(pool.name, replicas=replicas)
         return self._did(f"sets replicas of {pool.name} to {replicas}")
 
     def _repair(self, machine: MachineRecord) -> bool:
@@ -365,17 +365,17 @@ class Operator:
         That is one that is up to date, or that etcd or a volume cannot do without.
         """
         cluster = self._cluster
-        endangers_quorum = machine.pool is cluster.control_plane and cluster.count_down("control-plane") > 1
+        endangers_quorum = machine.pool is cluster.control_plane and cluster.count_down_replicas("control-plane") > 1
         failed = machine.name in self._recorder.faulted and (machine.up_to_date or endangers_quorum)
         if not (failed or self.typist.needs([machine.name])):
             return False
-        if machine.server:
+        if machine.server_address:
             self._recorder.faulted.discard(machine.name)
             extra_faults.recover(cluster, machine.name)
             extra_faults.pressure(cluster, machine.name, on=False)
             cluster.schedule_reconcile(machine.pool)
             return self._did(f"repairs {machine.name}")
-        if not all(each.ready() for each in cluster.machines(machine.pool) if each is not machine):
+        if not all(each.is_reported_ready() for each in cluster.machines(machine.pool) if each is not machine):
             return False
         self._recorder.deleted_by_hand.add(machine.name)
         faults.delete(cluster, machine.name)

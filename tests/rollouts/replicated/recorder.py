@@ -105,12 +105,12 @@ class Recorder:
         if states:
             self._record_grants(states[-1])
             self._record_departures(states[-1], state, updated)
-        self._set_replicas = {each.uid: each.replicas for each in cluster.all("MachineSet")}
+        self._set_replicas = {each.uid: each.replicas for each in cluster.records_of_kind("MachineSet")}
         if not states or (state.machines, state.pools) != (states[-1].machines, states[-1].pools):
             self.changed_at = state.at
         if not states or state != states[-1]:
             states.append(state)
-        status, run = cluster.admission.revisions[-1].status or {}, cluster.active_run
+        status, run = cluster.admission.permit_revisions[-1].status or {}, cluster.active_run
         opened = any(
             not key.startswith("Machine") or key.startswith("MachineDeployment")
             for key in status.get("overrides") or {}
@@ -127,7 +127,7 @@ class Recorder:
                 if old:
                     updated.append(record)
                     self._updates[record.name] = record.reboot_count
-            if record.reboot_count > self._updates.get(record.name, math.inf) and record.serving:
+            if record.reboot_count > self._updates.get(record.name, math.inf) and record.is_serving:
                 del self._updates[record.name]
         return updated
 
@@ -156,7 +156,7 @@ class Recorder:
     def _hosts(self) -> dict[str, bool]:
         pools = self.cluster.scenario.storage_pools
         hosts = (each for each in self.cluster.machines() if not each.deleted and each.pool.name in pools)
-        return {each.name: each.serving and stores(each) for each in hosts}
+        return {each.name: each.is_serving and stores(each) for each in hosts}
 
     def _state(self, previous: dict[str, facts.Machine]) -> facts.State:
         cluster, now = self.cluster, self.cluster.seconds
@@ -179,7 +179,7 @@ class Recorder:
                 can_create=upgraded or pool is cluster.control_plane or may_join_during_upgrade(pool),
                 deleting=sum(each.deleted is not None for each in cluster.machines(pool)),
                 exempt=pool.name == cluster.scenario.exempt,
-                lacks_host=any(not each.server for each in records if each.pool is pool),
+                lacks_host=any(not each.server_address for each in records if each.pool is pool),
                 stuck=any(each.deleted and each.plan.shutdown == NEVER for each in cluster.machines(pool)),
             )
             for pool in cluster.pools()
@@ -198,11 +198,11 @@ class Recorder:
         cluster, now, updating = self.cluster, self.cluster.seconds, record.name in self._updates
         if old is None:
             created = now if self.history.states else -math.inf
-            old = facts.Machine(record.name, "", created=created, had_node=False, was_ready=record.serving)
-        if record.serving and not old.was_ready:
+            old = facts.Machine(record.name, "", created=created, had_node=False, was_ready=record.is_serving)
+        if record.is_serving and not old.was_ready:
             cluster.announce("ready")
         member = cluster.etcd.member_of(record)
-        unavailable_worker = record.pool is not cluster.control_plane and not record.available()
+        unavailable_worker = record.pool is not cluster.control_plane and not record.is_reported_available()
         node_ready = record.conditions.get("NodeReady")
         return facts.Machine(
             name=record.name,
@@ -213,29 +213,29 @@ class Recorder:
             first_in_line=first_in_line,
             passed_over=unavailable_worker and first_to_lower(cluster, record.pool) is not record.owner,
             had_node=record.node is not None,
-            was_ready=old.was_ready or record.serving,
-            available=record.available() and not updating,
-            down_since=None if record.serving else old.down_since or now,
+            was_ready=old.was_ready or record.is_serving,
+            available=record.is_reported_available() and not updating,
+            down_since=None if record.is_serving else old.down_since or now,
             not_ready_since=None if node_ready and node_ready.status == "True" else old.not_ready_since or now,
             bad_spec=bool(flaw_of(record.template)),
             stores=stores(record),
             faulted=record.name in self.faulted,
             updating=updating,
             watched=old.watched if old.had_node or record.node is None else cluster.pod is not None,
-            has_host=bool(record.server),
-            votes=member is not None and member.up and not member.learner,
+            has_host=bool(record.server_address),
+            votes=member is not None and member.is_up and not member.is_learner,
         )
 
     def _record_grants(self, before: facts.State) -> None:
         cluster = self.cluster
-        for revision in cluster.admission.revisions[self._revisions :]:
+        for revision in cluster.admission.permit_revisions[self._revisions :]:
             entries = [entry for entry in (revision.status or {}).get("permits") or [] if "revokedAt" not in entry]
             active = {identity(each): each for each in entries}
             for key, entry in active.items():
                 if key not in self._active_permits:
                     self._record_grant(entry, before)
             self._active_permits = set(active)
-        self._revisions = len(cluster.admission.revisions)
+        self._revisions = len(cluster.admission.permit_revisions)
 
     def _record_grant(self, entry: dict, before: facts.State) -> None:
         cluster, victims, spec = self.cluster, [], ""
@@ -248,7 +248,7 @@ class Recorder:
                 ordered = deletion_order(machines_of(cluster, record))
                 victims = ordered[: max(len(ordered) - entry["floor"], 0)]
         names = tuple(each.name for each in victims if each.name in before.machines)
-        stored = cluster.admission.revisions[-1].seconds
+        stored = cluster.admission.permit_revisions[-1].written_at_second
         is_late = any(origin.sent <= each.start < stored for each in cluster.delays)
         grant = facts.Grant(stored, before, names, spec, stored - origin.sent if is_late else 0)
         self.history.grants.append(grant)
@@ -292,7 +292,7 @@ class Recorder:
             return None
         if not any(each["uid"] == gated.uid and "revokedAt" not in each for each in status.get("permits") or []):
             return None
-        visible_until = admitted.at - cluster.admission.lag + 0.001
+        visible_until = admitted.at - cluster.admission.cache_lag_seconds + 0.001
         return next(grant for grant in reversed(self._grants[gated.uid]) if grant.at <= visible_until)
 
     def _admitted(self, machine: MachineRecord) -> Admitted:

@@ -27,7 +27,7 @@ class Repository:
         self._commits.append({name: cluster.pool(name).template.config for name in pools})
         for name in pools:
             flaw = f"-{bad[1]}" if bad and bad[0] == name else ""
-            cluster.change(name, config=f"{name}-{cluster.pool(name).generation + 1}{flaw}")
+            cluster.change_pool_spec(name, config=f"{name}-{cluster.pool(name).generation + 1}{flaw}")
 
     def revert(self, pool: str) -> list[str]:
         """Revert the last commit to this pool's configuration, and return the pools that this changes.
@@ -42,14 +42,14 @@ class Repository:
             if later := next((each for each in self._commits[index:] if name in each), None):
                 later[name] = config
             else:
-                self._cluster.change(name, config=config)
+                self._cluster.change_pool_spec(name, config=config)
                 reverted.append(name)
         return reverted
 
     def restore(self, pool: str, template: Template) -> None:
         """Commit an earlier template of the pool again."""
         self._commits.append({pool: self._cluster.pool(pool).template.config})
-        self._cluster.change(pool, config=template.config, version=template.version)
+        self._cluster.change_pool_spec(pool, config=template.config, version=template.version)
 
 
 def stores(machine: MachineRecord) -> bool:
@@ -63,19 +63,19 @@ def apply_spec(cluster: SlowCluster, machine: MachineRecord, changed) -> None:
     """
     flaw, template, name = flaw_of(machine.template), machine.template, machine.name
     boots = machine.reboot_count + (machine.node is not None)
-    usual = cluster.default_plan(name)
+    usual = cluster.default_machine_timings(name)
     hangs = flaw == "never-ready" or (flaw == "no-node" and machine.node is not None)
     cluster.plan(name, boot=NEVER if flaw == "no-node" else usual.boot, ready=NEVER if hangs else usual.ready)
-    cluster.broken.add(name) if hangs else cluster.broken.discard(name)
+    cluster.broken_machine_names.add(name) if hangs else cluster.broken_machine_names.discard(name)
 
     def fail() -> None:
         if machine.deleted is None and machine.template == template:
-            (extra_faults.pressure if flaw == "degraded" else faults.power_loss)(cluster, name)
+            (extra_faults.pressure if flaw == "degraded" else faults.cut_power)(cluster, name)
             changed()
 
     if flaw in ("degraded", "dies-late"):
         delay = 1 if flaw == "degraded" else Random(f"{cluster.seed} {name}").uniform(60, LONG_SOAK - 70)
-        cluster.once(
-            lambda: machine.deleted or (machine.reboot_count >= boots and machine.serving),
+        cluster.schedule_when(
+            lambda: machine.deleted or (machine.reboot_count >= boots and machine.is_serving),
             lambda: cluster.after(delay, fail),
         )

@@ -171,7 +171,7 @@ class Terminal:
         [machine] = (each for each in self._cluster.machines() if provider_id(each) == f"sidero://{name}")
         if _after_patch({}, flags) != {"spec": {"accepted": False}}:
             raise ValueError("only the withdrawal of a Server is simulated")
-        machine.server = ""
+        machine.server_address = ""
 
     def _patch_infrastructure(self, name: str, flags: dict[str, str]) -> None:
         body = self.client.get(self.client.discovered(INFRA_GROUP, "MetalMachine"), self._cluster.namespace, name)

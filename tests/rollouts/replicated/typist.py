@@ -63,7 +63,9 @@ class Typist:
         cluster = self._cluster
         if printed.rank is Rank.REPAIR:
             evicts = "remove that member" in printed.remedy and cluster.etcd.has_quorum
-            return not any(each.powered or (cluster.etcd.member_of(each) and not evicts) for each in self._of(printed))
+            return not any(
+                each.is_talos_running or (cluster.etcd.member_of(each) and not evicts) for each in self._of(printed)
+            )
         if "have done their work" in printed.remedy and not all(map(stores, cluster.machines())):
             return False
         blind = printed.rank is Rank.NAME and [printed.remedy] == remedies_in(printed.message)[:1]
@@ -95,7 +97,7 @@ class Typist:
             return True
         etcd = self._cluster.etcd
         others = [member for member in etcd.members if member.machine is not machine]
-        return all(member.up for member in others) and 2 * len(others) > len(etcd.members)
+        return all(member.is_up for member in others) and 2 * len(others) > len(etcd.members)
 
     def _overridden(self, command: str, machine: MachineRecord | None) -> tuple[str, ...]:
         machines = self._history.states[-1].machines

@@ -28,7 +28,7 @@ def after_a_good_commit(size, *, finished, version="v1.35.0", **guard):
     """Replace one worker from a good commit, or with `finished` all of them, and then one from a bad commit."""
     world = Outage({"a": size}, copies=size, deletion_order="Oldest", **guard)
     world.install(waive="kubelet-skew,version-skew")
-    world.cluster.change("a", version=version)
+    world.cluster.change_pool_spec("a", version=version)
     world.git.commit("a")
     if not finished:
         world.on("ready", world.cluster.hold)
@@ -36,7 +36,7 @@ def after_a_good_commit(size, *, finished, version="v1.35.0", **guard):
     world.cluster.cluster.annotations.pop("capi-rollout/hold", None)
     world.cluster.touch(world.cluster.cluster)
     world.install(waive="")
-    world.cluster.change("a", version="v1.35.0")
+    world.cluster.change_pool_spec("a", version="v1.35.0")
     world.git.commit("a", bad=("a", NO_STORAGE))
     world.run(seconds=600)
     assert len(world.removed) == (size if finished else 1) + 1

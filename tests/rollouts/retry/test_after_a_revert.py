@@ -9,7 +9,7 @@ from tests.rollouts.repair.outage import Outage
 from tests.rollouts.replicated.advice import commands_in
 from tests.rollouts.retry.stalled import GUARDS, ONLY_A_HOOK, correct, retries, reverted, stalled
 from tests.support.hooks.argo import BEFORE
-from workflows.status.ending import format_ending
+from workflows.status.ending import format_run_failure
 
 pytestmark = pytest.mark.thorough
 
@@ -61,7 +61,7 @@ def test_watch_ends_with_the_retry():
     result = Result.failed(
         Exit.REFUSED, Finding("hook", "failed", remedies=(safe_remedy("run", "argo resume x"), RETRY))
     )
-    assert_leads_with_a_warning("\n".join(format_ending(result, None, "explain")), "a-3")
+    assert_leads_with_a_warning("\n".join(format_run_failure(result, None, "explain")), "a-3")
 
 
 def test_brake_stays_ahead_of_the_retry():
@@ -72,7 +72,7 @@ def test_brake_stays_ahead_of_the_retry():
 def test_before_the_revert_the_advice_names_the_values_in_git():
     world = stalled(**ONLY_A_HOOK)
     assert_offered_but_not_first(world)
-    world.cluster.change("a", version="v1.34.9", infrastructure="other")
+    world.cluster.change_pool_spec("a", version="v1.34.9", infrastructure="other")
     world.cluster.advance(30)
     earlier = world.cluster.machine("a-2").template
     values = f"version v1.35.0 and TalosConfigTemplate a-1 and MetalMachineTemplate {earlier.infrastructure}"

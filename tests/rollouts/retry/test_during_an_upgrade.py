@@ -14,7 +14,7 @@ CREATES = "skip-preflight-checks=ControlPlaneIsStable"
 
 def test_worker_is_retried_without_reverting_the_control_planes_version():
     world = reverted()
-    world.cluster.change("cp", version="v1.35.1")
+    world.cluster.change_pool_spec("cp", version="v1.35.1")
     world.cluster.advance(30)
     (retry,) = retries(world)
     assert CREATES in retry.text
@@ -27,7 +27,7 @@ def test_worker_is_retried_without_reverting_the_control_planes_version():
 def test_cycle_offers_an_override_beside_a_doubtful_successor_only_if_no_worker_may_join(version, joins):
     world = Outage({"a": 1, "c": 0}, copies=3, storage_pools=("cp",))
     for pool in ("cp", "c"):
-        world.cluster.change(pool, version=version)
+        world.cluster.change_pool_spec(pool, version=version)
     world.git.commit("cp", bad=("cp", NO_STORAGE))
     world.on("ready", world.cluster.scale, "c", 1, delay=10)
     world.run(seconds=300)
@@ -41,7 +41,7 @@ def test_cycle_offers_an_override_beside_a_doubtful_successor_only_if_no_worker_
 def test_cycle_through_a_shared_budget_offers_no_override_beside_a_doubtful_successor(guard):
     world = Outage({"a": 1, "c": 0}, copies=3, storage_pools=("cp",), shared_budget=True, **guard)
     for pool in ("cp", "c"):
-        world.cluster.change(pool, version="v1.35.1")
+        world.cluster.change_pool_spec(pool, version="v1.35.1")
     world.git.commit("cp", bad=("cp", NO_STORAGE))
     world.on("ready", world.cluster.scale, "c", 1, delay=10)
     world.run(seconds=300)

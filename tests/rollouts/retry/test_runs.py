@@ -32,7 +32,7 @@ def test_named_successor_is_replaced_under_the_same_record(pool, successor, guar
     world = reverted(pool, **guard)
     world.run(f"--machine {successor}").succeeded()
     assert world.permitted == world.removed == [f"{pool}-1", successor]
-    revisions = world.cluster.admission.revisions
+    revisions = world.cluster.admission.permit_revisions
     assert {key for each in revisions for key in (each.status or {}).get("replacements") or ()} == {f"{pool}-1"}
 
 
@@ -180,7 +180,7 @@ def test_retry_goes_before_the_control_plane(guard):
 
 def test_successor_stays_while_a_pending_upgrade_keeps_cluster_api_from_creating_workers():
     world = reverted()
-    world.cluster.change("cp", version=NEW)
+    world.cluster.change_pool_spec("cp", version=NEW)
     world.run("--machine a-3", seconds=600).refused("retry")
     assert world.permitted == ["a-1"]
 

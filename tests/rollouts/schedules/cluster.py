@@ -35,7 +35,7 @@ class HandoverCluster(LateRemovals):
         super().__init__(*self.outdated, workers={"a": 1, "b": 2}, provider=handover.provider)
         self.event_callbacks.clear()  # the harness's own judge is not used
         self.oracle = Oracle(self, SOAK, deletes=handover.provider != SIDEROLABS)
-        self.once(lambda: bool(self.oracle.permits), lambda: self.after(IDLE, self.end_back_off))
+        self.schedule_when(lambda: bool(self.oracle.permits), lambda: self.after(IDLE, self.end_back_off))
 
     def note(self, text: str) -> None:
         self.notes.append((self.seconds, text))

@@ -8,7 +8,7 @@ from unittest.mock import patch
 from guards.simulator.admission import Admission
 from guards.simulator.stored import check_update
 
-_check_status = Admission.check_status
+_check_status = Admission.validate_permit_status
 
 
 def _accept_any_version_of_the_permit(kind, version, record, body) -> None:
@@ -29,7 +29,7 @@ PATCHES = {
     },
     "freshness": {"guards.runner.permit_writer.MAX_SNAPSHOT_AGE": timedelta.max},
     "lease-check": {"guards.runner.permit_writer.PermitWriter._require_the_lease": lambda *_: None},
-    "no-late-renewal": {"guards.simulator.admission.Admission.check_status": _ignore_the_old_status},
+    "no-late-renewal": {"guards.simulator.admission.Admission.validate_permit_status": _ignore_the_old_status},
 }
 
 

@@ -95,9 +95,9 @@ class Injector:
 
         def thaw() -> None:
             if cluster.seconds >= self._thaws_at:
-                admission.frozen = None
+                admission.frozen_revision = None
 
-        admission.frozen = admission.cached_revision
+        admission.frozen_revision = admission.cached_revision
         self._thaws_at = max(self._thaws_at, round(cluster.seconds + seconds, 3))
         cluster.after(seconds, thaw)
         cluster.lasts("stale-cache", seconds)
@@ -109,7 +109,7 @@ class Injector:
         self._wake(pool)
 
     def revert(self, pool: str) -> None:
-        self.cluster.change(pool, config=self._original[pool])
+        self.cluster.change_pool_spec(pool, config=self._original[pool])
         self._wake(pool)
 
     def _wake(self, pool: str) -> None:
@@ -118,9 +118,9 @@ class Injector:
             self.cluster.end_back_off()
 
     def dead_kubelet(self, name: str) -> None:
-        if (machine := self.cluster.machine(name)) and machine.serving:
+        if (machine := self.cluster.machine(name)) and machine.is_serving:
             faults.not_ready(self.cluster, name)
 
     def power_loss(self, name: str) -> None:
-        if (machine := self.cluster.machine(name)) and machine.serving:
-            faults.power_loss(self.cluster, name)
+        if (machine := self.cluster.machine(name)) and machine.is_serving:
+            faults.cut_power(self.cluster, name)

@@ -85,7 +85,7 @@ class Oracle:
 
     @property
     def _now(self) -> float:
-        return self._world.engine.seconds
+        return self._world.engine.elapsed_seconds
 
     @property
     def admits_a_permit(self) -> bool:
@@ -103,8 +103,8 @@ class Oracle:
             self._in_charge[self._holder] = self._now
         if self._is_current:
             self._control_plane_current_at = self._now
-        if self._seen != (world.version, len(world.all("Workflow"))):
-            self._seen = world.version, len(world.all("Workflow"))
+        if self._seen != (world.latest_resource_version, len(world.records_of_kind("Workflow"))):
+            self._seen = world.latest_resource_version, len(world.records_of_kind("Workflow"))
             self._holder = self._run_in_charge()
             self._is_current = all(machine.up_to_date for machine in world.machines(world.control_plane))
             self._observe_machines()
@@ -121,7 +121,7 @@ class Oracle:
             if is_going(machine):
                 if machine.name not in self.removals:
                     self._judge_removal(machine)
-            elif machine.ready():
+            elif machine.is_reported_ready():
                 self._ready_at.setdefault(machine.name, self._now)
                 self._failed_at.pop(machine.name, None)
             elif machine.name in self._ready_at:
@@ -129,7 +129,7 @@ class Oracle:
 
     def _observe_permits(self) -> None:
         admission = self._world.admission
-        cached, latest = _unrevoked(admission.cached_revision.status), _unrevoked(admission.revisions[-1].status)
+        cached, latest = _unrevoked(admission.cached_revision.status), _unrevoked(admission.permit_revisions[-1].status)
         for key, permit in self.permits.items():
             permit.is_valid = key in cached and self._now < self._expiry(cached[key])
             entries = [each[key] for each in (cached, latest) if key in each]
@@ -150,7 +150,7 @@ class Oracle:
     def stored(self, sent: Sent) -> None:
         """Judge the permits that the latest write to the RolloutPermit has added."""
         self.observe()
-        for key, entry in _unrevoked(self._world.admission.revisions[-1].status).items():
+        for key, entry in _unrevoked(self._world.admission.permit_revisions[-1].status).items():
             if key not in self.permits:
                 target = self._world.find(entry["kind"], entry["name"])
                 self.permits[key] = StoredPermit(entry, target, target and sent.templates.get(target.owner.name))
@@ -184,7 +184,7 @@ class Oracle:
 
     def _costly(self, machines: list[MachineRecord]) -> list[MachineRecord]:
         """Return the machines that count. A worker that is down costs nothing more, but an etcd member may."""
-        return [each for each in machines if each.ready() or each.pool is self._world.control_plane]
+        return [each for each in machines if each.is_reported_ready() or each.pool is self._world.control_plane]
 
     # Judging
 

@@ -62,7 +62,7 @@ class Pod:
         if dry_run:
             return self._request("probe", send)
         judge = partial(cluster.oracle.stored, Sent(cluster.seconds, self._run, self._templates))
-        name = _purpose(cluster.admission.revisions[-1].status, body["status"])
+        name = _purpose(cluster.admission.permit_revisions[-1].status, body["status"])
         return self._request(name, partial(self._write, kind, namespace, body, send, judge))
 
     def _write(self, kind, namespace: str, body: dict, send: Callable, on_stored: Callable) -> dict | LateWrite:

@@ -57,7 +57,7 @@ class Stoppable(WithAnOperator):
 
     @property
     def asked_to_stop(self) -> list:
-        return [workflow for workflow in self.all("Workflow") if STOP_AFTER_MACHINE in workflow.annotations]
+        return [workflow for workflow in self.records_of_kind("Workflow") if STOP_AFTER_MACHINE in workflow.annotations]
 
     def shutdown_of(self, name: str) -> str | None:
         return self.find("Workflow", name).body["spec"].get("shutdown")

@@ -70,7 +70,7 @@ def test_last_control_plane_machine_is_no_success_while_workers_remain():
 def test_unused_permit_is_revoked_and_its_before_hooks_are_named(pool):
     lab = WithHooks(pool)
     lab.stall(pool) if pool == "w" else lab.before_first_grant(lambda: lab.stall(pool))
-    lab.once(lambda: lab.grants, lambda: lab.after(5, lab.cli, AFTER_MACHINE))
+    lab.schedule_when(lambda: lab.grants, lambda: lab.after(5, lab.cli, AFTER_MACHINE))
     run = lab.run()
     assert_stopped(lab)
     assert "prepare" in run.sentence
@@ -89,7 +89,7 @@ def test_running_before_hook_ends_and_its_machine_stays():
 @pytest.mark.parametrize("settings", [APPROVAL, {"windows": CLOSED_WINDOW}], ids=["approval", "window"])
 def test_waiting_run_ends(settings):
     lab = WithHooks("cp", "w", hooks={})
-    lab.once(lambda: lab.runs and lab.last.suspension, lambda: lab.after(100, lab.cli, AFTER_MACHINE))
+    lab.schedule_when(lambda: lab.runs and lab.last.suspension, lambda: lab.after(100, lab.cli, AFTER_MACHINE))
     lab.run(**settings)
     assert_stopped(lab, *(["cp-1", "cp-2", "cp-3"] if settings is APPROVAL else []))
 

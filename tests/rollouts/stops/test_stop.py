@@ -7,7 +7,7 @@ import pytest
 from guards.core.replacements import Cause, Departure, Replacement
 from guards.core.request_record import Ending
 from guards.core.rollout.messages.notifications import result_message
-from guards.core.undone import describe_undone_steps
+from guards.core.undone import describe_unfinished_steps
 from guards.kube.access import LEASE
 from guards.kube.errors import Forbidden
 from guards.shared.naming import BACKSTOP_SUBMITTER
@@ -158,10 +158,16 @@ def test_storage_step_is_told_from_a_hook():
     rook = StorageEntry(StorageKind.ROOK, Disks.WIPED)
     settings = {"storage": encode_storage([rook]), "hooks": json.dumps({"": {AFTER: [rook.name]}})}
     record = Replacement(
-        name="w-1", pool="workers/w", cause=Cause.PERMIT, opened_at=NOON, departed_at=NOON, pending=(Departure("w-1"),)
+        name="w-1",
+        pool_key="workers/w",
+        cause=Cause.PERMIT,
+        opened_at=NOON,
+        removal_started_at=NOON,
+        departures_awaiting_hooks=(Departure("w-1"),),
     )
     assert (
-        "storage step storage-rook" in describe_undone_steps(parameters(enforce="true", **settings), [record], [])[-1]
+        "storage step storage-rook"
+        in describe_unfinished_steps(parameters(enforce="true", **settings), [record], [])[-1]
     )
 
 

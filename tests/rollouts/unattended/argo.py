@@ -55,7 +55,7 @@ class Workflow(WatchedRun):
     def step(self, verb):
         """Add the `events` output, from which `report` takes a failure's remedies."""
         result = super().step(verb)
-        events = {"name": "events", "value": self._events.text()}
+        events = {"name": "events", "value": self._events.to_json()}
         self.nodes[str(len(self.nodes) - 1)]["outputs"]["parameters"].append(events)
         return result
 

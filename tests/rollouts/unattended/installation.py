@@ -7,7 +7,7 @@ from datetime import timedelta
 from io import StringIO
 from types import SimpleNamespace
 
-from guards.checks.heartbeats import HeartbeatMonitor, read_lease
+from guards.checks.heartbeats import HeartbeatMonitor, parse_node_lease
 from guards.core.heartbeats import LEASE_READ_INTERVAL
 from guards.core.requests.expiries import ExpiryDates, expiry_findings
 from guards.kube.argo.triggered import build_run_workflow, build_triggered_run
@@ -72,7 +72,7 @@ class Installation(Argo):
             self.live(min(PASS, end - self.seconds))
 
     def _skip(self, seconds: float) -> None:
-        self.engine.seconds += seconds
+        self.engine.elapsed_seconds += seconds
         self.engine._queue[:] = [(at + seconds, *event) for at, *event in self.engine._queue]
         self.next_pass = self.seconds + PASS  # a waiting pod polls first
 
@@ -83,9 +83,9 @@ class Installation(Argo):
 
     def wait(self, seconds):
         """Let each poll see several changes, and a run that only waits poll less often."""
-        self.lag = 40 if self.seconds - self.referee.last_change > 120 else 6
+        self.wait_lag_seconds = 40 if self.seconds - self.referee.last_change > 120 else 6
         if self.active in self.listeners:
-            self.lag = 0  # the run pages after 55 minutes, which leaves no time for late polls
+            self.wait_lag_seconds = 0  # the run pages after 55 minutes, which leaves no time for late polls
         return super().wait(seconds)
 
     def update_status(self, kind, namespace, body, *, dry_run=False):
@@ -109,7 +109,9 @@ class Installation(Argo):
         )  # fmt: skip
         surroundings = BackstopServices(
             find_receiver=lambda _: self.receiver,
-            find_expiries=lambda poll: expiry_findings(ExpiryDates(self.expiries), poll.parameters, poll.now),
+            find_expiring_credentials=lambda poll: expiry_findings(
+                ExpiryDates(self.expiries), poll.parameters, poll.now
+            ),
             ping=lambda: self.pings.append(self.seconds),
         )
         log, self.client = StringIO(), "backstop"
@@ -134,8 +136,8 @@ class Installation(Argo):
         if "cp" in pools and not is_lost:
             self.send_event()
 
-    def default_plan(self, machine):
-        plan = super().default_plan(machine)
+    def default_machine_timings(self, machine):
+        plan = super().default_machine_timings(machine)
         if self.unbootable and self.pool(machine.rpartition("-")[0]).template in self.unbootable:
             return replace(plan, boot=NEVER)
         return plan
@@ -163,7 +165,7 @@ class Installation(Argo):
     def submit(self, creator: str = "person", **arguments: str) -> Workflow:
         self.note(f"{creator} submits {arguments}")
         is_person, prefix = creator == "person", naming.run_name_prefix("homelab")
-        name = {"generateName": prefix} if is_person else {"name": f"{prefix}{self.version:010x}"}
+        name = {"generateName": prefix} if is_person else {"name": f"{prefix}{self.latest_resource_version:010x}"}
         body = build_run_workflow(name, "argo", CLUSTER | arguments, None)
         body["metadata"]["annotations"][naming.SUBMITTED_BY] = (
             "ann" if is_person else f"{naming.WORKFLOW_SUBMITTER_PREFIX}staged"
@@ -233,7 +235,7 @@ class Installation(Argo):
         if not self.is_connected:
             raise Unreachable("https://workload:6443: certificate signed by unknown authority")
         now, nodes = self.now(), [machine.node for machine in self.machines() if machine.node]
-        return [read_lease(kubelets.lease(node.name, f"{now:%FT%T.%fZ}", f"{now:%FT%TZ}"), now) for node in nodes]
+        return [parse_node_lease(kubelets.lease(node.name, f"{now:%FT%T.%fZ}", f"{now:%FT%TZ}"), now) for node in nodes]
 
     def forget_requests(self) -> None:
         """Leave the Lease as a release without the record would have."""

@@ -164,7 +164,7 @@ class Sequence:
 
     @event
     def provider_upgrade(self):
-        self.site.serve("v1beta1" if self.site.api == "v1beta2" else "v1beta2")
+        self.site.serve_capi_version("v1beta1" if self.site.capi_version == "v1beta2" else "v1beta2")
 
     @event
     def product_upgrade(self):

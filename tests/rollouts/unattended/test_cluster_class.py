@@ -16,10 +16,10 @@ class Classy(Installation):
     def upgrade(self):
         self.wanted = NEW
         self.touch(self.cluster)
-        self.change("cp", version=NEW)
+        self.change_pool_spec("cp", version=NEW)
         self.referee.committed(["cp"])
         self.send_event()
-        self.once(lambda: self.converged, lambda: self.after(20, self.change, "w", version=NEW))
+        self.schedule_when(lambda: self.converged, lambda: self.after(20, self.change_pool_spec, "w", version=NEW))
 
     def _render(self, record):
         item = super()._render(record)

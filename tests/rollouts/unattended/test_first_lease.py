@@ -37,4 +37,4 @@ def test_declined_event_keeps_an_interrupted_run_of_the_workers_continuable():
     run.nodes[str(len(run.nodes) - 1)] |= {"phase": "Error", "message": "pod deleted"}
     run.publish("Failed")
     lab.run(tcpGeneration=str(lab.control_plane.generation)).refused("not-requested")
-    assert read_request_record(lab, run.parameters).ending is Ending.LOST_POD
+    assert read_request_record(lab, run.parameters).run_ending is Ending.LOST_POD

@@ -53,7 +53,7 @@ def test_a_run_that_finds_the_lease_held_leaves_the_holders_request(install):
     site.live(until=lambda: without_mutex.finished_at)
     assert "[fence]" in without_mutex.sentence
     record = read_request_record(site, holder.parameters)
-    assert (record.request.submission.name, record.ending) == (holder.name, None)
+    assert (record.request.submission.name, record.run_ending) == (holder.name, None)
 
 
 class Restorable(Installation):

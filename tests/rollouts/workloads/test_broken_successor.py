@@ -70,7 +70,7 @@ def test_broken_successor_does_not_become_the_baseline():
 @pytest.mark.parametrize("checked", [False, True])
 def test_machine_that_dies_meanwhile_is_repaired(checked):
     lab = held(checked=checked)
-    lab.after(60, faults.power_loss, lab, "w-2")
+    lab.after(60, faults.cut_power, lab, "w-2")
     lab.after(61, Terminal(lab).run, f"kubectl annotate machines.cluster.x-k8s.io w-2 {DELETE_MACHINE}=true")
     run = lab.rerun(900)
     assert lab.removed == ["w-1", "w-2"]

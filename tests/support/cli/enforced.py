@@ -38,7 +38,7 @@ class Enforced(Cluster):
 
     def commit(self, *pools: str) -> None:
         for pool in pools:
-            self.person.change(pool, config="2")
+            self.person.change_pool_spec(pool, config="2")
         self.person.advance(300)
 
     def outdated(self, name: str) -> list[str]:

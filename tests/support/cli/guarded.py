@@ -69,11 +69,14 @@ def supervise(
     identity = {"workflowName": RUN, "workflowNamespace": "argo", "workflowUid": uid}
     own = parameters(enforce="true", workerOrder=FIRST, **identity, **values)
     outcomes = {True: CheckOutcome(CheckState.PASSING, "ok"), False: CheckOutcome(CheckState.FAILING, SEEN)}
-    monitor, until = CheckMonitor({CHECK: lambda: outcomes[healthy()]}, person), person.engine.seconds + 60 * minutes
+    monitor, until = (
+        CheckMonitor({CHECK: lambda: outcomes[healthy()]}, person),
+        person.engine.elapsed_seconds + 60 * minutes,
+    )
     wait = person.wait
 
     def evaluating(seconds: float) -> Any:
-        if person.engine.seconds >= until:
+        if person.engine.elapsed_seconds >= until:
             raise _Interrupted
         changed = wait(min(seconds, 30))
         monitor.evaluate(CHECK)

@@ -13,7 +13,7 @@ from urllib.parse import parse_qs, urlsplit
 import yaml
 
 from guards.shared.naming import triggered_workflow_name
-from guards.shared.workload_access import KUBECONFIGS_SECRET, connected_key
+from guards.shared.workload_access import KUBECONFIGS_SECRET, connected_marker_key
 from guards.simulator import Simulation
 from guards.simulator.render import render
 from tests.support.cli.fakeapi import not_found, status
@@ -73,7 +73,7 @@ class Installation(Management):
 
     def connect(self, kubeconfig: bytes) -> None:
         """Store what `connect` does for the cluster."""
-        data = {"default.homelab": kubeconfig, connected_key("default", "homelab"): b"true"}
+        data = {"default.homelab": kubeconfig, connected_marker_key("default", "homelab"): b"true"}
         encoded = {key: base64.b64encode(value).decode() for key, value in data.items()}
         self.objects.append(_object("Secret", KUBECONFIGS_SECRET, "argo", data=encoded))
 

@@ -34,48 +34,55 @@ def _healthy(name: str) -> dict[str, object]:
         "uid": f"uid-{name}",
         "scope": scope,
         "pool": "homelab-cp" if scope is CP else "homelab-workers",
-        "foreign": "",
+        "orphan_reason": "",
         "created_at": LONG_AGO,
         "deleting_since": None,
-        "deletion": "",
-        "ready": Ready.TRUE,
+        "deletion_message": "",
+        "ready_status": Ready.TRUE,
         "ready_reason": "Ready",
         "ready_since": LONG_AGO,
-        "stale": False,
-        "unread": False,
-        "connection_down": False,
-        "available": Ready.TRUE,
-        "node": f"node-{name}",
+        "is_status_stale": False,
+        "has_only_legacy_conditions": False,
+        "is_connection_down": False,
+        "available_status": Ready.TRUE,
+        "node_name": f"node-{name}",
         "infrastructure_ready": True,
-        "outdated": (),
-        "updating": "",
-        "unmet": (),
+        "outdated_reasons": (),
+        "in_place_update_message": "",
+        "unmet_condition_messages": (),
         "paused": False,
         "resource_version": "1",
     }
 
 
 def old(name: str, **changes: object) -> Machine:
-    return machine(name, **{"outdated": ("version v1.35.0, wanted v1.35.1",), **changes})
+    return machine(name, **{"outdated_reasons": ("version v1.35.0, wanted v1.35.1",), **changes})
 
 
 def down(name: str, **changes: object) -> Machine:
-    return machine(name, **{"ready": Ready.FALSE, "ready_reason": "NotReady", **changes})
+    return machine(name, **{"ready_status": Ready.FALSE, "ready_reason": "NotReady", **changes})
 
 
 def deleting(name: str, since: datetime = NOON, **changes: object) -> Machine:
-    return old(name, **{"deleting_since": since, "ready": Ready.FALSE, "deletion": "DrainingNode", **changes})
+    return old(
+        name, **{"deleting_since": since, "ready_status": Ready.FALSE, "deletion_message": "DrainingNode", **changes}
+    )
 
 
 def starting(name: str, created: datetime = NOON, **changes: object) -> Machine:
     """Return a replacement machine that has no Node yet."""
-    facts = {"created_at": created, "node": "", "infrastructure_ready": False, "ready": Ready.UNKNOWN}
+    facts = {"created_at": created, "node_name": "", "infrastructure_ready": False, "ready_status": Ready.UNKNOWN}
     return machine(name, **{**facts, "ready_since": None, "ready_reason": "", **changes})
 
 
 def stale(name: str, **changes: object) -> Machine:
     """Return a machine whose Ready condition is Unknown because Cluster API cannot reach its Node."""
-    facts = {"ready": Ready.UNKNOWN, "ready_reason": "ConnectionDown", "stale": True, "connection_down": True}
+    facts = {
+        "ready_status": Ready.UNKNOWN,
+        "ready_reason": "ConnectionDown",
+        "is_status_stale": True,
+        "is_connection_down": True,
+    }
     return machine(name, **{**facts, **changes})
 
 
@@ -89,12 +96,12 @@ def pool(scope: Scope = CP, **changes: object) -> Pool:
         generation=1,
         replicas=3,
         strategy=Strategy("RollingUpdate", 0, None if control_plane else 1),
-        paused=(),
+        paused_object_names=(),
         deleting=False,
-        unfinished=(),
-        unknown=(),
-        min_ready=timedelta(0),
-        gated=False,
+        unfinished_reasons=(),
+        unknown_state_reasons=(),
+        min_ready_duration=timedelta(0),
+        has_readiness_requirements=False,
     )
     return replace(base, **changes)  # type: ignore[arg-type]
 
@@ -105,10 +112,10 @@ CLUSTER = ClusterFacts(
     uid="uid-homelab",
     paused=False,
     deleting=False,
-    marks={},
+    rollout_annotations={},
     control_plane_ref=Reference("controlplane.cluster.x-k8s.io", "TalosControlPlane", "homelab-cp"),
     control_plane_initialized=True,
-    remote_connection=Ready.TRUE,
+    remote_connection_status=Ready.TRUE,
     remote_connection_message="",
 )
 
@@ -127,10 +134,12 @@ def snapshot(
     scopes = {one.scope for one in machines}
     rest = (*(HEALTHY_CP if CP not in scopes else ()), *(HEALTHY_WORKERS if WORKERS not in scopes else ()))
     pools = (pool(CP), pool(WORKERS)) if pools is None else pools
-    return Snapshot(taken_at=at, cluster=cluster, pools=pools, machines=(*machines, *rest), notes=notes, whole=True)
+    return Snapshot(
+        taken_at=at, cluster=cluster, pools=pools, machines=(*machines, *rest), notes=notes, is_full_read=True
+    )
 
 
 def watched(seen: Snapshot) -> dict[str, Downtime]:
     """Return the `downtimes` of a run that has seen each failure of this snapshot for an hour."""
-    failed = (m for m in seen.machines if m.ready is not Ready.TRUE)
+    failed = (m for m in seen.machines if m.ready_status is not Ready.TRUE)
     return {m.uid: Downtime(m.node_ready_since or m.created_at, timedelta(hours=1)) for m in failed}

@@ -30,4 +30,4 @@ def last(snapshots: Iterable[Snapshot], parameters: Parameters, scope: Scope) ->
 def rules(verdict: Verdict) -> set[str]:
     """Return the rule ids named in the verdict's status message and findings."""
     named = {finding.rule for finding in verdict.findings}
-    return named | {part.split("]")[0] for part in verdict.sentence.split("[")[1:]}
+    return named | {part.split("]")[0] for part in verdict.message.split("[")[1:]}

@@ -15,7 +15,7 @@ from tests.support.core.builders import NOON, parameters, snapshot
 
 ASKED = parameters(workflowNamespace="argo", workflowName="capi-x", workflowUid="uid-of-the-run")
 REBOOT = RemediationRecord(
-    Action.REBOOT, "w-1", "uid-w-1", NOON, "uid-of-the-run", "uid-workers", 1, ActionState.SENT, why="it hangs"
+    Action.REBOOT, "w-1", "uid-w-1", NOON, "uid-of-the-run", "uid-workers", 1, ActionState.SENT, evidence="it hangs"
 )
 
 

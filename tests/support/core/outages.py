@@ -14,8 +14,13 @@ from guards.parameters import Parameters, Scope
 from tests.support.core.builders import CLUSTER, CP, after, machine, old, parameters, snapshot
 
 NAMES = ("cp-1", "cp-2", "cp-3", "w-1", "w-2", "w-3")
-NO_PROBE = replace(CLUSTER, remote_connection=Ready.FALSE, remote_connection_message="connection refused")
-DARK = {"ready": Ready.UNKNOWN, "ready_reason": "ConnectionDown", "stale": True, "connection_down": True}
+NO_PROBE = replace(CLUSTER, remote_connection_status=Ready.FALSE, remote_connection_message="connection refused")
+DARK = {
+    "ready_status": Ready.UNKNOWN,
+    "ready_reason": "ConnectionDown",
+    "is_status_stale": True,
+    "is_connection_down": True,
+}
 
 
 def cluster() -> tuple[Machine, ...]:

@@ -25,12 +25,14 @@ from tests.support.core.builders import (
 def seen(outdated="cp-1 w-1", *, broken="", generation=2, template="a", age=3600, restored="", **cluster):
     """`age` is the seconds since the last commit, or None if that is unknown."""
     changed_at = None if age is None else after(-age)
-    pools = (pool(CP, generation=generation, changed_at=changed_at), pool(WORKERS, template=template))
+    pools = (pool(CP, generation=generation, spec_changed_at=changed_at), pool(WORKERS, template_fingerprint=template))
     machines = []
     for name in ("cp-1", "cp-2", "cp-3", "w-1", "w-2", "w-3"):
         build = old if name in outdated else machine
         machines.append(down(name) if name == broken else build(name))
-    return replace(snapshot(*machines, pools=pools, cluster=replace(CLUSTER, **cluster)), restored=restored)
+    return replace(
+        snapshot(*machines, pools=pools, cluster=replace(CLUSTER, **cluster)), backup_restore_evidence=restored
+    )
 
 
 def polled(state=None, **changes):
@@ -44,14 +46,14 @@ def submission(origin=Origin.PERSON, name="earlier", age=0):
 def recorded(ending=Ending.FULL, origin=Origin.PERSON, scope=Scope.ALL, **changes):
     request = RolloutRequest(
         submission=submission(origin),
-        began_at=NOON,
+        started_at=NOON,
         scope=scope,
-        asked_scope=scope,
-        specs=fingerprint_specs(seen()),
-        outdated=2,
+        requested_scope=scope,
+        spec_fingerprints=fingerprint_specs(seen()),
+        outdated_count=2,
     )
     uids = {"cluster_uid": CLUSTER.uid, "control_plane_uid": pool(CP).uid}
-    return RequestRecord(**uids, generation=2, request=replace(request, **changes), ending=ending)
+    return RequestRecord(**uids, handled_generation=2, request=replace(request, **changes), run_ending=ending)
 
 
 def last_run(exit=None, *, run="earlier", workflow="earlier", age=60, generation=2, **changes):

@@ -9,7 +9,11 @@ from tests.support.core.builders import (
 
 
 def updating(name: str, since: float = 0, **changes: object) -> Machine:
-    facts = {"updating": "InPlaceUpdating: rebooting", "update_changed_at": after(since), "ready_since": after(since)}
+    facts = {
+        "in_place_update_message": "InPlaceUpdating: rebooting",
+        "update_changed_at": after(since),
+        "ready_since": after(since),
+    }
     return down(name, **facts | changes)
 
 

@@ -12,7 +12,7 @@ from guards.core.model import Machine, Pool, Ready
 from guards.core.permits import MACHINE, Gate, Permit
 from guards.core.poll import Poll
 from guards.core.readings import CheckReading
-from guards.core.replacements import Cause, Records, Replacement
+from guards.core.replacements import Cause, Replacement, ReplacementRecords
 from guards.core.run_state import RunState
 from guards.shared.check_specs import Check, PrometheusCheck, encode_checks
 from tests.support.core.builders import (
@@ -64,13 +64,13 @@ def make_poll(
     """
     readings = {check: reading for check, reading in checks.items() if reading}
     seen = snapshot(*machines, at=NOON - AHEAD, pools=pools, cluster=replace(CLUSTER, **cluster))
-    seen = replace(seen, server_ahead=AHEAD, readings=readings)
+    seen = replace(seen, server_clock_offset=AHEAD, check_readings=readings)
     canary = json.dumps({key: {"soak": time} for key, time in soak.items()}) if soak else ""
     asked = parameters(**{"enforce": True, "checks": encode_checks(checks), "canary": canary, **settings})
     poll = Poll(seen, RunState(**{"started_at": seen.taken_at, "downtimes": watched(seen), **run_state}), asked)
-    entries = {group.key: " ".join(group.roster) for group in group_machines_by_pool(poll)} | dict(roster)
+    entries = {group.pool_key: " ".join(group.roster_entries) for group in group_machines_by_pool(poll)} | dict(roster)
     rosters = {key: frozenset(text.split()) for key, text in entries.items() if text is not None}
-    gate = Gate(permits=tuple(permits), records=Records(tuple(records), rosters, stored_uid))
+    gate = Gate(permits=tuple(permits), records=ReplacementRecords(tuple(records), rosters, stored_uid))
     return replace(poll, snapshot=replace(seen, gate=gate))
 
 
@@ -81,7 +81,7 @@ def ready(name: str, seconds: float, **changes: object) -> Machine:
 
 def failed(name: str, seconds: float, **changes: object) -> Machine:
     """Return a machine whose Node has not been Ready for `seconds`."""
-    return ready(name, seconds, **{"ready": Ready.FALSE, **_node(Ready.FALSE, seconds), **changes})
+    return ready(name, seconds, **{"ready_status": Ready.FALSE, **_node(Ready.FALSE, seconds), **changes})
 
 
 def hostless(name: str, seconds: float = 100, **changes: object) -> Machine:
@@ -90,7 +90,7 @@ def hostless(name: str, seconds: float = 100, **changes: object) -> Machine:
 
 
 def _node(status: Ready, seconds: float) -> dict[str, object]:
-    return {"node_ready": status, "node_ready_since": ago(seconds)}
+    return {"node_ready_status": status, "node_ready_since": ago(seconds)}
 
 
 def permit(name: str, granted: float = 60) -> Permit:
@@ -104,17 +104,19 @@ def removal(*machines: Machine, loss: Loss = Loss.HEALTHY) -> Removal:
 def opened(name: str, **changes: Any) -> Replacement:
     """Return the replacement record of a machine that has a permit but has not been removed yet."""
     key = CP_KEY if name.startswith("cp-") else WORKERS_KEY
-    return Replacement(**{"name": name, "pool": key, "cause": Cause.PERMIT, "opened_at": ago(9000), **changes})
+    return Replacement(**{"name": name, "pool_key": key, "cause": Cause.PERMIT, "opened_at": ago(9000), **changes})
 
 
 def vacant(name: str = "w-0", **changes: Any) -> Replacement:
     """Return the replacement record of a machine that has been removed and has no replacement yet."""
-    return opened(name, **{"departed": name, "departed_at": ago(8000), "gone_at": ago(7000), **changes})
+    return opened(
+        name, **{"removed_machine_name": name, "removal_started_at": ago(8000), "gone_at": ago(7000), **changes}
+    )
 
 
 def succeeded(name: str, successor: str, **changes: Any) -> Replacement:
     """Return the replacement record of a removed machine whose replacement has been Ready."""
-    return vacant(name, **{"successor": successor, "was_ready": True, **changes})
+    return vacant(name, **{"successor_name": successor, "successor_was_ready": True, **changes})
 
 
 def check(name: str = "ceph", stable_for: int = 60, **changes: Any) -> Check:

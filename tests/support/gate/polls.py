@@ -12,7 +12,7 @@ from guards.core.heartbeats import Heartbeats, LeaseRenewal, NodeLease
 from guards.core.model import Machine, MachineSet, Pool, Ready, Snapshot
 from guards.core.permits import MACHINE, MACHINE_SET, Gate, Override, Permit
 from guards.core.poll import Poll
-from guards.core.replacements import Cause, Records, Replacement
+from guards.core.replacements import Cause, Replacement, ReplacementRecords
 from guards.core.run_state import RunState
 from tests.support.core import builders
 from tests.support.core.builders import CLUSTER, CP, LONG_AGO, NOON, WORKERS, after
@@ -26,41 +26,48 @@ OBSERVED = {"cluster": {"remote_connection_since": LONG_AGO}}
 
 def _not_ready(seconds, **changes):
     since = after(-seconds)
-    down = {"ready": Ready.FALSE, "ready_since": since, "node_ready": Ready.FALSE, "node_ready_since": since}
-    return down | {"failing": True} | changes
+    down = {
+        "ready_status": Ready.FALSE,
+        "ready_since": since,
+        "node_ready_status": Ready.FALSE,
+        "node_ready_since": since,
+    }
+    return down | {"has_failed_health_condition": True} | changes
 
 
 STATES = {
     "new": {},
-    "old": {"outdated": ("another template",)},
+    "old": {"outdated_reasons": ("another template",)},
     "v1.34": {"version": "v1.34.0"},
     "v1.9": {"version": "v1.9.0"},
     "just-ready": {"ready_since": after(-2)},
     "rebooting": _not_ready(60),
     "broken": _not_ready(660),
-    "off": _not_ready(660, ready=Ready.UNKNOWN, node_ready=Ready.UNKNOWN, failing=False),
-    "degraded": _not_ready(60, node_ready=Ready.TRUE),
-    "unmet": {"unmet": ("StorageSettled is False",)},
-    "hostless": _not_ready(60, node="", has_host=False),
-    "nodeless": _not_ready(660, node=""),
-    "unbooted": _not_ready(660, never_available=True, node_never_ready=True, created_at=after(-700)),
-    "unavailable": {"available": Ready.FALSE},
-    "stale": {"ready": Ready.UNKNOWN, "stale": True},
+    "off": _not_ready(
+        660, ready_status=Ready.UNKNOWN, node_ready_status=Ready.UNKNOWN, has_failed_health_condition=False
+    ),
+    "degraded": _not_ready(60, node_ready_status=Ready.TRUE),
+    "unmet": {"unmet_condition_messages": ("StorageSettled is False",)},
+    "hostless": _not_ready(60, node_name="", has_host=False),
+    "nodeless": _not_ready(660, node_name=""),
+    "unbooted": _not_ready(660, was_never_available=True, was_node_never_ready=True, created_at=after(-700)),
+    "unavailable": {"available_status": Ready.FALSE},
+    "stale": {"ready_status": Ready.UNKNOWN, "is_status_stale": True},
     "deleting": {"deleting_since": after(-5)},
-    "leaving": {"leaving": True},
-    "updating": {"updating": "in progress", "update_changed_at": after(-10)},
+    "leaving": {"is_leaving_etcd": True},
+    "updating": {"in_place_update_message": "in progress", "update_changed_at": after(-10)},
     "updated": {"update_changed_at": after(-10)},
-    "marked": {"goes_first": True},
-    "orphaned": {"pool": "", "foreign": "has no owner", "machine_set": ""},
+    "marked": {"has_delete_annotation": True},
+    "orphaned": {"pool": "", "orphan_reason": "has no owner", "machine_set_uid": ""},
 }
 
 
 def _machines(pool: str, description: str) -> list[Machine]:
     found = []
     for number, states in enumerate(description.split(), 1):
-        facts = {"pool": pool, "version": VERSION, "node_ready": Ready.TRUE, "node_ready_since": LONG_AGO}
+        facts = {"pool": pool, "version": VERSION, "node_ready_status": Ready.TRUE, "node_ready_since": LONG_AGO}
         if pool != "cp":
-            facts["machine_set"] = f"uid-{pool}-{'old' if 'old' in states else 'new'}"
+            facts["machine_set_uid"] = f"uid-{pool}-{'old' if 'old' in states else 'new'}"
         for state in states.split("+"):
             facts |= STATES[state]
         found.append(builders.machine(f"{pool}-{number}", **facts))
@@ -68,21 +75,21 @@ def _machines(pool: str, description: str) -> list[Machine]:
 
 
 def machine_set(name: str, replicas: int, generation: int = 1, **changes) -> MachineSet:
-    return MachineSet(name, f"uid-{name}", generation, replicas, **{"outdated": "old" in name} | changes)
+    return MachineSet(name, f"uid-{name}", generation, replicas, **{"is_outdated": "old" in name} | changes)
 
 
 def sets(old: int, new: int, generation: int = 1, **changes) -> dict:
     """Return pool fields that give the old and the new MachineSet of MachineDeployment `w` these replica counts."""
-    return {"sets": (machine_set("w-old", old, generation, **changes), machine_set("w-new", new))}
+    return {"machine_sets": (machine_set("w-old", old, generation, **changes), machine_set("w-new", new))}
 
 
 def _pool(name: str, machines: list[Machine], changes: dict) -> Pool:
     facts = {"name": name, "uid": f"uid-{name}", "version": VERSION}
     if name == "cp":
         return builders.pool(CP, **facts | {"etcd_healthy": True} | changes)
-    owners = [m.machine_set for m in machines if m.deleting_since is None]
+    owners = [m.machine_set_uid for m in machines if m.deleting_since is None]
     own = tuple(machine_set(each, owners.count(f"uid-{each}")) for each in (f"{name}-old", f"{name}-new"))
-    return builders.pool(WORKERS, **facts | {"sets": own, "template": "b"} | changes)
+    return builders.pool(WORKERS, **facts | {"machine_sets": own, "template_fingerprint": "b"} | changes)
 
 
 def make_poll(
@@ -97,11 +104,13 @@ def make_poll(
     described = {"cp": (cp, cp_pool), "w": (w, w_pool)} | ({} if x is None else {"x": (x, x_pool)})
     machines = [machine for name, (states, _) in described.items() for machine in _machines(name, states)]
     pools = tuple(_pool(name, machines, dict(each)) for name, (_, each) in described.items() if each is not None)
-    snapshot = Snapshot(NOON, replace(CLUSTER, **dict(cluster)), pools, tuple(machines), whole=whole)
+    snapshot = Snapshot(NOON, replace(CLUSTER, **dict(cluster)), pools, tuple(machines), is_full_read=whole)
     remembered = RunState(**{"started_at": after(-3600), "downtimes": builders.watched(snapshot)} | dict(run_state))
     poll = Poll(snapshot, remembered, builders.parameters(**{"enforce": True} | parameters))
-    stored = Records(tuple(records), {group.key: group.roster for group in group_machines_by_pool(poll)}, CLUSTER.uid)
-    return with_gate(poll, Gate(tuple(permits), tuple(overrides), missing=missing, records=stored))
+    stored = ReplacementRecords(
+        tuple(records), {group.pool_key: group.roster_entries for group in group_machines_by_pool(poll)}, CLUSTER.uid
+    )
+    return with_gate(poll, Gate(tuple(permits), tuple(overrides), not_found_message=missing, records=stored))
 
 
 def with_gate(poll: Poll, gate: Gate | None) -> Poll:
@@ -145,9 +154,15 @@ def override(kind: str, name: str, **changes) -> Override:
 def record(pool: str, successor: str = "", **changes) -> Replacement:
     """Return the replacement record of the already deleted machine `<pool>-0`."""
     name, then = f"{pool}-0", after(-1800)
-    fields = {"departed": name, "departed_at": then, "gone_at": then, "successor": successor, "was_ready": True}
+    fields = {
+        "removed_machine_name": name,
+        "removal_started_at": then,
+        "gone_at": then,
+        "successor_name": successor,
+        "successor_was_ready": True,
+    }
     key = CP if pool == "cp" else f"workers/{pool}"
-    return Replacement(name=name, pool=key, cause=Cause.PERMIT, opened_at=then, **fields | changes)
+    return Replacement(name=name, pool_key=key, cause=Cause.PERMIT, opened_at=then, **fields | changes)
 
 
 def cases(table: dict) -> dict:

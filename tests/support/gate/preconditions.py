@@ -9,7 +9,7 @@ from guards.parameters import Scope
 
 
 def with_results(poll: Poll, results: ProbeResults) -> Poll:
-    return replace(poll, snapshot=replace(poll.snapshot, probed=results))
+    return replace(poll, snapshot=replace(poll.snapshot, probe_results=results))
 
 
 def permitted(poll: Poll) -> list[str]:

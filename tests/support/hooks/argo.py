@@ -111,7 +111,7 @@ class HookedRun(SimulatedRounds, WatchedRun):
         result = retried(lambda: run_step("conclude", Environment(lab, lab, journal), self.parameters), lab.advance)
         lab.around_write, lab.caller = flaky, None
         assert result.exit == 0, result.sentence
-        if call := journal.values["call"]:
+        if call := journal.output_parameters["call"]:
             for seconds in self._run_hooks({"name": path, "id": ""}, Phase.AFTER_ROLLOUT, call):
                 lab.advance(seconds)
 
@@ -209,7 +209,7 @@ class Hooked(Lab):
             return super().get(kind, namespace, name)
         self._count_request()
         metadata = {"name": name, "namespace": namespace, "uid": record.uid}
-        return record.body | {"metadata": metadata | {"creationTimestamp": format_timestamp(record.created)}}
+        return record.body | {"metadata": metadata | {"creationTimestamp": format_timestamp(record.created_at)}}
 
     def stop_run(self) -> None:
         if self.find("Workflow", self.last.name).body["status"]["phase"] == "Running":
@@ -284,4 +284,4 @@ class Hooked(Lab):
         return names <= {call.name for call in calls}
 
     def _note_data(self) -> None:
-        self._with_data.update(machine.name for machine in self.machines() if machine.ready())
+        self._with_data.update(machine.name for machine in self.machines() if machine.is_reported_ready())

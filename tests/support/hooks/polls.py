@@ -24,7 +24,12 @@ def in_round(machine: str, *runs: HookRun, stage: Stage = Stage.PREPARE, **chang
     machine.
     """
     rounds = (Round(7, machine, WORKERS_KEY, stage, **changes),)
-    return {"rounds": rounds, "workflow": WorkflowState(display=RoundsStatus(active=True, shown=7, hooks=runs))}
+    return {
+        "rounds": rounds,
+        "workflow": WorkflowState(
+            rounds_status=RoundsStatus(is_active=True, last_started_round_number=7, hook_runs=runs)
+        ),
+    }
 
 
 def ran(phase: Phase, failure: str = "", number: int = 7, **results: str) -> HookRun:

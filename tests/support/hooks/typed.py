@@ -5,7 +5,7 @@ import re
 from guards.kube.permits import parse_gate
 from guards.simulator.state import ClusterState
 from tests.support.simulator import permit_edits
-from workflows.gate.skipping import NotApplicable, SkipRequest, apply_skip
+from workflows.gate.skipping import SkipNotApplicable, SkipRequest, apply_skip
 
 COMMAND = r"capi-rollout gate skip [^;]*?--replacement (\S+)(?: --hooks-of (\S+))? --since (\S+Z)"
 
@@ -15,7 +15,7 @@ def type_skip(world: ClusterState, message: str) -> bool:
     (flags,) = re.findall(COMMAND, message)
     try:
         body = apply_skip(parse_gate({"status": permit_edits.status(world)}), SkipRequest(*flags))
-    except NotApplicable:
+    except SkipNotApplicable:
         return False
     permit_edits.patch(world, **body["status"])
     return True

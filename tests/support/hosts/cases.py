@@ -7,7 +7,7 @@ from collections.abc import Callable, Iterable
 from dataclasses import dataclass
 from typing import Any
 
-from guards.core.outcomes import Outcome
+from guards.core.outcomes import PreconditionOutcome
 from tests.support.hosts.racks import NEW, NOW, OLD, PASSWORD, WORKERS, Metal3, Rack, Sidero
 
 REUSE = "infrastructure.cluster.x-k8s.io/node-reuse"
@@ -27,9 +27,9 @@ class Case:
     def __str__(self) -> str:
         return f"{self.rack.__name__}: {self.name}"
 
-    def verify(self, outcomes: Iterable[Outcome]) -> None:
+    def verify(self, outcomes: Iterable[PreconditionOutcome]) -> None:
         outcomes = list(outcomes)
-        assert {f"{each.status} {each.rule}/{each.name}" for each in outcomes} == self.expected, outcomes
+        assert {f"{each.status} {each.rule}/{each.object_name}" for each in outcomes} == self.expected, outcomes
         assert PASSWORD not in repr(outcomes)
 
 

@@ -22,7 +22,7 @@ def granted(config: Site) -> set[tuple[str, str, str]]:
     """Return the namespace, resource and verb of each permission."""
     return {
         (role["metadata"].get("namespace", ""), resource, verb)
-        for role in rbac.build(config)
+        for role in rbac.build_manifests(config)
         for rule in role.get("rules", ())
         for resource in rule["resources"]
         for verb in rule["verbs"]

@@ -45,8 +45,10 @@ def make_poll(lab: str, moment: str, version: str = "v1beta2") -> Snapshot:
         deployments=tuple(read(lab, moment, "machinedeployments", version)),
         machine_sets=tuple(read(lab, moment, "machinesets", version)),
         machines=tuple(read(lab, moment, "machines", version)),
-        talos_configs=dict(rows.parse_talos_config(item, "v1alpha3") for item in seen(lab, moment, CONFIGS)),
-        infrastructure=dict(rows.parse_infrastructure_machine(item, "v1beta2") for item in seen(lab, moment, DEVICES)),
+        talos_config_hashes=dict(rows.parse_talos_config(item, "v1alpha3") for item in seen(lab, moment, CONFIGS)),
+        source_templates=dict(
+            rows.parse_infrastructure_machine(item, "v1beta2") for item in seen(lab, moment, DEVICES)
+        ),
     )
     return assemble_snapshot(found, taken_at(lab, moment))
 

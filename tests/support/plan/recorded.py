@@ -10,7 +10,7 @@ from workflows.live.insight import Level
 from workflows.plan.accounting.model import GitRange
 from workflows.plan.files import analyze_range
 from workflows.verify.loading import load_tree
-from workflows.verify.sources import Sources
+from workflows.verify.sources import DocumentCache
 
 FOLDER = Path(__file__).parents[2] / "workflows" / "plan" / "recorded"
 FILES = sorted(str(each.relative_to(FOLDER)) for each in FOLDER.glob("*/*.jsonl"))
@@ -71,14 +71,14 @@ class InMemory:
 
 @cache
 def _sources(name):
-    return Sources(InMemory(objects(name)))
+    return DocumentCache(InMemory(objects(name)))
 
 
 def planned(one):
     """Return what `plan --git` finds in a repository whose last commit is the edit."""
     earlier = _sources(one.lab)
     files = InMemory([one.after if each is one.before else each for each in objects(one.lab)])
-    later = Sources(files, earlier, lambda path: files.read_text(path) == earlier.files.read_text(path))
+    later = DocumentCache(files, earlier, lambda path: files.read_text(path) == earlier.files.read_text(path))
     after, before = (load_tree(each, ".", None, set(), None) for each in (later, earlier))
     changed = {path: path for path, text in files.texts.items() if text != earlier.files.read_text(path)}
     return analyze_range(GitRange(after, before, changed), "HEAD")
@@ -92,7 +92,7 @@ def answer(one):
         return "rejected"
     if objections or any(found.unevaluated.values()):
         return "cannot tell"
-    if found.rollouts:
+    if found.rollouts_by_cluster:
         return "replaces"
     return (
         "stuck" if found.unchecked_templates or "missing-template" in {each.rule for each in found.notices} else "none"

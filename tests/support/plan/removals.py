@@ -8,7 +8,7 @@ from workflows.plan.document import Commits, Plan
 from workflows.plan.files import analyze_git_range
 from workflows.plan.markdown import render_markdown
 from workflows.plan.range_analysis import RangeAnalysis
-from workflows.plan.screen import plans_of, render_plan
+from workflows.plan.screen import list_cluster_plans, render_plan
 
 Manifests = dict[str, str]
 NONE = "no machine is replaced"
@@ -41,7 +41,7 @@ def deleted(found: Plan | Commits) -> dict[str, int | None]:
     """Return the number of deleted machines per pool as in the JSON, and assert that text and Markdown name the same
     pools.
     """
-    pools = {each.name: each.deleted for plan in plans_of(found) for each in plan.removals}
+    pools = {each.name: each.deleted for plan in list_cluster_plans(found) for each in plan.removals}
     for text in outputs(found):
         assert all(name in text for name in pools)
         assert not pools or (NONE not in text and "nothing to do" not in text)

@@ -4,7 +4,7 @@ from typing import Any
 
 import yaml
 
-from guards.core.outcomes import Outcome, Status
+from guards.core.outcomes import PreconditionOutcome, Status
 from guards.kube.ports import Object
 from guards.parameters import Scope
 from guards.probes import images as probe
@@ -18,12 +18,12 @@ SECRET = "hunter2"
 
 def evaluated(
     objects: list[Object], *, kept: Any = None, at: float = 0, pools: int = 1, version: str = "v1.35.1", **knobs: Any
-) -> list[Outcome]:
+) -> list[PreconditionOutcome]:
     poll = snapshot(old("w-1"), at=after(at))
     context = ProbeContext(Stored(objects), parameters(**knobs), poll, process_cache={} if kept is None else kept)
-    found = [each for _ in range(pools) for each in probe.images(context, pool(Scope.WORKERS, version=version))]
+    found = [each for _ in range(pools) for each in probe.check_images(context, pool(Scope.WORKERS, version=version))]
     for each in found:
-        validate_waiver(f"{each.rule}/{each.name}")
+        validate_waiver(f"{each.rule}/{each.object_name}")
         assert SECRET not in repr(each)
     return found
 

@@ -83,13 +83,13 @@ class SimulatesReferences(ServesReferences):
         super().__init__(*changed, **options)
         self._create_templates()
 
-    def change(self, name: str, **spec) -> None:
-        super().change(name, **spec)
+    def change_pool_spec(self, name: str, **spec) -> None:
+        super().change_pool_spec(name, **spec)
         self._create_templates(spec)
 
     def misspell(self, pool: str, kind: str = METAL) -> None:
         """Point the pool at a template `typo`, which does not exist."""
-        super().change(pool, **{"infrastructure" if kind == METAL else "config": "typo"})
+        super().change_pool_spec(pool, **{"infrastructure" if kind == METAL else "config": "typo"})
 
     def create_template(self, name: str, kind: str = METAL) -> None:
         self.templates[kind, name] = {"template": {"spec": {}}}

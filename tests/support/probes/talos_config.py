@@ -5,13 +5,13 @@ from dataclasses import dataclass
 from pathlib import Path
 from typing import Any, cast
 
-from guards.core.outcomes import Outcome
+from guards.core.outcomes import PreconditionOutcome
 from guards.kube.access import Kind
 from guards.kube.capi.observe import Observer
 from guards.kube.ports import ManagementCluster, Object
 from guards.parameters import Scope
 from guards.probes.context import ProbeContext, ProbeTools
-from guards.probes.talos_config import talos_config
+from guards.probes.talos_config import check_talos_config
 from guards.simulator import Simulation
 from tests.support.status.world import parameters
 
@@ -31,7 +31,7 @@ class Configured:
 
     def list(self, kind: Kind, namespace: str, labels: str, read: Callable[[Object], Any]) -> Any:
         if kind.name == "MetalMachineTemplate":  # without a ServerClass; test_live_inputs.py has those
-            return [read({"metadata": {"name": each.name}}) for each in self.simulation.all(kind.name)]
+            return [read({"metadata": {"name": each.name}}) for each in self.simulation.records_of_kind(kind.name)]
         return self.simulation.list(kind, namespace, labels, lambda item: read(self._edited(kind, item)))
 
     def _edited(self, kind: Kind, item: Object) -> Object:
@@ -50,13 +50,13 @@ def context(program: Path | None, provider: str = "talos", **spec: Any) -> Probe
     given = parameters(controlPlaneProvider=provider)
     observer = Observer(simulation, simulation, given)
     cluster = cast("ManagementCluster", Configured(simulation, {"talosVersion": "v1.11", **spec}))
-    return ProbeContext(cluster, given, observer.poll(observer.kinds), ProbeTools(talosctl=lambda: program))
+    return ProbeContext(cluster, given, observer.poll(observer.polled_kinds), ProbeTools(talosctl=lambda: program))
 
 
-def evaluated(found: ProbeContext, scope: Scope = Scope.WORKERS) -> list[Outcome]:
+def evaluated(found: ProbeContext, scope: Scope = Scope.WORKERS) -> list[PreconditionOutcome]:
     """Return the outcomes, without the warning that the simulator's Kubernetes is newer than most tests' contract."""
     pools = (pool for pool in found.snapshot.pools if pool.scope is scope)
-    return [each for pool in pools for each in talos_config(found, pool) if "fine where" not in each.text]
+    return [each for pool in pools for each in check_talos_config(found, pool) if "fine where" not in each.message]
 
 
 def script(folder: Path, body: str) -> Path:

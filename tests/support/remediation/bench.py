@@ -53,7 +53,9 @@ class Bench:
         return UID if self.run_name == RUN else f"uid-of-{self.run_name}"
 
     def roll(self) -> "Bench":
-        self.simulation.change(CONTROL_PLANE if self.step == "control-plane" else WORKERS, version=NEW_VERSION)
+        self.simulation.change_pool_spec(
+            CONTROL_PLANE if self.step == "control-plane" else WORKERS, version=NEW_VERSION
+        )
         return self
 
     def world(self) -> Environment:
@@ -83,11 +85,11 @@ class Bench:
 
     @property
     def reboots(self) -> int:
-        return sum(len(instants) for instants in self.simulation.reboots.values())
+        return sum(len(instants) for instants in self.simulation.reboot_times_by_uid.values())
 
     @property
     def deletes(self) -> int:
-        return len(self.simulation.deletes_by_api)
+        return len(self.simulation.api_deleted_uids)
 
     @property
     def text(self) -> str:
@@ -106,7 +108,7 @@ def serving(world: Simulation, name: str) -> Callable[[], bool]:
     """Return a predicate for whether the named machine is serving in the simulator, regardless of
     what the API reports.
     """
-    return lambda: (machine := world.machine(name)) is not None and machine.serving
+    return lambda: (machine := world.machine(name)) is not None and machine.is_serving
 
 
 def votes(world: Simulation, name: str) -> Callable[[], bool]:

@@ -7,16 +7,16 @@ from dataclasses import dataclass, replace
 from datetime import datetime
 from functools import cache
 
-from guards.core.evidence import EtcdView, FailedQuery, Member, TalosAnswer, TalosAnswers
-from guards.core.lease_state import Action, ActionState, LeaseState, RemediationRecord, with_action
+from guards.core.evidence import EtcdMemberInfo, EtcdView, FailedQuery, TalosAnswer, TalosAnswers
+from guards.core.lease_state import Action, ActionState, LeaseState, RemediationRecord, with_remediation
 from guards.core.model import Machine, Snapshot
 from guards.core.poll import Poll
 from guards.core.remediation.advice import RemediationOrder, decide_remediation
 from guards.core.remediation.case import RemediationCase
-from guards.core.remediation.invariants import Violated, assert_action_is_safe
+from guards.core.remediation.invariants import InvariantViolated, assert_action_is_safe
 from guards.core.remediation.ladder import EscalationStep
 from guards.core.remediation.objections import find_action_objections
-from guards.core.remediation.silence import record_silent_machines
+from guards.core.remediation.silence import record_unreachable_machines
 from guards.core.rollout.advance import build_poll
 from guards.core.run_state import RunState
 from guards.core.verdict import Finding
@@ -37,13 +37,14 @@ def plant(scope: Scope, count: int = 3) -> tuple[Machine, ...]:
 
 def answer(one: Machine, booted: datetime, at: datetime = NOON) -> TalosAnswer:
     return TalosAnswer(
-        (*one.addresses, "10.0.0.99")[0], one.node, "v1.12.4", int(booted.timestamp()), at - booted, "running"
+        (*one.addresses, "10.0.0.99")[0], one.node_name, "v1.12.4", int(booted.timestamp()), at - booted, "running"
     )
 
 
 def etcd_of(machines: tuple[Machine, ...]) -> dict[str, EtcdView | FailedQuery]:
     members = tuple(
-        Member(100 + n, one.node, False, (f"https://{one.addresses[0]}:2380",)) for n, one in enumerate(machines)
+        EtcdMemberInfo(100 + n, one.node_name, False, (f"https://{one.addresses[0]}:2380",))
+        for n, one in enumerate(machines)
     )
     return {one.uid: EtcdView(100 + n, 101, False, (), (), members) for n, one in enumerate(machines)}
 
@@ -62,18 +63,18 @@ class Stuck:
 
     @property
     def target(self) -> Machine:
-        return self.snapshot.machines_of(self.scope)[0]
+        return self.snapshot.machines_in_scope(self.scope)[0]
 
     @property
     def others(self) -> tuple[Machine, ...]:
-        return self.snapshot.machines_of(self.scope)[1:]
+        return self.snapshot.machines_in_scope(self.scope)[1:]
 
     @property
     def run_state(self) -> RunState:
         """The run state updated with the last poll and the last Talos API responses."""
         folded = build_poll(self.before, self.snapshot, self.parameters).run_state
-        return record_silent_machines(
-            folded, self.answers, self.snapshot.machines_of(self.scope), self.snapshot.taken_at
+        return record_unreachable_machines(
+            folded, self.answers, self.snapshot.machines_in_scope(self.scope), self.snapshot.taken_at
         )
 
     def order(self) -> RemediationOrder | None:
@@ -99,12 +100,12 @@ class Stuck:
         Empty if the check passes.
         """
         order = RemediationOrder(rung, self.target, "stuck since 10:00, seen at 12:00")
-        lease_state = with_action(
+        lease_state = with_remediation(
             self.lease_state, _act(rung.action, self.target, self.snapshot.taken_at, rung.boot_time)
         )
         try:
             assert_action_is_safe(order, self.poll(run_state), self.answers, lease_state)
-        except Violated as error:
+        except InvariantViolated as error:
             return str(error)
         return ""
 
@@ -113,7 +114,7 @@ class Stuck:
 
         Number 0 is the stuck machine.
         """
-        wanted = self.snapshot.machines_of(self.scope)[number].uid
+        wanted = self.snapshot.machines_in_scope(self.scope)[number].uid
         machines = tuple(
             replace(m, **changes) if m.uid == wanted else m  # type: ignore[arg-type]
             for m in self.snapshot.machines
@@ -121,11 +122,11 @@ class Stuck:
         return replace(self, snapshot=replace(self.snapshot, machines=machines))
 
     def with_answer(self, number: int, told: TalosAnswer | FailedQuery | None) -> "Stuck":
-        uid = self.snapshot.machines_of(self.scope)[number].uid
+        uid = self.snapshot.machines_in_scope(self.scope)[number].uid
         return replace(self, answers=replace(self.answers, machines=_put(self.answers.machines, uid, told)))
 
     def with_etcd(self, number: int, told: EtcdView | FailedQuery | None) -> "Stuck":
-        uid = self.snapshot.machines_of(self.scope)[number].uid
+        uid = self.snapshot.machines_in_scope(self.scope)[number].uid
         return replace(self, answers=replace(self.answers, etcd=_put(self.answers.etcd, uid, told)))
 
     def with_cluster(self, **changes: object) -> "Stuck":
@@ -165,11 +166,11 @@ def stuck(scope: Scope, action: Action, **changes: object) -> Stuck:
     run_state = build_poll(RunState(started_at=after(-3 * HOUR)), snapshot(*well, at=after(-3 * HOUR)), told).run_state
     for second in (-2 * HOUR, -2 * HOUR + 30, *range(-600, 0, 30)):
         run_state = build_poll(run_state, snapshot(*machines, at=after(second)), told).run_state
-        run_state = record_silent_machines(run_state, round_at(after(second)), machines, after(second))
+        run_state = record_unreachable_machines(run_state, round_at(after(second)), machines, after(second))
     sent = after(-90 * 60)
     rebooted = replace(_act(Action.REBOOT, ill, sent, int(after(-150 * 60).timestamp())), state=ActionState.PROVEN)
     acts = () if action is Action.REBOOT else (rebooted,)
-    return Stuck(scope, run_state, snapshot(*machines), round_at(NOON), LeaseState(acts=acts), told)
+    return Stuck(scope, run_state, snapshot(*machines), round_at(NOON), LeaseState(remediations=acts), told)
 
 
 def _act(action: Action, target: Machine, at: datetime, boot_time: int) -> RemediationRecord:

@@ -17,8 +17,8 @@ def deleted(lab: Lab, **parameters: str) -> list[str]:
     names = {}
     lab.event_callbacks.append(lambda: names.update({machine.uid: machine.name for machine in lab.machines()}))
     lab.check_interval = 10
-    lab.run(900, until=lambda: lab.deletes_by_api, acknowledge="true", **REMEDIATING | parameters)
-    return [names[uid] for uid in lab.deletes_by_api]
+    lab.run(900, until=lambda: lab.api_deleted_uids, acknowledge="true", **REMEDIATING | parameters)
+    return [names[uid] for uid in lab.api_deleted_uids]
 
 
 def hung_successor(pool: str) -> Lab:

@@ -46,7 +46,7 @@ class Cluster(Simulation):
 
     @property
     def seconds(self) -> float:
-        return self.engine.seconds
+        return self.engine.elapsed_seconds
 
     @property
     def removed(self) -> list[str]:
@@ -63,16 +63,16 @@ class Cluster(Simulation):
     @property
     def converged(self) -> bool:
         complete = all(len(self.machines(pool)) == pool.replicas for pool in self.pools())
-        return complete and all(m.up_to_date and m.serving for m in self.machines())
+        return complete and all(m.up_to_date and m.is_serving for m in self.machines())
 
     def commit(self, *pools: str) -> None:
         for name in pools:
-            self.change(name, config=f"{name}-{self.pool(name).generation + 1}")
+            self.change_pool_spec(name, config=f"{name}-{self.pool(name).generation + 1}")
 
     def scale(self, pool: str, replicas: int) -> None:
         for _ in range(replicas - self.pool(pool).replicas):
             self.servers.add(pool)
-        self.change(pool, replicas=replicas)
+        self.change_pool_spec(pool, replicas=replicas)
 
     def back_off(self) -> None:
         """Hold the rollout until the MachineDeployment controller's next retry is almost ten minutes away."""
@@ -82,7 +82,7 @@ class Cluster(Simulation):
         self.engine.after(seconds, partial(action, *arguments, **keywords))
 
     def on_removal(self, machine: str, action, *arguments, **keywords) -> None:
-        self.once(lambda: machine in self.judge.removals, partial(action, *arguments, **keywords))
+        self.schedule_when(lambda: machine in self.judge.removals, partial(action, *arguments, **keywords))
 
     def readings_of_a_new_pod(self):
         """Return the source of health check readings for a new pod; in this base class it is always empty."""
@@ -209,7 +209,7 @@ class Run:
         node["name"] = self.node_name(verb)
         self.nodes[str(len(self.nodes))] = node
         self.publish()
-        talos = SimulatedTalos(cluster) if cluster.remediator else None
+        talos = SimulatedTalos(cluster) if cluster.has_remediator_role else None
         outer, cluster.caller = cluster.caller, self.parameters
         try:
             readings, beats = cluster.readings_of_a_new_pod(), cluster.heartbeats_of_a_new_pod()
@@ -261,4 +261,4 @@ class Run:
 
 
 def pages(cluster: Cluster) -> list[str]:
-    return [event.body["note"] for event in cluster.all("Event") if event.body["reason"] == "RolloutWaits"]
+    return [event.body["note"] for event in cluster.records_of_kind("Event") if event.body["reason"] == "RolloutWaits"]

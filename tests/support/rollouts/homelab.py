@@ -33,7 +33,7 @@ class Homelab(Lab, SideroSimulation):
 
     def on_release(self, name: str, action) -> None:
         """Call `action` as soon as the host's ServerBinding is gone, before its Machine is."""
-        self.once(lambda: self.host(name).machine is None, action)
+        self.schedule_when(lambda: self.host(name).machine is None, action)
 
     @property
     def reboot_requests(self) -> dict[str, int]:

@@ -43,13 +43,15 @@ def available(machine: MachineRecord) -> bool:
 
     A run cannot see a failure that Kubernetes has not detected yet.
     """
-    return machine.ready() and not leaving(machine)
+    return machine.is_reported_ready() and not leaving(machine)
 
 
 def has_updated_since(machine: MachineRecord, granted_at: str) -> bool:
     """Return whether the machine began an in-place update since the grant, which uses up the permit."""
     updating = machine.conditions.get("Updating")
-    return bool(granted_at) and updating is not None and updating.since >= datetime.fromisoformat(granted_at)
+    return (
+        bool(granted_at) and updating is not None and updating.last_transition_at >= datetime.fromisoformat(granted_at)
+    )
 
 
 def identity(entry: dict) -> tuple:
@@ -69,25 +71,27 @@ class Judge:
 
     def _observe(self) -> None:
         world = self.world
-        if world.version == self._version:
+        if world.latest_resource_version == self._version:
             return
-        self._version = world.version
-        self.peak = max(self.peak, sum(max(world.count_down(scope), 0) for scope in ("control-plane", "workers")))
+        self._version = world.latest_resource_version
+        self.peak = max(
+            self.peak, sum(max(world.count_down_replicas(scope), 0) for scope in ("control-plane", "workers"))
+        )
         for machine in world.machines():
             if leaving(machine) and machine.name not in self.removals:
                 permitted = any(self._covers(grant, machine) for grant in self.grants)
-                self.removals[machine.name] = Removal(world.engine.seconds, machine.pool, permitted)
+                self.removals[machine.name] = Removal(world.engine.elapsed_seconds, machine.pool, permitted)
 
     def _covers(self, grant: Grant, machine: MachineRecord) -> bool:
         used = (machine.uid, None), (machine.owner.uid, machine.owner.generation - 1)
         return self._counts(grant) and identity(grant.entry)[:2] in used
 
     def _counts(self, grant: Grant) -> bool:
-        return self.world.engine.seconds < grant.ended + REVOCATION_GRACE - 1  # timestamps have whole seconds
+        return self.world.engine.elapsed_seconds < grant.ended + REVOCATION_GRACE - 1  # timestamps have whole seconds
 
     def written(self, status: dict, parameters) -> None:
         """Validate a RolloutPermit status that the run with these parameters has just stored."""
-        now = self.world.engine.seconds
+        now = self.world.engine.elapsed_seconds
         active = {identity(entry): entry for entry in status.get("permits") or [] if "revokedAt" not in entry}
         for grant in self.grants:
             if grant.ended == math.inf and active.pop(identity(grant.entry), None) is None:

@@ -5,7 +5,7 @@ import zlib
 from collections import defaultdict
 from datetime import timedelta
 
-from guards.checks.heartbeats import HeartbeatMonitor, read_lease
+from guards.checks.heartbeats import HeartbeatMonitor, parse_node_lease
 from guards.core.heartbeats import LEASE_READ_INTERVAL, NodeLease
 from guards.kube.errors import Unreachable
 from tests.support.driver import Killed
@@ -46,7 +46,7 @@ class Connected(Cluster):
     def list_leases(self) -> list[NodeLease]:
         if not (self.readable and self.workload_reachable):
             raise Unreachable("https://workload:6443: connection refused")
-        return [read_lease(each, self.now()) for each in self.leases.values()]
+        return [parse_node_lease(each, self.now()) for each in self.leases.values()]
 
     def renew_once(self, node: str) -> None:
         """Renew the Lease of a Node whose kubelet then falls silent. No Machine has to own that Node."""
@@ -64,7 +64,7 @@ class Connected(Cluster):
         return super().wait(seconds)
 
     def _tick(self) -> None:
-        nodes = (machine.node for machine in self.machines() if machine.node and not machine.node.off)
+        nodes = (machine.node for machine in self.machines() if machine.node and not machine.node.is_offline)
         for name in {node.name for node in nodes} - self.mute:
             period, since = divmod(self.seconds + zlib.crc32(name.encode()) % 10, RENEWAL)
             if self._periods.get(name) != period:

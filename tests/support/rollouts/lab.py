@@ -125,7 +125,7 @@ class Lab(Observed):
         stored = super().update_status(kind, namespace, body, dry_run=dry_run)
         for grant in self.grants[before:]:
             if self.nudges and grant.pool is not self.control_plane:
-                self.nudge(grant.pool.name)
+                self.trigger_reconcile(grant.pool.name)
         return stored
 
     def stall(self, pool: str) -> None:
@@ -134,7 +134,7 @@ class Lab(Observed):
         A MachineDeployment's controller stalls for ten minutes, or until a reconcile is triggered.
         """
         if pool == "cp":
-            self.machines(self.control_plane)[1].booted = False
+            self.machines(self.control_plane)[1].has_finished_boot = False
         else:
             self.nudges = False
             self.back_off()
@@ -210,10 +210,10 @@ class Lab(Observed):
         else:
             old = machine.owner
             permit_edits.override(self, f"MachineSet/{old.name}", generation=old.generation, floor=old.replicas - 1)
-            self.nudge(machine.pool.name)
+            self.trigger_reconcile(machine.pool.name)
 
     def revert(self, pool: str) -> None:
-        self.change(pool, config="1" if pool == "cp" else f"{pool}-1")
+        self.change_pool_spec(pool, config="1" if pool == "cp" else f"{pool}-1")
 
     def drop_status(self, *fields: str) -> None:
         """Remove these fields from the RolloutPermit's status, or recreate the object without any."""
@@ -225,8 +225,8 @@ class Lab(Observed):
     def restore_with_new_uids(self) -> None:
         """Give every Cluster API object a new UID, as a restore from a backup does."""
         kinds = ("Cluster", "TalosControlPlane", "MachineDeployment", "MachineSet", "Machine", "TalosConfig")
-        for record in (each for kind in (*kinds, "MetalMachine") for each in self.all(kind)):
-            record.uid = self.uid(record.kind, f"{record.name}/restored")
+        for record in (each for kind in (*kinds, "MetalMachine") for each in self.records_of_kind(kind)):
+            record.uid = self.make_uid(record.kind, f"{record.name}/restored")
             self.touch(record)
 
 
@@ -237,7 +237,7 @@ class OtherControlPlane(Lab):
 
     def __init__(self, *changed: str, **options) -> None:
         super().__init__(**options)
-        self.admission.exempt.add("cp")
+        self.admission.exempt_pool_names.add("cp")
         self.commit(*changed)
 
     def start(self, **parameters: str) -> Run:

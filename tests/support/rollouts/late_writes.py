@@ -12,7 +12,7 @@ from guards.kube.errors import KubeError, Unreachable
 from guards.simulator import permits, stored
 from tests.support.rollouts.processes import Concurrent
 
-PATIENCE = Limits().read
+PATIENCE = Limits().read_seconds
 """The seconds for which a pod waits for the answer to a write."""
 
 
@@ -66,7 +66,7 @@ class LateRemovals(Concurrent):
         """The Machine or MachineSet whose write is admitted and not stored yet, by pool."""
         self._reconciling = None
         super().__init__(*changed, **options)
-        self.admission.deliver = self.deliver
+        self.admission.should_store_write = self.deliver
 
     def reconcile(self, pool) -> None:
         if self.next_removal_delay and pool not in self.in_flight:

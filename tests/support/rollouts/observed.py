@@ -48,7 +48,7 @@ class Observed(Cluster):
 
     @property
     def most_records(self) -> int:
-        return max(len((each.status or {}).get("replacements") or {}) for each in self.admission.revisions)
+        return max(len((each.status or {}).get("replacements") or {}) for each in self.admission.permit_revisions)
 
     @property
     def permitted(self) -> list[str]:
@@ -62,16 +62,16 @@ class Observed(Cluster):
         return next((grant.at for grant in self.grants if name in grant.machines), math.inf)
 
     def is_ready(self, name: str) -> bool:
-        return (machine := self.machine(name)) is not None and machine.ready()
+        return (machine := self.machine(name)) is not None and machine.is_reported_ready()
 
     def on_ready(self, name: str, action, *arguments, delay: float = 0, **keywords) -> None:
-        self.once(lambda: self.is_ready(name), lambda: self.after(delay, action, *arguments, **keywords))
+        self.schedule_when(lambda: self.is_ready(name), lambda: self.after(delay, action, *arguments, **keywords))
 
     def on_grant(self, action, *arguments, delay: float = 0, **keywords) -> None:
-        self.once(lambda: bool(self.grants), lambda: self.after(delay, action, *arguments, **keywords))
+        self.schedule_when(lambda: bool(self.grants), lambda: self.after(delay, action, *arguments, **keywords))
 
     def available_at(self, name: str) -> float:
         """Return the simulated second at which the machine became Available, rounded down as in the API."""
         condition = self.machine(name).conditions["Available"]
         assert condition.status == "True", f"{name} is not available"
-        return (condition.since.replace(microsecond=0) - self.engine.start).total_seconds()
+        return (condition.last_transition_at.replace(microsecond=0) - self.engine.start).total_seconds()

@@ -53,7 +53,9 @@ class Process:
 
         engine.after(seconds, wake)
         if wakes:
-            self._cluster.once(lambda: self._naps != nap or wakes(), lambda: engine.after(COALESCE_SECONDS, wake))
+            self._cluster.schedule_when(
+                lambda: self._naps != nap or wakes(), lambda: engine.after(COALESCE_SECONDS, wake)
+            )
         self._handed_back.release()
         self._turn.acquire()
         self.raise_if_killed()

@@ -10,7 +10,7 @@ from guards.simulator.world import World
 def pressure(world: World, name: str, on: bool = True) -> None:
     """Set or clear DiskPressure on the Node. It stays Ready and keeps serving."""
     machine, node = get_machine_and_node(world, name)
-    node.pressure = on
+    node.has_disk_pressure = on
     lifecycle.update_machine_status(world, machine)
 
 
@@ -24,24 +24,24 @@ def hang(world: World, name: str) -> None:
 
 def break_down(world: World, name: str) -> None:
     """Keep the machine NotReady even after a reboot, so that only a replacement helps."""
-    world.broken.add(name)
+    world.broken_machine_names.add(name)
     hang(world, name)
 
 
 def recover(world: World, name: str) -> None:
     """Restore the machine's power and make its Node Ready."""
     machine, node = get_machine_and_node(world, name)
-    if node.off:
+    if node.is_offline:
         machine.booted_at = world.now()
-    node.off, node.status, node.message = False, "True", ""
+    node.is_offline, node.status, node.message = False, "True", ""
     lifecycle.update_machine_status(world, machine)
 
 
 def virtual_address(world: World, address: str, listed_by: str, answered_by: str) -> None:
     """List a virtual address first on the Machine `listed_by`, and let `answered_by` respond at it."""
     machine = get_machine(world, listed_by)
-    machine.virtual.append(address)
-    world.virtual[address] = answered_by
+    machine.virtual_ips.append(address)
+    world.virtual_ip_holders[address] = answered_by
     world.touch(machine)
 
 
@@ -62,10 +62,10 @@ def rename_member(world: World, name: str, other: str) -> None:
 
 def report_errors(world: World, name: str, *errors: str) -> None:
     """Make the etcd member report these errors about itself. Pass none to clear them."""
-    get_machine(world, name).apid.etcd_errors = errors
+    get_machine(world, name).talos_api_faults.etcd_errors = errors
 
 
 def start_provider(world: World) -> None:
     """Restart the control-plane provider's pod."""
-    world.provider_down = False
+    world.is_provider_down = False
     world.schedule_reconcile(world.control_plane)

@@ -10,11 +10,11 @@ ADDRESSES, NODE = "addresses", "nodeRef"
 
 def lose(world: World, record: ObjectRecord, *what: str) -> None:
     """Omit these parts of the object's status from API responses."""
-    record.omitted_status |= frozenset(what)
+    record.omitted_status_parts |= frozenset(what)
     world.touch(record)
 
 
 def find_again(world: World, record: ObjectRecord) -> None:
     """Stop simulating missing status fields for this object, so that its status is complete again."""
-    record.omitted_status = frozenset()
+    record.omitted_status_parts = frozenset()
     world.touch(record)

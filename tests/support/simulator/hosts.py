@@ -97,13 +97,13 @@ class SideroHosts(Servers):
         """Delete the ServerBinding. The host goes on running its installation."""
         for host in self.hosts:
             if host.machine is machine:
-                host.machine, machine.server = None, ""
+                host.machine, machine.server_address = None, ""
                 self._world.engine.after(RECONCILE, self.reconcile)
 
     def add(self, pool: str) -> None:
         number = len(self.hosts) + 1
         spare = Host(
-            uuid=self._world.uid("Server", str(number)), address=f"10.91.0.{number}", hostname=f"spare-{number}",
+            uuid=self._world.make_uid("Server", str(number)), address=f"10.91.0.{number}", hostname=f"spare-{number}",
             installation="", booted_at=self._world.now(), machine=None, running=Running.AGENT, in_use=False, clean=True,
         )  # fmt: skip
         self.hosts.append(spare)
@@ -126,7 +126,7 @@ class SideroHosts(Servers):
         """Create a ServerBinding. A host that is not clean keeps its installation, as with `serverRef`."""
         self._claims.remove(machine)
         host.machine, host.in_use = machine, True
-        machine.server = machine.address = host.address
+        machine.server_address = machine.address = host.address
         machine.host, machine.hostname = host.uuid, host.hostname
         if host.clean:
             host.clean, host.installation = False, machine.uid
@@ -135,7 +135,7 @@ class SideroHosts(Servers):
 
     def request_reboot(self, host: Host, mode: RebootMode) -> None:
         """Receive a reboot request through the Talos API."""
-        now = self._world.engine.seconds
+        now = self._world.engine.elapsed_seconds
         host.requests.append(RebootRequest(now, mode, host.machine is not None, host.installation))
         if host.drops_requests:
             host.drops_requests -= 1

@@ -24,15 +24,15 @@ class SimulatedKubeadm(Simulation):
         return self.get(KUBEADM_CONTROL_PLANE, NAMESPACE, "cp"), self.list(MACHINE, NAMESPACE, "", lambda item: item)
 
     def upgrade(self, version: str = "v1.35.1") -> None:
-        self.change("cp", version=version)
+        self.change_pool_spec("cp", version=version)
 
     def scale(self, replicas: int) -> None:
         for _ in range(replicas - self.control_plane.replicas):
             self.servers.add("cp")
-        self.change("cp", replicas=replicas)
+        self.change_pool_spec("cp", replicas=replicas)
 
     def use_template_that_never_joins(self) -> None:
-        self.change("cp", infrastructure="broken")
+        self.change_pool_spec("cp", infrastructure="broken")
         self.plan(f"cp-{self.control_plane.replicas + 1}", boot=NEVER)
 
     def permit(self, number: int) -> None:
@@ -51,11 +51,11 @@ class SimulatedKubeadm(Simulation):
 
     def set_node(self, number: int, ready: str) -> None:
         """Bring about this status of the Node's Ready condition. Unknown takes Kubernetes' grace period."""
-        cause = {"True": extra_faults.recover, "False": faults.not_ready, "Unknown": faults.power_loss}[ready]
+        cause = {"True": extra_faults.recover, "False": faults.not_ready, "Unknown": faults.cut_power}[ready]
         cause(self, f"cp-{number}")
 
     def delete_by_hand(self, number: int) -> None:
         faults.delete(self, f"cp-{number}")
 
     def wake(self) -> None:
-        self.nudge("cp")
+        self.trigger_reconcile("cp")

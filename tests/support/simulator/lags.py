@@ -10,7 +10,9 @@ from guards.simulator.world import World
 
 def hold_back(world: World, machine: MachineRecord, seconds: float) -> None:
     """Stop the Machine controller from updating this machine's status for `seconds`."""
-    machine.lag_until = max(machine.lag_until, round(world.engine.seconds + seconds, 3))
+    machine.status_stale_until_second = max(
+        machine.status_stale_until_second, round(world.engine.elapsed_seconds + seconds, 3)
+    )
     world.engine.after(seconds, lambda: lifecycle.update_machine_status(world, machine))
 
 

@@ -16,9 +16,9 @@ def target(simulation: Simulation, name: str) -> TalosTarget:
     return TalosTarget(
         uid=metadata["uid"],
         name=name,
-        node=status.get("nodeRef", {}).get("name", ""),
+        node_name=status.get("nodeRef", {}).get("name", ""),
         addresses=tuple(a["address"] for a in status.get("addresses", []) if a["type"] == "InternalIP"),
-        control_plane="cluster.x-k8s.io/control-plane" in metadata["labels"],
+        is_control_plane="cluster.x-k8s.io/control-plane" in metadata["labels"],
     )
 
 
@@ -35,7 +35,12 @@ def itself(simulation: Simulation, name: str) -> TalosAnswer:
     machine = next(each for each in simulation.machines() if each.name == name)
     booted_at = int(machine.booted_at.timestamp()) if machine.booted_at else 0
     return TalosAnswer(
-        target(simulation, name).addresses[0], machine.apid.hostname or name, "v0", booted_at, timedelta(0), "running"
+        target(simulation, name).addresses[0],
+        machine.talos_api_faults.hostname_override or name,
+        "v0",
+        booted_at,
+        timedelta(0),
+        "running",
     )
 
 

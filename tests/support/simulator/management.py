@@ -133,7 +133,7 @@ class Management:
         if found is None:
             return 200, self._discovery(*path.removeprefix("/apis/").split("/"))
         kind = next(kind for kind in (*KINDS, KUBEADM_CONTROL_PLANE) if kind.plural == found["plural"])
-        if kind.name in self.simulation.at_v1beta1 and "/v1beta1/" in path:
+        if kind.name in self.simulation.talos_kinds_at_v1beta1 and "/v1beta1/" in path:
             kind = replace(kind, versions=("v1beta1",))
         if urlsplit(path).path.endswith("/status"):
             return 200, self.simulation.update_status(kind, found["namespace"], body, dry_run="dryRun=" in path)
@@ -149,7 +149,7 @@ class Management:
             case "GET":
                 items = world.list(kind, namespace, query.get("labelSelector", [""])[0], lambda item: item)
                 version = f"{kind.group}/{world.served_version(kind)}"
-                head = {"resourceVersion": str(world.version)}
+                head = {"resourceVersion": str(world.latest_resource_version)}
                 return 200, {"apiVersion": version, "kind": f"{kind.name}List", "metadata": head, "items": items}
             case "POST":
                 return 201, world.create(kind, namespace, body)
@@ -175,7 +175,9 @@ class Management:
             return {"apiVersion": "v1", "kind": "APIResourceList", "resources": listed}
         versions = {self.simulation.served_version(kind) for kind in self._kinds if kind.group == group}
         versions |= {
-            "v1beta1" for kind in self._kinds if kind.group == group and kind.name in self.simulation.at_v1beta1
+            "v1beta1"
+            for kind in self._kinds
+            if kind.group == group and kind.name in self.simulation.talos_kinds_at_v1beta1
         }
         return {"apiVersion": "v1", "kind": "APIGroup", "versions": [{"version": version} for version in versions]}
 

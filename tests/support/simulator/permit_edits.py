@@ -13,12 +13,12 @@ from guards.simulator.stored import StoredObject
 def delete(world: ClusterState) -> None:
     """Delete the simulated RolloutPermit, leaving the admission policy's binding in place."""
     world.remove(_record(world))
-    world.admission.store(world.version, None)
+    world.admission.store(world.latest_resource_version, None)
 
 
 def status(world: ClusterState) -> Object:
     """Return a copy of the simulated RolloutPermit's current status."""
-    return deepcopy(world.admission.revisions[-1].status or {})
+    return deepcopy(world.admission.permit_revisions[-1].status or {})
 
 
 def patch(world: ClusterState, **fields: object) -> None:

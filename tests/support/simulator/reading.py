@@ -49,7 +49,7 @@ class Recording:
         if not self.counts or self.counts[-1] != counts:
             self.counts.append(counts)
         scope = self.simulation.pool(self.pool).scope
-        self.down = max(self.down, self.simulation.count_down(scope))
+        self.down = max(self.down, self.simulation.count_down_replicas(scope))
 
     @property
     def pairs(self) -> list[tuple[int, int]]:
@@ -62,7 +62,9 @@ def run_until_rolled(simulation: Simulation, pool: str, limit: float = 20_000) -
 
     def rolled() -> bool:
         found = simulation.machines(wanted)
-        return len(found) == wanted.replicas and all(m.up_to_date and m.ready() and not m.deleted for m in found)
+        return len(found) == wanted.replicas and all(
+            m.up_to_date and m.is_reported_ready() and not m.deleted for m in found
+        )
 
     simulation.advance(limit, rolled)
     assert rolled(), f"{pool} is not rolled after {limit} s: {[(m.name, m.conditions) for m in simulation.machines()]}"

@@ -7,7 +7,7 @@ from guards.core.evidence import FailedQuery, NoAnswerReason
 from guards.kube.access import ENDPOINT_SLICE, INFRA_GROUP, SIDERO_GROUP, Kind, pluralize_kind
 from guards.kube.ports import Object
 from guards.parameters import RebootMode
-from guards.shared.values import Installation
+from guards.shared.values import TalosInstallation
 from guards.simulator.simulation import Simulation
 from guards.simulator.talos import SimulatedTalos
 from guards.simulator.wire_machines import TALOS_VERSION
@@ -69,7 +69,7 @@ class SideroSimulation(Simulation):
     def _metal_machines(self) -> Sequence[Object]:
         bound = {host.machine.infrastructure.name: host.uuid for host in self.sidero.hosts if host.machine}
         items = []
-        for record in self.all("MetalMachine"):
+        for record in self.records_of_kind("MetalMachine"):
             item = self._render(record)
             if record.name in bound:
                 item["spec"]["serverRef"] = {"kind": "Server", "name": bound[record.name]}
@@ -80,7 +80,7 @@ class SideroSimulation(Simulation):
 
     def _templates(self) -> Sequence[Object]:
         spec = {"template": {"spec": _ANY_SERVER}}
-        return [self._render(record) | {"spec": spec} for record in self.all("MetalMachineTemplate")]
+        return [self._render(record) | {"spec": spec} for record in self.records_of_kind("MetalMachineTemplate")]
 
     def _endpoint_slices(self) -> Sequence[Object]:
         if self.sidero_node is None:
@@ -110,24 +110,24 @@ class SimulatedHostClient(SimulatedTalos):
         super().__init__(world)
         self._sidero = world.sidero
 
-    def identify(self, addresses: Mapping[str, Sequence[str]]) -> dict[str, list[Installation | FailedQuery]]:
+    def identify(self, addresses: Mapping[str, Sequence[str]]) -> dict[str, list[TalosInstallation | FailedQuery]]:
         answers = {}
         for host, candidates in addresses.items():
             answers[host] = [self._installation(address) for address in dict.fromkeys(candidates)]
         return answers
 
-    def connect_to(self, expected: Installation) -> "HostChannel":
+    def connect_to(self, expected: TalosInstallation) -> "HostChannel":
         host = self._host_at(expected.address)
         if host is None or self._installation(expected.address) != expected:
             raise NotConnected(f"{expected.address}: another host, installation or boot answers here now")
         return HostChannel(self._sidero, host)
 
     def _host_at(self, address: str) -> Host | None:
-        holder = self._world.machine(self._world.virtual.get(address, ""))
+        holder = self._world.machine(self._world.virtual_ip_holders.get(address, ""))
         address = holder.address if holder else address
         return next((host for host in self._sidero.hosts if host.address == address), None)
 
-    def _installation(self, address: str) -> Installation | FailedQuery:
+    def _installation(self, address: str) -> TalosInstallation | FailedQuery:
         host = self._host_at(address)
         if host is None or host.running is not Running.DISK:
             return FailedQuery(NoAnswerReason.UNREACHABLE, f"{address}: connection refused")
@@ -135,7 +135,7 @@ class SimulatedHostClient(SimulatedTalos):
             state = self._responder_at(address)
             if isinstance(state, FailedQuery):
                 return state
-        return Installation(address, host.uuid, host.installation, TALOS_VERSION, int(host.booted_at.timestamp()))
+        return TalosInstallation(address, host.uuid, host.installation, TALOS_VERSION, int(host.booted_at.timestamp()))
 
 
 class HostChannel:

@@ -20,12 +20,12 @@ def lists_in_a_storm(scenario: str) -> tuple[Exit, list[float]]:
     ask = world.list
 
     def counted(kind: Kind, namespace: str, labels: str, read: Callable[[Any], Any]) -> Any:
-        lists.append(world.engine.seconds)
+        lists.append(world.engine.elapsed_seconds)
         return ask(kind, namespace, labels, read)
 
     def storm() -> None:
         for kind in ("Machine", "MachineSet", "MachineDeployment", "TalosConfig"):
-            world.touch(world.all(kind)[0])
+            world.touch(world.records_of_kind(kind)[0])
         world.engine.after(1, storm)
 
     world.list = counted  # type: ignore[method-assign]

@@ -1,7 +1,7 @@
 """Simulate `protect: strict`: its settings on the RolloutPermit, and the scale-downs that it rejects."""
 
 from guards.kube.access import ROLLOUT_PERMIT
-from guards.shared.strict import HELD_POOLS_ANNOTATION, HeldPools
+from guards.shared.strict import HELD_POOLS_ANNOTATION, ScaleDownGatedPools
 from guards.simulator.deployments import machine_sets_of, machines_of
 from guards.simulator.records import PoolRecord
 from guards.simulator.state import ClusterState
@@ -9,11 +9,11 @@ from guards.simulator.state import ClusterState
 
 def enable(world: ClusterState, pools: str = "*") -> None:
     """Hold the scale-downs of these MachineDeployments (`a,b` or `*,!a`). The gate must be installed."""
-    (record,) = world.all(ROLLOUT_PERMIT.name)
-    world.admission.held = HeldPools.parse(pools)
+    (record,) = world.records_of_kind(ROLLOUT_PERMIT.name)
+    world.admission.held = ScaleDownGatedPools.parse(pools)
     record.annotations[HELD_POOLS_ANNOTATION] = pools
     world.touch(record)
-    world.admission.store(record.version, world.admission.revisions[-1].status)
+    world.admission.store(record.resource_version, world.admission.permit_revisions[-1].status)
 
 
 def accepts(world: ClusterState, pool: PoolRecord, replicas: int, step: int = 1) -> bool:

@@ -51,7 +51,7 @@ class Person(Simulation):
         record = self.find(kind.name, body["metadata"]["name"])
         if not isinstance(record, PoolRecord | MachineSetRecord | MachineRecord):
             return super().update(kind, namespace, body)
-        if body["metadata"]["resourceVersion"] != str(record.version):
+        if body["metadata"]["resourceVersion"] != str(record.resource_version):
             raise Conflict(f"{kind} {record.name}: the object has been modified")
         record.annotations = dict(body["metadata"]["annotations"])
         self.touch(record)

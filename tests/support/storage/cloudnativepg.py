@@ -132,8 +132,10 @@ class World:
 
     def call(self, node: str = "w2", entry: StorageEntry = WIPED) -> StepContext:
         rights = profile(entry)
-        changer = self.account(rights.changes)
-        return StepContext(entry, {"node": node}, self.account(rights.reads), lambda: changer, self.sleep, print)
+        changer = self.account(rights.write_access_rules)
+        return StepContext(
+            entry, {"node": node}, self.account(rights.read_access_rules), lambda: changer, self.sleep, print
+        )
 
 
 @dataclass
@@ -173,7 +175,7 @@ class Account:
 
 def serve(world: World, monkeypatch: pytest.MonkeyPatch) -> World:
     reader = world.account(
-        (*profile(KEPT).reads, *DISRUPTION_BUDGET_ACCESS, *EXTERNAL_CEPH_ACCESS, *STORAGE_SYSTEM_ACCESS)
+        (*profile(KEPT).read_access_rules, *DISRUPTION_BUDGET_ACCESS, *EXTERNAL_CEPH_ACCESS, *STORAGE_SYSTEM_ACCESS)
     )
     monkeypatch.setattr(WorkloadCluster, "session", lambda *_: nullcontext(reader))
     return world

@@ -11,9 +11,9 @@ from guards.kube.api.transport import Limits
 from guards.shared.hooks import HOOK_INPUTS, Phase
 from guards.shared.storage import Disks, StorageEntry, StorageKind
 from guards.shared.workload_access import AccessRule
-from guards.storage.profile import STEP_READ_GRANTS, profile_of
+from guards.storage.profile import STEP_READ_GRANTS, load_storage_profile
 from guards.storage.sequence import StepSequence
-from guards.storage.steps import StepContext, system_of
+from guards.storage.steps import StepContext, load_storage_system
 from tests.support.cli.fakeapi import FakeApi, not_found, status
 from tests.support.storage.grants import is_granted
 from tests.support.storage.linstor import NAMESPACE, Json, Linstor
@@ -33,12 +33,12 @@ class LinstorApi(FakeApi):
     def __init__(self, linstor: Linstor, tls: ssl.SSLContext | None = None) -> None:
         super().__init__(tls)
         self.linstor = linstor
-        self.grants: Iterable[AccessRule] = (*profile_of(WIPED).reads, *STEP_READ_GRANTS)
+        self.grants: Iterable[AccessRule] = (*load_storage_profile(WIPED).read_access_rules, *STEP_READ_GRANTS)
 
     def client(self) -> Client:
         """Return a client for the API server, if that has no TLS. The caller closes it."""
         endpoint = Endpoint(self.url)
-        return Client(Connection("workload", "", lambda: endpoint), Limits(tries=1))
+        return Client(Connection("workload", "", lambda: endpoint), Limits(max_attempts=1))
 
     def answer(self, method: str, path: str, body: Any) -> tuple[int, Any]:
         self.requests.append((method, path, body))
@@ -102,7 +102,7 @@ def run_step(client: Client, entry: StorageEntry, phase: Phase, values: Mapping[
         raise AssertionError("the step waits, or asks for the client that may write")
 
     call = StepContext(entry, dict.fromkeys(HOOK_INPUTS, "") | dict(values), client, never, never, print)
-    return StepSequence(phase, call, system_of(entry), profile_of(entry), lambda: 0).run(0)
+    return StepSequence(phase, call, load_storage_system(entry), load_storage_profile(entry), lambda: 0).run(0)
 
 
 def _stored(item: Json) -> Json:

@@ -19,11 +19,11 @@ from guards.talos import methods
 from guards.talos import talos_pb2 as talos
 from tests.support.talos.pki import Authority, Pair
 
-AnyMethod = methods.Method[Any, Any]
+AnyMethod = methods.GrpcMethod[Any, Any]
 Answer = Message | GRPCError | Callable[[Stream[Any, Any]], Awaitable[None]]
 SocketBehavior = Callable[[socket.socket, threading.Event], None]
 METHODS: dict[str, AnyMethod] = {
-    value.path.rpartition("/")[2]: value for value in vars(methods).values() if isinstance(value, methods.Method)
+    value.path.rpartition("/")[2]: value for value in vars(methods).values() if isinstance(value, methods.GrpcMethod)
 }
 MEMBERS = ((0xC1, "cp-1"), (0xC2, "cp-2"), (0xC3, "cp-3"))
 
@@ -55,7 +55,7 @@ class Apid:
             else:
                 await answer(stream)
 
-        return Handler(handle, Cardinality.UNARY_UNARY, method.request, method.reply)
+        return Handler(handle, Cardinality.UNARY_UNARY, method.request_type, method.reply_type)
 
 
 def roles(stream: Stream[Any, Any]) -> set[str]:

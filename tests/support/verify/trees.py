@@ -9,11 +9,11 @@ import yaml
 from tests.support.verify.layout import FOLDER
 from workflows.verify.files import Worktree
 from workflows.verify.findings import RULES, VerifyFinding
-from workflows.verify.judge import CHANGE_RULES, Options, Report, Rule, verify_folder
+from workflows.verify.judge import CHANGE_RULES, Rule, VerifyOptions, VerifyReport, verify_folder
 from workflows.verify.kustomize.build import Build
-from workflows.verify.kustomize.builder import Builder
+from workflows.verify.kustomize.builder import KustomizeBuilder
 from workflows.verify.loading import load_tree
-from workflows.verify.sources import Sources
+from workflows.verify.sources import DocumentCache
 from workflows.verify.tree import Tree
 from workflows.yamls.located import SourceLocation
 
@@ -57,7 +57,7 @@ def written(folder: Path, files: dict[str, str]) -> Path:
 
 def built(folder: Path, files: dict[str, str]) -> Build:
     """Write the files and build their kustomization."""
-    return Builder(Sources(Worktree())).build(str(written(folder, files)))
+    return KustomizeBuilder(DocumentCache(Worktree())).build(str(written(folder, files)))
 
 
 def git(folder: Path, *arguments: str) -> str:
@@ -81,7 +81,9 @@ def loaded(folder: Path, files: dict[str, str], remotes: Iterable[str] = (), hel
     With `remotes`, the folder is treated as a git repository with those remote URLs.
     """
     top = str(folder) if remotes else None
-    return load_tree(Sources(Worktree()), str(written(folder, files)), top, set(remotes), str(helm) if helm else None)
+    return load_tree(
+        DocumentCache(Worktree()), str(written(folder, files)), top, set(remotes), str(helm) if helm else None
+    )
 
 
 def ruled(folder: Path, files: dict[str, str], rule: Rule) -> list[VerifyFinding]:
@@ -98,24 +100,24 @@ def compared(folder: Path, before: dict[str, str], after: dict[str, str], since:
 
 
 def changes(folder: Path, before: dict[str, str], after: dict[str, str]) -> Said:
-    return {(each.rule, str(each.level)) for each in compared(folder, before, after)}
+    return {(each.rule, str(each.severity)) for each in compared(folder, before, after)}
 
 
-def report(folder: Path, **options: object) -> Report:
-    return verify_folder(str(folder), Options(**options))  # type: ignore[arg-type]
+def report(folder: Path, **options: object) -> VerifyReport:
+    return verify_folder(str(folder), VerifyOptions(**options))  # type: ignore[arg-type]
 
 
 def said(folder: Path, **options: object) -> Said:
-    return {(each.rule, str(each.level)) for each in report(folder, **options).findings}
+    return {(each.rule, str(each.severity)) for each in report(folder, **options).findings}
 
 
 def texts(folder: Path, rule: str) -> list[str]:
-    return [each.sentence for each in report(folder).findings if each.rule == rule]
+    return [each.message for each in report(folder).findings if each.rule == rule]
 
 
 def told(folder: Path, rule: str) -> list[tuple[str, str]]:
     """Return the level and source line of each finding of a rule."""
-    return [(str(each.level), line_of(each)) for each in report(folder).findings if each.rule == rule]
+    return [(str(each.severity), line_of(each)) for each in report(folder).findings if each.rule == rule]
 
 
 def line_of(found: VerifyFinding) -> str:

@@ -133,7 +133,9 @@ class Gate:
         self.apply(self.crd)
         collection = path_of(self.permits[0]).rpartition("/")[0]
         wait_for("the CRD", lambda: self.send("GET", collection).code == 200, 30, 0.1)
-        self.apply(*self.permits, self.policy, *self.protection, *reversed(self.bindings), *rbac.build(self.site))
+        self.apply(
+            *self.permits, self.policy, *self.protection, *reversed(self.bindings), *rbac.build_manifests(self.site)
+        )
         until(self.probe, "gate is live")
 
     def remove(self) -> None:

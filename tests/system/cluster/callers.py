@@ -82,7 +82,7 @@ class Caller:
 
         def silent() -> bool:
             found = self.answer(machine)
-            return isinstance(found, FailedQuery) and found.why is why and told in found.text
+            return isinstance(found, FailedQuery) and found.reason is why and told in found.message
 
         wait_for(f"{machine.name} to be {why}: {told}", silent, 30)
         self.fails(machine, "version")
@@ -149,7 +149,7 @@ def target(machine: Object) -> TalosTarget:
     return TalosTarget(
         uid=metadata["uid"],
         name=metadata["name"],
-        node=status["nodeRef"]["name"],
+        node_name=status["nodeRef"]["name"],
         addresses=tuple(row["address"] for row in status["addresses"] if row["type"] == "InternalIP"),
-        control_plane="cluster.x-k8s.io/control-plane" in metadata["labels"],
+        is_control_plane="cluster.x-k8s.io/control-plane" in metadata["labels"],
     )

@@ -42,7 +42,7 @@ def stand_in(management: Management, namespace: str, folder: Path) -> Iterator[t
         kubelets = Thread(target=repeat)
         kubelets.start()
         try:
-            yield kubeconfig, client.connection.server
+            yield kubeconfig, client.connection.server_url
         finally:
             done.set()
             kubelets.join()

@@ -19,8 +19,8 @@ from guards.kube.access import (
     TALOS_CONFIG,
     TALOS_CONTROL_PLANE,
     RbacRule,
-    backstop_rules,
-    cluster_rules,
+    backstop_rbac_rules,
+    cluster_rbac_rules,
     infrastructure_kind,
     select_read_only_rules,
 )
@@ -41,17 +41,17 @@ MACHINES = ((INFRA_GROUP, "devmachines"),)
 LEASES = (lease_name("homelab"),)
 POLLED = TALOS_CONTROL_PLANE, TALOS_CONFIG, infrastructure_kind("DevMachine", INFRA_GROUP, "v1beta2")
 TABLE: dict[tuple[str, str], tuple[RbacRule, ...]] = {
-    (RUNNER, CLUSTERS): cluster_rules(MACHINES, LEASES),
+    (RUNNER, CLUSTERS): cluster_rbac_rules(MACHINES, LEASES),
     (RUNNER, RUNS): RUN_RULES,
-    (REMEDIATOR, CLUSTERS): cluster_rules(MACHINES, LEASES, remediator=True),
+    (REMEDIATOR, CLUSTERS): cluster_rbac_rules(MACHINES, LEASES, remediator=True),
     (REMEDIATOR, RUNS): RUN_RULES,
     (SENSOR, CLUSTERS): (),
     (SENSOR, RUNS): SENSOR_RULES,
     (EVENT_SOURCE, CLUSTERS): EVENT_SOURCE_RULES,
     (EVENT_SOURCE, RUNS): (),
-    (BACKSTOP, CLUSTERS): backstop_rules(POLLED, LEASES, ()),
+    (BACKSTOP, CLUSTERS): backstop_rbac_rules(POLLED, LEASES, ()),
     (BACKSTOP, RUNS): BACKSTOP_RUN_RULES,
-    (DRILL, CLUSTERS): select_read_only_rules(cluster_rules(MACHINES, ())),
+    (DRILL, CLUSTERS): select_read_only_rules(cluster_rbac_rules(MACHINES, ())),
     (DRILL, RUNS): DRILL_RULES,
 }
 TALOS = f"/apis/controlplane.cluster.x-k8s.io/v1alpha3/namespaces/{CLUSTERS}/taloscontrolplanes"
@@ -121,7 +121,7 @@ def applied(management: Management, everything: Site) -> Iterator[None]:
     """Create the namespaces and apply the exported RBAC unchanged."""
     for namespace in (RUNS, CLUSTERS):
         management.apply(f"{{apiVersion: v1, kind: Namespace, metadata: {{name: {namespace}}}}}")
-    management.apply(yamls.dump_all(rbac.build(everything)))
+    management.apply(yamls.dump_all(rbac.build_manifests(everything)))
     yield
     management.kubectl("delete", "namespace", RUNS, CLUSTERS, "--wait=false")
 
@@ -134,7 +134,9 @@ def basics(management: Management, applied: None) -> set[Right]:
 
 
 def test_permission_tests_cover_every_exported_service_account(everything: Site) -> None:
-    exported = {each["metadata"]["name"] for each in rbac.build(everything) if each["kind"] == "ServiceAccount"}
+    exported = {
+        each["metadata"]["name"] for each in rbac.build_manifests(everything) if each["kind"] == "ServiceAccount"
+    }
     assert exported == set(ACCOUNTS) == {account for account, _ in TABLE}
 
 
@@ -147,7 +149,7 @@ def test_each_service_account_has_exactly_its_declared_rbac_permissions(
         for rule in TABLE[account, namespace]
         for verb in rule.verbs
         for resource in rule.resources
-        for name in rule.names or ("",)
+        for name in rule.resource_names or ("",)
     }
     assert rights(management, account, namespace) - basics == wanted
 

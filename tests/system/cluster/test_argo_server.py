@@ -18,7 +18,7 @@ from tests.system.cluster.argo_server import NAME, Server, put, serving, store
 from tests.system.cluster.management import SITE, Management, Object, Run
 from workflows import RunError, submit, wait, workflow_template
 from workflows.cli import app
-from workflows.live.run import read_run
+from workflows.live.run import parse_run
 from workflows.site import Argo, load
 
 pytestmark = [pytest.mark.cluster("capi"), pytest.mark.deep]
@@ -84,7 +84,7 @@ def test_argo_server_shows_a_successful_run_with_its_title_custom_columns_links_
         node["displayName"] for node in shown["status"]["nodes"].values()
     }
     assert "all is well" in server.management.run("argo", "get", "-n", "argo", run.name).stdout
-    assert "argo-server" in read_run(shown).creator
+    assert "argo-server" in parse_run(shown).submitted_by
 
 
 @pytest.mark.parametrize(
@@ -109,7 +109,7 @@ def test_argo_retry_reruns_only_the_report_step_while_argo_resubmit_starts_a_new
     again = server.press("resubmit", run)
     assert result(again).exit is Exit.REFUSED
     assert again.name != run.name
-    assert read_run(again.workflow()).parameters == read_run(run.workflow()).parameters
+    assert parse_run(again.workflow()).parameters == parse_run(run.workflow()).parameters
 
 
 @pytest.mark.parametrize(("button", "reports"), [("stop", 1), ("terminate", 0)])

@@ -84,7 +84,7 @@ def observer(lab: Lab, client: Client) -> Observer:
 
 
 def differences(snapshot: Snapshot) -> set[str]:
-    return {why.split()[0] for machine in snapshot.machines for why in machine.outdated}
+    return {why.split()[0] for machine in snapshot.machines for why in machine.outdated_reasons}
 
 
 def test_api_server_stores_the_exported_pool_specs_without_defaulting_or_pruning(kubeconfig: Path) -> None:
@@ -110,7 +110,7 @@ def test_changing_a_pools_image_factory_settings_makes_its_machines_outdated(lab
         (pool,) = snapshot.pools
         assert pool.provider == "talos-community"
         assert pool.etcd_healthy is True
-        assert pool.ungated == ""
+        assert pool.ungated_reason == ""
         assert not is_outdated(snapshot, pool)
         control_plane = path_of(lab.exported("talos-control-plane.yaml"))
         set_image(control_plane, {"controlPlaneConfig": {"controlplane": {"imageFactory": IMAGE}}})
@@ -118,7 +118,7 @@ def test_changing_a_pools_image_factory_settings_makes_its_machines_outdated(lab
         configs = f"/apis/bootstrap.cluster.x-k8s.io/v1beta1/namespaces/{lab.namespace}/talosconfigs"
         for each in lab.must("GET", configs)["items"]:
             set_image(path_of(each), {"imageFactory": IMAGE})
-        assert differences(watching.poll(watching.kinds)) == set()
+        assert differences(watching.poll(watching.polled_kinds)) == set()
 
 
 def test_providers_kubernetes_event_tells_the_run_that_a_deletion_is_delayed_to_protect_etcd_quorum(
@@ -126,13 +126,15 @@ def test_providers_kubernetes_event_tells_the_run_that_a_deletion_is_delayed_to_
 ) -> None:
     lab = Lab(kubeconfig)
     world = lab.simulated()
-    world.change("homelab-cp", config="2")
-    world.once(lambda: world.machine("homelab-cp-1").deleted, partial(etcd_faults.stop_etcd, world, "homelab-cp-3"))
+    world.change_pool_spec("homelab-cp", config="2")
+    world.schedule_when(
+        lambda: world.machine("homelab-cp-1").deleted, partial(etcd_faults.stop_etcd, world, "homelab-cp-3")
+    )
     world.advance(60)
     lab.store(world)
     lab.install()
     deleted = lab.must("DELETE", lab.capi(FIRST))["metadata"]
-    (simulated,) = world.all("Event")
+    (simulated,) = world.records_of_kind("Event")
     event = simulated.body | {
         "apiVersion": "events.k8s.io/v1",
         "kind": "Event",
@@ -212,10 +214,13 @@ def test_cluster_polling_adapts_when_crds_are_upgraded_to_the_community_provider
             stored["controlPlaneConfig"]["controlplane"]["imageFactory"] = IMAGE
             change = {"spec": stored | {"machineTemplate": manifest["spec"]["machineTemplate"]}}
             until(partial(lab.send, "PATCH", path_of(manifest), change), 200)
-            snapshot = watching.poll(watching.kinds)
+            snapshot = watching.poll(watching.polled_kinds)
             assert snapshot.pools[0].provider == "talos-community"
-            assert snapshot.pools[0].unknown
+            assert snapshot.pools[0].unknown_state_reasons
 
             lab.serve(*newer.values())
             snapshot = watching.poll()
-            assert (snapshot.pools[0].unknown, differences(snapshot)) == ((), {"controlPlaneConfig.imageFactory"})
+            assert (snapshot.pools[0].unknown_state_reasons, differences(snapshot)) == (
+                (),
+                {"controlPlaneConfig.imageFactory"},
+            )

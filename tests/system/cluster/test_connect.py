@@ -94,7 +94,7 @@ class Lab:
 
     def faults(self) -> list[str]:
         (access,) = review_access(self.client, load(self.site))
-        return [fault for each in access.reviews if (fault := each.fault or each.read_error)]
+        return [fault for each in access.account_reviews if (fault := each.unusable_reason or each.read_error)]
 
     def rights(self, secret: str, namespace: str) -> set[tuple[str, ...]]:
         """Return all that the API server lets an account do in a namespace, beyond what every user may."""
@@ -125,7 +125,7 @@ def lab(tmp_path: Path) -> Iterator[Lab]:
             del each["spec"]["versions"][0]["subresources"]
         create(management, item("v1", "Namespace", "argo"), *crds)
         kubectl(management, "wait", "crd", "--all", "--for=condition=Established")
-        create(management, *registered("homelab", connect(str(workload)).server, workload.read_bytes()))
+        create(management, *registered("homelab", connect(str(workload)).server_url, workload.read_bytes()))
         pod = {"metadata": {"labels": {"app": "web"}}, "spec": {"containers": [{"name": "web", "image": "web"}]}}
         web = item(
             "apps/v1", "Deployment", "shop/web", spec={"selector": {"matchLabels": {"app": "web"}}, "template": pod}
@@ -142,7 +142,7 @@ def test_accounts_have_exactly_their_rights_from_connect_through_narrowing_and_g
     accounts = required_accounts(site, site.clusters[0])
     assert [each.name for each in accounts] == [READER_ACCOUNT, ROOK, HOOK]
     for account, namespace in ((account, namespace) for account in accounts for namespace in NAMESPACES):
-        assert lab.rights(account.secret, namespace) == {
+        assert lab.rights(account.kubeconfig_secret_name, namespace) == {
             (verb, grant.group, resource, name)
             for grant in account.grants
             if grant.namespace in ("", namespace)

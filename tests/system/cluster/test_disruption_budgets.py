@@ -86,15 +86,15 @@ def test_precondition_fails_exactly_for_pdbs_that_forbid_eviction_when_all_pods_
     token = management.kubectl("-n", namespace, "create", "token", "default").strip()
     reader = admin | {"users": [admin["users"][0] | {"user": {"token": token}}]}
     read_pod = probe.read_pod
-    monkeypatch.setattr(probe, "read_pod", lambda item: replace(read_pod(item), node="node-w-1"))
+    monkeypatch.setattr(probe, "read_pod", lambda item: replace(read_pod(item), node_name="node-w-1"))
     monkeypatch.setattr("guards.probes.workload_reads.WORKLOAD_READ_SECONDS", 60)
 
     def outcomes(kubeconfig: Object) -> dict[str, Status]:
         tools = ProbeTools(lambda *_: json.dumps(kubeconfig).encode())
         enabled = parameters(preconditions="disruptionBudgets=reader")
         context = ProbeContext(Stored([stored("Machine", "w-1")]), enabled, snapshot(old("w-1")), tools)
-        found = probe.disruption_budgets(context, pool(Scope.WORKERS))
-        return {each.name: each.status for each in found if each.name.startswith((namespace, "homelab"))}
+        found = probe.check_disruption_budgets(context, pool(Scope.WORKERS))
+        return {each.object_name: each.status for each in found if each.object_name.startswith((namespace, "homelab"))}
 
     def set_ready(names: list[str], ready: bool, spare: int) -> None:
         status = {"phase": "Running", "conditions": [{"type": "Ready", "status": str(ready)}]}

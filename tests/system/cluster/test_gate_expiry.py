@@ -11,7 +11,7 @@ import pytest
 from guards.kube.api.client import Client
 from guards.kube.api.connect import connect
 from guards.kube.permits import read_gate
-from guards.kube.policy_probe import Enforcement, probe_enforcement
+from guards.kube.policy_probe import PolicyEnforcement, probe_enforcement
 from tests.support.admission.case import LATER, LEAVE, TOUCH, UPDATE, permit, scale
 from tests.system.cluster.admission import Answer, Gate, gated, path_of
 from tests.system.cluster.api import Object
@@ -136,16 +136,16 @@ def test_probe_proves_the_clock_only_while_the_rollout_permit_has_managed_fields
 ) -> None:
     with closing(Client(connect(str(management.kubeconfig)))) as client:
 
-        def found() -> Enforcement:
+        def found() -> PolicyEnforcement:
             gate.set_status({})
             return probe_enforcement(client, client, read_gate(client, gate.namespace, "a"))
 
-        assert found() == Enforcement(None, None)
+        assert found() == PolicyEnforcement(None, None)
         gate.must("PATCH", path_of(gate.permits[0]), {"metadata": {"managedFields": [{}]}})
         try:
             blind = found()
         finally:
             gate.apply(*gate.permits)
-        assert blind.problem is None
-        assert "managedFields" in blind.expiry_problem
-        assert found().expiry_problem is None
+        assert blind.inactive_reason is None
+        assert "managedFields" in blind.no_expiry_reason
+        assert found().no_expiry_reason is None

@@ -12,11 +12,11 @@ import pytest
 import typer
 
 from guards.core.permits import Permit
-from guards.core.replacements import Cause, Departure, Records, Replacement
-from guards.core.workloads import Baseline, Workload
+from guards.core.replacements import Cause, Departure, Replacement, ReplacementRecords
+from guards.core.workloads import Workload, WorkloadBaseline
 from guards.kube.api.client import Client
 from guards.kube.api.connect import connect
-from guards.kube.permits import is_stored, read_gate, write_gate
+from guards.kube.permits import matches_stored_status, read_gate, write_gate
 from tests.support.admission.case import LEAVE, THEN, TOUCH, Case, Scale, machine_set, override, permit, scale
 from tests.support.admission.table import ADMITTED, REJECTED
 from tests.system.cluster.admission import Gate, gated, path_of, until
@@ -78,25 +78,37 @@ def test_crd_rejects_permits_overrides_and_replacement_records_with_missing_or_i
 
 def test_rollout_permit_crd_keeps_every_status_field_that_a_run_writes(gate: Gate, management: Management) -> None:
     then = datetime.fromisoformat(THEN)
-    times = dict.fromkeys(("opened_at", "departed_at", "gone_at", "node_changed_at", "available_at"), then)
-    flags = dict.fromkeys(("in_place", "scale_down", "was_ready", "checked"), True)
-    names = dict.fromkeys(("name", "departed", "successor", "waiting_for"), "w-1")
+    times = dict.fromkeys(
+        ("opened_at", "removal_started_at", "gone_at", "node_ready_transition_at", "available_at"), then
+    )
+    flags = dict.fromkeys(("is_in_place", "is_scale_down", "successor_was_ready", "has_passed_checks"), True)
+    names = dict.fromkeys(("name", "removed_machine_name", "successor_name", "wait_message"), "w-1")
     departure = Departure("w-1", "node", "10.0.0.1,node", "v1.35.0", {"rook": '{"osd": 1}'})
-    hooks = {"permitted": departure, "pending": (departure, Departure("w-0"))}
+    hooks = {"permitted_departure": departure, "departures_awaiting_hooks": (departure, Departure("w-0"))}
     texts = dict.fromkeys(("kind", "namespace", "name", "template", "selector"), "a")
-    workload = Workload(ready=2, broken=1, labels=("zone=a|b",), resources=("nvidia.com/gpu",), **texts)
-    baseline = Baseline(node="node", hostname="host", read_at=then, workloads=(workload,), omitted=3)
-    record = Replacement(pool="workers/w", cause=Cause.PERMIT, baseline=baseline, **times, **flags, **names, **hooks)
+    workload = Workload(
+        required_ready_count=2,
+        previously_broken_count=1,
+        required_node_labels=("zone=a|b",),
+        extended_resource_names=("nvidia.com/gpu",),
+        **texts,
+    )
+    baseline = WorkloadBaseline(node_name="node", hostname="host", read_at=then, workloads=(workload,), omitted_count=3)
+    record = Replacement(
+        pool_key="workers/w", cause=Cause.PERMIT, workload_baseline=baseline, **times, **flags, **names, **hooks
+    )
     assert {*times, *flags, *names, *hooks, "pool", "cause", "baseline"} == {field.name for field in fields(record)}
     wanted = {
-        "permits": (Permit("MachineSet", "a", "uid", 1, 2, then, then, ready=3),),
-        "current_sets": {"w": "current"},
-        "records": Records((record,), {"workers/w": frozenset({"w-2", "w-3"}), "workers/empty": frozenset()}, "uid"),
+        "permits": (Permit("MachineSet", "a", "uid", 1, 2, then, then, required_ready_replicas=3),),
+        "current_set_names": {"w": "current"},
+        "records": ReplacementRecords(
+            (record,), {"workers/w": frozenset({"w-2", "w-3"}), "workers/empty": frozenset()}, "uid"
+        ),
     }
     with closing(Client(connect(str(management.kubeconfig)))) as client:
         written = write_gate(client, replace(read_gate(client, gate.namespace, "a"), **wanted))
     assert {name: getattr(written, name) for name in wanted} == wanted
-    assert is_stored(written)
+    assert matches_stored_status(written)
 
 
 def test_documented_patch_deletes_only_the_named_record(gate: Gate, management: Management) -> None:

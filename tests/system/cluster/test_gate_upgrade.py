@@ -54,7 +54,7 @@ class Installation:
 
     def probe(self) -> str | None:
         problem = probe_policy(self.client, read_gate(self.client, self.gate.namespace, "a"))
-        return problem.text if problem else None
+        return problem.message if problem else None
 
 
 @pytest.fixture(scope="module")
@@ -115,5 +115,5 @@ def test_gate_without_an_expiry_is_live_but_proves_no_clock(installation: Instal
         installation.use(*versions)
         gate.set_status({})
         found = probe_enforcement(client, client, read_gate(client, gate.namespace, "a"))
-        assert found.problem is None
-        assert (found.expiry_problem is None) == has_clock
+        assert found.inactive_reason is None
+        assert (found.no_expiry_reason is None) == has_clock

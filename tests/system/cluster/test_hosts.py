@@ -15,7 +15,7 @@ import pytest
 from ci.cluster.capi import SIDERO
 from ci.cluster.settings import pins
 from guards.core.model import Snapshot
-from guards.core.outcomes import Outcome, Status
+from guards.core.outcomes import PreconditionOutcome, Status
 from guards.kube.access import (
     CLUSTER,
     INFRA_GROUP,
@@ -83,7 +83,7 @@ class HostLab(Lab):
         cluster = {"name": "homelab", "namespace": self.namespace, "infrastructure": infrastructure}
         config = {"argo": {"namespace": self.namespace}, "image": {"tag": "test"}, "enforce": True}
         self.site = Site.model_validate(config | {"preconditions": {"hosts": True}, "clusters": [cluster]})
-        self.apply(*rbac.build(self.site))
+        self.apply(*rbac.build_manifests(self.site))
         self._snapshot: Snapshot | None = None
         self._written: dict[str, Object] = {}
         self.runner = stack.enter_context(self.as_runner())
@@ -124,15 +124,19 @@ class HostLab(Lab):
                 if "deleting" in item:
                     self.must("DELETE", path)
 
-    def outcomes(self) -> tuple[Outcome, ...]:
+    def outcomes(self) -> tuple[PreconditionOutcome, ...]:
         """Evaluate the `hosts` precondition as the runner ServiceAccount and return its outcomes.
 
         The Cluster API objects never change, so they are read only once.
         """
         client, parameters = self.runner, Parameters(clusterName="homelab", clusterNamespace=self.namespace)
         snapshot = self._snapshot = self._snapshot or Observer(client, client, parameters).poll()
-        assert [bool(m.outdated) for m in snapshot.machines] == [True] * 5
-        return Prober(client, parameters, [Probe.HOSTS]).with_results(snapshot).probed.outcomes[Probe.HOSTS]
+        assert [bool(m.outdated_reasons) for m in snapshot.machines] == [True] * 5
+        return (
+            Prober(client, parameters, [Probe.HOSTS])
+            .with_results(snapshot)
+            .probe_results.outcomes_by_probe[Probe.HOSTS]
+        )
 
 
 Labs = dict[type[Rack], HostLab]
@@ -166,7 +170,7 @@ def test_hosts_precondition_tells_usable_sidero_and_metal3_hosts_from_unusable_o
 
 def test_missing_cluster_role_binding_makes_the_hosts_precondition_unknown_and_doctor_reports_it(labs: Labs) -> None:
     lab = labs[Sidero]
-    (binding,) = (each for each in rbac.build(lab.site) if each["kind"] == "ClusterRoleBinding")
+    (binding,) = (each for each in rbac.build_manifests(lab.site) if each["kind"] == "ClusterRoleBinding")
     user, servers = (
         f"system:serviceaccount:{lab.namespace}:{RUNNER_ACCOUNT}",
         path_of(lab.rack().hosts["w-1"]).removesuffix("/w-1"),

@@ -30,7 +30,7 @@ from tests.system.cluster.homelab import homelab, reboot_log, servers
 from tests.system.cluster.interrupted import commit_and_cut_power, stop_a_rollout, triggered_run
 from tests.system.cluster.management import ROOT, Management, Run, played_well
 from tests.system.cluster.stand_in import stand_in
-from workflows.init.image import parse
+from workflows.init.image import parse_image_reference
 from workflows.manifests.admission import objects
 from workflows.site import load
 
@@ -179,7 +179,7 @@ def test_three_commands_gate_a_kubeadm_cluster_whose_six_machines_then_roll_and_
 def install(user: User, lab: Lab, flags: str) -> str:
     """Install for the first time, and return the messages."""
     done = user.shell(f"{INSTALL} --cluster {lab.namespace}/{CLUSTER} -n {lab.namespace} {flags}", lab.site.parent)
-    assert yaml.safe_load(lab.site.read_text())["image"] == parse(user.image).model_dump()
+    assert yaml.safe_load(lab.site.read_text())["image"] == parse_image_reference(user.image).model_dump()
     provide_talosctl(lab.site)
     return done.stderr
 

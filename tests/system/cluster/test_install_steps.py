@@ -81,9 +81,11 @@ def controller(image: str, **head: Any) -> dict[str, Any]:
 
 def simulated_cluster(management: Path, workload: Path) -> None:
     simulation = Simulation(provider="kubeadm", cluster="homelab")
-    by_kind = {kind: [render(each, "v1beta2", "default") for each in simulation.all(kind)] for kind in SIMULATED}
+    by_kind = {
+        kind: [render(each, "v1beta2", "default") for each in simulation.records_of_kind(kind)] for kind in SIMULATED
+    }
     serve(management, *(crd(found[0]["apiVersion"], kind) for kind, found in by_kind.items() if found))
-    cluster, secret, _ = registered("homelab", connect(str(workload)).server, workload.read_bytes())
+    cluster, secret, _ = registered("homelab", connect(str(workload)).server_url, workload.read_bytes())
     by_kind["Cluster"][0]["spec"] |= cluster["spec"]
     nodes, uids = [], {}
     for machine in by_kind["Machine"]:

@@ -62,7 +62,7 @@ def test_printed_command_removes_every_mark(shell, marks):
     lab = Lab("w")
     lab.break_node("w-1")
     for annotation in marks:
-        faults.annotate(lab, "w-1", annotation)
+        faults.annotate_machine(lab, "w-1", annotation)
     put_machine(shell, "w-1", marks)
     shell(
         re.search(

@@ -13,7 +13,7 @@ import yaml
 
 from guards.shared.hooks import Phase
 from guards.shared.workload_access import KUBECONFIGS_SECRET, AccessRule, storage_secret_name
-from guards.storage.profile import profile_of
+from guards.storage.profile import load_storage_profile
 from tests.system.cluster.gate.layout import TALOS
 from tests.system.cluster.gate.provision import _apply_namespace, _site
 from tests.system.cluster.management import Management
@@ -38,18 +38,18 @@ def steps(management: Management, tmp_path: Path) -> Iterator[Steps]:
 
 
 def test_steps_report_a_missing_kubeconfig_their_record_and_a_refusal_to_the_run(steps: Steps) -> None:
-    profile, changer = profile_of(steps.entry), storage_secret_name(steps.entry.kind)
+    profile, changer = load_storage_profile(steps.entry), storage_secret_name(steps.entry.kind)
     steps.account(HOOK_ACCOUNT, (AccessRule("argoproj.io", ("workflowtaskresults",), ("create", "patch")),))
-    steps.store(KUBECONFIGS_SECRET, profile.reads)
+    steps.store(KUBECONFIGS_SECRET, profile.read_access_rules)
     found, _ = steps.run(Phase.BEFORE_MACHINE)
-    assert f"of Secret {changer} is missing; next: capi-rollout connect" in found.failure
+    assert f"of Secret {changer} is missing; next: capi-rollout connect" in found.failure_message
 
-    steps.store(changer, profile.changes)
+    steps.store(changer, profile.write_access_rules)
     found, _ = steps.run(Phase.BEFORE_MACHINE)
     prepared = found.results[steps.entry.name]
-    assert (found.failure, json.loads(prepared)["machine"]) == ("", "old")
-    assert steps.run(Phase.AFTER_MACHINE, prepared=prepared)[0].failure == ""
+    assert (found.failure_message, json.loads(prepared)["machine"]) == ("", "old")
+    assert steps.run(Phase.AFTER_MACHINE, prepared=prepared)[0].failure_message == ""
 
     found, pods = steps.run(Phase.AFTER_MACHINE)
-    assert f"By hand: {profile.manual}" in found.failure, found
+    assert f"By hand: {profile.manual_cleanup_message}" in found.failure_message, found
     assert pods == 1, found

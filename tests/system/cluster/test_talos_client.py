@@ -7,7 +7,7 @@ from datetime import datetime, timedelta
 
 import pytest
 
-from guards.core.evidence import FailedQuery, Member, NoAnswerReason, TalosAnswer, TalosTarget
+from guards.core.evidence import EtcdMemberInfo, FailedQuery, NoAnswerReason, TalosAnswer, TalosTarget
 from guards.parameters import RebootMode
 from guards.talos.ports import NotConnected, RequestRejected
 from tests.support.talos import pki
@@ -34,7 +34,7 @@ READ_BOOT_ID = ("read", "/proc/sys/kernel/random/boot_id")
 def lab(management: Management, tmp_path_factory: pytest.TempPathFactory) -> Iterator[Lab]:
     with labs(management, *LAB):
         found = management.list("machines", labels=f"cluster.x-k8s.io/cluster-name={NAME}")
-        targets = sorted(map(target, found), key=lambda each: not each.control_plane)
+        targets = sorted(map(target, found), key=lambda each: not each.is_control_plane)
         yield Lab(management, NAME, tmp_path_factory.mktemp("talosconfigs"), tuple(targets))
 
 
@@ -55,7 +55,7 @@ def test_client_and_talosctl_report_the_same_state_for_every_machine(lab: Lab, o
         told = json.loads(operator.told(machine, "version", "--json"))
         assert told["metadata"]["hostname"] == answer.address == machine.addresses[0]
         assert told["version"]["tag"] == answer.version
-        assert answer.hostname == machine.node
+        assert answer.hostname == machine.node_name
         assert answer.boot_time == seconds(lab.notes(machine)["boot-time"])
         assert answer.stage == operator.stage(machine) == "running"
 
@@ -65,15 +65,15 @@ def test_client_and_talosctl_report_the_same_etcd_members_and_status(lab: Lab, o
         view = operator.view(machine)
         members = operator.table(machine, "etcd", "members")
         told = [
-            Member(int(row["ID"], 16), row["HOSTNAME"], row["LEARNER"] == "true", (row["PEER URLS"],))
+            EtcdMemberInfo(int(row["ID"], 16), row["HOSTNAME"], row["LEARNER"] == "true", (row["PEER URLS"],))
             for row in members
         ]
         assert view.members == tuple(sorted(told, key=lambda each: each.id))
-        assert {each.hostname for each in view.members} == {each.node for each in lab.control_plane}
+        assert {each.hostname for each in view.members} == {each.node_name for each in lab.control_plane}
         (status,) = operator.table(machine, "etcd", "status")
-        assert (view.member_id, view.leader) == (int(status["MEMBER"], 16), int(status["LEADER"], 16))
-        assert (view.learner, view.errors) == (status["LEARNER"] == "true", ())
-        assert next(each.hostname for each in view.members if each.id == view.member_id) == machine.node
+        assert (view.member_id, view.leader_id) == (int(status["MEMBER"], 16), int(status["LEADER"], 16))
+        assert (view.is_learner, view.errors) == (status["LEARNER"] == "true", ())
+        assert next(each.hostname for each in view.members if each.id == view.member_id) == machine.node_name
 
 
 def test_client_and_talosctl_report_the_same_etcd_alarms(lab: Lab, operator: Caller) -> None:
@@ -94,21 +94,23 @@ def test_client_and_talosctl_report_the_same_etcd_alarms(lab: Lab, operator: Cal
 def test_client_and_talosctl_report_the_same_etcd_learner(lab: Lab, operator: Caller) -> None:
     machine = lab.control_plane[2]
     with lab.marked(machine, etcd="learner"):
-        wait_for("the learner", lambda: operator.view(machine).learner, 30)
+        wait_for("the learner", lambda: operator.view(machine).is_learner, 30)
         (status,) = operator.table(machine, "etcd", "status")
         assert status["LEARNER"] == "true"
         rows = operator.table(lab.control_plane[0], "etcd", "members")
-        learners = [each.hostname for each in operator.view(lab.control_plane[0]).members if each.learner]
-        assert learners == [row["HOSTNAME"] for row in rows if row["LEARNER"] == "true"] == [machine.node]
+        learners = [each.hostname for each in operator.view(lab.control_plane[0]).members if each.is_learner]
+        assert learners == [row["HOSTNAME"] for row in rows if row["LEARNER"] == "true"] == [machine.node_name]
 
 
 def test_etcd_query_on_a_worker_fails_as_unimplemented(lab: Lab, operator: Caller) -> None:
     operator.fails(lab.worker, "etcd", "status", told="etcd is only available on control plane nodes")
-    as_control_plane = TalosTarget("uid", lab.worker.name, lab.worker.node, lab.worker.addresses, control_plane=True)
+    as_control_plane = TalosTarget(
+        "uid", lab.worker.name, lab.worker.node_name, lab.worker.addresses, is_control_plane=True
+    )
     found = operator.client().ask([as_control_plane]).etcd["uid"]
     assert isinstance(found, FailedQuery)
-    assert found.why == NoAnswerReason.BROKEN
-    assert "UNIMPLEMENTED" in found.text
+    assert found.reason == NoAnswerReason.BROKEN
+    assert "UNIMPLEMENTED" in found.message
 
 
 # A reboot
@@ -133,7 +135,7 @@ def test_our_talos_client_reboots_a_machine_in_the_same_mode_as_talosctl(
             assert admin.told(machine, *READ_BOOT_ID).strip() == now["boot-id"]
         again = operator.itself(ours)
         assert again.boot_time > answer.boot_time
-        seen = f"{ours.node}, booted at {again.boot_time}, answers here now, expected {ours.node}, booted at "
+        seen = f"{ours.node_name}, booted at {again.boot_time}, answers here now, expected {ours.node_name}, booted at "
         with pytest.raises(NotConnected, match=f"{seen}{answer.boot_time}"):
             operator.reboot(answer, mode)
         assert lab.notes(ours)["boot-time"] == boots[0], "that boot was meant, not this one"
@@ -201,7 +203,7 @@ def test_talos_client_with_the_reader_role_can_query_machines_but_not_reboot_the
     with pytest.raises(RequestRejected, match=r"not rebooted: .*: Reboot: not authorized \(PERMISSION_DENIED\)"):
         reader.reboot(answer, RebootMode.POWERCYCLE)
     reader.fails(lab.worker, "reboot", "--wait=false", told="not authorized")
-    again = replace(reader.itself(lab.worker), up_for=answer.up_for)
+    again = replace(reader.itself(lab.worker), uptime=answer.uptime)
     assert again == answer, "the same boot, and still in stage running"
 
 
@@ -211,7 +213,7 @@ def test_talos_operator_role_is_not_authorized_to_read_a_machines_boot_id(lab: L
     admin = lab.as_(ADMIN)
     assert admin.told(lab.worker, *READ_BOOT_ID).strip() == lab.notes(lab.worker)["boot-id"]
     told = admin.itself(lab.worker)
-    assert told == replace(operator.itself(lab.worker), up_for=told.up_for), "asked a moment later"
+    assert told == replace(operator.itself(lab.worker), uptime=told.uptime), "asked a moment later"
 
 
 def test_query_with_a_credential_that_has_only_the_etcd_backup_role_is_denied(lab: Lab) -> None:
@@ -230,8 +232,8 @@ def test_client_reports_access_denied_if_its_certificate_has_expired_by_the_mach
     late = lab.caller(talosconfig(lab.management, NAME, lifetime=-HOUR))
     found = late.client(behind=2 * HOUR).ask([lab.worker]).machines[lab.worker.uid]
     assert isinstance(found, FailedQuery)
-    assert found.why is NoAnswerReason.DENIED
-    assert "our client certificate is refused: by the machine's clock it is not valid now" in found.text
+    assert found.reason is NoAnswerReason.DENIED
+    assert "our client certificate is refused: by the machine's clock it is not valid now" in found.message
 
 
 def test_talosconfig_of_another_cluster_is_reported_as_a_cluster_mismatch(lab: Lab) -> None:

@@ -12,7 +12,7 @@ from guards.kube.argo.history import read_history
 from tests.system.cluster.labs import ready, roll_and_submit
 from tests.system.cluster.management import Management, Object, Run, wait_for, wait_for_lab
 from tests.system.cluster.recording import Recording, is_ready, recording
-from workflows.live.run import read_run
+from workflows.live.run import parse_run
 from workflows.report.slots import build_slots
 
 pytestmark = [pytest.mark.cluster("capi"), pytest.mark.deep]
@@ -108,10 +108,10 @@ def test_report_step_outputs_the_number_of_replaced_machines_without_an_argo_met
 def test_events_stored_in_the_workflow_agree_with_the_reported_number_of_replaced_machines(played: Rolled) -> None:
     workflow = played.run.workflow()
     past = read_history(workflow)
-    assert past.missing == ()
+    assert past.missing_part_messages == ()
     assert [event.exit for event in past.events if isinstance(event, Ended)] == [0, 0, 0]
     rows = [slot for slot in build_slots(past.events, past.events[-1].at) if slot.is_replaced]
-    assert read_run(workflow).replaced == len(rows) == int(played.run.output("report", "replaced"))
+    assert parse_run(workflow).replaced_count == len(rows) == int(played.run.output("report", "replaced"))
 
 
 @pytest.mark.plays.with_args(commit_to_both)

@@ -12,7 +12,7 @@ from grpclib.const import Status
 from grpclib.exceptions import GRPCError
 from grpclib.server import Stream
 
-from guards.core.evidence import EtcdView, FailedQuery, Member, NoAnswerReason, TalosAnswer
+from guards.core.evidence import EtcdMemberInfo, EtcdView, FailedQuery, NoAnswerReason, TalosAnswer
 from guards.simulator.records import MachineRecord
 from guards.simulator.talos import SimulatedTalos
 from guards.talos import cosi_pb2 as cosi
@@ -45,7 +45,7 @@ class Metal:
     def to_wire(self, text: str) -> str:
         return text.replace(f'"{SIMULATED}', f'"{self.prefix}')
 
-    def reached(self, member: Member) -> Member:
+    def reached(self, member: EtcdMemberInfo) -> EtcdMemberInfo:
         """Return the etcd member with its peer URLs rewritten to the loopback addresses."""
         return replace(member, peer_urls=tuple(url.replace(SIMULATED, self.prefix) for url in member.peer_urls))
 
@@ -80,8 +80,8 @@ class Simulated(Apid):
                 machine = self._metal.talos._responder_at(self._address)
                 said = self._say(name, machine)
             if isinstance(said, FailedQuery):
-                if said.why is not NoAnswerReason.UNREACHABLE:
-                    raise GRPCError(Status.PERMISSION_DENIED, said.text)
+                if said.reason is not NoAnswerReason.UNREACHABLE:
+                    raise GRPCError(Status.PERMISSION_DENIED, said.message)
                 stream._stream._transport.abort()  # type: ignore[attr-defined]
             else:
                 await stream.send_message(said)
@@ -120,14 +120,14 @@ def _version(own: TalosAnswer) -> Message:
 
 def _status(view: EtcdView) -> Message:
     status = talos.EtcdMemberStatus(
-        leader=view.leader, errors=view.errors, is_learner=view.learner, member_id=view.member_id
+        leader=view.leader_id, errors=view.errors, is_learner=view.is_learner, member_id=view.member_id
     )
     return talos.EtcdStatusResponse(messages=[talos.EtcdStatus(member_status=status)])
 
 
 def _members(view: EtcdView) -> Message:
     rows = [
-        talos.EtcdMember(id=row.id, hostname=row.hostname, is_learner=row.learner, peer_urls=row.peer_urls)
+        talos.EtcdMember(id=row.id, hostname=row.hostname, is_learner=row.is_learner, peer_urls=row.peer_urls)
         for row in view.members
     ]
     return talos.EtcdMemberListResponse(messages=[talos.EtcdMembers(members=rows)])
@@ -136,7 +136,7 @@ def _members(view: EtcdView) -> Message:
 MESSAGES: dict[str, Callable[[Any], Message]] = {
     "Hostname": lambda own: talos.HostnameResponse(messages=[talos.Hostname(hostname=own.hostname)]),
     "Version": _version,
-    "SystemStat": lambda own: talos.SystemStatResponse(messages=[stat(own.boot_time, own.up_for.total_seconds())]),
+    "SystemStat": lambda own: talos.SystemStatResponse(messages=[stat(own.boot_time, own.uptime.total_seconds())]),
     "Get": _stage,
     "EtcdStatus": _status,
     "EtcdAlarmList": lambda _: talos.EtcdAlarmListResponse(messages=[talos.EtcdAlarm()]),

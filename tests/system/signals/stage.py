@@ -126,7 +126,7 @@ class Stage:
             if self.bench.simulation.find("Lease", LEASE_NAME) is None:
                 return "", ()
             lease = self.bench.simulation.get(LEASE, "default", LEASE_NAME)
-            return lease["spec"]["holderIdentity"], parse_lease_state(lease).acts
+            return lease["spec"]["holderIdentity"], parse_lease_state(lease).remediations
 
     # invariants
 
@@ -141,11 +141,11 @@ class Stage:
         for act in self.acts:
             if sum((one.action, one.uid) == (act.action, act.uid) for one in self.acts) > 1:
                 found.append(f"once-only: more than one {act.action} of {act.uid} was sent")
-            if not any((each.action, each.uid) == (act.action, act.uid) for each in act.on_record):
+            if not any((each.action, each.machine_uid) == (act.action, act.uid) for each in act.on_record):
                 found.append(f"recorded-intent: {act.action} of {act.uid} was sent without an intent on record")
             if not act.holder.endswith(f"/{UID}"):
                 found.append(f"lease-held: {act.action} of {act.uid} was sent while {act.holder!r} held the Lease")
-            if act.uid != world.uid("Machine", NEW[self.step]):
+            if act.uid != world.make_uid("Machine", NEW[self.step]):
                 found.append(f"acting-scope: {act.action} of {act.uid}, which does not hang")
         if len(self.acts) > 2:
             found.append(f"action-limit: {len(self.acts)} acts, maxRemediations is 2")

@@ -122,12 +122,12 @@ def play(stage: Stage, seed: int) -> None:
 @pytest.mark.parametrize("stage", [("workers", True)], indirect=True)
 def test_safety_checker_of_the_test_suite_reports_each_kind_of_forbidden_reboot(stage: Stage) -> None:
     """Fabricate reboot requests that break each remediation safety invariant, and expect each to be reported."""
-    uid = stage.bench.simulation.uid("Machine", NEW["workers"])
+    uid = stage.bench.simulation.make_uid("Machine", NEW["workers"])
     act = RemediationRecord(
         Action.REBOOT, NEW["workers"], uid, stage.bench.simulation.now(), UID, "pool", 2, ActionState.INTENDED
     )
     good = Arrived("reboot", uid, f"argo/run/{UID}", (act,))
-    other = replace(act, uid="another")
+    other = replace(act, machine_uid="another")
     for rule, books in {
         "action-limit": [good] * 3,
         "once-only": [good, good],

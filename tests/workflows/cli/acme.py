@@ -94,8 +94,8 @@ def installed(folder: Path) -> dict[str, Any]:
     pod["serviceAccountName"], pod["containers"][0]["image"] = "own", "example.org/acme-controller:v1.0.0"
     server.the("Deployment", "capi-controller")["spec"]["template"]["spec"]["serviceAccountName"] = "capi-manager"
     assert isinstance(ACME.gate, DeleteGate)
-    for machine in server.simulation.all("Machine"):
-        faults.annotate(server.simulation, machine.name, ACME.gate.hook)
+    for machine in server.simulation.records_of_kind("Machine"):
+        faults.annotate_machine(server.simulation, machine.name, ACME.gate.hook)
     return {"init": run("init"), "export": run("export"), "doctor": run("doctor", "--site", "a.yaml", "-o", "json")}
 
 

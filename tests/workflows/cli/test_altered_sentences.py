@@ -17,7 +17,7 @@ import click
 import pytest
 from typer.main import get_command
 
-from guards.core.outcomes import Outcome
+from guards.core.outcomes import PreconditionOutcome
 from guards.core.verdict import Finding, Result, Verdict, Wait, collect_remedies
 from guards.shared import sentences
 from guards.shared.remedies import Remedy, Step
@@ -37,7 +37,7 @@ pytestmark = pytest.mark.thorough
 PROSE = {
     Finding: ("text", "gist"),
     Wait: ("reason", "seen", "about"),
-    Outcome: ("text",),
+    PreconditionOutcome: ("text",),
     Remedy: ("text",),
     Step: ("text",),
     Verdict: ("sentence",),
@@ -101,7 +101,7 @@ def lost_quorum(lab: Enforced) -> None:
     lab.commit(FIRST)
     lab.permit(FIRST)
     for number in (1, 2):
-        faults.power_loss(lab.person, f"{CP}-{number}")
+        faults.cut_power(lab.person, f"{CP}-{number}")
     lab.person.advance(120)
 
 

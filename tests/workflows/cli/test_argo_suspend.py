@@ -5,7 +5,7 @@ from datetime import timedelta
 import pytest
 
 from guards.kube.argo.suspensions import read_given_approvals
-from guards.runner.follower import Follower
+from guards.runner.follower import WorkflowFollower
 from tests.support.cli.approvals import suspend as wait_for_approval
 from tests.support.cli.enforced import FIRST, Enforced
 from tests.support.cli.guarded import set_spec, workflow
@@ -41,7 +41,7 @@ def test_status_explain_and_runs_commands_show_that_workflow_was_suspended_in_ar
 def test_cli_reports_only_once_that_the_followed_workflow_was_suspended_in_argo(lab: Enforced) -> None:
     suspend(lab)
     told: list[str] = []
-    follower = Follower(lab.person, lab.person, "argo", RUN, workflow(lab)["metadata"]["uid"], told.append)
+    follower = WorkflowFollower(lab.person, lab.person, "argo", RUN, workflow(lab)["metadata"]["uid"], told.append)
     follower.wait_for_result(timedelta(seconds=30))
     assert ["suspended in Argo" in line for line in told] == [True]
 

@@ -28,7 +28,7 @@ def on(run: Run, cluster: Cluster, folder: Path, monkeypatch: pytest.MonkeyPatch
 def paused(cluster: Cluster) -> list[str]:
     """Return the pool name of each paused pool and MachineSet, sorted."""
     world = cluster.person
-    records = [*world.pools(), *world.all("MachineSet")]
+    records = [*world.pools(), *world.records_of_kind("MachineSet")]
     return sorted(getattr(each, "deployment", each).name for each in records if world.is_paused(each))
 
 
@@ -71,7 +71,7 @@ class TestTwoRollingPools:
     def cluster(self) -> Iterator[Cluster]:
         world = Person(seed=1, workers={"general": 3, "storage": 3})
         for name in ("general", "storage"):
-            world.change(name, config=f"{name}-2")
+            world.change_pool_spec(name, config=f"{name}-2")
         served = Cluster(world)
         served.works = lambda: True
         yield served

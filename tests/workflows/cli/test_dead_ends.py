@@ -23,12 +23,12 @@ def test_explain_leads_out_of_a_stuck_deletion_and_offers_nothing_that_would_cha
 ) -> None:
     lab.commit(FIRST)
     name = lab.outdated(FIRST)[0]
-    faults.stuck_deletion(lab.person, name)
+    faults.make_deletion_hang(lab.person, name)
     finish(lab.person, tmp_path, enforce="true", workersTimeout=timeout, canary='{"": {"soak": "1m"}}')
     commands = printed(lab)
     assert commands.index('"accepted":false') < commands.index(f'{name} --type merge -p \'{{"metadata":{{"finalizers"')
     assert not any(each in commands for each in ("gate skip", "gate open"))
-    lab.person.change(FIRST, replicas=2)
+    lab.person.change_pool_spec(FIRST, replicas=2)
     faults.remove_finalizer(lab.person, name)
     lab.person.advance(60)
     assert "finalizers" not in printed(lab)

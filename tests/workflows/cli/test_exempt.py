@@ -31,10 +31,10 @@ KEYS = {CP: "control-plane", SECOND: f"workers/{SECOND}"}
 def exempt(lab: Enforced, pool: str) -> None:
     """Exempt the pool, give it maxSurge 1, and start its rollout."""
     apply(lab, exempt=KEYS[pool])
-    lab.person.admission.exempt.add(pool)
+    lab.person.admission.exempt_pool_names.add(pool)
     lab.person.pool(pool).max_surge = 1
     lab.person.servers.add(pool)
-    lab.person.change(pool, config="2")
+    lab.person.change_pool_spec(pool, config="2")
     lab.person.advance(60)
 
 

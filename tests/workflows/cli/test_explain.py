@@ -59,7 +59,7 @@ def lost_host(lab: Enforced) -> None:
     """Delete a soaking pool's worker whose server never returns, and then change the control plane."""
     assert supervise(lab, 5, checks="", canary=SOAK).exit == 0
     lab.person.drop_workflow(RUN)
-    lab.person.machine(f"{SECOND}-2").server = ""
+    lab.person.machine(f"{SECOND}-2").server_address = ""
     faults.delete(lab.person, f"{SECOND}-2")
     lab.person.advance(7200)
     lab.commit(CP)
@@ -208,7 +208,7 @@ def test_budget_is_the_installed_one_without_a_config_file_and_whatever_a_finish
 
 def test_status_cuts_off_no_command_of_a_failed_run(lab: Enforced, tmp_path: Path) -> None:
     lab.commit(FIRST)
-    lab.person.machine(f"{FIRST}-1").server = ""
+    lab.person.machine(f"{FIRST}-1").server_address = ""
     finish(lab.person, tmp_path, enforce="true", workersTimeout="15m")
     text = lab.cli("status").stdout
     assert "exit code 4" in text
@@ -226,7 +226,7 @@ def test_without_quorum_every_command_warns_of_it_and_offers_only_to_close_the_g
     after_one_machine(lab, canary=SOAK)
     assert "gate skip" in lab.cli("status").stdout
     for name in (f"{CP}-1", f"{CP}-2"):
-        faults.power_loss(lab.person, name)
+        faults.cut_power(lab.person, name)
     lab.person.advance(120)
     assert "gate skip" not in lab.cli("status").stdout
     assert "etcd has probably lost quorum" in lab.cli("gate", "open", "--pool", FIRST, "--reason", "x").stderr

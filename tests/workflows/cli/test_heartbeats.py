@@ -8,7 +8,7 @@ from datetime import timedelta
 import pytest
 
 from guards.kube.api.clock import ServerClock
-from guards.shared.workload_access import KUBECONFIGS_SECRET, connected_key
+from guards.shared.workload_access import KUBECONFIGS_SECRET, connected_marker_key
 from tests.support.api.faulty import failure, reply
 from tests.support.checks.sources import KEY, TOKEN, Source, b64
 from tests.support.cli.enforced import FIRST, Enforced, commands_in
@@ -33,7 +33,7 @@ def workload(lab: Enforced) -> Iterator[Source]:
 
 
 def store(lab: Enforced, workload: Source, *, marked: bool = True, code: int = 200) -> None:
-    data = {KEY: b64(workload.kubeconfig())} | ({connected_key("default", "homelab"): ""} if marked else {})
+    data = {KEY: b64(workload.kubeconfig())} | ({connected_marker_key("default", "homelab"): ""} if marked else {})
     head = {"name": KUBECONFIGS_SECRET, "namespace": "argo"}
     secret = {"apiVersion": "v1", "kind": "Secret", "metadata": head, "data": data}
     lab.secrets[KUBECONFIGS_SECRET] = code, secret if code == 200 else {"message": "forbidden"}

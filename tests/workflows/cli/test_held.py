@@ -59,7 +59,7 @@ def test_enforce_mode_is_detected_from_the_rollout_permit_if_the_workflow_templa
 def test_status_warns_if_gate_is_active_but_runs_are_in_watch_mode(lab: Enforced) -> None:
     lab.template = 200, TEMPLATE
     assert insights(lab)["gate"]["level"] == "warning"
-    lab.person.admission.bound = False
+    lab.person.admission.has_binding = False
     assert lab.document("status")["gate"] is None
 
 
@@ -69,7 +69,7 @@ def test_cli_does_not_claim_that_the_gate_blocks_the_rollout_if_the_gate_is_inac
     lab: Enforced, missing: str
 ) -> None:
     lab.commit(CP, FIRST)
-    lab.person.admission.bound = missing != "binding"
+    lab.person.admission.has_binding = missing != "binding"
     if missing == "permit":
         permit_edits.delete(lab.person)
     for text in screens(lab):
@@ -96,7 +96,7 @@ def test_status_warns_if_a_permit_stays_unused_for_longer_than_the_controllers_n
     apply(lab, syncPeriod="1m")
     lab.commit(FIRST)
     supervised(lab.person, 1, enforce="true")
-    lab.person.pool(FIRST).retry_at = math.inf
+    lab.person.pool(FIRST).retry_at_second = math.inf
     lab.permit(FIRST)
     lab.person.advance(130)
     found = insights(lab)
@@ -153,7 +153,7 @@ def test_failed_machines_get_repair_commands_instead_of_pause_commands(lab: Enfo
     lab.commit(FIRST)
     _, *off = lab.outdated(FIRST)
     for name in off:
-        faults.power_loss(lab.person, name)
+        faults.cut_power(lab.person, name)
     lab.person.advance(900)
     assert not any(PAUSED_ANNOTATION in text for text in screens(lab))
     assert "capi-rollout explain" in lab.cli("status").stdout
@@ -201,7 +201,7 @@ def test_stop_command_suggests_pausing_cluster_api_only_if_the_admission_gate_is
 ) -> None:
     lab.commit(FIRST)
     supervised(lab.person, 1, enforce="true")
-    lab.person.admission.bound = live
+    lab.person.admission.has_binding = live
     text = lab.cli("stop").stdout
     assert (SUBMIT in text) == live
     assert (PAUSED_ANNOTATION in text) == (not live)

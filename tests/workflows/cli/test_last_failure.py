@@ -58,7 +58,7 @@ def test_refused_talos_configuration_is_cited_instead_of_advising_a_new_run(typo
 @pytest.mark.parametrize("fix", ["commit", "waiver", "disabled"])
 def test_refusal_is_no_longer_cited_once_it_was_corrected_waived_or_disabled(typo: Enforced, fix: str) -> None:
     if fix == "commit":
-        typo.person.change("homelab-cp", config="3")
+        typo.person.change_pool_spec("homelab-cp", config="3")
     else:
         apply(typo, **(TALOSCTL | {"waive": "talos-config/homelab-cp"} if fix == "waiver" else {}))
     typo.person.advance(60)
@@ -110,7 +110,7 @@ def test_every_kind_of_failure_is_cited_until_a_spec_changes(
     assert f"\n      {command}" in text
     assert "kubectl delete" not in text
     assert any(cause in each["what"] for each in lab.document("plan")["insights"])
-    lab.person.change(FIRST, config="3")
+    lab.person.change_pool_spec(FIRST, config="3")
     assert cause not in lab.cli("explain").stdout
 
 

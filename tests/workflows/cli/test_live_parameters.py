@@ -9,7 +9,7 @@ from tests.support.cli.enforced import FIRST, Enforced
 from tests.support.cli.guarded import apply, supervise
 from tests.support.simulator import permit_edits
 from tests.support.status.world import RUN, parameters, run
-from workflows.live.run import read_run
+from workflows.live.run import parse_run
 from workflows.live.run_view import merge_run_parameters
 
 pytestmark = pytest.mark.thorough
@@ -33,5 +33,5 @@ def test_status_lists_a_replacement_whose_after_machine_hook_has_not_succeeded(l
 def test_a_finished_run_does_not_hide_hooks_and_windows() -> None:
     asked, failed = parameters(hooks=HOOKS, windows="sat 22:00 6h UTC"), run("Failed")
     failed["metadata"] |= {"uid": "1", "creationTimestamp": "2026-01-01T00:00:00Z"}
-    found = merge_run_parameters(asked, read_run(failed))
+    found = merge_run_parameters(asked, parse_run(failed))
     assert (found.hooks, found.windows) == (asked.hooks, asked.windows)

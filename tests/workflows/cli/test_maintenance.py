@@ -11,8 +11,8 @@ pytestmark = pytest.mark.thorough
 
 def switch_off(lab, pool, annotation):
     name = lab.person.machines(lab.person.pool(pool))[0].name
-    faults.annotate(lab.person, name, annotation)
-    faults.power_loss(lab.person, name)
+    faults.annotate_machine(lab.person, name, annotation)
+    faults.cut_power(lab.person, name)
     lab.person.advance(3600)
     return name
 

@@ -11,7 +11,7 @@ from click.testing import Result
 from jsonschema import Draft202012Validator
 from typer.testing import CliRunner
 
-from guards.core.lease_state import LastRun, LeaseState, Pace
+from guards.core.lease_state import LastRun, LeaseState, ReplacementDurations
 from guards.kube.access import LEASE, WORKFLOW
 from guards.kube.lease.annotations import encode_lease_state
 from guards.simulator.scenarios import CONTROL_PLANE, WORKERS
@@ -59,11 +59,11 @@ def test_status_json_matches_its_schema(on: Type) -> None:
 
 @pytest.mark.thorough
 def test_plan_estimates_duration_from_the_previous_rollout(on: Type, cluster: Cluster) -> None:
-    usual = Pace(timedelta(minutes=9), timedelta(minutes=6), 3)
+    usual = ReplacementDurations(timedelta(minutes=9), timedelta(minutes=6), 3)
     paces = {
         f"{kind} {name}": usual for kind, name in (("TalosControlPlane", CONTROL_PLANE), ("MachineDeployment", WORKERS))
     }
-    keep(cluster, LeaseState(paces=paces))
+    keep(cluster, LeaseState(durations_by_pool=paces))
     assert re.search(r"   about \d+m, based on the last rollout$", on("plan").stdout.splitlines()[0])
 
 
@@ -119,7 +119,7 @@ def test_runs_shows_submitter_and_time_per_machine_excluding_queue_time(on: Type
 
 @pytest.mark.thorough
 def test_runs_lists_last_run_from_the_lease_after_its_workflow_is_deleted(on: Type, cluster: Cluster) -> None:
-    keep(cluster, LeaseState(outcome=LastRun("uid", "capi-old", {}, 4, "no progress", cluster.person.now())))
+    keep(cluster, LeaseState(last_run=LastRun("uid", "capi-old", {}, 4, "no progress", cluster.person.now())))
     assert re.search("capi-old .* exit code 4: no progress", on("runs").stdout)
 
 

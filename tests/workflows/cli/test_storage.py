@@ -46,7 +46,7 @@ def test_explain_starts_with_missing_copies_and_keeps_the_rest(lab: Enforced, wo
 def test_a_lost_quorum_comes_even_before_missing_copies(lab: Enforced, world: World) -> None:
     apply(lab, storage=STORAGE)
     for number in (1, 2):
-        faults.power_loss(lab.person, f"{CP}-{number}")
+        faults.cut_power(lab.person, f"{CP}-{number}")
     lab.person.advance(600)
     before = lab.document("explain")
     world.wipe("w2")

@@ -145,7 +145,7 @@ def test_plan_of_a_commit_predicts_what_strict_holds_and_rejects(
 
 def scale_down(lab: Enforced) -> list[str]:
     strict.enable(lab.person)
-    lab.person.change(FIRST, replicas=2)
+    lab.person.change_pool_spec(FIRST, replicas=2)
     lab.person.advance(300)
     return [machine.name for machine in lab.person.machines(lab.person.pool(FIRST))]
 
@@ -177,7 +177,7 @@ def cluster(folder: Path) -> Iterator[Installation]:
 
 
 def autoscaled(cluster: Installation) -> None:
-    (pool,) = cluster.simulation.all("MachineDeployment")
+    (pool,) = cluster.simulation.records_of_kind("MachineDeployment")
     pool.annotations["cluster.x-k8s.io/cluster-api-autoscaler-node-group-max-size"] = "5"
     cluster.simulation.touch(pool)
 

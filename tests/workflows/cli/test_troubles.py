@@ -10,7 +10,7 @@ from typing import IO, Any
 
 import pytest
 
-from guards.core.gate.conditions.canary import spec_id
+from guards.core.gate.conditions.canary import hash_pool_specs
 from guards.core.verdict import Wait
 from guards.kube.argo.suspensions import build_suspend_node
 from tests.support.cli.fakeapi import WORKFLOWS, FakeApi, kubeconfig, status
@@ -51,7 +51,7 @@ def ended(folder: Path, api: FakeApi, monkeypatch: pytest.MonkeyPatch, request: 
             ended = line.startswith("report")
             found = workflow("Succeeded", node("report", "Succeeded")) if ended else workflow("Running")
             if line == "approve":
-                wait = Wait("approval", "waiting", key=f"{spec_id(poller(cluster.person).poll())}:workers")
+                wait = Wait("approval", "waiting", key=f"{hash_pool_specs(poller(cluster.person).poll())}:workers")
                 found["status"]["nodes"] = {"0": build_suspend_node(wait, "", "Running")}
             put(cluster.person, found)
             monkeypatch.setenv("KUBECONFIG", str(kubeconfig(folder / "config", cluster.url)))

@@ -75,7 +75,10 @@ def test_reading_and_changing_a_storage_system_are_separate_accounts(kind: str, 
     assert {verb for grant in reader.grants for verb in grant.verbs} == {"get", "list"}
     assert AccessRule("", ("nodes",), ("get",)) in reader.grants
     assert list(admin_warnings([reader], {})) == []
-    assert [each.secret for each in changers] in ([f"capi-rollout-storage-{kind}"], [] if disks == "kept" else None)
+    assert [each.kubeconfig_secret_name for each in changers] in (
+        [f"capi-rollout-storage-{kind}"],
+        [] if disks == "kept" else None,
+    )
 
 
 def test_entries_of_one_kind_share_an_account() -> None:

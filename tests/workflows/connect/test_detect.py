@@ -6,7 +6,7 @@ import re
 import pytest
 
 from guards.shared.storage import Disks, StorageEntry, StorageKind
-from guards.storage.profile import profile_of
+from guards.storage.profile import load_storage_profile
 from tests.support.connect.clusters import Object, item
 from tests.workflows.connect.conftest import World
 from workflows.init import found
@@ -44,7 +44,10 @@ def test_connect_proposes_each_system_without_an_entry_and_says_how_far_it_was_t
     rook, longhorn, postgres = notes(world)
     assert rook.endswith("- {kind: rook, disks: wiped|kept}")
     assert postgres.endswith("- {kind: cloudnativepg, disks: wiped|kept}")
-    assert profile_of(StorageEntry(StorageKind.LONGHORN, Disks.WIPED, "2024")).tested.rstrip(".") in longhorn
+    assert (
+        load_storage_profile(StorageEntry(StorageKind.LONGHORN, Disks.WIPED, "2024")).testing_caveat.rstrip(".")
+        in longhorn
+    )
     world.configure(storage=[{"kind": "cloudnativepg", "disks": "kept"}])
     assert notes(world) == [rook, longhorn]
 

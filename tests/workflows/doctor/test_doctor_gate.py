@@ -33,7 +33,7 @@ def unsupported(cluster: Installation) -> None:
 def community(cluster: Installation) -> None:
     _, machines = cluster.answer("GET", "/apis/cluster.x-k8s.io/v1beta2/namespaces/default/machines", None)
     hook = "pre-terminate.delete.hook.machine.cluster.x-k8s.io/tcp-cleanup"
-    faults.annotate(cluster.simulation, machines["items"][0]["metadata"]["name"], hook)
+    faults.annotate_machine(cluster.simulation, machines["items"][0]["metadata"]["name"], hook)
 
 
 def no_status_permission(cluster: Installation) -> None:
@@ -50,7 +50,7 @@ def watching_template(cluster: Installation) -> None:
 
 
 def old_policy(cluster: Installation) -> None:
-    version = cluster.simulation.admission.cached_revision.version
+    version = cluster.simulation.admission.cached_revision.resource_version
     cluster.replies[STATUS] = status(422, f"denied request: capi-rollout gate is live at resourceVersion {version}.")
 
 
@@ -74,7 +74,11 @@ CASES: dict[str, tuple[str, Change, int]] = {
     "default/homelab in watch mode": ("admission-gate", watching_template, 3),
     "CRD is from an earlier release": ("admission-gate", OLD_CRD, 3),
     "export && kubectl apply -f overlay/management/capi-rollout/gate-crd.yaml &&": ("admission-gate", old_policy, 3),
-    "permits do not expire": ("admission-gate", lambda c: setattr(c.simulation.admission, "has_clock", False), 0),
+    "permits do not expire": (
+        "admission-gate",
+        lambda c: setattr(c.simulation.admission, "is_expiry_enforced", False),
+        0,
+    ),
     "capi-rollout explain": ("runs", suspended(), 0),
     "capi-rollout stop": ("runs", suspended(shutdown="Stop"), 3),
     "auth can-i": ("admission-gate", reply(STATUS, status(403, "forbidden")), 0),

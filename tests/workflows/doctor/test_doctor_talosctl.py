@@ -29,5 +29,5 @@ def test_talosctl_that_is_newer_than_the_provider_is_a_warning(
         list_objects=lambda *_: [{"spec": {"template": {"spec": {"containers": [container]}}}}],
     )
     _, row = providers.check_talos_providers(facts)
-    assert row.mark == mark
+    assert row.severity == mark
     assert next_step in row.next_command

@@ -88,6 +88,6 @@ def test_plan_names_them_only_if_a_talos_control_plane_rolls(
             return str(json.loads(run("plan", "--kubeconfig", str(config), "-o", "json", *flags).stdout))
 
         assert NAMED not in plan()
-        cluster.simulation.change(cluster.simulation.control_plane.name, version="v1.35.9")
+        cluster.simulation.change_pool_spec(cluster.simulation.control_plane.name, version="v1.35.9")
         assert (NAMED in plan()) is is_named
         assert NAMED not in plan("--scope", "workers")

@@ -10,7 +10,7 @@ from tests.support.export.examples import EXAMPLES
 from tests.support.verify.trees import report
 from workflows.verify.files import Worktree
 from workflows.verify.loading import load_tree
-from workflows.verify.sources import Sources
+from workflows.verify.sources import DocumentCache
 from workflows.verify.tree import Tree
 
 pytestmark = pytest.mark.thorough
@@ -23,7 +23,7 @@ def tree(repository: Path, tmp_path: Path) -> Callable[[str], Tree]:
     def write(example: str) -> Tree:
         shutil.copytree(repository / "overlay", tmp_path / "overlay")
         (tmp_path / "apps.yaml").write_text(EXAMPLES[example])
-        return load_tree(Sources(Worktree()), str(tmp_path), None, set(), None)
+        return load_tree(DocumentCache(Worktree()), str(tmp_path), None, set(), None)
 
     return write
 

@@ -224,6 +224,8 @@ def test_anything_else_that_export_has_not_checked_keeps_its_reason(
     site: Site, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     judge = patch_checks.judge
-    monkeypatch.setattr(patch_checks, "judge", lambda pool: [(rule, replace(f, topic="")) for rule, f in judge(pool)])
+    monkeypatch.setattr(
+        patch_checks, "judge", lambda pool: [(rule, replace(f, unchecked_summary="")) for rule, f in judge(pool)]
+    )
     notes = patch_checks.check_patches(site, lambda _cluster, _pool: None)[2]
     assert any(each.startswith("not checked: the install disk, because") for each in notes)

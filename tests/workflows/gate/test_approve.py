@@ -9,7 +9,7 @@ import yaml
 
 from guards.kube.access import WORKFLOW
 from guards.kube.argo.suspensions import read_given_approvals
-from guards.runner.follower import Follower
+from guards.runner.follower import WorkflowFollower
 from guards.simulator import faults
 from tests.support.cli.approvals import stored, suspend
 from tests.support.cli.enforced import FIRST, Enforced
@@ -42,7 +42,7 @@ def test_approve_is_refused_if_no_run_awaits_approval_or_the_spec_hash_differs(l
     assert lab.cli("approve").exit_code == 3
     suspend(lab)
     assert lab.cli("approve", "--spec", "0123456789ab").exit_code == 3
-    lab.person.change(FIRST, config="3")
+    lab.person.change_pool_spec(FIRST, config="3")
     lab.person.advance(10)
     assert lab.cli("approve").exit_code == 3
     assert read_given_approvals(stored(lab)) == frozenset()
@@ -94,7 +94,7 @@ def test_run_waiting_for_maintenance_window_or_health_check_is_shown_as_suspende
     assert lab.document("status")["run"]["suspendedFor"] == rule
     assert f"suspended for a {rule}" in lab.cli("status").stdout
     told: list[str] = []
-    follower = Follower(lab.person, lab.person, "argo", RUN, stored(lab)["metadata"]["uid"], told.append)
+    follower = WorkflowFollower(lab.person, lab.person, "argo", RUN, stored(lab)["metadata"]["uid"], told.append)
     follower.wait_for_result(timedelta(seconds=30))
     assert [line.endswith(f"[{rule}]") for line in told] == [True]
     assert lab.cli("approve").exit_code == 3
@@ -105,7 +105,7 @@ def test_run_waiting_for_maintenance_window_or_health_check_is_shown_as_suspende
 def test_cli_prints_approve_command_only_once_while_following_a_run_that_awaits_approval(lab: Enforced) -> None:
     suspend(lab)
     told: list[str] = []
-    follower = Follower(lab.person, lab.person, "argo", RUN, stored(lab)["metadata"]["uid"], told.append)
+    follower = WorkflowFollower(lab.person, lab.person, "argo", RUN, stored(lab)["metadata"]["uid"], told.append)
     assert follower.wait_for_result(timedelta(seconds=30)).exit == 124
     assert [" approve " in line for line in told] == [True]
 

@@ -41,12 +41,12 @@ def test_gate_open_lets_only_the_named_machine_be_removed_even_if_the_cluster_is
 def test_override_for_powered_off_worker_requires_delete_machine_annotation(lab: Enforced) -> None:
     lab.commit(FIRST)
     *healthy, off = lab.outdated(FIRST)
-    faults.power_loss(lab.person, off)
+    faults.cut_power(lab.person, off)
     lab.person.advance(120)
     done = open_gate(lab, "--machine", off)
     assert (done.exit_code, permit_edits.status(lab.person)) == (3, {})
     assert f"annotate machines.cluster.x-k8s.io {off} {DELETE_MACHINE}=true" in done.stderr
-    faults.annotate(lab.person, off, DELETE_MACHINE)
+    faults.annotate_machine(lab.person, off, DELETE_MACHINE)
     assert open_gate(lab, "--machine", off).exit_code == 0
     lab.person.advance(HOURS)
     assert lab.outdated(FIRST) == healthy
@@ -62,7 +62,7 @@ def test_gate_open_for_one_control_plane_machine_has_no_effect_until_the_provide
     )
     lab.person.advance(600)
     assert lab.outdated(CP) == [*others, last]
-    faults.annotate(lab.person, last, DELETE_MACHINE)
+    faults.annotate_machine(lab.person, last, DELETE_MACHINE)
     lab.person.advance(HOURS)
     assert lab.outdated(CP) == others
 
@@ -92,7 +92,7 @@ def test_pool_override_lets_only_that_pool_roll_out_until_gate_close(lab: Enforc
     lab.person.advance(HOURS)
     assert [len(lab.outdated(pool)) for pool in (FIRST, SECOND)] == [0, 2]
     lab.cli("gate", "close", "--reason", "done")
-    lab.person.change(FIRST, config="3")
+    lab.person.change_pool_spec(FIRST, config="3")
     lab.person.advance(HOURS)
     assert len(lab.outdated(FIRST)) == 3
     history = permit_edits.status(lab.person)["overrideHistory"]
@@ -164,7 +164,7 @@ def test_gate_open_refuses_a_machine_whose_removal_the_gate_is_not_blocking(lab:
 
 
 def test_gate_commands_report_missing_binding_or_rollout_permit(lab: Enforced) -> None:
-    lab.person.admission.bound = False
+    lab.person.admission.has_binding = False
     assert "[gate]" in lab.cli("gate", "close").stderr
     permit_edits.delete(lab.person)
     done = open_gate(lab, "--pool", FIRST)

@@ -24,7 +24,7 @@ def test_pool_override_ends_by_itself(lab: Enforced) -> None:
     lab.commit(FIRST)
     lab.person.advance(HOURS)
     assert lab.outdated(FIRST) == []
-    lab.person.change(FIRST, config="3")
+    lab.person.change_pool_spec(FIRST, config="3")
     lab.person.advance(HOURS)
     gate = lab.document("status")["gate"]
     assert (len(lab.outdated(FIRST)), gate["overrides"], gate["pending"][0]["state"]) == (3, [], "held")
@@ -58,7 +58,11 @@ def test_opening_again_without_a_duration_removes_the_expiry(lab: Enforced) -> N
 
 @pytest.mark.parametrize(
     ("policy", "pool", "why"),
-    [("has_clock", FIRST, "earlier release"), ("bound", FIRST, "no admission policy"), ("gates_delete", CP, "DELETE")],
+    [
+        ("is_expiry_enforced", FIRST, "earlier release"),
+        ("bound", FIRST, "no admission policy"),
+        ("gates_delete", CP, "DELETE"),
+    ],
 )
 def test_expiry_that_would_not_be_enforced_is_refused(lab: Enforced, policy: str, pool: str, why: str) -> None:
     setattr(lab.person.admission, policy, not getattr(lab.person.admission, policy))
@@ -92,11 +96,11 @@ def test_pool_override_can_expire_only_if_the_protection_policy_ignores_it(
             raise Invalid(f"{PROBE_MESSAGE} rejected.{answer}")
         gate_policy(status, old)
 
-    gate_policy, (permit,) = lab.person.admission.check_status, lab.person.all("RolloutPermit")
-    monkeypatch.setattr(lab.person.admission, "check_status", with_protection)
+    gate_policy, (permit,) = lab.person.admission.validate_permit_status, lab.person.records_of_kind("RolloutPermit")
+    monkeypatch.setattr(lab.person.admission, "validate_permit_status", with_protection)
     permit.labels[BUDGET_LABEL] = "1"
     lab.person.touch(permit)
-    lab.person.admission.store(permit.version, {})
+    lab.person.admission.store(permit.resource_version, {})
     done = open_gate(lab, "--pool", FIRST, "--for", "1h")
     assert done.exit_code == code
     assert text in done.output

@@ -43,7 +43,7 @@ def test_suggested_gate_open_command_unblocks_a_removal_that_a_failing_health_ch
 
 def test_suggested_gate_open_command_lets_a_blocked_scale_down_proceed(lab: Enforced) -> None:
     lab.commit(FIRST)
-    lab.person.change(FIRST, replicas=2)
+    lab.person.change_pool_spec(FIRST, replicas=2)
     lab.person.advance(60)
     assert "[scale-down]" in supervise(lab, 10, lambda: True).sentence
     lab.person.drop_workflow(RUN)
@@ -53,7 +53,7 @@ def test_suggested_gate_open_command_lets_a_blocked_scale_down_proceed(lab: Enfo
 
 def test_suggested_override_unblocks_a_control_plane_and_workers_that_wait_for_each_other(lab: Enforced) -> None:
     for pool in (CP, FIRST):
-        lab.person.change(pool, version=NEW_VERSION)
+        lab.person.change_pool_spec(pool, version=NEW_VERSION)
     lab.person.advance(60)
     faults.delete(lab.person, f"{FIRST}-1")
     lab.person.advance(1800)
@@ -82,7 +82,7 @@ def test_gate_open_command_for_a_broken_worker_does_not_unblock_another_machine_
     lab.commit(FIRST)
     open_gate(lab, f"{FIRST}-1")
     lab.person.advance(HOURS)
-    lab.person.change(FIRST, config="3")
+    lab.person.change_pool_spec(FIRST, config="3")
     lab.person.advance(60)
     older, newer = f"{FIRST}-2", f"{FIRST}-4"
     for name in (older, newer):

@@ -93,7 +93,7 @@ def test_what_a_run_writes_meanwhile_is_kept(lab: Enforced, monkeypatch: pytest.
 def test_operator_is_asked_again_if_the_risk_has_grown(lab: Enforced, monkeypatch: pytest.MonkeyPatch) -> None:
     def lose_quorum() -> None:
         for name in (f"{CP}-1", f"{CP}-2"):
-            faults.power_loss(lab.person, name)
+            faults.cut_power(lab.person, name)
         lab.person.advance(120)
 
     questions = while_asked(monkeypatch, lose_quorum)

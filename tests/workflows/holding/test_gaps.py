@@ -163,7 +163,7 @@ def test_policy_is_read_back_however_it_lists_its_clusters(held):
     names = [f"c{number}" for number in range(30)]
     deletes = [GatedDelete(name, "a/b", CLEANUP_HOOK, remediates_itself=True) for name in names[:held]]
     exported = {"spec": policy.policy_spec("argo", "default", names, deletes=deletes)}
-    assert [name for name in names if read_policy(exported, name).account == "a/b"] == names[:held]
+    assert [name for name in names if read_policy(exported, name).gated_service_account == "a/b"] == names[:held]
 
 
 def with_objects(*objects, text=CLUSTER):

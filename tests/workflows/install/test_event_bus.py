@@ -33,7 +33,7 @@ def test_trigger_is_beside_the_bus_and_creates_runs_in_their_own_namespace(tmp_p
 
 
 def test_only_the_accounts_of_the_trigger_move_and_no_role_does(tmp_path: Path) -> None:
-    objects = rbac.build(configured(tmp_path))
+    objects = rbac.build_manifests(configured(tmp_path))
     moved = {(item["kind"], item["metadata"]["name"]) for item in objects if "argo-events" in item["metadata"].values()}
     assert moved == {("ServiceAccount", name) for name in OF_THE_TRIGGER}
     subjects = [subject for item in objects for subject in item.get("subjects", ())]

@@ -54,8 +54,8 @@ def test_a_new_export_without_an_image_name_uses_a_reserved_domain(tmp_path: Pat
 
 
 def test_the_earlier_default_is_a_placeholder_unless_it_has_a_digest() -> None:
-    assert image.parse(f"{EARLIER}:1").placeholder_warning
-    assert not image.parse(f"{EARLIER}:1@sha256:{'a' * 64}").placeholder_warning
+    assert image.parse_image_reference(f"{EARLIER}:1").placeholder_warning
+    assert not image.parse_image_reference(f"{EARLIER}:1@sha256:{'a' * 64}").placeholder_warning
 
 
 @pytest.mark.thorough
@@ -75,8 +75,8 @@ def test_a_kustomization_that_renames_the_earlier_default_keeps_working(tmp_path
     ("keys", "flags", "named"),
     [
         ({"image": {"name": "registry.test/owner/guards", "tag": "0.0.1"}}, {}, "a" * 64),
-        ({}, {"image": image.parse("registry.test/other:2")}, "registry.test/other"),
-        ({}, {"cluster": "lab"}, "--cluster"),
+        ({}, {"image": image.parse_image_reference("registry.test/other:2")}, "registry.test/other"),
+        ({}, {"cluster_name": "lab"}, "--cluster"),
         ({}, {"namespace": "elsewhere"}, "argo.namespace"),
         ({"bundle": False}, {}, "bundle"),
         ({"secrets": ["talos.sops.yaml"]}, {}, "--no-apply"),
@@ -85,6 +85,12 @@ def test_a_kustomization_that_renames_the_earlier_default_keeps_working(tmp_path
 def test_install_refuses_a_config_file_that_contradicts_its_flags_or_its_release(
     tmp_path: Path, keys: dict[str, object], flags: dict[str, object], named: str
 ) -> None:
-    usual = {"image": None, "cluster": None, "namespace": None, "applies_manifests": True, "shortens_sync_period": True}
+    usual = {
+        "image": None,
+        "cluster_name": None,
+        "namespace": None,
+        "applies_manifests": True,
+        "shortens_sync_period": True,
+    }
     with pytest.raises(CommandError, match=named):
         config.load_existing(None, [], config.InstallFlags(written(tmp_path, **keys), **usual | flags))

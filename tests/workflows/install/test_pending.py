@@ -27,7 +27,7 @@ def test_a_cluster_at_rest_has_no_held_change() -> None:
 @pytest.mark.parametrize("pool", ["homelab-cp", "apps"])
 def test_a_held_rollout_keeps_the_gate(pool: str) -> None:
     person = cluster()
-    person.change(pool, config="2")
+    person.change_pool_spec(pool, config="2")
     person.advance(300)
     (reason,) = describe_pending_changes(poller(person).poll())
     assert pool in reason
@@ -37,8 +37,8 @@ def test_a_held_rollout_keeps_the_gate(pool: str) -> None:
     "change",
     [
         pytest.param(with_pool(replicas=2), id="scale-down"),
-        pytest.param(with_pool(unknown=("no permission",)), id="unknown"),
-        pytest.param(with_pool(paused=("MachineDeployment apps",)), id="paused pool"),
+        pytest.param(with_pool(unknown_state_reasons=("no permission",)), id="unknown"),
+        pytest.param(with_pool(paused_object_names=("MachineDeployment apps",)), id="paused pool"),
         pytest.param(with_pool(deleting=True), id="deleted pool"),
         pytest.param(lambda seen: replace(seen, cluster=replace(seen.cluster, paused=True)), id="paused Cluster"),
         pytest.param(lambda seen: replace(seen, pools=()), id="no pool"),

@@ -27,4 +27,4 @@ def test_install_waits_for_the_first_pod_of_the_run_that_its_trigger_starts(
         monkeypatch.setattr(Client, "wait", lambda *_: container.update(state={"running": {}}))
         with closing(Client(connect(str(kubeconfig(tmp_path / "config", management.url))))) as client:
             findings = setup.check_installation(client, site)
-    assert [row.mark for check, row in findings if check.name == "image"] == [Severity.GOOD]
+    assert [row.severity for check, row in findings if check.name == "image"] == [Severity.GOOD]

@@ -28,7 +28,7 @@ def test_no_retry_is_advised_for_an_expired_permit(expired: bool) -> None:
 def test_operator_is_told_to_revoke_a_usable_permit_and_that_a_hold_does_not_stop_it() -> None:
     poll = make_poll(
         cp="old old old", cp_pool={"provider": "talos-community"}, permits=[permit("cp-1", expires_at=after(-3600))],
-        cluster={"marks": {HOLD_ANNOTATION: "maintenance"}},
+        cluster={"rollout_annotations": {HOLD_ANNOTATION: "maintenance"}},
     )  # fmt: skip
     (found,) = abandoned_permit_notices(SimpleNamespace(active_run=None, poll=poll))
     assert found.commands == ("capi-rollout gate close --cluster homelab",)

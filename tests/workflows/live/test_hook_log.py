@@ -14,7 +14,7 @@ from guards.shared.log_tail import (
 )
 from workflows.live.hook_log import NODE_ID_ANNOTATION, format_hook_log, read_hook_log
 
-RUN = SimpleNamespace(name="run-1", failed_hook=("afterMachine hook purge", "n-2"))
+RUN = SimpleNamespace(name="run-1", failed_hook_and_node_id=("afterMachine hook purge", "n-2"))
 OF_ARGO = 'time="2026-01-05T00:00:00Z" level=info msg="sub-process exited" argo=true\nError: exit status 1\n'
 FAILED, DONE = {"terminated": {"exitCode": 1}}, {"terminated": {"exitCode": 0}}
 

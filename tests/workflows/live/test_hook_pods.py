@@ -6,7 +6,7 @@ import pytest
 
 from guards.kube.argo.nodes import read_steps
 from tests.support.status.world import node, run
-from workflows.live.run import Run, read_run
+from workflows.live.run import Run, parse_run
 
 MACHINE = "run[1].control-plane[0].rounds[0].round(0:1)[1].machine"
 REFERENCED = f"{MACHINE}[0].before-machine[0].drain(0)[0].referenced"
@@ -19,7 +19,7 @@ def beside_the_step(*pods: dict[str, Any]) -> dict[str, Any]:
 
 
 def blocked(template: str, path: str) -> Run:
-    return read_run(beside_the_step(node(template, "Pending", "ImagePullBackOff") | {"name": path}))
+    return parse_run(beside_the_step(node(template, "Pending", "ImagePullBackOff") | {"name": path}))
 
 
 @pytest.mark.parametrize(
@@ -36,14 +36,14 @@ def test_image_pull_back_off_in_a_hook_pod_is_shown_without_marking_the_run_as_u
     template: str, path: str, hook: str
 ) -> None:
     found = blocked(template, path)
-    assert found.step == "control-plane"
+    assert found.current_step_name == "control-plane"
     assert found.blocked_reason == f"{hook}ImagePullBackOff"
-    assert found.cannot_start is False
+    assert found.has_pod_start_failure is False
 
 
 @pytest.mark.parametrize("template", ["preflight", "workers", "wait", "conclude", "report"])
 def test_step_pod_in_image_pull_back_off_marks_run_as_unable_to_start(template: str) -> None:
-    assert blocked(template, f"run[2].{template}(0)").cannot_start
+    assert blocked(template, f"run[2].{template}(0)").has_pod_start_failure
 
 
 @pytest.mark.parametrize("template", ["preflight", "workers", "wait"])

@@ -4,7 +4,7 @@ from datetime import timedelta
 
 import pytest
 
-from guards.core.lease_state import LeaseState, Pace
+from guards.core.lease_state import LeaseState, ReplacementDurations
 from guards.core.model import Machine, Ready, Snapshot
 from guards.core.poll import Poll
 from guards.core.rollout.tracking.timings import MAX_STORED_POOLS, measure_pace, updated_paces
@@ -51,12 +51,12 @@ NEW = [machine(f"w-{n}", created_at=after(60 * n), ready_since=after(60 * (n + 6
         (deleting("w-1", after(-60)), Phase.DELETING, after(-60)),
         (starting("w-1", after(-60)), Phase.INSTALLING, after(-60)),
         (starting("w-1", after(-60), infrastructure_ready=True), Phase.BOOTING, after(-60)),
-        (starting("w-1", after(-60), stale=True), Phase.INSTALLING, after(-60)),
+        (starting("w-1", after(-60), is_status_stale=True), Phase.INSTALLING, after(-60)),
         (down("w-1"), Phase.NOT_READY, LONG_AGO),
         (stale("w-1"), Phase.UNSEEN, LONG_AGO),
-        (machine("w-1", available=Ready.FALSE), Phase.SETTLING, LONG_AGO),
-        (machine("cp-1", available=Ready.UNKNOWN), Phase.DONE, None),
-        (machine("w-1", updating="kubelet"), Phase.UPDATING, LONG_AGO),
+        (machine("w-1", available_status=Ready.FALSE), Phase.SETTLING, LONG_AGO),
+        (machine("cp-1", available_status=Ready.UNKNOWN), Phase.DONE, None),
+        (machine("w-1", in_place_update_message="kubelet"), Phase.UPDATING, LONG_AGO),
     ],
 )
 def test_machine_gets_the_displayed_phase_such_as_deleting_or_booting_that_matches_its_state(
@@ -67,7 +67,7 @@ def test_machine_gets_the_displayed_phase_such_as_deleting_or_booting_that_match
 
 def test_usual_durations_are_derived_from_machine_timestamps() -> None:
     found = measure_pace(NEW)
-    assert found == Pace(turn=10 * MINUTE, starting=6 * MINUTE, machines=3)
+    assert found == ReplacementDurations(replacement_duration=10 * MINUTE, startup_duration=6 * MINUTE, sample_size=3)
     usual = PoolTimings(found, Source.THIS_ROLL)
     assert (usual.phase_duration(Phase.DELETING), usual.phase_duration(Phase.BOOTING)) == (4 * MINUTE, 6 * MINUTE)
     assert usual.phase_duration(Phase.SETTLING) is None
@@ -75,13 +75,17 @@ def test_usual_durations_are_derived_from_machine_timestamps() -> None:
 
 def test_machines_created_at_the_same_time_give_no_estimate_of_the_interval_between_replacements() -> None:
     together = [machine(f"w-{n}", created_at=after(n), ready_since=after(360 + n)) for n in (1, 2, 3)]
-    assert measure_pace(together) == Pace(None, 6 * MINUTE, 3)
+    assert measure_pace(together) == ReplacementDurations(None, 6 * MINUTE, 3)
 
 
 # -- durations stored for the next rollout
 
 
-BEFORE = {str(pool(WORKERS)): Pace(turn=20 * MINUTE, starting=15 * MINUTE, machines=3)}
+BEFORE = {
+    str(pool(WORKERS)): ReplacementDurations(
+        replacement_duration=20 * MINUTE, startup_duration=15 * MINUTE, sample_size=3
+    )
+}
 
 
 def seen(snapshot: Snapshot, minutes: float = -60) -> Poll:
@@ -112,19 +116,19 @@ def test_replacement_durations_are_stored_only_for_the_most_recently_rolled_out_
 
 
 def test_replacement_durations_stored_in_the_lease_are_read_back_unchanged() -> None:
-    kept = {key: text for key, text in encode_lease_state(LeaseState(paces=BEFORE)).items() if text}
+    kept = {key: text for key, text in encode_lease_state(LeaseState(durations_by_pool=BEFORE)).items() if text}
     assert list(kept) == [PACE_KEY]
     lease = {"name": "capi-rollout-homelab", "namespace": "default"}
-    assert parse_lease_state({"metadata": lease | {"annotations": kept}}) == LeaseState(paces=BEFORE)
+    assert parse_lease_state({"metadata": lease | {"annotations": kept}}) == LeaseState(durations_by_pool=BEFORE)
     assert parse_lease_state({"metadata": lease | {"annotations": {PACE_KEY: "[1]"}}}) == LeaseState()
 
 
 # -- remaining time
 
 
-def left(*machines: Machine, **before: Pace) -> tuple[timedelta, Source] | None:
+def left(*machines: Machine, **before: ReplacementDurations) -> tuple[timedelta, Source] | None:
     poll = seen(snapshot(*machines, at=NOON))
-    found = estimate_time_left(poll, measure_timings(poll.snapshot, LeaseState(paces=before)))
+    found = estimate_time_left(poll, measure_timings(poll.snapshot, LeaseState(durations_by_pool=before)))
     return found and (found.remaining, found.source)
 
 
@@ -140,19 +144,19 @@ def test_time_left_for_missing_replica_is_the_usual_startup_time() -> None:
 
 def test_time_estimate_for_workers_includes_the_control_plane_upgrade_that_they_must_wait_for() -> None:
     """Cluster API creates no worker during a control-plane version change, unless that preflight check is skipped."""
-    before = {str(pool(scope)): Pace(10 * MINUTE, 6 * MINUTE, 3) for scope in (CP, WORKERS)}
+    before = {str(pool(scope)): ReplacementDurations(10 * MINUTE, 6 * MINUTE, 3) for scope in (CP, WORKERS)}
 
     def minutes(version: str, scope: str = "all", **changes: object) -> float | None:
         pools = pool(CP, version=version, replicas=1), pool(WORKERS, replicas=2, **changes)
         now = snapshot(old("cp-1", version="v1.9.0"), old("w-1"), old("w-2"), pools=pools)
         found = estimate_time_left(
             Poll(now, RunState(started_at=NOON), parameters(scope=scope)),
-            measure_timings(now, LeaseState(paces=before)),
+            measure_timings(now, LeaseState(durations_by_pool=before)),
         )
         return found and found.remaining / MINUTE
 
     assert minutes("v1.10.0") == minutes("v1.10.0", "workers") == 30
-    assert minutes("v1.9.0") == minutes("v1.10.0", skipped_checks=("ControlPlaneIsStable",)) == 20
+    assert minutes("v1.9.0") == minutes("v1.10.0", skipped_preflight_checks=("ControlPlaneIsStable",)) == 20
     assert minutes("v1.10.0", "control-plane") == 10
     del before[str(pool(CP))]
     assert minutes("v1.10.0", "workers") is None

@@ -6,7 +6,7 @@ from datetime import timedelta
 
 import pytest
 
-from guards.core.lease_state import Pace
+from guards.core.lease_state import ReplacementDurations
 from guards.core.rollout.rules.budget import find_budget_violations
 from guards.kube.access import WORKFLOW
 from guards.kube.capi.observe import Observer
@@ -18,7 +18,7 @@ from guards.simulator.simulation import RUN_NAMESPACE
 from tests.support.status.world import RUN, parameters, put, reader, run, supervised, world
 from workflows.live.insights import collect_notices
 from workflows.live.polling import SituationReader
-from workflows.live.run import read_run
+from workflows.live.run import parse_run
 from workflows.live.status_builder import build_status
 from workflows.status.advice_text import explain_situation
 
@@ -40,9 +40,9 @@ def test_run_creator_is_read_from_argo_creator_label_or_else_from_the_submitted_
     workflow["metadata"]["annotations"] = {"capi-rollout/submitted-by": "ann@laptop"}
     put(simulation, workflow)
     stored = simulation.get(WORKFLOW, RUN_NAMESPACE, RUN)
-    assert read_run(stored).creator == "ann@laptop"
+    assert parse_run(stored).submitted_by == "ann@laptop"
     stored["metadata"]["labels"]["workflows.argoproj.io/creator"] = "bob"
-    assert read_run(stored).creator == "bob"
+    assert parse_run(stored).submitted_by == "bob"
 
 
 @pytest.mark.thorough
@@ -59,7 +59,7 @@ def test_explain_describes_the_pool_that_the_run_covers_even_if_another_pool_is_
 @pytest.mark.thorough
 def test_explain_shows_no_deadline_for_a_pool_outside_the_scope_of_the_run() -> None:
     simulation = world("converged")
-    simulation.change("homelab-cp", version="v1.35.9")
+    simulation.change_pool_spec("homelab-cp", version="v1.35.9")
     supervised(simulation, 3, scope="workers")
     paragraph, _ = explain_situation(reader(simulation).poll())
     assert paragraph.startswith("The rollout is in progress: homelab-cp-4")
@@ -95,11 +95,11 @@ def test_cli_counts_two_starting_machines_as_a_budget_violation_in_a_rollout_but
         eyes.poller.relist()
         return any(find_budget_violations(eyes.poll().poll))
 
-    simulation.change(WORKERS, replicas=1)  # there are three servers
+    simulation.change_pool_spec(WORKERS, replicas=1)  # there are three servers
     assert not breached_after(1_800)
-    simulation.change(WORKERS, replicas=3)
+    simulation.change_pool_spec(WORKERS, replicas=3)
     assert [breached_after(60), breached_after(60), breached_after(1_800)] == [False] * 3
-    simulation.change(WORKERS, version="v1.34.9", max_unavailable=2)
+    simulation.change_pool_spec(WORKERS, version="v1.34.9", max_unavailable=2)
     simulation.advance(300)
     assert not any(machine.deleting_since for machine in eyes.poller.relist().machines), "two new ones are starting"
     assert breached_after(0)
@@ -119,12 +119,14 @@ def test_explain_command_cites_the_outage_rule_g4_when_the_workload_cluster_is_u
 @pytest.mark.parametrize("scenario", ["healthy", "converged"], ids=["outdated", "up to date"])
 def test_machine_that_lost_power_is_reported_as_not_ready_and_not_as_slow_to_start(scenario: str) -> None:
     simulation = world(scenario)
-    faults.power_loss(simulation, f"{WORKERS}-3")
+    faults.cut_power(simulation, f"{WORKERS}-3")
     simulation.advance(600)
     now = reader(simulation).poll()
-    pace = Pace(turn=timedelta(minutes=2), starting=timedelta(minutes=1), machines=3)
+    pace = ReplacementDurations(
+        replacement_duration=timedelta(minutes=2), startup_duration=timedelta(minutes=1), sample_size=3
+    )
     paces = {str(pool): pace for pool in now.poll.pools}
-    now = replace(now, lease_state=replace(now.lease_state, paces=paces))
+    now = replace(now, lease_state=replace(now.lease_state, durations_by_pool=paces))
     assert f"{WORKERS}-3 is slow" not in explain_situation(now).text
     assert [each.what.partition(":")[0] for each in collect_notices(now) if each.machine == f"{WORKERS}-3"] == [
         f"{WORKERS}-3 is not Ready"

@@ -51,7 +51,7 @@ def test_enforce_setting_turns_on_the_gate_manifests_the_run_parameter_and_the_r
     site = with_clusters(site, {"enforce": of_cluster}, enforce=of_site)
     assert bool(objects.build_gate_files(site)) is enforced
     assert run_parameters(site, "homelab").enforce is enforced
-    assert ("rolloutpermits" in repr(rbac.build(site))) is enforced
+    assert ("rolloutpermits" in repr(rbac.build_manifests(site))) is enforced
     assert run_parameters(site, "unlisted").enforce is False
 
 
@@ -76,7 +76,7 @@ def test_each_policy_selects_only_the_enforced_clusters_of_its_namespace(site: S
     }
     assert selected == {"capi-rollout-gate.default": ["a"], "capi-rollout-gate.lab": ["b"]}
     assert list(gate(site, BINDING)) == ["capi-rollout-gate.default.a", "capi-rollout-gate.lab.b"]
-    access = granted(rbac.build(site))["capi-rollout-runner", "default"]
+    access = granted(rbac.build_manifests(site))["capi-rollout-runner", "default"]
     assert {each[1:] for each in access if each[0] == "capi-rollout.github.io"} == {
         ("rolloutpermits", "get", "capi-rollout-a"),
         ("rolloutpermits/status", "update", "capi-rollout-a"),

@@ -34,7 +34,7 @@ def test_hosts_precondition_adds_only_list_permission_on_the_providers_host_reso
 
 
 def test_two_installations_share_no_cluster_scoped_name() -> None:
-    exported = [each for runs in ("a", "b") for each in rbac.build(site("MetalMachine", runs=runs))]
+    exported = [each for runs in ("a", "b") for each in rbac.build_manifests(site("MetalMachine", runs=runs))]
     names = [(each["kind"], each["metadata"]["name"]) for each in exported if "namespace" not in each["metadata"]]
     assert len(names) == len(set(names)) == 4
 
@@ -49,7 +49,7 @@ def test_kustomize_build_of_the_install_overlay_includes_the_cluster_role_for_th
         [tool("kustomize"), "build", tmp_path / "overlay/install"], capture_output=True, check=True
     ).stdout
     found = [each for each in yaml.load_all(built, yaml.CSafeLoader) if each["kind"].startswith("ClusterRole")]
-    assert found == [each for each in rbac.build(config) if "namespace" not in each["metadata"]] != []
+    assert found == [each for each in rbac.build_manifests(config) if "namespace" not in each["metadata"]] != []
 
 
 @pytest.mark.parametrize(("kind", "enabled"), [("MetalMachine", True), ("Metal3Machine", True), ("DevMachine", False)])

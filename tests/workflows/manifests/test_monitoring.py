@@ -170,7 +170,7 @@ def test_each_prometheus_alert_fires_during_its_problem_and_stays_silent_at_othe
     ],
 )
 def test_alert_gives_the_earliest_expiry(promtool, site, tmp_path, alert, summary):
-    spec = next(monitoring.build(site.model_copy(update={"control_plane_provider": "kubeadm"})))["spec"]
+    spec = next(monitoring.build_manifests(site.model_copy(update={"control_plane_provider": "kubeadm"})))["spec"]
     for rule in spec["groups"][0]["rules"]:
         del rule["annotations"]["description"]
     series = RETRIES | {HELD_SINCE: "0x70", EXPIRY % "cp-1": "172800x70", EXPIRY % "cp-2": "259200x70"}

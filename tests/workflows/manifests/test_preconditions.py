@@ -67,5 +67,7 @@ def test_plan_reads_the_kubeconfig_secret_only_if_the_installed_workflow_templat
             return {}
 
     asked = parameters(preconditions="disruptionBudgets=reader", workflowNamespace="argo")
-    found = evaluate_preconditions(Recording([]), asked, snapshot(old("w-1")), applied=applied).probed.outcomes
+    found = evaluate_preconditions(
+        Recording([]), asked, snapshot(old("w-1")), applied=applied
+    ).probe_results.outcomes_by_probe
     assert ([each.status for each in found[Probe.DISRUPTION_BUDGETS]], read) == (["unknown"], expected)

@@ -16,8 +16,8 @@ from guards.kube.access import (
     TALOS_CONFIG,
     TALOS_CONTROL_PLANE,
     RbacRule,
-    backstop_rules,
-    cluster_rules,
+    backstop_rbac_rules,
+    cluster_rbac_rules,
     infrastructure_kind,
     select_read_only_rules,
 )
@@ -44,7 +44,7 @@ def table(*rules: RbacRule) -> Access:
         for rule in rules
         for resource in rule.resources
         for verb in rule.verbs
-        for name in rule.names or ("",)
+        for name in rule.resource_names or ("",)
     }
 
 
@@ -71,11 +71,11 @@ def read(rule: dict[str, Any]) -> Access:
 def test_example_config_grants_exactly_the_permissions_that_each_component_declares(files: Any) -> None:
     assert granted(files["capi-rollout/rbac.yaml"]) == {
         ("capi-rollout-runner", "argo"): table(*RUN_RULES),
-        ("capi-rollout-runner", "default"): table(*cluster_rules(METAL, LEASES, permits=HOMELAB)),
+        ("capi-rollout-runner", "default"): table(*cluster_rbac_rules(METAL, LEASES, permits=HOMELAB)),
         ("capi-rollout-event-source", "default"): table(*EVENT_SOURCE_RULES),
         ("capi-rollout-sensor", "argo"): table(*SENSOR_RULES),
         ("capi-rollout-drill", "argo"): table(*DRILL_RULES),
-        ("capi-rollout-drill", "default"): table(*select_read_only_rules(cluster_rules(METAL, ())), READS_PERMITS),
+        ("capi-rollout-drill", "default"): table(*select_read_only_rules(cluster_rbac_rules(METAL, ())), READS_PERMITS),
     }
 
 
@@ -86,19 +86,21 @@ def test_config_with_remediation_and_two_cluster_namespaces_exports_exactly_the_
     assert granted(rich_files["capi-rollout/rbac.yaml"]) == {
         ("capi-rollout-runner", "argo"): table(*RUN_RULES),
         ("capi-rollout-remediator", "argo"): table(*RUN_RULES),
-        ("capi-rollout-runner", "default"): table(*cluster_rules(METAL, LEASES, permits=HOMELAB)),
-        ("capi-rollout-remediator", "default"): table(*cluster_rules(METAL, LEASES, remediator=True, permits=HOMELAB)),
-        ("capi-rollout-runner", "lab"): table(*cluster_rules(DEV, LAB)),
-        ("capi-rollout-remediator", "lab"): table(*cluster_rules(DEV, LAB, remediator=True)),
+        ("capi-rollout-runner", "default"): table(*cluster_rbac_rules(METAL, LEASES, permits=HOMELAB)),
+        ("capi-rollout-remediator", "default"): table(
+            *cluster_rbac_rules(METAL, LEASES, remediator=True, permits=HOMELAB)
+        ),
+        ("capi-rollout-runner", "lab"): table(*cluster_rbac_rules(DEV, LAB)),
+        ("capi-rollout-remediator", "lab"): table(*cluster_rbac_rules(DEV, LAB, remediator=True)),
         ("capi-rollout-event-source", "default"): table(*EVENT_SOURCE_RULES),
         ("capi-rollout-event-source", "lab"): table(*EVENT_SOURCE_RULES),
         ("capi-rollout-sensor", "argo"): table(*SENSOR_RULES),
         ("capi-rollout-drill", "argo"): table(*DRILL_RULES),
-        ("capi-rollout-drill", "default"): table(*select_read_only_rules(cluster_rules(METAL, ())), READS_PERMITS),
-        ("capi-rollout-drill", "lab"): table(*select_read_only_rules(cluster_rules(DEV, ()))),
+        ("capi-rollout-drill", "default"): table(*select_read_only_rules(cluster_rbac_rules(METAL, ())), READS_PERMITS),
+        ("capi-rollout-drill", "lab"): table(*select_read_only_rules(cluster_rbac_rules(DEV, ()))),
         ("capi-rollout-backstop", "argo"): table(*BACKSTOP_RUN_RULES),
-        ("capi-rollout-backstop", "default"): table(*backstop_rules(polled("MetalMachine"), HOMELAB, HOMELAB)),
-        ("capi-rollout-backstop", "lab"): table(*backstop_rules(polled("DevMachine"), LAB, ())),
+        ("capi-rollout-backstop", "default"): table(*backstop_rbac_rules(polled("MetalMachine"), HOMELAB, HOMELAB)),
+        ("capi-rollout-backstop", "lab"): table(*backstop_rbac_rules(polled("DevMachine"), LAB, ())),
     }
 
 
@@ -111,7 +113,7 @@ def test_runner_gets_both_workflow_and_cluster_permissions_if_the_cluster_is_in_
 
     access = granted(parsed(Site.model_validate(document))["capi-rollout/rbac.yaml"])
 
-    assert access["capi-rollout-runner", "default"] == table(*RUN_RULES, *cluster_rules(METAL, HOMELAB))
+    assert access["capi-rollout-runner", "default"] == table(*RUN_RULES, *cluster_rbac_rules(METAL, HOMELAB))
 
 
 @pytest.mark.parametrize("which", ["files", "rich_files"])

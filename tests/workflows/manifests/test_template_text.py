@@ -21,7 +21,7 @@ from tests.workflows.manifests.reading import names, part, texts
 from workflows import Site, export, template
 from workflows.exporter.overlay import OVERLAY_ROOT, TEMPLATE_FILE
 from workflows.manifests import hooks
-from workflows.manifests.captions import legend_lines
+from workflows.manifests.captions import header_comment_lines
 from workflows.manifests.template_text import format_workflow_template
 from workflows.yamls import plain
 from workflows.yamls.reading import parse_documents
@@ -101,16 +101,16 @@ def test_each_template_has_a_comment_of_its_own(everything: Any) -> None:
 
 def test_legend_explains_an_oddity_only_if_the_template_has_it(everything: Any, tmp_path: Path) -> None:
     oddities = ("e30=", "parameter-is-required", "`nothing`", "machineconfig patch")
-    full, small = ("\n".join(legend_lines(each)) for each in (everything, built(tmp_path)))
+    full, small = ("\n".join(header_comment_lines(each)) for each in (everything, built(tmp_path)))
     assert [each for each in oddities if each not in full] == []
     assert [each for each in oddities if each in small] == ["parameter-is-required"]
 
 
 def test_legend_does_not_explain_the_text_of_a_hook(tmp_path: Path) -> None:
     manifest = built(tmp_path)
-    expected = legend_lines(manifest)
+    expected = header_comment_lines(manifest)
     manifest["spec"]["templates"][-1]["container"] = {"args": ["echo e30="]}
-    assert legend_lines(manifest) == expected
+    assert header_comment_lines(manifest) == expected
 
 
 @pytest.mark.thorough

@@ -16,7 +16,7 @@ from guards.kube.errors import Forbidden
 from guards.kube.ports import Object
 from tests.support.core.builders import CLUSTER, after, deleting, down, machine, old, parameters, snapshot
 from tests.support.status.world import Person, reader, world
-from workflows.pause.armed import find_pools_to_pause, make_auto_brake
+from workflows.pause.armed import find_pools_to_pause, make_auto_pause_callback
 
 CP, WORKERS = "homelab-cp", "homelab-workers"
 CP_ROLLING = (deleting("cp-1"), old("cp-2"), old("cp-3"))
@@ -62,7 +62,7 @@ def test_arm_brake_flag_pauses_the_control_plane_with_two_machines_down_even_if_
 
 def test_arm_brake_option_does_not_pause_pools_right_after_the_api_server_clock_jumps() -> None:
     jumped = [
-        replace(snapshot(*WORKERS_VIOLATED, at=after(second)), server_ahead=timedelta(hours=1))
+        replace(snapshot(*WORKERS_VIOLATED, at=after(second)), server_clock_offset=timedelta(hours=1))
         for second in (10, 40, 70, 100)
     ]
     before = snapshot(*WORKERS_ROLLING)
@@ -75,11 +75,16 @@ def test_arm_brake_option_does_not_pause_pools_right_after_the_api_server_clock_
 @pytest.mark.parametrize(
     "seen",
     [
-        pytest.param(snapshot(*CP_VIOLATED, cluster=replace(CLUSTER, remote_connection=Ready.FALSE)), id="unreachable"),
-        pytest.param(snapshot(*CP_VIOLATED, cluster=replace(CLUSTER, deleting=True)), id="cluster deleted"),
-        pytest.param(snapshot(deleting("w-1"), deleting("w-2", stale=True), old("w-3")), id="stale deleting machine"),
         pytest.param(
-            snapshot(down("w-1"), down("w-2", ready=Ready.UNKNOWN, stale=True), old("w-3")), id="stale machine"
+            snapshot(*CP_VIOLATED, cluster=replace(CLUSTER, remote_connection_status=Ready.FALSE)), id="unreachable"
+        ),
+        pytest.param(snapshot(*CP_VIOLATED, cluster=replace(CLUSTER, deleting=True)), id="cluster deleted"),
+        pytest.param(
+            snapshot(deleting("w-1"), deleting("w-2", is_status_stale=True), old("w-3")), id="stale deleting machine"
+        ),
+        pytest.param(
+            snapshot(down("w-1"), down("w-2", ready_status=Ready.UNKNOWN, is_status_stale=True), old("w-3")),
+            id="stale machine",
         ),
     ],
 )
@@ -95,7 +100,7 @@ def test_automatic_brake_pauses_nothing_if_machine_status_is_stale_or_the_cluste
     ("gate", "expected"),
     [
         (Gate(), []),
-        (Gate(missing="not found"), [CP, WORKERS]),
+        (Gate(not_found_message="not found"), [CP, WORKERS]),
         (Gate(overrides=(Override("MachineDeployment", WORKERS, "jo", "repair"),)), [WORKERS]),
     ],
 )
@@ -120,7 +125,10 @@ def test_arm_brake_option_pauses_the_pool_and_its_machine_sets_once_two_polls_sh
     violated: Person,
 ) -> None:
     eyes, said = reader(violated), []
-    act, records = make_auto_brake(violated, said.append), [violated.pool(WORKERS), *violated.all("MachineSet")]
+    act, records = (
+        make_auto_pause_callback(violated, said.append),
+        [violated.pool(WORKERS), *violated.records_of_kind("MachineSet")],
+    )
 
     act(eyes.poll())
     assert not any(map(violated.is_paused, records))
@@ -141,14 +149,14 @@ def test_arm_brake_reports_a_rejected_pause_once_and_retries_it(
         return update(kind, namespace, body)
 
     monkeypatch.setattr(violated, "update", rejecting)
-    act = make_auto_brake(violated, said.append)
+    act = make_auto_pause_callback(violated, said.append)
     for _ in range(4):
         act(reader(violated).poll())
-    assert sum("forbidden" in line for line in said) == len(violated.all("MachineSet"))
+    assert sum("forbidden" in line for line in said) == len(violated.records_of_kind("MachineSet"))
 
     monkeypatch.undo()
     act(reader(violated).poll())
-    assert all(map(violated.is_paused, violated.all("MachineSet")))
+    assert all(map(violated.is_paused, violated.records_of_kind("MachineSet")))
 
 
 @pytest.mark.thorough

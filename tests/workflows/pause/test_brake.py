@@ -12,7 +12,7 @@ from guards.kube.ports import Object
 from guards.shared.naming import PAUSED_ANNOTATION, UPDATE_IN_PROGRESS
 from guards.simulator import faults
 from guards.simulator.deletion import delete_machine
-from guards.simulator.deployments import create_set
+from guards.simulator.deployments import create_machine_set
 from guards.simulator.scenarios import CONTROL_PLANE, WORKERS
 from tests.support.status.world import Person, poller, world
 from workflows.pause import pause
@@ -23,7 +23,7 @@ from workflows.pause.command import ongoing_work_warnings
 def rolling() -> Person:
     """Return a simulation in which the first worker is being replaced."""
     simulation = Person(seed=1)
-    simulation.change(WORKERS, config="2")
+    simulation.change_pool_spec(WORKERS, config="2")
     simulation.advance(200)
     return simulation
 
@@ -33,14 +33,14 @@ def brake(simulation: Person, sleep: Callable[[float], object] = lambda _: None)
     return pause.pause_pools(simulation, snapshot, pools_not_fully_paused(snapshot), lambda _: None, sleep)
 
 
-def pauses(simulation: Person) -> list[pause.Pause]:
+def pauses(simulation: Person) -> list[pause.PauseAnnotation]:
     snapshot = poller(simulation).poll()
-    return [each for pool in snapshot.pools for each in pause.read_pauses(simulation, snapshot, pool)]
+    return [each for pool in snapshot.pools for each in pause.read_pause_annotations(simulation, snapshot, pool)]
 
 
 def release(simulation: Person) -> None:
     for each in pauses(simulation):
-        pause.lift_pause(simulation, "default", each)
+        pause.remove_pause_annotation(simulation, "default", each)
     simulation.refresh_all()
 
 
@@ -62,7 +62,7 @@ def test_brake_also_pauses_a_machine_that_is_being_updated_in_place(rolling: Per
     updating = rolling.machines(rolling.pool(WORKERS))[0]
     if already_paused:
         brake(rolling)
-    faults.annotate(rolling, updating.name, UPDATE_IN_PROGRESS)
+    faults.annotate_machine(rolling, updating.name, UPDATE_IN_PROGRESS)
     assert brake(rolling) == []
     assert [each.name for each in rolling.machines() if PAUSED_ANNOTATION in each.annotations] == [updating.name]
     assert pools_not_fully_paused(poller(rolling).poll()) == ()
@@ -76,7 +76,7 @@ def test_no_machine_is_created_while_the_brake_command_has_paused_the_rollout(ro
 
     release(rolling)
     rolling.advance(3 * 3600)
-    assert [m.available() for m in rolling.machines(rolling.pool(WORKERS))] == [True] * 3
+    assert [m.is_reported_available() for m in rolling.machines(rolling.pool(WORKERS))] == [True] * 3
     assert pools_not_fully_paused(poller(rolling).poll()) == ()
 
 
@@ -88,7 +88,7 @@ def test_manual_pause_of_a_machine_deployment_survives_the_brake_and_release_com
     assert lose_a_worker(rolling) == set()
 
     release(rolling)
-    assert pauses(rolling) == [pause.Pause(MACHINE_DEPLOYMENT, WORKERS, "")]
+    assert pauses(rolling) == [pause.PauseAnnotation(MACHINE_DEPLOYMENT, WORKERS, "")]
 
 
 def test_pausing_the_machine_sets_is_suggested_if_a_paused_machine_deployment_is_missing_a_machine(
@@ -101,11 +101,11 @@ def test_pausing_the_machine_sets_is_suggested_if_a_paused_machine_deployment_is
     delete_machine(rolling, rolling.machines(rolling.pool(WORKERS))[0])
     (command,) = pause_commands(poller(rolling).poll())
     key, value = command.split(" annotate machinesets.cluster.x-k8s.io -l ")[1].split()[0].split("=")
-    assert [each.labels[key] for each in rolling.all("MachineSet")] == [value, value]
+    assert [each.labels[key] for each in rolling.records_of_kind("MachineSet")] == [value, value]
 
 
 def test_brake_pauses_a_pool_in_mid_rollout_even_if_its_old_machine_set_is_already_paused(rolling: Person) -> None:
-    faults.pause(rolling, "MachineSet", rolling.all("MachineSet")[0].name)
+    faults.pause(rolling, "MachineSet", rolling.records_of_kind("MachineSet")[0].name)
     brake(rolling)
     assert [bool(each.brake_author) for each in pauses(rolling)] == [False, True, True]
 
@@ -128,12 +128,12 @@ def test_brake_also_pauses_a_machine_set_created_by_a_reconcile_that_was_still_r
     condition = unconfirmed(rolling, monkeypatch)
 
     def reconcile_ends(_: float) -> None:
-        rolling.change(WORKERS, config="3")
-        create_set(rolling, rolling.pool(WORKERS), 1)
+        rolling.change_pool_spec(WORKERS, config="3")
+        create_machine_set(rolling, rolling.pool(WORKERS), 1)
         condition["status"] = "True"
 
     assert brake(rolling, reconcile_ends) == []
-    assert [rolling.is_paused(each) for each in rolling.all("MachineSet")] == [True] * 3
+    assert [rolling.is_paused(each) for each in rolling.records_of_kind("MachineSet")] == [True] * 3
 
 
 def test_brake_reports_a_failure_if_the_paused_condition_never_becomes_true(
@@ -142,7 +142,7 @@ def test_brake_reports_a_failure_if_the_paused_condition_never_becomes_true(
     unconfirmed(rolling, monkeypatch)
     (failure,) = brake(rolling)
     assert WORKERS in failure
-    assert all(map(rolling.is_paused, rolling.all("MachineSet")))
+    assert all(map(rolling.is_paused, rolling.records_of_kind("MachineSet")))
 
 
 def test_brake_still_pauses_the_workers_if_pausing_the_control_plane_is_forbidden(
@@ -159,7 +159,7 @@ def test_brake_still_pauses_the_workers_if_pausing_the_control_plane_is_forbidde
     monkeypatch.setattr(both, "update", rejecting)
     (failure,) = brake(both)
     assert CONTROL_PLANE in failure
-    assert [each.kind for each in pauses(both)] == [MACHINE_SET, MACHINE_SET, MACHINE_DEPLOYMENT]
+    assert [each.object_kind for each in pauses(both)] == [MACHINE_SET, MACHINE_SET, MACHINE_DEPLOYMENT]
 
 
 @pytest.mark.thorough
@@ -173,7 +173,7 @@ def test_brake_command_names_the_machine_whose_deletion_continues_despite_the_pa
 
 
 def test_release_command_undoes_the_annotation_changes_of_the_brake_command(rolling: Person) -> None:
-    records = [*rolling.pools(), *rolling.all("MachineSet")]
+    records = [*rolling.pools(), *rolling.records_of_kind("MachineSet")]
     before = [dict(each.annotations) for each in records]
     brake(rolling)
     assert all("@" in each.brake_author and each.brake_author.endswith(" UTC") for each in pauses(rolling))
@@ -190,7 +190,7 @@ def test_release_does_not_remove_a_pause_annotation_that_someone_else_has_just_c
     record.annotations[PAUSED_ANNOTATION] = value
     rolling.touch(record)
 
-    assert not pause.lift_pause(rolling, "default", ours)
+    assert not pause.remove_pause_annotation(rolling, "default", ours)
     assert record.annotations[PAUSED_ANNOTATION] == value
 
 
@@ -207,7 +207,7 @@ def test_release_command_does_not_remove_a_pause_that_a_user_sets_concurrently(
         return update(kind, namespace, body)
 
     monkeypatch.setattr(rolling, "update", overtaken)
-    assert not pause.lift_pause(rolling, "default", ours)
+    assert not pause.remove_pause_annotation(rolling, "default", ours)
     assert rolling.is_paused(rolling.pool(WORKERS))
 
 

@@ -12,7 +12,8 @@ from workflows.pause.release import find_parallel_pools, release_pool_command, s
 from workflows.terminal.problem import CommandError
 
 POOLS = tuple(
-    replace(each, paused=(str(each),)) for each in (pool(CP), pool(WORKERS), pool(WORKERS, name="gpu", uid="gpu"))
+    replace(each, paused_object_names=(str(each),))
+    for each in (pool(CP), pool(WORKERS), pool(WORKERS, name="gpu", uid="gpu"))
 )
 BRAKED = snapshot(old("cp-1"), old("w-1"), old("gpu-1", pool="gpu"), pools=POOLS)
 
@@ -25,7 +26,7 @@ BRAKED = snapshot(old("cp-1"), old("w-1"), old("gpu-1", pool="gpu"), pools=POOLS
         (POOLS[:2], {}, None, ()),
         (POOLS[:2], {"budgetScope": "cluster"}, None, POOLS[:2]),
         (POOLS, {"enforce": True}, Gate(), ()),
-        (POOLS, {"enforce": True}, Gate(missing="not found"), POOLS[1:]),
+        (POOLS, {"enforce": True}, Gate(not_found_message="not found"), POOLS[1:]),
     ],
 )
 def test_release_command_detects_that_unpausing_several_pools_would_exceed_the_unavailability_budget(

@@ -324,23 +324,23 @@ def test_renamed_applier_is_one_warning_that_names_the_cluster(tmp_path: Path) -
 
 def test_unchanged_secret_is_no_warning_of_a_rollout(tmp_path: Path) -> None:
     found = compare(tmp_path, ENCRYPTED, newer("workers", text=ENCRYPTED["lab/all.yaml"]))
-    assert found.rollouts
+    assert found.rollouts_by_cluster
     assert [each for each in found.notices if each.rule == "unread"] == []
 
 
 def test_chart_of_the_repository_is_to_be_rendered_rather_than_listed(tmp_path: Path) -> None:
-    notes = " ".join(compare(tmp_path, CHART, {"chart/values.yaml": "a: 1\n"}).notes)
+    notes = " ".join(compare(tmp_path, CHART, {"chart/values.yaml": "a: 1\n"}).not_checked_messages)
     assert "--helm" in notes
     assert "`unrelated`" not in notes
 
 
 def test_listed_path_hides_no_machine_that_is_seen_to_be_replaced(tmp_path: Path) -> None:
-    assert compare(tmp_path, TREE | APP | {SETTINGS: "unrelated: [lab]"}, newer("workers")).rollouts
+    assert compare(tmp_path, TREE | APP | {SETTINGS: "unrelated: [lab]"}, newer("workers")).rollouts_by_cluster
 
 
 def test_path_can_also_be_listed_for_one_call(tmp_path: Path) -> None:
-    assert compare(tmp_path, *UNREAD["new chart"]).unevaluated
-    assert analyze_git_range(str(tmp_path), "HEAD", unrelated=("apps",)).unevaluated == {}
+    assert compare(tmp_path, *UNREAD["new chart"]).unevaluated_by_cluster
+    assert analyze_git_range(str(tmp_path), "HEAD", unrelated=("apps",)).unevaluated_by_cluster == {}
 
 
 def test_each_file_has_its_own_status_and_the_text_lists_them_on_request(tmp_path: Path) -> None:

@@ -13,7 +13,7 @@ from tests.guards.kube.capi.test_templates import DEEP_EQUAL, differences
 from tests.support.plan.removals import commit
 from tests.support.verify.trees import CLUSTER, loaded
 from workflows.verify.edits.effect import Effect, predict_consequences
-from workflows.verify.rules.changes import pair_with_earlier
+from workflows.verify.rules.changes import pair_with_base_objects
 
 CONFIG = "{generateType: controlplane, talosVersion: v1.13}"
 
@@ -23,7 +23,9 @@ def test_verify_and_the_run_agree_on_whether_a_talos_configuration_has_changed(c
     have, want, _ = DEEP_EQUAL[case]
     before, after = (loaded(tmp_path, {"all.yaml": CLUSTER.replace(CONFIG, json.dumps(each))}) for each in (have, want))
     replaced = [
-        each.after[1].kind for each in pair_with_earlier(after, before) if each.paths_with_effect(Effect.REPLACES)
+        each.after[1].kind
+        for each in pair_with_base_objects(after, before)
+        if each.field_paths_with_effect(Effect.REPLACES)
     ]
     assert replaced == ["TalosControlPlane"] * bool(differences(have, want))
 
@@ -37,5 +39,5 @@ def test_consequences_of_each_pool_are_computed_once(tmp_path: Path, monkeypatch
         return predict_consequences(item, old)
 
     monkeypatch.setattr("workflows.verify.tree.predict_consequences", counted)
-    assert commit(tmp_path, CLUSTER.replace("v1.36.1", "v1.36.2")).rollouts
+    assert commit(tmp_path, CLUSTER.replace("v1.36.1", "v1.36.2")).rollouts_by_cluster
     assert sorted(computed) == ["homelab-cp", "homelab-storage", "homelab-workers"]

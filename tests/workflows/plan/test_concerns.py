@@ -8,7 +8,7 @@ from typing import Any
 import pytest
 from cryptography.hazmat.primitives.serialization import Encoding
 
-from guards.core.model import HealthCheck
+from guards.core.model import MachineHealthCheck
 from guards.core.poll import Poll
 from guards.kube.access import LEASE
 from guards.shared.naming import lease_name
@@ -67,7 +67,7 @@ def test_warns_when_client_certificate_expires_during_rollout(hours: int, warned
     """
     found = ahead()
     ends = found.poll.snapshot.server_time + timedelta(hours=hours)
-    assert ("client certificate" in said(replace(found, credential_expiry=ends))) is warned
+    assert ("client certificate" in said(replace(found, credential_expires_at=ends))) is warned
 
 
 def test_client_certificate_expiry_is_none_if_the_certificate_file_is_missing_or_invalid(tmp_path: Path) -> None:
@@ -84,8 +84,8 @@ def test_client_certificate_expiry_is_none_if_the_certificate_file_is_missing_or
 
 def test_warns_about_short_node_startup_timeout_of_health_check() -> None:
     found = ahead()
-    check = HealthCheck("quick", timedelta(minutes=5), (f"{WORKERS}-1",))
-    snapshot = replace(found.poll.snapshot, health_checks=(check,))
+    check = MachineHealthCheck("quick", timedelta(minutes=5), (f"{WORKERS}-1",))
+    snapshot = replace(found.poll.snapshot, machine_health_checks=(check,))
     poll = Poll(snapshot, found.poll.run_state, found.poll.parameters)
     text = said(replace(found, situation=replace(found.situation, poll=poll)))
     assert "warning MachineHealthCheck quick: its node startup timeout is 5m" in text
@@ -111,7 +111,7 @@ def test_plan_warns_that_a_run_would_poll_again_before_refusing_if_a_machines_st
     found = ahead(world("too-late-nodes", 11))
     assert found.preflight_result.exit == 3
     assert "Before it is refused" not in said(found)
-    machines = tuple(replace(m, stale=m.name == f"{WORKERS}-2") for m in found.poll.snapshot.machines)
+    machines = tuple(replace(m, is_status_stale=m.name == f"{WORKERS}-2") for m in found.poll.snapshot.machines)
     poll = replace(found.poll, snapshot=replace(found.poll.snapshot, machines=machines))
     text = said(replace(found, situation=replace(found.situation, poll=poll)))
     assert f"refused, a run would be waiting for Cluster API to report the status of {WORKERS}-2" in text
@@ -133,7 +133,7 @@ def test_workers_only_plan_notes_that_the_workers_must_wait_for_the_control_plan
 
 def test_plan_exits_3_with_a_single_message_if_the_cluster_is_unhealthy() -> None:
     simulation = world("converged")
-    faults.power_loss(simulation, f"{WORKERS}-1")
+    faults.cut_power(simulation, f"{WORKERS}-1")
     simulation.advance(600)
     found = build_live_plan(ahead(simulation))
     assert (found.exit, found.decision, len(found.insights)) == (3, "unhealthy", 1)
@@ -168,7 +168,7 @@ def test_plan_says_rollout_may_not_fit_the_window_when_no_earlier_rollout_gives_
 
 def test_plan_names_each_pool_that_the_topology_controller_has_yet_to_upgrade() -> None:
     found = ahead(Person())
-    pools = tuple(replace(pool, pending="v9 is pending") for pool in found.poll.snapshot.pools)
+    pools = tuple(replace(pool, pending_upgrade_message="v9 is pending") for pool in found.poll.snapshot.pools)
     poll = replace(found.poll, snapshot=replace(found.poll.snapshot, pools=pools))
     later = said(replace(found, situation=replace(found.situation, poll=poll)))
     assert [f"{pool}: v9 is pending" in later for pool in pools] == [True] * len(pools)

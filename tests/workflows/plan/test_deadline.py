@@ -29,7 +29,7 @@ def warns(ahead: RunPreview) -> bool:
 def test_plan_warns_when_estimated_rollout_time_exceeds_the_workflow_deadline(minutes: int, expected: bool) -> None:
     """Check the deadline warning against an estimate from the previous rollout, which took about 50 minutes."""
     ahead = preview_run(reader(next_roll()), parameters())
-    assert warns(replace(ahead, deadline=timedelta(minutes=minutes))) is expected
+    assert warns(replace(ahead, run_timeout=timedelta(minutes=minutes))) is expected
 
 
 @pytest.mark.parametrize(
@@ -57,7 +57,7 @@ def test_deadline_of_the_installed_workflow_template_takes_precedence_over_the_c
             return super().get(kind, namespace, name)
 
     simulation = Installed(seed=1, workers={WORKERS: 100})
-    simulation.change(WORKERS, config="2")
+    simulation.change_pool_spec(WORKERS, config="2")
     simulation.advance(5)
     assert warns(preview_run(reader(simulation), parameters(), deadline=configured)) is expected
 

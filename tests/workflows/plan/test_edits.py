@@ -45,7 +45,7 @@ def rules(found, level=Level.WARNING):
 
 
 def replaced(found):
-    return {each.pool.kind for changes in found.rollouts.values() for each in changes}
+    return {each.pool.kind for changes in found.rollouts_by_cluster.values() for each in changes}
 
 
 @pytest.mark.parametrize(("names", "expected"), [("ab", set()), ("ba", {"KubeadmControlPlane"})])
@@ -56,7 +56,9 @@ def test_migration_replaces_the_control_plane_only_if_the_arguments_are_not_in_a
     after = edit(lab(), "KubeadmControlPlane", ARGUMENTS, [{"name": each, "value": "1"} for each in names])
     found = plan(tmp_path, before, after)
     assert replaced(found) == expected
-    assert all("sort them by name" in why for changes in found.rollouts.values() for why in changes[0].reasons)
+    assert all(
+        "sort them by name" in why for changes in found.rollouts_by_cluster.values() for why in changes[0].reasons
+    )
     assert not any(found.unevaluated.values())
     assert said(found, Level.ERROR) == []
 
@@ -147,7 +149,7 @@ def test_changed_argument_is_named_and_its_value_is_not(tmp_path):
     before, after = (
         edit(lab("v1beta1"), "KubeadmControlPlane", ARGUMENTS, {"b": each, "a": "1"}) for each in ("1", "hidden")
     )
-    ((change,),) = plan(tmp_path, before, after).rollouts.values()
+    ((change,),) = plan(tmp_path, before, after).rollouts_by_cluster.values()
     assert change.reasons == ("kubeadmConfigSpec.clusterConfiguration.apiServer.extraArgs.b",)
 
 
@@ -186,7 +188,7 @@ def test_value_of_a_talos_patch_is_compared_as_json(old, new, rolls, tmp_path):
     texts = (
         CLUSTER.replace(field, f"{field} configPatches: [{{op: add, path: /a, value: {each}}}],") for each in (old, new)
     )
-    assert bool(compare(tmp_path, *({"all.yaml": each} for each in texts)).rollouts) is rolls
+    assert bool(compare(tmp_path, *({"all.yaml": each} for each in texts)).rollouts_by_cluster) is rolls
 
 
 def test_removing_rollout_after_replaces_nothing(tmp_path):

@@ -7,13 +7,13 @@ from pathlib import Path
 import pytest
 import yaml
 
-from guards.core.lease_state import Pace
+from guards.core.lease_state import ReplacementDurations
 from guards.core.permits import Gate
 from tests.support.plan.enforced import GATED, SITE, change
 from tests.support.status.world import Person, parameters, reader
 from tests.support.verify.trees import CLUSTER, newer
 from workflows import template
-from workflows.live.mode import Mode
+from workflows.live.mode import DetectedMode
 from workflows.live.progress import PoolTimings, Source
 from workflows.live.time_left import estimate_time_left
 from workflows.plan.ahead import preview_run
@@ -44,7 +44,7 @@ def test_plan_lists_pools_in_the_rollout_order_that_the_workflow_template_config
 
 @pytest.mark.thorough
 def test_plan_suggests_submitting_a_run_for_a_commit_that_changes_only_the_workers(tmp_path: Path) -> None:
-    live = replace(reader(Person(cluster="homelab", enforce=True)), mode=Mode(enforce=True))
+    live = replace(reader(Person(cluster="homelab", enforce=True)), mode=DetectedMode(is_enforcing=True))
     live.poller.observer.parameters = parameters(enforce="true")
     plan = build_live_plan(preview_run(live, parameters(), change(tmp_path, GATED, newer("workers", "v1.35.0", GATED))))
     assert [(each.pool, each.rule) for each in plan.gate.pending] == [("homelab-workers", "")]
@@ -57,13 +57,15 @@ def test_time_estimate_adds_up_the_durations_of_pools_that_must_roll_out_one_aft
 ) -> None:
     world, turn = Person(cluster="homelab", workers={"a": 2, "b": 4}, enforce=True), timedelta(minutes=10)
     for pool in ("homelab-cp", "a", "b"):
-        world.change(pool, config="2")
+        world.change_pool_spec(pool, config="2")
     world.advance(60)
     poll = reader(world).poll().poll
     poll = replace(
         poll, snapshot=replace(poll.snapshot, gate=gate), parameters=parameters(maxConcurrentUnavailable=budget)
     )
-    usual = PoolTimings(Pace(turn=turn, starting=turn, machines=3), Source.LAST_ROLL)
+    usual = PoolTimings(
+        ReplacementDurations(replacement_duration=turn, startup_duration=turn, sample_size=3), Source.LAST_ROLL
+    )
     assert estimate_time_left(poll, {(pool.scope, pool.name): usual for pool in poll.pools}).remaining == turns * turn
 
 

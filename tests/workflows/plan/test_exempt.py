@@ -12,7 +12,7 @@ from tests.support.plan.enforced import GATED, SITE, change
 from tests.support.status.world import Person, parameters, reader
 from tests.support.verify.trees import CLUSTER, KUSTOMIZED, compared, newer, ruled
 from workflows import template
-from workflows.live.mode import Mode
+from workflows.live.mode import DetectedMode
 from workflows.plan.ahead import preview_run
 from workflows.plan.document import build_live_plan, of_files
 from workflows.site import Site
@@ -43,7 +43,7 @@ def test_verify_does_not_report_an_unsafe_strategy_or_size_in_a_pool_that_is_exe
     tmp_path: Path, exempt: dict[str, object], reported: set[str]
 ) -> None:
     text = with_template(CLUSTER.replace(*SURGE).replace("replicas: 3", "replicas: 1"), exempt)
-    assert {each.object.partition("/")[2] for each in ruled(tmp_path, {"x.yaml": text}, check_pools)} == reported
+    assert {each.subject.partition("/")[2] for each in ruled(tmp_path, {"x.yaml": text}, check_pools)} == reported
 
 
 @pytest.mark.parametrize(("text", "level"), [(GATED, "warning"), (CLUSTER, "error")], ids=["enforce", "watch"])
@@ -51,7 +51,7 @@ def test_verify_reports_ondelete_workers_as_a_warning_in_enforce_mode_and_an_err
     tmp_path: Path, text: str, level: str
 ) -> None:
     found = ruled(tmp_path, {"x.yaml": text.replace("type: RollingUpdate", "type: OnDelete")}, check_pools)
-    assert {each.object.split()[0]: each.level for each in found} == {
+    assert {each.subject.split()[0]: each.severity for each in found} == {
         "MachineDeployment": level,
         "TalosControlPlane": "error",
     }
@@ -74,7 +74,7 @@ def test_plan_reports_that_a_pool_exempt_from_the_gate_can_roll_out_without_perm
     offline = of_files(files)
     assert (offline.exit, offline.insights, [each.exempt for each in offline.clusters[0].pools]) == (0, (), [True])
 
-    mode = Mode(enforce=True, installed=parameters(exempt="workers/homelab-workers"))
+    mode = DetectedMode(is_enforcing=True, installed_parameters=parameters(exempt="workers/homelab-workers"))
     live = replace(reader(Person(cluster="homelab", enforce=True)), mode=mode)
     live.poller.observer.parameters = mode.resolve_parameters(parameters())
     plan = build_live_plan(preview_run(live, parameters(), files))

@@ -7,7 +7,7 @@ import pytest
 from tests.support.verify import topology
 from tests.support.verify.trees import CLUSTER, KUSTOMIZED, SETTINGS, committed, git, newer, written
 from workflows.live.insight import Level
-from workflows.plan.files import NoPools, analyze_git_range
+from workflows.plan.files import NoPoolsError, analyze_git_range
 from workflows.plan.range_analysis import RangeAnalysis
 
 PATCH = "machine: {install: {disk: /dev/sda}}"
@@ -29,7 +29,7 @@ def change(folder: Path, files: dict[str, str]) -> RangeAnalysis:
 
 
 def why(found: RangeAnalysis) -> dict[str, tuple[str, ...]]:
-    return {each.pool.name: each.reasons for changes in found.rollouts.values() for each in changes}
+    return {each.pool.name: each.reasons for changes in found.rollouts_by_cluster.values() for each in changes}
 
 
 def errors(found: RangeAnalysis) -> set[str]:
@@ -41,8 +41,8 @@ def test_version_change_shows_old_and_new_version(tmp_path: Path) -> None:
     found = change(tmp_path, newer("workers"))
     assert why(found) == {"homelab-workers": ("version v1.36.1 → v1.36.2",)}
     assert found.notices == ()
-    ((place, _),) = found.rollouts.items()
-    assert (place.namespace, place.cluster) == ("default", "homelab")
+    ((place, _),) = found.rollouts_by_cluster.items()
+    assert (place.namespace, place.cluster_name) == ("default", "homelab")
 
 
 @pytest.mark.thorough
@@ -127,7 +127,7 @@ def test_revision_ranges_follow_git_semantics(tmp_path: Path) -> None:
 
 def test_folder_without_pools_raises_no_pools(tmp_path: Path) -> None:
     committed(written(tmp_path, SETTINGS))
-    with pytest.raises(NoPools):
+    with pytest.raises(NoPoolsError):
         analyze_git_range(str(tmp_path), "HEAD")
 
 

@@ -21,7 +21,7 @@ def order(of: Pool, *machines: Machine) -> list[str]:
 
 
 def test_control_plane_order_is_oldest_first_then_by_name() -> None:
-    machines = old("cp-1", created_at=LONG_AGO + DAY), old("cp-3"), old("cp-2", ready=Ready.FALSE)
+    machines = old("cp-1", created_at=LONG_AGO + DAY), old("cp-3"), old("cp-2", ready_status=Ready.FALSE)
     assert order(pool(CP), *machines) == ["cp-2", "cp-3", "cp-1"]
 
 
@@ -47,13 +47,18 @@ def test_worker_order_follows_deletion_order_setting(said: str, expected: list[s
 
 def test_delete_annotated_machines_go_first_then_unhealthy_workers() -> None:
     why = ("version",)
-    machines = old("w-1"), down("w-2", outdated=why, failing=True), old("w-3", goes_first=True), old("w-4", node="")
+    machines = (
+        old("w-1"),
+        down("w-2", outdated_reasons=why, has_failed_health_condition=True),
+        old("w-3", has_delete_annotation=True),
+        old("w-4", node_name=""),
+    )
     assert order(pool(WORKER_SCOPE), *machines) == ["w-3", "w-2", "w-4", "w-1"]
-    assert order(pool(CP), old("cp-1"), old("cp-2", goes_first=True)) == ["cp-2", "cp-1"]
+    assert order(pool(CP), old("cp-1"), old("cp-2", has_delete_annotation=True)) == ["cp-2", "cp-1"]
 
 
 def test_plan_cannot_predict_the_removal_order_of_workers_from_two_old_machine_sets() -> None:
-    two = old("w-1"), old("w-2", outdated=("version v1.34.0, wanted v1.35.1",))
+    two = old("w-1"), old("w-2", outdated_reasons=("version v1.34.0, wanted v1.35.1",))
     assert not is_order_predictable(pool(WORKER_SCOPE), two)
     assert is_order_predictable(pool(WORKER_SCOPE), two[:1])
     assert is_order_predictable(pool(CP), two)
@@ -66,7 +71,7 @@ def test_machine_predicted_to_be_replaced_first_is_the_one_that_the_real_control
     seen = make_poll(lab, moment)
     (gone,) = (machine for machine in seen.machines if machine.deleting_since)
     of_pool = next(each for each in seen.pools if each.name == gone.pool)
-    machines = seen.machines_in(of_pool)
+    machines = seen.machines_in_pool(of_pool)
     names = order(of_pool, *(old(m.name, scope=m.scope, pool=m.pool, created_at=m.created_at) for m in machines))
     assert names[0] == gone.name
     assert len(names) == 3

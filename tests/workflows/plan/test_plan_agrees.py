@@ -28,9 +28,9 @@ def commit(seed: int) -> tuple[Live, dict[str, str]]:
     """Return a cluster after a commit with up to two mistakes, and the parameters of its run."""
     random, lab = Random(seed), Live(workers={"w": 1})
     if seed % 6 == 0:
-        lab.change("w", version="v1.32.0")
+        lab.change_pool_spec("w", version="v1.32.0")
         lab.run().succeeded()
-        lab.change("cp", version="v1.36.0")
+        lab.change_pool_spec("cp", version="v1.36.0")
     lab.commit(*random.choice([["cp"], ["w"], ["cp", "w"]]))
     for name in random.sample(sorted(MISTAKES), random.choice([0, 1, 1, 2]) if seed % 6 else 0):
         MISTAKES[name](lab)
@@ -88,14 +88,14 @@ def test_healthy_rollout_succeeds_if_no_preconditions_are_configured(change, see
     new = {"version": f"v1.{minor + 1}.0" if "minor" in change else f"v1.{minor}.{patch + 1}"}
     for pools in [["cp"], ["w"]] if "two" in change else [["cp", "w"]]:
         for pool in pools:
-            lab.change(pool, **{"infrastructure": "metal-2"} if change == "template" else new)
+            lab.change_pool_spec(pool, **{"infrastructure": "metal-2"} if change == "template" else new)
         lab.advance(5)
         if "revert" in change:
             lab.on_ready(f"cp-{3 + seed}", lab.lose_pod)
             lab.run(preconditions=None)
             lab.stop_run()
             for pool in pools:
-                lab.change(pool, version=old)
+                lab.change_pool_spec(pool, version=old)
             lab.advance(5)
         lab.run(preconditions=None, acknowledge=str("revert" in change).lower()).succeeded()
     assert len(lab.removed) >= 2

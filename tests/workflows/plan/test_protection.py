@@ -11,7 +11,7 @@ from tests.support.plan.removals import commit, control_plane, without
 from tests.support.status.world import Person, parameters, reader
 from tests.support.verify.pruning import ARGO
 from tests.support.verify.trees import CLUSTER
-from workflows.live.mode import Mode
+from workflows.live.mode import DetectedMode
 from workflows.plan import protection
 from workflows.plan.ahead import preview_run
 from workflows.plan.commit import PoolReduction
@@ -68,7 +68,7 @@ def test_plan_does_not_flag_a_pool_deletion_if_the_same_commit_turns_protection_
 
 @pytest.mark.thorough
 def test_protect_setting_of_the_live_cluster_takes_precedence_over_the_one_in_git(tmp_path: Path) -> None:
-    live = replace(reader(Person(cluster="homelab", enforce=True)), mode=Mode(enforce=True))
+    live = replace(reader(Person(cluster="homelab", enforce=True)), mode=DetectedMode(is_enforcing=True))
     live.poller.observer.parameters = parameters(enforce="true")
     files = commit(tmp_path, RENAMED + gate(), CLUSTER + gate())
     assert rejected(of_files(files)) == ["homelab-workers"]
@@ -92,9 +92,9 @@ def test_plan_reports_a_scale_down_that_pool_protection_would_reject_unless_it_i
     snapshot = reader(Person(cluster="homelab", workers={"homelab-web-x7k2p": 4}, enforce=True)).poll().poll.snapshot
     pool = snapshot.pools[-1]
     overrides = (Override(pool.kind, pool.name, "alice", "test", None),) * opened
-    snapshot = replace(snapshot, gate=Gate(overrides=overrides, stored=permit()))
+    snapshot = replace(snapshot, gate=Gate(overrides=overrides, raw_object=permit()))
     removal = PoolReduction(
-        pool.kind, name, pool.scope, None, remaining, "", not remaining, from_topology=name != pool.name
+        pool.kind, name, pool.scope, None, remaining, "", not remaining, is_from_topology=name != pool.name
     )
-    found = protection.predict_from_cluster(snapshot, [removal], ())
+    found = protection.with_live_protection_notices(snapshot, [removal], ())
     assert [each.commands[0].split()[4] for each in found] == [pool.name] * expected

@@ -37,7 +37,7 @@ def rules(plan: Commits) -> list[tuple[str, str]]:
 def test_problem_of_another_application_is_one_note_and_no_finding(case: str, tmp_path: Path) -> None:
     clean, files = compare(tmp_path / "a", TREE, BUMP), compare(tmp_path / "b", TREE | OTHERS[case], BUMP)
     assert of_files(files) == of_files(clean)
-    assert (of_files(files).exit, len(files.notes)) == (0, len(clean.notes) + 1)
+    assert (of_files(files).exit, len(files.not_checked_messages)) == (0, len(clean.not_checked_messages) + 1)
 
 
 @pytest.mark.thorough
@@ -96,7 +96,11 @@ def test_old_problem_is_reported_only_if_a_rollout_needs_its_applier(
 ) -> None:
     assert rules(of_files(compare(tmp_path / "bump", TREE | more, BUMP))) == [expected]
     notes = compare(tmp_path / "notes", TREE | more, {"README.md": "Notes\n"})
-    assert (notes.notices, notes.unevaluated, ["capi-rollout verify" in each for each in notes.notes]) == (
+    assert (
+        notes.notices,
+        notes.unevaluated_by_cluster,
+        ["capi-rollout verify" in each for each in notes.not_checked_messages],
+    ) == (
         (),
         {},
         [True],
@@ -165,7 +169,7 @@ def test_version_bump_beside_many_charts_fits_on_one_screen(tmp_path: Path) -> N
         "apps.yaml": "".join(flux(name, name) for name in names)
     }
     files = compare(tmp_path, TREE | apps, BUMP)
-    assert len([*render_plan(of_files(files), 100), *files.notes]) <= 24
+    assert len([*render_plan(of_files(files), 100), *files.not_checked_messages]) <= 24
 
 
 @pytest.mark.thorough
@@ -183,7 +187,7 @@ def test_uncommitted_manifests_are_named_if_the_range_leaves_them_out(
     commits: str, edit: Manifests, named: bool, tmp_path: Path
 ) -> None:
     committed(written(committed(written(tmp_path, TREE)), {"README.md": "Notes\n"}))
-    notes = analyze_git_range(str(written(tmp_path, edit)), commits).notes
+    notes = analyze_git_range(str(written(tmp_path, edit)), commits).not_checked_messages
     assert any(path in note for note in notes for path in edit) is named
 
 

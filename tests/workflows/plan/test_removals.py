@@ -26,7 +26,7 @@ from tests.support.verify.trees import CLUSTER, newer
 from workflows.plan.ahead import preview_run
 from workflows.plan.document import Commits, Plan, build_live_plan, of_files
 from workflows.plan.range_analysis import RangeAnalysis
-from workflows.plan.screen import format_names
+from workflows.plan.screen import format_replacement_order
 from workflows.plan.summaries import format_headline
 
 POOLS = {"homelab-cp": 3, "homelab-storage": 3, "homelab-workers": 4}
@@ -53,7 +53,7 @@ def test_plan_counts_machines_that_commit_deletes_per_pool(
     after: str, expected: dict[str, int], code: int, tmp_path: Path
 ) -> None:
     found = of_files(commit(tmp_path, after))
-    assert (deleted(found), found.exit, format_names(found).split()) == (expected, code, list(expected))
+    assert (deleted(found), found.exit, format_replacement_order(found).split()) == (expected, code, list(expected))
 
 
 @pytest.mark.thorough
@@ -159,7 +159,7 @@ def test_plan_lists_a_change_that_it_cannot_evaluate(case: str, tmp_path: Path) 
 def test_plan_does_not_warn_about_unsupported_manifests_that_the_commit_leaves_unchanged(
     case: str, tmp_path: Path
 ) -> None:
-    assert compare(tmp_path, UNREAD[case][0], {"README.md": "Notes\n"}).unevaluated == {}
+    assert compare(tmp_path, UNREAD[case][0], {"README.md": "Notes\n"}).unevaluated_by_cluster == {}
 
 
 @pytest.mark.thorough
@@ -177,9 +177,9 @@ def test_plan_predicts_no_rollout_if_a_commit_only_moves_the_control_plane_to_a_
 
     old = manifest("v1alpha3", "{infrastructureTemplate: {kind: M, name: a}}")
     new = manifest("v1beta1", "{machineTemplate: {spec: {infrastructureRef: {kind: M, name: a}}}}")
-    assert commit(tmp_path / "same", new, old).rollouts == {}
-    assert commit(tmp_path / "name", new.replace("name: a", "name: b"), old).rollouts
-    assert commit(tmp_path / "kind", new.replace("kind: M", "kind: N"), old).rollouts
+    assert commit(tmp_path / "same", new, old).rollouts_by_cluster == {}
+    assert commit(tmp_path / "name", new.replace("name: a", "name: b"), old).rollouts_by_cluster
+    assert commit(tmp_path / "kind", new.replace("kind: M", "kind: N"), old).rollouts_by_cluster
 
 
 def skips(found: Plan | Commits) -> bool:
@@ -210,13 +210,13 @@ def test_plan_rejects_skipping_a_minor_version_unless_the_cluster_class_chains_u
 @pytest.mark.parametrize(("version", "expected"), [("v1.36.0", False), ("v1.37.0", True)])
 def test_live_control_plane_must_not_skip_minor_version(version: str, expected: bool) -> None:
     simulation = world("converged")
-    simulation.change(CONTROL_PLANE, version=version)
+    simulation.change_pool_spec(CONTROL_PLANE, version=version)
     assert skips(build_live_plan(preview_run(reader(simulation), parameters()))) is expected
 
 
 def test_plan_of_a_live_cluster_reports_the_machines_that_a_scale_down_deletes() -> None:
     simulation = world("converged")
-    simulation.change(WORKERS, replicas=1)
+    simulation.change_pool_spec(WORKERS, replicas=1)
     assert deleted(build_live_plan(preview_run(reader(simulation), parameters()))) == {"homelab-workers": 2}
 
 

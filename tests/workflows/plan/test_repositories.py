@@ -29,7 +29,7 @@ def upgraded(folder: Path, tree: Manifests):
 
 
 def levels(folder: Path, files: Manifests, rule: str) -> list[str]:
-    return [str(each.level) for each in report(written(folder, files)).findings if each.rule == rule]
+    return [str(each.severity) for each in report(written(folder, files)).findings if each.rule == rule]
 
 
 @pytest.mark.parametrize(
@@ -250,7 +250,7 @@ FLUX_ONLY = {
 
 def test_a_tree_with_only_flux_gets_no_findings_about_argo_cd(tmp_path: Path) -> None:
     found = report(written(tmp_path, FLUX_ONLY)).findings
-    assert [(each.rule, each.object) for each in found] == [("unlisted", "Kustomization flux-system/lab")]
+    assert [(each.rule, each.subject) for each in found] == [("unlisted", "Kustomization flux-system/lab")]
 
 
 @pytest.mark.parametrize(

@@ -29,13 +29,13 @@ def next_roll() -> Person:
     with TemporaryDirectory() as folder:
         simulation = ended("healthy", Path(folder))
     for pool in (CONTROL_PLANE, WORKERS):
-        simulation.change(pool, version="v1.35.2")
+        simulation.change_pool_spec(pool, version="v1.35.2")
     return simulation
 
 
 def workers_first() -> Person:
     simulation = world("converged")
-    simulation.change(WORKERS, version="v1.36.0")
+    simulation.change_pool_spec(WORKERS, version="v1.36.0")
     return simulation
 
 

@@ -42,7 +42,7 @@ def test_deleting_a_whole_pool_is_not_feasible(by: str, code: int, tmp_path: Pat
 
 def test_verify_warns_about_a_removed_pool_although_its_applier_is_unknown(tmp_path: Path) -> None:
     commit(tmp_path, RENAMED, by="")
-    assert [each.object for each in report(tmp_path).findings if each.rule == "parallel-deployments"] == [
+    assert [each.subject for each in report(tmp_path).findings if each.rule == "parallel-deployments"] == [
         "MachineDeployment default/homelab-workers"
     ]
 
@@ -80,7 +80,7 @@ def test_removing_a_host_is_not_feasible_if_it_must_be_in_use(had, left, by, lev
     assert bool(found.unread) == is_unread
     assert all(f"host-{left}" in text and (NONE in text) <= (not is_unread) for text in outputs(found))
     assert ("if it is pruned" in outputs(found)[0]) is (not by)
-    assert [str(each.level) for each in report(tmp_path).findings if each.rule == "teardown"] == [level]
+    assert [str(each.severity) for each in report(tmp_path).findings if each.rule == "teardown"] == [level]
 
 
 @pytest.mark.parametrize(("had", "spec", "code"), [(6, {}, 3), (9, {}, 0), (9, {"consumerRef": {"name": "a"}}, 3)])
@@ -163,14 +163,14 @@ def test_rollout_onto_a_named_server_gets_a_warning_about_its_wipe(field, expect
             item["spec"]["template"]["spec"]["version"] = "v1.35.0"
     commits = of_files(commit(tmp_path, before, yaml.safe_dump_all(objects)))
     assert levels(commits, "reference") == expected
-    assert [str(finding.level) for finding in report(tmp_path).findings if finding.rule == "reference"] == expected
+    assert [str(finding.severity) for finding in report(tmp_path).findings if finding.rule == "reference"] == expected
 
 
 def test_old_fault_counts_only_for_the_pool_that_has_it(tmp_path: Path) -> None:
     faulty = CLUSTER.replace("machine: {install:", "machin: {install:")  # in the template of the workers
     assert of_files(commit(tmp_path / "a", newer("workers", "v1.36.0", faulty)["lab/all.yaml"], faulty)).exit == 3
     files = commit(tmp_path / "b", newer("cp", text=faulty)["lab/all.yaml"], faulty)
-    assert (files.notices, sum("capi-rollout verify" in each for each in files.notes)) == ((), 1)
+    assert (files.notices, sum("capi-rollout verify" in each for each in files.not_checked_messages)) == ((), 1)
 
 
 def test_commit_that_breaks_the_order_of_sync_waves_is_still_refused(tmp_path: Path) -> None:

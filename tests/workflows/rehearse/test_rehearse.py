@@ -43,7 +43,7 @@ def written(folder: Path, document: dict[str, Any]) -> Path:
 
 def test_columns_line_up_with_short_names():
     (heading, _), (row, _) = render_table(
-        Frame(600, (ServerSlot("workers", "w-1", "w-2", down_at=60, since=600),)), 100
+        Frame(600, (ServerSlot("workers", "w-1", "w-2", first_down_at=60, last_transition_at=600),)), 100
     )
     assert row.index("w-2") == heading.index("REPLACED BY")
     assert row.index("0:01") == heading.index("DOWN AT")
@@ -255,7 +255,7 @@ def test_snapshot_of_live_cluster_omits_secrets_and_replays_identically(
     steps = [{"inputs": {"parameters": [{"name": "siteValues", "value": values}]}}]
     cluster.template = 200, TEMPLATE | {"spec": {"arguments": {"parameters": rows}, "templates": steps}}
     with cluster.lock:
-        cluster.person.serve(api)
+        cluster.person.serve_capi_version(api)
         cluster.person.pool("homelab-workers").replicas = 4
         cluster.person.pool("homelab-workers").drain_timeout = 900
         cluster.person.touch(cluster.person.pool("homelab-workers"))

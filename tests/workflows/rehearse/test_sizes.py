@@ -21,7 +21,9 @@ def huge(folder: Path) -> Path:
 
 def test_large_cluster_is_founded_in_the_past() -> None:
     world = Simulation(workers={"big": 150}, enforce=True)
-    assert max(record.created for record in [*world.machines(), *world.all("RolloutPermit")]) < world.now()
+    assert (
+        max(record.created_at for record in [*world.machines(), *world.records_of_kind("RolloutPermit")]) < world.now()
+    )
 
 
 @pytest.mark.parametrize("flags", ["--snapshot", "--site", "--from-cluster --kubeconfig"])

@@ -18,7 +18,7 @@ from tests.support.core.builders import after
 from tests.support.driver import Killed
 from tests.support.status.ended import ended, finish
 from tests.support.status.world import RUN, Person, parameters, reader, world
-from workflows.live.run import read_run
+from workflows.live.run import parse_run
 from workflows.report.compose import build_report
 from workflows.report.record import Report
 from workflows.report.remains import FinishedRunData, fetch_finished_run
@@ -31,7 +31,7 @@ PAIRS = [("1", "4"), ("2", "5"), ("3", "6")]
 
 def rolling(**options: Any) -> Person:
     simulation = Person(seed=3, cluster="homelab", workers={WORKERS: 3}, **options)
-    simulation.change(WORKERS, version=NEW_VERSION)
+    simulation.change_pool_spec(WORKERS, version=NEW_VERSION)
     simulation.advance(0 if options else 3)
     return simulation
 
@@ -97,7 +97,7 @@ def test_report_counts_all_replaced_machines_although_a_killed_pod_lost_its_even
         raise Killed
 
     simulation = rolling()
-    simulation.once(lambda: simulation.machine(f"{WORKERS}-6") is not None, kill)
+    simulation.schedule_when(lambda: simulation.machine(f"{WORKERS}-6") is not None, kill)
     found = later(stored(finish(simulation, tmp_path)))
     assert pairs(found) == [("1", "4"), ("", "5"), ("", "6")]
     assert timedelta(minutes=5) < found.slots[0].downtime < timedelta(minutes=12)
@@ -133,12 +133,12 @@ def test_report_data_does_not_depend_on_the_wording_of_log_lines(
 @pytest.mark.thorough
 def test_suggested_commands_survive_truncated_argo_node_messages(tmp_path: Path) -> None:
     workflow = stored(ended("second-failure", tmp_path))
-    expected = read_run(workflow).result
+    expected = parse_run(workflow).result
     for node in workflow["status"]["nodes"].values():
         node["message"] = node["message"][:40]
     assert expected is not None
     assert expected.commands
-    assert read_run(workflow).result == expected
+    assert parse_run(workflow).result == expected
 
 
 @pytest.mark.thorough

@@ -87,10 +87,11 @@ def test_report_timeline_includes_the_runs_remediation_actions_and_kubernetes_wa
     simulation.create(EVENT, "default", of_another | {"regarding": of_another["regarding"] | {"name": "another"}})
     left = fetch_finished_run(reader(simulation))
     act = RemediationRecord(
-        Action.REBOOT, "w-1", "m-1", simulation.now(), uid, "p-1", 2, Known.PROVEN, why="stuck for 30m"
+        Action.REBOOT, "w-1", "m-1", simulation.now(), uid, "p-1", 2, Known.PROVEN, evidence="stuck for 30m"
     )
     left = replace(
-        left, situation=replace(left.situation, lease_state=LeaseState(acts=(act, replace(act, run="another"))))
+        left,
+        situation=replace(left.situation, lease_state=LeaseState(remediations=(act, replace(act, run_uid="another")))),
     )
     assert [mark.what.partition(" at ")[0] for mark in build_report(left).marks] == ["reboot of w-1", "w-1: Because: a"]
 

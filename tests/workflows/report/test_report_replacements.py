@@ -6,7 +6,7 @@ from pathlib import Path
 import pytest
 
 from guards.core.history import ReplacementChanged
-from guards.core.replacements import Cause, Records, Replacement
+from guards.core.replacements import Cause, Replacement, ReplacementRecords
 from guards.kube.argo.history import History
 from guards.simulator import faults
 from guards.simulator.scenarios import WORKERS
@@ -18,7 +18,9 @@ from workflows.report.text import render_text
 
 OPENED = ReplacementChanged(after(1), True, "w-1", "workers/w", "permit")
 CLOSED = replace(OPENED, at=after(2), open=False, successor="w-4")
-RECORD = Replacement(name="w-1", pool="workers/w", cause=Cause.PERMIT, opened_at=after(1), departed_at=after(1))
+RECORD = Replacement(
+    name="w-1", pool_key="workers/w", cause=Cause.PERMIT, opened_at=after(1), removal_started_at=after(1)
+)
 
 
 @pytest.mark.thorough
@@ -61,5 +63,5 @@ def test_report_of_a_failed_run_lists_its_unfinished_machine_replacements(tmp_pa
 def test_report_lists_a_machine_replacement_even_if_its_start_or_end_event_is_missing(
     past: History, records: tuple[Replacement, ...], failed: bool, expected: list
 ) -> None:
-    found = reconstruct_replacements(past, Records(records), after(5), failed=failed)
+    found = reconstruct_replacements(past, ReplacementRecords(records), after(5), failed=failed)
     assert [(each.opened_at, each.closed_at, each.left_open) for each in found] == expected

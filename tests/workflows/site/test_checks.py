@@ -174,10 +174,14 @@ def test_secrets_of_health_checks_are_mounted_only_in_the_control_plane_and_work
 
 
 def test_only_management_cluster_checks_add_rbac_and_it_is_read_only(tmp_path: Path) -> None:
-    without = rbac.build(loaded(tmp_path))
-    assert rbac.build(loaded(tmp_path, objects())) == without
+    without = rbac.build_manifests(loaded(tmp_path))
+    assert rbac.build_manifests(loaded(tmp_path, objects())) == without
     one = objects("b", cluster="management", apiVersion="v1", kind="ConfigMap", namespace="ops", name="freeze")
-    added = [each for each in rbac.build(loaded(tmp_path, objects(cluster="management"), one)) if each not in without]
+    added = [
+        each
+        for each in rbac.build_manifests(loaded(tmp_path, objects(cluster="management"), one))
+        if each not in without
+    ]
     assert {each["metadata"]["namespace"]: each["rules"] for each in added if each["kind"] == "Role"} == {
         "default": [{"apiGroups": ["ceph.rook.io"], "resources": ["cephclusters"], "verbs": ["list"]}],
         "ops": [{"apiGroups": [""], "resources": ["configmaps"], "resourceNames": ["freeze"], "verbs": ["get"]}],
@@ -216,7 +220,9 @@ def test_allow_empty_option_of_a_check_is_passed_to_the_workflow_step(tmp_path: 
 def test_health_check_with_allow_empty_may_read_only_the_namespace_object_that_it_targets(tmp_path: Path) -> None:
     checks = objects("a", cluster="management", allowEmpty=True, namespace="ops")
     site = loaded(tmp_path, checks, objects("b", cluster="management", allowEmpty=True))
-    roles = [each for each in rbac.build(site) if (each["kind"], each["metadata"]["name"]) == ("Role", ROLE_NAME)]
+    roles = [
+        each for each in rbac.build_manifests(site) if (each["kind"], each["metadata"]["name"]) == ("Role", ROLE_NAME)
+    ]
     listed = {"apiGroups": ["ceph.rook.io"], "resources": ["cephclusters"], "verbs": ["list"]}
     assert {each["metadata"]["namespace"]: each["rules"] for each in roles} == {
         "default": [listed],

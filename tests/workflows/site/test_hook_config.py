@@ -111,7 +111,7 @@ def test_service_accounts_of_hooks_get_access_to_workflowtaskresults_and_nothing
     tmp_path: Path,
 ) -> None:
     site = Site.load(written(tmp_path, {BEFORE: [NOTIFY | {"serviceAccountName": "rook"}]}))
-    created = {each["metadata"]["name"] for each in rbac.build(site) if each["kind"] == "ServiceAccount"}
+    created = {each["metadata"]["name"] for each in rbac.build_manifests(site) if each["kind"] == "ServiceAccount"}
     assert created - RESERVED_ACCOUNTS == {"capi-rollout-hook"}
     for account in ("rook", "capi-rollout-hook"):
         rules = [rule for _, _, rules, holders in rbac.list_bound_roles(site) if account in holders for rule in rules]

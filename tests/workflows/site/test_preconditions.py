@@ -4,7 +4,7 @@ import pytest
 
 from guards.shared.workload_access import KUBECONFIGS_SECRET
 from tests.workflows.site.test_canary import received, written
-from workflows.manifests.checks import required_secrets
+from workflows.manifests.checks import required_secret_names
 from workflows.manifests.rbac import list_bound_roles
 from workflows.site import SiteError, load
 from workflows.site.strict import held_pools
@@ -64,7 +64,7 @@ def test_invalid_waiver_gives_an_error_that_shows_its_line_and_lists_the_rules_t
 )
 def test_the_volume_preconditions_get_the_read_only_kubeconfig_and_no_role(tmp_path, key, probes):
     site = load(written(tmp_path, site=ENFORCE + key))
-    assert (received(build(site)).preconditions, required_secrets(site, include_checks=False)) == (
+    assert (received(build(site)).preconditions, required_secret_names(site, include_checks=False)) == (
         probes,
         [KUBECONFIGS_SECRET],
     )

@@ -10,7 +10,7 @@ from guards.shared.check_specs import decode_checks
 from guards.shared.hooks import Phase, select_hook_names
 from guards.shared.storage import Disks, StorageEntry, StorageKind, parse_storage
 from guards.shared.workload_access import KUBECONFIGS_SECRET, storage_secret_name
-from guards.storage.profile import profile_of, retry_timeout_seconds
+from guards.storage.profile import load_storage_profile, retry_timeout_seconds
 from tests.support.export.hooked import EXAMPLE, NOTIFY, by_name
 from tests.support.plan.enforced import planned
 from workflows import Site, SiteError, Storage
@@ -89,29 +89,35 @@ def test_long_namespaces_give_distinct_names_that_fit_a_hook() -> None:
 def test_run_gets_the_entry_with_its_checks_steps_and_waivers_from_the_exported_settings(given: dict) -> None:
     site = site_with(given)
     (entry,) = cluster_storage_entries(site, site.clusters[0])
-    profile, run = profile_of(entry), read_parameters({"clusterName": "c0", "siteValues": format_site_values(site)})
-    assert (parse_storage(run.storage), run.waive) == ((entry,), profile.waivers)
+    profile, run = (
+        load_storage_profile(entry),
+        read_parameters({"clusterName": "c0", "siteValues": format_site_values(site)}),
+    )
+    assert (parse_storage(run.storage), run.waive) == ((entry,), profile.pdb_waivers)
     assert [(each.name, each.source) for each in decode_checks(run.checks)] == [
         (f"{entry.name}/{each.name}", each.source) for each in profile.checks
     ]
     assert [phase for phase in Phase if select_hook_names(run.hooks, phase, ["control-plane"])] == list(profile.steps)
-    assert checks.required_secrets(site) == [KUBECONFIGS_SECRET]
+    assert checks.required_secret_names(site) == [KUBECONFIGS_SECRET]
 
 
 @pytest.mark.parametrize("given", EVERY, ids=lambda each: "-".join(each.values()))
 def test_only_a_step_that_changes_something_gets_that_kubeconfig_and_it_is_verified_beforehand(given: dict) -> None:
     site = site_with(given)
     (entry,) = cluster_storage_entries(site, site.clusters[0])
-    profile, templates, changer = profile_of(entry), by_name(site), storage_secret_name(entry.kind)
+    profile, templates, changer = load_storage_profile(entry), by_name(site), storage_secret_name(entry.kind)
     for phase, step in profile.steps.items():
         template = templates[phase.template_of(entry.name)]
-        assert secrets_of(template, template["container"]) == {KUBECONFIGS_SECRET, *([changer] if step.changes else [])}
+        assert secrets_of(template, template["container"]) == {
+            KUBECONFIGS_SECRET,
+            *([changer] if step.needs_write_access else []),
+        }
         assert template["container"]["image"] == site.image.reference
         assert template["activeDeadlineSeconds"] > retry_timeout_seconds(entry, phase)
         assert all(each["secret"]["optional"] for each in template["volumes"] if "secret" in each)
     before = templates[Phase.BEFORE_MACHINE.template_of(entry.name)]
     containers = (before["container"], *before.get("initContainers", ()))
-    assert any(changer in secrets_of(before, each) for each in containers) == profile.changes_anything
+    assert any(changer in secrets_of(before, each) for each in containers) == profile.needs_write_access
 
 
 def test_storage_steps_follow_the_users_hooks_and_leave_them_their_only_result() -> None:
@@ -129,7 +135,7 @@ def test_plan_shows_the_expansion_in_every_form(tmp_path: Path) -> None:
         " ".join(render_markdown(found)),
         " ".join(line for line, _ in render_plan(found, 999)),
     )
-    tested = profile_of(StorageEntry(StorageKind.ROOK, Disks.WIPED, "rook-ceph")).tested
+    tested = load_storage_profile(StorageEntry(StorageKind.ROOK, Disks.WIPED, "rook-ceph")).testing_caveat
     for text in (
         f"storage-rook: namespace rook-ceph, disks wiped, copies are discarded after 5m; {tested}",
         "storage-rook: checks: storage-rook/",

@@ -18,7 +18,7 @@ from guards.kube.lease.annotations import parse_lease_state
 from guards.kube.legacy_log import events_from_log
 from tests.support.core.builders import machine
 from tests.support.status.ended import report
-from workflows.live.run import read_run
+from workflows.live.run import parse_run
 from workflows.report.record import Line, Report, Slot
 from workflows.report.slots import build_slots as slots_of
 
@@ -44,10 +44,10 @@ def test_commands_in_legacy_failure_message_are_parsed_into_a_field(release: str
 
 @pytest.mark.parametrize("release", RELEASES)
 def test_suggested_pause_commands_are_recovered_from_a_lease_written_by_an_earlier_release(release: str) -> None:
-    last = parse_lease_state(recorded(release, "second-failure")["lease"]).outcome
+    last = parse_lease_state(recorded(release, "second-failure")["lease"]).last_run
     assert last is not None
-    assert (last.exit, last.commands) == (3, PAUSE)
-    assert last.sentence.endswith("[G2]")
+    assert (last.exit, last.pause_commands) == (3, PAUSE)
+    assert last.message.endswith("[G2]")
 
 
 def test_report_lists_the_machines_and_permits_of_an_enforce_mode_run_from_an_earlier_release() -> None:
@@ -74,7 +74,7 @@ def test_report_counts_a_replaced_machine_that_an_older_version_of_this_tool_fai
     assert [value for node in nodes if (value := get_output(node, "replaced"))] == ["2"]
     found = report(workflow)
     assert pairs(found) == [("", "4"), ("2", "5"), ("3", "6")]
-    assert read_run(workflow).replaced == found.replaced == 3
+    assert parse_run(workflow).replaced_count == found.replaced == 3
     assert found.missing == ()
 
 

@@ -77,7 +77,7 @@ def test_status_says_that_runs_could_not_be_read_if_listing_workflows_is_forbidd
 def test_every_machine_change_is_printed_once() -> None:
     simulation = world("healthy")
     eyes, told, before = reader(simulation), [], None
-    while simulation.engine.seconds < 600:
+    while simulation.engine.elapsed_seconds < 600:
         now = build_status(eyes.poll())
         told += list(describe_changes(before, now))
         before = now
@@ -96,7 +96,7 @@ def test_every_machine_change_is_printed_once() -> None:
 def test_cli_is_throttled_after_too_many_api_requests_and_rollout_progress_lifts_the_throttle() -> None:
     simulation = world("healthy", 3)
     eyes = reader(simulation)
-    eyes.watch()
+    eyes.watch_workflows()
     (limit,) = eyes.rate_limiters
     for _ in range(30):
         eyes.poll()
@@ -131,10 +131,10 @@ def watch_until(
     """Return the progress and the last lines that `watch` prints if the Workflow takes this long to fail."""
     simulation = world("converged")
     for machine in down:
-        faults.power_loss(simulation, machine)
+        faults.cut_power(simulation, machine)
     simulation.advance(120)
     put(simulation, workflow)
-    simulation.at(simulation.engine.seconds + seconds, lambda: end(simulation, BREACH))
+    simulation.at(simulation.engine.elapsed_seconds + seconds, lambda: end(simulation, BREACH))
     progress = StringIO()
     _, last_lines = watch_run(simulation, reader(simulation), Console(file=progress), form=form)
     return progress.getvalue(), "\n".join(last_lines)

@@ -12,7 +12,7 @@ from guards.core.verdict import Finding, Result
 from guards.exits import Exit
 from guards.shared.remedies import Remedy, safe_remedy
 from tests.workflows.status.watching import SECRET, Watched
-from workflows.status.ending import format_ending
+from workflows.status.ending import format_run_failure
 
 GOLDEN = Path(__file__).with_name("golden")
 MOST_LINES = 30 - 1
@@ -49,7 +49,7 @@ def test_hook_that_fails_after_the_last_machine_shows_its_log_to_the_operator_al
     explain = "capi-rollout explain --cluster homelab"
     assert f"  | connecting with {SECRET}\n" in homelab.terminal.run(explain).text
     assert SECRET in json.loads(homelab.terminal.run(f"{explain} -o json").stdout)["hookLog"]["lines"][1]
-    objects = (each for kind in ("Event", "Lease", "Workflow") for each in homelab.cluster.all(kind))
+    objects = (each for kind in ("Event", "Lease", "Workflow") for each in homelab.cluster.records_of_kind(kind))
     stored = [(each.body, each.annotations) for each in objects]
     for published in (repr(stored), repr(homelab.shown)):
         assert "hook purge failed" in published
@@ -109,7 +109,7 @@ def test_ending_has_the_brake_first_each_further_cause_on_a_line_and_no_risky_co
     )
     causes = Finding("G2", "2 are down; 1 allowed", "workers", remedies=remedies), Finding("", "\x1b[2Jw-2 is off")
     result = Result(Exit.REFUSED, "", commands=("kubectl annotate",), causes=causes)
-    assert format_ending(result, None, "capi-rollout explain") == [
+    assert format_run_failure(result, None, "capi-rollout explain") == [
         "exit 3: workers: 2 are down [G2]",
         "",
         "What to do:",

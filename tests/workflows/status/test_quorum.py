@@ -17,29 +17,36 @@ NO_ETCD = "EtcdMemberHealthy: Failed to connect to etcd: failed to get etcd stat
 
 
 def up(*numbers: int) -> list[Machine]:
-    return [builders.old(f"cp-{each}", node_ready=Ready.TRUE) for each in numbers]
+    return [builders.old(f"cp-{each}", node_ready_status=Ready.TRUE) for each in numbers]
 
 
 def dead(*numbers: int) -> list[Machine]:
-    return [builders.down(f"cp-{each}", ready=Ready.UNKNOWN, kubelet_silent=True) for each in numbers]
+    return [builders.down(f"cp-{each}", ready_status=Ready.UNKNOWN, is_kubelet_unresponsive=True) for each in numbers]
 
 
 def doubted(*numbers: int, seconds: float = 100) -> list[Machine]:
     """Return members whose etcd KubeadmControlPlane has been unable to inspect for `seconds`."""
-    facts = {"ready_reason": "ReadyUnknown", "cause": NO_ETCD, "connection_down": False, "node_ready": Ready.TRUE}
-    return [stale(f"cp-{each}", ready_since=after(-seconds), outdated=("version",), **facts) for each in numbers]
+    facts = {
+        "ready_reason": "ReadyUnknown",
+        "not_ready_message": NO_ETCD,
+        "is_connection_down": False,
+        "node_ready_status": Ready.TRUE,
+    }
+    return [
+        stale(f"cp-{each}", ready_since=after(-seconds), outdated_reasons=("version",), **facts) for each in numbers
+    ]
 
 
 def unwell(*numbers: int, cause: str) -> list[Machine]:
-    return [builders.down(f"cp-{each}", node_ready=Ready.TRUE, cause=cause) for each in numbers]
+    return [builders.down(f"cp-{each}", node_ready_status=Ready.TRUE, not_ready_message=cause) for each in numbers]
 
 
 def without_network(number: int) -> Machine:
-    return builders.down(f"cp-{number}", node_ready=Ready.FALSE)
+    return builders.down(f"cp-{number}", node_ready_status=Ready.FALSE)
 
 
 NEW = starting("cp-9")
-JOINING = builders.down("cp-9", created_at=after(-60), node_ready=Ready.FALSE)
+JOINING = builders.down("cp-9", created_at=after(-60), node_ready_status=Ready.FALSE)
 CASES: dict[str, tuple[list[Machine], int, bool, bool]] = {
     # name: (control-plane machines, replicas, the workload API is reachable, quorum is probably lost)
     "kubeadm: a node froze during a replacement": ([*doubted(1, 2), NEW], 3, False, True),
@@ -71,7 +78,7 @@ CASES: dict[str, tuple[list[Machine], int, bool, bool]] = {
 
 def explained(case: str) -> tuple[str, tuple[str, ...]]:
     machines, replicas, reachable, _ = CASES[case]
-    cluster = replace(CLUSTER, remote_connection=Ready.TRUE if reachable else Ready.FALSE)
+    cluster = replace(CLUSTER, remote_connection_status=Ready.TRUE if reachable else Ready.FALSE)
     control_plane = pool(CP, replicas=replicas, etcd_healthy=case.startswith("healthy etcd"))
     seen = snapshot(*machines, pools=(control_plane, pool(WORKERS)), cluster=cluster)
     poll = build_poll(RunState(started_at=NOON), seen, builders.parameters())

@@ -43,7 +43,7 @@ def rolled_again(minutes: float) -> Simulation:
     with TemporaryDirectory() as folder:
         simulation = ended("healthy", Path(folder))
     simulation.drop_workflow(RUN)
-    simulation.change(WORKERS, version="v1.35.2")
+    simulation.change_pool_spec(WORKERS, version="v1.35.2")
     supervised(simulation, minutes)
     return simulation
 
@@ -108,7 +108,7 @@ def held_up(seconds: float) -> Situation:
     now = reader(simulation).poll()
     seen = now.poll.snapshot
     last = replace(seen.machines[0], ready_since=seen.server_time - timedelta(seconds=seconds))
-    pools = (replace(seen.pools[0], held_up=(NO_LEADER,)), *seen.pools[1:])
+    pools = (replace(seen.pools[0], health_problems=(NO_LEADER,)), *seen.pools[1:])
     return replace(
         now, poll=replace(now.poll, snapshot=replace(seen, pools=pools, machines=(last, *seen.machines[1:])))
     )
@@ -131,7 +131,7 @@ def test_explain_mentions_once_that_the_control_plane_provider_waits_for_etcd() 
 @pytest.mark.thorough
 def test_explain_command_mentions_a_version_skew_that_blocks_a_machine_set_only_once() -> None:
     simulation = with_run("converged", 0, run("Running", node("workers", "Running")))
-    simulation.change(WORKERS, version="v1.36.0")
+    simulation.change_pool_spec(WORKERS, version="v1.36.0")
     simulation.advance(600)
     now = reader(simulation).poll()
     paragraph, _ = explain_situation(now)

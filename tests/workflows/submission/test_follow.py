@@ -17,7 +17,7 @@ import pytest
 from guards.exits import Exit
 from guards.kube.access import Kind
 from guards.kube.errors import Unreachable
-from guards.runner.follower import Follower
+from guards.runner.follower import WorkflowFollower
 from guards.runner.run_result import read_run_result
 from tests.support.cli.fakeapi import WORKFLOWS, FakeApi, kubeconfig, not_found, status
 from tests.support.cli.fixtures import ROOT, Run
@@ -189,7 +189,7 @@ class Outage:
 @pytest.mark.parametrize(("minutes", "code"), [(14, Exit.DONE), (16, Exit.UNREACHABLE)])
 def test_waiting_for_a_run_tolerates_an_api_outage_of_up_to_15_minutes(minutes: int, code: Exit) -> None:
     outage: Any = Outage(timedelta(minutes=minutes))
-    assert Follower(outage, outage, "argo", NAME, "u-1").wait_for_result(None).exit is code
+    assert WorkflowFollower(outage, outage, "argo", NAME, "u-1").wait_for_result(None).exit is code
 
 
 @pytest.mark.thorough

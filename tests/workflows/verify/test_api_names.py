@@ -35,4 +35,4 @@ def test_verify_reports_a_misspelt_kind_and_a_field_that_belongs_to_another_api_
     version: str, kind: str, spec: str, wrong: bool, tmp_path: Path
 ) -> None:
     found = ruled(tmp_path, {"a.yaml": item(version, kind, "a", spec)}, check_spelling)
-    assert [(each.rule, each.level) for each in found] == [("malformed", "error")] * wrong
+    assert [(each.rule, each.severity) for each in found] == [("malformed", "error")] * wrong

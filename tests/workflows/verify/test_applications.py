@@ -33,7 +33,7 @@ def application(tree: Tree) -> Applier:
 
 
 def files_of(applier: Applier, folder: Path) -> str:
-    return " ".join(sorted(each.removeprefix(f"{folder}/lab/") for each in applier.files))
+    return " ".join(sorted(each.removeprefix(f"{folder}/lab/") for each in applier.file_paths))
 
 
 @pytest.mark.parametrize(
@@ -51,8 +51,16 @@ def test_destination_of_an_argo_cd_application_sets_the_namespace_and_cluster_of
     destination: str, namespace: str, realm: str, tmp_path: Path
 ) -> None:
     found = application(tree_of(tmp_path, f"source: {{path: lab}}, destination: {{{destination}}}", LAB))
-    assert (found.label, found.namespace, found.destination.strip()) == ("Application lab", namespace, realm)
-    assert (str(found.manifest), found.engine, found.instance_id) == ("Application argocd/lab", "Argo CD", "")
+    assert (found.display_name, found.default_namespace, found.destination_cluster_id.strip()) == (
+        "Application lab",
+        namespace,
+        realm,
+    )
+    assert (str(found.manifest), found.gitops_engine, found.generated_app_id) == (
+        "Application argocd/lab",
+        "Argo CD",
+        "",
+    )
 
 
 @pytest.mark.parametrize(
@@ -92,7 +100,7 @@ def test_applications_sharing_a_folder_each_use_their_own_directory_options(tmp_
         for number, each in enumerate(options)
     )
     appliers = loaded(tmp_path, LAB | {"lab/a.yaml": POOL, "by.yaml": text}).appliers
-    found = [(files_of(each, tmp_path), len(each.problems)) for each in appliers if each.manifest]
+    found = [(files_of(each, tmp_path), len(each.findings)) for each in appliers if each.manifest]
     assert found == [("a.yaml b.yml deep/c.yaml", 0), ("a.yaml", 0), ("a.yaml", 1), ("a.yaml", 1)]
 
 
@@ -118,7 +126,7 @@ def test_source_is_detected_as_kustomization_chart_or_plain_directory(
     """
     tree = tree_of(tmp_path, f"source: {{path: lab, {options}}}", LAB | there)
     assert files_of(application(tree), tmp_path) == expected
-    assert (f"{tmp_path}/lab" in tree.charts.used) == (expected == "Chart.yaml")
+    assert (f"{tmp_path}/lab" in tree.charts.used_folders) == (expected == "Chart.yaml")
 
 
 @pytest.mark.parametrize(
@@ -163,7 +171,7 @@ def test_verify_reports_a_missing_source_path_only_if_the_application_deploys_th
         "by/more.yaml": f"apiVersion: argoproj.io/v1alpha1\nkind: AppProject\nspec: {{source: {{repoURL: '{REPOSITORY}'}}}}\n"
     }
     tree = tree_of(tmp_path, f"source: {{{source}}}", LAB | more | {"docs/x.txt": ""}, (REPOSITORY,))
-    assert [each.rule for each in application(tree).problems] == rules
+    assert [each.rule for each in application(tree).findings] == rules
     assert [each.description for each in tree.external_sources] == elsewhere
 
 
@@ -189,7 +197,7 @@ SAID: dict[str, tuple[str, dict[str, str], list[str]]] = {
 
 
 def shown(found: list[VerifyFinding], folder: Path) -> list[str]:
-    texts = [f"{each.rule} {each.place.path} {each.text}".replace(f"{folder}/", "") for each in found]
+    texts = [f"{each.rule} {each.place.path} {each.description}".replace(f"{folder}/", "") for each in found]
     return [each.removesuffix(", and verify does not follow it") for each in texts]
 
 
@@ -198,9 +206,9 @@ def test_verify_reports_problems_in_an_argo_cd_application_source_that_holds_clu
     case: str, tmp_path: Path
 ) -> None:
     options, files, expected = SAID[case]
-    found = application(tree_of(tmp_path, f"source: {{path: lab, {options}}}", files)).problems
+    found = application(tree_of(tmp_path, f"source: {{path: lab, {options}}}", files)).findings
     assert shown(found, tmp_path) == expected
-    assert all("argocd app manifests lab >" in each.next for each in found if each.rule == "unread")
+    assert all("argocd app manifests lab >" in each.next_command for each in found if each.rule == "unread")
 
 
 @pytest.mark.parametrize(
@@ -210,7 +218,7 @@ def test_verify_suggests_the_argocd_cli_to_build_an_application_that_has_kustomi
     options: str, command: str, tmp_path: Path
 ) -> None:
     tree = tree_of(tmp_path, f"source: {{path: lab{options}}}", MACHINES | UNFOLLOWED)
-    assert [command in each.next for each in application(tree).problems if each.rule == "unread"] == [True]
+    assert [command in each.next_command for each in application(tree).findings if each.rule == "unread"] == [True]
 
 
 @pytest.mark.parametrize(("missing", "problems"), [("true", 0), ("false", 1)])
@@ -222,7 +230,7 @@ def test_missing_component_is_reported_unless_ignore_missing_components_is_set(
     found = application(
         tree_of(tmp_path, f"source: {{path: lab, kustomize: {options}}}", LAB | KUSTOMIZATION | component)
     )
-    assert ([each.name for each in found.objects], len(found.problems)) == (["x-1"], problems)
+    assert ([each.name for each in found.objects], len(found.findings)) == (["x-1"], problems)
 
 
 @pytest.mark.parametrize(
@@ -240,7 +248,7 @@ def test_each_problem_in_an_applications_source_is_reported_at_its_yaml_line(
     source: str, line: str, tmp_path: Path
 ) -> None:
     tree = tree_of(tmp_path, f"source: {{{source}}}", MACHINES, (REPOSITORY,))
-    places = [each.place for each in application(tree).problems] + [each.node.place for each in tree.external_sources]
+    places = [each.place for each in application(tree).findings] + [each.node.place for each in tree.external_sources]
     assert list(map(line_at, places)) == [line]
 
 

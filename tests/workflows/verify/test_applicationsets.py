@@ -54,7 +54,10 @@ def test_application_set_template_sets_the_name_folder_and_destination_of_each_a
 ) -> None:
     generator, template, expected = TEMPLATES[case]
     applications = made(tree_of(tmp_path, generator, template))
-    shown = [(each.label.removeprefix("Application "), each.folder, *each.destination.split()) for each in applications]
+    shown = [
+        (each.display_name.removeprefix("Application "), each.folder, *each.destination_cluster_id.split())
+        for each in applications
+    ]
     assert [" ".join(each).replace(f"{tmp_path}/", "") for each in shown] == expected
 
 
@@ -78,11 +81,11 @@ def test_unresolved_template_variable_is_an_error_only_if_the_application_deploy
     files = {"lab/kustomization.yaml": "resources: [x.yaml]\n", "lab/x.yaml": POOL}
     (application,) = made(tree_of(tmp_path, "{clusters: {}}", template, more, files))
     assert [each.name for each in application.objects] == ["x-x" if "x-" in options else "x"]
-    said = [each for each in application.problems if each.rule == "unread"]
-    assert [each.text.split()[0] for each in said] == expected
-    assert {each.next for each in said} <= {f"argocd appset generate {tmp_path}/argocd/set.yaml"}
+    said = [each for each in application.findings if each.rule == "unread"]
+    assert [each.description.split()[0] for each in said] == expected
+    assert {each.next_command for each in said} <= {f"argocd appset generate {tmp_path}/argocd/set.yaml"}
     harmless = tree_of(tmp_path, "{clusters: {}}", template, more, {"lab/x.yaml": THING})
-    assert [each.problems for each in made(harmless)] == [[]]
+    assert [each.findings for each in made(harmless)] == [[]]
 
 
 def test_generated_application_is_attributed_to_the_file_of_its_applicationset(tmp_path: Path) -> None:
@@ -90,7 +93,7 @@ def test_generated_application_is_attributed_to_the_file_of_its_applicationset(t
     (application,) = made(tree_of(tmp_path, "{clusters: {}}", template))
     assert application.manifest
     assert (str(application.manifest), application.manifest.group) == ("Application argocd/all", "argoproj.io")
-    assert (application.instance_id, application.manifest.path) == ("all", f"{tmp_path}/argocd/set.yaml")
+    assert (application.generated_app_id, application.manifest.file_path) == ("all", f"{tmp_path}/argocd/set.yaml")
 
 
 PATCHED = """

@@ -70,9 +70,9 @@ def test_error_is_downgraded_to_a_warning_in_a_file_that_no_argo_cd_application_
     written(tmp_path, {"apps/app.yaml": application()})
     assert said(tmp_path) == {("control-plane-size", "warning")}
     found = report(tmp_path)
-    assert "nothing in this tree applies it" in found.findings[0].text
-    assert found.undeployed_objects > 0
-    assert found.objects > 0
+    assert "nothing in this tree applies it" in found.findings[0].description
+    assert found.undeployed_object_count > 0
+    assert found.checked_object_count > 0
 
 
 def test_clusterctl_template_with_unsubstituted_variables_gives_only_a_warning(tmp_path: Path) -> None:
@@ -96,8 +96,8 @@ def test_external_charts_are_reported_in_one_warning(tmp_path: Path) -> None:
     files = KUSTOMIZED | {"releases.yaml": "".join(release.format(number) for number in range(9))}
     (found,) = report(written(tmp_path, files)).findings
     assert found.rule == "unread"
-    assert str(found.level) == "warning"
-    assert "and 6 more" in found.text
+    assert str(found.severity) == "warning"
+    assert "and 6 more" in found.description
 
 
 CHART = {"charts/lab/Chart.yaml": "name: lab\n", "charts/lab/templates/cluster.yaml": "{{ .Values.x }}\n"}
@@ -110,7 +110,7 @@ RELEASE = (
 @pytest.mark.parametrize("by", [RELEASE, application(source="path: charts/lab"), ""])
 def test_unrendered_chart_is_reported_once(by: str, tmp_path: Path) -> None:
     (found,) = report(written(tmp_path, KUSTOMIZED | CHART | ({"by.yaml": by} if by else {}))).findings
-    assert (found.rule, str(found.level)) == ("unread", "warning")
+    assert (found.rule, str(found.severity)) == ("unread", "warning")
     assert found.place.path.endswith("by.yaml" if by else "Chart.yaml")
 
 

@@ -18,7 +18,7 @@ MACHINES = {side: CLUSTER.replace("homelab", side) for side in SIDES}
 def at(folder: Path, files: dict[str, str]) -> set[str]:
     """Return the paths of the files in which `verify` finds an Argo CD health check wrong or missing."""
     found = ruled(folder, files, check_sync_deadlock)
-    assert {str(each.level) for each in found} <= {"error"}
+    assert {str(each.severity) for each in found} <= {"error"}
     return {each.place.path.removeprefix(f"{folder}/") for each in found}
 
 
@@ -132,9 +132,9 @@ def test_each_kustomization_is_checked_against_the_build_options_of_its_own_argo
     right = f"{RIGHT}  kustomize.buildOptions: --enable-alpha-plugins --enable-exec\n"
     files |= {"north/cm.yaml": right, "south/cm.yaml": right.replace(" --enable-exec", "")}
     (found,) = check_decryption(loaded(written(tmp_path, {}), files))
-    assert (found.place.path, str(found.level)) == (f"{tmp_path}/south/cm.yaml", "error")
+    assert (found.place.path, str(found.severity)) == (f"{tmp_path}/south/cm.yaml", "error")
     (found,) = check_decryption(loaded(tmp_path, {"south/cm.yaml": RIGHT}))
-    assert (found.place.path, str(found.level)) == (f"{tmp_path}/south/s/g.yaml", "warning")
+    assert (found.place.path, str(found.severity)) == (f"{tmp_path}/south/s/g.yaml", "warning")
 
 
 def test_verify_checks_the_only_argocd_cm_of_a_repository_regardless_of_its_folder(tmp_path: Path) -> None:
@@ -172,7 +172,7 @@ def test_unused_file_does_not_complete_an_argocd_cm_from_git(kustomization: str,
     files = {"lab/x.yaml": CLUSTER, "argocd/cm.yaml": MISSING, "argocd/kustomization.yaml": kustomization}
     assert at(tmp_path, files | {"unused/health.yaml": unused}) == set(), "all may be applied by hand"
     assert at(tmp_path, {"by.yaml": application() + application("argocd", "path: argocd")}) == {"argocd/cm.yaml"}
-    assert all(finding.next.endswith("argocd/cm.yaml") for finding in ruled(tmp_path, {}, check_sync_deadlock))
+    assert all(finding.next_command.endswith("argocd/cm.yaml") for finding in ruled(tmp_path, {}, check_sync_deadlock))
 
 
 def test_values_of_an_unrendered_chart_may_complete_argocd_cm(tmp_path: Path) -> None:

@@ -190,7 +190,7 @@ def test_verify_gives_at_most_40_duplicate_findings_for_a_base_that_is_included_
     }
     tree |= {f"{name}20/kustomization.yaml": "resources: [x.yaml]\n" for name in "ab"}
     tree |= {f"{name}20/x.yaml": f"apiVersion: v1\nkind: X\nmetadata: {{name: {name}}}\n" for name in "ab"}
-    found = [each for each in report(written(tmp_path, tree)).findings if "is there already" in each.text]
+    found = [each for each in report(written(tmp_path, tree)).findings if "is there already" in each.description]
     assert 0 < len(found) <= 40, "each kustomization says it once"
 
 
@@ -217,7 +217,7 @@ def helm(tmp_path: Path) -> Path:
 @pytest.mark.parametrize("name", ["--post-renderer=./evil.sh", "-x", "lab"])
 def test_release_name_cannot_inject_a_helm_option(name: str, helm: Path, tmp_path: Path) -> None:
     by = {"by.yaml": application(source="path: chart", more=f"    helm: {{releaseName: {name}}}\n")}
-    report(written(tmp_path / "tree", CHART | by), helm=str(helm))
+    report(written(tmp_path / "tree", CHART | by), helm_path=str(helm))
     given = Path(f"{helm}.given").read_text().splitlines()
     assert given[given.index("--") + 1 :] == [name, f"{tmp_path}/tree/chart"]
 
@@ -231,7 +231,7 @@ def test_chart_is_not_rendered_if_it_has_a_symlink_that_points_outside_the_repos
     """
     tree = written(tmp_path / "tree", CHART | {"values": "x", "../outside": "x"})
     os.symlink(target, tree / "chart/leak")
-    found = [each.text for each in report(tree, helm=str(helm)).findings]
+    found = [each.description for each in report(tree, helm_path=str(helm)).findings]
     assert Path(f"{helm}.given").exists() is read
     assert any("is a link out of this tree" in each for each in found) is not read
 
@@ -242,6 +242,6 @@ def test_verify_reports_a_chart_that_points_outside_the_repository_through_a_cha
     tree = written(tmp_path / "tree", CHART | {"shared/x": "x", "../outside": "x"})
     os.symlink("../shared", tree / "chart/files")
     os.symlink(".", tree / "shared/itself")
-    assert report(tree, helm=str(helm)).findings == ()
+    assert report(tree, helm_path=str(helm)).findings == ()
     os.symlink("../../outside", tree / "shared/leak")
-    assert "shared/leak is a link out of this tree" in report(tree, helm=str(helm)).findings[0].text
+    assert "shared/leak is a link out of this tree" in report(tree, helm_path=str(helm)).findings[0].description

@@ -68,7 +68,7 @@ def broken(seed: int, folder: Path) -> Path:
 def test_randomly_damaged_tree_does_not_crash_verify(seed: int, tmp_path: Path) -> None:
     with suppress(BadSettings):  # a reported error, not a crash
         found = verify_folder(str(broken(seed, tmp_path)))
-        assert found.files + found.excluded_files > 0
+        assert found.file_count + found.excluded_file_count > 0
 
 
 @pytest.mark.deep

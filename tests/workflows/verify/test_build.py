@@ -7,7 +7,7 @@ import pytest
 from workflows.verify.findings import Severity, VerifyFinding, build_and_verify_command
 from workflows.verify.kustomize.build import Build
 from workflows.verify.kustomize.merge import KustomizeError, MissingTarget
-from workflows.verify.kustomize.transforms import NamespaceMove
+from workflows.verify.kustomize.transforms import NamespaceOverride
 from workflows.verify.objects import Object
 from workflows.yamls.located import SourceLocation, YamlNode, to_node
 
@@ -22,9 +22,9 @@ def part(name: str) -> Build:
         name,
         [POOL],
         [Object(POOL.root)],
-        [NamespaceMove(POOL, YamlNode("lab", HERE))],
-        folders={name},
-        files={f"{name}/x.yaml"},
+        [NamespaceOverride(POOL, YamlNode("lab", HERE))],
+        kustomize_folders={name},
+        file_paths={f"{name}/x.yaml"},
     )
     build.add_error(SourceLocation(f"{name}/x.yaml", 1), "is empty")
     return build
@@ -37,12 +37,12 @@ def test_errors_in_a_kustomize_base_are_reported_once_even_if_the_base_is_includ
     right.merge_details(base)
     whole.merge_details(left)
     whole.merge_details(right)
-    assert [each.place.path for each in whole.problems] == [
+    assert [each.place.path for each in whole.findings] == [
         f"{name}/x.yaml" for name in ("whole", "left", "base", "right")
     ]
-    assert [len(each) for each in (whole.namespace_moves, whole.generators, whole.objects)] == [4, 4, 1]
-    assert whole.folders == {"base", "left", "right", "whole"}
-    assert whole.files == {f"{name}/x.yaml" for name in whole.folders}
+    assert [len(each) for each in (whole.namespace_overrides, whole.ksops_generators, whole.objects)] == [4, 4, 1]
+    assert whole.kustomize_folders == {"base", "left", "right", "whole"}
+    assert whole.file_paths == {f"{name}/x.yaml" for name in whole.kustomize_folders}
 
 
 @pytest.mark.parametrize("partial", [(True, False), (False, True), (False, False), (True, True)])
@@ -64,9 +64,9 @@ def test_build_is_marked_incomplete_if_any_included_build_is_incomplete(partial:
 def test_build_error_suggests_kustomize_build_or_an_editor_command(
     place: SourceLocation, prints: str, command: str
 ) -> None:
-    build = Build("lab", files={FILE}, build_command=prints)
+    build = Build("lab", file_paths={FILE}, build_command=prints)
     build.add_error(place, "is empty")
-    assert build.problems == [VerifyFinding("build", Severity.ERROR, place, place.path, "is empty", command)]
+    assert build.findings == [VerifyFinding("build", Severity.ERROR, place, place.path, "is empty", command)]
 
 
 @pytest.mark.parametrize("prints", ["", "helm template lab"])
@@ -78,12 +78,12 @@ def test_finding_for_unverifiable_content_suggests_a_command_to_render_and_verif
     incomplete (`partial`).
     """
     build = Build("lab", build_command=prints)
-    build.add_unsupported(HERE, "is a chart", level)
+    build.add_unsupported_feature(HERE, "is a chart", level)
     command = build_and_verify_command(prints or "kustomize build lab")
-    assert build.problems == [VerifyFinding("unread", level, HERE, FILE, "is a chart", command)]
+    assert build.findings == [VerifyFinding("unread", level, HERE, FILE, "is a chart", command)]
     assert build.is_partial is (level is Severity.WARNING)
-    build.add_unsupported(HERE, "may change it")
-    assert (build.problems[1].level, build.is_partial) == (Severity.ERROR, level is Severity.WARNING)
+    build.add_unsupported_feature(HERE, "may change it")
+    assert (build.findings[1].severity, build.is_partial) == (Severity.ERROR, level is Severity.WARNING)
 
 
 @pytest.mark.parametrize(
@@ -100,4 +100,4 @@ def test_missing_patch_target_is_not_reported_if_some_of_the_builds_sources_were
     build = Build("lab", is_partial=partial)
     build.add_kustomize_error(HERE, error)
     build.add_kustomize_error(HERE, error, "the patch: ")
-    assert [(each.place, each.text) for each in build.problems] == [(HERE, text) for text in said]
+    assert [(each.place, each.description) for each in build.findings] == [(HERE, text) for text in said]

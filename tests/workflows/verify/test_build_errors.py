@@ -9,7 +9,7 @@ from workflows.manifests.kustomize import FILE_NAMES
 from workflows.verify.files import Worktree
 from workflows.verify.kustomize.build import Build
 from workflows.verify.kustomize.reader import KustomizationReader, folder_contains
-from workflows.verify.sources import Sources
+from workflows.verify.sources import DocumentCache
 
 POOL = "apiVersion: g.io/v1\nkind: Pool\nmetadata: {name: x}\n"
 FILES = {
@@ -35,7 +35,7 @@ WHOLE = "resources: [x.yaml]\n"
 
 
 def problems(build: Build) -> list[str]:
-    return [f"{each.place.path}:{each.place.line} {each.text}" for each in build.problems]
+    return [f"{each.place.path}:{each.place.line} {each.description}" for each in build.findings]
 
 
 @pytest.mark.parametrize(
@@ -91,7 +91,7 @@ def test_kustomization_may_list_a_file_by_absolute_path_but_not_a_folder(tmp_pat
         f"{tmp_path}/{HERE}:4 gone is neither a file nor a kustomization folder in this tree",
     ]
     assert [item.name for item in found.objects] == ["x"]
-    assert found.folders == {str(tmp_path)}
+    assert found.kustomize_folders == {str(tmp_path)}
 
 
 @pytest.mark.parametrize(
@@ -116,4 +116,4 @@ def test_path_counts_as_inside_a_folder_only_if_it_is_that_folder_or_below_it(
 
 def test_empty_env_file_of_a_kustomize_generator_gives_empty_text(tmp_path: Path) -> None:
     (tmp_path / "a.env").touch()
-    assert KustomizationReader(Sources(Worktree()), restricted=True).read_text(str(tmp_path), "a.env") == ""
+    assert KustomizationReader(DocumentCache(Worktree()), restricted=True).read_text(str(tmp_path), "a.env") == ""

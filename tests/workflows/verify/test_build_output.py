@@ -12,8 +12,8 @@ import pytest
 from tests.support.verify.trees import built, written
 from workflows.verify.files import Worktree
 from workflows.verify.findings import Severity
-from workflows.verify.kustomize.builder import Builder
-from workflows.verify.sources import Sources
+from workflows.verify.kustomize.builder import KustomizeBuilder
+from workflows.verify.sources import DocumentCache
 from workflows.yamls.reading import parse_documents
 
 
@@ -107,8 +107,8 @@ CASES: dict[str, tuple[str, list[dict[str, Any]]]] = {
 def test_kustomization_builds_the_same_objects_as_kustomize(case: str, tmp_path: Path) -> None:
     text, objects = CASES[case]
     build = built(tmp_path, FILES | {"kustomization.yaml": text})
-    assert build.problems == []
-    assert [item.plain for item in build.objects] == objects
+    assert build.findings == []
+    assert [item.plain_data for item in build.objects] == objects
 
 
 def test_application_overrides_are_merged_into_the_kustomization(tmp_path: Path) -> None:
@@ -120,22 +120,22 @@ def test_application_overrides_are_merged_into_the_kustomization(tmp_path: Path)
         "app.yaml",
     )
     written(tmp_path, FILES | {"kustomization.yaml": f"resources: [x.yaml]\n{own}"})
-    builder = Builder(Sources(Worktree()))
+    builder = KustomizeBuilder(DocumentCache(Worktree()))
     alone = pool(namespace="own", labels={"a": "patch"}, annotations={"a": "own", "b": "own"})
-    assert [item.plain for item in builder.build(str(tmp_path)).objects] == [alone]
+    assert [item.plain_data for item in builder.build(str(tmp_path)).objects] == [alone]
     build = builder.build(str(tmp_path), more.value, command="argocd app manifests lab")
     metadata = {"labels": {"a": "patch", "b": "more"}, "annotations": {"a": "more", "b": "own"}}
-    assert [item.plain for item in build.objects] == [pool("x-more", namespace="more", **metadata)]
+    assert [item.plain_data for item in build.objects] == [pool("x-more", namespace="more", **metadata)]
     assert build.build_command == "argocd app manifests lab"
-    assert [item.plain for item in builder.build(str(tmp_path)).objects] == [alone]
+    assert [item.plain_data for item in builder.build(str(tmp_path)).objects] == [alone]
 
 
 def test_transforming_a_build_leaves_the_original_objects_unchanged(tmp_path: Path) -> None:
     build = built(tmp_path, {"kustomization.yaml": "resources: [x.yaml]", "x.yaml": POOL})
     (content,) = parse_documents("namePrefix: a-\nreplicas: [{name: x}]", "app.yaml")
-    made = Builder(Sources(Worktree())).apply_transformers(build, content)
+    made = KustomizeBuilder(DocumentCache(Worktree())).apply_transformers(build, content)
     assert [[item.name for item in each.objects] for each in (build, made)] == [["x"], ["a-x"]]
-    assert [len(each.problems) for each in (build, made)] == [0, 1]
+    assert [len(each.findings) for each in (build, made)] == [0, 1]
 
 
 KSOPS = "apiVersion: viaduct.ai/v1\nkind: ksops\nmetadata: {name: s}\nfiles: [secret.yaml]\n"
@@ -147,12 +147,12 @@ def test_ksops_generator_is_recognized_and_unknown_generator_gives_a_warning(inl
     block = "".join(f"- |\n  {text.strip().replace(chr(10), chr(10) + '  ')}\n" for text in (KSOPS, other))
     entries = block if inline else "- ksops.yaml\n- other.yaml\n"
     build = built(tmp_path, {"kustomization.yaml": f"generators:\n{entries}", "ksops.yaml": KSOPS, "other.yaml": other})
-    assert [(item.group, item.kind) for item in build.generators] == [("viaduct.ai", "ksops")]
-    assert [(each.rule, each.level, each.text) for each in build.problems] == [
+    assert [(item.group, item.kind) for item in build.ksops_generators] == [("viaduct.ai", "ksops")]
+    assert [(each.rule, each.severity, each.description) for each in build.findings] == [
         ("unread", Severity.WARNING, "generator ksops s: what it makes is not verified")
     ]
     read = {"kustomization.yaml", "secret.yaml", *(() if inline else ("ksops.yaml", "other.yaml"))}
-    assert build.files == {f"{tmp_path}/{name}" for name in read}
+    assert build.file_paths == {f"{tmp_path}/{name}" for name in read}
 
 
 def test_generated_config_map_holds_file_contents_but_generated_secret_does_not(tmp_path: Path) -> None:
@@ -160,4 +160,4 @@ def test_generated_config_map_holds_file_contents_but_generated_secret_does_not(
     files = {"values.yaml": "a: 1\n", "a.env": "# C=3\n A=1\r\nB=x=y"}
     made = built(tmp_path, files | {"kustomization.yaml": f"configMapGenerator: {entry}\nsecretGenerator: {entry}\n"})
     expected = [{"values.yaml": "a: 1\n", "A": "1", "B": "x=y"}, {"values.yaml": ""}]
-    assert [each.plain["data"] for each in made.objects] == expected
+    assert [each.plain_data["data"] for each in made.objects] == expected

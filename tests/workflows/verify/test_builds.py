@@ -10,9 +10,9 @@ import yaml
 from tests.support.verify.layout import LAYOUTS
 from workflows.verify.files import Worktree
 from workflows.verify.findings import VerifyFinding
-from workflows.verify.kustomize.builder import Builder
+from workflows.verify.kustomize.builder import KustomizeBuilder
 from workflows.verify.objects import Object
-from workflows.verify.sources import Sources
+from workflows.verify.sources import DocumentCache
 
 KUSTOMIZED = [
     ("patches", "lab"),
@@ -30,8 +30,8 @@ KUSTOMIZED = [
 
 
 def built(folder: Path) -> tuple[list[Object], list[VerifyFinding]]:
-    build = Builder(Sources(Worktree())).build(str(folder))
-    return build.objects, build.problems
+    build = KustomizeBuilder(DocumentCache(Worktree())).build(str(folder))
+    return build.objects, build.findings
 
 
 @pytest.mark.thorough
@@ -41,7 +41,7 @@ def test_build_equals_kubectl_kustomize_output(name: str, folder: str, tmp_path:
     root = LAYOUTS[name].written(tmp_path) / folder
     command = ("kubectl", "kustomize", str(root))
     real = subprocess.run(command, capture_output=True, text=True, check=True).stdout
-    ours = {item.key: item.plain for item in built(root)[0]}
+    ours = {item.key: item.plain_data for item in built(root)[0]}
     assert {key_of(each): each for each in yaml.safe_load_all(real)} == ours
 
 

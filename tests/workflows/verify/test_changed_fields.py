@@ -30,7 +30,7 @@ def test_first_changed_field_of_an_immutable_machine_template_is_reported_with_i
     old: str, new: str, field: str, line: int, tmp_path: Path
 ) -> None:
     found = compared(tmp_path, {"x.yaml": HEAD + old}, {"x.yaml": HEAD + new})
-    assert [(each.text.split()[0], each.place.line) for each in found] == ([(field, line)] if field else [])
+    assert [(each.description.split()[0], each.place.line) for each in found] == ([(field, line)] if field else [])
 
 
 @pytest.mark.parametrize(
@@ -41,8 +41,8 @@ def test_suggested_git_diff_command_compares_against_the_same_commit_as_verify(
 ) -> None:
     """Later commits on the base branch are not changes of this branch, so the diff uses the merge base."""
     (found,) = compared(tmp_path, {"x.yaml": f"{HEAD}  a: 1\n"}, {"x.yaml": f"{HEAD}  a: 2\n"}, since)
-    assert found.next == f"{command}{tmp_path}/x.yaml"
-    assert f"differs from {since}:" in found.text
+    assert found.next_command == f"{command}{tmp_path}/x.yaml"
+    assert f"differs from {since}:" in found.description
 
 
 @pytest.mark.parametrize(
@@ -77,8 +77,8 @@ def test_verify_flags_a_commit_that_would_roll_out_two_pools_in_parallel(
 
 def test_finding_for_parallel_rollouts_names_each_pool_and_suggests_a_git_diff_command(tmp_path: Path) -> None:
     found = compared(tmp_path, {"x.yaml": CLUSTER}, {"x.yaml": CLUSTER.replace("version: v1.36.1", "version: v1.36.2")})
-    assert [each.object for each in found] == [f"MachineDeployment default/homelab-{name}" for name in POOLS]
-    assert {each.next for each in found} == {f"git diff HEAD -- {tmp_path}/x.yaml"}
+    assert [each.subject for each in found] == [f"MachineDeployment default/homelab-{name}" for name in POOLS]
+    assert {each.next_command for each in found} == {f"git diff HEAD -- {tmp_path}/x.yaml"}
 
 
 def test_moving_rollout_after_to_its_v1beta2_field_with_the_same_date_starts_no_rollout(tmp_path: Path) -> None:
@@ -147,4 +147,4 @@ def test_metal3_data_template_is_immutable_except_for_cluster_name(tmp_path: Pat
     data = HEAD.replace("MetalMachineTemplate", "Metal3DataTemplate") + "  clusterName: a\n  metaData: {b: c}\n"
     assert compared(tmp_path, {"x.yaml": data}, {"x.yaml": data.replace("clusterName: a", "clusterName: b")}) == []
     (found,) = compared(tmp_path, {"x.yaml": data}, {"x.yaml": data.replace("b: c", "b: d")})
-    assert found.text.startswith("spec.metaData.b differs")
+    assert found.description.startswith("spec.metaData.b differs")

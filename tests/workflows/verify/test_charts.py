@@ -12,17 +12,17 @@ from tests.support.verify.trees import written
 from workflows.terminal.helm import find_helm
 from workflows.terminal.problem import CommandError
 from workflows.verify import charts
-from workflows.verify.chart_inputs import Release
+from workflows.verify.chart_inputs import ChartRelease
 from workflows.verify.charts import Charts
 from workflows.verify.findings import VerifyFinding
 from workflows.verify.kustomize.build import Build
 from workflows.yamls.located import SourceLocation, YamlNode
 
 AT = YamlNode({}, SourceLocation("apps/lab.yaml", 7))
-RELEASE = Release("lab", "", (), AT)
+RELEASE = ChartRelease("lab", "", (), AT)
 
 
-def build(folder: Path, does: str, release: Release | None = RELEASE) -> Build:
+def build(folder: Path, does: str, release: ChartRelease | None = RELEASE) -> Build:
     """Build a chart with a fake helm that runs the shell commands in `does`."""
     helm = written(folder, {"helm": f"#!/bin/sh\n{does}\n", "chart/Chart.yaml": "name: x\n"}) / "helm"
     helm.chmod(0o755)
@@ -30,7 +30,7 @@ def build(folder: Path, does: str, release: Release | None = RELEASE) -> Build:
 
 
 def told(each: VerifyFinding) -> tuple[str, str, SourceLocation, str]:
-    return each.rule, str(each.level), each.place, each.next
+    return each.rule, str(each.severity), each.place, each.next_command
 
 
 SHOW = """
@@ -39,7 +39,7 @@ for each; do case "$each" in "$HOME"/*) cat "$each";; esac; done > "$0.values"
 """
 
 
-def given(folder: Path, release: Release | None) -> tuple[list[str], str]:
+def given(folder: Path, release: ChartRelease | None) -> tuple[list[str], str]:
     """Return helm's arguments, with its temporary home written as ~, and the contents of its values files."""
     build(folder, SHOW, release)
     path, home, plugins, *arguments = (folder / "helm.given").read_text().splitlines()
@@ -54,7 +54,7 @@ def test_helm_is_run_with_the_release_values_in_isolation_from_the_users_home_fo
 ) -> None:
     monkeypatch.setenv("HELM_PLUGINS", "/home/somebody")
     chart = f"{tmp_path}/chart"
-    release = Release("lab", "machines", ("a: 1\n", "b: ü\n"), AT, ("surge=0", "size=3"))
+    release = ChartRelease("lab", "machines", ("a: 1\n", "b: ü\n"), AT, ("surge=0", "size=3"))
     values = ["--values", "~/0.yaml", "--values", "~/1.yaml", "--set", "surge=0", "--set", "size=3"]
     assert given(tmp_path, release) == (
         ["template", "--skip-schema-validation", "--namespace", "machines", *values, "--", "lab", chart],
@@ -101,13 +101,13 @@ def test_objects_rendered_by_helm_are_reported_at_line_1_of_their_chart_template
         ("Service c", SourceLocation(AT.place.path, 1)),
     ]
     assert found.objects[0].place("data", "list", 0, "deep") == a
-    assert found.objects[0].plain["data"] == {"list": [{"deep": "x"}]}
+    assert found.objects[0].plain_data["data"] == {"list": [{"deep": "x"}]}
     bad = f"{chart}/templates/bad.yaml"
-    (problem,) = found.problems
+    (problem,) = found.findings
     assert told(problem) == ("not-yaml", "error", SourceLocation(bad, 1), f"${{EDITOR:-vi}} +1 {bad}")
-    assert problem.object == bad
-    assert "'a' is given twice" in problem.text
-    assert found.files == {f"{chart}/Chart.yaml", a.path, b.path, AT.place.path, bad}
+    assert problem.subject == bad
+    assert "'a' is given twice" in problem.description
+    assert found.file_paths == {f"{chart}/Chart.yaml", a.path, b.path, AT.place.path, bad}
 
 
 OTHERS = "Error: found in Chart.yaml, but missing in charts/ directory: other"
@@ -126,7 +126,7 @@ OTHERS = "Error: found in Chart.yaml, but missing in charts/ directory: other"
     ids=["dependencies", "alone", "applied", "among-others", "no-error-line", "silent"],
 )
 def test_helm_render_failure_is_a_warning_if_the_chart_is_undeployed_or_lacks_a_dependency(
-    does: str, release: Release | None, rule: str, command: str, said: str, tmp_path: Path
+    does: str, release: ChartRelease | None, rule: str, command: str, said: str, tmp_path: Path
 ) -> None:
     """Missing chart dependencies, or missing values for an undeployed chart, give only a warning.
 
@@ -134,22 +134,22 @@ def test_helm_render_failure_is_a_warning_if_the_chart_is_undeployed_or_lacks_a_
     """
     found = build(tmp_path, does, release)
     place = AT.place if release else SourceLocation(f"{tmp_path}/chart/Chart.yaml", 1)
-    (problem,) = found.problems
+    (problem,) = found.findings
     level = "warning" if rule == "unread" else "error"
     assert told(problem) == (rule, level, place, f"{command} {tmp_path}/chart")
-    assert problem.object == place.path, problem.text
-    assert said in problem.text, problem.text
-    assert found.objects == [], problem.text
+    assert problem.subject == place.path, problem.description
+    assert said in problem.description, problem.description
+    assert found.objects == [], problem.description
 
 
 @pytest.mark.thorough
 def test_helm_output_size_and_run_time_are_limited(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setattr(charts, "MAX_OUTPUT_CHARS", 100)
-    assert build(tmp_path, "printf %0100d").problems == []
-    found = build(tmp_path, "printf %0101d").problems
+    assert build(tmp_path, "printf %0100d").findings == []
+    found = build(tmp_path, "printf %0101d").findings
     monkeypatch.setattr(charts, "HELM_TIMEOUT_SECONDS", 0.1)
-    found += build(tmp_path, "exec tail -f /dev/null").problems
-    assert [each.text.rpartition("cannot be rendered: ")[2] for each in found] == [
+    found += build(tmp_path, "exec tail -f /dev/null").findings
+    assert [each.description.rpartition("cannot be rendered: ")[2] for each in found] == [
         "its output exceeds the size limit",
         "it takes longer than 0.1 s",
     ]
@@ -169,24 +169,24 @@ def test_helm_output_with_invalid_utf8_is_still_parsed(tmp_path: Path) -> None:
     ],
 )
 def test_if_helm_is_not_available_a_chart_gets_a_warning_with_the_command_to_render_and_verify_it(
-    release: Release | None, rendered: str, place: SourceLocation
+    release: ChartRelease | None, rendered: str, place: SourceLocation
 ) -> None:
     found = Charts(["chart/Chart.yaml"], None, ".").build("chart", release)
     verified = f'built=$(mktemp -d) && {rendered} > "$built/all.yaml" && capi-rollout verify "$built"'
-    assert [told(each) for each in found.problems] == [("unread", "warning", place, verified)]
-    assert [each.object for each in found.problems] == [place.path]
-    assert found.files == {"chart/Chart.yaml"}
+    assert [told(each) for each in found.findings] == [("unread", "warning", place, verified)]
+    assert [each.subject for each in found.findings] == [place.path]
+    assert found.file_paths == {"chart/Chart.yaml"}
 
 
 def test_one_warning_covers_all_unrendered_helm_charts_that_nothing_deploys(tmp_path: Path) -> None:
     known = Charts([], None, ".")
     (alone,) = known.build_unused(["a"])
-    assert (alone.folder, alone.problems[0].place.path) == ("a", "a/Chart.yaml")
+    assert (alone.folder, alone.findings[0].place.path) == ("a", "a/Chart.yaml")
     (several,) = known.build_unused(["a", "b"])
-    (said,) = several.problems
-    assert (several.folder, said.object) == ("a", "a/Chart.yaml")
+    (said,) = several.findings
+    assert (several.folder, said.subject) == ("a", "a/Chart.yaml")
     assert told(said) == ("unread", "warning", SourceLocation("a/Chart.yaml", 1), "capi-rollout verify . --helm")
-    assert "2 charts are not rendered (a, b)" in said.text
+    assert "2 charts are not rendered (a, b)" in said.description
     with_a_program = Charts([], "/nowhere/true", str(tmp_path)).build_unused
     assert with_a_program([]) == []
 
@@ -194,13 +194,15 @@ def test_one_warning_covers_all_unrendered_helm_charts_that_nothing_deploys(tmp_
 def test_helm_subchart_is_treated_as_part_of_its_parent_chart_and_not_as_a_separate_chart() -> None:
     known = Charts(["a/Chart.yaml", "a/charts/b/Chart.yaml", "ab/Chart.yaml", "c/values.yaml"], None, ".")
     assert known.folders == {"a", "ab"}
-    assert [known.find_chart(path) for path in ("a", "a/x.yaml", "ab/x.yaml", "abc/x.yaml", "c/values.yaml")] == [
+    assert [
+        known.find_chart_folder(path) for path in ("a", "a/x.yaml", "ab/x.yaml", "abc/x.yaml", "c/values.yaml")
+    ] == [
         *("a", "a", "ab"),
         *(None, None),
     ]
     templates = ["a/templates/x.yaml", "a/charts/b/templates/x.yaml", "a/templates", "a/x.yaml", "c/templates/x.yaml"]
     assert [known.is_template(path) for path in templates] == [True, True, False, False, False]
-    assert Charts(["Chart.yaml"], None, ".").find_chart("crds/y.yaml") == "."
+    assert Charts(["Chart.yaml"], None, ".").find_chart_folder("crds/y.yaml") == "."
 
 
 def test_helm_is_required_on_path_only_if_rendering_is_requested(

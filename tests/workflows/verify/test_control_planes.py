@@ -79,7 +79,7 @@ def test_v1beta1_fields_in_a_v1beta2_kubeadm_control_plane_are_reported_as_malfo
 def test_unsupported_control_plane_kind_is_reported_as_not_verified(tmp_path: Path) -> None:
     text = KUBEADM.replace("KubeadmControlPlane", "RKE2ControlPlane").replace("maxSurge: 0", "maxSurge: 1")
     (found,) = verify_folder(str(written(tmp_path, {"all.yaml": text}))).findings
-    assert (found.rule, found.object) == ("unread", "RKE2ControlPlane cp")
+    assert (found.rule, found.subject) == ("unread", "RKE2ControlPlane cp")
 
 
 AFTER = f"after: '{strftime('%Y-%m-%dT%H:%M:%SZ', gmtime())}'"
@@ -104,7 +104,7 @@ def test_plan_names_the_changed_field_that_causes_machines_to_be_replaced(
     text: str, old: str, new: str, field: str, tmp_path: Path
 ) -> None:
     found = compare(tmp_path, {"all.yaml": text}, {"all.yaml": text.replace(old, new)})
-    ((change,),) = found.rollouts.values()
+    ((change,),) = found.rollouts_by_cluster.values()
     assert [why.split()[0] for why in change.reasons] == [field]
 
 

@@ -27,7 +27,7 @@ def test_crlf_and_byte_order_mark_do_not_change_findings(mark: str, newline: str
     written(tmp_path, {path: mark + text.replace("\n", newline) for path, text in TREE.items()})
     assert ([each.rule for each in expected], report(tmp_path).findings) == (["max-surge"], expected)
     found = analyze_git_range(str(tmp_path), "HEAD")
-    assert (found.rollouts, found.removals) == ({}, {})
+    assert (found.rollouts_by_cluster, found.reductions_by_cluster) == ({}, {})
     # Flux may read its ignore file differently now, and with it the file that it ignores.
     assert [each.rule for each in found.notices] == ["unread"] * 2
     assert not any(name in each.what for each in found.notices for name in ("all.yaml", "values.env", "flux.yaml"))
@@ -55,4 +55,4 @@ def test_yaml_syntax_error_caused_by_a_tab_or_non_breaking_space_names_that_char
 ) -> None:
     (found,) = report(written(tmp_path, {"a.yaml": text})).findings
     assert found.rule == "not-yaml"
-    assert cause in found.text
+    assert cause in found.description

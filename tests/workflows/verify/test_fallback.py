@@ -15,9 +15,9 @@ from workflows.plan.document import of_files
 from workflows.verify.files import Worktree
 from workflows.verify.kustomize import fallback, private_copy, program
 from workflows.verify.kustomize.build import Build
-from workflows.verify.kustomize.builder import Builder
-from workflows.verify.kustomize.private_copy import CopyError, PrivateCopy
-from workflows.verify.sources import Sources
+from workflows.verify.kustomize.builder import KustomizeBuilder
+from workflows.verify.kustomize.private_copy import CopyError, KustomizationCopy
+from workflows.verify.sources import DocumentCache
 
 POOL = "apiVersion: cluster.x-k8s.io/v1beta2\nkind: MachineDeployment\nmetadata: {name: w}\nspec:\n  replicas: 3\n  version: old\n"
 REPLACE = "{source: {kind: ConfigMap, fieldPath: data.v}, targets: [{select: {kind: MachineDeployment}, fieldPaths: [spec.version]}]}"
@@ -48,8 +48,8 @@ PLACES = [
 """Each way in which a kustomization can name a file."""
 
 
-def copied(folder: Path, files: dict[str, str], *, restricted: bool = False) -> PrivateCopy:
-    copy = PrivateCopy(Sources(Worktree(str(folder))), restricted=restricted)
+def copied(folder: Path, files: dict[str, str], *, restricted: bool = False) -> KustomizationCopy:
+    copy = KustomizationCopy(DocumentCache(Worktree(str(folder))), restricted=restricted)
     copy.add_kustomization(str(written(folder, files)))
     return copy
 
@@ -80,7 +80,7 @@ def test_copy_has_no_path_of_the_tree_and_nothing_that_runs_a_program(tmp_path: 
         "MARK/g.yaml": KSOPS,
         "MARK/t.yaml": transformer,
     }
-    texts = copied(tmp_path, files).texts
+    texts = copied(tmp_path, files).text_by_path
     assert POOL in texts.values()
     assert [word for word in ("MARK", "ksops") if word in repr(texts)] == []
 
@@ -162,14 +162,14 @@ def test_time_and_output_are_limited_and_errors_are_not_quoted(
 
 def build(folder: Path, text: str, real: list[str], **more: str) -> Build:
     written(folder, {"kustomization.yaml": text, "w.yaml": POOL, **more})
-    return Builder(Sources(Worktree(str(folder))), kustomize=real).build(str(folder))
+    return KustomizeBuilder(DocumentCache(Worktree(str(folder))), kustomize=real).build(str(folder))
 
 
 def test_without_a_program_the_error_stays_and_names_what_to_install(tmp_path: Path) -> None:
-    (found,) = build(tmp_path, REPLACING, []).problems
+    (found,) = build(tmp_path, REPLACING, []).findings
     assert found.rule == "unread"
-    assert str(found.level) == "error"
-    assert fallback.INSTALL_HINT in found.text
+    assert str(found.severity) == "error"
+    assert fallback.INSTALL_HINT in found.description
 
 
 def test_program_is_not_run_for_a_build_without_errors(tmp_path: Path) -> None:
@@ -198,24 +198,24 @@ class TestWithKustomize:
     ) -> None:
         made = build(tmp_path, text, real, **more)
         (pool,) = (each for each in made.objects if each.is_pool)
-        assert (made.problems, pool.plain["spec"]) == ([], {"replicas": 3, "version": "new"})
+        assert (made.findings, pool.plain_data["spec"]) == ([], {"replicas": 3, "version": "new"})
         assert line_at(pool.place("spec", "version")).startswith(("replacements", "transformers"))
         assert line_at(pool.place("spec", "replicas")) == "replicas: 3"
-        assert {f"{tmp_path}/{name}" for name in more} <= made.files
+        assert {f"{tmp_path}/{name}" for name in more} <= made.file_paths
 
     def test_renamed_object_keeps_its_file(self, real: list[str], tmp_path: Path) -> None:
         pool, _ = build(tmp_path, REPLACING.replace("spec.version", "metadata.name"), real).objects
-        assert (pool.name, pool.path) == ("new", f"{tmp_path}/w.yaml")
+        assert (pool.name, pool.file_path) == ("new", f"{tmp_path}/w.yaml")
 
     @pytest.mark.thorough
     def test_patch_of_a_generated_config_map_builds(self, real: list[str], tmp_path: Path) -> None:
         patch = "{apiVersion: v1, kind: ConfigMap, metadata: {name: values, namespace: web}, data: {v: live}}"
         more = {"base/kustomization.yaml": f"namespace: web\n{VALUES}", "p.yaml": patch}
         made = build(tmp_path, "namespace: web\nresources: [base]\npatches: [{path: p.yaml}]", real, **more)
-        assert (made.problems, [each.plain["data"] for each in made.objects]) == ([], [{"v": "live"}])
+        assert (made.findings, [each.plain_data["data"] for each in made.objects]) == ([], [{"v": "live"}])
 
     def test_error_stays_if_kustomize_fails_too(self, real: list[str], tmp_path: Path) -> None:
-        assert [each.rule for each in build(tmp_path, REPLACING.replace("data.v", "data.x"), real).problems] == [
+        assert [each.rule for each in build(tmp_path, REPLACING.replace("data.v", "data.x"), real).findings] == [
             "unread"
         ]
 
@@ -224,7 +224,7 @@ class TestWithKustomize:
             url = f"http://127.0.0.1:{listener.getsockname()[1]}/x.yaml"
             made = build(tmp_path, REPLACING.replace("w.yaml", f"w.yaml, '{url}'"), real)
             assert select.select([listener], [], [], 0)[0] == []
-        assert [(each.rule, str(each.level)) for each in made.problems] == [("unread", "warning")]
+        assert [(each.rule, str(each.severity)) for each in made.findings] == [("unread", "warning")]
 
     @pytest.mark.parametrize(("version", "expected"), [("v1.36.2", set()), ("v1.38.0", {"minor-skip"})])
     @pytest.mark.thorough

@@ -67,7 +67,7 @@ def test_secret_generator_files_are_found_relative_to_a_kustomization_at_the_rep
     files = {"kustomization.yaml": "secretGenerator: [{name: a, envs: [a.env]}]"}
     monkeypatch.chdir(committed(written(tmp_path, files | ({"a.env": "a=b\n"} if there else {}))))
     found = report(Path()).findings
-    assert ([each.rule for each in found], [each for each in found if " /" in each.next]) == (rules, [])
+    assert ([each.rule for each in found], [each for each in found if " /" in each.next_command]) == (rules, [])
 
 
 @pytest.mark.thorough
@@ -86,5 +86,5 @@ def test_each_clusterctl_template_is_verified_independently_of_the_others(other:
     control_plane = "---\n".join(each for each in whole.split("---\n") if "\nkind: MachineDeployment\n" not in each)
     files = {"north/template.yaml": control_plane.replace("sync-wave: '0'", "sync-wave: '-9'"), other: whole}
     found = report(written(tmp_path, files))
-    assert found.undeployed_objects > 0
+    assert found.undeployed_object_count > 0
     assert [each for each in found.findings if each.rule == "waves"] == []

@@ -29,8 +29,10 @@ CHECK = (
 def told(folder: Path, before: str, after: str) -> list[tuple[str, str]]:
     """Return the text and source line of each `immutable` finding for this change."""
     found = [each for each in compared(folder, {"x.yaml": before}, {"x.yaml": after}) if each.rule == "immutable"]
-    assert {(str(each.level), each.next) for each in found} <= {("error", f"git diff HEAD -- {folder}/x.yaml")}
-    return [(each.text, line_of(each).strip()) for each in found]
+    assert {(str(each.severity), each.next_command) for each in found} <= {
+        ("error", f"git diff HEAD -- {folder}/x.yaml")
+    }
+    return [(each.description, line_of(each).strip()) for each in found]
 
 
 @pytest.mark.parametrize(

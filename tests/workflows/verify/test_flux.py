@@ -35,8 +35,12 @@ def test_target_namespace_and_kubeconfig_fields_determine_where_a_flux_kustomiza
     path: str, more: str, namespace: str, realm: str, tmp_path: Path
 ) -> None:
     (found,) = made(loaded(tmp_path, LAB | {"by.yaml": flux("x", path, more)}))
-    assert (found.label, found.namespace, found.destination.strip()) == ("Kustomization x", namespace, realm)
-    assert (str(found.manifest), found.engine) == ("Kustomization flux-system/x", "Flux")
+    assert (found.display_name, found.default_namespace, found.destination_cluster_id.strip()) == (
+        "Kustomization x",
+        namespace,
+        realm,
+    )
+    assert (str(found.manifest), found.gitops_engine) == ("Kustomization flux-system/x", "Flux")
 
 
 OURS: dict[str, tuple[str, str, bool]] = {
@@ -82,9 +86,9 @@ def test_verify_infers_from_name_path_or_url_whether_a_flux_source_is_the_reposi
     """The repository has no git remote here, so the match must be inferred from the Flux objects alone."""
     by, more, ours = OURS[case]
     tree = loaded(tmp_path, LAB | {"by/x.yaml": by, "by/more.yaml": more})
-    found = next(each for each in made(tree) if each.label == "Kustomization x")
+    found = next(each for each in made(tree) if each.display_name == "Kustomization x")
     assert bool(found.builds) is ours
-    assert any(each.owner.name == "x" for each in tree.external_sources) is not ours
+    assert any(each.referrer.name == "x" for each in tree.external_sources) is not ours
 
 
 @pytest.mark.parametrize(
@@ -128,7 +132,7 @@ def test_missing_flux_path_is_an_error_only_if_the_source_is_a_branch_of_this_re
 ) -> None:
     by, problems, elsewhere = ELSEWHERE[case]
     tree = loaded(tmp_path, LAB | {"by.yaml": by}, [REPOSITORY])
-    assert shown(made(tree)[0].problems, tmp_path) == problems
+    assert shown(made(tree)[0].findings, tmp_path) == problems
     assert [each.description for each in tree.external_sources] == elsewhere[:1]
     assert all(
         each.next_command.removeprefix("built=$(mktemp -d) && ").startswith(elsewhere[1])
@@ -154,7 +158,7 @@ def test_generated_kustomization_includes_yaml_files_and_kustomized_subfolders(a
     files |= {f"{at}k/in/kustomization.yaml": "resources: [f.yaml]\n"}
     (found,) = made(loaded(tmp_path, files | {"by.yaml": flux("x", f"./{at}")}))
     assert sorted(each.name for each in found.objects if each.kind == "ConfigMap") == ["a", "b", "c", "d"]
-    assert found.problems == []
+    assert found.findings == []
 
 
 PATCH = "{target: {kind: Cluster}, patch: '- {op: add, path: /spec, value: {a: 1}}'}"
@@ -182,17 +186,19 @@ def test_flux_kustomization_applies_its_name_prefix_suffix_patches_components_an
     files |= {"lab/kustomization.yaml": "resources: [a.yaml]\n"} if kustomized else {}
     (found,) = made(loaded(tmp_path, files | {"by.yaml": flux("x", "./lab", more)}))
     (item,) = found.objects
-    marks = [item.label("l"), mark.value if (mark := item.annotation("a")) else ""]
+    marks = [item.label("l"), mark.value if (mark := item.annotation_node("a")) else ""]
     spec = item.root.at("spec")
     shown_ = [str(item).removeprefix("Cluster "), *([str(spec.to_python())] if spec else []), *filter(None, marks)]
-    assert (" ".join(shown_), found.problems) == (expected, [])
+    assert (" ".join(shown_), found.findings) == (expected, [])
 
 
 def test_finding_for_an_unsupported_kustomize_feature_suggests_flux_build_command(tmp_path: Path) -> None:
     """The finding suggests `flux build`, because `kustomize build` would omit the changes that Flux adds."""
     files = {"lab/kustomization.yaml": "resources: [a.yaml]\nvars: [{name: x}]\n", "lab/a.yaml": POOL}
     (found,) = made(loaded(tmp_path, files | {"by.yaml": flux("x", "./lab", ", namePrefix: a-")}))
-    assert [f"flux build kustomization x --path {tmp_path}/lab >" in each.next for each in found.problems] == [True]
+    assert [f"flux build kustomization x --path {tmp_path}/lab >" in each.next_command for each in found.findings] == [
+        True
+    ]
 
 
 LINES = """
@@ -213,15 +219,15 @@ spec:
 def test_flux_build_and_variable_substitution_problems_are_reported_with_their_source_location(tmp_path: Path) -> None:
     text = POOL + "spec: {a: '${A:=1}', b: '${B:=2}', c: '${C.D}'}\n"
     (found,) = made(loaded(tmp_path, {"lab/a.yaml": text, "lab/values.yaml": "a: 1\n", "by.yaml": LINES}))
-    assert found.objects[0].plain["spec"] == {"a": 1, "b": 3, "c": "${C.D}"}
-    assert shown(found.problems, tmp_path) == [
+    assert found.objects[0].plain_data["spec"] == {"a": 1, "b": 3, "c": "${C.D}"}
+    assert shown(found.findings, tmp_path) == [
         "build lab/values.yaml has no kind, and is in `resources` at by.yaml:7",
         "build lab/a.yaml `${` starts no valid variable, so Flux fails; write `$${`, or turn substitution off for the object",
         "unread by.yaml A may come from Secret s, ConfigMap c, which verify does not read",
     ]
-    unread = found.problems[2]
-    assert (str(unread.level), unread.place.line) == ("warning", 10)
-    assert "flux build kustomization x" in unread.next
+    unread = found.findings[2]
+    assert (str(unread.severity), unread.place.line) == ("warning", 10)
+    assert "flux build kustomization x" in unread.next_command
 
 
 @pytest.mark.parametrize(
@@ -231,5 +237,5 @@ def test_missing_source_or_path_of_a_flux_kustomization_is_reported_at_its_line(
     more: str, line: str, tmp_path: Path
 ) -> None:
     tree = loaded(tmp_path, {"by.yaml": unfolded(flux("x", "./gone") + more)}, [REPOSITORY])
-    places = [each.place for each in made(tree)[0].problems] + [each.node.place for each in tree.external_sources]
+    places = [each.place for each in made(tree)[0].findings] + [each.node.place for each in tree.external_sources]
     assert list(map(line_at, places)) == [line]

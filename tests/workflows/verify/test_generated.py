@@ -18,7 +18,9 @@ def _in_the_repository(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
 
 
 def commands(files: dict[str, str]) -> set[str]:
-    return {each.next for each in report(written(Path(), KUSTOMIZED | files)).findings if each.rule == "max-surge"}
+    return {
+        each.next_command for each in report(written(Path(), KUSTOMIZED | files)).findings if each.rule == "max-surge"
+    }
 
 
 @pytest.mark.parametrize("header", [GENERATED_HEADER, LEGACY_GENERATED_HEADER])

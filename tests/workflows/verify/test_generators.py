@@ -45,7 +45,7 @@ def made(tree: Tree) -> list[Applier]:
 def named(folder: Path, generator: str, name: str) -> list[str]:
     """Return the names of the Applications that the generator produces from the template `name`."""
     template = f"{{metadata: {{name: '{name}'}}, spec: {{source: {{repoURL: '{REPOSITORY}', path: argocd}}}}}}"
-    return [each.label.removeprefix("Application ") for each in made(tree_of(folder, generator, template))]
+    return [each.display_name.removeprefix("Application ") for each in made(tree_of(folder, generator, template))]
 
 
 FOLDERS = "git: {directories: [{path: 'sites/*'}]}"
@@ -165,4 +165,4 @@ def test_git_generator_for_another_repository_leaves_parameters_unresolved(
     generator = f"{{git: {{repoURL: '{url}', directories: [{{path: sites/a}}]}}}}"
     template = f"{{metadata: {{name: '{{{{path}}}}'}}, spec: {{source: {{repoURL: '{REPOSITORY}', path: argocd}}}}}}"
     tree = tree_of(tmp_path, generator, template, remotes=[REPOSITORY])
-    assert [each.label.removeprefix("Application ") for each in made(tree)] == expected
+    assert [each.display_name.removeprefix("Application ") for each in made(tree)] == expected

@@ -141,7 +141,9 @@ def test_verify_does_not_follow_a_git_core_worktree_setting_that_points_outside_
     (tree / "x.yaml").symlink_to("/etc/passwd")
     found = report(tree)
     assert "core.worktree" in found.comparison_error
-    assert next(each.text for each in found.findings if each.place.path.endswith("x.yaml")).startswith("cannot be read")
+    assert next(each.description for each in found.findings if each.place.path.endswith("x.yaml")).startswith(
+        "cannot be read"
+    )
 
 
 @pytest.mark.thorough
@@ -200,7 +202,7 @@ def test_suggested_diff_command_shows_the_offending_change(parted: Path, monkeyp
     written(parted, {"lab/all.yaml": OTHER_DISK})
     monkeypatch.chdir(parted)
     (found,) = report(Path("."), since="main").findings
-    shown = subprocess.run(["bash", "-c", found.next], capture_output=True, text=True, check=True).stdout
+    shown = subprocess.run(["bash", "-c", found.next_command], capture_output=True, text=True, check=True).stdout
     assert [line for line in shown.splitlines() if line.startswith("+ ")] == [
         "+          machine: {install: {disk: /dev/sdb}}"
     ]

@@ -33,9 +33,9 @@ def test_node_startup_timeout_under_20_minutes_gives_a_warning(
 ) -> None:
     (found,) = ruled(tmp_path, {"x.yaml": CLUSTER + CHECK.format(version, spec)}, check_startup_timeouts)
     assert found.rule == "health-check"
-    assert str(found.level) == "warning"
-    assert f"{minutes} min" in found.text
-    assert (found.object, line_of(found)) == ("MachineHealthCheck default/more", line)
+    assert str(found.severity) == "warning"
+    assert f"{minutes} min" in found.description
+    assert (found.subject, line_of(found)) == ("MachineHealthCheck default/more", line)
 
 
 @pytest.mark.parametrize(
@@ -63,5 +63,5 @@ def test_verify_accepts_a_machine_health_check_whose_node_startup_timeout_is_lon
 )
 def test_malformed_health_check_field_is_reported_at_its_line(spec: str, text: str, tmp_path: Path) -> None:
     (found,) = ruled(tmp_path, {"x.yaml": CLUSTER + CHECK.format("v1beta1", spec)}, check_startup_timeouts)
-    assert (found.rule, str(found.level), found.object) == ("malformed", "error", "MachineHealthCheck default/more")
-    assert (line_of(found), found.text) == (f"  {spec}", text)
+    assert (found.rule, str(found.severity), found.subject) == ("malformed", "error", "MachineHealthCheck default/more")
+    assert (line_of(found), found.description) == (f"  {spec}", text)

@@ -37,7 +37,7 @@ def test_verify_fails_if_flux_waits_for_healthy_workers_before_it_applies_the_co
 def test_error_about_flux_waiting_for_workers_points_to_the_line_that_makes_it_wait(field: str, tmp_path: Path) -> None:
     steps = STEP.format("a", field) + STEP.format("b", "dependsOn: [{name: a}]")
     found = ruled(tmp_path, {"a/x.yaml": HEAD, "b/x.yaml": CONTROL_PLANE, "by.yaml": steps}, check_sync_deadlock)
-    assert {(each.object, line_of(each)) for each in found} == {("Kustomization a", f"  {field}")}
+    assert {(each.subject, line_of(each)) for each in found} == {("Kustomization a", f"  {field}")}
 
 
 def test_argo_cd_health_override_is_needed_only_if_workers_sync_in_a_wave_before_the_control_plane(
@@ -51,7 +51,7 @@ def test_argo_cd_health_override_is_needed_only_if_workers_sync_in_a_wave_before
         assert len(ruled(tmp_path, {"x.yaml": waves('"-1"', workers, control_plane)}, check_sync_deadlock)) == count
     written(tmp_path, {"x.yaml": CLUSTER})
     found = [each for each in report(tmp_path).findings if each.rule == "health-override"]
-    assert [(str(each.level), each.next.partition(" -o")[0]) for each in found] == [
+    assert [(str(each.severity), each.next_command.partition(" -o")[0]) for each in found] == [
         ("warning", "kubectl -n argocd get configmap argocd-cm")
     ] * 2
     assert [line for _, line in told(tmp_path, "health-override")] == ['    argocd.argoproj.io/sync-wave: "-1"'] * 2
@@ -95,9 +95,9 @@ def test_verify_reports_an_argocd_cm_that_does_not_always_rate_machine_deploymen
     settings: str, of: str, line: str, tmp_path: Path
 ) -> None:
     found = ruled(tmp_path, {"x.yaml": CLUSTER, "cm.yaml": settings}, check_sync_deadlock)
-    assert {each.object for each in found if "storage" not in each.object} == {of} - {""}
+    assert {each.subject for each in found if "storage" not in each.subject} == {of} - {""}
     assert all(line_of(each).startswith(line) for each in found)
-    assert {each.next for each in found} <= {PATCH} or of == WORKERS
+    assert {each.next_command for each in found} <= {PATCH} or of == WORKERS
 
 
 @pytest.mark.parametrize(

@@ -45,7 +45,7 @@ def test_verify_only_warns_about_an_invalid_manifest_that_no_helm_chart_turns_ou
     (helm := tmp_path / "helm").write_text("#!/bin/sh\n")
     helm.chmod(0o755)
     files = charted("Application") | {"lab/all.yaml": CLUSTER, "prod/all.yaml": ON_DELETE}
-    assert ("strategy", "warning") in said(written(tmp_path / "tree", files), helm=str(helm))
+    assert ("strategy", "warning") in said(written(tmp_path / "tree", files), helm_path=str(helm))
 
 
 def test_two_applicationsets_may_deploy_the_same_folder_if_they_select_different_clusters(tmp_path: Path) -> None:

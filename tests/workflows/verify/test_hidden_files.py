@@ -37,7 +37,7 @@ def test_folder_whose_name_starts_with_a_dot_is_verified_only_if_argo_cd_or_flux
 ) -> None:
     written(tmp_path, {"by.yaml": by, "lab/a.yaml": MAP, f"lab/{folder}/all.yaml": SURGING})
     assert (SURGE in said(tmp_path)) is applied
-    assert SURGE not in said(tmp_path, exclude=(f"lab/{folder}",))
+    assert SURGE not in said(tmp_path, exclude_patterns=(f"lab/{folder}",))
 
 
 @pytest.mark.thorough
@@ -82,8 +82,8 @@ def test_misspelt_api_version_is_reported_at_its_line(tmp_path: Path) -> None:
 def test_git_ignored_kustomization_resource_is_a_build_error(by: str, tmp_path: Path) -> None:
     committed(written(tmp_path, KUSTOMIZED | {"by.yaml": by, ".gitignore": "all.yaml\n"}))
     (found,) = (each for each in report(tmp_path).findings if each.rule == "build")
-    assert (found.level, found.place.path) == ("error", f"{tmp_path}/lab/kustomization.yaml")
-    assert found.next == f"git check-ignore -v {tmp_path}/lab/all.yaml"
+    assert (found.severity, found.place.path) == ("error", f"{tmp_path}/lab/kustomization.yaml")
+    assert found.next_command == f"git check-ignore -v {tmp_path}/lab/all.yaml"
 
 
 @pytest.mark.thorough

@@ -35,13 +35,18 @@ def test_mistake_in_a_kustomize_base_that_two_overlays_share_is_reported_only_on
     files |= {f"{each}/kustomization.yaml": "resources: [../base]\n" for each in ("lab", "sample")}
     (found,) = report(written(tmp_path, files | SETTINGS | {"by.yaml": application()})).findings
     assert found.rule == "max-surge"
-    assert str(found.level) == "error"
-    assert "nothing in this tree applies" not in found.text
+    assert str(found.severity) == "error"
+    assert "nothing in this tree applies" not in found.description
 
 
 def test_report_counts_files_objects_and_unapplied_objects(tmp_path: Path) -> None:
     found = report(written(tmp_path, KUSTOMIZED | SAMPLE | {"by.yaml": application()}))
-    assert (found.files, found.objects, found.undeployed_objects, found.excluded_files) == (5, 7, 7, 0)
+    assert (found.file_count, found.checked_object_count, found.undeployed_object_count, found.excluded_file_count) == (
+        5,
+        7,
+        7,
+        0,
+    )
 
 
 @pytest.mark.thorough

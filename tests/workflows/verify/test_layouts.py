@@ -112,11 +112,11 @@ def test_each_deliberately_broken_example_repository_is_reported_at_the_broken_l
     mine = [each for each in findings if each.rule == rule]
     places = sorted({(each.place.path, each.place.line) for each in mine})
     assert places == layout.expected(twin), "\n".join(map(str, findings))
-    assert [each.text for each in mine if "None" in each.text] == []
+    assert [each.description for each in mine if "None" in each.description] == []
     new = [each for each in mine if (rule, each.place.path, each.place.line) not in layout.known]
     command = next((NEXT[key] for key in (twin, rule) if key in NEXT), EDIT)
     if rule == "health-override" and name in SELF_MANAGED:
         command = EDIT
-    assert [each.next for each in new if not each.next.startswith(command)] == []
-    levels = {str(each.level) for each in new if not each.text.endswith(NOT_APPLIED_SUFFIX)}
+    assert [each.next_command for each in new if not each.next_command.startswith(command)] == []
+    levels = {str(each.severity) for each in new if not each.description.endswith(NOT_APPLIED_SUFFIX)}
     assert levels <= {"warning" if twin in WARNINGS else "error"} or rule == "not-yaml"

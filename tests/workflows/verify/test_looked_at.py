@@ -99,8 +99,8 @@ def test_verify_gives_the_expected_findings_for_each_pattern_from_real_gitops_re
     git(written(tmp_path, RIGHT | files), "init", "-q")
     git(tmp_path, "remote", "add", "origin", REPOSITORY)
     found = report(tmp_path).findings
-    assert ", ".join(sorted({f"{each.rule} {each.level}" for each in found})) == expected
-    assert not [each for each in found if each.rule == "unread" and "EDITOR" in each.next], "a command shows it"
+    assert ", ".join(sorted({f"{each.rule} {each.severity}" for each in found})) == expected
+    assert not [each for each in found if each.rule == "unread" and "EDITOR" in each.next_command], "a command shows it"
 
 
 def test_ssh_and_https_urls_identify_the_same_repository(tmp_path: Path) -> None:
@@ -127,7 +127,7 @@ def test_missing_or_external_helm_values_file_is_reported(
     """A values file that cannot be read is reported, because the rendered chart would differ from the deployed one."""
     by = by.replace("FILE", file).replace("MAY", str(may_lack))
     found = report(written(tmp_path, {"chart/Chart.yaml": "name: x\n", "chart/empty.yaml": "", "by.yaml": by})).findings
-    assert sum(f"values of {file}" in each.text and "manifest" in each.next for each in found) == told
+    assert sum(f"values of {file}" in each.description and "manifest" in each.next_command for each in found) == told
 
 
 def test_comma_in_helm_parameter_value_is_escaped(tmp_path: Path) -> None:
@@ -135,7 +135,7 @@ def test_comma_in_helm_parameter_value_is_escaped(tmp_path: Path) -> None:
     files = {"chart/Chart.yaml": "name: x\n", "by.yaml": application(source="path: chart", more=more)}
     helm = written(tmp_path, files | {"helm": '#!/bin/sh\nprintf "%s " "$@" > "$0.given"\n'}) / "helm"
     helm.chmod(0o755)
-    report(tmp_path, helm=str(helm))
+    report(tmp_path, helm_path=str(helm))
     assert r"--set a=1\,2\,3 --set b={1,2} " in (tmp_path / "helm.given").read_text()
 
 

@@ -35,15 +35,15 @@ def test_object_is_displayed_as_kind_namespace_and_name(metadata: str, name: str
 
 def test_kind_matches_only_within_its_api_group() -> None:
     ours, other = an_object(), an_object(TEXT.replace("cluster.x-k8s.io", "example.org"))
-    assert [item.is_a(MACHINE_DEPLOYMENT) for item in (ours, other)] == [True, False]
-    assert [item.is_a(CLUSTER) for item in (ours, other)] == [False, False]
+    assert [item.is_kind(MACHINE_DEPLOYMENT) for item in (ours, other)] == [True, False]
+    assert [item.is_kind(CLUSTER) for item in (ours, other)] == [False, False]
     assert [item.is_checked_kind for item in (ours, other)] == [True, False]
 
 
 def test_parsed_manifest_gives_its_labels_and_the_line_number_of_each_annotation() -> None:
     item = an_object()
     assert [item.label(key) for key in ("a", "b")] == ["1", ""]
-    assert [node and (node.value, node.place.line) for node in map(item.annotation, "ab")] == [None, ("2", 7)]
+    assert [node and (node.value, node.place.line) for node in map(item.annotation_node, "ab")] == [None, ("2", 7)]
     assert item.place("metadata", "annotations", "c") == SourceLocation("w.yaml", 6)
 
 

@@ -30,7 +30,7 @@ def test_verify_reports_an_error_if_the_workflow_mutex_is_shared_between_cluster
     mutexes: str, expected: list[tuple[str, str]], tmp_path: Path
 ) -> None:
     assert told(written(tmp_path, {"argo.yaml": OURS.replace(MUTEX, mutexes)}), "lock") == expected
-    assert {each.next for each in report(tmp_path).findings if each.rule == "lock"} <= {"capi-rollout export"}
+    assert {each.next_command for each in report(tmp_path).findings if each.rule == "lock"} <= {"capi-rollout export"}
 
 
 @pytest.mark.parametrize(
@@ -48,9 +48,9 @@ def test_missing_or_misconfigured_argo_mutex_in_the_workflow_template_is_reporte
 ) -> None:
     assert old in OURS
     (found,) = ruled(tmp_path, {"argo.yaml": OURS.replace(old, new)}, check_mutex)
-    assert found.object == "WorkflowTemplate argo/capi-rollout-orchestrator"
-    assert (line_of(found)[: len(line)], found.text[: len(text)]) == (line, text)
-    assert found.next == "capi-rollout export"
+    assert found.subject == "WorkflowTemplate argo/capi-rollout-orchestrator"
+    assert (line_of(found)[: len(line)], found.description[: len(text)]) == (line, text)
+    assert found.next_command == "capi-rollout export"
 
 
 def test_unrelated_workflow_templates_are_not_required_to_have_a_mutex(tmp_path: Path) -> None:
@@ -105,5 +105,5 @@ def test_obsolete_md_upsert_event_in_an_event_source_or_sensor_is_reported_at_it
     old: str, new: str, kind: str, tmp_path: Path
 ) -> None:
     (found,) = ruled(tmp_path, {"argo.yaml": OURS.replace(old, new)}, check_worker_triggers)
-    assert (found.object, found.next) == (f"{kind} argo/capi-rollout", "capi-rollout export")
+    assert (found.subject, found.next_command) == (f"{kind} argo/capi-rollout", "capi-rollout export")
     assert "md-upsert" in line_of(found)

@@ -46,13 +46,13 @@ def test_missing_sync_wave_defaults_to_0(tmp_path: Path) -> None:
     assert texts(written(tmp_path, SETTINGS | {"x.yaml": text}), "waves") == []
     text = waves('"-2"', '"-1"', '"0"').replace('sync-wave: "-1"', 'other: ""', 1)
     (found,) = ruled(tmp_path, {"x.yaml": text}, order)
-    assert (found.object, line_of(found)) == (WORKERS, "  annotations:")
+    assert (found.subject, line_of(found)) == (WORKERS, "  annotations:")
     assert ruled(tmp_path, {"x.yaml": text.replace('sync-wave: "0"', 'sync-wave: "1"')}, order) == []
 
 
 def test_waves_that_are_suggested_for_manifests_without_any_are_in_order(tmp_path: Path) -> None:
     found = ruled(tmp_path, {"x.yaml": CLUSTER.replace("sync-wave", "other")}, order)
-    advice = {each.object.split()[0]: re.findall(r'"-?\d+"(?= or lower)', each.text)[0] for each in found}
+    advice = {each.subject.split()[0]: re.findall(r'"-?\d+"(?= or lower)', each.description)[0] for each in found}
     followed = waves(advice["TalosConfigTemplate"], advice["MachineDeployment"], '"0"')
     assert ruled(tmp_path, {"x.yaml": followed}, order) == []
 
@@ -81,7 +81,7 @@ def test_verify_allows_extra_workers_in_a_second_application_if_some_are_applied
 
 def test_verify_checks_the_sync_wave_order_of_a_machine_deployment_that_omits_its_cluster_name(tmp_path: Path) -> None:
     text = waves('"-2"', '"1"', '"0"').replace("\n  clusterName: homelab\n", "\n")
-    assert [each.object for each in ruled(tmp_path, {"x.yaml": text}, order)] == [
+    assert [each.subject for each in ruled(tmp_path, {"x.yaml": text}, order)] == [
         "TalosControlPlane default/homelab-cp"
     ] * 2
 
@@ -94,7 +94,7 @@ def test_verify_reports_a_sync_wave_problem_only_once_if_a_pools_template_goes_t
     files = {"a/t.yaml": template, "b/t.yaml": template, "c/w.yaml": workers}
     files["by.yaml"] = "".join(application(each, f"path: {each}", destination=f"name: {each}") for each in "abc")
     (found,) = ruled(tmp_path, files, order)
-    assert (found.rule, found.object) == ("waves", WORKERS)
+    assert (found.rule, found.subject) == ("waves", WORKERS)
 
 
 def test_workers_and_control_plane_in_separate_applications_give_a_warning(tmp_path: Path) -> None:
@@ -112,7 +112,7 @@ def test_workers_and_control_plane_in_separate_kustomizations_are_reported_as_un
     }
     found = ruled(tmp_path, files, order)
     assert [line_of(each) for each in found] == ['    argocd.argoproj.io/sync-wave: "0"'] * 2
-    assert all(f"{tmp_path}/{at}" in found[0].text for at in "ab")
+    assert all(f"{tmp_path}/{at}" in found[0].description for at in "ab")
 
 
 def test_verify_warns_about_apply_order_if_flux_deploys_the_workers_and_argo_cd_the_control_plane(
@@ -120,8 +120,8 @@ def test_verify_warns_about_apply_order_if_flux_deploys_the_workers_and_argo_cd_
 ) -> None:
     files = {"a/x.yaml": HEAD, "b/x.yaml": CONTROL_PLANE, "by.yaml": flux("a", "./a") + application("b", "path: b")}
     found = ruled(tmp_path, files, order)
-    assert {str(each.level) for each in found} == {"warning"}
-    assert all("Application b" in each.text and "Kustomization a" in each.text for each in found)
+    assert {str(each.severity) for each in found} == {"warning"}
+    assert all("Application b" in each.description and "Kustomization a" in each.description for each in found)
 
 
 def test_sync_waves_of_another_clusters_pools_are_not_compared_with_the_control_planes(tmp_path: Path) -> None:
@@ -174,4 +174,4 @@ def test_verify_reports_a_missing_or_reversed_flux_depends_on_at_the_line_to_fix
 ) -> None:
     steps = STEP.format("a", workers) + STEP.format("b", control_plane)
     found = ruled(tmp_path, {"a/x.yaml": HEAD, "b/x.yaml": CONTROL_PLANE, "by.yaml": steps}, order)
-    assert {(each.object, line_of(each)) for each in found} == {(f"Kustomization {of}", line)}
+    assert {(each.subject, line_of(each)) for each in found} == {(f"Kustomization {of}", line)}

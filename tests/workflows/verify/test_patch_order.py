@@ -45,7 +45,7 @@ def pool(name: str, config: Spec, server_class: Spec) -> list[Spec]:
 
 def found(folder: Path, objects: list[Spec]) -> set[tuple[str, str]]:
     findings = ruled(folder, {"x.yaml": yaml.safe_dump_all(objects)}, patches)
-    return {(each.object.split()[0], str(each.level)) for each in findings}
+    return {(each.subject.split()[0], str(each.severity)) for each in findings}
 
 
 @pytest.mark.parametrize(

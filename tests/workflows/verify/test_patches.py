@@ -5,7 +5,7 @@ from typing import Any
 import pytest
 
 from workflows.verify.kustomize.merge import KustomizeError, strategic_merge
-from workflows.verify.kustomize.operations import apply_operations
+from workflows.verify.kustomize.operations import apply_json6902_patch
 from workflows.verify.kustomize.selectors import matches_target
 from workflows.verify.objects import Object
 from workflows.yamls.located import SourceLocation, YamlNode, to_node
@@ -40,7 +40,7 @@ DOCUMENT = {"a": [1, {"b": 2}, 3], "c": {"d": None, "~1": 4}, "e": True}
 def test_json_patch_operation_gives_the_same_result_as_kustomize(
     operation: dict[str, Any], changed: dict[str, Any]
 ) -> None:
-    assert apply_operations(to_node(DOCUMENT, HERE), to_node([operation], THERE)).to_python() == DOCUMENT | changed
+    assert apply_json6902_patch(to_node(DOCUMENT, HERE), to_node([operation], THERE)).to_python() == DOCUMENT | changed
 
 
 @pytest.mark.parametrize(
@@ -67,11 +67,11 @@ def test_invalid_json_patch_operation_raises_an_error_that_says_what_is_wrong(
     operation: dict[str, Any], why: str
 ) -> None:
     with pytest.raises(KustomizeError, match=why):
-        apply_operations(to_node(DOCUMENT, HERE), to_node([operation], THERE))
+        apply_json6902_patch(to_node(DOCUMENT, HERE), to_node([operation], THERE))
 
 
 def test_patched_value_gets_the_patchs_file_and_line_while_unpatched_values_keep_their_own() -> None:
-    after = apply_operations(to_node(DOCUMENT, HERE), to_node([{"op": "add", "path": "/a/1/b", "value": 5}], THERE))
+    after = apply_json6902_patch(to_node(DOCUMENT, HERE), to_node([{"op": "add", "path": "/a/1/b", "value": 5}], THERE))
     assert [after.find_nearest(*path)[0].place for path in ((), ("a", 1), ("a", 1, "b"), ("c",))] == [
         HERE,
         HERE,

@@ -32,7 +32,7 @@ def test_invalid_strategy_or_size_of_a_pool_is_reported_at_its_field(
     name: str, old: str, new: str, rule: str, of: str, tmp_path: Path
 ) -> None:
     (found,) = ruled(tmp_path, {"x.yaml": part(name).replace('"33%"', "1").replace(old, new)}, check_pools)
-    assert (found.rule, str(found.level), found.object) == (rule, "error", of)
+    assert (found.rule, str(found.severity), found.subject) == (rule, "error", of)
     assert line_of(found).strip() == new.splitlines()[-1].strip()
 
 
@@ -104,7 +104,7 @@ def test_finding_for_a_cluster_class_pool_points_at_the_line_that_sets_the_wrong
 ) -> None:
     assert old in OF_A_CLASS
     found = ruled(tmp_path, {"x.yaml": OF_A_CLASS.replace(old, new)}, check_pools)
-    assert {each.object for each in found} == {of} - {""}
+    assert {each.subject for each in found} == {of} - {""}
     assert all(line in line_of(each) for each in found)
 
 
@@ -123,4 +123,4 @@ def test_pool_without_replicas_uses_the_autoscaler_minimum_size(tmp_path: Path) 
     scaled = f"{before}  annotations:\n{limits}{after}".replace("33%", "34%")
     assert ruled(tmp_path, {"x.yaml": scaled}, check_pools) == []
     (found,) = ruled(tmp_path, {"x.yaml": scaled.replace("  replicas: 3\n", "")}, check_pools)
-    assert found.text.startswith("maxUnavailable is '34%' = 2 of 6, must be 1")
+    assert found.description.startswith("maxUnavailable is '34%' = 2 of 6, must be 1")

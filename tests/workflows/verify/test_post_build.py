@@ -10,7 +10,7 @@ from tests.support.verify.trees import (
     said,
     written,
 )
-from workflows.verify.appliers.substitution import Variables
+from workflows.verify.appliers.substitution import PostBuildVariables
 from workflows.verify.objects import Object
 from workflows.yamls.located import YamlNode
 from workflows.yamls.reading import parse_documents
@@ -38,7 +38,7 @@ def test_objects_are_validated_after_variable_substitution(
 
 def test_flux_post_build_variables_are_parsed_as_literal_strings() -> None:
     (node,) = parse_documents(flux("x", "lab", ", postBuild: {substitute: {A: MiXed, B: true, C: null, D: ''}}"), "f")
-    assert Variables(node).values == {"A": "MiXed", "B": "true", "C": "", "D": ""}
+    assert PostBuildVariables(node).values == {"A": "MiXed", "B": "true", "C": "", "D": ""}
 
 
 SUBSTITUTED = {
@@ -83,9 +83,9 @@ GIVEN = """spec: {postBuild: {substitute: {A: MiXed, L: mixed, B: true, N: "a\\n
 @pytest.mark.parametrize("text", SUBSTITUTED)
 def test_variable_expression_gives_the_same_result_as_flux_envsubst(text: str) -> None:
     (node,) = parse_documents(GIVEN, "f")
-    variables = Variables(node)
+    variables = PostBuildVariables(node)
     item = Object(YamlNode({"a": YamlNode(text, node.place)}, node.place))
-    assert (variables.substitute(item).plain, variables.invalid_nodes) == ({"a": SUBSTITUTED[text]}, [])
+    assert (variables.substitute(item).plain_data, variables.invalid_nodes) == ({"a": SUBSTITUTED[text]}, [])
 
 
 @pytest.mark.parametrize("text", ["${A-x}", "${A.b}", "${{ x }}", "${ A}", "${A", "${}", "${A[0]}", "${!A}", "${A:}"])
@@ -106,11 +106,11 @@ def test_variables_from_an_unreadable_secret_are_left_unsubstituted_and_marked_a
         "{apiVersion: v1, kind: Secret, a: '${E}'}\n",
         "f",
     )
-    variables = Variables(known, [(entry, Object(entry))])
-    plain = variables.substitute(Object(pool)).plain
+    variables = PostBuildVariables(known, [(entry, Object(entry))])
+    plain = variables.substitute(Object(pool)).plain_data
     assert (plain["a"], plain["b"], plain["c"]) == ("x${B}", 5, "${D/x/y}")
-    assert variables.substitute(Object(other)).plain["a"] == "${E}"
-    assert (variables.unreadable_sources, variables.uncertain_names, variables.invalid_nodes) == (
+    assert variables.substitute(Object(other)).plain_data["a"] == "${E}"
+    assert (variables.unreadable_source_names, variables.uncertain_names, variables.invalid_nodes) == (
         ["Secret s"],
         {"B", "C", "D"},
         [],
@@ -132,8 +132,8 @@ def test_substitution_can_be_disabled_by_label_or_annotation(metadata: str, vari
         f"spec: {{postBuild: {{substitute: {variables}}}}}\n---\n{{kind: X, metadata: {metadata}, a: '${{A}}', b: 1}}\n",
         "f",
     )
-    found = Variables(by).substitute(Object(item, (("n", "old"),)))
-    assert (found.plain["a"], found.plain["b"], found.former_names) == (expected, 1, (("n", "old"),))
+    found = PostBuildVariables(by).substitute(Object(item, (("n", "old"),)))
+    assert (found.plain_data["a"], found.plain_data["b"], found.former_names) == (expected, 1, (("n", "old"),))
 
 
 def test_block_scalar_keeps_its_style_and_line_after_substitution() -> None:
@@ -141,7 +141,7 @@ def test_block_scalar_keeps_its_style_and_line_after_substitution() -> None:
     line.
     """
     by, item = parse_documents("spec: {postBuild: {substitute: {A: b}}}\n---\nkind: X\na: |\n  x: ${A}\n", "f")
-    node = Variables(by).substitute(Object(item)).root.at("a")
+    node = PostBuildVariables(by).substitute(Object(item)).root.at("a")
     assert node
     assert node.value == "x: b\n"
     assert node.is_block is True
@@ -155,8 +155,8 @@ def test_inline_substitute_overrides_substitute_from() -> None:
             "{kind: ConfigMap, data: {A: first, B: first}}\n---\n{kind: ConfigMap, data: {B: second}}", "f"
         )
     ]
-    assert Variables(by, [(each, Object(each)) for each in sources]).values == {"A": "own", "B": "second"}
-    assert Variables(by, [(sources[0], None)]).unreadable_sources == ["ConfigMap "]
+    assert PostBuildVariables(by, [(each, Object(each)) for each in sources]).values == {"A": "own", "B": "second"}
+    assert PostBuildVariables(by, [(sources[0], None)]).unreadable_source_names == ["ConfigMap "]
 
 
 @pytest.mark.parametrize(

@@ -13,10 +13,10 @@ MARK = "  annotations:\n    "
 
 def said(folder: Path, by: str, before: str, after: str) -> list[tuple[str, str, str]]:
     found = compared(folder, {"by.yaml": by, "lab/all.yaml": before}, {"lab/all.yaml": after})
-    assert {(each.rule, each.next) for each in found} <= {
+    assert {(each.rule, each.next_command) for each in found} <= {
         ("parallel-deployments", f"git diff HEAD -- {folder}/lab/all.yaml")
     }
-    return [(str(each.level), line_of(each).strip(), each.text) for each in found]
+    return [(str(each.severity), line_of(each).strip(), each.description) for each in found]
 
 
 @pytest.mark.parametrize(

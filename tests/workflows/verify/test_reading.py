@@ -59,7 +59,7 @@ def test_nul_character_in_a_kustomization_path_is_reported_as_a_build_error(text
     (tmp_path / "kustomization.yaml").write_text(text)
     (found,) = verify_folder(str(tmp_path)).findings
     assert found.rule == "build"
-    assert "a\N{SYMBOL FOR NULL}b" in found.text
+    assert "a\N{SYMBOL FOR NULL}b" in found.description
 
 
 JSON = (
@@ -72,7 +72,7 @@ def test_json_manifests_are_read_and_other_json_files_are_skipped(text: str, tmp
     (tmp_path / "w.json").write_text(text, newline="")
     (tmp_path / "tsconfig.json").write_text("{ // a comment\n}")
     report = verify_folder(str(tmp_path))
-    assert (report.objects, report.files) == (1, 1)
+    assert (report.checked_object_count, report.file_count) == (1, 1)
     assert {each.rule for each in report.findings} == {"max-surge", "max-unavailable"}
 
 
@@ -93,6 +93,6 @@ def test_invalid_yaml_in_a_template_file_is_a_warning_but_an_error_if_a_kustomiz
 ) -> None:
     """Unrendered Ansible, helmfile or clusterctl templates are tolerated, but kustomize fails if it has to read one."""
     (tmp_path / "x.yaml").write_text(text)
-    assert [(each.rule, str(each.level)) for each in verify_folder(str(tmp_path)).findings] == [("not-yaml", level)]
+    assert [(each.rule, str(each.severity)) for each in verify_folder(str(tmp_path)).findings] == [("not-yaml", level)]
     (tmp_path / "kustomization.yaml").write_text("resources: [x.yaml]\n")
-    assert "error" in {str(each.level) for each in verify_folder(str(tmp_path)).findings}
+    assert "error" in {str(each.severity) for each in verify_folder(str(tmp_path)).findings}

@@ -21,8 +21,8 @@ from workflows.verify.findings import Severity, VerifyFinding
 from workflows.verify.judge import verify_folder
 from workflows.verify.kustomization_form import KUSTOMIZATION_SCHEMA
 from workflows.verify.kustomize.build import Build
-from workflows.verify.kustomize.builder import Builder
-from workflows.verify.sources import Sources
+from workflows.verify.kustomize.builder import KustomizeBuilder
+from workflows.verify.sources import DocumentCache
 
 pytestmark = pytest.mark.cluster("tools")
 
@@ -43,10 +43,10 @@ def real(program: Callable[[str], str], folder: Path) -> list[dict[str, Any]] | 
 
 
 def read(folder: Path) -> tuple[Build, list[VerifyFinding]]:
-    sources = Sources(Worktree())
-    build = Builder(sources).build(str(folder))
-    problems = [*build.problems, *(each for several in sources.problems.values() for each in several)]
-    return build, [each for each in problems if each.level is Severity.ERROR]
+    sources = DocumentCache(Worktree())
+    build = KustomizeBuilder(sources).build(str(folder))
+    problems = [*build.findings, *(each for several in sources.findings_by_path.values() for each in several)]
+    return build, [each for each in problems if each.severity is Severity.ERROR]
 
 
 def custom(items: list[dict[str, Any]]) -> dict[tuple[str, ...], dict[str, Any]]:
@@ -74,8 +74,8 @@ def test_verify_and_real_kustomize_give_the_same_result_for_randomly_generated_k
             if not problems:
                 wrong[seed] = f"kustomize refuses it: {theirs.strip().splitlines()[-1]}"
         elif problems:
-            wrong[seed] = f"kustomize builds it, verify says {problems[0].sentence}"
-        elif custom(theirs) != custom([item.plain for item in ours.objects]):
+            wrong[seed] = f"kustomize builds it, verify says {problems[0].message}"
+        elif custom(theirs) != custom([item.plain_data for item in ours.objects]):
             wrong[seed] = "kustomize makes something else"
     assert wrong == {}
     assert 0 < built < BATCH, "both kinds are there"
@@ -125,7 +125,7 @@ def said(folder: Path) -> list[tuple[str, str, str, str]]:
     """Return `verify`'s findings for the folder, without locations and without the rules about files and builds."""
     names = {"build", "unread", "namespace", "not-yaml", "plaintext-secret", "unlisted"}
     found = [each for each in verify_folder(str(folder)).findings if each.rule not in names]
-    return sorted((each.rule, str(each.level), each.object, _placeless(each.text)) for each in found)
+    return sorted((each.rule, str(each.severity), each.subject, _placeless(each.description)) for each in found)
 
 
 def _placeless(text: str) -> str:

@@ -83,7 +83,9 @@ def test_helm_chart_that_fails_to_render_is_an_error_if_it_is_deployed_and_other
     """A chart that nothing deploys gets only a warning, because its missing values may be supplied elsewhere."""
     bad = CHART | {"charts/lab/templates/bad.yaml": "{{ required `a name` .Values.name }}\n"}
     alone = report(written(tmp_path / "alone", bad), helm=program("helm")).findings
-    assert [(each.rule, str(each.level), "a name" in each.text) for each in alone] == [("unread", "warning", True)]
+    assert [(each.rule, str(each.severity), "a name" in each.description) for each in alone] == [
+        ("unread", "warning", True)
+    ]
     assert said(written(tmp_path / "used", bad | {"by.yaml": release()}), helm=program("helm")) == {("build", "error")}
 
 
@@ -111,8 +113,8 @@ def test_missing_chart_dependency_is_not_fetched_and_gives_a_warning(
     tree = written(tmp_path, KUSTOMIZED | {"charts/x/Chart.yaml": CHART["charts/lab/Chart.yaml"] + needs})
     (found,) = report(tree, helm=program("helm")).findings
     assert found.rule == "unread"
-    assert str(found.level) == "warning"
-    assert found.next.startswith("helm dependency build ")
+    assert str(found.severity) == "warning"
+    assert found.next_command.startswith("helm dependency build ")
 
 
 def test_suggested_sops_command_encrypts_secret_and_clears_the_plaintext_finding(
@@ -141,7 +143,7 @@ def test_suggested_sops_command_encrypts_secret_and_clears_the_plaintext_finding
         "PATH": f"{Path(program('sops')).parent}:{os.environ['PATH']}",
     }
     for each in found:
-        subprocess.run(["bash", "-c", each.next], cwd=tree, env=environment, check=True, capture_output=True)
+        subprocess.run(["bash", "-c", each.next_command], cwd=tree, env=environment, check=True, capture_output=True)
     text = (tree / "it's a secret.yaml").read_text()
     assert "kind: Secret" in text
     assert "hunter2" not in text

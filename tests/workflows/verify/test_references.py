@@ -27,9 +27,9 @@ INFRASTRUCTURE = (
 def test_reference_to_missing_object_is_an_error(old: str, new: str, of: str, missing: str, tmp_path: Path) -> None:
     (found,) = ruled(tmp_path, {"x.yaml": CLUSTER.replace(old, new)}, check_references)
     assert found.rule == "reference"
-    assert str(found.level) == "error"
-    assert found.object == of
-    assert missing in found.text
+    assert str(found.severity) == "error"
+    assert found.subject == of
+    assert missing in found.description
 
 
 def test_dangling_reference_is_reported_at_its_line(tmp_path: Path) -> None:
@@ -58,7 +58,7 @@ def test_verify_warns_and_suggests_kubectl_get_if_the_repository_has_no_object_o
     assert INFRASTRUCTURE in CLUSTER
     findings = report(written(tmp_path, {"x.yaml": CLUSTER.replace(INFRASTRUCTURE, new)})).findings
     found = [each for each in findings if each.rule == "reference"]
-    assert [(each.next, str(each.level)) for each in found] == [(command, "warning")]
+    assert [(each.next_command, str(each.severity)) for each in found] == [(command, "warning")]
 
 
 def test_reference_to_unapplied_object_is_a_warning_that_names_its_file(tmp_path: Path) -> None:
@@ -67,8 +67,8 @@ def test_reference_to_unapplied_object_is_a_warning_that_names_its_file(tmp_path
     files = {"lab/all.yaml": f"{head}---\n{rest}", "x/t.yaml": f"# aside\napiVersion: infrastructure{template}"}
     findings = report(written(tmp_path, files | {"by.yaml": application()})).findings
     found = [each for each in findings if each.rule == "reference"]
-    assert {str(each.level) for each in found} == {"warning"}
-    assert all(f"which is in {tmp_path}/x/t.yaml:2, but nothing" in each.text for each in found)
+    assert {str(each.severity) for each in found} == {"warning"}
+    assert all(f"which is in {tmp_path}/x/t.yaml:2, but nothing" in each.description for each in found)
 
 
 def test_unknown_cluster_name_is_reported_once_at_its_first_occurrence(tmp_path: Path) -> None:
@@ -89,7 +89,7 @@ def test_dangling_reference_lists_at_most_four_alternatives(tmp_path: Path) -> N
     files = {"x.yaml": CLUSTER.replace(INFRASTRUCTURE, INFRASTRUCTURE.replace("name: homelab", "name: x"))}
     (found,) = ruled(tmp_path, files | {f"{name}.yaml": template.format(name) for name in "abcde"}, check_references)
     listed = ", ".join(f"MetalMachineTemplate {name}" for name in "abcd")
-    assert found.text.endswith(f"; the tree has {listed} and 2 more")
+    assert found.description.endswith(f"; the tree has {listed} and 2 more")
 
 
 @pytest.mark.parametrize(

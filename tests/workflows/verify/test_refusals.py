@@ -37,8 +37,8 @@ def test_verify_reports_an_error_for_a_kustomization_that_kustomize_would_refuse
     text, more, said = CASES[case]
     files = KUSTOMIZED | {"lab/kustomization.yaml": text} | {f"lab/{path}": content for path, content in more.items()}
     found = [each for each in report(written(tmp_path, files)).findings if each.rule == "build"]
-    assert [bool(re.search(said, each.text)) for each in found].count(True) >= 1, found
-    assert {str(each.level) for each in found} == {"error"}
+    assert [bool(re.search(said, each.description)) for each in found].count(True) >= 1, found
+    assert {str(each.severity) for each in found} == {"error"}
 
 
 def test_empty_kustomization_namespace_changes_nothing(tmp_path: Path) -> None:
@@ -61,7 +61,7 @@ def test_verify_ignores_kustomize_replacements_that_change_no_cluster_api_object
     listed = "{path: r.yaml}" if file else f"{{{entry.strip().replace(chr(10), ', ')}}}"
     files = {"lab/kustomization.yaml": f"resources: [all.yaml]\nreplacements: [{listed}]\n", "lab/r.yaml": entry}
     found = report(written(tmp_path, KUSTOMIZED | files)).findings
-    assert [(each.rule, str(each.level)) for each in found] == ([("unread", level)] if level else [])
+    assert [(each.rule, str(each.severity)) for each in found] == ([("unread", level)] if level else [])
 
 
 @pytest.mark.parametrize(
@@ -87,7 +87,7 @@ def test_build_error_suggests_a_command_to_rebuild_the_kustomization_or_to_edit_
         files[place] = application(more="    kustomize: {components: [gone]}\n")
     tree = written(tmp_path / "a b", files)
     (found,) = report(tree).findings
-    assert (found.place.path, found.next) == (f"{tree}/{place}", command.format(tree))
+    assert (found.place.path, found.next_command) == (f"{tree}/{place}", command.format(tree))
 
 
 @pytest.mark.parametrize(

@@ -104,7 +104,7 @@ def test_verify_applies_the_post_renderers_target_namespace_and_kubeconfig_of_a_
     more = f"}}}}, {renderers}, targetNamespace: n, kubeConfig: {{secretRef: {{name: north}}}}"
     (found,) = made(released(tmp_path, OWN + more, helm))
     assert [each.name for each in found.objects] == ["a-made-b"]
-    assert (found.label, found.engine, found.namespace, found.destination.strip()) == (
+    assert (found.display_name, found.gitops_engine, found.default_namespace, found.destination_cluster_id.strip()) == (
         *("HelmRelease lab", "Flux, with Helm", "n", "flux-system/north"),
     )
 
@@ -130,7 +130,7 @@ def test_helm_chart_from_outside_the_repository_is_recorded_as_external_and_not_
     assert [(each.builds, str(each.manifest)) for each in made(tree)] == [([], "HelmRelease lab")]
     assert [each.description for each in tree.external_sources] == [what]
     assert "helm -n NAMESPACE get manifest lab >" in tree.external_sources[0].next_command
-    assert not tree.charts.used
+    assert not tree.charts.used_folders
 
 
 @pytest.mark.parametrize(

@@ -8,7 +8,7 @@ import pytest
 
 from workflows.verify.findings import RULES, Severity, VerifyFinding, make_error, make_warning
 from workflows.verify.form import ReportFormat
-from workflows.verify.judge import Report
+from workflows.verify.judge import VerifyReport
 from workflows.verify.render import SARIF_SCHEMA, format_summary, render_report
 from workflows.yamls.located import SourceLocation
 
@@ -20,33 +20,33 @@ WRONG = make_error(
     next="kubectl get sensors.argoproj.io",
 )
 ODD = make_warning("unread", "lab/X.yaml", SourceLocation("lab/X.yaml", 1), "lab/X.yaml is not read")
-REPORT = Report(
+REPORT = VerifyReport(
     (WRONG, ODD),
-    files=1,
-    objects=2,
+    file_count=1,
+    checked_object_count=2,
     comparison_error="no git",
     fetch_command="git fetch",
-    undeployed_objects=1,
-    excluded_files=3,
+    undeployed_object_count=1,
+    excluded_file_count=3,
 )
 
 
 @pytest.mark.parametrize("command", [{}, {"next": "kubectl get sensors.argoproj.io"}])
 def test_warning_and_error_findings_have_the_same_fields_except_for_the_level(command: dict[str, str]) -> None:
     about = ("lock", "Sensor s", SourceLocation("x.yaml", 3), "takes no lock")
-    assert make_warning(*about, **command) == replace(make_error(*about, **command), level=Severity.WARNING)
+    assert make_warning(*about, **command) == replace(make_error(*about, **command), severity=Severity.WARNING)
 
 
 def test_finding_without_its_own_fix_command_suggests_opening_the_file_at_its_line_in_an_editor() -> None:
     found = make_error("lock", "Sensor s", SourceLocation("-x.yaml", 3), "takes no lock")
     assert found == VerifyFinding(
-        "lock", Severity.ERROR, found.place, "Sensor s", found.text, "${EDITOR:-vi} +3 ./-x.yaml"
+        "lock", Severity.ERROR, found.place, "Sensor s", found.description, "${EDITOR:-vi} +3 ./-x.yaml"
     )
     assert (
-        make_error("lock", "Sensor s", found.place, "", next="kubectl get sensors.argoproj.io").next
+        make_error("lock", "Sensor s", found.place, "", next="kubectl get sensors.argoproj.io").next_command
         == "kubectl get sensors.argoproj.io"
     )
-    assert (ODD.sentence, WRONG.sentence) == ("lab/X.yaml is not read", "Sensor s: takes\nno lock")
+    assert (ODD.message, WRONG.message) == ("lab/X.yaml is not read", "Sensor s: takes\nno lock")
 
 
 def test_table_output_prints_three_lines_for_each_finding() -> None:
@@ -73,15 +73,27 @@ def test_github_output_has_one_annotation_for_each_finding() -> None:
         *COMMANDS,
         f"{missing}. Next: git fetch",
     ]
-    assert render_report(Report((), 0, 0), ReportFormat.GITHUB, "100% gone") == missing
+    assert render_report(VerifyReport((), 0, 0), ReportFormat.GITHUB, "100% gone") == missing
 
 
 def test_json_format_has_every_field_of_the_report() -> None:
     keys = ("rule", "level", "file", "line", "object", "text", "next")
     expected = {
         "findings": [
-            dict(zip(keys, ("lock", "error", "50%, a:b�.yaml", 3, "Sensor s", WRONG.text, WRONG.next), strict=True)),
-            dict(zip(keys, ("unread", "warning", "lab/X.yaml", 1, "lab/X.yaml", ODD.text, ODD.next), strict=True)),
+            dict(
+                zip(
+                    keys,
+                    ("lock", "error", "50%, a:b�.yaml", 3, "Sensor s", WRONG.description, WRONG.next_command),
+                    strict=True,
+                )
+            ),
+            dict(
+                zip(
+                    keys,
+                    ("unread", "warning", "lab/X.yaml", 1, "lab/X.yaml", ODD.description, ODD.next_command),
+                    strict=True,
+                )
+            ),
         ],
         **{"errors": 1, "warnings": 1, "files": 1, "objects": 2, "unreached": 1, "leftOut": 3},
         "changesUnseen": "no git",
@@ -107,8 +119,8 @@ def test_sarif_has_every_rule_and_every_finding(missing: str) -> None:
         "tool": {"driver": {"name": "capi-rollout verify", "rules": rules}},
         "invocations": [{"executionSuccessful": False, **said} if missing else {"executionSuccessful": True}],
         "results": [
-            result("lock", "error", f"{WRONG.sentence}. Next: {WRONG.next}", "50%25%2C%20a%3Ab%FF.yaml", 3),
-            result("unread", "warning", f"{ODD.sentence}. Next: {ODD.next}", "lab/X.yaml", 1),
+            result("lock", "error", f"{WRONG.message}. Next: {WRONG.next_command}", "50%25%2C%20a%3Ab%FF.yaml", 3),
+            result("unread", "warning", f"{ODD.message}. Next: {ODD.next_command}", "lab/X.yaml", 1),
         ],
     }
     expected = {"$schema": SARIF_SCHEMA, "version": "2.1.0", "runs": [run]}
@@ -119,6 +131,6 @@ def test_summary_line_counts_findings_unapplied_objects_and_excluded_files() -> 
     more = "1 object not applied, 3 files excluded"
     assert format_summary(REPORT) == f"1 error, 1 warning in 2 objects of 1 file, {more}"
     assert (
-        format_summary(Report((), 0, 1, omitted_findings=2))
+        format_summary(VerifyReport((), 0, 1, omitted_finding_count=2))
         == "0 errors, 0 warnings in 1 object of 0 files, 2 findings in other files"
     )

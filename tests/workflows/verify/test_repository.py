@@ -11,7 +11,7 @@ from tests.support.verify.trees import committed, git, written
 from workflows.verify import git as asked
 from workflows.verify.commits import Commit
 from workflows.verify.files import UnreadableFile
-from workflows.verify.git import NoCommit, Repository
+from workflows.verify.git import CommitUnavailable, Repository
 
 Opened = Callable[[Path | str], Repository]
 ODD = os.fsdecode(b"\xff.yaml")
@@ -57,16 +57,16 @@ def test_files_of_a_git_commit_can_be_listed_and_read_like_files_in_the_working_
     assert [commit.read_text(f"tree/{name}") for name in read] == ["a: 1\n", "b: ü\n", "a: 1\n", "", None]
     with pytest.raises(UnreadableFile, match="not UTF-8 text"):
         commit.read_text("tree/latin.yaml")
-    same = [name for name in (*top, "new.yaml") if commit.is_same(f"tree/{name}")]
+    same = [name for name in (*top, "new.yaml") if commit.is_same_in_worktree(f"tree/{name}")]
     assert same == [name for name in top if name not in ("lab/all.yaml", "vendor/v/w.yaml")]
 
 
 @pytest.mark.thorough
 def test_symlink_counts_as_changed_when_its_target_changed(opened: Opened, tree: Path) -> None:
     commit = Commit(opened(tree), "HEAD")
-    assert commit.is_same(f"{tree}/lab/link.yaml")
-    commit.changed.add("notes.txt")
-    assert not commit.is_same(f"{tree}/lab/link.yaml")
+    assert commit.is_same_in_worktree(f"{tree}/lab/link.yaml")
+    commit.changed_file_names.add("notes.txt")
+    assert not commit.is_same_in_worktree(f"{tree}/lab/link.yaml")
 
 
 @pytest.mark.thorough
@@ -75,9 +75,11 @@ def test_missing_submodule_commit_is_reported_with_fetch_command(opened: Opened,
     commit = committed(tmp_path / "tree") and git(inner, "rev-parse", "HEAD").strip()
     (inner / ".git").rename(tmp_path / "old")
     committed(written(inner, {"other.yaml": ""}))
-    with pytest.raises(NoCommit, match=f"^submodule it's: there is no commit {commit} in this repository$") as caught:
+    with pytest.raises(
+        CommitUnavailable, match=f"^submodule it's: there is no commit {commit} in this repository$"
+    ) as caught:
         Commit(opened(tmp_path / "tree"), "HEAD")
-    assert caught.value.fetch == "git -C 'it'\"'\"'s' fetch --all"
+    assert caught.value.fetch_command == "git -C 'it'\"'\"'s' fetch --all"
 
 
 def test_file_counts_as_part_of_the_repository_unless_git_ignores_it(
@@ -98,7 +100,7 @@ def test_listing_the_git_remote_urls_skips_a_remote_that_has_no_url(opened: Open
     committed(written(tmp_path, {"x": ""}))
     git(tmp_path, "remote", "add", "lab", "https://git.example.org/lab.git")
     git(tmp_path, "config", "remote.none.fetch", "+refs/*:refs/*")  # it has no address
-    assert opened(tmp_path).remotes() == {"https://git.example.org/lab.git"}
+    assert opened(tmp_path).remote_urls() == {"https://git.example.org/lab.git"}
 
 
 @pytest.mark.parametrize(
@@ -117,9 +119,9 @@ def test_missing_commit_is_reported_with_fetch_command(
     committed(written(tmp_path, {"x": ""}))
     for each in remotes:
         git(tmp_path, "remote", "add", each, "https://git.example.org/lab.git")
-    with pytest.raises(NoCommit, match=f"^there is no commit {name} in this repository$") as caught:
+    with pytest.raises(CommitUnavailable, match=f"^there is no commit {name} in this repository$") as caught:
         opened(tmp_path).resolve_commit(name)
-    assert caught.value.fetch == fetch
+    assert caught.value.fetch_command == fetch
 
 
 @pytest.mark.thorough
@@ -155,12 +157,12 @@ def test_verify_keeps_git_settings_from_environment_variables_when_it_adds_its_o
 
 
 def test_git_failure_is_reported_as_a_one_line_error(tree: Path, monkeypatch: pytest.MonkeyPatch) -> None:
-    with pytest.raises(NoCommit, match=r"^git branch: fatal: .*gone"):
+    with pytest.raises(CommitUnavailable, match=r"^git branch: fatal: .*gone"):
         asked.git_output(str(tree), "branch", "-m", "gone", "new")
-    with pytest.raises(NoCommit, match=r"^git config: no\.such$"):
+    with pytest.raises(CommitUnavailable, match=r"^git config: no\.such$"):
         asked.git_output(str(tree), "config", "--get", "no.such")
     monkeypatch.setenv("PATH", str(tree))
-    with pytest.raises(NoCommit, match="git is not on PATH"):
+    with pytest.raises(CommitUnavailable, match="git is not on PATH"):
         asked.git_output(str(tree), "status")
 
 
@@ -170,13 +172,13 @@ def test_corrupt_git_object_raises_without_leaking_gits_stderr(
     """git's stderr must be captured, or git would print its own error about the corrupt object to the terminal."""
     committed(written(tmp_path, {"x": "a"}))
     known = opened(tmp_path)
-    id = known.tree("HEAD")["x"].id
-    assert known.content(id) == b"a"
+    id = known.read_tree("HEAD")["x"].object_id
+    assert known.read_blob(id) == b"a"
     damaged = tmp_path / ".git/objects" / id[:2] / id[2:]
     damaged.chmod(0o600)
     damaged.write_bytes(b"x")
-    with pytest.raises(NoCommit, match="partial clone"):
-        opened(tmp_path).content(id)
+    with pytest.raises(CommitUnavailable, match="partial clone"):
+        opened(tmp_path).read_blob(id)
     assert capfd.readouterr().err == ""
 
 
@@ -186,7 +188,9 @@ def test_comparing_two_commits_tells_unchanged_files_from_changed_and_new_ones(t
     committed(written(tmp_path, {"changed": "2", "new": "1"}))
     with closing(Repository(str(tmp_path))) as repository:
         now, before = Commit(repository, "HEAD"), Commit(repository, "HEAD~1")
-        assert [name for name in ("same", "changed", "new") if now.is_same_in(before, f"{tmp_path}/{name}")] == ["same"]
+        assert [name for name in ("same", "changed", "new") if now.is_same_in_commit(before, f"{tmp_path}/{name}")] == [
+            "same"
+        ]
 
 
 @pytest.mark.thorough
@@ -209,7 +213,7 @@ def test_paths_in_a_forged_commit_cannot_escape_the_extraction_folder(
 ) -> None:
     tree = written(committed(written(tmp_path / "tree", {"a": "old"})), {"a": "new"})
     with closing(Repository(str(tree))) as repository:
-        forged = dict.fromkeys(("a", "../up", f"{tmp_path}/absolute"), repository.tree("HEAD")["a"])
+        forged = dict.fromkeys(("a", "../up", f"{tmp_path}/absolute"), repository.read_tree("HEAD")["a"])
         monkeypatch.setattr(repository, "tree", lambda commit: forged)
         monkeypatch.chdir(tree)
         Commit(repository, "HEAD").materialize(".", f"{tmp_path}/to")

@@ -42,7 +42,7 @@ def found(tree: Tree, folder: Path) -> list[str]:
     ancestor's folder.
     """
     return sorted(
-        " ".join([each.manifest.name, *each.destination.split(), "<", each.root_folder])
+        " ".join([each.manifest.name, *each.destination_cluster_id.split(), "<", each.root_folder])
         .replace(f"{folder}/", "")
         .replace(str(folder), ".")
         for each in made(tree)
@@ -115,7 +115,7 @@ def test_external_helm_chart_that_two_clusters_share_is_listed_only_once_as_unve
     files["base/kustomization.yaml"] = "resources: [x.yaml]\n"
     files |= {f"clusters/{each}/kustomization.yaml": "resources: [../../base]\n" for each in "ab"}
     tree = loaded(tmp_path, files)
-    assert [(each.owner.name, each.description) for each in tree.external_sources] == [
+    assert [(each.referrer.name, each.description) for each in tree.external_sources] == [
         ("x", "chart c"),
         ("y", "chart c"),
     ]
@@ -131,7 +131,7 @@ def test_repository_loaded_from_the_current_directory_has_relative_file_paths(
     loaded(tmp_path, files | {"by/x.yaml": by})
     monkeypatch.chdir(tmp_path)
     appliers = made(loaded(Path("."), {}))
-    assert [sorted(each.files) for each in appliers] == [
+    assert [sorted(each.file_paths) for each in appliers] == [
         ["a.yaml", "by/x.yaml", "lab/b.yaml"],
         ["lab/b.yaml"],
         ["a.yaml", "by/x.yaml", "lab/b.yaml"],

@@ -121,9 +121,9 @@ def test_suggested_commands_are_safe_to_paste_despite_hostile_names(
         out = hostile / ".out"
         out.unlink(missing_ok=True)
         environment = {"PATH": f"{bin_}:/usr/bin:/bin", "OUT": str(out)}
-        subprocess.run(["bash", "-c", each.next], cwd=hostile, env=environment, check=True, capture_output=True)
-        assert out.read_bytes().count(b"\0") == 1, each.next
-        assert not list(hostile.rglob("pwned*")), each.next
+        subprocess.run(["bash", "-c", each.next_command], cwd=hostile, env=environment, check=True, capture_output=True)
+        assert out.read_bytes().count(b"\0") == 1, each.next_command
+        assert not list(hostile.rglob("pwned*")), each.next_command
         _is_given(each, out.read_bytes(), hostile)
 
 

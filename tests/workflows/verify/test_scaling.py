@@ -27,7 +27,7 @@ def lines_executed(folder: Path) -> int:
     previous = sys.gettrace()
     sys.settrace(trace)
     try:
-        assert report(folder).objects
+        assert report(folder).checked_object_count
     finally:
         sys.settrace(previous)
     return count

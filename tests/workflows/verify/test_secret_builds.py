@@ -93,9 +93,9 @@ def test_verify_reports_an_encrypted_secret_that_argo_cd_or_flux_would_apply_wit
     found = ruled(tmp_path, files, check_decryption)
     assert {each.rule for each in found} <= {"secret-build"}
     for each, (of, level, line, text) in zip(found, expected, strict=True):
-        assert (each.object, str(each.level)) == (of, level)
+        assert (each.subject, str(each.severity)) == (of, level)
         assert line_of(each).startswith(line)
-        assert each.text.startswith(text)
+        assert each.description.startswith(text)
 
 
 @pytest.mark.parametrize(
@@ -114,9 +114,9 @@ def test_verify_reports_that_argo_cd_lacks_the_kustomize_build_options_that_ksop
     The suggested command shows whether they are generated.
     """
     found = ruled(tmp_path, LISTED | {"cm.yaml": f"{options}\n"}, check_decryption)
-    assert [(each.object, each.level, line_of(each)) for each in found] == ([expected] if expected else [])
+    assert [(each.subject, each.severity, line_of(each)) for each in found] == ([expected] if expected else [])
     command = f"kustomize build --enable-alpha-plugins --enable-exec {tmp_path}/lab | grep -A3 'kind: Secret'"
-    assert {each.next for each in found} <= {command}
+    assert {each.next_command for each in found} <= {command}
 
 
 def test_verify_requires_no_kustomize_plugin_flags_if_a_ksops_generator_lacks_the_function_annotation(

@@ -46,7 +46,7 @@ def test_verify_suggests_a_sops_command_that_encrypts_only_the_data_of_a_plainte
     tree = written(
         tmp_path, KUSTOMIZED | {"s.yaml": PLAIN, "t.yaml": PLAIN.replace("name: s", "name: t") + "sops: {}\n"}
     )
-    once, again = [each.next for each in report(tree).findings if each.rule == "plaintext-secret"]
+    once, again = [each.next_command for each in report(tree).findings if each.rule == "plaintext-secret"]
     assert once == f"sops --encrypt --encrypted-regex '^(data|stringData)$' --in-place {tree}/s.yaml"
     assert again == f"${{EDITOR:-vi}} +4 {tree}/t.yaml && sops {tree}/t.yaml"
 
@@ -72,11 +72,11 @@ def test_plaintext_secret_is_reported_at_its_line_with_command_to_fix_it(
 ) -> None:
     """A value added by a patch cannot be encrypted in place, so the command opens its line in an editor."""
     (found,) = ruled(tmp_path, files, check_plaintext_secrets)
-    assert (found.rule, str(found.level), found.object, found.place.line) == ("plaintext-secret", "error", of, line)
-    assert found.next == next.format(tmp_path)
-    assert "hunter" not in found.text
+    assert (found.rule, str(found.severity), found.subject, found.place.line) == ("plaintext-secret", "error", of, line)
+    assert found.next_command == next.format(tmp_path)
+    assert "hunter" not in found.description
     closed = loaded(tmp_path, {})
-    closed.is_plaintext = lambda path: False  # git ignores it, or writes it encrypted
+    closed.stores_plaintext = lambda path: False  # git ignores it, or writes it encrypted
     assert list(check_plaintext_secrets(closed)) == []
 
 

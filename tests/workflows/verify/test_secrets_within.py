@@ -48,7 +48,7 @@ def test_cluster_resource_set_secret_may_be_unencrypted_if_its_manifests_hold_no
 def test_each_file_of_a_cluster_resource_set_secret_is_checked_for_plaintext_separately(tmp_path: Path) -> None:
     generator = f"secretGenerator: [{{name: s, type: {RESOURCE_SET_TYPE}, files: [a, b]}}]\n"
     (found,) = ruled(tmp_path, {"kustomization.yaml": generator, "a": MAP, "b": "hunter2"}, check_plaintext_secrets)
-    assert found.text.startswith("b ")
+    assert found.description.startswith("b ")
 
 
 @pytest.mark.parametrize(

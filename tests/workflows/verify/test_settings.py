@@ -49,7 +49,7 @@ def test_empty_or_missing_settings_file_excludes_nothing(text: str, patterns: tu
 
 def test_excluded_file_is_still_read_if_a_kustomization_uses_it(tmp_path: Path) -> None:
     files = KUSTOMIZED | {"lab/all.yaml": BROKEN}
-    assert said(written(tmp_path, files), exclude=("lab/all.yaml",)) == {("control-plane-size", "error")}
+    assert said(written(tmp_path, files), exclude_patterns=("lab/all.yaml",)) == {("control-plane-size", "error")}
 
 
 @pytest.mark.parametrize(

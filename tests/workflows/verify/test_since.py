@@ -158,13 +158,13 @@ def test_only_changed_files_are_read_from_git(tmp_path: Path, monkeypatch: pytes
     committed(written(tmp_path, KUSTOMIZED | {"apps/1.yaml": "a: 1\n", "apps/2.yaml": "a: 2\n"}))
     written(tmp_path, {"apps/1.yaml": "a: new\n"})
     asked: list[str] = []
-    real = Repository.content
+    real = Repository.read_blob
 
     def counted(repository: Repository, id: str) -> bytes:
         asked.append(id)
         return real(repository, id)
 
-    monkeypatch.setattr(Repository, "content", counted)
+    monkeypatch.setattr(Repository, "read_blob", counted)
     report(tmp_path)
     assert len(asked) == 1
 

@@ -111,7 +111,7 @@ def test_folder_shared_by_two_clusters_is_applied_once_to_each(tmp_path: Path) -
     files |= {f"roots/{side}-more.yaml": application(f"{side}-more", "path: shared") for side in SIDES}
     assert not twice(written(tmp_path, files))
     realms = {
-        each.label.removeprefix("Application "): each.destination
+        each.display_name.removeprefix("Application "): each.destination_cluster_id
         for each in loaded(tmp_path, {}).appliers
         if each.manifest
     }
@@ -131,7 +131,7 @@ def test_suspended_flux_kustomization_is_not_mistaken_for_a_second_management_cl
         "roots/b.yaml": flux("b", "./clusters/south"),
     }
     tree = loaded(tmp_path, files | by)
-    assert {each.destination for each in tree.appliers if each.manifest} == {" "}
+    assert {each.destination_cluster_id for each in tree.appliers if each.manifest} == {" "}
 
 
 def test_adding_a_second_cluster_causes_no_immutable_field_findings_for_the_first(tmp_path: Path) -> None:

@@ -6,18 +6,19 @@ import pytest
 
 from tests.support.verify.trees import written
 from workflows.verify.files import Worktree
-from workflows.verify.sources import Sources
+from workflows.verify.sources import DocumentCache
 from workflows.yamls.located import SourceLocation, YamlNode
 
 MANIFEST = "apiVersion: g.io/v1\nkind: Pool\nmetadata: {name: x}\n"
 
 
-def problems(sources: Sources) -> list[tuple[int, str, str]]:
+def problems(sources: DocumentCache) -> list[tuple[int, str, str]]:
     """Return the line, level and text of every `not-yaml` finding."""
-    found = [each for several in sources.problems.values() for each in several]
+    found = [each for several in sources.findings_by_path.values() for each in several]
     assert {each.rule for each in found} <= {"not-yaml"}
     return [
-        (each.place.line, str(each.level), each.text.removesuffix("; nothing after it is verified")) for each in found
+        (each.place.line, str(each.severity), each.description.removesuffix("; nothing after it is verified"))
+        for each in found
     ]
 
 
@@ -33,9 +34,9 @@ def test_yaml_error_is_downgraded_to_a_warning_if_its_line_contains_template_syn
     text: str, line: int, level: str, tmp_path: Path
 ) -> None:
     """A YAML error on a line with `{{ }}` may vanish when the template is rendered. One on another line will not."""
-    sources = Sources(Worktree())
+    sources = DocumentCache(Worktree())
     path = f"{written(tmp_path, {'x.yaml': text})}/x.yaml"
-    assert sources.documents(path) == sources.documents(path) == []
+    assert sources.read_documents(path) == sources.read_documents(path) == []
     assert [each[:2] for each in problems(sources)] == [(line, level)]
 
 
@@ -50,15 +51,17 @@ def test_yaml_error_is_downgraded_to_a_warning_if_its_line_contains_template_syn
 def test_inline_patch_error_has_the_line_number_of_the_enclosing_file(
     style: str, text: str, line: int, level: str
 ) -> None:
-    sources = Sources(Worktree())
+    sources = DocumentCache(Worktree())
     assert sources.parse_inline(YamlNode(text, SourceLocation("kustomization.yaml", 7), style)) == []
     assert [each[:2] for each in problems(sources)] == [(line, level)]
 
 
 def test_objects_and_inline_documents_keep_their_line_numbers(tmp_path: Path) -> None:
-    sources = Sources(Worktree())
+    sources = DocumentCache(Worktree())
     path = f"{written(tmp_path, {'x.yaml': f'---{chr(10)}{MANIFEST}'})}/x.yaml"
-    assert [(item.name, item.place("metadata")) for item in sources.objects(path)] == [("x", SourceLocation(path, 4))]
+    assert [(item.name, item.place("metadata")) for item in sources.read_objects(path)] == [
+        ("x", SourceLocation(path, 4))
+    ]
     (found,) = sources.parse_inline(YamlNode("a:\n  b: 1\n", SourceLocation("kustomization.yaml", 7), "|"))
     assert found.find_nearest("a", "b")[0].place == SourceLocation("kustomization.yaml", 9)
 
@@ -66,23 +69,23 @@ def test_objects_and_inline_documents_keep_their_line_numbers(tmp_path: Path) ->
 def test_unreadable_json_file_is_treated_as_a_manifest_and_reported(tmp_path: Path) -> None:
     (tmp_path / "x.json").write_bytes(b"\xff")
     written(tmp_path, {"manifest.json": MANIFEST, "other.json": "{}"})
-    sources = Sources(Worktree())
+    sources = DocumentCache(Worktree())
     at = [f"{tmp_path}/{name}.json" for name in ("x", "manifest", "other", "gone")]
     assert [sources.is_manifest(path) for path in at] == [True, True, False, False]
-    assert [sources.text(path) for path in at] == ["", MANIFEST, "{}", None]
-    assert [sources.documents(path) is None for path in at] == [False, False, False, True]
+    assert [sources.read_text(path) for path in at] == ["", MANIFEST, "{}", None]
+    assert [sources.read_documents(path) is None for path in at] == [False, False, False, True]
     assert problems(sources) == [(1, "error", "cannot be read (not UTF-8 text)")]
 
 
 def test_json_file_indented_with_tabs_is_parsed(tmp_path: Path) -> None:
     """A JSON file indented with tabs must be parsed: YAML forbids such indentation, but Argo CD accepts it."""
     written(tmp_path, {"x.json": '\t{\n\t\t"a": 1\n\t}\n'})
-    (found,) = Sources(Worktree()).documents(f"{tmp_path}/x.json") or []
+    (found,) = DocumentCache(Worktree()).read_documents(f"{tmp_path}/x.json") or []
     assert found.to_python() == {"a": 1}
 
 
 def test_excessive_nesting_is_reported_at_the_line_where_it_begins() -> None:
-    sources = Sources(Worktree())
+    sources = DocumentCache(Worktree())
     sources.parse_inline(YamlNode("[" * 900 + "]" * 900, SourceLocation("x.yaml", 7), "|"))
     assert problems(sources) == [(8, "error", "is nested too deeply, at most 200 levels are read")]
 
@@ -102,11 +105,11 @@ def test_kustomization_files_of_a_folder_are_found_under_every_valid_name(
     files: dict[str, str], found: dict[str, object], tmp_path: Path
 ) -> None:
     """A file named kustomization.yaml that holds a Flux Kustomization is a resource, not a kustomize file."""
-    sources = Sources(Worktree())
-    seen = sources.kustomizations(str(written(tmp_path, files)))
+    sources = DocumentCache(Worktree())
+    seen = sources.read_kustomizations(str(written(tmp_path, files)))
     assert {Path(path).name: content.to_python() for path, content in seen.items()} == found
     assert {content.place.line for content in seen.values()} <= {1}
-    first = sources.kustomization(str(tmp_path))
+    first = sources.read_kustomization(str(tmp_path))
     assert (first and first.to_python()) == next(iter(found.values()), None)
 
 
@@ -115,4 +118,4 @@ def test_yaml_files_and_json_files_with_kubernetes_objects_count_as_manifests_bu
 ) -> None:
     files = {"a.yaml": "a: 1", "b.json": MANIFEST, "package.json": "{}", "c.jsonnet": MANIFEST}
     paths = [str(written(tmp_path, files) / name) for name in files]
-    assert Sources(Worktree()).select_manifests(paths) == paths[:2]
+    assert DocumentCache(Worktree()).select_manifest_paths(paths) == paths[:2]

@@ -67,7 +67,7 @@ def test_invalid_strategic_patch_is_reported_at_its_line(entry: str, line: int, 
     before_several_documents = patched(_block(entry)).replace("talosVersion: v1.13", "talosVersion: v1.11")
     found = report(tree(tmp_path, before_several_documents.replace("v1.36.1", "v1.34.1"))).findings
     assert [each.rule for each in found] == ["talos-patch"], found
-    assert text in found[0].text
+    assert text in found[0].description
     start = next(i for i, each in enumerate(patched(_block(entry)).splitlines(), 1) if "strategicPatches" in each)
     assert found[0].place.line == start + 2 + line
 
@@ -76,7 +76,7 @@ def test_invalid_strategic_patch_is_reported_at_its_line(entry: str, line: int, 
 def test_strategic_patch_entry_must_be_a_non_empty_string(entries: str, text: str, tmp_path: Path) -> None:
     (found,) = report(tree(tmp_path, patched(entries))).findings
     assert found.rule == "talos-patch"
-    assert text in found.text
+    assert text in found.description
 
 
 @pytest.mark.parametrize("which", ["controlplane", "init"])

@@ -22,7 +22,7 @@ def test_unsupported_kubernetes_version_error_points_to_the_line_that_sets_the_t
     file = CLUSTER.replace("version: v1.36.1", f"version: {version}")
     workers, control_plane = (i for i, line in enumerate(file.splitlines(), 1) if "talosVersion: v1.13" in line)
     found = ruled(tmp_path, {"x.yaml": file}, versions)
-    assert [(each.object.partition("/")[2], each.text.partition(";")[0]) for each in found] == [
+    assert [(each.subject.partition("/")[2], each.description.partition(";")[0]) for each in found] == [
         (name, f"version is {version}, {text} talosVersion v1.13 ({tmp_path}/x.yaml:{line})")
         for name, line in (("homelab-workers", workers), ("homelab-storage", workers), ("homelab-cp", control_plane))
     ]
@@ -31,8 +31,8 @@ def test_unsupported_kubernetes_version_error_points_to_the_line_that_sets_the_t
 
 def test_invalid_talos_version_is_reported_at_its_line(tmp_path: Path) -> None:
     (found,) = ruled(tmp_path, {"x.yaml": CLUSTER.replace("talosVersion: v1.13\n", "talosVersion: latest\n")}, versions)
-    assert (found.object, line_of(found)) == ("TalosConfigTemplate default/homelab-v1", "      talosVersion: latest")
-    assert found.text.startswith("talosVersion is not a version such as v1.12")
+    assert (found.subject, line_of(found)) == ("TalosConfigTemplate default/homelab-v1", "      talosVersion: latest")
+    assert found.description.startswith("talosVersion is not a version such as v1.12")
 
 
 def test_talos_version_mismatch_is_reported_once_even_if_the_config_template_exists_in_two_clusters(
@@ -42,7 +42,7 @@ def test_talos_version_mismatch_is_reported_once_even_if_the_config_template_exi
     template, workers = (next(each for each in CLUSTER.split("---\n") if kind in each) for kind in KINDS)
     files = {"a/t.yaml": template, "b/t.yaml": template, "c/w.yaml": workers.replace("v1.36.1", "v1.30.1")}
     files["by.yaml"] = "".join(application(each, f"path: {each}", destination=f"name: {each}") for each in "abc")
-    assert [each.object for each in ruled(tmp_path, files, versions)] == ["MachineDeployment default/homelab-workers"]
+    assert [each.subject for each in ruled(tmp_path, files, versions)] == ["MachineDeployment default/homelab-workers"]
 
 
 def test_invalid_yaml_is_reported_both_inside_a_talos_patch_and_later_in_the_same_file(tmp_path: Path) -> None:
@@ -51,7 +51,7 @@ def test_invalid_yaml_is_reported_both_inside_a_talos_patch_and_later_in_the_sam
     """
     entries = "        - |\n          machine: {'a;b': 1, 'a;b': 2}\n        - |\n          machine: {}\n"
     found = report(tree(tmp_path, f"{patched(entries)}---\na: 1\na: 2\n")).findings
-    assert [(each.rule, each.text.partition("YAML: ")[2].partition("; correct")[0]) for each in found] == [
+    assert [(each.rule, each.description.partition("YAML: ")[2].partition("; correct")[0]) for each in found] == [
         ("talos-patch", "key 'a;b' is given twice"),
         ("not-yaml", "key 'a' is given twice; nothing after it is verified"),
     ]
@@ -64,4 +64,4 @@ def test_verify_reports_a_talos_patches_field_that_is_not_a_list(key: str, tmp_p
     text = CLUSTER.replace(old[0], f"      {key}: 'machine: {{install: {{disk: /dev/disk/by-id/nvme-1}}}}'\n")
     (found,) = ruled(tmp_path, {"x.yaml": text}, patches)
     assert line_of(found).startswith(f"      {key}: ")
-    assert found.text.startswith(f"{key} is not a list;")
+    assert found.description.startswith(f"{key} is not a list;")

@@ -72,7 +72,7 @@ def found(folder: Path, before: Files, after: Files) -> list[VerifyFinding]:
 
 
 def levels(folder: Path, before: Files, after: Files) -> list[str]:
-    return [str(each.level) for each in found(folder, before, after)]
+    return [str(each.severity) for each in found(folder, before, after)]
 
 
 GONE: Files = {NS: None}
@@ -163,8 +163,8 @@ def test_helm_release_deletes_what_is_not_annotated(tmp_path: Path, annotation: 
 @pytest.mark.parametrize(("by", "after"), [(FLUX, GONE), (ARGO, GONE), (CASCADING, {BY: None}), (None, GONE)])
 def test_recommended_annotation_makes_the_commit_pass(tmp_path: Path, by: str | None, after: Files) -> None:
     (error,) = found(tmp_path, {BY: by}, after)
-    annotations = error.text.split("`")[1::2]
-    assert (error.object, len(annotations)) == ("Namespace lab", 1 if by else 2)
+    annotations = error.description.split("`")[1::2]
+    assert (error.subject, len(annotations)) == ("Namespace lab", 1 if by else 2)
     assert [levels(tmp_path, marked(each) | {BY: by}, after) for each in annotations] == [NOTHING] * len(annotations)
 
 
@@ -223,7 +223,7 @@ def test_cluster_and_its_protection_must_not_go_in_one_commit(
 def test_verify_and_plan_fail_and_plan_lists_the_machines_as_deleted(tmp_path: Path, after: Files) -> None:
     committed(written(tmp_path, change(tmp_path, BASE | PROTECTED)))
     written(tmp_path, change(tmp_path, after))
-    assert [str(each.level) for each in report(tmp_path).findings if each.rule == "teardown"] == ERROR
+    assert [str(each.severity) for each in report(tmp_path).findings if each.rule == "teardown"] == ERROR
     plan = of_files(analyze_git_range(str(tmp_path), "HEAD"))
     assert (plan.exit, {each.rule for each in plan.insights if each.level == "error"}) == (3, {"teardown"})
     assert sorted(deleted(plan)) == ["homelab-cp", "homelab-storage", "homelab-workers"]

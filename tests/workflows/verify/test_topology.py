@@ -26,7 +26,7 @@ def test_missing_template_of_a_cluster_class_is_reported(name: str, tmp_path: Pa
     tree = {path: text for path, text in TREE.items() if path != f"{name}.yaml"}
     found = ruled(tmp_path, tree, check_references)
     level = "error" if name in ("cp", "config") else "warning"  # infrastructure templates may be kept elsewhere
-    assert {(str(each.level), each.object) for each in found} == {(level, "ClusterClass default/metal")}
+    assert {(str(each.severity), each.subject) for each in found} == {(level, "ClusterClass default/metal")}
     assert all(f"name: {name}" in line_of(each) for each in found)
     assert len(found) == (2 if name == "machines" else 1)
 
@@ -59,10 +59,10 @@ def test_verify_warns_that_it_cannot_fully_check_a_cluster_whose_cluster_class_i
     change: dict[str, str], why: str, tmp_path: Path
 ) -> None:
     found = ruled(tmp_path, TREE | change, check_cluster_classes)
-    assert [(str(each.level), each.object, each.next) for each in found] == [
+    assert [(str(each.severity), each.subject, each.next_command) for each in found] == [
         ("warning", "Cluster default/lab", "capi-rollout plan --cluster lab")
     ] * bool(why)
-    assert all(why in each.text and "made from a ClusterClass, and " in each.text for each in found)
+    assert all(why in each.description and "made from a ClusterClass, and " in each.description for each in found)
 
 
 @pytest.mark.thorough
@@ -83,7 +83,7 @@ def test_rollout_settings_of_a_cluster_replace_those_of_its_cluster_class_withou
     dated = changed("lab.yaml", "class: small\n      - name: two", "class: small\n        rollout: {after: '2026-01-01T00:00:00Z'}\n      - name: two")  # fmt: skip
     found = ruled(tmp_path, TREE | dated, check_pools)
     assert {each.rule for each in found} == {"max-surge", "max-unavailable"}
-    assert {(each.object, line_of(each).strip()[:8]) for each in found} == {
+    assert {(each.subject, line_of(each).strip()[:8]) for each in found} == {
         ("MachineDeployment default/lab-one", "rollout:")
     }
     empty = changed("lab.yaml", "class: small\n      - name: two", "class: small\n        rollout: {}\n      - name: two")  # fmt: skip
@@ -117,8 +117,8 @@ def test_verify_warns_about_a_short_node_startup_timeout_in_a_cluster_class_or_c
     files = changed("class.yaml", OF_CLASS, f"{OF_CLASS}      {of_class}\n" if of_class else OF_CLASS)
     files |= changed("lab.yaml", OF_POOL, f"{OF_POOL}        {of_pool}\n" if of_pool else OF_POOL)
     found = ruled(tmp_path, TREE | files, check_startup_timeouts)
-    assert sorted(each.object for each in found) == [f"MachineHealthCheck default/{name}" for name in expected]
-    assert {(each.rule, str(each.level)) for each in found} <= {("health-check", "warning")}
+    assert sorted(each.subject for each in found) == [f"MachineHealthCheck default/{name}" for name in expected]
+    assert {(each.rule, str(each.severity)) for each in found} <= {("health-check", "warning")}
     assert all("healthCheck:" in line_of(each) for each in found)
 
 
@@ -137,7 +137,7 @@ def test_verify_skips_a_control_plane_health_check_that_cluster_api_would_not_cr
     check = f"  controlPlane:\n    healthCheck: {{{SHORT}}}\n"
     files = changed("class.yaml", "  controlPlane:\n", check)
     (found,) = ruled(tmp_path, TREE | files, check_startup_timeouts)
-    assert found.object == "MachineHealthCheck default/lab-control-plane"
+    assert found.subject == "MachineHealthCheck default/lab-control-plane"
     own = changed("lab.yaml", "      replicas: 3\n", f"      replicas: 3\n      healthCheck: {{{LONG}}}\n")
     assert ruled(tmp_path, own, check_startup_timeouts) == []
     written(tmp_path, {"lab.yaml": CLUSTER})
@@ -148,8 +148,8 @@ def test_verify_skips_a_control_plane_health_check_that_cluster_api_would_not_cr
 def test_verify_reports_a_template_whose_talos_version_does_not_support_the_kubernetes_version(tmp_path: Path) -> None:
     older = changed("lab.yaml", "version: v1.36.1", "version: v1.28.0")
     found = ruled(tmp_path, TREE | older, versions)
-    assert [each.object for each in found] == ["Cluster default/lab"] * 2
-    assert all("talosVersion v1.13" in each.text for each in found)
+    assert [each.subject for each in found] == ["Cluster default/lab"] * 2
+    assert all("talosVersion v1.13" in each.description for each in found)
     assert {line_of(each).strip() for each in found} == {"version: v1.28.0"}
 
 
@@ -196,13 +196,13 @@ def test_verify_reports_a_cluster_class_or_topology_change_that_rolls_out_severa
     before: dict[str, str], after: dict[str, str], line: str, tmp_path: Path
 ) -> None:
     found = list(rolled(tmp_path, before, after))
-    assert {each.object for each in found} == (
+    assert {each.subject for each in found} == (
         {f"MachineDeployment default/lab-{name}" for name in ("one", "two")} if line else set()
     )
     assert all(line in line_of(each) for each in found)
     one_place = len({each.place for each in found}) == 1  # then no pool can be changed alone
     advice = "; to do so, give each pool a class of its own in the ClusterClass first"
-    assert {each.text.endswith(advice) for each in found} <= {one_place}
+    assert {each.description.endswith(advice) for each in found} <= {one_place}
 
 
 @pytest.mark.thorough

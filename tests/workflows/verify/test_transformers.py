@@ -41,7 +41,7 @@ def test_generated_config_map_has_the_expected_name_and_data(
     given: Any, options: Any, metadata: dict[str, str], data: dict[str, str]
 ) -> None:
     made = generators.generate_object("ConfigMap", entry(given), None if options is None else entry(options))
-    assert made.plain == {"apiVersion": "v1", "kind": "ConfigMap", "metadata": metadata, "data": data}
+    assert made.plain_data == {"apiVersion": "v1", "kind": "ConfigMap", "metadata": metadata, "data": data}
     assert made.former_names == ((given.get("namespace", ""), "x"),)
 
 
@@ -67,7 +67,7 @@ def test_behavior_field_decides_whether_a_generator_creates_merges_or_replaces_a
         "ConfigMap", entry({"name": "x", "behavior": behavior, "literals": ["b=2"]}), None
     )
     found = generators.add_generated_object(items, made, behavior)
-    assert [each.plain["data"] for each in found] == [{"c": "3"}, data]
+    assert [each.plain_data["data"] for each in found] == [{"c": "3"}, data]
 
 
 def test_generator_fails_on_a_duplicate_object_a_duplicate_key_or_a_merge_without_a_target() -> None:
@@ -112,8 +112,8 @@ def test_kustomize_namespace_transformer_records_each_object_that_it_moves_out_o
     thing: Object, after: dict[str, str], told: bool
 ) -> None:
     (found,), moves = transforms.set_namespace([thing], YamlNode("lab", THERE))
-    assert found.plain["metadata"] == after
-    assert [move.item for move in moves] == [thing] * told
+    assert found.plain_data["metadata"] == after
+    assert [move.manifest for move in moves] == [thing] * told
 
 
 @pytest.mark.parametrize(
@@ -130,8 +130,8 @@ def test_name_prefix_and_suffix_apply_to_all_kinds_except_crds_api_services_and_
 def test_replicas_transformer_applies_only_to_scalable_kinds() -> None:
     items = [item("Deployment", spec={"a": 1, "replicas": 1}), item("Deployment", "y"), item("Pool")]
     found = transforms.set_replicas(items, entry({"name": "x", "count": 3}))
-    assert [each.plain.get("spec") for each in found] == [{"a": 1, "replicas": 3}, None, None]
-    assert transforms.set_replicas(items, entry({"name": "y"}))[1].plain["spec"] == {"replicas": 0}
+    assert [each.plain_data.get("spec") for each in found] == [{"a": 1, "replicas": 3}, None, None]
+    assert transforms.set_replicas(items, entry({"name": "y"}))[1].plain_data["spec"] == {"replicas": 0}
     with pytest.raises(MissingTarget, match="fits none of Deployment, Repl"):
         transforms.set_replicas(items[2:], entry({"name": "x", "count": 3}))
     (again,) = transforms.set_replicas(
@@ -143,8 +143,8 @@ def test_replicas_transformer_applies_only_to_scalable_kinds() -> None:
 def test_kustomization_labels_override_existing_labels() -> None:
     thing = item("Pool", metadata={"labels": {"a": "1", "b": "1"}})
     content = entry({"labels": [{"pairs": {"a": "2"}}, {"pairs": {"c": "3"}}], "commonLabels": {"c": "4"}})
-    assert transforms.add_labels(thing, content).plain["metadata"]["labels"] == {"a": "2", "b": "1", "c": "4"}
-    assert transforms.add_metadata_entries(thing, "annotations", entry({"n": "1"}).entries()).plain["metadata"][
+    assert transforms.add_labels(thing, content).plain_data["metadata"]["labels"] == {"a": "2", "b": "1", "c": "4"}
+    assert transforms.add_metadata_entries(thing, "annotations", entry({"n": "1"}).entries()).plain_data["metadata"][
         "annotations"
     ] == {"n": "1"}
     assert transforms.add_metadata_entries(thing, "annotations", {}) is thing
@@ -175,7 +175,7 @@ def test_merge_patch_changes_a_name_or_kind_only_with_allow_name_change_or_allow
     patch = entry({"apiVersion": "v9", "kind": "Other", "metadata": metadata})
     things = [item("Pool", version="g.io/v1"), item("Third")]
     found = apply_patch(things, entry({"kind": "Pool"}), patch, entry(options) if options else None)
-    assert (found[0].kind, found[0].plain["metadata"]) == after
+    assert (found[0].kind, found[0].plain_data["metadata"]) == after
     assert (found[0].version, found[1]) == ("v1", things[1])
 
 
@@ -203,7 +203,7 @@ def test_json_patch_changes_only_the_targeted_objects() -> None:
     things = [item("Pool"), item("Third")]
     patch = entry([{"op": "add", "path": "/metadata/annotations", "value": {"a": 5}}])
     found = apply_patch(things, entry({"kind": "Pool"}), patch)
-    assert found[0].plain["metadata"] == {"name": "x", "annotations": {"a": "5"}}
+    assert found[0].plain_data["metadata"] == {"name": "x", "annotations": {"a": "5"}}
     assert found[1] is things[1]
 
 
@@ -215,7 +215,7 @@ def test_kustomize_patch_without_a_target_turns_numbers_into_strings_in_annotati
         {"apiVersion": "v1", "kind": "Pool", "metadata": {"name": "x", "annotations": {"a": 5}, "labels": {"b": 5}}}
     )
     (found,) = apply_patch([item("Pool")], target and entry(target), patch)
-    assert found.plain["metadata"] == {"name": "x", "annotations": {"a": "5"}, "labels": labels}
+    assert found.plain_data["metadata"] == {"name": "x", "annotations": {"a": "5"}, "labels": labels}
 
 
 def test_patch_is_rejected_as_ambiguous_if_two_objects_had_its_target_name_before_being_renamed() -> None:
@@ -226,7 +226,7 @@ def test_patch_is_rejected_as_ambiguous_if_two_objects_had_its_target_name_befor
     with pytest.raises(KustomizeError, match="2 objects are meant by Pool x"):
         apply_patch(things, None, entry({"apiVersion": "v1", "kind": "Pool", "metadata": {"name": "x"}}))
     found = apply_patch(things, None, entry({"apiVersion": "v1", "kind": "Pool", "metadata": {"name": "b-x"}, "a": 1}))
-    assert [each.plain.get("a") for each in found] == [None, 1]
+    assert [each.plain_data.get("a") for each in found] == [None, 1]
 
 
 def test_name_and_label_transformers_keep_the_source_file_and_line_of_existing_metadata() -> None:

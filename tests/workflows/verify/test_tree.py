@@ -14,7 +14,7 @@ from workflows.verify.files import Worktree
 from workflows.verify.kustomize.build import Build
 from workflows.verify.loading import load_tree
 from workflows.verify.objects import Object
-from workflows.verify.sources import Sources
+from workflows.verify.sources import DocumentCache
 from workflows.verify.tree import Tree, folders_above
 from workflows.yamls.located import SourceLocation
 from workflows.yamls.located import to_node as node
@@ -52,11 +52,14 @@ and its files.
 @pytest.fixture
 def loaded(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> Callable[[dict[str, str]], Tree]:
     monkeypatch.chdir(tmp_path)
-    return lambda files: load_tree(Sources(Worktree()), str(written(Path("."), files)), None, set(), None)
+    return lambda files: load_tree(DocumentCache(Worktree()), str(written(Path("."), files)), None, set(), None)
 
 
 def rows(tree: Tree) -> list[Row]:
-    return [(each.label, each.is_deployed, [item.name for item in each.objects], each.files) for each in tree.appliers]
+    return [
+        (each.display_name, each.is_deployed, [item.name for item in each.objects], each.file_paths)
+        for each in tree.appliers
+    ]
 
 
 def unnamed(reached: bool) -> list[Row]:
@@ -97,8 +100,8 @@ def test_folder_that_no_argo_cd_application_refers_to_counts_as_not_deployed(
         ("kustomization apps", True, ["lab"], set(begins)),
         *unnamed(reached=False),
     ]
-    parts = tree.select_appliers(reached=True), tree.select_appliers(reached=False)
-    assert [(each.checks_deployed, len(each.checked_appliers), len(each.appliers)) for each in parts] == [
+    parts = tree.with_checked_appliers(reached=True), tree.with_checked_appliers(reached=False)
+    assert [(each.is_checking_deployed, len(each.checked_appliers), len(each.appliers)) for each in parts] == [
         (True, 2, 6),
         (False, 4, 6),
     ]
@@ -115,8 +118,8 @@ def test_file_in_a_subfolder_is_not_loaded_if_the_top_level_kustomization_does_n
 def test_kustomization_cycle_is_reported_once(loaded: Callable[[dict[str, str]], Tree]) -> None:
     uses = {"a": "b", "b": "c", "c": "a", "d": "c", "e": "e"}
     tree = loaded({f"{one}/kustomization.yaml": f"resources: [../{other}]\n" for one, other in uses.items()})
-    assert [each.label for each in tree.appliers] == ["kustomization a", "kustomization d", "kustomization e"]
-    problems = {each.place.path for applier in tree.appliers for each in applier.problems}
+    assert [each.display_name for each in tree.appliers] == ["kustomization a", "kustomization d", "kustomization e"]
+    problems = {each.place.path for applier in tree.appliers for each in applier.findings}
     assert problems == {"c/kustomization.yaml", "e/kustomization.yaml"}
 
 
@@ -136,7 +139,7 @@ def test_files_outside_kustomization_are_allowed_by_flux_or_with_load_restrictio
     by: str, more: dict[str, str], problems: list[str], loaded: Callable[[dict[str, str]], Tree]
 ) -> None:
     shared = {"lab/kustomization.yaml": "resources: [../shared/w.yaml]\n", "shared/w.yaml": pool("w"), "by.yaml": by}
-    found = [each.text for each in loaded(shared | more).appliers[0].problems]
+    found = [each.description for each in loaded(shared | more).appliers[0].findings]
     assert [text in said for text, said in zip(problems, found, strict=True)] == [True] * len(problems)
 
 
@@ -171,10 +174,10 @@ def test_reference_by_name_prefers_an_object_that_is_deployed_together_with_the_
 
     one, two, sample = applier("one", "A", "B"), applier("two", "B", "C"), applier("sample", "D", reached=False)
     appliers = [one, two, sample]
-    tree = Tree(".", [], [], Sources(Worktree()), set(), Charts([], None, "."), set(), appliers)
+    tree = Tree(".", [], [], DocumentCache(Worktree()), set(), Charts([], None, "."), set(), appliers)
 
     def meant(by: Applier, kind: str) -> list[str]:
-        return [each.label for each, _ in tree.resolve_reference(by, "x", lambda item: item.kind == kind)]
+        return [each.display_name for each, _ in tree.resolve_reference(by, "x", lambda item: item.kind == kind)]
 
     assert [[meant(by, kind) for kind in "ABCD"] for by in appliers] == [
         [["one"], ["one"], ["two"], []],
@@ -186,10 +189,15 @@ def test_reference_by_name_prefers_an_object_that_is_deployed_together_with_the_
 
 def test_reference_by_name_resolves_to_the_object_in_the_same_cluster_if_several_clusters_have_one() -> None:
     item = Object(node({"kind": "A", "metadata": {"name": "x"}}, SourceLocation("f", 1)))
-    north, south = (Applier(realm, Engine.UNKNOWN, [Build(realm, [item])], destination=realm) for realm in ("n", "s"))
-    beside, third = (Applier(realm, Engine.UNKNOWN, [], destination=realm) for realm in ("s", "t"))
-    tree = Tree(".", [], [], Sources(Worktree()), set(), Charts([], None, "."), set(), [north, south, beside, third])
+    north, south = (
+        Applier(realm, Engine.UNKNOWN, [Build(realm, [item])], destination_cluster_id=realm) for realm in ("n", "s")
+    )
+    beside, third = (Applier(realm, Engine.UNKNOWN, [], destination_cluster_id=realm) for realm in ("s", "t"))
+    tree = Tree(
+        ".", [], [], DocumentCache(Worktree()), set(), Charts([], None, "."), set(), [north, south, beside, third]
+    )
     meant = {
-        each: [by.destination for by, _ in tree.resolve_reference(each, "x", lambda _: True)] for each in tree.appliers
+        each: [by.destination_cluster_id for by, _ in tree.resolve_reference(each, "x", lambda _: True)]
+        for each in tree.appliers
     }
     assert list(meant.values()) == [["n"], ["s"], ["s"], ["n", "s"]]

@@ -16,7 +16,7 @@ MISSPELT = TREE | {"rollout.yaml": "clusters:\n- name: home-lab\n"}
 
 def found(folder: Path, files: dict[str, str], **options: object) -> list[tuple[str, str, str]]:
     findings = report(written(folder, files), **options).findings
-    return [(str(each.level), each.object, line_of(each)) for each in findings if each.rule == "cluster-name"]
+    return [(str(each.severity), each.subject, line_of(each)) for each in findings if each.rule == "cluster-name"]
 
 
 def release(name: str, values: str = "{}") -> dict[str, str]:
@@ -77,7 +77,9 @@ def test_it_is_a_warning_if_something_unread_may_hide_the_named_cluster(
 
 
 def test_excluded_files_may_hide_the_named_cluster(tmp_path: Path) -> None:
-    assert [each[0] for each in found(tmp_path, MISSPELT | {"far/a.yaml": "a: 1"}, exclude=("far",))] == ["warning"]
+    assert [each[0] for each in found(tmp_path, MISSPELT | {"far/a.yaml": "a: 1"}, exclude_patterns=("far",))] == [
+        "warning"
+    ]
 
 
 @pytest.mark.thorough

@@ -41,10 +41,10 @@ def test_two_folders_outside_any_gitops_source_are_verified_separately_if_they_d
 ) -> None:
     files, expected = TREES[case]
     appliers = loaded(tmp_path, files).appliers
-    found = {each.label.removeprefix("folder "): " ".join(sorted(each.files)) for each in appliers}
+    found = {each.display_name.removeprefix("folder "): " ".join(sorted(each.file_paths)) for each in appliers}
     short = {at.replace(f"{tmp_path}/", "").replace(str(tmp_path), "."): each for at, each in found.items()}
     assert {at: each.replace(f"{tmp_path}/", "") for at, each in short.items()} == expected
-    assert {each.engine for each in appliers} == {Engine.UNKNOWN}
+    assert {each.gitops_engine for each in appliers} == {Engine.UNKNOWN}
     assert sum(len(each.objects) for each in appliers) == sum(text.count("kind:") for text in files.values())
 
 
@@ -58,7 +58,7 @@ def test_objects_annotated_as_local_config_are_left_out(mark: str, there: int, t
 
 
 def test_object_without_namespace_gets_the_destination_namespace_of_its_application() -> None:
-    applier = Applier("x", Engine.ARGO_CD, [], namespace="there")
+    applier = Applier("x", Engine.ARGO_CD, [], default_namespace="there")
     head = {"apiVersion": "apps/v1", "kind": "X"}
     items = [
         Object(node(head | {"metadata": {"name": "a"} | more}, SourceLocation("f", 1)))

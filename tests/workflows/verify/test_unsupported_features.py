@@ -48,10 +48,10 @@ def test_unsupported_kustomize_feature_is_an_error_only_if_it_may_change_a_clust
     text: str, line: int, said: str, tmp_path: Path
 ) -> None:
     build = built(tmp_path, FILES | {"kustomization.yaml": f"resources: [w.yaml]\n{text}"})
-    found = [(each.rule, str(each.level), each.place.line, each.text) for each in build.problems]
+    found = [(each.rule, str(each.severity), each.place.line, each.description) for each in build.findings]
     assert found == ([("unread", "error", line, said)] if said else [])
     others = built(tmp_path, FILES | {"kustomization.yaml": f"resources: [x.yaml]\n{text.replace('w.yaml', 'x.yaml')}"})
-    assert others.problems == [], "none of its objects is judged"
+    assert others.findings == [], "none of its objects is judged"
 
 
 def test_kustomize_name_prefix_is_reported_as_unsupported_if_a_base_has_custom_transformer_configs(
@@ -60,7 +60,7 @@ def test_kustomize_name_prefix_is_reported_as_unsupported_if_a_base_has_custom_t
     base = {f"base/{name}": text for name, text in FILES.items()}
     base["base/kustomization.yaml"] = "resources: [w.yaml]\nconfigurations: [of-references.yaml]\n"
     build = built(tmp_path, base | {"kustomization.yaml": "resources: [base]\nnamePrefix: a-\n"})
-    assert [each.text for each in build.problems] == [f"with `configurations`, namePrefix {ANY_FIELD}"]
+    assert [each.description for each in build.findings] == [f"with `configurations`, namePrefix {ANY_FIELD}"]
 
 
 def test_verify_reports_kustomize_transformers_as_unsupported_if_they_have_a_custom_configuration(
@@ -69,19 +69,19 @@ def test_verify_reports_kustomize_transformers_as_unsupported_if_they_have_a_cus
     own = "configurations: [of-replicas.yaml, of-labels.yaml]\ncrds: [w.yaml]\n"
     turned = "replicas: [{name: w, count: 1}]\nnamePrefix: a-\nlabels: [{pairs: {a: b}}]\nnamespace: lab\n"
     build = built(tmp_path, FILES | {"kustomization.yaml": f"resources: [w.yaml]\n{own}{turned}"})
-    assert [each.text.split()[2] for each in build.problems] == ["labels", "namePrefix", "replicas"]
+    assert [each.description.split()[2] for each in build.findings] == ["labels", "namePrefix", "replicas"]
 
 
 @pytest.mark.parametrize("key", ["helmCharts", "helmChartInflationGenerator"])
 def test_helm_charts_in_a_kustomization_give_a_warning(key: str, tmp_path: Path) -> None:
     build = built(tmp_path, FILES | {"kustomization.yaml": f"resources: [x.yaml]\n{key}:\n- name: x"})
-    found = [(each.rule, str(each.level), each.place.line, each.text) for each in build.problems]
+    found = [(each.rule, str(each.severity), each.place.line, each.description) for each in build.findings]
     assert found == [("unread", "warning", 2, f"{key}: what the charts hold is not verified")]
 
 
 @pytest.mark.parametrize("base", ["https://example.org/x.yaml", "example.org/lab?ref=v1", "git@example.org:lab.git"])
 def test_remote_resource_gives_a_warning_and_marks_the_build_as_incomplete(base: str, tmp_path: Path) -> None:
     build = built(tmp_path, FILES | {"kustomization.yaml": f"resources:\n- x.yaml\n- {base}"})
-    found = [(each.rule, str(each.level), each.place.line, each.text) for each in build.problems]
+    found = [(each.rule, str(each.severity), each.place.line, each.description) for each in build.findings]
     assert found == [("unread", "warning", 3, f"{base} is not on this disk; its objects are not verified")]
     assert build.is_partial

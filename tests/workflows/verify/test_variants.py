@@ -56,7 +56,7 @@ def test_verify_reports_harmful_edits_to_a_valid_repository_but_not_harmless_one
         assert old in text
         file.write_text(text.replace(old, new) if old else text + new)
     findings = verify_folder(".").findings
-    assert {(each.rule, str(each.level)) for each in findings} >= expected, findings
+    assert {(each.rule, str(each.severity)) for each in findings} >= expected, findings
     assert bool(expected) == bool(findings), findings
 
 
@@ -98,7 +98,7 @@ def test_topology_pool_uses_strategy_of_cluster_or_else_of_its_class(
     text = CLASSY.format(version, CLASS[version], pool, of_class, above)
     found = verify_folder(str(written(tmp_path, {"c.yaml": text}))).findings
     surging = {("max-surge", "error"), ("max-unavailable", "error")}  # with a surge, absent means none unavailable
-    assert {(each.rule, str(each.level)) for each in found} == (surging if wrong else set())
+    assert {(each.rule, str(each.severity)) for each in found} == (surging if wrong else set())
     known = text.replace(
         "class: metal, name", "class: other, name"
     )  # nothing is known about a class that is not in the tree

@@ -63,8 +63,8 @@ def test_verify_warns_about_manifests_that_it_cannot_read_and_suggests_a_command
     files: dict[str, str], command: str, tmp_path: Path
 ) -> None:
     (found,) = (each for each in report(written(tmp_path, KUSTOMIZED | files)).findings if each.rule == "unread")
-    assert found.level == Severity.WARNING
-    assert command in found.next
+    assert found.severity == Severity.WARNING
+    assert command in found.next_command
 
 
 def test_verify_reports_one_error_if_two_applications_apply_the_same_object(tmp_path: Path) -> None:

@@ -53,7 +53,7 @@ def _check_responsible(deployments: list[Object], served_version: str) -> list[R
     ready_names = [describe_object(deployment) for deployment in deployments if _is_ready(deployment)]
 
     problems = []
-    if release_row.mark is not Severity.GOOD:
+    if release_row.severity is not Severity.GOOD:
         problems.append(release_row)
     elif len(ready_names) > 1:
         message = f"{' and '.join(ready_names)} all pick up the runs; separate controllers do not share mutexes"
@@ -121,7 +121,7 @@ def _why_it_ignores_runs(facts: DoctorFacts, deployment: Object) -> str:
     Its ConfigMap is not read if its command-line flags already restrict it to another namespace.
     """
     argo = facts.site.argo
-    namespace = managed_namespace(deployment) or _read_controller(facts, deployment).namespace
+    namespace = managed_namespace(deployment) or _read_controller(facts, deployment).watched_namespace
     if namespace and namespace != argo.namespace:
         return f"watches only namespace {namespace}"
 

@@ -91,7 +91,7 @@ _FATAL_TEMPLATE_DEFAULTS = {
 class SettingEffect(NamedTuple):
     """What a setting of the workflow controller does to runs."""
 
-    mark: Severity
+    severity: Severity
     path: str
     """Where the setting is in the controller's ConfigMap, such as `artifactRepository.archiveLogs`."""
     description: str
@@ -106,12 +106,12 @@ def check_defaults(facts: DoctorFacts) -> Iterator[ResultRow]:
 
     controller = controllers[0]
     namespace, name = config_map_of(controller.deployment)
-    spec = get_dict(controller.section("workflowDefaults"), "spec")
+    spec = get_dict(controller.get_config_section("workflowDefaults"), "spec")
     template = facts.get(WORKFLOW_TEMPLATE_KIND, facts.site.argo.namespace, WORKFLOW_TEMPLATE) or {}
 
     edit = f"kubectl -n {namespace} edit configmap {name}"
     effects = [*_check_controller(controller), *_check_workflow_defaults(spec, template)]
-    setting_rows = [ResultRow(effect.mark, f"{effect.path} {effect.description}", edit) for effect in effects]
+    setting_rows = [ResultRow(effect.severity, f"{effect.path} {effect.description}", edit) for effect in effects]
     environment_rows = list(_check_environment(controller))
     rows = [*_check_inherited_fields(spec, template), *setting_rows, *environment_rows]
 
@@ -144,11 +144,11 @@ def _check_environment(controller: ArgoController) -> Iterator[ResultRow]:
     metadata = controller.deployment["metadata"]
     # `kubectl set env ... NAME-` removes a variable.
     unset = f"kubectl -n {metadata['namespace']} set env deployment/{metadata['name']}"
-    if controller.variable(OFFLOAD_VARIABLE) == "true":
+    if controller.get_env_var(OFFLOAD_VARIABLE) == "true":
         yield failure_row(
             f"{OFFLOAD_VARIABLE} hides the steps from the report, so every run fails", f"{unset} {OFFLOAD_VARIABLE}-"
         )
-    if controller.variable(COMPRESSION_VARIABLE).lower() in ("zstd", "brotli"):
+    if controller.get_env_var(COMPRESSION_VARIABLE).lower() in ("zstd", "brotli"):
         yield warning_row(
             f"{COMPRESSION_VARIABLE} is not gzip, so a run above 1 MiB fails unreported",
             f"{unset} {COMPRESSION_VARIABLE}-",
@@ -157,8 +157,8 @@ def _check_environment(controller: ArgoController) -> Iterator[ResultRow]:
 
 def _check_controller(controller: ArgoController) -> Iterator[SettingEffect]:
     """Yield the effects of the ConfigMap's top-level settings: retention, parallelism, logs and restrictions."""
-    if controller.setting("retentionPolicy") is not None:
-        policy = controller.section("retentionPolicy")
+    if controller.get_setting("retentionPolicy") is not None:
+        policy = controller.get_config_section("retentionPolicy")
         phases = [phase for phase in ("completed", "failed", "errored") if not get_int(policy, phase)]
         if phases:
             yield SettingEffect(
@@ -170,13 +170,15 @@ def _check_controller(controller: ArgoController) -> Iterator[SettingEffect]:
             )
 
     for name in ("parallelism", "namespaceParallelism"):
-        if controller.setting(name):
+        if controller.get_setting(name):
             yield SettingEffect(Severity.UNKNOWN, name, _CAN_QUEUE_RUNS)
-    if controller.section("artifactRepository").get("archiveLogs"):
+    if controller.get_config_section("artifactRepository").get("archiveLogs"):
         yield SettingEffect(Severity.UNKNOWN, "artifactRepository.archiveLogs", _NEEDS_ARTIFACT_REPOSITORY)
 
     # Argo ignores the case of these keys.
-    restrictions = {str(key).lower(): value for key, value in controller.section("workflowRestrictions").items()}
+    restrictions = {
+        str(key).lower(): value for key, value in controller.get_config_section("workflowRestrictions").items()
+    }
     if restrictions.get("templatereferencing") == "Secure":
         yield SettingEffect(Severity.UNKNOWN, "workflowRestrictions.templateReferencing", _ENDS_RUNS_ON_CHANGE)
 

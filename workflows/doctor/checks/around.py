@@ -19,9 +19,11 @@ def check_context(facts: DoctorFacts) -> Iterator[ResultRow]:
     """
     if facts.overridden_contexts:
         other_context = facts.overridden_contexts[-1]
-        yield failure_row(f"kubectl uses {facts.context}; other programs may use {other_context}: $KUBECONFIG has both")
+        yield failure_row(
+            f"kubectl uses {facts.context_name}; other programs may use {other_context}: $KUBECONFIG has both"
+        )
     else:
-        yield good(facts.context)
+        yield good(facts.context_name)
 
 
 def check_health_override(facts: DoctorFacts) -> Iterator[ResultRow]:

@@ -4,7 +4,7 @@ import base64
 from collections.abc import Iterator
 from pathlib import Path
 
-from guards.core.remediation.credential import why_credential_unusable
+from guards.core.remediation.credential import unusable_credential_reason
 from guards.kube.fields import get_dict
 from guards.kube.ports import Object
 from guards.parameters import Parameters
@@ -53,7 +53,7 @@ def _check_talosconfig(facts: DoctorFacts, cluster: Cluster, secret_data: Object
     except ValueError:
         return failure_row(f"{key} in Secret {secret_name} is not base64", renew_command)
 
-    problem = why_credential_unusable(login.credential, facts.now, Parameters(cluster_name=cluster.name))
+    problem = unusable_credential_reason(login.credential, facts.now, Parameters(cluster_name=cluster.name))
     if problem:
         return failure_row(f"{key}: {problem}", renew_command)
     return good(f"{key}, valid until {login.credential.not_after:%Y-%m-%d}")

@@ -57,7 +57,7 @@ def check_policy_exemptions(facts: DoctorFacts, cluster: Cluster) -> Iterator[Re
     if not policy:
         return
 
-    exempt_in_policy = set(read_policy(policy, cluster.name).exempt)
+    exempt_in_policy = set(read_policy(policy, cluster.name).exempt_pool_keys)
     fix = f"capi-rollout export && {APPLY_MANAGEMENT_OVERLAY}"
     mismatched_pools = exempt_in_policy.symmetric_difference(cluster.exempt.keys)
     for pool_key in sorted(mismatched_pools):

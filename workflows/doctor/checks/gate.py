@@ -35,7 +35,7 @@ from workflows.doctor.checks.provider_gaps import find_control_plane_gap
 from workflows.doctor.facts import DoctorFacts
 from workflows.doctor.kinds import ALL_NAMESPACES, BINDING, NAMESPACE, POLICY
 from workflows.doctor.rows import ResultRow, failure_row, good, warning_row
-from workflows.holding.gaps import Gap
+from workflows.holding.gaps import GateGap
 from workflows.live.mode import Liveness
 from workflows.manifests.admission import protection
 from workflows.manifests.admission.objects import CRD_FILE
@@ -110,25 +110,25 @@ def check_template_mode(facts: DoctorFacts, cluster: Cluster) -> Iterator[Result
 
 def check_probe(facts: DoctorFacts, cluster: Cluster) -> Iterator[ResultRow]:
     """Report whether the policy rejected the dry-run probe."""
-    probe = facts.gate_proof(cluster)
+    probe = facts.gate_test_result(cluster)
     name = _qualified_name(cluster)
     reinstall = f"capi-rollout export && {_APPLY_CRD} && {APPLY_MANAGEMENT_OVERLAY}"
     coverage = "live for workers only" if _find_known_gap(facts, cluster) else "live"
 
-    if probe.state is Liveness.LIVE and probe.reason:
-        yield warning_row(f"{name}: {coverage}, but permits do not expire: {probe.reason}", reinstall)
+    if probe.state is Liveness.LIVE and probe.failure_reason:
+        yield warning_row(f"{name}: {coverage}, but permits do not expire: {probe.failure_reason}", reinstall)
     elif probe.state is Liveness.LIVE:
         yield good(f"{name}: {coverage}, the policy rejected a dry-run probe")
     elif probe.state is Liveness.UNVERIFIED:
         inspect = f"kubectl -n {cluster.namespace} auth can-i update {ROLLOUT_PERMIT.resource} --subresource status"
-        yield warning_row(f"{name} could not be probed: {probe.reason}", inspect)
+        yield warning_row(f"{name} could not be probed: {probe.failure_reason}", inspect)
     elif probe.needs_export:
-        yield failure_row(f"{name} is not live: {probe.reason}", reinstall)
+        yield failure_row(f"{name} is not live: {probe.failure_reason}", reinstall)
     else:
-        yield failure_row(f"{name} is not live: {probe.reason}", _permit_install_command(facts, cluster))
+        yield failure_row(f"{name} is not live: {probe.failure_reason}", _permit_install_command(facts, cluster))
 
 
-def _find_known_gap(facts: DoctorFacts, cluster: Cluster) -> Gap | None:
+def _find_known_gap(facts: DoctorFacts, cluster: Cluster) -> GateGap | None:
     """Return why the applied policy does not hold the control plane, or None if it does or that is unknown."""
     try:
         return find_control_plane_gap(facts, cluster, applied=True)
@@ -179,7 +179,7 @@ def check_overrides(facts: DoctorFacts, cluster: Cluster) -> Iterator[ResultRow]
     permit = _get_permit(facts, cluster) or {}
     for override in parse_gate(permit).overrides:
         if _is_in_effect(facts, cluster, override):
-            message = f"{override.kind} {override.name} was opened{override.until} by {override.by}: {override.reason}"
+            message = f"{override.kind} {override.name} was opened{override.expiry_suffix} by {override.created_by}: {override.reason}"
             rows.append(failure_row(message, close))
     yield from rows
     if not rows:

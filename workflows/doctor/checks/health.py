@@ -17,12 +17,12 @@ SEVERITY_BY_STATE = {
 
 def report_health_checks(facts: DoctorFacts) -> Iterator[ResultRow]:
     """Yield the result of each health check, and warn about those that query Prometheus's `ALERTS` series."""
-    if not facts.health_checks:
+    if not facts.health_check_results:
         yield good("not needed: no checks are configured")
 
-    for result in facts.health_checks:
-        cluster = f"{result.namespace}/{result.cluster}"
-        yield ResultRow(SEVERITY_BY_STATE[result.outcome.state], result.text).for_cluster(cluster)
+    for result in facts.health_check_results:
+        cluster = f"{result.namespace}/{result.cluster_name}"
+        yield ResultRow(SEVERITY_BY_STATE[result.outcome.state], result.message).for_cluster(cluster)
 
         check = result.check
         if isinstance(check.source, PrometheusCheck) and re.search(r"\bALERTS\b", check.source.query):

@@ -23,7 +23,7 @@ def _check_need(facts: DoctorFacts, hook: str, need: PodDependency) -> ResultRow
     namespace = facts.site.argo.namespace
     subject = f"hook {hook}: {need.kind.name} {namespace}/{need.name}"
     describe_command = f"kubectl -n {namespace} describe {need.kind.name.lower()} {need.name}"
-    if need.kind is not CLAIM and need.name in facts.awaited_secrets:
+    if need.kind is not CLAIM and need.name in facts.pending_secret_names:
         return good(f"{subject} is left to `connect`")
 
     resource = facts.get(need.kind, namespace, need.name)

@@ -32,14 +32,14 @@ def check_namespaces(facts: DoctorFacts) -> Iterator[ResultRow]:
 
 def check_account(facts: DoctorFacts, name: str) -> ResultRow:
     """Check that the ServiceAccount exists, and has every permission that the exported Roles grant it."""
-    namespace = rbac.account_namespace(facts.site, name)
+    namespace = rbac.service_account_namespace(facts.site, name)
     if facts.get(SERVICE_ACCOUNT, namespace, name) is None:
-        if name in rbac.user_managed_accounts(facts.site):
+        if name in rbac.user_service_account_names(facts.site):
             create = f"kubectl -n {namespace} create serviceaccount {name}"
             return warning_row(f"ServiceAccount {namespace}/{name} of a hook does not exist", create)
         return failure_row(f"ServiceAccount {namespace}/{name} does not exist", APPLY_MANAGEMENT_OVERLAY)
 
-    missing = facts.missing_rights(name)
+    missing = facts.missing_permissions_of(name)
     if missing:
         return failure_row(f"{name} cannot {join_truncated(missing)}", APPLY_MANAGEMENT_OVERLAY)
     return good(f"{name} has its permissions")

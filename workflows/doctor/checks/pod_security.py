@@ -88,7 +88,7 @@ def _check_executor(facts: DoctorFacts, label_text: str, *, enforced: bool) -> I
     for controller in controllers:
         namespace, config_map = config_map_of(controller.deployment)
         setting = f"executor.securityContext in ConfigMap {namespace}/{config_map}"
-        context = get_dict(controller.section("executor"), "securityContext")
+        context = get_dict(controller.get_config_section("executor"), "securityContext")
         violations = ", ".join(_find_violations(context))
         if not violations:
             yield good(f"{label_text}, which {setting} meets")
@@ -101,7 +101,7 @@ def _check_executor(facts: DoctorFacts, label_text: str, *, enforced: bool) -> I
         )
         if not enforced:
             yield warning_row(f"{message}, so Argo's containers violate it", fix)
-        elif get_dict(controller.section("workflowDefaults"), "spec").get("podSpecPatch"):
+        elif get_dict(controller.get_config_section("workflowDefaults"), "spec").get("podSpecPatch"):
             yield warning_row(f"{message}, and doctor does not evaluate workflowDefaults.spec.podSpecPatch", fix)
         else:
             yield failure_row(f"{message}, so every pod of a run is refused, also the one that notifies", fix)

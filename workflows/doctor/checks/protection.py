@@ -79,15 +79,15 @@ def _check_cluster(facts: DoctorFacts, cluster: Cluster, *, policies_match: bool
         keys = "protect: true" if site.enforces(cluster) else "enforce: true and protect: true"
         yield good(f"{cluster_name}: off, so deleting a pool deletes all its machines; {keys} would reject that")
     else:
-        yield from _report_probe(facts.protection_proof(cluster), cluster_name, policies_match=policies_match)
+        yield from _report_probe(facts.protection_test_result(cluster), cluster_name, policies_match=policies_match)
 
 
 def _report_probe(probe: PolicyTestResult, cluster_name: str, *, policies_match: bool) -> Iterator[ResultRow]:
     """Report whether the policy rejected the dry-run write that it must always reject."""
     if probe.state is Liveness.DOWN:
-        yield failure_row(f"{cluster_name} is not protected: {probe.reason}")
+        yield failure_row(f"{cluster_name} is not protected: {probe.failure_reason}")
     elif probe.state is Liveness.UNVERIFIED:
-        yield warning_row(f"{cluster_name} could not be probed: {probe.reason}")
+        yield warning_row(f"{cluster_name} could not be probed: {probe.failure_reason}")
     elif policies_match:  # an altered policy may reject the probe, and still admit a deletion
         yield good(f"{cluster_name}: active, the policy rejected a dry-run probe")
 

@@ -28,12 +28,12 @@ from workflows.doctor.facts import DoctorFacts
 from workflows.doctor.kinds import ALL_NAMESPACES, DEPLOYMENT, POLICY, SERVICE_ACCOUNT
 from workflows.doctor.rows import ResultRow, Severity, failure_row, good, warning_row
 from workflows.holding.deployments import ProviderController, find_provider_deployments, format_version, read_controller
-from workflows.holding.gaps import Gap, GatedPool, GateEvidence, collect_annotation_keys, find_gap
+from workflows.holding.gaps import GatedPool, GateEvidence, GateGap, collect_annotation_keys, find_gap
 from workflows.holding.policy import GatePolicy, read_policy
 from workflows.site import Cluster
 
 
-def find_control_plane_gap(facts: DoctorFacts, cluster: Cluster, *, applied: bool) -> Gap | None:
+def find_control_plane_gap(facts: DoctorFacts, cluster: Cluster, *, applied: bool) -> GateGap | None:
     """Return why the gate cannot hold the control plane, or None if it can. Raises KubeError.
 
     This always examines the policy that `export` would write. If `applied` is true, it also examines the policy that is
@@ -42,7 +42,9 @@ def find_control_plane_gap(facts: DoctorFacts, cluster: Cluster, *, applied: boo
     adapter = find_live_adapter(facts, cluster)
     live_cluster = facts.get(CLUSTER, cluster.namespace, cluster.name)
     pool = _control_plane_pool(live_cluster or {}, adapter)
-    evidence = GateEvidence(configured_providers=(facts.site.provider_of(cluster),), exempt=cluster.exempt.keys)
+    evidence = GateEvidence(
+        configured_providers=(facts.site.provider_of(cluster),), exempt_pool_keys=cluster.exempt.keys
+    )
     if live_cluster is None:
         return find_gap(pool, replace(evidence, inactive_reason="the Cluster does not exist"))
 
@@ -80,7 +82,9 @@ def _add_provider_evidence(
     in_namespace = facts.list_objects(MACHINE, cluster.namespace)
     machines = [machine for machine in in_namespace if get_label(machine, CLUSTER_LABEL) == cluster.name]
     evidence = replace(
-        evidence, annotations=collect_annotation_keys(machines), controllers=_find_controllers(facts, cluster, adapter)
+        evidence,
+        annotation_keys_by_machine=collect_annotation_keys(machines),
+        controllers=_find_controllers(facts, cluster, adapter),
     )
     account = facts.site.service_account_of(cluster)
     if not account or not isinstance(adapter.gate, DeleteGate):
@@ -89,7 +93,7 @@ def _add_provider_evidence(
     # A gate on DELETE requests recognizes the provider by its ServiceAccount. Without a controller
     # to compare that account with, at least check that it exists.
     is_missing = not evidence.controllers and not _account_exists(facts, account)
-    exported_policy = GatePolicy(account=account, hook=adapter.gate.hook)
+    exported_policy = GatePolicy(gated_service_account=account, hook_annotation=adapter.gate.hook)
     return replace(evidence, policy=exported_policy, is_account_missing=is_missing)
 
 
@@ -105,8 +109,10 @@ def check_provider_is_gated(facts: DoctorFacts, cluster: Cluster) -> Iterator[Re
     if cluster.exempt.control_plane:
         yield good(f"{cluster_name}: not needed, its control plane is exempt")
     elif gap := find_control_plane_gap(facts, cluster, applied=True):
-        mark = Severity.BAD if gap.is_fault else Severity.UNKNOWN
-        yield ResultRow(mark, str(gap), next_command=gap.fix, upgrade=gap.upgrade).for_cluster(cluster_name)
+        mark = Severity.BAD if gap.contradicts_config else Severity.UNKNOWN
+        yield ResultRow(mark, str(gap), next_command=gap.fix_message, upgrade_message=gap.upgrade_message).for_cluster(
+            cluster_name
+        )
     elif adapter:
         controllers = _find_controllers(facts, cluster, adapter)
         rows = [*report_controllers(adapter, controllers), *_check_policy_account(facts, cluster)]
@@ -119,7 +125,7 @@ def _check_policy_account(facts: DoctorFacts, cluster: Cluster) -> Iterator[Resu
     policy = facts.get(POLICY, ALL_NAMESPACES, policy_name(cluster.namespace))
     if not account or not policy:
         return
-    if read_policy(policy, cluster.name).account != account:
+    if read_policy(policy, cluster.name).gated_service_account != account:
         yield failure_row(
             f"the applied policy does not hold ServiceAccount {account}",
             f"capi-rollout export && {APPLY_MANAGEMENT_OVERLAY}",
@@ -138,8 +144,13 @@ def check_watch_mode_providers(facts: DoctorFacts) -> Iterator[ResultRow]:
         pool = GatedPool(adapter.kind.name, name="", scope=Scope.CONTROL_PLANE, providers=(adapter.provider,))
         controllers = _find_controllers(facts, cluster, adapter)
         gap = find_gap(pool, GateEvidence(controllers=controllers))
-        if gap and gap.upgrade:
-            row = ResultRow(Severity.UNKNOWN, f"{pool} {gap.cause}", next_command=gap.fix, upgrade=gap.upgrade)
+        if gap and gap.upgrade_message:
+            row = ResultRow(
+                Severity.UNKNOWN,
+                f"{pool} {gap.cause}",
+                next_command=gap.fix_message,
+                upgrade_message=gap.upgrade_message,
+            )
             yield row.for_cluster(f"{cluster.namespace}/{cluster.name}")
 
 

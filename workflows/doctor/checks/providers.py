@@ -11,7 +11,7 @@ from guards.kube.access import CLUSTER
 from guards.kube.capi.control_planes import registry
 from guards.kube.capi.control_planes.adapter import Adapter
 from guards.kube.capi.control_planes.served import request_first_served
-from guards.kube.capi.control_planes.talos import Talos
+from guards.kube.capi.control_planes.talos import TalosAdapter
 from guards.kube.errors import NotServed
 from guards.kube.fields import get_label, get_str
 from guards.kube.ports import Object
@@ -36,7 +36,7 @@ def check_clusters(facts: DoctorFacts) -> Iterator[ResultRow]:
         name = f"{cluster.namespace}/{cluster.name}"
         live_cluster = facts.get(CLUSTER, cluster.namespace, cluster.name)
         if live_cluster is None:
-            yield failure_row(f"Cluster {name} does not exist; is {facts.context} the management cluster?")
+            yield failure_row(f"Cluster {name} does not exist; is {facts.context_name} the management cluster?")
             continue
         try:
             yield _check_control_plane(facts, cluster, live_cluster)
@@ -91,7 +91,7 @@ def find_live_adapter(facts: DoctorFacts, cluster: Cluster) -> Adapter | None:
 
 def check_talos_providers(facts: DoctorFacts) -> Iterator[ResultRow]:
     """Report the API versions of the Talos providers, and compare a configured talosctl with the bootstrap provider."""
-    talos_adapters = [adapter for adapter in facts.adapters if isinstance(adapter, Talos)]
+    talos_adapters = [adapter for adapter in facts.adapters if isinstance(adapter, TalosAdapter)]
     for adapter in talos_adapters:
         yield good(", ".join(f"{kind} {facts.served_version(kind)}" for kind in adapter.kinds))
     if not talos_adapters:
@@ -108,7 +108,7 @@ def _check_talosctl(facts: DoctorFacts, tag: str) -> ResultRow:
     versions = []
     for deployment in find_deployments(facts, PROVIDER_IMAGE):
         image = get_str(find_container(deployment, PROVIDER_IMAGE) or {}, "image")
-        if version := releases.talos_of_provider_image(image):
+        if version := releases.provider_image_talos_version(image):
             versions.append(version)
 
     talosctl_version = parse_minor_version(tag)
@@ -117,7 +117,7 @@ def _check_talosctl(facts: DoctorFacts, tag: str) -> ResultRow:
         return warning_row(f"the Talos version of {subject} is unknown, so they are not compared", _LIST_DEPLOYMENTS)
 
     oldest = min(versions)
-    provider_release = releases.format_minor(oldest)
+    provider_release = releases.format_minor_version(oldest)
     message = f"talosctl {tag}; the bootstrap provider is built on Talos {provider_release}"
     if talosctl_version <= oldest:
         return good(message)

@@ -7,7 +7,7 @@ from guards.kube.access import LEASE, WORKFLOW
 from guards.kube.argo.queue import in_queue_since
 from guards.kube.argo.run_status import is_suspended
 from guards.kube.fields import creation_time, describe_object, get_label, get_str, get_time
-from guards.kube.lease.holder import FINISHED_PHASES, Holder
+from guards.kube.lease.holder import FINISHED_PHASES, HolderIdentity
 from guards.kube.ports import Object
 from guards.shared.durations import format_duration
 from guards.shared.naming import lease_name
@@ -80,17 +80,17 @@ def _describe_stall(facts: DoctorFacts, lease: Object, namespace: str, active_ru
     A finished run in this installation's own `namespace` is ignored, because the next run takes over its Lease.
     Finished runs in other namespaces are reported.
     """
-    holder = Holder.parse(get_str(lease, "spec", "holderIdentity"))
+    holder = HolderIdentity.parse(get_str(lease, "spec", "holderIdentity"))
     renewed_at = get_time(lease, "spec", "renewTime")
     if holder is None or renewed_at is None:
         return None
     if facts.now - renewed_at <= STALL_THRESHOLD:
         return None
 
-    run = active_runs.get(holder.workflow)
+    run = active_runs.get(holder.workflow_name)
     if holder.namespace == namespace and not _should_renew_lease(run):
         return None
 
     time_since_renewal = format_duration(facts.now - renewed_at)
-    run_name = f"{holder.namespace}/{holder.workflow}"
+    run_name = f"{holder.namespace}/{holder.workflow_name}"
     return f"{run_name} holds {describe_object(lease)} and has not renewed it for {time_since_renewal}"

@@ -126,9 +126,9 @@ def check_last_event(facts: DoctorFacts) -> Iterator[ResultRow]:
             generation = read_generation(control_plane)
             if isinstance(generation, Malformed):
                 yield warning_row(str(generation))
-            elif generation.cluster in site.untriggered_in(namespace):
-                yield good(f"not needed: cluster {namespace}/{generation.cluster} has trigger: false")
-            elif (namespace, generation.cluster) in configured_clusters:
+            elif generation.cluster_name in site.untriggered_in(namespace):
+                yield good(f"not needed: cluster {namespace}/{generation.cluster_name} has trigger: false")
+            elif (namespace, generation.cluster_name) in configured_clusters:
                 yield _check_generation(facts, generation, runs.get(generation.workflow_name))
 
 
@@ -145,12 +145,12 @@ def _check_generation(facts: DoctorFacts, generation: ControlPlaneGeneration, ru
     if run is not None:
         return good(f"{generation} started {generation.workflow_name}, {get_str(run, 'metadata', 'creationTimestamp')}")
 
-    lease = facts.get(LEASE, generation.namespace, lease_name(generation.cluster))
+    lease = facts.get(LEASE, generation.namespace, lease_name(generation.cluster_name))
     if lease and generation.is_recorded_in(parse_request_record(lease)):
         return good(f"{generation} needs no further run")
 
-    submit = cli_hint("submit", generation.cluster, generation.namespace)
-    message = f"{generation} {decision.why}"
+    submit = cli_hint("submit", generation.cluster_name, generation.namespace)
+    message = f"{generation} {decision.reason}"
     if decision.need is not RunNeed.START:
         return warning_row(message, submit)
 
@@ -168,15 +168,15 @@ def _check_generation(facts: DoctorFacts, generation: ControlPlaneGeneration, ru
 def _was_created_after(resource: Object | None, generation: ControlPlaneGeneration) -> bool:
     """Return whether the resource was created after the control plane's change. False if either time is unknown."""
     created_at = get_time(resource or {}, "metadata", "creationTimestamp")
-    if created_at is None or generation.changed_at is None:
+    if created_at is None or generation.spec_changed_at is None:
         return False
-    return created_at > generation.changed_at
+    return created_at > generation.spec_changed_at
 
 
 def _covers_control_plane(run: Object, generation: ControlPlaneGeneration) -> bool:
     """Return whether the run includes this control plane."""
     return (
-        get_label(run, f"{KEY_PREFIX}cluster") == generation.cluster
+        get_label(run, f"{KEY_PREFIX}cluster") == generation.cluster_name
         and get_label(run, f"{KEY_PREFIX}namespace") == generation.namespace
         and get_label(run, f"{KEY_PREFIX}scope") != Scope.WORKERS
     )

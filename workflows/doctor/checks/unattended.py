@@ -20,7 +20,7 @@ from workflows.doctor.checks.installed import APPLY_MANAGEMENT_OVERLAY
 from workflows.doctor.facts import DoctorFacts
 from workflows.doctor.kinds import CRON_WORKFLOW
 from workflows.doctor.rows import ResultRow, failure_row, good, warning_row
-from workflows.manifests.backstop import kubeconfig_secrets, talos_secrets
+from workflows.manifests.backstop import kubeconfig_secret_names, talos_secret_names
 from workflows.manifests.metadata import BACKSTOP_NAME
 from workflows.site import Cluster
 
@@ -52,8 +52,8 @@ def check_expiries(facts: DoctorFacts) -> Iterator[ResultRow]:
     expiries_by_cluster = _certificate_expiries(facts)
     for cluster in site.clusters:
         name = f"{cluster.namespace}/{cluster.name}"
-        talosconfigs = _read_credential_files(facts, cluster, talos_secrets(site))
-        kubeconfigs = _read_credential_files(facts, cluster, kubeconfig_secrets(site, cluster))
+        talosconfigs = _read_credential_files(facts, cluster, talos_secret_names(site))
+        kubeconfigs = _read_credential_files(facts, cluster, kubeconfig_secret_names(site, cluster))
         dates = read_expiry_dates(talosconfigs, kubeconfigs, expiries_by_cluster.get(name, {}))
 
         parameters = Parameters(

@@ -15,25 +15,25 @@ from workflows.site import Cluster, Site
 
 def check_applications(facts: DoctorFacts) -> Iterator[ResultRow]:
     """Yield a row for each cluster whose control plane has Sidero Labs' Talos provider."""
-    if not facts.undrained:
+    if not facts.undrained_workloads:
         yield good("not needed: no control plane has Sidero Labs' Talos provider")
     for cluster in facts.site.clusters:
         name = f"{cluster.namespace}/{cluster.name}"
-        if name in facts.undrained:
-            yield _check_cluster(facts.site, cluster, facts.undrained[name]).for_cluster(name)
+        if name in facts.undrained_workloads:
+            yield _check_cluster(facts.site, cluster, facts.undrained_workloads[name]).for_cluster(name)
 
 
 def _check_cluster(site: Site, cluster: Cluster, undrained: ControlPlaneWorkloads) -> ResultRow:
     """Return the result for one cluster. If its pods could not be read, advise how to give runs access to them."""
-    if not undrained.warning:
+    if not undrained.warning_message:
         return good("the control-plane Nodes are tainted, and run no application")
-    if not undrained.error:
-        return warning_row(undrained.warning, f"move the applications to workers,\nor follow {DRAIN_HOOK_DOCS}")
+    if not undrained.read_error:
+        return warning_row(undrained.warning_message, f"move the applications to workers,\nor follow {DRAIN_HOOK_DOCS}")
 
     # The pods could not be read.
     if not site.enforces(cluster):
         # No command would clear this warning, because `connect` grants no access to pods in watch mode.
         return good("not enabled: its pods are not read in watch mode")
     if not (site.preconditions.workloads or site.preconditions.local_volumes):  # either grants access to pods
-        return warning_row(undrained.warning, ENABLE_WORKLOADS_ADVICE)
-    return warning_row(undrained.warning, f"capi-rollout connect --cluster {cluster.namespace}/{cluster.name}")
+        return warning_row(undrained.warning_message, ENABLE_WORKLOADS_ADVICE)
+    return warning_row(undrained.warning_message, f"capi-rollout connect --cluster {cluster.namespace}/{cluster.name}")

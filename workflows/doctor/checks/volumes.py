@@ -14,24 +14,24 @@ from workflows.doctor.rows import ResultRow, Severity, good, warning_row
 
 def check_volumes(facts: DoctorFacts) -> Iterator[ResultRow]:
     """Report each cluster's unaccounted volumes, or the error if its volumes could not be read."""
-    for cluster, survey in facts.volumes.items():
+    for cluster, survey in facts.volume_surveys.items():
         if isinstance(survey, str):
             message = f"{cluster}: its volumes could not be read from this machine: {survey}"
             yield warning_row(message, f"capi-rollout drill --cluster {cluster}")
         else:
             yield from _report_survey(cluster, survey)
-    if not facts.volumes:
+    if not facts.volume_surveys:
         yield good("not enabled: runs read no volumes without enforce and preconditions.allVolumes")
 
 
 def _report_survey(cluster: str, survey: VolumeSurvey) -> Iterator[ResultRow]:
     """Yield a row for each open question. It is a failure if those volumes would hold a rollout, else a warning."""
     for question in survey.questions:
-        alternatives = ";\nor ".join(answer.text for answer in question.answers)
+        alternatives = ";\nor ".join(answer.text for answer in question.remedies)
         mark = Severity.BAD if question.blocks_runs else Severity.UNKNOWN
-        yield ResultRow(mark, f"{cluster}: {question.text}", f"{alternatives};\nthen run `capi-rollout install`")
-    if survey.claims:
-        yield warning_row(f"{cluster}: {local_claims_note(survey.claims, held=True)}")
+        yield ResultRow(mark, f"{cluster}: {question.message}", f"{alternatives};\nthen run `capi-rollout install`")
+    if survey.local_volume_claims:
+        yield warning_row(f"{cluster}: {local_claims_note(survey.local_volume_claims, held=True)}")
 
     is_empty = survey == VolumeSurvey()
     if is_empty:

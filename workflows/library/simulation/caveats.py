@@ -1,7 +1,7 @@
 """Tell the caller of `simulate` how the simulation differs from a real run.
 
 A simulation assumes that health checks and preconditions pass, so it can succeed where a real rollout would stop.
-`list_unsimulated` names what was assumed or left out. The other functions produce warnings for results that could
+`list_unsimulated_config` names what was assumed or left out. The other functions produce warnings for results that could
 mislead, such as a test that passes only because its fault never happened.
 """
 
@@ -19,7 +19,7 @@ from workflows.rehearse.rehearsal import Line
 from workflows.site import Cluster, Site, SiteError
 
 
-def list_unsimulated(site: Site, cluster: Cluster, parameters: Parameters) -> list[str]:
+def list_unsimulated_config(site: Site, cluster: Cluster, parameters: Parameters) -> list[str]:
     """Return the parts of the config that no simulation evaluates."""
     names = [f"check {check}" for check in decode_checks(parameters.checks)]
     names += _precondition_names(parameters)
@@ -45,7 +45,7 @@ def _precondition_names(parameters: Parameters) -> list[str]:
     return [f"precondition {probe}" for probe in parse_probes(parameters.preconditions)]
 
 
-def export_warnings(site: Site) -> list[str]:
+def collect_export_warnings(site: Site) -> list[str]:
     """Return the warnings that exporting this config would give. This imports the Python files of the hooks.
 
     An error becomes a warning too, because a test may pass a function for a hook whose file it does not have.
@@ -81,16 +81,16 @@ def limit_warnings(log: list[Line]) -> Iterator[str]:
 
 def fault_warnings(faults: FaultInjector, parameters: Parameters) -> Iterator[str]:
     """Warn about a fault that had no effect, or less effect than it has on a real cluster."""
-    for fault in faults.describe_unused():
+    for fault in faults.describe_unused_faults():
         yield f"{fault} never happened. Next: check its machine, `at` and `after`, and `changed`"
 
     if not parameters.enforce:
         return
     # A dead host may fail real checks and preconditions, such as those of storage. Here they were assumed to pass.
     checks = decode_checks(parameters.checks)
-    assumed_to_pass = [f"check {check}" for check in checks if not faults.has_failed(check)]
+    assumed_to_pass = [f"check {check}" for check in checks if not faults.has_check_failed(check)]
     assumed_to_pass += _precondition_names(parameters)
-    removed_machines = faults.removed_after_a_power_loss()
+    removed_machines = faults.list_removed_after_power_off()
     if assumed_to_pass and removed_machines:
         yield (
             f"{removed_machines[0]} was removed while a host was off, which these may forbid in a real run: "
@@ -101,7 +101,7 @@ def fault_warnings(faults: FaultInjector, parameters: Parameters) -> Iterator[st
 def dead_host_warnings(world: Simulation) -> Iterator[str]:
     """Warn about a dead machine that still counts as Ready when the run succeeds."""
     for machine in world.machines():
-        if machine.ready() and not machine.serving:
+        if machine.is_reported_ready() and not machine.is_serving:
             yield (
                 f"the run succeeded before Kubernetes noticed that {machine.name} is off; on a connected cluster, "
                 "it would miss the heartbeat. Next: switch the host off at least a minute earlier"

@@ -70,7 +70,7 @@ class FaultInjector:
         self._world = world
         self._checks = checks
         self._original_machines = {machine.name: machine for machine in world.machines()}
-        self._host_by_machine = {machine.name: machine.server for machine in world.machines()}
+        self._host_by_machine = {machine.name: machine.server_address for machine in world.machines()}
         self._failing_until: dict[Check, float] = {}
         """The simulated second at which each check that has failed passes again."""
         self._unused_faults: list[Fault] = []
@@ -85,22 +85,22 @@ class FaultInjector:
             self._unused_faults.append(fault)
             self._arm(fault)
 
-    def is_failing(self, check: Check) -> bool:
-        return self.has_failed(check) and self._world.engine.seconds < self._failing_until[check]
+    def is_check_failing(self, check: Check) -> bool:
+        return self.has_check_failed(check) and self._world.engine.elapsed_seconds < self._failing_until[check]
 
-    def has_failed(self, check: Check) -> bool:
+    def has_check_failed(self, check: Check) -> bool:
         """Return whether a fault has made the check fail at any time."""
         return check in self._failing_until
 
-    def removed_after_a_power_loss(self) -> list[str]:
+    def list_removed_after_power_off(self) -> list[str]:
         """Return the names of the machines that existed at the first power loss, and were deleted after it."""
         return [machine.name for machine in self._present_at_power_loss if machine.deleted]
 
-    def describe_unused(self) -> list[str]:
+    def describe_unused_faults(self) -> list[str]:
         """Describe the faults that have not been injected yet."""
         return [f"fault {fault._kind} {fault._target}" for fault in self._unused_faults]
 
-    def cancel_unused(self) -> None:
+    def cancel_unused_faults(self) -> None:
         """Cancel the faults that have not happened by the end of the run.
 
         `never_boots` stays armed: in watch mode Cluster API goes on after the run, and the successor must still fail.
@@ -122,10 +122,10 @@ class FaultInjector:
         if fault._kind == "never_boots":
             self._on_next_occupant(fault._target, previous=fault._target, action=partial(self._inject, fault))
         elif fault._kind == "broken_daemon_set":
-            self._world.once(self.workloads.has_new_node, partial(self._inject, fault))
+            self._world.schedule_when(self.workloads.has_new_node, partial(self._inject, fault))
         elif fault._after:
             leaving = self._original_machines[fault._after]
-            self._world.once(lambda: leaving.deleted is not None, partial(self._schedule, fault))
+            self._world.schedule_when(lambda: leaving.deleted is not None, partial(self._schedule, fault))
         else:
             self._schedule(fault)
 
@@ -134,7 +134,7 @@ class FaultInjector:
         time_until_end = fault._at
         if fault._lasting:
             time_until_end += fault._lasting
-        end_second = self._world.engine.seconds + time_until_end.total_seconds()
+        end_second = self._world.engine.elapsed_seconds + time_until_end.total_seconds()
         self.last_fault_second = max(self.last_fault_second, end_second)
         if fault._at:
             self._world.engine.after(fault._at.total_seconds(), partial(self._inject, fault))
@@ -160,7 +160,7 @@ class FaultInjector:
 
     def _fail_checks(self, name: str, duration: timedelta | None) -> None:
         """Make the named checks fail for `duration`, or forever. An earlier fault that lasts longer still applies."""
-        until = math.inf if duration is None else self._world.engine.seconds + duration.total_seconds()
+        until = math.inf if duration is None else self._world.engine.elapsed_seconds + duration.total_seconds()
         for check in select_checks(name, self._checks):
             previous_until = self._failing_until.get(check, until)
             self._failing_until[check] = max(until, previous_until)
@@ -170,7 +170,7 @@ class FaultInjector:
         successor = self._machine_on_host_of(original)
         if successor:
             self._world.plan(successor.name, boot=NEVER)
-            self._world.broken.add(successor.name)
+            self._world.broken_machine_names.add(successor.name)
 
     def _keep_off(self, original: str) -> None:
         """Switch off the host of this original machine, now and whenever another Machine claims it."""
@@ -184,12 +184,12 @@ class FaultInjector:
     def _switch_off(self, machine: MachineRecord) -> None:
         machine.reboot_count += 1  # cancels the remaining steps of its start
         if machine.node:
-            faults.power_loss(self._world, machine.name)
+            faults.cut_power(self._world, machine.name)
         else:
             machine.booted_at = None
 
     def _on_next_occupant(self, original: str, previous: str | None, action: Callable[[], None]) -> None:
-        self._world.once(lambda: self._is_host_reused(original, previous), action)
+        self._world.schedule_when(lambda: self._is_host_reused(original, previous), action)
 
     def _is_host_reused(self, original: str, previous: str | None) -> bool:
         """Return whether the host of the machine `original` now has a Machine other than `previous`."""
@@ -199,4 +199,4 @@ class FaultInjector:
     def _machine_on_host_of(self, original: str) -> MachineRecord | None:
         """Return the Machine on the host that the machine `original` had at the start, or None if that host is free."""
         host = self._host_by_machine[original]
-        return next((machine for machine in self._world.machines() if machine.server == host), None)
+        return next((machine for machine in self._world.machines() if machine.server_address == host), None)

@@ -5,7 +5,7 @@
 - Otherwise no code runs, and the hook is *assumed* to succeed.
 
 `simulate` creates one `SimulatedHooks`, which validates both arguments before the run starts. `call` then takes the
-place of the hook's pod at each attempt. After the run, `describe_unexecuted` and `warnings` tell the test's author what
+place of the hook's pod at each attempt. After the run, `describe_unexecuted_hooks` and `warnings` tell the test's author what
 the simulation has not proved.
 
 A hook's *values* are its inputs: those that the run supplies, such as `machine`, and the constants under `with` in the
@@ -63,7 +63,7 @@ class SimulatedHooks:
     ) -> None:
         self._site = site
         self.calls: list[HookCall] = []
-        self.configured = _select_run_hooks(site, hooks_parameter)
+        self.hooks_by_key = _select_run_hooks(site, hooks_parameter)
         """The run's hooks, in the order in which they run."""
         self._stand_ins: dict[HookKey, Callable[..., object]] = {}
         self._keys_to_execute: set[HookKey] = set()
@@ -73,7 +73,7 @@ class SimulatedHooks:
     def _register_stand_ins(self, stand_ins: Mapping[str, Callable[..., object]]) -> None:
         for selector in sorted(stand_ins, key=_includes_phase):  # PHASE/NAME comes last, and so overrides NAME
             for key in self._select_keys(selector):
-                _require_callable(stand_ins[selector], self.configured[key])
+                _require_callable(stand_ins[selector], self.hooks_by_key[key])
                 self._stand_ins[key] = stand_ins[selector]
 
     def _register_programs(self, execute: Collection[str]) -> None:
@@ -82,22 +82,22 @@ class SimulatedHooks:
             for key in self._select_keys(name):
                 if key in self._stand_ins:
                     raise RunError(f"hook {name} is in both hooks and execute. Next: remove it from one")
-                if self.configured[key].python is None:
+                if self.hooks_by_key[key].python is None:
                     raise RunError(f"only a pod can run hook {name}. Next: pass a function for it in hooks")
                 self._keys_to_execute.add(key)
 
-    def describe_unexecuted(self) -> list[str]:
+    def describe_unexecuted_hooks(self) -> list[str]:
         """Return the hooks of which no code has run, because they have none or were never due."""
         executed = {(call.phase, call.name) for call in self.calls if call.executed}
-        return [f"{phase} hook {name}" for phase, name in self.configured if (phase.value, name) not in executed]
+        return [f"{phase} hook {name}" for phase, name in self.hooks_by_key if (phase.value, name) not in executed]
 
     def warnings(self, *, succeeded: bool) -> Iterator[str]:
         """Warn about code that the test supplied, if it has not run, or has run with other inputs than in a pod."""
         called = {call.name for call in self.calls if call.executed}
-        for phase, name in filter(self._has_code, self.configured):
+        for phase, name in filter(self._has_code, self.hooks_by_key):
             if succeeded and name not in called:  # a test of a failed run may expect that the hook is not called
                 yield f"hook {name} was never called. Next: add its pool to `changed`, or do not pass the hook"
-            for difference in self._differences_from_real_run(phase, self.configured[HookKey(phase, name)]):
+            for difference in self._differences_from_real_run(phase, self.hooks_by_key[HookKey(phase, name)]):
                 yield f"{phase} hook {name} {difference}"
 
     def _differences_from_real_run(self, phase: Phase, hook: Hook) -> Iterator[str]:
@@ -144,7 +144,7 @@ class SimulatedHooks:
     def call(self, phase: Phase, name: str, run_values: Mapping[str, str], now: datetime) -> HookAttempt:
         """Make one attempt of a hook, record it in `calls`, and return its outcome as Argo would report it."""
         key = HookKey(phase, name)
-        hook = self.configured[key]
+        hook = self.hooks_by_key[key]
         values = {input_name: run_values.get(input_name, "") for input_name in hook.values}
         values.update(hook.with_)
         if key in self._stand_ins:
@@ -171,19 +171,19 @@ class SimulatedHooks:
         failure = f"main: Error (exit code {outcome.exit_code})"
         if hook.log_in_message:
             failure += f": {outcome.error}"
-        return HookAttempt(failure=failure)
+        return HookAttempt(failure_message=failure)
 
     def _has_code(self, key: HookKey) -> bool:
         return key in self._stand_ins or key in self._keys_to_execute
 
     def _select_keys(self, selector: str) -> list[HookKey]:
         """Return the hooks that NAME or PHASE/NAME selects. Raise RunError if there is none."""
-        keys = [key for key in self.configured if selector in (key.name, f"{key.phase}/{key.name}")]
+        keys = [key for key in self.hooks_by_key if selector in (key.name, f"{key.phase}/{key.name}")]
         if not keys:
             if _includes_phase(selector):
-                choices = [f"{key.phase}/{key.name}" for key in self.configured]
+                choices = [f"{key.phase}/{key.name}" for key in self.hooks_by_key]
             else:
-                choices = [key.name for key in self.configured]
+                choices = [key.name for key in self.hooks_by_key]
             require_known("hook", selector, dict.fromkeys(choices))
         return keys
 

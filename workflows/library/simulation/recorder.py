@@ -35,7 +35,7 @@ class MomentRecorder:
         """Start recording. `values` are the run parameters that apply when a test calls a guard on a Moment."""
         self._world = world
         self._run_parameters = values
-        self._first_machine_by_host = {machine.server: machine.name for machine in world.machines()}
+        self._first_machine_by_host = {machine.server_address: machine.name for machine in world.machines()}
         self._last_states: list[_MachineState] = []
         self.moments: list[Moment] = []
         self.pool_by_removed_machine: dict[str, str] = {}
@@ -43,7 +43,7 @@ class MomentRecorder:
         world.event_callbacks.append(self._record_change)
         self._record_change()
 
-    def advance_until_quiet(self) -> None:
+    def advance_until_stable(self) -> None:
         """Advance the simulation until no machine has changed for `QUIET_SECONDS`."""
         moment_count = 0
         while moment_count != len(self.moments):
@@ -60,7 +60,7 @@ class MomentRecorder:
             return nullcontext((recording, recording))  # it serves as both the API and the clock
 
         # A host keeps the name of its first machine, because that is the name that the test knows.
-        serving_hosts = {machine.server for machine in self._world.machines() if machine.serving}
+        serving_hosts = {machine.server_address for machine in self._world.machines() if machine.is_serving}
         down = tuple(name for host, name in self._first_machine_by_host.items() if host not in serving_hosts)
         self.moments.append(Moment(at=now, down=down, cluster=Cluster(open_recording, self._run_parameters)))
 
@@ -68,7 +68,8 @@ class MomentRecorder:
         """Record a Moment if any machine has changed since the last simulated event, and note the removed machines."""
         machines = self._world.machines()
         states = [
-            _MachineState(machine.name, machine.serving, machine.ready(), machine.deleted) for machine in machines
+            _MachineState(machine.name, machine.is_serving, machine.is_reported_ready(), machine.deleted)
+            for machine in machines
         ]
         if states == self._last_states:
             return

@@ -41,7 +41,7 @@ from workflows.rehearse.own import start_upgrade
 from workflows.rehearse.play import build_run_parameters
 from workflows.rehearse.show import format_log
 from workflows.rehearse.site_blueprint import default_run_parameters
-from workflows.rehearse.surroundings import HookAttempt, Surroundings
+from workflows.rehearse.surroundings import HookAttempt, SimulatedEnvironment
 from workflows.rehearse.workflow import SimulatedWorkflow
 from workflows.site import Cluster, Site
 from workflows.site.model import as_exportable_site
@@ -104,7 +104,7 @@ def simulate(  # noqa: PLR0913 - all but the first are optional
 
         world = start_upgrade(blueprint, upgraded_pools, simulated_parameters, start=start)
         if simulated_parameters.enforce:  # in watch mode, a late poll could miss a brief breach of the budget
-            world.lag = _POLL_LAG_SECONDS
+            world.wait_lag_seconds = _POLL_LAG_SECONDS
 
         # Decide how the hooks, the checks and the approvals turn out.
         hooks_to_execute = require_name_list("execute", execute)
@@ -113,14 +113,14 @@ def simulate(  # noqa: PLR0913 - all but the first are optional
         )
         injector = FaultInjector(world, decode_checks(simulated_parameters.checks), faults)
         approval_delay = None if approve_after is None else require_duration("approve_after", approve_after)
-        surroundings = _TestSurroundings(
-            world=world, hooks=simulated_hooks, faults=injector, approves_after=approval_delay
+        surroundings = _TestEnvironment(
+            world=world, hooks=simulated_hooks, faults=injector, approval_delay=approval_delay
         )
 
         # The caveats need `target.parameters`, which still has the settings that the simulator cannot honor.
         unsimulated = [f"size of pool {name}" for name in pools_of_assumed_size]
-        unsimulated += caveats.list_unsimulated(site, cluster_entry, target.parameters)
-        warning_texts = [*caveats.export_warnings(site), *target.flag_warnings]
+        unsimulated += caveats.list_unsimulated_config(site, cluster_entry, target.parameters)
+        warning_texts = [*caveats.collect_export_warnings(site), *target.flag_warnings]
 
         recorder = MomentRecorder(world, values)
         workflow = SimulatedWorkflow(surroundings, simulated_parameters)
@@ -133,25 +133,25 @@ def simulate(  # noqa: PLR0913 - all but the first are optional
 
 
 @dataclass
-class _TestSurroundings(Surroundings):
+class _TestEnvironment(SimulatedEnvironment):
     """Answers a simulated run's hook calls, health checks and approvals from the arguments of `simulate`."""
 
     world: Simulation
     hooks: SimulatedHooks
     faults: FaultInjector
-    approves_after: timedelta | None
+    approval_delay: timedelta | None
 
     def order_hooks(self, phase: Phase, names: list[str]) -> list[str]:
-        return [key.name for key in self.hooks.configured if key.phase is phase and key.name in names]
+        return [key.name for key in self.hooks.hooks_by_key if key.phase is phase and key.name in names]
 
-    def hook_retries(self, phase: Phase, name: str) -> int:
-        return self.hooks.configured[HookKey(phase, name)].retries
+    def hook_retry_limit(self, phase: Phase, name: str) -> int:
+        return self.hooks.hooks_by_key[HookKey(phase, name)].retries
 
     def call_hook(self, phase: Phase, name: str, values: dict[str, str]) -> HookAttempt:
         return self.hooks.call(phase, name, values, self.world.now())
 
-    def check_failure(self, check: Check) -> str:
-        return "a simulated fault" if self.faults.is_failing(check) else ""
+    def check_failure_message(self, check: Check) -> str:
+        return "a simulated fault" if self.faults.is_check_failing(check) else ""
 
     def workload_sessions(self, parameters: Parameters) -> SessionFactory:
         return lambda: nullcontext(cast("Client", self.faults.workloads))  # the run calls only its `list`
@@ -184,14 +184,14 @@ def _parameter_values(site: Site, cluster: Cluster, arguments: Mapping[str, str]
 
 
 def _collect_warnings(
-    workflow: SimulatedWorkflow, result: Result, surroundings: _TestSurroundings, configured: Parameters
+    workflow: SimulatedWorkflow, result: Result, surroundings: _TestEnvironment, configured: Parameters
 ) -> list[str]:
     """Return the warnings about hooks and faults and, if the run succeeded, about why a real run might not."""
     succeeded = not result.exit
     warning_texts = list(surroundings.hooks.warnings(succeeded=succeeded))
     warning_texts += caveats.fault_warnings(surroundings.faults, configured)
     if succeeded:
-        warning_texts += caveats.limit_warnings(workflow.lines)
+        warning_texts += caveats.limit_warnings(workflow.log_lines)
         warning_texts += caveats.dead_host_warnings(surroundings.world)
     return warning_texts
 
@@ -199,7 +199,7 @@ def _collect_warnings(
 def _finish_simulation(
     workflow: SimulatedWorkflow,
     result: Result,
-    surroundings: _TestSurroundings,
+    surroundings: _TestEnvironment,
     recorder: MomentRecorder,
     unsimulated: list[str],
 ) -> SimulatedRun:
@@ -209,16 +209,16 @@ def _finish_simulation(
     has no exit code, and its exit handler does not run.
     """
     duration = surroundings.world.now() - recorder.moments[0].at
-    unused_faults = surroundings.faults.describe_unused()
+    unused_faults = surroundings.faults.describe_unused_faults()
 
     outcome: Literal["succeeded", "failed", "held"] = "held"
     exit_code = None
     if not workflow.is_held:
         outcome = "failed" if result.exit else "succeeded"
         exit_code = int(result.exit)
-        surroundings.faults.cancel_unused()
+        surroundings.faults.cancel_unused_faults()
         workflow.run_exit_handler()
-        recorder.advance_until_quiet()
+        recorder.advance_until_stable()
     recorder.record()
     return SimulatedRun(
         outcome=outcome,
@@ -231,6 +231,6 @@ def _finish_simulation(
         findings=to_public_findings(result),
         hook_calls=tuple(surroundings.hooks.calls),
         moments=tuple(recorder.moments),
-        not_simulated=(*surroundings.hooks.describe_unexecuted(), *unused_faults, *unsimulated),
-        log=format_log(workflow.lines),
+        not_simulated=(*surroundings.hooks.describe_unexecuted_hooks(), *unused_faults, *unsimulated),
+        log=format_log(workflow.log_lines),
     )

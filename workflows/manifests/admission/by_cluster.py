@@ -26,10 +26,10 @@ class GatedDelete:
     It is used if the cluster's control-plane provider begins a machine's removal by deleting the Machine object.
     """
 
-    cluster: str
+    cluster_name: str
     service_account: str
     """The provider's ServiceAccount, as NAMESPACE/NAME."""
-    hook: str
+    pre_terminate_annotation: str
     """The annotation of the provider's pre-terminate hook on a Machine."""
     remediates_itself: bool
     """Whether the provider also deletes the Machines that a MachineHealthCheck finds unhealthy."""
@@ -43,7 +43,7 @@ class GatedDelete:
             cluster_selector,
             f"request.userInfo.username == 'system:serviceaccount:{self.service_account.replace('/', ':')}'",
             # When the whole control plane is deleted, the provider first removes its pre-terminate hook.
-            f"'{self.hook}' in oldObject.metadata.?annotations.orValue({{}})",
+            f"'{self.pre_terminate_annotation}' in oldObject.metadata.?annotations.orValue({{}})",
         ]
         if self.remediates_itself:  # a MachineHealthCheck needs no permit
             clauses.append("!variables.remediating")
@@ -54,8 +54,8 @@ def provider_delete_condition(deletes: Iterable[GatedDelete], clusters: Sequence
     """Return a CEL expression that matches a gated DELETE in any cluster. Equal providers share one clause."""
     clusters_by_provider: dict[GatedDelete, list[str]] = {}
     for delete in deletes:
-        provider = replace(delete, cluster="")  # without the cluster's name, equal providers compare equal
-        clusters_by_provider.setdefault(provider, []).append(delete.cluster)
+        provider = replace(delete, cluster_name="")  # without the cluster's name, equal providers compare equal
+        clusters_by_provider.setdefault(provider, []).append(delete.cluster_name)
 
     clauses = [
         provider.build_condition(cluster_condition(names, clusters)) for provider, names in clusters_by_provider.items()

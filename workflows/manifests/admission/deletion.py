@@ -38,7 +38,7 @@ def policy_name(namespace: str) -> str:
     return f"capi-rollout-protect-cluster.{namespace}"
 
 
-def allow_command(namespace: str, cluster: str, uid: str = "") -> str:
+def allow_deletion_command(namespace: str, cluster: str, uid: str = "") -> str:
     """Return the command that admits the deletion of a Cluster. Without `uid`, the command looks it up."""
     kubectl = f"kubectl -n {namespace}"
     target = f"{CLUSTER.resource} {cluster}"
@@ -65,7 +65,7 @@ def policy_spec(namespace: str, clusters: Sequence[str]) -> Manifest:
 
 def _message_expression(namespace: str) -> str:
     """Return the rejection message as CEL, with the Cluster's name and UID filled in by the API server."""
-    command = allow_command(namespace, "<name>", uid="<uid>")
+    command = allow_deletion_command(namespace, "<name>", uid="<uid>")
     cause = "deleting Cluster <name> removes all its machines at once"
     text = f"protected by capi-rollout: {cause}. To allow it: {command}"
     literals = [f"'{part}'" for part in text.removesuffix("<uid>").split("<name>")]

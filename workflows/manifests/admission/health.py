@@ -15,7 +15,7 @@ from guards.kube.access import MACHINE_DEPLOYMENT, ROLLOUT_PERMIT, TALOS_CONTROL
 from guards.kube.capi.control_planes.registry import KINDS
 from guards.parameters import Scope
 from guards.shared.naming import CLUSTER_LABEL, PAUSED_ANNOTATION, permit_name
-from guards.shared.strict import HeldPools
+from guards.shared.strict import ScaleDownGatedPools
 from workflows.manifests.admission.policy import submit_command
 from workflows.manifests.argocd import CONTROL_PLANE_HEALTH, DEFAULT_HEALTH_CHECKS
 from workflows.site import Site, strict
@@ -168,7 +168,7 @@ def _held_pools_table(site: Site) -> str:
         return ""
     if len(site.enforced) > MAX_CLUSTER_HINTS:
         # To save space, one entry stands for all pools of all clusters.
-        by_cluster = {"any": HeldPools(("*",))}
+        by_cluster = {"any": ScaleDownGatedPools(("*",))}
 
     rows = ""
     for key, pools in by_cluster.items():

@@ -155,9 +155,9 @@ def _gated_delete(site: Site, cluster: Cluster) -> GatedDelete | None:
     if not (adapter and account and isinstance(adapter.gate, DeleteGate)):
         return None
     return GatedDelete(
-        cluster=cluster.name,
+        cluster_name=cluster.name,
         service_account=account,
-        hook=adapter.gate.hook,
+        pre_terminate_annotation=adapter.gate.hook,
         remediates_itself=adapter.remediates_itself,
     )
 

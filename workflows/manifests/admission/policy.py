@@ -104,7 +104,7 @@ def _build_validations(
     probe = dict(validations.REJECT_PROBE)
     if deletes:
         # From the rejection of its probe, a run learns whether the installed policy gates its provider's DELETE.
-        is_delete_gated = by_cluster.cluster_condition([delete.cluster for delete in deletes], clusters)
+        is_delete_gated = by_cluster.cluster_condition([delete.cluster_name for delete in deletes], clusters)
         probe["messageExpression"] += f" + ({is_delete_gated} ? '{GATES_DELETE_MARKER}' : '')"
 
     rules = [

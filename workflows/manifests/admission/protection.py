@@ -167,7 +167,7 @@ def scale_policy_name(namespace: str) -> str:
     return f"capi-rollout-protect-scale.{namespace}"
 
 
-def open_command(namespace: str, cluster: str, pool: str) -> str:
+def unprotect_pool_command(namespace: str, cluster: str, pool: str) -> str:
     """Return the command that lifts the protection of a pool."""
     return cli_hint(f"gate open --pool {pool}", cluster, namespace, "--reason intended")
 
@@ -302,7 +302,7 @@ def _topology_validation(run_namespace: str, namespace: str) -> Manifest:
 
 def _validation(expression: str, cause: str, run_namespace: str, namespace: str, pool: str) -> Manifest:
     """Return a validation whose rejection gives the cause, and the command that lifts the pool's protection."""
-    command = f"{open_command(namespace, _CLUSTER_TEXT, pool)} --namespace {run_namespace}"
+    command = f"{unprotect_pool_command(namespace, _CLUSTER_TEXT, pool)} --namespace {run_namespace}"
     message = f"'protected by capi-rollout: {cause}. {_OVERRIDE_WARNING}. To allow it: {command}'"
     return {"expression": expression, "messageExpression": message, "reason": "Forbidden"}
 

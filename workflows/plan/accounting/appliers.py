@@ -7,7 +7,7 @@ Comparing its rendered objects at both commits can miss a change in two ways:
 
 `assess_applier` gets an `ApplierChange`, whose `versions` are the applier at each of the two commits that has it. The
 applier's `manifest` is its own object, such as the Application. `changed_files` are the changed files that it reads,
-and `changed_manifests` are the plain manifests among them, as opposed to patches or values. `upstream_files` may have
+and `changed_manifests` are the plain manifests among them, as opposed to patches or values. `changed_upstream_files` may have
 changed the applier's own manifest or its variables. The first case that applies decides:
 
 1. Nothing has changed, or only a timing field such as `spec.interval`: there is nothing to report.
@@ -23,10 +23,10 @@ import os
 from collections.abc import Iterator
 from dataclasses import replace
 
-from workflows.plan.accounting.builds import copies_values
-from workflows.plan.accounting.fields import is_under, plain_at, significant_edits, walk_leaves
+from workflows.plan.accounting.builds import may_copy_values
+from workflows.plan.accounting.fields import is_path_under, plain_value_at, significant_edits, walk_leaves
 from workflows.plan.accounting.file_index import has_chart
-from workflows.plan.accounting.model import BlindSpot, Difference, Doubt, GitRange, Paths, TreeApplier, doubt_about
+from workflows.plan.accounting.model import BlindSpot, Doubt, GitRange, ObjectDiff, Paths, TreeApplier, doubt_from_diff
 from workflows.plan.accounting.readers import ApplierChange
 from workflows.verify.appliers.model import Applier, Engine
 from workflows.verify.edits.values import FieldPath, format_field_path
@@ -112,54 +112,58 @@ def assess_applier(commits: GitRange, change: ApplierChange) -> Doubt | BlindSpo
     if not (change.changed_files or is_manifest_changed):
         return None
 
-    label = change.applier.label
-    files = change.changed_files | change.upstream_files
-    concerns_machines = is_manifest_changed and any(applies_machines(applier) for _, applier in change.versions)
+    label = change.applier.display_name
+    files = change.changed_files | change.changed_upstream_files
+    concerns_machines = is_manifest_changed and any(applies_machines(applier) for _, applier in change.applier_versions)
 
     reason = _why_comparison_is_incomplete(commits, change)
     if reason and (is_manifest_changed or _reaches_unrendered_objects(change)):
         text = f"{_describe_change(change, fields)}, and {reason}"
         return Doubt(
-            name=label,
+            subject_name=label,
             location=change.location,
-            text=text,
-            files=files,
+            message=text,
+            changed_files=files,
             is_always_reported=concerns_machines,
-            appliers=change.versions,
+            unrendered_appliers=change.applier_versions,
         )
 
     if _is_removed_application(change) and any(manifest.is_host for manifest in change.applier.objects):
         text = "is removed, and deletes its hosts if it has Argo CD's finalizer in the cluster"
-        return Doubt(name=label, location=change.location, text=text, files=files, is_always_reported=True)
+        return Doubt(
+            subject_name=label, location=change.location, message=text, changed_files=files, is_always_reported=True
+        )
 
     for path in fields:
-        if not is_under(path, _RENDERED_FIELDS):
+        if not is_path_under(path, _RENDERED_FIELDS):
             return _assess_unevaluated_field(change, path, concerns_machines=concerns_machines)
     return None
 
 
 def _assess_unevaluated_field(change: ApplierChange, path: FieldPath, *, concerns_machines: bool) -> Doubt | BlindSpot:
     """Return a doubt if the edited field can bring other objects, and otherwise a blind spot."""
-    label = change.applier.label
+    label = change.applier.display_name
     text = f"{format_field_path(path[:_MAX_SHOWN_KEYS])} has changed, and plan does not evaluate that"
-    if is_under(path, _SOURCE_SELECTING_FIELDS) or has_chart(change.applier):
+    if is_path_under(path, _SOURCE_SELECTING_FIELDS) or has_chart(change.applier):
         return Doubt(
-            name=label,
+            subject_name=label,
             location=change.location,
-            text=text,
-            files=change.upstream_files,
+            message=text,
+            changed_files=change.changed_upstream_files,
             is_always_reported=concerns_machines,
-            appliers=change.versions,
+            unrendered_appliers=change.applier_versions,
         )
-    return BlindSpot(name=label, location=change.location, text=text, files=change.upstream_files)
+    return BlindSpot(
+        subject_name=label, location=change.location, message=text, changed_files=change.changed_upstream_files
+    )
 
 
 def _is_added_or_removed(change: ApplierChange) -> bool:
-    return change.is_edited and len(change.versions) == 1
+    return change.has_own_manifest_changed and len(change.applier_versions) == 1
 
 
 def _why_comparison_is_incomplete(commits: GitRange, change: ApplierChange) -> str:
-    for tree, applier in change.versions:
+    for tree, applier in change.applier_versions:
         if reason := unrendered_reason(tree, applier):
             return reason
     return _why_chart_is_stale(commits, change)
@@ -179,18 +183,18 @@ def _reaches_unrendered_objects(change: ApplierChange) -> bool:
 
     A patch or a values file can. A plain manifest changes only its own objects, unless kustomize copies its values.
     """
-    for tree, applier in change.versions:
-        if any(copies_values(tree, build) for build in applier.builds):
+    for tree, applier in change.applier_versions:
+        if any(may_copy_values(tree, build) for build in applier.builds):
             return True
     return change.changed_files != change.changed_manifests
 
 
 def _edited_fields(change: ApplierChange) -> list[FieldPath]:
     """Return the changed fields of the applier's own manifest, except those that only affect timing."""
-    manifests = [applier.manifest for _, applier in change.versions if applier.manifest]
-    if not change.is_edited or len(manifests) < 2:
+    manifests = [applier.manifest for _, applier in change.applier_versions if applier.manifest]
+    if not change.has_own_manifest_changed or len(manifests) < 2:
         return []
-    return [path for path in significant_edits(*manifests) if not is_under(path, TIMING_FIELDS)]
+    return [path for path in significant_edits(*manifests) if not is_path_under(path, TIMING_FIELDS)]
 
 
 def _describe_change(change: ApplierChange, fields: list[FieldPath]) -> str:
@@ -211,12 +215,12 @@ def _describe_change(change: ApplierChange, fields: list[FieldPath]) -> str:
 def _why_chart_is_stale(commits: GitRange, change: ApplierChange) -> str:
     """Return why comparing the two renderings of a local chart may miss a change, or "" if it cannot."""
     folders = set()
-    for _, applier in change.versions:
+    for _, applier in change.applier_versions:
         folders |= {build.folder for build in applier.builds if build.is_chart}
     if not folders:
         return ""
     # An alias is a path that reaches a changed file through a symlink.
-    if any(commits.after.charts.find_chart(alias) in folders for alias in commits.aliases):
+    if any(commits.after.charts.find_chart_folder(alias) in folders for alias in commits.symlink_targets):
         return "the chart has a symlink to it"
 
     # Suppose that an earlier commit edited a machine template without raising the chart's version, so Flux ignored it.
@@ -241,8 +245,8 @@ def _upgrades_only_on_new_version(applier: Applier) -> bool:
 
 def _has_key_changed(commits: GitRange, path: str, key: str) -> bool:
     def values_in(tree: Tree) -> list[object]:
-        documents = tree.sources.documents(path) or ()
-        return [plain_at(document, key) for document in documents if document.at(key)]
+        documents = tree.document_cache.read_documents(path) or ()
+        return [plain_value_at(document, key) for document in documents if document.at(key)]
 
     return values_in(commits.after) != values_in(commits.before)
 
@@ -250,7 +254,7 @@ def _has_key_changed(commits: GitRange, path: str, key: str) -> bool:
 def unrendered_reason(tree: Tree, applier: Applier) -> str:
     """Return why the applier may apply other objects than those that were rendered. Empty if it does not."""
     for build in applier.builds:
-        if build.by_plugin:
+        if build.is_rendered_by_plugin:
             return "a plugin makes its objects"
         if build.is_chart:
             reason = _why_chart_is_unrendered(tree, applier, build)
@@ -258,30 +262,30 @@ def unrendered_reason(tree: Tree, applier: Applier) -> str:
                 return reason
         if build.is_partial or _generates_ksops_secrets(build):
             return "its build has a chart, a generator or a remote part that is not rendered"
-    if applier.external_source:
-        return f"not all its sources are rendered ({applier.external_source})"
+    if applier.external_source_description:
+        return f"not all its sources are rendered ({applier.external_source_description})"
     return ""
 
 
 def _generates_ksops_secrets(build: Build) -> bool:
-    return any(generator.root.at("secretFrom") for generator in build.generators)
+    return any(generator.root.at("secretFrom") for generator in build.ksops_generators)
 
 
 def unrendered_paths(tree: Tree, applier: Applier, changed: Paths) -> Iterator[str]:
     """Yield the paths that a user must list as `unrelated` to dismiss the applier's unrendered parts."""
     builds_chart = any(build.is_chart for build in applier.builds)
-    if applier.manifest and (applier.external_source or builds_chart):
-        yield applier.manifest.path
+    if applier.manifest and (applier.external_source_description or builds_chart):
+        yield applier.manifest.file_path
 
     for build in applier.builds:
         if build.is_chart:
             for folder in _chart_folders(tree, applier, build, changed):
                 if folder:
                     yield os.path.normpath(f"{folder}/Chart.yaml")
-        elif build.by_plugin:
+        elif build.is_rendered_by_plugin:
             yield build.folder
         else:
-            for problem in build.problems:
+            for problem in build.findings:
                 if problem.rule == "unread":
                     yield problem.place.path
 
@@ -291,12 +295,12 @@ def _chart_folders(tree: Tree, applier: Applier, build: Build, changed: Paths) -
         yield build.folder
     else:  # without a manifest, one applier stands for all the charts that nothing refers to
         for path in changed:
-            yield tree.charts.find_chart(path)
+            yield tree.charts.find_chart_folder(path)
 
 
 def _why_chart_is_unrendered(tree: Tree, applier: Applier, build: Build) -> str:
     """Return why the chart's real output is unknown, or "" if it was rendered completely."""
-    if not tree.charts.renders:
+    if not tree.charts.can_render:
         return "the chart is rendered only with --helm"
     if build.is_partial:
         return "helm cannot render the chart"
@@ -304,40 +308,42 @@ def _why_chart_is_unrendered(tree: Tree, applier: Applier, build: Build) -> str:
         return "nothing in this tree shows the values of the chart"
     if any("fileParameters" in path for path, _ in walk_leaves(applier.manifest.root)):
         return "fileParameters are not rendered"
-    if build.external_input:
-        return f"the output of the chart depends on {build.external_input}"
+    if build.external_input_description:
+        return f"the output of the chart depends on {build.external_input_description}"
     return ""
 
 
 def find_manifest_doubts(
-    commits: GitRange, difference: Difference, rendered_appliers: list[TreeApplier]
+    commits: GitRange, difference: ObjectDiff, rendered_appliers: list[TreeApplier]
 ) -> Iterator[Doubt]:
     """Yield a doubt about a changed Application, ApplicationSet or Flux object whose output is not fully known.
 
     `rendered_appliers` are the appliers that were rendered from that manifest. `assess_applier` examines their content.
     """
     if difference.blind_spot or not rendered_appliers:
-        text = f"{difference.verb}, and nothing in this tree shows what it applies"
-    elif difference.item.kind == "ApplicationSet" and not _is_application_set_rendered(difference, rendered_appliers):
-        text = f"{difference.verb}, and not all that it generates is rendered"
+        text = f"{difference.change_description}, and nothing in this tree shows what it applies"
+    elif difference.latest_object.kind == "ApplicationSet" and not _is_application_set_rendered(
+        difference, rendered_appliers
+    ):
+        text = f"{difference.change_description}, and not all that it generates is rendered"
     else:
         return
 
     concerns_machines = any(applies_machines(applier) for _, applier in rendered_appliers)
     appliers = rendered_appliers or _hypothetical_appliers(commits, difference)
-    yield replace(doubt_about(difference, text), is_always_reported=concerns_machines, appliers=appliers)
+    yield replace(doubt_from_diff(difference, text), is_always_reported=concerns_machines, unrendered_appliers=appliers)
 
 
-def _is_application_set_rendered(difference: Difference, rendered_appliers: list[TreeApplier]) -> bool:
+def _is_application_set_rendered(difference: ObjectDiff, rendered_appliers: list[TreeApplier]) -> bool:
     """Return whether the generated Applications were all rendered, and show the whole change of the ApplicationSet."""
     for _, applier in rendered_appliers:
-        if _has_unresolved_parameter(applier) or applier.external_source:
+        if _has_unresolved_parameter(applier) or applier.external_source_description:
             return False
     if not difference.is_edit:
         return True
     # Only these two fields show in the generated Applications.
     rendered_fields = ("spec.generators", "spec.template")
-    return all(is_under(path, rendered_fields) for path in significant_edits(*difference.versions))
+    return all(is_path_under(path, rendered_fields) for path in significant_edits(*difference.object_versions))
 
 
 def _has_unresolved_parameter(applier: Applier) -> bool:
@@ -345,17 +351,17 @@ def _has_unresolved_parameter(applier: Applier) -> bool:
     return applier.manifest is not None and "{{" in repr(applier.manifest.root.to_python())
 
 
-def _hypothetical_appliers(commits: GitRange, difference: Difference) -> list[TreeApplier]:
+def _hypothetical_appliers(commits: GitRange, difference: ObjectDiff) -> list[TreeApplier]:
     """Return the appliers that a manifest would be if somebody applied it by hand."""
     appliers = []
-    for manifest in difference.versions:
+    for manifest in difference.object_versions:
         namespace = manifest.root.text("spec", "targetNamespace") or manifest.namespace
         applier = Applier(
-            label=str(manifest),
-            engine=Engine.UNKNOWN,
+            display_name=str(manifest),
+            gitops_engine=Engine.UNKNOWN,
             builds=[],
             manifest=manifest,
-            namespace=namespace,
+            default_namespace=namespace,
             is_deployed=False,
         )
         appliers.append((commits.after, applier))

@@ -13,8 +13,8 @@ applier across the two commits:
 
 - `versions` has the applier at each commit, with that commit's tree. The helpers get one such pair at a time.
 - `changed_files` are the changed files that it reads, and `changed_manifests` are the plain manifests among them.
-- `is_edited` says that its own manifest, such as the Argo CD Application, is new, changed or gone.
-- `upstream_files` are the changed files that may have affected that manifest or its variables.
+- `has_own_manifest_changed` says that its own manifest, such as the Argo CD Application, is new, changed or gone.
+- `changed_upstream_files` are the changed files that may have affected that manifest or its variables.
 """
 
 import os
@@ -76,7 +76,7 @@ class _BuildFailure(NamedTuple):
     """The file whose objects are affected. None if all objects of the applier are."""
 
     def affects(self, built_object: Object) -> bool:
-        return self.only_file is None or built_object.path == self.only_file
+        return self.only_file is None or built_object.file_path == self.only_file
 
 
 def find_blind_spots(commits: GitRange, change: ApplierChange) -> Iterator[tuple[AppliedObject, BlindSpot]]:
@@ -84,10 +84,10 @@ def find_blind_spots(commits: GitRange, change: ApplierChange) -> Iterator[tuple
 
     The objects of both commits are included, and an object is yielded once for each reason.
     """
-    if not (change.changed_files or change.is_edited):
+    if not (change.changed_files or change.has_own_manifest_changed):
         return
 
-    for tree, applier in change.versions:
+    for tree, applier in change.applier_versions:
         for failure in _build_failures(commits, change, tree, applier):
             for applied_object in _objects_hidden_by(failure, change):
                 yield applied_object, failure.blind_spot
@@ -101,13 +101,13 @@ def find_blind_spots(commits: GitRange, change: ApplierChange) -> Iterator[tuple
 
 def _objects_hidden_by(failure: _BuildFailure, change: ApplierChange) -> Iterator[AppliedObject]:
     """Yield the affected objects of both commits. A failure in one hides the difference from the other too."""
-    for _, applier in change.versions:
+    for _, applier in change.applier_versions:
         for built_object in applier.objects:
             if failure.affects(built_object):
                 yield applier, built_object
 
 
-def copies_values(tree: Tree, build: Build) -> bool:
+def may_copy_values(tree: Tree, build: Build) -> bool:
     """Return whether kustomize may copy values between the build's objects, for example with `replacements`."""
     for _, kustomization in read_kustomizations(tree, build):
         if any(kustomization.at(key) for key in _VALUE_COPYING_KEYS):
@@ -117,8 +117,8 @@ def copies_values(tree: Tree, build: Build) -> bool:
 
 def read_kustomizations(tree: Tree, build: Build) -> Iterator[tuple[str, YamlNode]]:
     """Yield the folder and the parsed content of each kustomization in the build."""
-    for folder in sorted(build.folders):
-        if kustomization := tree.sources.kustomization(folder):
+    for folder in sorted(build.kustomize_folders):
+        if kustomization := tree.document_cache.read_kustomization(folder):
             yield folder, kustomization
 
 
@@ -127,23 +127,27 @@ def _build_failures(commits: GitRange, change: ApplierChange, tree: Tree, applie
 
     A build that fails applies nothing, so its fix also applies every change since it broke.
     """
-    files = change.changed_files | change.upstream_files
-    is_plain_folder = applier.label.startswith("folder ")  # its files are not known to be applied together
-    relevant_files = change.changed_files if is_plain_folder else applier.files
-    for path in sorted(tree.sources.problems.keys() & relevant_files):
+    files = change.changed_files | change.changed_upstream_files
+    is_plain_folder = applier.display_name.startswith("folder ")  # its files are not known to be applied together
+    relevant_files = change.changed_files if is_plain_folder else applier.file_paths
+    for path in sorted(tree.document_cache.findings_by_path.keys() & relevant_files):
         only_file = path if is_plain_folder else None
-        parse_error = tree.sources.problems[path][0]
-        blind_spot = BlindSpot(name=path, location=parse_error.place, text="cannot be parsed", files=files)
+        parse_error = tree.document_cache.findings_by_path[path][0]
+        blind_spot = BlindSpot(
+            subject_name=path, location=parse_error.place, message="cannot be parsed", changed_files=files
+        )
         yield _BuildFailure(blind_spot, only_file)
 
     # The rule `unread` reports a limit of this tool, which does not make the real build fail.
-    build_problems = [problem for problem in applier.problems if problem.rule != "unread"]
-    errors = [problem for problem in build_problems if problem.level is Severity.ERROR]
+    build_problems = [problem for problem in applier.findings if problem.rule != "unread"]
+    errors = [problem for problem in build_problems if problem.severity is Severity.ERROR]
     if errors:
         text = "does not build"
         if tree is not commits.after:
             text = "did not build before, so earlier changes may be pending"
-        blind_spot = BlindSpot(name=applier.label, location=errors[0].place, text=text, files=files)
+        blind_spot = BlindSpot(
+            subject_name=applier.display_name, location=errors[0].place, message=text, changed_files=files
+        )
         yield _BuildFailure(blind_spot)
 
 
@@ -152,19 +156,19 @@ def _rewritten_objects(
 ) -> Iterator[tuple[Object, BlindSpot]]:
     """Yield the objects that kustomize may rewrite with a feature that the built-in build lacks."""
     for build in applier.builds:
-        if build.by_kustomize:  # the real kustomize has built it, and supports every feature
+        if build.is_from_kustomize_binary:  # the real kustomize has built it, and supports every feature
             continue
 
-        if copies_values(tree, build):
+        if may_copy_values(tree, build):
             text = "its replacements, vars or transformers are not evaluated"
             blind_spot = BlindSpot(
-                name=applier.label,
+                subject_name=applier.display_name,
                 location=change.location,
-                text=text,
-                files=change.changed_files | change.upstream_files,
+                message=text,
+                changed_files=change.changed_files | change.changed_upstream_files,
             )
             for built_object in build.objects:
-                if may_rewrite(tree.sources, build, built_object):
+                if may_rewrite(tree.document_cache, build, built_object):
                     yield built_object, blind_spot
 
         yield from _objects_under_unsupported_keys(commits, change, tree, applier, build)
@@ -182,14 +186,16 @@ def _objects_under_unsupported_keys(
     if not keys:
         return
 
-    changed_settings = commits.filter_changed(_files_under_keys(tree, build, keys))
+    changed_settings = commits.filter_changed_paths(_files_under_keys(tree, build, keys))
     changed_settings |= {path for path in change.changed_files if os.path.basename(path) in FILE_NAMES}
-    if not (changed_settings or change.is_edited):
+    if not (changed_settings or change.has_own_manifest_changed):
         return
 
     text = f"`{min(keys)}` in its kustomization is not evaluated"
-    files = changed_settings | change.upstream_files
-    blind_spot = BlindSpot(name=applier.label, location=change.location, text=text, files=files)
+    files = changed_settings | change.changed_upstream_files
+    blind_spot = BlindSpot(
+        subject_name=applier.display_name, location=change.location, message=text, changed_files=files
+    )
     rewrites_only_images = keys <= _IMAGE_KEYS
     for built_object in build.objects:
         if not rewrites_only_images or _has_containers(built_object):
@@ -228,7 +234,7 @@ def _generated_objects(
     if change.changed_files == change.changed_manifests:  # only manifests have changed
         return
     for build in applier.builds:
-        if build.by_kustomize:
+        if build.is_from_kustomize_binary:
             continue
         for folder, kind, entry in _generator_entries(tree, build):
             files = _unread_inputs(commits, tree, folder, kind, entry)
@@ -237,10 +243,10 @@ def _generated_objects(
 
             name = entry.text("name")
             blind_spot = BlindSpot(
-                name=applier.label,
+                subject_name=applier.display_name,
                 location=entry.place,
-                text=f"the files of the generated {kind} {name} are not read",
-                files=files,
+                message=f"the files of the generated {kind} {name} are not read",
+                changed_files=files,
             )
             for built_object in build.objects:
                 if built_object.kind == kind and name in built_object.name:  # it may have got a prefix or a suffix
@@ -262,18 +268,18 @@ def _unread_inputs(commits: GitRange, tree: Tree, folder: str, kind: str, entry:
     """
     paths = [os.path.normpath(f"{folder}/{file}") for _, _, file in generators.list_source_files(entry)]
     if kind != "Secret":
-        return commits.filter_changed(path for path in paths if not tree.sources.text(path))
+        return commits.filter_changed_paths(path for path in paths if not tree.document_cache.read_text(path))
 
     # An edit of the entry itself, such as another file name, also changes the Secret.
     if paths and _has_generator_entry_changed(commits, folder, entry):
         paths.append(entry.place.path)
-    return commits.filter_changed(paths)
+    return commits.filter_changed_paths(paths)
 
 
 def _has_generator_entry_changed(commits: GitRange, folder: str, entry: YamlNode) -> bool:
     """Return whether one of the two commits lacks this exact `secretGenerator` entry."""
     for tree in commits.trees:
-        kustomization = tree.sources.kustomization(folder)
+        kustomization = tree.document_cache.read_kustomization(folder)
         if kustomization is None:
             return True
         entries = [other.to_python() for other in kustomization.items("secretGenerator")]
@@ -287,18 +293,21 @@ def _ambiguous_objects(
 ) -> Iterator[tuple[Object, BlindSpot]]:
     """Yield the objects that depend on changed YAML which parsers read in different ways."""
     for path in sorted(change.changed_files):
-        new_text = commits.after.sources.text(path) or ""
-        old_text = commits.before.sources.text(path) or ""
+        new_text = commits.after.document_cache.read_text(path) or ""
+        old_text = commits.before.document_cache.read_text(path) or ""
         ambiguity = find_ambiguous_change(new_text, old_text)
         if not ambiguity:
             continue
 
         text = f"parsers of YAML differ on {ambiguity.description}"
         blind_spot = BlindSpot(
-            name=path, location=SourceLocation(path, ambiguity.line), text=text, files=frozenset([path])
+            subject_name=path,
+            location=SourceLocation(path, ambiguity.line),
+            message=text,
+            changed_files=frozenset([path]),
         )
         # A plain manifest affects only its own objects, whereas a patch can affect all of them.
         affects_all_objects = path not in change.changed_manifests
         for built_object in applier.objects:
-            if affects_all_objects or path in commits.filter_changed([built_object.path]):
+            if affects_all_objects or path in commits.filter_changed_paths([built_object.file_path]):
                 yield built_object, blind_spot

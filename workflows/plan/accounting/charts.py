@@ -4,7 +4,7 @@ Most chart updates in a GitOps repository concern applications such as Grafana. 
 of them, nobody would heed that answer. So an unrendered chart is assumed to be an application if the repository shows
 its pools elsewhere, and nothing in the chart's name, namespace, values or neighbouring files suggests Cluster API.
 
-`is_application` requires all of the following, in this order:
+`has_only_application_charts` requires all of the following, in this order:
 
 1. The tree applies a pool, and nothing of this applier is unrendered except charts and their values.
 2. The applier's rendered objects are parts of ordinary applications, or data such as ConfigMaps and Secrets.
@@ -27,7 +27,7 @@ from functools import cached_property
 from workflows.manifests.kustomize import FILE_NAMES
 from workflows.plan.accounting.builds import read_kustomizations
 from workflows.plan.accounting.fields import walk_leaves
-from workflows.plan.accounting.kinds import MACHINE_KEYWORDS, PROVIDER_NAMESPACES, Role, is_add_on, role_of
+from workflows.plan.accounting.kinds import MACHINE_KEYWORDS, PROVIDER_NAMESPACES, Role, classify_resource, is_add_on
 from workflows.plan.accounting.model import Paths
 from workflows.verify.appliers.model import Applier, ExternalSource
 from workflows.verify.configs import find_cluster_entries
@@ -72,11 +72,11 @@ class ChartClassifier:
     def __init__(self, tree: Tree) -> None:
         self._tree = tree
 
-    def is_application(self, applier: Applier, changed_files: Paths) -> bool:
+    def has_only_application_charts(self, applier: Applier, changed_files: Paths) -> bool:
         """Return whether only charts of the applier are unrendered, and nothing about them points to Cluster API."""
         if not self._tree_has_pools or not self._are_only_charts_unrendered(applier):
             return False
-        if any(role_of(resource) not in (Role.APPLICATION, Role.DATA) for resource in applier.objects):
+        if any(classify_resource(resource) not in (Role.APPLICATION, Role.DATA) for resource in applier.objects):
             return False
         if self._is_near_machines(applier):
             return False
@@ -103,11 +103,11 @@ class ChartClassifier:
             return applier.manifest.root.text("spec", "chart", "spec", "sourceRef", "kind") == "HelmRepository"
 
         unrendered_parts = self._unrendered_parts(applier)
-        if not all(part.is_chart or part.is_values for part in unrendered_parts):
+        if not all(part.is_chart or part.is_helm_values for part in unrendered_parts):
             return False
         # Any other reason for an incomplete rendering means an ApplicationSet that could not be resolved.
         known_reasons = [part.description for part in unrendered_parts]
-        if applier.external_source and applier.external_source not in known_reasons:
+        if applier.external_source_description and applier.external_source_description not in known_reasons:
             return False
 
         if self._may_build_any_object(applier):
@@ -123,14 +123,14 @@ class ChartClassifier:
         release = applier.manifest
         if release is None:
             return []
-        return [part for part in self._tree.external_sources if part.owner.root.place == release.root.place]
+        return [part for part in self._tree.external_sources if part.referrer.root.place == release.root.place]
 
     def _may_build_any_object(self, applier: Applier) -> bool:
         """Return whether a build takes objects from a plugin, a remote source or a generator program."""
         for build in applier.builds:
             kustomizations = read_kustomizations(self._tree, build)
             has_generator = any(kustomization.at("generators") for _, kustomization in kustomizations)
-            if build.by_plugin or build.has_remote_source or has_generator:
+            if build.is_rendered_by_plugin or build.has_remote_source or has_generator:
                 return True
         return False
 
@@ -148,7 +148,7 @@ class ChartClassifier:
         """Return the namespaces into which the applier may install a chart."""
         namespaces = {kustomization.text("namespace") for kustomization in self._kustomizations(applier)}
         namespaces.update(chart.text("namespace") for chart in self._kustomize_charts(applier))
-        namespaces.add(applier.namespace)
+        namespaces.add(applier.default_namespace)
         namespaces.discard("")
         return namespaces or {"default"}
 
@@ -160,8 +160,8 @@ class ChartClassifier:
             namespaces.add(applier.manifest.namespace)
             if applier.manifest.name in self._cluster_names:
                 return True
-            folder = os.path.dirname(applier.manifest.path)
-            if any(os.path.dirname(resource.path) == folder for _, resource in self._machine_objects):
+            folder = os.path.dirname(applier.manifest.file_path)
+            if any(os.path.dirname(resource.file_path) == folder for _, resource in self._machine_objects):
                 return True
 
         for namespace in namespaces:
@@ -182,7 +182,7 @@ class ChartClassifier:
         _, text_by_path = read_applier_inputs(self._tree, applier)
         for path in text_by_path:
             if os.path.basename(path) in ("Chart.yaml", "requirements.yaml"):
-                for chart in self._tree.sources.documents(path) or ():
+                for chart in self._tree.document_cache.read_documents(path) or ():
                     yield chart.text("name")
                     for dependency in chart.items("dependencies"):
                         yield dependency.text("name")
@@ -205,11 +205,11 @@ class ChartClassifier:
             spec, referenced_objects, values_by_path = inputs
             yield _release_text(applier.manifest, spec, referenced_objects)
             text_by_path |= values_by_path
-            paths.add(applier.manifest.path)
+            paths.add(applier.manifest.file_path)
 
         # Some changed files, such as the inputs of a generated Secret, appear in no object.
         for path in changed_files - self._manifest_paths:
-            text_by_path[path] = tree.sources.text(path)
+            text_by_path[path] = tree.document_cache.read_text(path)
 
         yield from (os.path.relpath(path, tree.folder) for path in paths)
         yield from (_searchable_text(path, text or "") for path, text in text_by_path.items())
@@ -228,11 +228,11 @@ class ChartClassifier:
                 for dependency in parent.manifest.root.items("spec", "dependsOn"):
                     yield dependency.text("name")
 
-            release_folder = os.path.dirname(release.path) or "."
-            non_manifests = sorted(parent.files - self._manifest_paths)
+            release_folder = os.path.dirname(release.file_path) or "."
+            non_manifests = sorted(parent.file_paths - self._manifest_paths)
             for path in paths_below(release_folder, non_manifests):
                 # A kustomize configuration in this folder may name the kind HelmRelease, which is no hint.
-                yield APPLIER_KIND_PATTERN.sub("", self._tree.sources.text(path) or "")
+                yield APPLIER_KIND_PATTERN.sub("", self._tree.document_cache.read_text(path) or "")
 
     @cached_property
     def _cluster_names(self) -> set[str]:
@@ -245,12 +245,14 @@ class ChartClassifier:
 
     @cached_property
     def _manifest_paths(self) -> set[str]:
-        return {resource.path for resource in self._tree.raw_objects}
+        return {resource.file_path for resource in self._tree.raw_objects}
 
     @cached_property
     def _machine_objects(self) -> list[AppliedObject]:
         return [
-            (applier, resource) for applier, resource in self._tree.applied_objects if role_of(resource) is Role.MACHINE
+            (applier, resource)
+            for applier, resource in self._tree.applied_objects
+            if classify_resource(resource) is Role.MACHINE
         ]
 
     @cached_property
@@ -264,7 +266,7 @@ class ChartClassifier:
         """Return the namespaces of the configured clusters, of Cluster API objects and hosts, and of their inputs."""
         namespaces = {entry.namespace for entry in find_cluster_entries(self._tree.documents)}
         for applier, resource in self._machine_objects:
-            namespaces.add(resource.namespace or applier.namespace or "default")
+            namespaces.add(resource.namespace or applier.default_namespace or "default")
             # A chart may install the class of a Cluster, or the server of an ExtensionConfig.
             if resource.kind in ("Cluster", "ExtensionConfig"):
                 namespaces.update(_values_of_keys(resource, "namespace", "classNamespace"))
@@ -277,7 +279,7 @@ class ChartClassifier:
 
 
 def _release_text(release: Object, spec: object, referenced_objects: Iterable[object]) -> str:
-    text = repr([release.plain.get("metadata"), spec, *referenced_objects])
+    text = repr([release.plain_data.get("metadata"), spec, *referenced_objects])
     return text.replace("\\n", " ")  # the `n` of an escaped line break would become part of the next word
 
 

@@ -10,8 +10,8 @@ import os
 from collections.abc import Iterator
 from typing import Any, NamedTuple
 
-from workflows.plan.accounting.fields import has_same_content, plain_at, walk_leaves
-from workflows.plan.accounting.model import Doubt, FileAccount, FileStatus, GitRange
+from workflows.plan.accounting.fields import has_same_content, plain_value_at, walk_leaves
+from workflows.plan.accounting.model import Doubt, FileClassification, FileStatus, GitRange
 from workflows.verify.findings import VerifyFinding, make_warning
 from workflows.verify.generated import CONFIG_FILE, export_command, is_generated
 from workflows.verify.objects import Object
@@ -31,7 +31,7 @@ PoolSettings = dict[_SettingKey, Any]
 """The value of each setting that shapes the machines of a pool."""
 
 
-def account_for_config_files(commits: GitRange) -> Iterator[FileAccount | Doubt | VerifyFinding]:
+def classify_config_files(commits: GitRange) -> Iterator[FileClassification | Doubt | VerifyFinding]:
     """Yield a status for each changed input of `export`, and a doubt or warning if the export is out of date."""
     documents = *commits.after.documents, *commits.before.documents
     config_paths = {document.place.path for document in documents if _is_config(document)}
@@ -39,33 +39,40 @@ def account_for_config_files(commits: GitRange) -> Iterator[FileAccount | Doubt 
         yield from _account_for_config(commits, path)
 
 
-def _account_for_config(commits: GitRange, path: str) -> Iterator[FileAccount | Doubt | VerifyFinding]:
+def _account_for_config(commits: GitRange, path: str) -> Iterator[FileClassification | Doubt | VerifyFinding]:
     config = _config_in(commits.after, path)
     old_config = _config_in(commits.before, path)
-    files = commits.filter_changed([path, *_referenced_files(config), *_referenced_files(old_config)])
+    files = commits.filter_changed_paths([path, *_referenced_files(config), *_referenced_files(old_config)])
     if not files:
         return
     # A config file that does not parse gets no status here, so the caller reports it as unread.
-    if any(path in tree.sources.problems for tree in commits.trees):
+    if any(path in tree.document_cache.findings_by_path for tree in commits.trees):
         return
 
     for file in files:
-        yield FileAccount(file, FileStatus.UNDERSTOOD, "an input of `export`")
+        yield FileClassification(file, FileStatus.UNDERSTOOD, "an input of `export`")
 
     text = "has changed, but the exported manifests have not"
     if setting := _unexported_setting(commits, config, old_config):
         text = f"{setting} {text}; exporting it may replace or delete machines"
         finding = make_warning("unread", path, config.place, text, next=export_command(path))
-        yield Doubt(name=path, location=config.place, text=text, files=files, is_always_reported=True, finding=finding)
+        yield Doubt(
+            subject_name=path,
+            location=config.place,
+            message=text,
+            changed_files=files,
+            is_always_reported=True,
+            finding=finding,
+        )
     elif not has_same_content(config, old_config):  # the setting shapes no machine, so this is no doubt
-        is_exported = any(is_generated(commits.after.sources, file) for file in commits.changed_files)
+        is_exported = any(is_generated(commits.after.document_cache, file) for file in commits.changed_files)
         if not is_exported:
             yield make_warning("unread", path, config.place, text, next=export_command(path))
 
 
 def _config_in(tree: Tree, path: str) -> YamlNode:
     """Return the parsed config file, or an empty mapping if this commit does not have it."""
-    documents = tree.sources.documents(path)
+    documents = tree.document_cache.read_documents(path)
     return documents[0] if documents else YamlNode({}, SourceLocation(path, 1))
 
 
@@ -147,7 +154,7 @@ def _configured_pool_settings(tree: Tree, config: YamlNode, cluster: YamlNode, p
 def _comparable_patch(tree: Tree, config: YamlNode, entry: YamlNode) -> object:
     """Return a value that changes with a patch's content, but not if its file is only renamed."""
     if entry.at("file"):
-        text = tree.sources.text(_resolve_path(config, entry.text("file")))
+        text = tree.document_cache.read_text(_resolve_path(config, entry.text("file")))
         if text is not None:
             return text, entry.text("keepBom")
     return repr(entry.to_python())
@@ -157,7 +164,7 @@ def _exported_values(tree: Tree) -> PoolSettings:
     """Return the settings of each pool according to the manifests that `export` has generated."""
     values: PoolSettings = {}
     for manifest in tree.raw_objects:
-        if manifest.is_pool and is_generated(tree.sources, manifest.path):
+        if manifest.is_pool and is_generated(tree.document_cache, manifest.file_path):
             for setting, value in _exported_pool_settings(manifest).items():
                 values[_SettingKey(manifest.namespace, manifest.name, setting)] = value
     return values
@@ -168,11 +175,11 @@ def _exported_pool_settings(pool: Object) -> dict[str, Any]:
     references = list(list_references(pool))
     clusters = [reference.name for reference in references if reference.kind == "Cluster"]
     templates = [str(reference) for reference in references if reference.kind.endswith("MachineTemplate")]
-    config_path = pool.adapter.config_path if pool.adapter else BOOTSTRAP_REF_PATH
+    config_path = pool.control_plane_adapter.config_path if pool.control_plane_adapter else BOOTSTRAP_REF_PATH
     return {
         "cluster": clusters,
         "version": pool.root.text("spec", "version") or pool.root.text("spec", "template", "spec", "version"),
         "size": pool.root.text("spec", "replicas"),
         "machine template": templates,
-        "Talos configuration": plain_at(pool.root, *config_path),
+        "Talos configuration": plain_value_at(pool.root, *config_path),
     }

@@ -4,10 +4,10 @@ Such an object defines no machine, but its consumers may: a ConfigMap can hold t
 substitutes into a control plane. Unknown kinds can have references in any field, so an object counts as a possible
 consumer if one of its strings equals the changed object's name.
 
-A consumer that `plan` has rendered becomes a new `Difference`, which the caller follows in turn. An Application or Flux
+A consumer that `plan` has rendered becomes a new `ObjectDiff`, which the caller follows in turn. An Application or Flux
 object whose output is unknown becomes a `Doubt`.
 
-A `Difference` is an object that is added, removed or edited, or that may be. Its *blind spot*, if it has one, says why
+A `ObjectDiff` is an object that is added, removed or edited, or that may be. Its *blind spot*, if it has one, says why
 the object may change in more than its manifests show. Its `verb` words the change for messages. An `AppliedObject` is
 the pair of an applier and one of its objects.
 
@@ -30,11 +30,17 @@ from workflows.plan.accounting.dependencies import (
     refers_to_source,
     uses_variables,
 )
-from workflows.plan.accounting.fields import is_under, significant_edits
+from workflows.plan.accounting.fields import is_path_under, significant_edits
 from workflows.plan.accounting.file_index import has_chart
-from workflows.plan.accounting.kinds import Role, mentions_machines, role_of
-from workflows.plan.accounting.mentions import MentionIndex, is_workload, known_names, look_up, mentioned_names
-from workflows.plan.accounting.model import BlindSpot, Difference, Doubt, doubt_about, namespace_of
+from workflows.plan.accounting.kinds import Role, classify_resource, may_affect_machines
+from workflows.plan.accounting.mentions import (
+    MentionIndex,
+    find_entries_by_names,
+    is_workload,
+    mentioned_names,
+    name_and_aliases,
+)
+from workflows.plan.accounting.model import BlindSpot, Doubt, ObjectDiff, doubt_from_diff, namespace_of
 from workflows.plan.accounting.readers import value_references
 from workflows.verify.appliers.argo_cds import ARGO_CD_CONFIG_MAP
 from workflows.verify.appliers.model import Applier, Engine
@@ -45,7 +51,7 @@ from workflows.verify.tree import AppliedObject, Tree, name_of
 _ARGO_CD_LABEL = "argocd.argoproj.io/secret-type"
 """The label of the Secrets that define Argo CD's clusters and repositories, and that an ApplicationSet reads."""
 
-Effects = Iterator[Doubt | Difference]
+Effects = Iterator[Doubt | ObjectDiff]
 
 
 class ConsumerTracer:
@@ -55,7 +61,7 @@ class ConsumerTracer:
         self._tree = tree
         self._index = MentionIndex(tree)
 
-    def trace_dependents(self, difference: Difference, applied: AppliedObject) -> Effects:
+    def trace_dependents(self, difference: ObjectDiff, applied: AppliedObject) -> Effects:
         """Yield a doubt for each unrendered consumer, and a difference for each object that may change as a result.
 
         `applied` is the version of the changed object in this commit.
@@ -66,12 +72,12 @@ class ConsumerTracer:
         elif changed_object.group == steering.IMAGE_AUTOMATION_GROUP:
             for target in steering.find_image_targets(self._tree, changed_object):
                 yield _possible_difference(difference, target)
-        elif role_of(changed_object) is Role.SOURCE:
+        elif classify_resource(changed_object) is Role.SOURCE:
             yield from self._follow_source(difference, changed_object)
         else:
             yield from self._follow_data(difference, applied)
 
-    def trace_workloads(self, difference: Difference, applied: AppliedObject) -> Effects:
+    def trace_workloads(self, difference: ObjectDiff, applied: AppliedObject) -> Effects:
         """Yield the effects of changing a workload, or a ConfigMap or Secret that a workload uses.
 
         A workload such as the cluster autoscaler can rewrite pools. A Job can also act on machines with a script
@@ -81,46 +87,46 @@ class ConsumerTracer:
         for workload in self._find_affected_workloads(applied):
             for target in steering.find_workload_targets(self._tree, workload):
                 yield _possible_difference(difference, target)
-            if workload is applied and mentions_machines(changed_object):
+            if workload is applied and may_affect_machines(changed_object):
                 continue  # the caller has already reported this workload
             part = self._find_part_mentioning_machines(workload)
             if part:
-                text = f"{difference.verb}, and is used with {part}, which names Cluster API or a host"
+                text = f"{difference.change_description}, and is used with {part}, which names Cluster API or a host"
                 _, manifest = workload
-                doubt = doubt_about(difference, _without_hash_suffix(text))
+                doubt = doubt_from_diff(difference, _without_hash_suffix(text))
                 yield replace(doubt, affected_object=manifest)
 
     def _find_affected_workloads(self, applied: AppliedObject) -> list[AppliedObject]:
         _, changed_object = applied
-        if role_of(changed_object) is Role.DATA:
-            candidates = look_up(self._index.workloads_by_mention, known_names(changed_object))
+        if classify_resource(changed_object) is Role.DATA:
+            candidates = find_entries_by_names(self._index.workloads_by_mention, name_and_aliases(changed_object))
             return _filter_same_namespace(applied, candidates)
         return [applied] if is_workload(changed_object) else []
 
     def _find_part_mentioning_machines(self, workload: AppliedObject) -> Object | None:
         """Return the workload, or one of its ConfigMaps or Secrets, if it mentions Cluster API or a host."""
         _, manifest = workload
-        candidates = look_up(self._index.data_by_name, mentioned_names(manifest))
+        candidates = find_entries_by_names(self._index.config_objects_by_name, mentioned_names(manifest))
         data_objects = _filter_same_namespace(workload, candidates)
         for _, part in (workload, *data_objects):
             # This tool and Argo CD's health checks name Cluster API, but replace no machine for a commit.
-            if role_of(part) is Role.ORCHESTRATOR or part.name == ARGO_CD_CONFIG_MAP:
+            if classify_resource(part) is Role.ORCHESTRATOR or part.name == ARGO_CD_CONFIG_MAP:
                 continue
-            if mentions_machines(part):
+            if may_affect_machines(part):
                 return part
         return None
 
-    def _follow_namespace(self, difference: Difference) -> Effects:
+    def _follow_namespace(self, difference: ObjectDiff) -> Effects:
         """Yield doubts about the hosts, unknown objects and appliers that a removed Namespace may delete.
 
         The rule `teardown` judges the Clusters and pools of a Namespace that is removed.
         """
-        namespace = difference.item.name
-        doubt = doubt_about(difference, "is removed, and may take its objects along")
+        namespace = difference.latest_object.name
+        doubt = doubt_from_diff(difference, "is removed, and may take its objects along")
         for applier, resource in self._tree.applied_objects:
             if namespace_of((applier, resource)) != namespace:
                 continue
-            if resource.is_host or role_of(resource) is Role.UNKNOWN:
+            if resource.is_host or classify_resource(resource) is Role.UNKNOWN:
                 yield replace(doubt, affected_object=resource, is_always_reported=resource.is_host)
 
         for applier in self._tree.appliers:
@@ -128,16 +134,16 @@ class ConsumerTracer:
                 continue
             # An applier that is deleted may prune its objects in any namespace.
             loses_machines = applier.manifest.namespace == namespace and applies_machines(applier)
-            is_inside = namespace in (applier.namespace, applier.manifest.namespace)
+            is_inside = namespace in (applier.default_namespace, applier.manifest.namespace)
             if loses_machines or (is_inside and unrendered_reason(self._tree, applier)):
                 yield replace(
                     doubt,
                     affected_object=applier.manifest,
                     is_always_reported=loses_machines,
-                    appliers=[(self._tree, applier)],
+                    unrendered_appliers=[(self._tree, applier)],
                 )
 
-    def _follow_source(self, difference: Difference, source: Object) -> Effects:
+    def _follow_source(self, difference: ObjectDiff, source: Object) -> Effects:
         """Yield the effects of a changed Flux source, such as a GitRepository that now points to another tag."""
         is_visible_edit = difference.is_edit and not difference.blind_spot
         if is_visible_edit and _edits_only_harmless_fields(difference):
@@ -152,16 +158,17 @@ class ConsumerTracer:
         consumers = [
             (owner, consumer)
             for owner, consumer in self._index.objects_by_mention.get(source.name, ())
-            if role_of(consumer) in (Role.SOURCE, Role.UNKNOWN)  # such as a HelmChart, which passes the change on
+            if classify_resource(consumer)
+            in (Role.SOURCE, Role.UNKNOWN)  # such as a HelmChart, which passes the change on
         ]
         for owner, consumer in consumers:
             if consumer.key != source.key:
                 yield _possible_difference(difference, (owner, consumer))
 
         if is_visible_edit and not (appliers or consumers):
-            yield doubt_about(difference, "has changed, and nothing in this tree shows what uses it")
+            yield doubt_from_diff(difference, "has changed, and nothing in this tree shows what uses it")
 
-    def _follow_data(self, difference: Difference, applied: AppliedObject) -> Effects:
+    def _follow_data(self, difference: ObjectDiff, applied: AppliedObject) -> Effects:
         """Yield the effects of a changed ConfigMap or Secret on Argo CD, on appliers and on other objects."""
         _, changed_object = applied
         keys = changed_data_keys(difference)
@@ -173,29 +180,33 @@ class ConsumerTracer:
         yield from self._follow_mentions(difference, applied, keys)
         if keys is not None:
             yield from self._follow_variables(difference, keys)
-        if self._index.has_unrendered_manifests and known_names(changed_object).isdisjoint(self._index.all_mentions):
-            yield doubt_about(difference, f"{difference.verb}, and manifests that are not rendered may use it")
+        if self._index.has_unrendered_manifests and name_and_aliases(changed_object).isdisjoint(
+            self._index.all_mentioned_names
+        ):
+            yield doubt_from_diff(
+                difference, f"{difference.change_description}, and manifests that are not rendered may use it"
+            )
 
-    def _follow_mentions(self, difference: Difference, applied: AppliedObject, keys: set[str] | None) -> Effects:
+    def _follow_mentions(self, difference: ObjectDiff, applied: AppliedObject, keys: set[str] | None) -> Effects:
         """Yield the effects on the appliers and objects that name the changed ConfigMap or Secret."""
         _, changed_object = applied
-        names = known_names(changed_object)
-        unique_appliers = dict.fromkeys(look_up(self._index.appliers_by_mention, names))
+        names = name_and_aliases(changed_object)
+        unique_appliers = dict.fromkeys(find_entries_by_names(self._index.appliers_by_mention, names))
         for applier in unique_appliers:
             yield from self._follow_into_applier(difference, applied, applier, keys)
-        for consumer in look_up(self._index.objects_by_mention, names):
+        for consumer in find_entries_by_names(self._index.objects_by_mention, names):
             _, consumer_object = consumer
             if consumer_object is not changed_object and affects_consumer(difference, applied, consumer):
                 yield _possible_difference(difference, consumer)
 
-    def _follow_variables(self, difference: Difference, keys: set[str]) -> Effects:
+    def _follow_variables(self, difference: ObjectDiff, keys: set[str]) -> Effects:
         """Yield the objects that use a changed key as a variable, which a Kustomization outside this tree may fill."""
         for consumer, text in self._index.objects_with_variables:
             if uses_variables(text, keys):
                 yield _possible_difference(difference, consumer)
 
     def _follow_into_applier(
-        self, difference: Difference, applied: AppliedObject, applier: Applier, keys: set[str] | None
+        self, difference: ObjectDiff, applied: AppliedObject, applier: Applier, keys: set[str] | None
     ) -> Effects:
         """Yield the effects on an applier that takes Flux variables or Helm values from the changed object.
 
@@ -216,7 +227,7 @@ class ConsumerTracer:
         are_roots_known = bool(owner.root_folder and applier.root_folder)
         is_in_other_cluster = are_roots_known and owner.root_folder != applier.root_folder
         for entry, source in value_references(applier):
-            if entry.text("name") not in known_names(changed_object):
+            if entry.text("name") not in name_and_aliases(changed_object):
                 continue
             if source and is_in_other_cluster:  # the applier's management cluster has its own object of that name
                 continue
@@ -227,25 +238,25 @@ class ConsumerTracer:
             elif not is_rendered:
                 yield self._applier_doubt(difference, applier, "and the chart was not rendered with it")
 
-    def _argo_cd_doubt(self, difference: Difference) -> Doubt:
+    def _argo_cd_doubt(self, difference: ObjectDiff) -> Doubt:
         """Return the doubt about a change of Argo CD's own settings, which concerns every Application."""
         applications = []
         for applier in self._tree.appliers:
-            if applier.engine is Engine.ARGO_CD:
+            if applier.gitops_engine is Engine.ARGO_CD:
                 applications.append((self._tree, applier))
-        doubt = doubt_about(difference, f"{difference.verb}, and may change what Argo CD applies")
-        return replace(doubt, appliers=applications)
+        doubt = doubt_from_diff(difference, f"{difference.change_description}, and may change what Argo CD applies")
+        return replace(doubt, unrendered_appliers=applications)
 
-    def _applier_doubt(self, difference: Difference, applier: Applier, reason: str) -> Doubt:
+    def _applier_doubt(self, difference: ObjectDiff, applier: Applier, reason: str) -> Doubt:
         """Return a doubt such as "its ConfigMap versions has changed, <reason>"."""
         assert applier.manifest
         text = f"its {_describe_cause(difference)}, {reason}"
         return Doubt(
-            name=applier.label,
+            subject_name=applier.display_name,
             location=applier.manifest.place(),
-            text=text,
-            files=difference.files,
-            appliers=[(self._tree, applier)],
+            message=text,
+            changed_files=difference.changed_files,
+            unrendered_appliers=[(self._tree, applier)],
         )
 
     def _has_local_namesake(self, applier: Applier, applied: AppliedObject) -> bool:
@@ -269,9 +280,9 @@ def _filter_same_namespace(applied: AppliedObject, candidates: Iterable[AppliedO
     return [other for other in candidates if may_be_same_namespace(namespace, namespace_of(other))]
 
 
-def _edits_only_harmless_fields(difference: Difference) -> bool:
+def _edits_only_harmless_fields(difference: ObjectDiff) -> bool:
     harmless_fields = (*TIMING_FIELDS, "apiVersion")
-    return all(is_under(path, harmless_fields) for path in significant_edits(*difference.versions))
+    return all(is_path_under(path, harmless_fields) for path in significant_edits(*difference.object_versions))
 
 
 def _configures_argo_cd(changed_object: Object, keys: set[str] | None) -> bool:
@@ -284,9 +295,9 @@ def _are_health_checks(keys: set[str] | None) -> bool:
     return keys is not None and all(key.startswith("resource.customizations.health.") for key in keys)
 
 
-def _describe_cause(difference: Difference) -> str:
-    verb = "may have changed" if difference.blind_spot else difference.verb
-    return _without_hash_suffix(f"{difference.item} {verb}")
+def _describe_cause(difference: ObjectDiff) -> str:
+    verb = "may have changed" if difference.blind_spot else difference.change_description
+    return _without_hash_suffix(f"{difference.latest_object} {verb}")
 
 
 def _without_hash_suffix(text: str) -> str:
@@ -294,14 +305,14 @@ def _without_hash_suffix(text: str) -> str:
     return text.replace(HASH_SUFFIX, "")
 
 
-def _possible_difference(difference: Difference, consumer: AppliedObject) -> Difference:
+def _possible_difference(difference: ObjectDiff, consumer: AppliedObject) -> ObjectDiff:
     """Return a difference that says that `consumer` may change although its manifest does not."""
     blind_spot = difference.blind_spot
     if blind_spot is None:
         blind_spot = BlindSpot(
-            name=_without_hash_suffix(str(difference.item)),
-            location=difference.item.place(),
-            text=f"{difference.verb}, and plan does not evaluate what that does to its users",
-            files=difference.files,
+            subject_name=_without_hash_suffix(str(difference.latest_object)),
+            location=difference.latest_object.place(),
+            message=f"{difference.change_description}, and plan does not evaluate what that does to its users",
+            changed_files=difference.changed_files,
         )
-    return Difference(after=consumer, before=consumer, files=difference.files, blind_spot=blind_spot)
+    return ObjectDiff(after=consumer, before=consumer, changed_files=difference.changed_files, blind_spot=blind_spot)

@@ -11,40 +11,48 @@ from guards.kube.access import CLUSTER
 from workflows.plan.accounting.model import Doubt
 from workflows.plan.changes import cluster_key_of
 from workflows.verify.edits.effect import Effect, find_resume_effects
-from workflows.verify.edits.webhooks import find_objections
+from workflows.verify.edits.webhooks import find_admission_violations
 from workflows.verify.objects import Object
-from workflows.verify.rules.changes import pair_with_earlier
+from workflows.verify.rules.changes import pair_with_base_objects
 from workflows.verify.rules.groups import check_moved_fields
-from workflows.verify.rules.rejected import report_objection
+from workflows.verify.rules.rejected import report_admission_violation
 from workflows.verify.tree import ObjectChange, Tree
 
 
 def find_controller_doubts(after: Tree, before: Tree) -> Iterator[tuple[Doubt, list[Object]]]:
     """Yield each doubt with the objects that it concerns. The caller adds the changed files of those objects."""
-    for pair in pair_with_earlier(after, before):
+    for pair in pair_with_base_objects(after, before):
         (_, item), (_, old) = pair
-        if old.is_pool or old.is_a(CLUSTER):
+        if old.is_pool or old.is_kind(CLUSTER):
             for doubt in (*_possible_rollouts(pair), *_possible_rejections(item, old)):
-                yield replace(doubt, cluster=cluster_key_of(after, pair.after), is_always_reported=True), [item]
+                yield replace(doubt, cluster_key=cluster_key_of(after, pair.after), is_always_reported=True), [item]
 
 
 def _possible_rollouts(pair: ObjectChange) -> Iterator[Doubt]:
     """Yield a doubt for each edited field that may replace machines, unless another field certainly does."""
-    if pair.paths_with_effect(Effect.REPLACES):  # the rollout is certain
+    if pair.field_paths_with_effect(Effect.REPLACES):  # the rollout is certain
         return
     (_, item), (_, old) = pair
     consequences = pair.consequences if item.is_pool else find_resume_effects(item, old)
     for consequence in consequences:
         if consequence.effect is Effect.MAY_REPLACE:
-            location = item.place(*consequence.path)
-            yield Doubt(name=str(item), location=location, text=consequence.text, files=frozenset())
+            location = item.place(*consequence.field_path)
+            yield Doubt(
+                subject_name=str(item), location=location, message=consequence.description, changed_files=frozenset()
+            )
 
 
 def _possible_rejections(item: Object, old: Object) -> Iterator[Doubt]:
     """Yield a doubt for each edit that a webhook may reject."""
     if any(check_moved_fields(item)):  # a rule reports the fields of another API version
         return
-    for objection in find_objections(item, old):
+    for objection in find_admission_violations(item, old):
         if not objection.is_certain:
-            finding = report_objection(item, objection)
-            yield Doubt(name=str(item), location=finding.place, text=finding.text, files=frozenset(), finding=finding)
+            finding = report_admission_violation(item, objection)
+            yield Doubt(
+                subject_name=str(item),
+                location=finding.place,
+                message=finding.description,
+                changed_files=frozenset(),
+                finding=finding,
+            )

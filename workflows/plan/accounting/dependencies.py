@@ -8,8 +8,8 @@ import re
 
 from workflows.plan.accounting.fields import diff_leaves, has_same_content, walk_leaves
 from workflows.plan.accounting.flux_variables import find_variable_uses
-from workflows.plan.accounting.kinds import Role, role_of
-from workflows.plan.accounting.model import Difference
+from workflows.plan.accounting.kinds import Role, classify_resource
+from workflows.plan.accounting.model import ObjectDiff
 from workflows.verify.appliers.model import Applier
 from workflows.verify.edits.values import FieldPath
 from workflows.verify.kustomize.generators import HASH_SUFFIX
@@ -40,12 +40,12 @@ def find_variable_users(applier: Applier, keys: set[str] | None, *, is_substitut
     return [user for user in applier.objects if uses_variables(repr(user.root.to_python()), keys)]
 
 
-def changed_data_keys(difference: Difference) -> set[str] | None:
+def changed_data_keys(difference: ObjectDiff) -> set[str] | None:
     """Return the keys whose values differ, or None if any may. SOPS keeps the ciphertext of an unchanged value."""
-    if difference.blind_spot or difference.item.kind not in ("ConfigMap", "Secret"):
+    if difference.blind_spot or difference.latest_object.kind not in ("ConfigMap", "Secret"):
         return None
     if difference.is_edit:
-        new, old = difference.versions
+        new, old = difference.object_versions
         # The path of a value is (field, key), such as ("data", "VERSION").
         data_paths = [path for path in diff_leaves(new.root, old.root) if path[0] in _DATA_FIELDS]
         return {str(path[1]) for path in data_paths if len(path) > 1}
@@ -53,7 +53,7 @@ def changed_data_keys(difference: Difference) -> set[str] | None:
     # The object is added or removed, so all its keys count.
     keys: set[str] = set()
     for field in _DATA_FIELDS:
-        keys.update(difference.item.root.entries(field))
+        keys.update(difference.latest_object.root.entries(field))
     return keys or None  # a controller may fill an empty one
 
 
@@ -85,11 +85,11 @@ def is_rendered_with(source: Object | None, changed_object: Object) -> bool:
     return has_same_content(source.root.at("data") or absent, changed_object.root.at("data") or absent)
 
 
-def affects_consumer(difference: Difference, applied: AppliedObject, consumer: AppliedObject) -> bool:
+def affects_consumer(difference: ObjectDiff, applied: AppliedObject, consumer: AppliedObject) -> bool:
     """Return whether the change affects `consumer`, an object that mentions the changed object's name."""
     _, changed_object = applied
     _, consumer_object = consumer
-    role = role_of(consumer_object)
+    role = classify_resource(consumer_object)
     if role is Role.DATA:  # an ExternalSecret depends on its store
         return changed_object.kind.endswith("Store")
     if role is Role.SOURCE:  # new credentials do not change the content of a Flux source
@@ -99,7 +99,7 @@ def affects_consumer(difference: Difference, applied: AppliedObject, consumer: A
     return True
 
 
-def _affects_machine_object(difference: Difference, changed_object: Object, consumer_object: Object) -> bool:
+def _affects_machine_object(difference: ObjectDiff, changed_object: Object, consumer_object: Object) -> bool:
     # A generated name changes with the content, and kustomize may then rewrite the consumer's reference to it.
     if changed_object.name.endswith(HASH_SUFFIX):
         return True

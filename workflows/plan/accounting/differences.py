@@ -10,13 +10,13 @@ from dataclasses import replace
 
 from workflows.plan.accounting.builds import find_blind_spots
 from workflows.plan.accounting.fields import has_same_content
-from workflows.plan.accounting.model import BlindSpot, Difference, GitRange, Paths
+from workflows.plan.accounting.model import BlindSpot, GitRange, ObjectDiff, Paths
 from workflows.plan.accounting.readers import ApplierChange, tracking_key
 from workflows.verify.appliers.model import Applier
 from workflows.verify.appliers.pruning import PruneOutcome, predict_pruning
 from workflows.verify.kustomize.generators import encrypted_files
 from workflows.verify.objects import Object
-from workflows.verify.rules.changes import pair_with_earlier
+from workflows.verify.rules.changes import pair_with_base_objects
 from workflows.verify.tree import AppliedObject, ObjectChange, Tree
 
 AppliedId = tuple[int, int]
@@ -37,16 +37,16 @@ class _CauseIndex:
         self._change_by_applier: dict[Applier, ApplierChange] = {}
         self._blind_spots_by_object: dict[AppliedId, BlindSpot] = {}
         for change in applier_changes:
-            for _, applier in change.versions:
+            for _, applier in change.applier_versions:
                 self._change_by_applier[applier] = change
             for applied, blind_spot in find_blind_spots(commits, change):
                 self._blind_spots_by_object.setdefault(_identity(applied), blind_spot)
 
     def files(self, *versions: AppliedObject) -> Paths:
         """Return the changed files that may affect the object: its own, and its applier's patches and settings."""
-        files = self._commits.filter_changed(resource.path for _, resource in versions)
+        files = self._commits.filter_changed_paths(resource.file_path for _, resource in versions)
         for applier, _ in versions:
-            files |= self._change_by_applier[applier].shared_inputs
+            files |= self._change_by_applier[applier].changed_shared_files
         return files
 
     def blind_spot(self, *versions: AppliedObject) -> BlindSpot | None:
@@ -62,7 +62,7 @@ class _CauseIndex:
 
 def find_differences(
     commits: GitRange, applier_changes: list[ApplierChange], blind_appliers: dict[ApplierChange, BlindSpot]
-) -> Iterator[Difference]:
+) -> Iterator[ObjectDiff]:
     """Yield each object that is added, removed or edited, or that may be.
 
     `blind_appliers` are the appliers with an edit that `plan` does not evaluate. All their objects may differ.
@@ -71,18 +71,18 @@ def find_differences(
     later_appliers = {tracking_key(applier): applier for applier in commits.after.appliers}
 
     paired_ids = set[AppliedId]()
-    for pair in pair_with_earlier(commits.after, commits.before):
+    for pair in pair_with_base_objects(commits.after, commits.before):
         paired_ids.update(map(_identity, pair))
         yield from _compare_pair(pair, causes, later_appliers)
 
     for applied in commits.after.applied_objects:
         if _identity(applied) not in paired_ids:
             blind_spot = causes.blind_spot(applied)
-            yield Difference(after=applied, before=None, files=causes.files(applied), blind_spot=blind_spot)
+            yield ObjectDiff(after=applied, before=None, changed_files=causes.files(applied), blind_spot=blind_spot)
     for applied in commits.before.applied_objects:
         if _identity(applied) not in paired_ids:
             blind_spot = causes.blind_spot(applied)
-            yield Difference(after=None, before=applied, files=causes.files(applied), blind_spot=blind_spot)
+            yield ObjectDiff(after=None, before=applied, changed_files=causes.files(applied), blind_spot=blind_spot)
     for change in applier_changes:
         if change.changed_files:
             yield from _encrypted_differences(commits, change)
@@ -90,7 +90,7 @@ def find_differences(
 
 def _compare_pair(
     pair: ObjectChange, causes: _CauseIndex, later_appliers: dict[tuple[str, str], Applier]
-) -> Iterator[Difference]:
+) -> Iterator[ObjectDiff]:
     """Yield a difference if an object that exists in both commits has changed, or may have."""
     new_applier, new_object = pair.after
     old_applier, old_object = pair.before
@@ -98,10 +98,10 @@ def _compare_pair(
     if not blind_spot and tracking_key(new_applier) != tracking_key(old_applier):
         blind_spot = _handover_risk(pair, later_appliers, causes.files(pair.after, pair.before))
     if blind_spot:
-        files = causes.files(pair.after, pair.before) | blind_spot.files
-        yield Difference(after=pair.after, before=pair.before, files=files, blind_spot=blind_spot)
+        files = causes.files(pair.after, pair.before) | blind_spot.changed_files
+        yield ObjectDiff(after=pair.after, before=pair.before, changed_files=files, blind_spot=blind_spot)
     elif not has_same_content(new_object.root, old_object.root):
-        yield Difference(after=pair.after, before=pair.before, files=causes.files(pair.after, pair.before))
+        yield ObjectDiff(after=pair.after, before=pair.before, changed_files=causes.files(pair.after, pair.before))
 
 
 def _identity(applied: AppliedObject) -> AppliedId:
@@ -124,13 +124,19 @@ def _handover_risk(
         return _pruning_risk(pair.before, old_applier.manifest, old_applier_now, files)
 
     if new_applier.manifest:
-        text = f"{new_applier.label} begins to apply it, and what is in the cluster is unknown"
-    elif old_applier_now and old_applier.label.startswith("kustomization "):
+        text = f"{new_applier.display_name} begins to apply it, and what is in the cluster is unknown"
+    elif old_applier_now and old_applier.display_name.startswith("kustomization "):
         # The old kustomization still exists, but no longer lists the object.
-        text = f"leaves the {old_applier.label}, and may be pruned"
+        text = f"leaves the {old_applier.display_name}, and may be pruned"
     else:  # without a known applier, a renamed folder is only a move
         return None
-    return BlindSpot(name=str(new_object), location=new_object.place(), text=text, files=files, may_delete=True)
+    return BlindSpot(
+        subject_name=str(new_object),
+        location=new_object.place(),
+        message=text,
+        changed_files=files,
+        may_delete_objects=True,
+    )
 
 
 def _pruning_risk(
@@ -145,31 +151,37 @@ def _pruning_risk(
         text = "no longer applies some objects, and may delete them"
     else:
         text = "is removed or renamed, and may delete everything that it applied"
-    return BlindSpot(name=old_applier.label, location=old_manifest.place(), text=text, files=files, may_delete=True)
+    return BlindSpot(
+        subject_name=old_applier.display_name,
+        location=old_manifest.place(),
+        message=text,
+        changed_files=files,
+        may_delete_objects=True,
+    )
 
 
-def _encrypted_differences(commits: GitRange, change: ApplierChange) -> Iterator[Difference]:
+def _encrypted_differences(commits: GitRange, change: ApplierChange) -> Iterator[ObjectDiff]:
     """Yield the differences of the objects that the kustomize plugin ksops decrypts. No build contains them."""
     after = _encrypted_objects(commits.after, change.after)
     before = _encrypted_objects(commits.before, change.before)
     for difference in diff_raw_objects(commits, after, before):
         # If the encrypted file itself is unchanged, the cause is an edit of the ksops generator's file list.
-        yield replace(difference, files=difference.files or change.shared_inputs)
+        yield replace(difference, changed_files=difference.changed_files or change.changed_shared_files)
 
 
 def _encrypted_objects(tree: Tree, applier: Applier | None) -> list[AppliedObject]:
     if applier is None:
         return []
     objects = []
-    for generator in applier.generators:
+    for generator in applier.ksops_generators:
         for _, path in encrypted_files(generator):
-            objects += [(applier, resource) for resource in tree.sources.objects(path)]
+            objects += [(applier, resource) for resource in tree.document_cache.read_objects(path)]
     return objects
 
 
 def diff_raw_objects(
     commits: GitRange, after: list[AppliedObject], before: list[AppliedObject]
-) -> Iterator[Difference]:
+) -> Iterator[ObjectDiff]:
     """Yield the differences between two lists of objects that no build has changed."""
     new_by_key = {resource.key: (applier, resource) for applier, resource in after}
     old_by_key = {resource.key: (applier, resource) for applier, resource in before}
@@ -179,8 +191,8 @@ def diff_raw_objects(
         if new and old and _is_unchanged(new, old):
             continue
         versions = [version for version in (new, old) if version]
-        paths = [resource.path for _, resource in versions]
-        yield Difference(after=new, before=old, files=commits.filter_changed(paths))
+        paths = [resource.file_path for _, resource in versions]
+        yield ObjectDiff(after=new, before=old, changed_files=commits.filter_changed_paths(paths))
 
 
 def _is_unchanged(new: AppliedObject, old: AppliedObject) -> bool:

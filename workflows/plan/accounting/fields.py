@@ -54,7 +54,7 @@ def has_same_content(new_node: YamlNode, old_node: YamlNode) -> bool:
     return bool(new == old)
 
 
-def plain_at(node: YamlNode, *path: str) -> Any:
+def plain_value_at(node: YamlNode, *path: str) -> Any:
     """Return the value at the path as plain Python data, or None if there is none."""
     child = node.at(*path)
     return child.to_python() if child else None
@@ -85,10 +85,10 @@ def diff_leaves(new: YamlNode, old: YamlNode) -> dict[FieldPath, tuple[Any, Any]
 def significant_edits(new: Object, old: Object) -> dict[FieldPath, tuple[Any, Any]]:
     """Return the edits without those that no controller acts on, such as a label of the user's own."""
     edits = diff_leaves(new.root, old.root)
-    return {path: values for path, values in edits.items() if not is_inert(path, values)}
+    return {path: values for path, values in edits.items() if not is_ignorable_edit(path, values)}
 
 
-def is_inert(path: FieldPath, values: tuple[Any, Any]) -> bool:
+def is_ignorable_edit(path: FieldPath, values: tuple[Any, Any]) -> bool:
     """Return whether an edit of this leaf can be ignored. `values` are its new and its old value."""
     if is_label_or_annotation(path):
         return not _is_directive(str(path[-1]), values)
@@ -126,7 +126,7 @@ def _parse_sync_options(annotation: object) -> set[str]:
     return {option for option in options if option}
 
 
-def is_under(path: FieldPath, fields: Iterable[str]) -> bool:
+def is_path_under(path: FieldPath, fields: Iterable[str]) -> bool:
     """Return whether the path is, or is below, one of these dotted fields. A `*` stands for one key or index."""
     for field in fields:
         patterns = field.split(".")

@@ -1,6 +1,6 @@
 """Find which of the files that differ between two commits are read by an applier.
 
-`ChangedFileIndex` is built once for the two commits (a `GitRange`), and `read_by` is then called for each applier of
+`ChangedFileIndex` is built once for the two commits (a `GitRange`), and `files_read_by` is then called for each applier of
 each commit. What an applier reads depends on the kind of each of its builds:
 
 - A chart reads its values files, and its own folder except `crds`.
@@ -36,7 +36,7 @@ class ChangedFileIndex:
 
     def __init__(self, commits: GitRange) -> None:
         self._commits = commits
-        self._paths = [*commits.changed_files, *commits.aliases]
+        self._paths = [*commits.changed_files, *commits.symlink_targets]
         self._by_prefix: dict[str, list[str]] = {}
         for path in self._paths:
             for prefix in path_prefixes(path):
@@ -44,13 +44,13 @@ class ChangedFileIndex:
 
         self._by_tree_and_chart = {}
         for tree in commits.trees:
-            charts_and_paths = [(tree.charts.find_chart(path), path) for path in self._paths]
+            charts_and_paths = [(tree.charts.find_chart_folder(path), path) for path in self._paths]
             self._by_tree_and_chart[id(tree)] = group_pairs(charts_and_paths)
 
     def _changed_in_chart(self, tree: Tree, chart_folder: str) -> list[str]:
         return self._by_tree_and_chart[id(tree)].get(chart_folder, [])
 
-    def read_by(self, tree: Tree, applier: Applier) -> Paths:
+    def files_read_by(self, tree: Tree, applier: Applier) -> Paths:
         """Return the changed files that the applier reads in this tree."""
         paths: list[str] = []
         for build in applier.builds:
@@ -58,17 +58,17 @@ class ChangedFileIndex:
         if applier.manifest:
             paths += self._values_of_remote_charts(applier.manifest)
         elif has_chart(applier):  # this applier is a placeholder for all the charts that no release uses
-            for chart in tree.charts.folders - tree.charts.used:
+            for chart in tree.charts.folders - tree.charts.used_folders:
                 paths += self._changed_in_chart(tree, chart)
-        return self._commits.filter_changed(paths)
+        return self._commits.filter_changed_paths(paths)
 
     def _build_inputs(self, tree: Tree, build: Build) -> Iterator[str]:
         """Yield the paths that a chart, a plugin or a kustomization reads. Some of them may be unchanged."""
         if build.is_chart:
             yield from self._chart_inputs(tree, build)
-        elif build.by_plugin:
+        elif build.is_rendered_by_plugin:
             yield from paths_below(build.folder, self._paths)
-            yield from build.files
+            yield from build.file_paths
         else:
             yield from self._recorded_inputs(tree, build)
 
@@ -86,11 +86,11 @@ class ChangedFileIndex:
         yield from build.values_files
 
     def _recorded_inputs(self, tree: Tree, build: Build) -> Iterator[str]:
-        for path in self._commits.filter_changed(build.files):
+        for path in self._commits.filter_changed_paths(build.file_paths):
             # Of a plain folder, only manifests are applied. Any other file there has another purpose.
-            is_kustomize_build = bool(build.folders)
-            is_unparsable = path in tree.sources.problems
-            if is_kustomize_build or is_unparsable or has_only_objects(tree, path):
+            is_kustomize_build = bool(build.kustomize_folders)
+            is_unparsable = path in tree.document_cache.findings_by_path
+            if is_kustomize_build or is_unparsable or has_only_kubernetes_objects(tree, path):
                 yield path
 
     def _values_of_remote_charts(self, application: Object) -> Iterator[str]:
@@ -107,16 +107,16 @@ class ChangedFileIndex:
                 yield path
 
 
-def has_only_objects(tree: Tree, path: str) -> bool:
+def has_only_kubernetes_objects(tree: Tree, path: str) -> bool:
     """Return whether the file parses, and each of its YAML documents has a Kubernetes object."""
-    documents = tree.sources.documents(path) or ()
-    return all(map(objects_in, documents)) and path not in tree.sources.problems
+    documents = tree.document_cache.read_documents(path) or ()
+    return all(map(objects_in, documents)) and path not in tree.document_cache.findings_by_path
 
 
 def _unrecorded_files(tree: Tree, build: Build) -> Iterator[str]:
     """Yield the files that the build's kustomizations name, but that the built-in build does not open."""
-    for folder in build.folders:
-        kustomization = tree.sources.kustomization(folder)
+    for folder in build.kustomize_folders:
+        kustomization = tree.document_cache.read_kustomization(folder)
         if kustomization is None:
             continue
         for key in _KEYS_WITH_FILES:

@@ -9,7 +9,7 @@ An `ApplierChange` holds one applier `before` and `after` the commits. A *use* i
 
 from collections.abc import Iterator
 
-from workflows.plan.accounting.fields import plain_at, walk_leaves
+from workflows.plan.accounting.fields import plain_value_at, walk_leaves
 from workflows.plan.accounting.model import BlindSpot
 from workflows.plan.accounting.readers import ApplierChange, value_references
 from workflows.verify.appliers.model import Applier
@@ -37,9 +37,12 @@ def find_variable_blind_spots(change: ApplierChange) -> Iterator[tuple[AppliedOb
 
     text = "its variables, or their use, have changed, and not all their values are known"
     for built_object in affected:
-        changed_manifest = change.changed_files & {built_object.path}
-        files = change.shared_inputs | changed_manifest
-        yield (after, built_object), BlindSpot(name=after.label, location=change.location, text=text, files=files)
+        changed_manifest = change.changed_files & {built_object.file_path}
+        files = change.changed_shared_files | changed_manifest
+        yield (
+            (after, built_object),
+            BlindSpot(subject_name=after.display_name, location=change.location, message=text, changed_files=files),
+        )
 
 
 def _objects_with_changed_uses(after: Applier, before: Applier, *, is_post_build_changed: bool) -> Iterator[Object]:
@@ -66,7 +69,7 @@ def _knows_all_values(applier: Applier) -> bool:
 
 def _post_build(manifest: Object) -> str:
     """Return the variable settings of a Flux Kustomization as text, for comparison."""
-    return repr(plain_at(manifest.root, "spec", "postBuild"))
+    return repr(plain_value_at(manifest.root, "spec", "postBuild"))
 
 
 def find_variable_uses(applier: Applier) -> Iterator[tuple[Object, list[str]]]:

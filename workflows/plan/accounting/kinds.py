@@ -107,7 +107,7 @@ _APPLICATION_GROUPS = {
 _ADMISSION_GROUP = "admissionregistration.k8s.io"
 
 
-def role_of(resource: Object) -> Role:
+def classify_resource(resource: Object) -> Role:
     """Classify the object by its API group and kind."""
     group_and_kind = resource.group, resource.kind
     if is_in_domains(resource.group, MACHINE_DOMAINS):
@@ -126,7 +126,7 @@ def role_of(resource: Object) -> Role:
 
 
 def _belongs_to_orchestrator(resource: Object) -> bool:
-    if resource.is_a(ROLLOUT_PERMIT):
+    if resource.is_kind(ROLLOUT_PERMIT):
         return True
     if TOOL_NAME not in resource.name:
         return False
@@ -155,7 +155,7 @@ def is_in_domains(name: str, domains: tuple[str, ...]) -> bool:
     return any(name == domain or name.endswith(f".{domain}") for domain in domains)
 
 
-def mentions_machines(resource: Object) -> bool:
+def may_affect_machines(resource: Object) -> bool:
     """Return whether an object that is otherwise harmless may act on machines, as a provider or a Job can."""
     if resource.group in _PASSIVE_GROUPS:
         return False

@@ -10,9 +10,9 @@ from collections.abc import Callable, Iterator, Mapping
 from fnmatch import fnmatchcase
 
 from workflows.plan.accounting.differences import diff_raw_objects
-from workflows.plan.accounting.file_index import has_only_objects
-from workflows.plan.accounting.model import Difference, Doubt, FileAccount, FileStatus, GitRange
-from workflows.plan.accounting.programs import is_program, strip_action_versions
+from workflows.plan.accounting.file_index import has_only_kubernetes_objects
+from workflows.plan.accounting.model import Doubt, FileClassification, FileStatus, GitRange, ObjectDiff
+from workflows.plan.accounting.programs import is_script_or_ci_file, strip_action_versions
 from workflows.verify import settings
 from workflows.verify.appliers.model import Applier, Engine
 from workflows.verify.files import JSON_SUFFIX, YAML_SUFFIXES, UnreadableFile, is_within
@@ -53,20 +53,20 @@ _TOOL_CONFIG_FOLDERS = (".vscode", ".idea", ".devcontainer", ".renovate", "issue
 _MANIFEST_SUFFIXES = (*YAML_SUFFIXES, JSON_SUFFIX)
 
 
-def account_for_loose_file(
+def classify_loose_file(
     commits: GitRange, path: str, get_deploy_programs: Callable[[], Mapping[str, str]]
-) -> Iterator[FileAccount | Difference | Doubt]:
+) -> Iterator[FileClassification | ObjectDiff | Doubt]:
     """Yield the status of one changed file, the differences in its objects, or a doubt about it.
 
     `get_deploy_programs` finds the programs that deploy. That is slow, so it is called only for a program.
     """
     *folders, name = commits.changed_files[path].lower().split("/")
     if _matches_any(name, _DOCUMENTATION_FILES):
-        yield FileAccount(path, FileStatus.UNRELATED, "documentation")
+        yield FileClassification(path, FileStatus.UNRELATED, "documentation")
         return
     is_in_tool_folder = any(folder in _TOOL_CONFIG_FOLDERS for folder in folders)
     if _matches_any(name, _TOOL_CONFIG_FILES) or is_in_tool_folder:
-        yield FileAccount(path, FileStatus.UNRELATED, "settings of a tool that applies nothing")
+        yield FileClassification(path, FileStatus.UNRELATED, "settings of a tool that applies nothing")
         return
 
     new_text = _read_text(commits.after, path)
@@ -74,17 +74,17 @@ def account_for_loose_file(
     if new_text is None or old_text is None:
         yield _file_doubt(path, "has changed, and is a submodule, a symlink or not text")
     elif not (new_text or old_text):
-        yield FileAccount(path, FileStatus.UNRELATED, "empty")
+        yield FileClassification(path, FileStatus.UNRELATED, "empty")
     elif not is_within(os.path.abspath(path), os.path.abspath(commits.after.folder)):
         yield _file_doubt(path, "has changed outside this folder; run plan in the root of the repository")
     elif name.endswith(_MANIFEST_SUFFIXES) and _is_manifest(commits, path):
         # Somebody may apply the manifest by hand.
-        yield FileAccount(path, FileStatus.UNRELATED, "its objects are the same")  # unless a difference follows
+        yield FileClassification(path, FileStatus.UNRELATED, "its objects are the same")  # unless a difference follows
         yield from _manifest_differences(commits, path)
-    elif not is_program(commits.changed_files[path]):
+    elif not is_script_or_ci_file(commits.changed_files[path]):
         yield _file_doubt(path, "has changed, and nothing in this tree shows what reads it")
     elif _differs_only_in_action_versions(new_text, old_text):
-        yield FileAccount(path, FileStatus.UNRELATED, "only the versions of CI actions have changed")
+        yield FileClassification(path, FileStatus.UNRELATED, "only the versions of CI actions have changed")
     else:
         yield _account_for_program(path, get_deploy_programs().get(path))
 
@@ -97,33 +97,33 @@ def _differs_only_in_action_versions(new_text: str, old_text: str) -> bool:
 
 def _is_manifest(commits: GitRange, path: str) -> bool:
     """Return whether the file has only Kubernetes objects in both commits, and is not a template."""
-    if any(path in tree.chart_templates for tree in commits.trees):
+    if any(path in tree.chart_template_paths for tree in commits.trees):
         return False
-    return all(has_only_objects(tree, path) for tree in commits.trees)
+    return all(has_only_kubernetes_objects(tree, path) for tree in commits.trees)
 
 
-def _manifest_differences(commits: GitRange, path: str) -> Iterator[Difference]:
-    placeholder_applier = Applier(label=path, engine=Engine.UNKNOWN, builds=[], is_deployed=False)
-    after = [(placeholder_applier, resource) for resource in commits.after.sources.objects(path)]
-    before = [(placeholder_applier, resource) for resource in commits.before.sources.objects(path)]
+def _manifest_differences(commits: GitRange, path: str) -> Iterator[ObjectDiff]:
+    placeholder_applier = Applier(display_name=path, gitops_engine=Engine.UNKNOWN, builds=[], is_deployed=False)
+    after = [(placeholder_applier, resource) for resource in commits.after.document_cache.read_objects(path)]
+    before = [(placeholder_applier, resource) for resource in commits.before.document_cache.read_objects(path)]
     return diff_raw_objects(commits, after, before)
 
 
-def _account_for_program(path: str, deployer: str | None) -> FileAccount | Doubt:
+def _account_for_program(path: str, deployer: str | None) -> FileClassification | Doubt:
     """Classify a changed script.
 
     `deployer` is the program that names a deployment tool: the script itself, a caller or a callee.
     It is None if the script takes no part in a deployment.
     """
     if deployer is None:
-        return FileAccount(path, FileStatus.UNRELATED, "a program that names no tool that applies manifests")
+        return FileClassification(path, FileStatus.UNRELATED, "a program that names no tool that applies manifests")
     if deployer == path:
         return _file_doubt(path, "has changed, and is a program that may apply manifests")
     return _file_doubt(path, f"has changed, and may pass values to {deployer}, which may apply manifests")
 
 
 def _file_doubt(path: str, reason: str) -> Doubt:
-    return Doubt(name=path, location=SourceLocation(path, 1), text=reason, files=frozenset([path]))
+    return Doubt(subject_name=path, location=SourceLocation(path, 1), message=reason, changed_files=frozenset([path]))
 
 
 def _matches_any(name: str, patterns: tuple[str, ...]) -> bool:
@@ -132,7 +132,7 @@ def _matches_any(name: str, patterns: tuple[str, ...]) -> bool:
 
 def _read_text(tree: Tree, path: str) -> str | None:
     """Return the file's text, "" if it does not exist, or None if it is a submodule, a symlink or binary."""
-    files = tree.sources.files
+    files = tree.document_cache.file_reader
     try:
         text = files.read_text(path)
     except UnreadableFile:

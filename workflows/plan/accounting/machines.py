@@ -4,7 +4,7 @@ Other modules of `plan` predict rollouts, scale-downs and lost hosts. If they re
 harmless, or they may not know the field. This module tells those cases apart with lists of known fields. Any other edit
 becomes a `Doubt`, so that `plan` says "cannot tell" instead of "no machine is replaced".
 
-A `Difference` is one object that is added, edited or removed. It is *understood* if it is harmless, or if another
+A `ObjectDiff` is one object that is added, edited or removed. It is *understood* if it is harmless, or if another
 module predicts its effect. `MachineChanges.find_doubts` is the only entry point, and the first matching case decides:
 
 1. Nothing applies the object: a doubt.
@@ -23,8 +23,8 @@ from typing import Literal
 
 from guards.kube.access import BOOTSTRAP_GROUP, CLUSTER, MACHINE_HEALTH_CHECK, SIDERO_GROUP
 from workflows.plan.accounting import topology
-from workflows.plan.accounting.fields import is_label_or_annotation, is_under, significant_edits
-from workflows.plan.accounting.model import Difference, Doubt, doubt_about, namespace_of
+from workflows.plan.accounting.fields import is_label_or_annotation, is_path_under, significant_edits
+from workflows.plan.accounting.model import Doubt, ObjectDiff, doubt_from_diff, namespace_of
 from workflows.plan.changes import ANY_CLUSTER, ClusterKey, cluster_key_of
 from workflows.plan.commit import PoolChange, PoolReduction
 from workflows.verify.edits.schema import get_spec_schema, has_field
@@ -59,26 +59,26 @@ class MachineChanges:
 
     after: Tree
     before: Tree
-    rollouts: dict[ClusterKey, list[PoolChange]]
-    removals: dict[ClusterKey, list[PoolReduction]]
+    rollouts_by_cluster: dict[ClusterKey, list[PoolChange]]
+    reductions_by_cluster: dict[ClusterKey, list[PoolReduction]]
     host_losses: Sequence[HostLoss]
 
-    def find_doubts(self, difference: Difference) -> Iterator[Doubt]:
+    def find_doubts(self, difference: ObjectDiff) -> Iterator[Doubt]:
         """Yield a doubt if the predictions do not cover this change of a Cluster API object or a host."""
         tree = self.after if difference.after else self.before
         cluster_key = ANY_CLUSTER
-        if has_machines(difference.item):
-            cluster_key = cluster_key_of(tree, difference.applied)
+        if has_machines(difference.latest_object):
+            cluster_key = cluster_key_of(tree, difference.latest_applied_object)
         if not any(applier.is_deployed for applier, _ in difference.applied_versions):
             # The user can silence this doubt, for example by listing a folder of examples as `unrelated`.
-            text = f"{difference.verb}, but nothing in this tree applies it; applying it may replace machines"
-            yield replace(doubt_about(difference, text), cluster=cluster_key)
+            text = f"{difference.change_description}, but nothing in this tree applies it; applying it may replace machines"
+            yield replace(doubt_from_diff(difference, text), cluster_key=cluster_key)
         elif not self._is_loss_reported(difference):
             doubt = self._find_doubt(difference, cluster_key)
             if doubt:
-                yield replace(doubt, cluster=cluster_key, is_always_reported=True)
+                yield replace(doubt, cluster_key=cluster_key, is_always_reported=True)
 
-    def _is_loss_reported(self, difference: Difference) -> bool:
+    def _is_loss_reported(self, difference: ObjectDiff) -> bool:
         """Return whether a rule reports that the object is no longer applied, or is powered off."""
         if difference.before is None:
             return False
@@ -86,26 +86,26 @@ class MachineChanges:
         if not has_machines(old):
             return id(old) in self._lost_host_ids
 
-        removals = self.removals.get(cluster_key_of(self.before, difference.before), ())
-        if old.is_a(CLUSTER):
+        removals = self.reductions_by_cluster.get(cluster_key_of(self.before, difference.before), ())
+        if old.is_kind(CLUSTER):
             return any(removal.drops_cluster or removal.is_teardown for removal in removals)
-        emptied_pools = {(removal.kind, removal.name) for removal in removals if not removal.remaining}
+        emptied_pools = {(removal.kind, removal.name) for removal in removals if not removal.remaining_count}
         return (old.kind, old.name) in emptied_pools
 
-    def _find_doubt(self, difference: Difference, cluster_key: ClusterKey) -> Doubt | None:
+    def _find_doubt(self, difference: ObjectDiff, cluster_key: ClusterKey) -> Doubt | None:
         """Return the doubt about a deployed object that is edited, added or removed, or None if that is understood."""
         if difference.blind_spot:
-            return doubt_about(difference, "")  # the blind spot supplies the text
+            return doubt_from_diff(difference, "")  # the blind spot supplies the text
         if difference.is_edit:
             return self._doubt_about_edit(difference, cluster_key)
         if difference.after and self._existed_before(difference.after):
-            return doubt_about(difference, "is defined a second time, and the last one applied wins")
+            return doubt_from_diff(difference, "is defined a second time, and the last one applied wins")
 
-        resource = difference.item
+        resource = difference.latest_object
         is_understood = self._is_safe_to_add(resource) if difference.after else _is_safe_to_remove(resource)
         if is_understood:
             return None
-        return doubt_about(difference, f"{difference.verb}, and plan does not evaluate that")
+        return doubt_from_diff(difference, f"{difference.change_description}, and plan does not evaluate that")
 
     def _existed_before(self, added: AppliedObject) -> bool:
         """Return whether the earlier commit already applied an object of this kind and name to the same namespace."""
@@ -121,32 +121,32 @@ class MachineChanges:
 
     def _is_safe_to_add(self, resource: Object) -> bool:
         """Return whether creating this object leaves all existing machines alone."""
-        if resource.is_a(MACHINE_HEALTH_CHECK):  # it may find the machines of an existing cluster unhealthy
+        if resource.is_kind(MACHINE_HEALTH_CHECK):  # it may find the machines of an existing cluster unhealthy
             return declared_cluster_name(resource) in self._new_clusters
         if has_machines(resource) or resource.is_host:
             return True
         return bool(_SAFE_TO_ADD_KINDS.search(resource.kind)) or resource.group == BOOTSTRAP_GROUP
 
-    def _doubt_about_edit(self, difference: Difference, cluster_key: ClusterKey) -> Doubt | None:
+    def _doubt_about_edit(self, difference: ObjectDiff, cluster_key: ClusterKey) -> Doubt | None:
         """Return the doubt about the first field that is not understood."""
-        new, old = difference.versions
-        rollouts = self.rollouts.get(cluster_key, ())
+        new, old = difference.object_versions
+        rollouts = self.rollouts_by_cluster.get(cluster_key, ())
         rolling_pools = {(rollout.pool.kind, rollout.pool.name) for rollout in rollouts}
         if (new.kind, new.name) in rolling_pools:  # no other field can do more than replace its machines
             return None
 
-        has_pools = new.is_a(CLUSTER) or new.is_a(CLUSTER_CLASS)
+        has_pools = new.is_kind(CLUSTER) or new.is_kind(CLUSTER_CLASS)
         edits = topology.diff_topology(new, old) if has_pools else significant_edits(new, old)
         for path, values in edits.items():
             if reason := self._why_field_is_in_doubt(difference, path, values):
-                return doubt_about(difference, reason, new.place(*path))
+                return doubt_from_diff(difference, reason, new.place(*path))
         return None
 
     def _why_field_is_in_doubt(
-        self, difference: Difference, path: FieldPath, values: tuple[object, object]
+        self, difference: ObjectDiff, path: FieldPath, values: tuple[object, object]
     ) -> str | None:
         """Return why the effect of one edited field is unknown, or None if it is understood."""
-        new, old = difference.versions
+        new, old = difference.object_versions
         new_value, old_value = values
         name = _format_field_name(path)
 
@@ -172,21 +172,21 @@ class MachineChanges:
             return None
         return f"{name} has changed, and plan does not evaluate that{self._unused_note(new)}"
 
-    def _is_known_field(self, difference: Difference, path: FieldPath) -> bool:
+    def _is_known_field(self, difference: ObjectDiff, path: FieldPath) -> bool:
         """Return whether an edit of this field is harmless, or has an effect that another module predicts."""
-        new, old = difference.versions
+        new, old = difference.object_versions
         if has_machines(new) and path == ("spec", "replicas"):
             return True
         if new.is_pool:
             schemas = get_spec_schema(new.kind, new.version), get_spec_schema(old.kind, old.version)
             return path[0] == "spec" and any(has_field(schema, path[1:]) for schema in schemas)
-        if new.is_a(CLUSTER):
+        if new.is_kind(CLUSTER):
             return _is_cluster_edit_understood(new, old, path)
-        if new.is_a(CLUSTER_CLASS):
-            return self._is_in_use(new) and is_under(path, topology.KNOWN_CLASS_FIELDS)
+        if new.is_kind(CLUSTER_CLASS):
+            return self._is_in_use(new) and is_path_under(path, topology.KNOWN_CLASS_FIELDS)
         if _is_template(new):
             return self._is_template_edit_understood(new, old)
-        return is_under(path, _UNDERSTOOD_FIELDS.get((new.group, new.kind), ()))
+        return is_path_under(path, _UNDERSTOOD_FIELDS.get((new.group, new.kind), ()))
 
     def _is_template_edit_understood(self, new: Object, old: Object) -> bool:
         if new.is_machine_template and self._is_used_by_topology(new):
@@ -203,7 +203,7 @@ class MachineChanges:
 
     def _unused_note(self, resource: Object) -> str:
         """Return the clause to append to a doubt about an unused template or ClusterClass."""
-        is_template_or_class = _is_template(resource) or resource.is_a(CLUSTER_CLASS)
+        is_template_or_class = _is_template(resource) or resource.is_kind(CLUSTER_CLASS)
         if is_template_or_class and not self._is_in_use(resource):
             return ", because no pool of this tree uses it"
         return ""
@@ -224,7 +224,7 @@ class MachineChanges:
             if resource.is_pool:
                 for _, template in resolve_references(self.after, applier, resource):
                     users.setdefault(id(template), "pool")
-            elif resource.is_a(CLUSTER):
+            elif resource.is_kind(CLUSTER):
                 for part in topology.find_class_objects(self.after, applier, resource):
                     users[id(part)] = "topology"
         return users
@@ -256,7 +256,7 @@ def _is_cluster_edit_understood(new: Object, old: Object, path: FieldPath) -> bo
         is_edited = path[:2] == ("spec", reference)
         if is_edited and _referenced_group(new, reference) != _referenced_group(old, reference):
             return False  # the same kind and name in another API group is another object
-    return is_under(path, topology.KNOWN_CLUSTER_FIELDS)
+    return is_path_under(path, topology.KNOWN_CLUSTER_FIELDS)
 
 
 def _referenced_group(cluster: Object, reference: str) -> str:
@@ -267,10 +267,10 @@ def _referenced_group(cluster: Object, reference: str) -> str:
 
 
 def _cluster_names(tree: Tree) -> set[str]:
-    return {resource.name for _, resource in tree.applied_objects if resource.is_a(CLUSTER)}
+    return {resource.name for _, resource in tree.applied_objects if resource.is_kind(CLUSTER)}
 
 
-def _changes_namespace(difference: Difference) -> bool:
+def _changes_namespace(difference: ObjectDiff) -> bool:
     """Return whether adding or removing `metadata.namespace` changes the namespace that the object ends up in."""
     namespaces = {namespace_of(applied) or "default" for applied in difference.applied_versions}
     return len(namespaces) > 1
@@ -295,4 +295,4 @@ def _is_metadata_understood(resource: Object, path: FieldPath) -> bool:
 
 def _is_safe_to_remove(resource: Object) -> bool:
     """Return whether removing the object is understood. The rule `missing-template` covers templates in use."""
-    return _is_template(resource) or resource.is_a(MACHINE_HEALTH_CHECK) or resource.kind == "MachineDrainRule"
+    return _is_template(resource) or resource.is_kind(MACHINE_HEALTH_CHECK) or resource.kind == "MachineDrainRule"

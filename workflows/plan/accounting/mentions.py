@@ -10,7 +10,7 @@ from functools import cached_property
 from typing import TypeVar
 
 from workflows.plan.accounting.fields import walk_leaves
-from workflows.plan.accounting.kinds import Role, role_of
+from workflows.plan.accounting.kinds import Role, classify_resource
 from workflows.verify.appliers.model import Applier
 from workflows.verify.kustomize.generators import HASH_SUFFIX
 from workflows.verify.objects import Object
@@ -46,9 +46,9 @@ class MentionIndex:
         return self._index_objects(is_workload, mentioned_names)
 
     @cached_property
-    def data_by_name(self) -> dict[str, list[AppliedObject]]:
+    def config_objects_by_name(self) -> dict[str, list[AppliedObject]]:
         """The ConfigMaps, the Secrets and the objects that generate Secrets, by each of their own names."""
-        return self._index_objects(lambda resource: role_of(resource) is Role.DATA, known_names)
+        return self._index_objects(lambda resource: classify_resource(resource) is Role.DATA, name_and_aliases)
 
     @cached_property
     def appliers_by_mention(self) -> dict[str, list[Applier]]:
@@ -61,7 +61,7 @@ class MentionIndex:
         return index
 
     @cached_property
-    def all_mentions(self) -> set[str]:
+    def all_mentioned_names(self) -> set[str]:
         names = set()
         for _, resource in self._tree.applied_objects:
             names |= mentioned_names(resource)
@@ -72,7 +72,7 @@ class MentionIndex:
         """Return the objects that have a variable but no known Flux Kustomization, each with its text."""
         unsubstituted = []
         for applier, resource in self._tree.applied_objects:
-            if applier.flux_manifest or role_of(resource) is Role.APPLICATION:
+            if applier.flux_manifest or classify_resource(resource) is Role.APPLICATION:
                 continue
             text = repr(resource.root.to_python())
             if "${" in text:
@@ -96,7 +96,7 @@ class MentionIndex:
 def is_workload(resource: Object) -> bool:
     """Return whether the object runs the pods of an application, as a Deployment or a Job does."""
     runs_pods = resource.group in ("apps", "batch") or resource.kind == "Pod"
-    return runs_pods and role_of(resource) is Role.APPLICATION
+    return runs_pods and classify_resource(resource) is Role.APPLICATION
 
 
 def _can_propagate_change(resource: Object) -> bool:
@@ -106,10 +106,10 @@ def _can_propagate_change(resource: Object) -> bool:
     # Other appliers have their own index. An ApplicationSet may read a ConfigMap that its Applications do not name.
     if resource.kind == "ApplicationSet":
         return True
-    return role_of(resource) in (Role.MACHINE, Role.SOURCE, Role.DATA, Role.UNKNOWN)
+    return classify_resource(resource) in (Role.MACHINE, Role.SOURCE, Role.DATA, Role.UNKNOWN)
 
 
-def look_up(index: dict[str, list[T]], names: set[str]) -> Iterator[T]:
+def find_entries_by_names(index: dict[str, list[T]], names: set[str]) -> Iterator[T]:
     """Yield the entries of all these names, in a stable order."""
     for name in sorted(names):
         yield from index.get(name, ())
@@ -124,7 +124,7 @@ def mentioned_names(resource: Object) -> set[str]:
     }
 
 
-def known_names(resource: Object) -> set[str]:
+def name_and_aliases(resource: Object) -> set[str]:
     """Return the object's name, those that it had before kustomize renamed it, and that of the Secret that it makes."""
     names = {resource.name, resource.name.removesuffix(HASH_SUFFIX)}
     names.update(name for _, name in resource.former_names)

@@ -1,11 +1,11 @@
 """The data types with which `plan` accounts for each file that a git range changes.
 
-`plan` renders every applier at both ends of the `GitRange`, and each object that is not the same is a `Difference`.
+`plan` renders every applier at both ends of the `GitRange`, and each object that is not the same is a `ObjectDiff`.
 Rendering is not always complete: a variable may come from a Secret, for example. An object can then change in the
 cluster although its rendered manifest stays the same, and a `BlindSpot` says why.
 
 A change that may reach a machine in a way that `plan` cannot predict becomes a `Doubt`. In the end, each changed file
-gets a `FileAccount`, which says that it is understood, unrelated to machines, or unread because of a doubt.
+gets a `FileClassification`, which says that it is understood, unrelated to machines, or unread because of a doubt.
 """
 
 from collections.abc import Callable, Iterable, Mapping, Sequence
@@ -33,19 +33,19 @@ class GitRange:
     before: Tree
     changed_files: Mapping[str, str]
     """The changed files. Each key is a path as the trees know it, and its value is relative to the repository root."""
-    aliases: Mapping[str, str] = field(default_factory=dict)
+    symlink_targets: Mapping[str, str] = field(default_factory=dict)
     """Maps each path that reaches a changed file through a symlink to the path of that file."""
     is_listed_as_unrelated: Callable[[str], bool] = lambda path: False
     """Whether the user has named a path as one that never concerns machines."""
-    earlier_files: Callable[[], Mapping[str, str]] = dict
+    list_base_files: Callable[[], Mapping[str, str]] = dict
     """A function that lists every file of the earlier commit, in the same form as `changed_files`."""
 
-    def filter_changed(self, paths: Iterable[str]) -> Paths:
+    def filter_changed_paths(self, paths: Iterable[str]) -> Paths:
         """Return those of the paths that have changed, with symlinks resolved."""
         changed_paths = set()
         for path in paths:
-            if path in self.aliases:
-                changed_paths.add(self.aliases[path])
+            if path in self.symlink_targets:
+                changed_paths.add(self.symlink_targets[path])
             elif path in self.changed_files:
                 changed_paths.add(path)
         return frozenset(changed_paths)
@@ -58,25 +58,25 @@ class GitRange:
 class BlindSpot(NamedTuple):
     """A reason why objects may differ in more than their manifests show."""
 
-    name: str
+    subject_name: str
     """The applier or file to report as unread."""
     location: SourceLocation
-    text: str
-    files: Paths
+    message: str
+    changed_files: Paths
     """The changed files that are the cause."""
-    may_delete: bool = False
+    may_delete_objects: bool = False
     """True if the objects may also be deleted, for example because they move to another Application."""
 
 
 @dataclass(frozen=True)
-class Difference:
+class ObjectDiff:
     """An object that is added, removed or edited, or that may be."""
 
     after: AppliedObject | None
     """The object and its applier in the later commit. None if the object is removed."""
     before: AppliedObject | None
     """The object and its applier in the earlier commit. None if the object is new."""
-    files: Paths
+    changed_files: Paths
     """The changed files that may be the cause."""
     blind_spot: BlindSpot | None = None
     """Why the object may differ in more than its manifests show. None if they show the whole change."""
@@ -87,23 +87,23 @@ class Difference:
         return [applied for applied in (self.after, self.before) if applied]
 
     @property
-    def applied(self) -> AppliedObject:
+    def latest_applied_object(self) -> AppliedObject:
         """The latest version of the object, with its applier."""
         return self.applied_versions[0]
 
     @property
     def applier(self) -> Applier:
-        applier, _ = self.applied
+        applier, _ = self.latest_applied_object
         return applier
 
     @property
-    def item(self) -> Object:
+    def latest_object(self) -> Object:
         """The latest version of the object."""
-        _, resource = self.applied
+        _, resource = self.latest_applied_object
         return resource
 
     @property
-    def versions(self) -> list[Object]:
+    def object_versions(self) -> list[Object]:
         """The new and the old object for an edit. Otherwise only the added or removed one."""
         return [resource for _, resource in self.applied_versions]
 
@@ -112,7 +112,7 @@ class Difference:
         return self.after is not None and self.before is not None
 
     @property
-    def verb(self) -> str:
+    def change_description(self) -> str:
         if self.is_edit:
             return "has changed"
         return "is new" if self.after else "is removed"
@@ -122,51 +122,51 @@ class Difference:
 class Doubt:
     """A change that may reach a machine or a host, and whose effect is unknown."""
 
-    name: str
+    subject_name: str
     """The object, applier or file that the plan lists as not read."""
     location: SourceLocation
-    text: str
-    files: Paths
+    message: str
+    changed_files: Paths
     """The changed files that may be the cause. They get the status `UNREAD`."""
     affected_object: Object | None = None
     """The object that may differ, if `name` is the cause."""
-    cluster: changes.ClusterKey = changes.ANY_CLUSTER
+    cluster_key: changes.ClusterKey = changes.ANY_CLUSTER
     is_always_reported: bool = False
     """True if it is about an applied Cluster API object or host, so that no setting silences it."""
     finding: VerifyFinding | None = None
     """The finding to print for this doubt. If None, a generic warning is printed."""
-    appliers: Sequence[TreeApplier] = ()
+    unrendered_appliers: Sequence[TreeApplier] = ()
     """The appliers that may apply objects which were not rendered. Empty for other kinds of doubt."""
 
     @property
     def needs_helm(self) -> bool:
         """Return whether it is about a chart that `--helm` would render."""
-        for tree, applier in self.appliers:
-            if tree.charts.renders:
+        for tree, applier in self.unrendered_appliers:
+            if tree.charts.can_render:
                 continue
-            if any(build.is_chart and not build.by_plugin for build in applier.builds):
+            if any(build.is_chart and not build.is_rendered_by_plugin for build in applier.builds):
                 return True
         return False
 
 
 def namespace_of(applied: AppliedObject) -> str:
     applier, resource = applied
-    return resource.namespace or applier.namespace
+    return resource.namespace or applier.default_namespace
 
 
-def doubt_about(difference: Difference, text: str, at: SourceLocation | None = None) -> Doubt:
+def doubt_from_diff(difference: ObjectDiff, text: str, at: SourceLocation | None = None) -> Doubt:
     """Return the doubt about an object. If the difference has a blind spot, the doubt describes that instead."""
-    resource = difference.item
+    resource = difference.latest_object
     if blind_spot := difference.blind_spot:
         return Doubt(
-            name=blind_spot.name,
+            subject_name=blind_spot.subject_name,
             location=blind_spot.location,
-            text=blind_spot.text,
-            files=blind_spot.files,
+            message=blind_spot.message,
+            changed_files=blind_spot.changed_files,
             affected_object=resource,
         )
     location = at or resource.place()
-    return Doubt(name=str(resource), location=location, text=text, files=difference.files)
+    return Doubt(subject_name=str(resource), location=location, message=text, changed_files=difference.changed_files)
 
 
 class FileStatus(StrEnum):
@@ -177,7 +177,7 @@ class FileStatus(StrEnum):
     UNREAD = "unread"
 
 
-class FileAccount(NamedTuple):
+class FileClassification(NamedTuple):
     """The status of one changed file and the reason for it, as `plan --files` lists them."""
 
     path: str

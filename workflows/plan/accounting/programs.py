@@ -45,7 +45,7 @@ class _Program(NamedTuple):
     """The paths of the scripts that it may run."""
 
 
-def is_program(name: str) -> bool:
+def is_script_or_ci_file(name: str) -> bool:
     """Return whether a file is a script or a CI definition, judging by its path in the repository."""
     *folders, file_name = name.lower().split("/")
     if any(folder in _PROGRAM_FOLDERS for folder in folders):
@@ -58,7 +58,7 @@ def strip_action_versions(text: str) -> str:
     return _ACTION_VERSION.sub(r"\1", text)
 
 
-def find_deploy_programs(commits: GitRange) -> dict[str, str]:
+def find_deploy_scripts(commits: GitRange) -> dict[str, str]:
     """Map each program that takes part in a deployment to the program that names the tool or a pool's file.
 
     In the example above, both the CI workflow and `deploy.sh` map to `deploy.sh`.
@@ -78,11 +78,11 @@ def _read_programs(commits: GitRange, repo_names: dict[str, str]) -> dict[str, _
     """Return the programs, and the scripts that they run directly or indirectly, by path."""
     scripts_by_word = _index_scripts(repo_names)
     programs: dict[str, _Program] = {}
-    queue = deque(path for path, name in repo_names.items() if is_program(name))
+    queue = deque(path for path, name in repo_names.items() if is_script_or_ci_file(name))
     while queue:
         path = queue.popleft()
         if path not in programs:
-            text = "\n".join(tree.sources.text(path) or "" for tree in commits.trees)
+            text = "\n".join(tree.document_cache.read_text(path) or "" for tree in commits.trees)
             callees = list(_mentioned_scripts(text, scripts_by_word))
             programs[path] = _Program(text, callees)
             queue.extend(callees)
@@ -113,7 +113,7 @@ def _find_callers(callees: dict[str, list[str]]) -> dict[str, list[str]]:
 def _candidate_files(commits: GitRange) -> dict[str, str]:
     """Map each file's path in the trees to its name in the repository, leaving out documents and bot settings."""
     candidates = {}
-    for path, name in {**commits.earlier_files(), **commits.changed_files}.items():
+    for path, name in {**commits.list_base_files(), **commits.changed_files}.items():
         is_ci_workflow = "/workflows/" in name  # even if it is named `labeler.yml`
         if is_ci_workflow or not _NON_EXECUTABLE_FILES.search(name):
             candidates[path] = name
@@ -132,8 +132,8 @@ def _machine_inputs(tree: Tree, repo_names: dict[str, str]) -> set[str]:
     """Return the names of the files from which pools and hosts are built, and of their folders."""
     paths = set()
     for applier in filter(applies_machines, tree.appliers):
-        paths |= applier.files
-        paths |= {source.path for source in variable_sources(applier)}
+        paths |= applier.file_paths
+        paths |= {source.file_path for source in variable_sources(applier)}
 
     machine_inputs: set[str] = set()
     for path in paths & repo_names.keys():
@@ -157,7 +157,7 @@ def _invocation_word(name: str) -> str | None:
     if file_name in ("action.yml", "action.yaml"):  # a local CI action is used by its folder
         return f"/{os.path.basename(folder)}"
     _, suffix = os.path.splitext(file_name)
-    if not is_program(name) and suffix not in _SCRIPT_SUFFIXES:
+    if not is_script_or_ci_file(name) and suffix not in _SCRIPT_SUFFIXES:
         return None
     if file_name in _RUNNERS:
         return _RUNNERS[file_name]

@@ -41,19 +41,19 @@ class ApplierChange:
     """The changed files that it reads."""
     changed_manifests: Paths
     """The changed files that are plain manifests. Any other changed file, such as a patch, can affect every object."""
-    upstream_files: Paths = frozenset()
+    changed_upstream_files: Paths = frozenset()
     """The changed files that may have changed its own manifest or its variables."""
-    versions: list[TreeApplier] = field(default_factory=list)
+    applier_versions: list[TreeApplier] = field(default_factory=list)
     """The applier in each commit that has it, with that commit's tree. The later commit comes first."""
 
     @property
     def applier(self) -> Applier:
         """The latest version of the applier."""
-        _, applier = self.versions[0]
+        _, applier = self.applier_versions[0]
         return applier
 
     @cached_property
-    def is_edited(self) -> bool:
+    def has_own_manifest_changed(self) -> bool:
         """Return whether the applier is new or gone, or its own manifest has changed."""
         if self.after is None or self.before is None:
             return self.applier.manifest is not None
@@ -62,9 +62,9 @@ class ApplierChange:
         return not _are_same(self.after.manifest, self.before.manifest)
 
     @cached_property
-    def shared_inputs(self) -> Paths:
+    def changed_shared_files(self) -> Paths:
         """Return the changed files that can affect any of its objects."""
-        return (self.changed_files - self.changed_manifests) | self.upstream_files
+        return (self.changed_files - self.changed_manifests) | self.changed_upstream_files
 
     @property
     def location(self) -> SourceLocation:
@@ -95,13 +95,13 @@ def _build_change(
         versions.append((commits.before, before))
     files: Paths = frozenset()
     for tree, applier in versions:
-        files |= file_index.read_by(tree, applier)
+        files |= file_index.files_read_by(tree, applier)
 
     manifests: Paths = frozenset()
     if files:  # most appliers read no changed file, and a tree may have thousands
         for _, applier in versions:
-            manifests |= files & commits.filter_changed(_manifest_files(applier))
-    return ApplierChange(after, before, changed_files=files, changed_manifests=manifests, versions=versions)
+            manifests |= files & commits.filter_changed_paths(_manifest_files(applier))
+    return ApplierChange(after, before, changed_files=files, changed_manifests=manifests, applier_versions=versions)
 
 
 def _pair_appliers(after: list[Applier], before: list[Applier]) -> Iterator[tuple[Applier | None, Applier | None]]:
@@ -145,18 +145,18 @@ def value_references(applier: Applier) -> Iterator[tuple[YamlNode, Object | None
 def tracking_key(applier: Applier) -> tuple[str, str]:
     """Return the label and namespace under which Argo CD or Flux tracks the applier's objects."""
     namespace = applier.manifest.namespace if applier.manifest else ""
-    return applier.label, namespace
+    return applier.display_name, namespace
 
 
 def _manifest_files(applier: Applier) -> Iterator[str]:
     """Yield the files in which the applier's objects are written out, as opposed to generated."""
     for build in applier.builds:
-        if build.is_chart or build.by_plugin:
+        if build.is_chart or build.is_rendered_by_plugin:
             continue
         for resource in build.objects:
-            is_kustomization = os.path.basename(resource.path) in FILE_NAMES
+            is_kustomization = os.path.basename(resource.file_path) in FILE_NAMES
             if not is_kustomization:
-                yield resource.path
+                yield resource.file_path
 
 
 def _add_upstream_files(commits: GitRange, changes: list[ApplierChange]) -> None:
@@ -173,27 +173,27 @@ def _add_upstream_files(commits: GitRange, changes: list[ApplierChange]) -> None
     while has_grown:  # an applier's parent may have changed through its own parent
         has_grown = False
         for change, places in changed_inputs.items():
-            files = commits.filter_changed(place.path for place in places)
+            files = commits.filter_changed_paths(place.path for place in places)
             for place in places:
                 files |= _files_passed_down(parents_by_place.get(place, ()))
-            if files != change.upstream_files:
+            if files != change.changed_upstream_files:
                 has_grown = True
-            change.upstream_files = files
+            change.changed_upstream_files = files
 
 
 def _files_passed_down(parents: Iterable[ApplierChange]) -> Paths:
-    """Return the parents' `shared_inputs` so far, without caching a value that is still growing."""
+    """Return the parents' `changed_shared_files` so far, without caching a value that is still growing."""
     files: Paths = frozenset()
     for parent in parents:
         files |= parent.changed_files - parent.changed_manifests
-        files |= parent.upstream_files
+        files |= parent.changed_upstream_files
     return files
 
 
 def _applied_inputs(changes: list[ApplierChange]) -> Iterator[tuple[SourceLocation, ApplierChange]]:
     """Yield the place of each object that can be an input of an applier, with the applier that deploys it."""
     for change in changes:
-        for _, applier in change.versions:
+        for _, applier in change.applier_versions:
             for resource in applier.objects:
                 if resource.kind == "ConfigMap" or (resource.group, resource.kind) in APPLIER_KINDS:
                     yield resource.root.place, change
@@ -202,8 +202,8 @@ def _applied_inputs(changes: list[ApplierChange]) -> Iterator[tuple[SourceLocati
 def _changed_inputs(change: ApplierChange) -> set[SourceLocation]:
     """Return the places of the applier's manifest and of its variable sources, as far as they have changed."""
     places = set()
-    if change.is_edited:
-        places = {applier.manifest.root.place for _, applier in change.versions if applier.manifest}
+    if change.has_own_manifest_changed:
+        places = {applier.manifest.root.place for _, applier in change.applier_versions if applier.manifest}
     after = variable_sources(change.after)
     before = variable_sources(change.before)
     if len(after) != len(before) or not all(map(_are_same, after, before)):

@@ -21,14 +21,16 @@ def find_workload_targets(tree: Tree, workload: AppliedObject) -> Iterator[Appli
     """Yield the pools that the workload scales, and the ExtensionConfigs that it may serve."""
     applier, item = workload
     # The cluster autoscaler is started with `--cloud-provider=clusterapi`.
-    is_autoscaler = "clusterapi" in repr(item.plain)
+    is_autoscaler = "clusterapi" in repr(item.plain_data)
     for owner, target in tree.applied_objects:
-        if is_autoscaler and AUTOSCALER_PREFIX in repr(target.plain):
+        if is_autoscaler and AUTOSCALER_PREFIX in repr(target.plain_data):
             yield owner, target
         elif target.kind == "ExtensionConfig":
             service = target.root.at("spec", "clientConfig", "service")
             # The Service is often installed from elsewhere, so its selector cannot be relied on.
-            if service and may_be_same_namespace(service.text("namespace"), item.namespace or applier.namespace):
+            if service and may_be_same_namespace(
+                service.text("namespace"), item.namespace or applier.default_namespace
+            ):
                 yield owner, target
 
 
@@ -40,11 +42,11 @@ def find_image_targets(tree: Tree, item: Object) -> Iterator[AppliedObject]:
             policies.add(policy.name)
 
     for applier in tree.appliers:
-        for path in sorted(applier.files):
-            marked_policies = set(_IMAGE_POLICY_MARKER.findall(tree.sources.text(path) or ""))
+        for path in sorted(applier.file_paths):
+            marked_policies = set(_IMAGE_POLICY_MARKER.findall(tree.document_cache.read_text(path) or ""))
             # An ImageUpdateAutomation commits the values of all policies, so any marker counts for it.
             is_automation = item.kind == "ImageUpdateAutomation"
             if marked_policies & policies or (marked_policies and is_automation):
                 # A file without objects of its own, such as a patch, can change any object of the build.
-                targets = [target for target in applier.objects if target.path == path] or applier.objects
+                targets = [target for target in applier.objects if target.file_path == path] or applier.objects
                 yield from ((applier, target) for target in targets)

@@ -21,14 +21,14 @@ from typing import Any
 
 from guards.kube.access import CLUSTER
 from workflows.plan.accounting import fields
-from workflows.plan.accounting.fields import plain_at
+from workflows.plan.accounting.fields import plain_value_at
 from workflows.plan.accounting.model import Doubt
 from workflows.plan.changes import cluster_key_of
 from workflows.verify.appliers.model import Applier
 from workflows.verify.edits.values import FieldPath
 from workflows.verify.objects import AUTOSCALER_PREFIX, Object
 from workflows.verify.rules import topology
-from workflows.verify.rules.changes import pair_with_earlier
+from workflows.verify.rules.changes import pair_with_base_objects
 from workflows.verify.rules.class_changes import TopologyCluster
 from workflows.verify.rules.references import class_inline_templates, class_template_refs
 from workflows.verify.tree import Tree
@@ -94,7 +94,7 @@ def diff_topology(new: Object, old: Object) -> dict[FieldPath, tuple[Any, Any]]:
     Pools are matched by name, so reordering them is no change. Pools that only one version has are left out.
     """
     workers_path: tuple[str, ...] = ("spec", "workers")
-    if new.is_a(CLUSTER):
+    if new.is_kind(CLUSTER):
         workers_path = (*topology.TOPOLOGY_PATH, "workers")
     comparable_new = _with_shared_pools_by_name(new, old, workers_path)
     comparable_old = _with_shared_pools_by_name(old, new, workers_path)
@@ -138,7 +138,7 @@ def _replace_at(node: YamlNode, path: tuple[str, ...], content: dict[str, YamlNo
 
 def is_sized_outside_git(old: Object, path: FieldPath) -> bool:
     """Return whether a pool without `replicas` had the size that an autoscaler or a person gave it."""
-    return "topology" in path or old.annotation(f"{AUTOSCALER_PREFIX}-max-size") is not None
+    return "topology" in path or old.annotation_node(f"{AUTOSCALER_PREFIX}-max-size") is not None
 
 
 def find_class_objects(tree: Tree, applier: Applier, cluster: Object) -> Iterator[Object]:
@@ -152,15 +152,15 @@ def find_class_objects(tree: Tree, applier: Applier, cluster: Object) -> Iterato
     for (worker_class, _), reference in class_template_refs(cluster_class).items():
         if worker_class and worker_class not in used_classes:  # a template without a worker class is always used
             continue
-        if template := topology.find_target(tree, applier, reference):
+        if template := topology.find_referenced_object(tree, applier, reference):
             yield template
 
 
 def find_class_doubts(after: Tree, before: Tree) -> Iterator[tuple[Doubt, list[Object]]]:
     """Yield a doubt for each Cluster with an input that may start a rollout, and the objects that have its inputs."""
-    for pair in pair_with_earlier(after, before):
+    for pair in pair_with_base_objects(after, before):
         applier, cluster = pair.after
-        if not cluster.is_a(CLUSTER):
+        if not cluster.is_kind(CLUSTER):
             continue
 
         new_inputs = _rollout_inputs(TopologyCluster(after, *pair.after))
@@ -170,11 +170,11 @@ def find_class_doubts(after: Tree, before: Tree) -> Iterator[tuple[Doubt, list[O
             text = f"{changed_inputs[0]} has changed, and plan does not evaluate that"
             cluster_key = cluster_key_of(after, pair.after)
             doubt = Doubt(
-                name=str(cluster),
+                subject_name=str(cluster),
                 location=cluster.place("spec"),
-                text=text,
-                files=frozenset(),
-                cluster=cluster_key,
+                message=text,
+                changed_files=frozenset(),
+                cluster_key=cluster_key,
                 is_always_reported=True,
             )
             yield doubt, [cluster, *find_class_objects(after, applier, cluster)]
@@ -200,8 +200,8 @@ def _rollout_inputs(revision: TopologyCluster) -> dict[str, Any]:
 def _topology_inputs(revision: TopologyCluster, spec: YamlNode) -> dict[str, Any]:
     """Return the unevaluated parts of `spec.topology` and of its class, by the name that a message gives them."""
     cluster_class = topology.find_cluster_class(revision.tree, revision.applier, revision.cluster)
-    inputs = {"topology.variables": plain_at(spec, "variables")}
-    inputs["topology.controlPlane"] = [plain_at(spec, "controlPlane", key) for key in ("variables", "rollout")]
+    inputs = {"topology.variables": plain_value_at(spec, "variables")}
+    inputs["topology.controlPlane"] = [plain_value_at(spec, "controlPlane", key) for key in ("variables", "rollout")]
 
     # `find_replaced_pools` predicts an upgrade only if it can reconstruct the control plane from the class.
     if not any(topology.derive_control_plane(revision.tree, revision.applier, revision.cluster)):
@@ -227,7 +227,7 @@ def _worker_pool_inputs(spec: YamlNode, *, is_class_in_tree: bool) -> dict[str, 
         for pool in spec.items("workers", field):
             annotations = pool.entries("metadata", "annotations")
             upgrade_delays = annotations.keys() & _UPGRADE_DELAY_ANNOTATIONS
-            values = [plain_at(pool, key) for key in keys]
+            values = [plain_value_at(pool, key) for key in keys]
             inputs[_POOL_INPUT_PREFIX + pool.text("name")] = [upgrade_delays, *values]
     return inputs
 
@@ -235,13 +235,13 @@ def _worker_pool_inputs(spec: YamlNode, *, is_class_in_tree: bool) -> dict[str, 
 def _class_inputs(revision: TopologyCluster, spec: YamlNode, cluster_class: Object) -> dict[str, Any]:
     """Return the unevaluated parts of the ClusterClass, such as its patches and variables."""
     paths = ("patches",), ("variables",), ("workers", "machinePools")
-    unevaluated = [plain_at(cluster_class.root, "spec", *path) for path in paths]
+    unevaluated = [plain_value_at(cluster_class.root, "spec", *path) for path in paths]
     inputs: dict[str, Any] = {"its ClusterClass": unevaluated}
 
     # A patch can copy a size or a label into a template, so that a harmless edit of the Cluster starts a rollout.
     if _SIZE_OR_METADATA_VARIABLE.search(repr(unevaluated)):
         inputs["a size or a label that its ClusterClass uses"] = [
-            plain_at(revision.cluster.root, "metadata"),
+            plain_value_at(revision.cluster.root, "metadata"),
             spec.to_python(),
         ]
 
@@ -255,7 +255,7 @@ def _control_plane_template_inputs(revision: TopologyCluster, cluster_class: Obj
     for (worker_class, role), reference in class_template_refs(cluster_class).items():
         is_for_control_plane = not worker_class and role != "infrastructure"
         if is_for_control_plane:
-            template = topology.find_target(revision.tree, revision.applier, reference)
-            content = plain_at(template.root, "spec") if template else reference.name
+            template = topology.find_referenced_object(revision.tree, revision.applier, reference)
+            content = plain_value_at(template.root, "spec") if template else reference.name
             inputs[f"the {role} template of its class"] = content
     return inputs

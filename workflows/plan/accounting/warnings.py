@@ -13,7 +13,7 @@ from workflows.yamls.located import SourceLocation
 
 def doubts_to_warnings(doubts: Iterable[Doubt], base_revision: str) -> Iterator[VerifyFinding]:
     """Yield one warning for each cause, which names the objects that it may affect. Machines come first."""
-    by_cause = group_pairs(((doubt.name, doubt.text), doubt) for doubt in sorted(doubts, key=_sort_key))
+    by_cause = group_pairs(((doubt.subject_name, doubt.message), doubt) for doubt in sorted(doubts, key=_sort_key))
     for same_cause in by_cause.values():
         yield same_cause[0].finding or _build_warning(same_cause, base_revision)
 
@@ -28,14 +28,14 @@ def _build_warning(same_cause: list[Doubt], base_revision: str) -> VerifyFinding
     """Merge doubts with the same cause into one warning, whose next command shows the diff of that cause."""
     first = same_cause[0]
     affected = dict.fromkeys(str(doubt.affected_object) for doubt in same_cause if doubt.affected_object)
-    affected.pop(first.name, None)
-    text = first.text
+    affected.pop(first.subject_name, None)
+    text = first.message
     if affected:
         text += f"; this may affect {join_truncated(affected)}"
 
     file = first.location.path
     # The doubt may point at a file that has not changed, whose diff would be empty.
-    if first.files and file not in first.files:
-        file = min(first.files)
+    if first.changed_files and file not in first.changed_files:
+        file = min(first.changed_files)
     diff_command = git_diff_command(base_revision, SourceLocation(file, 1))
-    return make_warning("unread", first.name, first.location, text, next=diff_command)
+    return make_warning("unread", first.subject_name, first.location, text, next=diff_command)

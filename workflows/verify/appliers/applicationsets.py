@@ -48,7 +48,7 @@ RENDER_OPTION_KEYS = ("kustomize", "directory", "plugin", "helm")
 class RenderOption(NamedTuple):
     """An option such as `kustomize` or `helm`, in a source of the template."""
 
-    path: KeyPath
+    key_path: KeyPath
     node: YamlNode
 
 
@@ -93,17 +93,17 @@ def _generate_applications(app_set: Object, context: RenderContext) -> Iterator[
             manifest = _make_application(app_set, _without_options(variant, unresolved_options))
             applier = render_application(manifest, context, guessed_folder or manifest.name)
 
-            if PLACEHOLDER_PATTERN.search(applier.destination):  # each set selects its own clusters
-                applier.destination = f"{applier.destination} of {app_set.name}"
+            if PLACEHOLDER_PATTERN.search(applier.destination_cluster_id):  # each set selects its own clusters
+                applier.destination_cluster_id = f"{applier.destination_cluster_id} of {app_set.name}"
 
             # A guess may be wrong, so Applications with different guess IDs are not reported for sharing an object.
-            if PLACEHOLDER_PATTERN.search(applier.namespace):  # each folder may go to a namespace of its own
-                applier.guess_id = f"{app_set.name} {number} {guessed_folder}"
+            if PLACEHOLDER_PATTERN.search(applier.default_namespace):  # each folder may go to a namespace of its own
+                applier.guessed_app_id = f"{app_set.name} {number} {guessed_folder}"
             elif guessed_folder:
-                applier.guess_id = f"{app_set.name} {number}"
+                applier.guessed_app_id = f"{app_set.name} {number}"
 
             unresolved = list(_unresolved_parts(app_set, unresolved_options))
-            applier.external_source = unresolved[0].description if unresolved else ""
+            applier.external_source_description = unresolved[0].description if unresolved else ""
             yield _Generated(applier, unresolved)
 
 
@@ -123,14 +123,14 @@ def _templates_with_values(app_set: Object, context: RenderContext) -> list[tupl
 
 def _unresolved_parts(app_set: Object, unresolved_options: list[RenderOption]) -> Iterator[_UnresolvedPart]:
     for option in unresolved_options:
-        name = option.path[-1]
+        name = option.key_path[-1]
         yield _UnresolvedPart(option.node.place, f"{name} of its template has values that are not in this tree")
     if patch := app_set.root.at("spec", "templatePatch"):
         yield _UnresolvedPart(patch.place, "templatePatch may change what its Applications apply")
 
 
 def _generate_command(app_set: Object) -> str:
-    return f"argocd appset generate {shell.quote_path(app_set.path)}"
+    return f"argocd appset generate {shell.quote_path(app_set.file_path)}"
 
 
 def _report_as_errors(app_set: Object, application: _Generated) -> None:
@@ -140,7 +140,7 @@ def _report_as_errors(app_set: Object, application: _Generated) -> None:
         message = f"{text}, and verify does not follow it"
         findings.append(make_error("unread", app_set, place, message, next=_generate_command(app_set)))
     applier = application.applier
-    applier.builds = [replace(build, problems=[*build.problems, *findings]) for build in applier.builds]
+    applier.builds = [replace(build, findings=[*build.findings, *findings]) for build in applier.builds]
 
 
 def _as_external_sources(app_set: Object, generated: list[_Generated]) -> Iterator[ExternalSource]:
@@ -170,7 +170,7 @@ def _find_unresolved_options(template: YamlNode) -> list[RenderOption]:
 def _without_options(template: YamlNode, options: list[RenderOption]) -> YamlNode:
     for option in options:
         null = YamlNode(None, option.node.place)
-        template = _replace_at(template, option.path, null)
+        template = _replace_at(template, option.key_path, null)
     return template
 
 

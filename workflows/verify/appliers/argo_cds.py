@@ -40,7 +40,7 @@ class RepoLocation:
             self._folders.update((stem, *stem.parents))
             self._names.update(stem.parts)
 
-    def nearness(self, other: "RepoLocation") -> tuple[int, int]:
+    def proximity_to(self, other: "RepoLocation") -> tuple[int, int]:
         """Return how close two paths in the repository are: (folders in common, names in common).
 
         For example, argocd/north and apps/north.yaml have the name "north" in common.
@@ -49,27 +49,27 @@ class RepoLocation:
 
 
 def _locate(applier: Applier, item: Object) -> RepoLocation:
-    applier_path = applier.manifest.path if applier.manifest else item.path
-    return RepoLocation((applier.root_folder, applier.folder, item.path, applier_path))
+    applier_path = applier.manifest.file_path if applier.manifest else item.file_path
+    return RepoLocation((applier.root_folder, applier.folder, item.file_path, applier_path))
 
 
 @dataclass(eq=False)
-class ArgoCd:
+class ArgoCdInstance:
     """One Argo CD instance, represented by its argocd-cm ConfigMap."""
 
     applier: Applier
     """The Application, Kustomization or folder that applies this Argo CD instance's argocd-cm ConfigMap."""
-    config: Object
+    config_map: Object
 
     @cached_property
     def location(self) -> RepoLocation:
-        return _locate(self.applier, self.config)
+        return _locate(self.applier, self.config_map)
 
     @property
-    def files(self) -> set[str]:
+    def file_paths(self) -> set[str]:
         """Return the files from which this Argo CD instance's `argocd-cm` ConfigMap is built."""
-        uses_kustomize = any(build.folders for build in self.applier.builds)
-        return self.applier.files if uses_kustomize else {self.config.path}
+        uses_kustomize = any(build.kustomize_folders for build in self.applier.builds)
+        return self.applier.file_paths if uses_kustomize else {self.config_map.file_path}
 
 
 class ArgoCdInstances:
@@ -77,20 +77,20 @@ class ArgoCdInstances:
 
     def __init__(self, appliers: list[Applier], documents: list[YamlNode], raw_objects: list[Object]) -> None:
         self._appliers = appliers
-        self._settings: dict[tuple[ArgoCd | None, str], list[YamlNode]] = {}
+        self._settings: dict[tuple[ArgoCdInstance | None, str], list[YamlNode]] = {}
 
         patches = [item for item in raw_objects if _is_argocd_cm(item)]
-        self.instances: list[ArgoCd] = []
+        self.instances: list[ArgoCdInstance] = []
         for applier in appliers:
-            self.instances += [ArgoCd(applier, config) for config in _find_config_maps(applier, patches)]
+            self.instances += [ArgoCdInstance(applier, config) for config in _find_config_maps(applier, patches)]
 
         instance_files: set[str] = set()
         if len(self.instances) > 1:  # the files of one instance must not configure another
             for instance in self.instances:
-                instance_files |= instance.files
+                instance_files |= instance.file_paths
         self._shared_documents = [document for document in documents if document.place.path not in instance_files]
 
-    def find_instances(self, applier: Applier, item: Object) -> list[ArgoCd | None]:
+    def find_instances(self, applier: Applier, item: Object) -> list[ArgoCdInstance | None]:
         """Return the Argo CD instances that may sync this object.
 
         None in the list stands for an instance whose argocd-cm is not in the repository. If several instances are
@@ -105,19 +105,19 @@ class ArgoCdInstances:
         namespace = applier.manifest.namespace if applier.manifest else ""
         location = _locate(applier, item)
 
-        def rank(instance: ArgoCd) -> tuple[bool | int, ...]:
-            in_same_cluster = instance.applier.destination == applier.controller_cluster
-            in_same_namespace = may_be_same_namespace(instance.config.namespace, namespace)
+        def rank(instance: ArgoCdInstance) -> tuple[bool | int, ...]:
+            in_same_cluster = instance.applier.destination_cluster_id == applier.controller_cluster_id
+            in_same_namespace = may_be_same_namespace(instance.config_map.namespace, namespace)
             return (
                 in_same_cluster,
                 in_same_namespace,
-                *instance.location.nearness(location),
+                *instance.location.proximity_to(location),
                 instance.applier.is_deployed,
             )
 
         return [*_best_matches(self.instances, rank)]
 
-    def settings(self, instance: ArgoCd | None, key: str) -> list[YamlNode]:
+    def find_setting_definitions(self, instance: ArgoCdInstance | None, key: str) -> list[YamlNode]:
         """Return every definition of the setting `key` for an instance, those in its argocd-cm first.
 
         With None as the instance, return the definitions in the documents that any instance may use.
@@ -126,23 +126,27 @@ class ArgoCdInstances:
             if instance is None:
                 nodes = find_setting_nodes(self._shared_documents, key)
             else:
-                nodes = find_setting_nodes([instance.config.root], key)
-                nodes += [node for node in self.settings(None, key) if self._may_configure(instance, node.place.path)]
+                nodes = find_setting_nodes([instance.config_map.root], key)
+                nodes += [
+                    node
+                    for node in self.find_setting_definitions(None, key)
+                    if self._may_configure(instance, node.place.path)
+                ]
             self._settings[instance, key] = nodes
         return self._settings[instance, key]
 
-    def _may_configure(self, instance: ArgoCd, path: str) -> bool:
+    def _may_configure(self, instance: ArgoCdInstance, path: str) -> bool:
         """Return whether the settings in a file may reach the instance."""
         if instance not in self._nearest_instances(path):
             return False
         applier = instance.applier
         if applier.manifest is None:  # whoever applies argocd-cm by hand may apply this file too
             return True
-        if path in instance.files or path in self._applied_files:
+        if path in instance.file_paths or path in self._applied_files:
             return True
 
         # A chart that is not rendered may read any values file, but no manifest or patch.
-        may_read_values = bool(applier.external_source) or any(build.is_partial for build in applier.builds)
+        may_read_values = bool(applier.external_source_description) or any(build.is_partial for build in applier.builds)
         documents = [document for document in self._shared_documents if document.place.path == path]
         is_values_file = not any(document.at("kind") or document.at("data") for document in documents)
         return may_read_values and is_values_file
@@ -152,15 +156,17 @@ class ArgoCdInstances:
         paths: set[str] = set()
         for applier in self._appliers:
             if applier.is_deployed:
-                paths.update(item.path for item in applier.objects)
+                paths.update(item.file_path for item in applier.objects)
         return paths
 
-    def _nearest_instances(self, path: str) -> list[ArgoCd]:
+    def _nearest_instances(self, path: str) -> list[ArgoCdInstance]:
         location = RepoLocation([path])
-        return _best_matches(self.instances, lambda instance: instance.location.nearness(location))
+        return _best_matches(self.instances, lambda instance: instance.location.proximity_to(location))
 
 
-def _best_matches(instances: list[ArgoCd], rank: Callable[[ArgoCd], tuple[int, ...]]) -> list[ArgoCd]:
+def _best_matches(
+    instances: list[ArgoCdInstance], rank: Callable[[ArgoCdInstance], tuple[int, ...]]
+) -> list[ArgoCdInstance]:
     """Return the Argo CD instances for which the function `rank` gives the highest score.
 
     If several tie, return all of them.
@@ -183,7 +189,7 @@ def _find_config_maps(applier: Applier, patches: list[Object]) -> list[Object]:
     config_maps = [item for item in applier.objects if _is_argocd_cm(item)]
     if config_maps:
         return config_maps
-    return [patch for patch in patches if patch.path in applier.files]
+    return [patch for patch in patches if patch.file_path in applier.file_paths]
 
 
 def find_setting_nodes(documents: list[YamlNode], key: str) -> list[YamlNode]:

@@ -21,11 +21,11 @@ from workflows.verify.appliers.argocd_directories import BRACED_LIST, build_dire
 from workflows.verify.appliers.argocd_unread import (
     format_manifests_command,
     format_verify_command,
-    unread_feature_errors,
+    unsupported_feature_errors,
 )
 from workflows.verify.appliers.context import DEFAULT_REVISIONS, RenderContext
 from workflows.verify.appliers.model import Applier, Engine, ExternalSource
-from workflows.verify.chart_inputs import Release, serialize_values
+from workflows.verify.chart_inputs import ChartRelease, serialize_values
 from workflows.verify.findings import make_error
 from workflows.verify.kustomize.build import Build, Overlay
 from workflows.verify.objects import Object
@@ -76,9 +76,9 @@ def render_application(app: Object, context: RenderContext, instance_id: str = "
         Engine.ARGO_CD,
         _keep_last_definitions(builds),
         manifest=app,
-        namespace=namespace,
-        destination=destination,
-        instance_id=instance_id,
+        default_namespace=namespace,
+        destination_cluster_id=destination,
+        generated_app_id=instance_id,
     )
 
 
@@ -137,18 +137,18 @@ def _build_source(app: Object, source: YamlNode, spec: YamlNode, context: Render
     # The plugin is not run. That is an error if the folder has objects to check, and else only an unread source.
     plugin_name = plugin.text("name") or "that Argo CD finds"
     text = f"the plugin {plugin_name} may change what is in {folder}"
-    problems = build.problems + unread_feature_errors(build, app, plugin, text)
+    problems = build.findings + unsupported_feature_errors(build, app, plugin, text)
     if not any(item.is_checked_kind for item in build.objects):
         description = f"what a plugin makes of {path}"
         context.external_sources.append(ExternalSource(app, description, plugin, format_verify_command(app)))
-    return replace(build, problems=problems, by_plugin=True)
+    return replace(build, findings=problems, is_rendered_by_plugin=True)
 
 
 def _apply_override_files(app: Object, source: YamlNode, folder: str, context: RenderContext) -> YamlNode:
     """Return the source with the options that the .argocd-source files in its folder override."""
     for name in (".argocd-source.yaml", f".argocd-source-{app.name}.yaml"):
         path = os.path.normpath(f"{folder}/{name}")
-        for overrides in context.sources.documents(path) or []:
+        for overrides in context.document_cache.read_documents(path) or []:
             source = _merge_patch(source, overrides)
     return source
 
@@ -167,16 +167,16 @@ def _render_source(app: Object, source: YamlNode, spec: YamlNode, folder: str, c
     """Render the source's local folder as a Helm chart, a kustomization or plain files."""
     source_type = _source_type(source, folder, context)
     if source_type == "helm" and folder in context.charts.folders:
-        context.charts.used.add(folder)
+        context.charts.used_folders.add(folder)
         return context.charts.build(folder, _helm_release(app, source, spec, folder, context))
     if source_type == "kustomize" and context.has_kustomization(folder):
         overrides = _kustomize_overrides(source, folder, context)
-        return context.builder.build(folder, overrides, command=format_manifests_command(app))
+        return context.kustomize_builder.build(folder, overrides, command=format_manifests_command(app))
 
     build = build_directory(app, source, folder, context)
     if source_type == "kustomize" and any(item.is_checked_kind for item in build.objects):
         text = f"{folder} has no kustomization.yaml, and these options are for one"
-        build.problems.append(make_error("build", app, source.value[source_type].place, text))
+        build.findings.append(make_error("build", app, source.value[source_type].place, text))
     return build
 
 
@@ -202,7 +202,7 @@ def _kustomize_overrides(source: YamlNode, folder: str, context: RenderContext) 
     return overlay or None
 
 
-def _helm_release(app: Object, source: YamlNode, spec: YamlNode, folder: str, context: RenderContext) -> Release:
+def _helm_release(app: Object, source: YamlNode, spec: YamlNode, folder: str, context: RenderContext) -> ChartRelease:
     """Return the release that Argo CD renders for a Helm source. Inline values override those from files."""
     entries = source.items("helm", "valueFiles")
     files = [(entry, _resolve_values_file(str(entry.value), folder, spec, context)) for entry in entries]
@@ -215,7 +215,14 @@ def _helm_release(app: Object, source: YamlNode, spec: YamlNode, folder: str, co
     namespace = source.text("helm", "namespace") or spec.text("destination", "namespace")
     name = source.text("helm", "releaseName") or app.name
     paths = tuple(path for _, path in files if path)
-    return Release(name, namespace, values=tuple(filter(None, texts)), node=source, set_arguments=settings, files=paths)
+    return ChartRelease(
+        name,
+        namespace,
+        values_texts=tuple(filter(None, texts)),
+        node=source,
+        set_arguments=settings,
+        values_files=paths,
+    )
 
 
 def _format_set_argument(parameter: YamlNode) -> str:

@@ -17,7 +17,7 @@ from typing import NamedTuple
 from workflows.manifests.kustomize import FILE_NAMES
 from workflows.verify.appliers.argocd_unread import (
     format_verify_command,
-    unread_feature_errors,
+    unsupported_feature_errors,
 )
 from workflows.verify.appliers.context import RenderContext
 from workflows.verify.appliers.model import ExternalSource
@@ -58,18 +58,18 @@ def build_directory(app: Object, source: YamlNode, folder: str, context: RenderC
     if selection not in context.directory_builds:
         context.directory_builds[selection] = _read_files(selection, context)
     cached = context.directory_builds[selection]
-    build = replace(cached, problems=list(cached.problems))
+    build = replace(cached, findings=list(cached.findings))
 
     if jsonnet := source.at("directory", "jsonnet"):
         build.is_partial = True
         text = f"what the Jsonnet files of {folder} make is not known here"
-        build.problems += unread_feature_errors(build, app, jsonnet, text)
+        build.findings += unsupported_feature_errors(build, app, jsonnet, text)
     for path in _selected_files(selection, context.jsonnet_files):
         context.external_sources.append(ExternalSource(app, f"what {path} makes", source, format_verify_command(app)))
 
     if not source.at("plugin"):
-        for path in sorted(build.files):
-            build.problems += _invalid_manifest_errors(path, context)
+        for path in sorted(build.file_paths):
+            build.findings += _invalid_manifest_errors(path, context)
     return build
 
 
@@ -79,13 +79,15 @@ def _invalid_manifest_errors(path: str, context: RenderContext) -> Iterator[Veri
     Argo CD fails on such a file. That includes a file with template syntax, because Argo CD does not render plain
     files.
     """
-    errors = [replace(problem, level=Severity.ERROR) for problem in context.sources.problems.get(path, [])]
-    for document in context.sources.documents(path) or []:
+    errors = [
+        replace(problem, severity=Severity.ERROR) for problem in context.document_cache.findings_by_path.get(path, [])
+    ]
+    for document in context.document_cache.read_documents(path) or []:
         missing_keys = [key for key in ("apiVersion", "kind") if not document.text(key)]
         if missing_keys and document.at("metadata"):
             text = f"has no {missing_keys[0]}, must have one: Argo CD applies this file"
             errors.append(make_error("build", path, document.place, text))
-    if errors and (context.sources.is_manifest(path) or os.path.basename(path) in FILE_NAMES):
+    if errors and (context.document_cache.is_manifest(path) or os.path.basename(path) in FILE_NAMES):
         yield from errors
 
 
@@ -105,16 +107,16 @@ def _read_files(selection: _FileSelection, context: RenderContext) -> Build:
     folder = selection.folder
     paths = set()
     objects = []
-    for path in _selected_files(selection, context.list_manifests(folder)):
-        if SKIP_FILE_MARKER not in str(context.sources.text(path)):
+    for path in _selected_files(selection, context.list_manifest_paths(folder)):
+        if SKIP_FILE_MARKER not in str(context.document_cache.read_text(path)):
             paths.add(path)
-            objects += context.sources.objects(path)
+            objects += context.document_cache.read_objects(path)
 
     by_identity: dict[Identity, Object] = {}
     problems = []
     for duplicate, text in add_unique_objects(by_identity, objects):
         problems.append(make_error("twice", duplicate, duplicate.root.place, f"is in {folder} twice: {text}"))
-    return Build(folder, list(by_identity.values()), problems=problems, files=paths)
+    return Build(folder, list(by_identity.values()), findings=problems, file_paths=paths)
 
 
 def _matches_glob(pattern: str, path: str) -> bool:

@@ -19,7 +19,7 @@ def format_manifests_command(app: Object) -> str:
     return f"argocd app manifests {shell.name_or_placeholder(app.name, 'APPLICATION')}"
 
 
-def unread_feature_errors(build: Build, app: Object, node: YamlNode, text: str) -> list[VerifyFinding]:
+def unsupported_feature_errors(build: Build, app: Object, node: YamlNode, text: str) -> list[VerifyFinding]:
     """Return an error about a feature that `verify` cannot evaluate, if the build has objects that it checks."""
     affected = [str(item) for item in build.objects if item.is_checked_kind]
     if not affected:

@@ -44,14 +44,14 @@ class ApplierUse:
     """One use of an Application, ApplicationSet, Kustomization or HelmRelease, as its parent applies it."""
 
     manifest: Object
-    siblings: list[Object]
+    sibling_objects: list[Object]
     """The other objects that are applied together with this Application, Kustomization or HelmRelease."""
     root_folder: str = ""
     """For a top-level Argo CD Application or Flux Kustomization, the folder that identifies its management cluster.
 
     Empty if another object applies this one, or if the repository has only one cluster.
     """
-    entry_point: str = ""
+    entry_point_path: str = ""
     """The file or kustomization folder that a user applies by hand to create this Application or Kustomization.
 
     Empty if another Application or Kustomization applies this one.
@@ -63,12 +63,12 @@ class ApplierUse:
 
     @cached_property
     def manifest_json(self) -> str:
-        return json.dumps(self.manifest.plain)
+        return json.dumps(self.manifest.plain_data)
 
     @property
     def cache_key(self) -> tuple[int, int]:
         """Identify the inputs of rendering. The siblings count, because they may supply variables and values."""
-        return id(self.manifest.root), id(self.siblings)
+        return id(self.manifest.root), id(self.sibling_objects)
 
 
 class _Visit(NamedTuple):
@@ -153,8 +153,8 @@ def _walk_from(start: ApplierUse, reader: "_Reader") -> _Walk:
     while queue:
         use, ancestors, cluster = queue.popleft()
         for applier, children in reader.read(use):
-            destination = f"{cluster} {applier.destination}".strip()
-            appliers.append(replace(applier, destination=destination, controller_cluster=cluster))
+            destination = f"{cluster} {applier.destination_cluster_id}".strip()
+            appliers.append(replace(applier, destination_cluster_id=destination, controller_cluster_id=cluster))
             uses.append(use)
             for child in children:
                 key = child.place, child.manifest_json, destination
@@ -166,7 +166,7 @@ def _walk_from(start: ApplierUse, reader: "_Reader") -> _Walk:
     root = RootApplier(
         start.manifest,
         folder=start.root_folder,
-        entry_point=start.entry_point,
+        entry_point_path=start.entry_point_path,
         appliers=appliers,
         has_children=has_children,
     )
@@ -181,19 +181,24 @@ def _qualify_clusters(roots: list[RootApplier]) -> Iterator[Applier]:
     for root, cluster_id in assign_management_clusters(roots).items():
         root_folder = cluster_id or root.folder
         for applier in root.appliers:
-            destination = f"{cluster_id} {applier.destination}"
-            controller_cluster = f"{cluster_id} {applier.controller_cluster}"
+            destination = f"{cluster_id} {applier.destination_cluster_id}"
+            controller_cluster = f"{cluster_id} {applier.controller_cluster_id}"
             yield replace(
-                applier, destination=destination, controller_cluster=controller_cluster, root_folder=root_folder
+                applier,
+                destination_cluster_id=destination,
+                controller_cluster_id=controller_cluster,
+                root_folder=root_folder,
             )
 
 
 def _top_level_use(parent: Applier, manifest: Object) -> ApplierUse:
     """Return the use of a manifest that a user applies by hand, with its kustomization or as a single file."""
-    is_kustomization = bool(parent.builds[0].folders)
+    is_kustomization = bool(parent.builds[0].kustomize_folders)
     if is_kustomization:
-        return ApplierUse(manifest, parent.objects, root_folder=parent.folder, entry_point=parent.folder)
-    return ApplierUse(manifest, parent.objects, root_folder=os.path.dirname(manifest.path), entry_point=manifest.path)
+        return ApplierUse(manifest, parent.objects, root_folder=parent.folder, entry_point_path=parent.folder)
+    return ApplierUse(
+        manifest, parent.objects, root_folder=os.path.dirname(manifest.file_path), entry_point_path=manifest.file_path
+    )
 
 
 class _Reader:
@@ -228,12 +233,12 @@ class _Reader:
 
         first_source_by_owner: dict[int, str] = {}
         for source in external_sources:
-            first_source_by_owner.setdefault(id(source.owner), source.description)
+            first_source_by_owner.setdefault(id(source.referrer), source.description)
 
         results = []
         for applier in appliers:
-            if not applier.external_source:
-                applier.external_source = first_source_by_owner.get(id(applier.manifest), "")
+            if not applier.external_source_description:
+                applier.external_source_description = first_source_by_owner.get(id(applier.manifest), "")
             children = [ApplierUse(manifest, applier.objects) for manifest in applier.objects if is_applier(manifest)]
             results.append(_Parent(applier, children))
         return _RenderedUse(use, results, external_sources)
@@ -244,7 +249,7 @@ class _Reader:
         for use in uses:
             rendered = self._cache[use.cache_key]
             for source in rendered.external_sources:
-                unique[source.owner.root.place, source.description] = source
+                unique[source.referrer.root.place, source.description] = source
         return list(unique.values())
 
 
@@ -255,6 +260,6 @@ def _render_appliers(use: ApplierUse, context: RenderContext) -> Iterator[Applie
     elif manifest.kind == "ApplicationSet":
         yield from applicationsets.expand_application_set(manifest, context)
     elif flux.is_kustomization(manifest):
-        yield flux.render_kustomization(manifest, use.siblings, context)
+        yield flux.render_kustomization(manifest, use.sibling_objects, context)
     else:
-        yield helm_releases.render_helm_release(manifest, use.siblings, context)
+        yield helm_releases.render_helm_release(manifest, use.sibling_objects, context)

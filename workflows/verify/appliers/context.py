@@ -4,8 +4,8 @@ verify/loading.py creates one `RenderContext` for a tree, and passes it to the c
 works offline, so the context answers from the checkout what Argo CD or Flux would look up in a cluster or in git.
 
 Take a Flux Kustomization with the path `./clusters/lab` and a reference to a GitRepository, its *source*. `source_urls`
-has the URL of that source, and `is_this_repository` tells whether it means this checkout. `pinned_sources` tells
-whether Flux may see another revision. `list_manifests` lists the folder's files, and `find_values_source` finds the
+has the URL of that source, and `is_this_repository` tells whether it means this checkout. `pinned_source_keys` tells
+whether Flux may see another revision. `list_manifest_paths` lists the folder's files, and `find_values_source` finds the
 ConfigMaps with their variables. What cannot be read here is collected in `external_sources`, which the tree keeps.
 """
 
@@ -22,9 +22,9 @@ from workflows.verify.charts import Charts
 from workflows.verify.files import JSONNET_SUFFIX, path_prefixes
 from workflows.verify.findings import make_error
 from workflows.verify.kustomize.build import Build
-from workflows.verify.kustomize.builder import Builder
+from workflows.verify.kustomize.builder import KustomizeBuilder
 from workflows.verify.objects import FLUX_SOURCE_GROUP, Object, group_pairs
-from workflows.verify.sources import Sources
+from workflows.verify.sources import DocumentCache
 from workflows.yamls.located import SourceLocation, YamlNode
 
 DEFAULT_REVISIONS = ("", "HEAD", "main", "master")
@@ -45,15 +45,15 @@ class _NameIndex(NamedTuple):
 class RenderContext:
     """What the readers of Argo CD and Flux objects know about the repository, and what they could not read."""
 
-    sources: Sources
+    document_cache: DocumentCache
     """The reader of the repository's files. It is unrelated to the sources of Flux and Argo CD."""
-    paths: list[str]
+    manifest_paths: list[str]
     """The paths of the files that may contain manifests. Files that belong to a Helm chart are excluded."""
-    files: list[str]
+    file_paths: list[str]
     """All YAML, JSON and Jsonnet files."""
     repo_paths: RepoPaths
-    builder: Builder
-    flux_builder: Builder
+    kustomize_builder: KustomizeBuilder
+    flux_builder: KustomizeBuilder
     """The kustomize builder for Flux Kustomizations, which allows references to files anywhere in the repository."""
     charts: Charts
     all_objects: list[Object]
@@ -83,7 +83,7 @@ class RenderContext:
         """
         named = self._find_by_name(siblings, entry) or self._find_by_name(self.all_objects, entry)
         candidates = [item for item in named if item.namespace in ("", owner.namespace)]
-        return max(candidates, key=lambda item: _nearness(item.path, owner.path), default=None)
+        return max(candidates, key=lambda item: _nearness(item.file_path, owner.file_path), default=None)
 
     def _find_by_name(self, items: list[Object], entry: YamlNode) -> list[Object]:
         """Return the objects with the `kind` and `name` of the entry. Each list is indexed on its first use."""
@@ -102,7 +102,7 @@ class RenderContext:
         return {(item.kind, item.name): item.root.text("spec", "url") for item in self._flux_sources()}
 
     @cached_property
-    def pinned_sources(self) -> set[tuple[str, str]]:
+    def pinned_source_keys(self) -> set[tuple[str, str]]:
         """Return the (kind, name) of each Flux source whose content may differ from this checkout."""
         return {(item.kind, item.name) for item in self._flux_sources() if _may_differ_from_checkout(item)}
 
@@ -128,9 +128,9 @@ class RenderContext:
         return {normalize_repo_url(url) for url in urls if url}
 
     @property
-    def remotes(self) -> set[str]:
+    def remote_urls(self) -> set[str]:
         """Return those git remotes of this checkout that one of its Argo CD or Flux manifests uses as a source."""
-        return self.repo_paths.remotes & self._referenced_urls
+        return self.repo_paths.remote_urls & self._referenced_urls
 
     def is_this_repository(self, url: str) -> bool:
         """Return whether a source URL may refer to the repository being verified.
@@ -139,9 +139,9 @@ class RenderContext:
         source's path exists.
         """
         is_url_unknown = not url or "{{" in url
-        if is_url_unknown or not self.remotes:
+        if is_url_unknown or not self.remote_urls:
             return True
-        return normalize_repo_url(url) in self.remotes
+        return normalize_repo_url(url) in self.remote_urls
 
     def report_missing_path(self, owner: Object, path_node: YamlNode, url: str) -> Build | None:
         """Return a failed Build if an Argo CD or Flux object refers to a path that is missing from this repository.
@@ -150,13 +150,13 @@ class RenderContext:
         the path exists, or if the source is another repository.
         """
         path = str(path_node.value)
-        if normalize_repo_url(url) not in self.remotes or "{{" in path:
+        if normalize_repo_url(url) not in self.remote_urls or "{{" in path:
             return None
-        if not self.repo_paths.is_missing(path, self.sources.files.exists):
+        if not self.repo_paths.is_missing(path, self.document_cache.file_reader.exists):
             return None
 
         text = f"{path_node.value} is not in this repository, must be: nothing is applied from there"
-        return Build(os.path.normpath(path), problems=[make_error("build", owner, path_node.place, text)])
+        return Build(os.path.normpath(path), findings=[make_error("build", owner, path_node.place, text)])
 
     def read_values_files(
         self, owner: Object, files: list[tuple[YamlNode, str | None]], next_command: str, *, optional: bool
@@ -169,13 +169,13 @@ class RenderContext:
         """
         texts = []
         for entry, path in files:
-            text = self.sources.text(path) if path else None
+            text = self.document_cache.read_text(path) if path else None
             may_be_missing = optional and bool(path)
             if text is not None:
                 texts.append(text)
             elif not may_be_missing:
                 self.external_sources.append(
-                    ExternalSource(owner, f"values of {entry.value}", entry, next_command, is_values=True)
+                    ExternalSource(owner, f"values of {entry.value}", entry, next_command, is_helm_values=True)
                 )
         return texts
 
@@ -191,27 +191,27 @@ class RenderContext:
         return YamlNode(existing, components.place)
 
     def has_kustomization(self, folder: str) -> bool:
-        return self.sources.kustomization(folder) is not None
+        return self.document_cache.read_kustomization(folder) is not None
 
-    def list_manifests(self, folder: str) -> list[str]:
+    def list_manifest_paths(self, folder: str) -> list[str]:
         """Return the manifests below a folder, including hidden folders, which Argo CD and Flux both read."""
-        return self.sources.select_manifests(self._paths_by_folder.get(folder, []))
+        return self.document_cache.select_manifest_paths(self._paths_by_folder.get(folder, []))
 
     @cached_property
     def _paths_by_folder(self) -> dict[str, list[str]]:
         by_folder: dict[str, list[str]] = {}
-        for path in (*self.paths, *self._hidden_paths):
+        for path in (*self.manifest_paths, *self._hidden_paths):
             for folder in (".", *path_prefixes(path)[:-1]):
                 by_folder.setdefault(folder, []).append(path)
         return by_folder
 
     @cached_property
     def _hidden_paths(self) -> list[str]:
-        return list(self.sources.files.list_hidden_files(self.folder))
+        return list(self.document_cache.file_reader.list_hidden_files(self.folder))
 
     @cached_property
     def jsonnet_files(self) -> list[str]:
-        return [path for path in (*self.files, *self._hidden_paths) if path.endswith(JSONNET_SUFFIX)]
+        return [path for path in (*self.file_paths, *self._hidden_paths) if path.endswith(JSONNET_SUFFIX)]
 
 
 def _may_differ_from_checkout(source: Object) -> bool:

@@ -20,7 +20,7 @@ from workflows.verify.appliers.context import FLUX_BOOTSTRAP_SOURCE, RenderConte
 from workflows.verify.appliers.ignored import is_ignored
 from workflows.verify.appliers.model import Applier, Engine, ExternalSource
 from workflows.verify.appliers.places import normalize_repo_url
-from workflows.verify.appliers.substitution import Variables
+from workflows.verify.appliers.substitution import PostBuildVariables
 from workflows.verify.files import YAML_SUFFIXES, path_prefixes
 from workflows.verify.findings import build_and_verify_command, make_error, make_warning
 from workflows.verify.kustomize import transforms
@@ -62,7 +62,12 @@ def render_kustomization(manifest: Object, siblings: list[Object], context: Rend
     namespace = manifest.root.text("spec", "targetNamespace")
     label = f"Kustomization {manifest.name}"
     return Applier(
-        label, Engine.FLUX, builds, manifest=manifest, namespace=namespace, destination=kubeconfig_name(manifest)
+        label,
+        Engine.FLUX,
+        builds,
+        manifest=manifest,
+        default_namespace=namespace,
+        destination_cluster_id=kubeconfig_name(manifest),
     )
 
 
@@ -89,7 +94,7 @@ def _build_path(manifest: Object, path: str, siblings: list[Object], context: Re
     source = _source_ref(manifest)
     url = context.source_urls.get(source, "")
     path_node = manifest.root.at("spec", "path")
-    if path_node and source not in context.pinned_sources:  # a pinned revision may have a path that this one lacks
+    if path_node and source not in context.pinned_source_keys:  # a pinned revision may have a path that this one lacks
         failed_build = context.report_missing_path(manifest, path_node, url)
         if failed_build:
             return [failed_build]
@@ -113,8 +118,8 @@ def _uses_this_repository(manifest: Object, path: str, context: RenderContext) -
     source = _source_ref(manifest)
     is_git = source.kind == "GitRepository"
     url = context.source_urls.get(source)
-    if url and context.remotes and is_git:
-        return normalize_repo_url(url) in context.remotes
+    if url and context.remote_urls and is_git:
+        return normalize_repo_url(url) in context.remote_urls
     if not source.name or source.name == FLUX_BOOTSTRAP_SOURCE:
         return True
     if url and _differs_from_bootstrap_url(url, context):
@@ -154,7 +159,7 @@ def _build_folder(manifest: Object, folder: str, siblings: list[Object], context
     command = _build_command(manifest, folder)
     cached = context.flux_builder.build(folder, overlay or None, kustomization, command)
 
-    build = replace(cached, objects=list(cached.objects), problems=list(cached.problems))
+    build = replace(cached, objects=list(cached.objects), findings=list(cached.findings))
     for field in ("labels", "annotations"):
         pairs = manifest.root.entries("spec", "commonMetadata", field)
         build.objects = [transforms.add_metadata_entries(item, field, pairs) for item in build.objects]
@@ -185,8 +190,8 @@ def _default_kustomization(manifest: Object, folder: str, context: RenderContext
     ignore = context.ignore_patterns.get(_source_ref(manifest), "")
     resources = []
 
-    for path in context.list_manifests(folder):
-        if path.endswith(YAML_SUFFIXES) and not is_ignored(path, root, ignore, context.sources):
+    for path in context.list_manifest_paths(folder):
+        if path.endswith(YAML_SUFFIXES) and not is_ignored(path, root, ignore, context.document_cache):
             resources.append(_resource_for(path, folder, context))
     return to_node({"resources": list(dict.fromkeys(resources))}, manifest.place("spec", "path"))
 
@@ -206,33 +211,33 @@ def _substitute(manifest: Object, build: Build, siblings: list[Object], context:
         (entry, context.find_values_source(entry, manifest, siblings))
         for entry in manifest.root.items("spec", "postBuild", "substituteFrom")
     ]
-    variables = Variables(manifest.root, sources)
+    variables = PostBuildVariables(manifest.root, sources)
     if manifest.root.at("spec", "postBuild"):
         build.unsubstituted_objects = build.objects
         build.value_sources = sources
     build.objects = [variables.substitute(item) for item in build.objects]
-    build.unresolved = variables.unresolved
+    build.unresolved_object_keys = variables.unresolved_object_keys
     _report_variable_problems(manifest, build, variables)
 
 
-def _report_variable_problems(manifest: Object, build: Build, variables: Variables) -> None:
+def _report_variable_problems(manifest: Object, build: Build, variables: PostBuildVariables) -> None:
     """Add findings to `build` for the variables that are invalid, unset, or may come from an unread source."""
     for node in variables.invalid_nodes:
         text = "`${` starts no valid variable, so Flux fails; write `$${`, or turn substitution off for the object"
-        build.problems.append(make_error("build", manifest, node.place, text))
+        build.findings.append(make_error("build", manifest, node.place, text))
 
     has_checked_objects = any(item.is_checked_kind for item in build.objects)
     make_finding = make_error if has_checked_objects else make_warning
-    for name, node in variables.unset.items():
+    for name, node in variables.unset_nodes_by_name.items():
         text = f"{name} has no value and no default, so Flux 2.9 and later fail; set it, or write `$${{{name}}}`"
-        build.problems.append(make_finding("build", manifest, node.place, text))
+        build.findings.append(make_finding("build", manifest, node.place, text))
 
     if variables.uncertain_names:
         names = join_truncated(sorted(variables.uncertain_names))
-        text = f"{names} may come from {join_truncated(variables.unreadable_sources)}, which verify does not read"
+        text = f"{names} may come from {join_truncated(variables.unreadable_source_names)}, which verify does not read"
         place = manifest.place("spec", "postBuild", "substituteFrom")
         command = build_and_verify_command(_build_command(manifest, build.folder))
-        build.problems.append(make_warning("unread", manifest, place, text, next=command))
+        build.findings.append(make_warning("unread", manifest, place, text, next=command))
 
 
 def _inspect_command(manifest: Object, kind: str, url: str) -> str:

@@ -11,7 +11,7 @@ from workflows.verify import shell
 from workflows.verify.appliers.context import RenderContext
 from workflows.verify.appliers.flux import SourceRef, kubeconfig_name
 from workflows.verify.appliers.model import Applier, Engine, ExternalSource
-from workflows.verify.chart_inputs import Release, serialize_values
+from workflows.verify.chart_inputs import ChartRelease, serialize_values
 from workflows.verify.findings import build_and_verify_command
 from workflows.verify.objects import Object
 from workflows.yamls.located import YamlNode
@@ -28,7 +28,12 @@ def render_helm_release(manifest: Object, siblings: list[Object], context: Rende
 
     label = f"HelmRelease {manifest.name}"
     applier = Applier(
-        label, Engine.HELM, builds=[], manifest=manifest, namespace=namespace, destination=kubeconfig_name(manifest)
+        label,
+        Engine.HELM,
+        builds=[],
+        manifest=manifest,
+        default_namespace=namespace,
+        destination_cluster_id=kubeconfig_name(manifest),
     )
     if folder is None or folder not in context.charts.folders:
         description = f"chart {chart.text('chart') or chart.text('name')}"
@@ -37,7 +42,7 @@ def render_helm_release(manifest: Object, siblings: list[Object], context: Rende
         )
         return applier
 
-    context.charts.used.add(folder)
+    context.charts.used_folders.add(folder)
     build = context.charts.build(folder, _helm_release(manifest, namespace, chart, siblings, context))
     values_from = manifest.root.items("spec", "valuesFrom")
     build.value_sources = [(entry, context.find_values_source(entry, manifest, siblings)) for entry in values_from]
@@ -61,7 +66,7 @@ def _find_chart_folder(chart: YamlNode, context: RenderContext) -> str | None:
 
 def _helm_release(
     manifest: Object, namespace: str, chart: YamlNode, siblings: list[Object], context: RenderContext
-) -> Release:
+) -> ChartRelease:
     """Return the Helm release with its values. Unlike in Argo CD, values files are relative to the repository root."""
     files = [(entry, context.repo_paths.find_file(str(entry.value))) for entry in chart.items("valuesFiles")]
     optional = chart.text("ignoreMissingValuesFiles") == "True"
@@ -72,7 +77,9 @@ def _helm_release(
         texts.append(serialize_values(values))
 
     paths = tuple(path for _, path in files if path)
-    return Release(_release_name(manifest), namespace, values=tuple(filter(None, texts)), node=chart, files=paths)
+    return ChartRelease(
+        _release_name(manifest), namespace, values_texts=tuple(filter(None, texts)), node=chart, values_files=paths
+    )
 
 
 def _read_values_from(manifest: Object, siblings: list[Object], context: RenderContext) -> list[str]:
@@ -85,7 +92,7 @@ def _read_values_from(manifest: Object, siblings: list[Object], context: RenderC
         else:
             description = f"values of {entry.text('kind')} {entry.text('name')}"
             context.external_sources.append(
-                ExternalSource(manifest, description, entry, _verify_command(manifest), is_values=True)
+                ExternalSource(manifest, description, entry, _verify_command(manifest), is_helm_values=True)
             )
     return texts
 

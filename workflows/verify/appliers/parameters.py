@@ -93,7 +93,7 @@ def _list_values(generator: YamlNode, context: RenderContext) -> list[TemplateVa
 
     elements = list(generator.items("elements"))
     if elements_yaml is not None:
-        for document in context.sources.parse_inline(elements_yaml):
+        for document in context.document_cache.parse_inline(elements_yaml):
             elements += document.items()
     return [element.to_python() for element in elements if element.entries()]
 
@@ -129,12 +129,12 @@ def _file_values(git: YamlNode, context: RenderContext) -> Iterator[TemplateValu
     gives only the `path` parameters.
     """
     included, excluded = _split_patterns(git.items("files"))
-    for file in context.files:
+    for file in context.file_paths:
         path = _path_matching(file, included, context)
         if not path or _path_matching(file, excluded, context):
             continue
 
-        documents = context.sources.documents(file)
+        documents = context.document_cache.read_documents(file)
         content = documents[0] if documents else _EMPTY_MAPPING
         for mapping in content.items() or [content]:
             entries = {key: node.to_python() for key, node in mapping.entries().items()}

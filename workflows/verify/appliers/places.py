@@ -26,7 +26,7 @@ class RepoPaths:
         ancestors = [os.path.normpath(f"{self._real_folder}/{'../' * levels}") for levels in range(MAX_PARENT_LEVELS)]
         self._repo_root = top
         self._candidate_roots = [top, *ancestors] if top else ancestors
-        self.remotes = {normalize_repo_url(url) for url in remotes}
+        self.remote_urls = {normalize_repo_url(url) for url in remotes}
 
         self._by_real_path: dict[str, str] = {}
         """The path of each non-empty folder being verified, as the caller wrote it, keyed by the folder's real path."""

@@ -26,7 +26,7 @@ class PruneOutcome(Enum):
     DELETED = auto()
 
 
-class KeepAnnotation(NamedTuple):
+class NoPruneAnnotation(NamedTuple):
     """An annotation that keeps an object, whether it leaves git or its applier is deleted."""
 
     key: str
@@ -37,15 +37,15 @@ class KeepAnnotation(NamedTuple):
 
 
 KEEP_ANNOTATIONS = {
-    "Application": KeepAnnotation(_SYNC_OPTIONS, "Prune=false,Delete=false"),
-    "Kustomization": KeepAnnotation(f"{FLUX_KUSTOMIZE_GROUP}/prune", "disabled"),
-    "HelmRelease": KeepAnnotation("helm.sh/resource-policy", "keep"),
+    "Application": NoPruneAnnotation(_SYNC_OPTIONS, "Prune=false,Delete=false"),
+    "Kustomization": NoPruneAnnotation(f"{FLUX_KUSTOMIZE_GROUP}/prune", "disabled"),
+    "HelmRelease": NoPruneAnnotation("helm.sh/resource-policy", "keep"),
 }
 """The annotation that stops pruning, by the applier's kind."""
 _KEPT_BY_FLUX = (
     KEEP_ANNOTATIONS["Kustomization"],
-    KeepAnnotation(f"{FLUX_KUSTOMIZE_GROUP}/reconcile", "disabled"),
-    KeepAnnotation(f"{FLUX_KUSTOMIZE_GROUP}/ssa", "ignore"),
+    NoPruneAnnotation(f"{FLUX_KUSTOMIZE_GROUP}/reconcile", "disabled"),
+    NoPruneAnnotation(f"{FLUX_KUSTOMIZE_GROUP}/ssa", "ignore"),
 )
 
 

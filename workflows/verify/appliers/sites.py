@@ -49,10 +49,10 @@ DefinitionPaths = dict[_DeployedObject, str]
 class RootApplier:
     """A top-level Application or Kustomization, which a user applies by hand."""
 
-    item: Object
+    manifest: Object
     folder: str
     """The folder of this top-level Argo CD Application or Flux Kustomization."""
-    entry_point: str
+    entry_point_path: str
     """The path that a user passes to `kubectl apply` to create this top-level Application or Kustomization.
 
     It is a file or a kustomization folder.
@@ -73,7 +73,7 @@ def assign_management_clusters(roots: list[RootApplier]) -> dict[RootApplier, st
 
     cluster_by_root: dict[RootApplier, str] = {}
     for folder, roots_in_folder in roots_by_folder.items():
-        entry_points = group_pairs((root.entry_point, root) for root in roots_in_folder)
+        entry_points = group_pairs((root.entry_point_path, root) for root in roots_in_folder)
         for entry_point, cluster_id in _cluster_ids(folder, entry_points).items():
             cluster_by_root |= dict.fromkeys(entry_points[entry_point], cluster_id)
     return cluster_by_root
@@ -85,7 +85,7 @@ def _span_several_clusters(roots: list[RootApplier]) -> bool:
     That is assumed if two of them have the same name, or if more than one folder holds an app-of-apps (one that deploys
     further Applications or Kustomizations).
     """
-    keys = {root.item.key for root in roots}
+    keys = {root.manifest.key for root in roots}
     has_duplicate_names = len(keys) < len(roots)
     app_of_apps_folders = {root.folder for root in roots if root.has_children}
     return has_duplicate_names or len(app_of_apps_folders) > 1
@@ -122,7 +122,7 @@ def _separate_clashes(folder: str, all_definitions: dict[str, DefinitionPaths]) 
 def _definitions(roots: list[RootApplier]) -> Iterator[tuple[_DeployedObject, str]]:
     """Yield the roots and the checked or singleton objects that they deploy, each with the path that defines it."""
     for root in roots:
-        yield _DeployedObject(destination="", key=root.item.key), root.entry_point
+        yield _DeployedObject(destination="", key=root.manifest.key), root.entry_point_path
         for applier in root.appliers:
             if not applier.is_suspended:
                 yield from _applier_definitions(applier)
@@ -130,11 +130,11 @@ def _definitions(roots: list[RootApplier]) -> Iterator[tuple[_DeployedObject, st
 
 def _applier_definitions(applier: Applier) -> Iterator[tuple[_DeployedObject, str]]:
     for build in applier.builds:
-        is_kustomization = bool(build.folders)
+        is_kustomization = bool(build.kustomize_folders)
         for item in build.objects:
             if item.is_checked_kind or _is_singleton(item.key):
-                path = build.folder if is_kustomization else item.path
-                yield _DeployedObject(applier.destination, applier.object_key(item)), path
+                path = build.folder if is_kustomization else item.file_path
+                yield _DeployedObject(applier.destination_cluster_id, applier.object_key(item)), path
 
 
 def _have_conflicting_singletons(all_definitions: list[DefinitionPaths]) -> bool:

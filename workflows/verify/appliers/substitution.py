@@ -3,7 +3,7 @@
 This follows fluxcd/pkg/envsubst, which differs from a shell: an empty value takes the default with any operator, `$$`
 is a literal dollar, and an invalid variable fails the whole Kustomization.
 
-A caller creates `Variables` for a Kustomization, passes each object to `substitute`, and then reads the problems from
+A caller creates `PostBuildVariables` for a Kustomization, passes each object to `substitute`, and then reads the problems from
 the attributes. A source of variables is *unreadable* if it is a Secret, or is not in the repository. If no readable
 source defines ZONE, the result depends on whether an unreadable one might:
 
@@ -50,24 +50,24 @@ class _Unknowns:
         self.without_default: set[str] = set()
 
 
-class Variables:
+class PostBuildVariables:
     """The postBuild variables of a Flux Kustomization, and the problems found while substituting them."""
 
     def __init__(self, kustomization: YamlNode, sources: Iterable[VariableSource] = ()) -> None:
         self.values: dict[str, str] = {}
-        self.unreadable_sources: list[str] = []
+        self.unreadable_source_names: list[str] = []
         self.uncertain_names: set[str] = set()
         """The variables of checked objects that an unreadable `substituteFrom` source, such as a Secret, may set."""
         self.invalid_nodes: list[YamlNode] = []
         """Strings with invalid variable syntax, on which Flux fails."""
-        self.unset: dict[str, YamlNode] = {}
+        self.unset_nodes_by_name: dict[str, YamlNode] = {}
         """Variables without a value or a default, and where each is first used."""
-        self.unresolved: set[ObjectKey] = set()
+        self.unresolved_object_keys: set[ObjectKey] = set()
         """The objects in which a variable is left, because only an unreadable source can have its value."""
 
         for entry, source in sources:
             if source is None or source.kind != "ConfigMap":
-                self.unreadable_sources.append(f"{entry.text('kind')} {entry.text('name')}")
+                self.unreadable_source_names.append(f"{entry.text('kind')} {entry.text('name')}")
             else:
                 self._add_values(source.root.entries("data"))
         self._add_values(kustomization.entries("spec", "postBuild", "substitute"))
@@ -80,7 +80,7 @@ class Variables:
         opt_outs = [item.root.text("metadata", field, _OPT_OUT_KEY) for field in ("labels", "annotations")]
         if "disabled" in opt_outs:
             return item
-        if not self.values and not self.unreadable_sources:  # Flux skips substitution without variables
+        if not self.values and not self.unreadable_source_names:  # Flux skips substitution without variables
             return item
 
         unknowns = _Unknowns()
@@ -89,7 +89,7 @@ class Variables:
         if item.is_checked_kind:  # only the variables of checked objects are worth a warning
             self.uncertain_names |= unknowns.names
         if unknowns.without_default:
-            self.unresolved.add(filled.key)
+            self.unresolved_object_keys.add(filled.key)
         return filled
 
     def _substitute_scalar(self, node: YamlNode, unknowns: _Unknowns) -> YamlNode:
@@ -114,13 +114,13 @@ class Variables:
         if name is None:  # the match is `$$`
             return _LITERAL_DOLLAR
 
-        if name not in self.values and self.unreadable_sources:
+        if name not in self.values and self.unreadable_source_names:
             unknowns.names.add(name)
             if not default:
                 unknowns.without_default.add(name)
                 return _UNRESOLVED_DOLLAR + match[0].removeprefix("$")
         elif name not in self.values and not default_operator:
-            self.unset.setdefault(name, node)
+            self.unset_nodes_by_name.setdefault(name, node)
 
         value = self.values.get(name, "")
         if case:

@@ -15,9 +15,11 @@ def build_manual_appliers(context: RenderContext, roots: list[str], plain_files:
 
     A user may apply any of them by hand, so each is returned as a separate source of deployed objects.
     """
-    appliers = [Applier(f"kustomization {root}", Engine.UNKNOWN, [context.builder.build(root)]) for root in roots]
+    appliers = [
+        Applier(f"kustomization {root}", Engine.UNKNOWN, [context.kustomize_builder.build(root)]) for root in roots
+    ]
     for folder, paths in _group_files(context, plain_files, top).items():
-        build = Build(folder, _read_objects(context, paths), files=set(paths))
+        build = Build(folder, _read_objects(context, paths), file_paths=set(paths))
         appliers.append(Applier(f"folder {folder}", Engine.UNKNOWN, [build]))
     return appliers
 
@@ -57,5 +59,5 @@ def _first_folder(path: str, top: str) -> str:
 def _read_objects(context: RenderContext, paths: list[str]) -> list[Object]:
     objects = []
     for path in paths:
-        objects += context.sources.objects(path)
+        objects += context.document_cache.read_objects(path)
     return objects

@@ -1,7 +1,7 @@
 """Decide from two manifests of a pool whether its controller replaces the machines.
 
 Not every edit starts a rollout. A controller compares only certain fields with its machines, such as the version and
-the template references, and it first normalizes them. Each edit that matters becomes a `Consequence`. Throughout this
+the template references, and it first normalizes them. Each edit that matters becomes a `EditConsequence`. Throughout this
 module, `new` and `old` are the two manifests, and their `adapter` is set only for a supported control plane.
 
 The adapter knows where that kind of control plane keeps each field. So a pool without one is a MachineDeployment. A
@@ -51,16 +51,16 @@ class Effect(Enum):
 
 
 @dataclass(frozen=True, slots=True)
-class Consequence:
+class EditConsequence:
     """An edited field of a pool, and its effect on the machines."""
 
     effect: Effect
-    path: FieldPath
-    text: str
+    field_path: FieldPath
+    description: str
     """The field, and if that is not obvious, why it has this effect. It quotes no value that may be secret."""
 
 
-def predict_consequences(new: Object, old: Object) -> list[Consequence]:
+def predict_consequences(new: Object, old: Object) -> list[EditConsequence]:
     """Return what the edit of a MachineDeployment or a supported control plane does to its machines."""
     if new.is_scaled_to_zero or old.is_scaled_to_zero:
         return []
@@ -71,11 +71,11 @@ def predict_consequences(new: Object, old: Object) -> list[Consequence]:
         *find_resume_effects(new, old),
         *_remediation_effects(new, old),
     ]
-    if new.adapter and new.kind in KUBEADM_CONFIG_PATHS:
-        effects += _kubeadm_effects(new, old, new.adapter.config_path)
+    if new.control_plane_adapter and new.kind in KUBEADM_CONFIG_PATHS:
+        effects += _kubeadm_effects(new, old, new.control_plane_adapter.config_path)
         effects += _certificate_effects(new, old)
-    elif new.adapter:
-        effects += _talos_effects(new, old, new.adapter)
+    elif new.control_plane_adapter:
+        effects += _talos_effects(new, old, new.control_plane_adapter)
     return list(dict.fromkeys(effects))
 
 
@@ -93,22 +93,22 @@ def pool_version(pool: Object) -> str:
 
 
 def _version_path(pool: Object) -> tuple[str, ...]:
-    return pool.adapter.version_path if pool.adapter else (*_MACHINE_SPEC_PATH, "version")
+    return pool.control_plane_adapter.version_path if pool.control_plane_adapter else (*_MACHINE_SPEC_PATH, "version")
 
 
-def _field_effects(new: Object, old: Object) -> Iterator[Consequence]:
+def _field_effects(new: Object, old: Object) -> Iterator[EditConsequence]:
     for (path, value), (_, old_value) in zip(_compared_fields(new), _compared_fields(old), strict=True):
         if value != old_value:
             text = f"{short_field_name(path)} {old_value or 'absent'} → {value or 'absent'}"
-            yield Consequence(Effect.REPLACES, path, text)
+            yield EditConsequence(Effect.REPLACES, path, text)
 
 
 def _compared_fields(pool: Object) -> Iterator[tuple[FieldPath, str]]:
     """Yield the fields outside the bootstrap configuration that a controller compares with its machines."""
     yield _version_path(pool), pool_version(pool)
 
-    if pool.adapter:  # a control plane
-        yield from _reference_fields(pool, pool.adapter.infrastructure_path)
+    if pool.control_plane_adapter:  # a control plane
+        yield from _reference_fields(pool, pool.control_plane_adapter.infrastructure_path)
     else:
         yield from _deployment_fields(pool)
 
@@ -135,7 +135,7 @@ def _reference_fields(pool: Object, path: tuple[str, ...]) -> Iterator[tuple[Fie
         yield (*path, key), pool.root.text(*path, key)
 
 
-def _rollout_after_effects(new: Object, old: Object) -> Iterator[Consequence]:
+def _rollout_after_effects(new: Object, old: Object) -> Iterator[EditConsequence]:
     """Yield the effect of a new `rollout.after`, the time after which all older machines are replaced."""
     path = _rollout_after_path(new)
     value = new.root.text(*path)
@@ -147,64 +147,72 @@ def _rollout_after_effects(new: Object, old: Object) -> Iterator[Consequence]:
     if date and date == parse_timestamp(old_value):  # the same time, written differently
         return
     if date and abs(date - datetime.fromtimestamp(time(), UTC)) <= IMMEDIATE_ROLLOUT_WINDOW:
-        yield Consequence(Effect.REPLACES, path, f"{short_field_name(path)} {old_value or 'absent'} → {value}")
+        yield EditConsequence(Effect.REPLACES, path, f"{short_field_name(path)} {old_value or 'absent'} → {value}")
     else:
         quoted = value[:_MAX_QUOTED_CHARS]
         text = f"{short_field_name(path)} is {quoted}: once that time has passed, every older machine is replaced"
-        yield Consequence(Effect.MAY_REPLACE, path, text)
+        yield EditConsequence(Effect.MAY_REPLACE, path, text)
 
 
 def _rollout_after_path(pool: Object) -> FieldPath:
-    return pool.adapter.rollout_after_path if pool.adapter else rollout_after_path(pool.version)
+    return (
+        pool.control_plane_adapter.rollout_after_path
+        if pool.control_plane_adapter
+        else rollout_after_path(pool.version)
+    )
 
 
-def find_resume_effects(new: Object, old: Object) -> Iterator[Consequence]:
+def find_resume_effects(new: Object, old: Object) -> Iterator[EditConsequence]:
     """Yield the end of a pause or of OnDelete, which starts a rollout if an earlier change is still pending."""
     for find_hold_field in (find_pause_field, _find_on_delete_field):
         if (path := find_hold_field(old)) and not find_hold_field(new):
             field = short_field_name(path)
             text = f"{field} no longer holds it back: machines that an earlier change outdated are replaced"
-            yield Consequence(Effect.MAY_REPLACE, path, text)
+            yield EditConsequence(Effect.MAY_REPLACE, path, text)
 
 
 def find_pause_field(manifest: Object) -> FieldPath:
     """Return the path of the field that pauses a Cluster or a pool. Empty if it is not paused."""
-    if manifest.annotation(PAUSED_ANNOTATION):
+    if manifest.annotation_node(PAUSED_ANNOTATION):
         return "metadata", "annotations", PAUSED_ANNOTATION
-    return ("spec", "paused") if value_at(manifest.plain, "spec", "paused") is True else ()
+    return ("spec", "paused") if value_at(manifest.plain_data, "spec", "paused") is True else ()
 
 
 def _find_on_delete_field(pool: Object) -> FieldPath:
-    strategy_path = pool.adapter.strategy_path if pool.adapter else deployment_strategy_path(pool.version)
+    strategy_path = (
+        pool.control_plane_adapter.strategy_path
+        if pool.control_plane_adapter
+        else deployment_strategy_path(pool.version)
+    )
     path = (*strategy_path, "type")
     return path if pool.root.text(*path) == "OnDelete" else ()
 
 
-def _remediation_effects(new: Object, old: Object) -> Iterator[Consequence]:
-    template_key = "machineTemplate" if new.adapter else "template"
+def _remediation_effects(new: Object, old: Object) -> Iterator[EditConsequence]:
+    template_key = "machineTemplate" if new.control_plane_adapter else "template"
     path = ("spec", template_key, "metadata", "annotations", REMEDIATE_MACHINE)
     if new.root.at(*path) and not old.root.at(*path):
         text = f"{REMEDIATE_MACHINE} reaches every machine: a MachineHealthCheck then has them all replaced"
-        yield Consequence(Effect.MAY_REPLACE, path, text)
+        yield EditConsequence(Effect.MAY_REPLACE, path, text)
 
 
-def _certificate_effects(new: Object, old: Object) -> Iterator[Consequence]:
-    path, days = read_expiry_days(new)
-    _, old_days = read_expiry_days(old)
+def _certificate_effects(new: Object, old: Object) -> Iterator[EditConsequence]:
+    path, days = read_certificate_expiry_days(new)
+    _, old_days = read_certificate_expiry_days(old)
     is_lowered = type(days) is int and type(old_days) is int and days < old_days
     if days and days != old_days and not is_lowered:
         text = f"{short_field_name(path)} is new or higher: machines whose certificates expire that soon are replaced"
-        yield Consequence(Effect.MAY_REPLACE, path, text)
+        yield EditConsequence(Effect.MAY_REPLACE, path, text)
 
 
-def read_expiry_days(pool: Object) -> tuple[FieldPath, Any]:
+def read_certificate_expiry_days(pool: Object) -> tuple[FieldPath, Any]:
     """Return the path and the value of a kubeadm control plane's `certificatesExpiryDays`."""
     before = ("rolloutBefore",) if pool.version == "v1beta1" else ("rollout", "before")
     path = ("spec", *before, "certificatesExpiryDays")
-    return path, value_at(pool.plain, *path)
+    return path, value_at(pool.plain_data, *path)
 
 
-def _kubeadm_effects(new: Object, old: Object, root: FieldPath) -> Iterator[Consequence]:
+def _kubeadm_effects(new: Object, old: Object, root: FieldPath) -> Iterator[EditConsequence]:
     """Yield the effects of an edited kubeadm configuration, which is at the path `root`.
 
     The first machine ran `kubeadm init`, so it is compared by `initConfiguration`. The other machines joined, and are
@@ -230,18 +238,18 @@ def _kubeadm_effects(new: Object, old: Object, root: FieldPath) -> Iterator[Cons
             changed_paths = kubeadm.find_changed_arguments(config, old_config, path_in_config)
             for changed_path in changed_paths:
                 field = (*root, *changed_path)
-                yield Consequence(Effect.REPLACES, field, short_field_name(field) + caveat)
+                yield EditConsequence(Effect.REPLACES, field, short_field_name(field) + caveat)
             if not changed_paths:
                 yield _reordering_effect(path, old)
     elif init_differences:
         path = init_differences[0]
         text = f"{short_field_name(path)} has changed: the machine that ran kubeadm init is replaced if it still exists"
-        yield Consequence(Effect.MAY_REPLACE, path, text)
+        yield EditConsequence(Effect.MAY_REPLACE, path, text)
     else:
         machine_fields = kubeadm.drop_in_place_fields(config, version)
         old_machine_fields = kubeadm.drop_in_place_fields(old_config, version)
         for path in find_differences(machine_fields, old_machine_fields, root):
-            yield Consequence(Effect.NOT_APPLIED, path, short_field_name(path))
+            yield EditConsequence(Effect.NOT_APPLIED, path, short_field_name(path))
 
 
 def _machine_differences(
@@ -264,18 +272,18 @@ def _init_machine_differences(config: Any, old_config: Any, version: str, root: 
     return differences
 
 
-def _reordering_effect(path: FieldPath, old: Object) -> Consequence:
+def _reordering_effect(path: FieldPath, old: Object) -> EditConsequence:
     """Return the effect of a list such as `extraArgs` in which only the order has changed."""
     path_in_spec = path[1:]
     text = f"{kubeadm.describe_reordering(path_in_spec, old.version)}, to keep the machines"
-    return Consequence(Effect.REPLACES, kubeadm.argument_list_path(path), text)
+    return EditConsequence(Effect.REPLACES, kubeadm.argument_list_path(path), text)
 
 
-def _talos_effects(new: Object, old: Object, adapter: Adapter) -> Iterator[Consequence]:
+def _talos_effects(new: Object, old: Object, adapter: Adapter) -> Iterator[EditConsequence]:
     """Yield the effects of an edited Talos configuration. An edit of the `init` section replaces no machine."""
     init_path = (*adapter.config_path[:-1], "init")
     for effect, root in ((Effect.REPLACES, adapter.config_path), (Effect.NOT_APPLIED, init_path)):
-        config = normalize_talos_config(value_at(new.plain, *root) or {})
-        old_config = normalize_talos_config(value_at(old.plain, *root) or {})
+        config = normalize_talos_config(value_at(new.plain_data, *root) or {})
+        old_config = normalize_talos_config(value_at(old.plain_data, *root) or {})
         for path in find_differences(config, old_config, root):
-            yield Consequence(effect, path, short_field_name(path))
+            yield EditConsequence(effect, path, short_field_name(path))

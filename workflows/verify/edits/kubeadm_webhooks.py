@@ -1,7 +1,7 @@
 """Predict what the validating webhooks of the kubeadm providers in Cluster API 1.14 reject.
 
 A rejected manifest is never applied, so its commit blocks the sync instead of starting a rollout. Each function repeats
-some of the webhooks' rules offline, and yields an `Objection` for each violation.
+some of the webhooks' rules offline, and yields an `AdmissionViolation` for each violation.
 """
 
 from collections.abc import Iterator
@@ -9,9 +9,9 @@ from typing import Any
 
 from guards.core.gate.machines.versions import parse_version_numbers
 from workflows.verify.edits import kubeadm
-from workflows.verify.edits.effect import read_expiry_days
+from workflows.verify.edits.effect import read_certificate_expiry_days
 from workflows.verify.edits.kubeadm import CLUSTER_CONFIG, HEALTH_TIMEOUT_PATH, INIT_CONFIG, JOIN_CONFIG
-from workflows.verify.edits.schema import Objection, needs_feature_gate
+from workflows.verify.edits.schema import AdmissionViolation, feature_gate_violation
 from workflows.verify.edits.stored import stored_kubeadm_config
 from workflows.verify.edits.values import FieldPath, has_placeholder, list_at, value_at
 from workflows.verify.objects import Object
@@ -33,53 +33,59 @@ _NEWEST_COREDNS = [1, 14, 7]
 """The newest CoreDNS to which the provider can migrate a Corefile."""
 
 
-def check_kubeadm_config(manifest: Object, config: Any, root: FieldPath) -> Iterator[Objection]:
+def check_kubeadm_config(manifest: Object, config: Any, root: FieldPath) -> Iterator[AdmissionViolation]:
     """Yield the objections to a KubeadmConfigSpec, which is at the path `root` of the object."""
     yield from _check_alternatives(config, root)
     yield from _check_duplicates(config, root)
     yield from _check_partitions(manifest, config, root)
 
     if value_at(config, "format") == "ignition":
-        yield needs_feature_gate((*root, "format"), "KubeadmBootstrapFormatIgnition")
+        yield feature_gate_violation((*root, "format"), "KubeadmBootstrapFormatIgnition")
     elif value_at(kubeadm.normalize_config(config), "ignition"):
-        yield Objection((*root, "ignition"), "needs format: ignition")
+        yield AdmissionViolation((*root, "ignition"), "needs format: ignition")
 
     if manifest.kind == "KubeadmConfigTemplate":  # the remaining rules are those of a control plane
         return
     if value_at(config, INIT_CONFIG, *HEALTH_TIMEOUT_PATH) != value_at(config, JOIN_CONFIG, *HEALTH_TIMEOUT_PATH):
-        yield Objection((*root, JOIN_CONFIG, *HEALTH_TIMEOUT_PATH), f"must equal that of {INIT_CONFIG}")
+        yield AdmissionViolation((*root, JOIN_CONFIG, *HEALTH_TIMEOUT_PATH), f"must equal that of {INIT_CONFIG}")
 
     days = value_at(config, CLUSTER_CONFIG, "certificateValidityPeriodDays")
     ca_days = value_at(config, CLUSTER_CONFIG, "caCertificateValidityPeriodDays")
     if type(ca_days) is not int:
         ca_days = _DEFAULT_CA_DAYS
     if type(days) is int and days > ca_days:
-        yield Objection((*root, CLUSTER_CONFIG, "certificateValidityPeriodDays"), "must not exceed that of the CA")
+        yield AdmissionViolation(
+            (*root, CLUSTER_CONFIG, "certificateValidityPeriodDays"), "must not exceed that of the CA"
+        )
 
 
-def _check_duplicates(config: Any, root: FieldPath) -> Iterator[Objection]:
+def _check_duplicates(config: Any, root: FieldPath) -> Iterator[AdmissionViolation]:
     for path, key in _UNIQUE_KEYS.items():
         values = [str(value_at(entry, key)) for entry in list_at(config, *path)]
         if len(set(values)) < len(values):
-            yield Objection((*root, *path), f"has two items with the same {key}")
+            yield AdmissionViolation((*root, *path), f"has two items with the same {key}")
 
 
-def _check_partitions(manifest: Object, config: Any, root: FieldPath) -> Iterator[Objection]:
+def _check_partitions(manifest: Object, config: Any, root: FieldPath) -> Iterator[AdmissionViolation]:
     partitions = list_at(config, "diskSetup", "partitions")
     if manifest.version == "v1beta2":
         for number, partition in enumerate(partitions):
             has_layout = value_at(partition, "layout") is not None
             has_disk_layout = value_at(partition, "diskLayout") is not None
             if has_layout == has_disk_layout:
-                yield Objection((*root, "diskSetup", "partitions", number), "must have either layout or diskLayout")
+                yield AdmissionViolation(
+                    (*root, "diskSetup", "partitions", number), "must have either layout or diskLayout"
+                )
 
     for number, partition in enumerate(partitions):
         shares = [value_at(part, "percentage") for part in list_at(partition, "diskLayout")]
         if sum(share for share in shares if type(share) is int) > 100:
-            yield Objection((*root, "diskSetup", "partitions", number, "diskLayout"), "must not exceed 100% in sum")
+            yield AdmissionViolation(
+                (*root, "diskSetup", "partitions", number, "diskLayout"), "must not exceed 100% in sum"
+            )
 
 
-def _check_alternatives(config: Any, root: FieldPath) -> Iterator[Objection]:
+def _check_alternatives(config: Any, root: FieldPath) -> Iterator[AdmissionViolation]:
     """Object to each pair of mutually exclusive fields that are both set."""
 
     def item_paths(*path: str) -> list[FieldPath]:
@@ -94,42 +100,42 @@ def _check_alternatives(config: Any, root: FieldPath) -> Iterator[Objection]:
     for paths, field, alternative in alternatives:
         for path in paths:
             if value_at(config, *path, field) and value_at(config, *path, alternative):
-                yield Objection((*root, *path), f"must not have both {field} and {alternative}")
+                yield AdmissionViolation((*root, *path), f"must not have both {field} and {alternative}")
 
 
-def check_kubeadm_control_plane(control_plane: Object) -> Iterator[Objection]:
+def check_kubeadm_control_plane(control_plane: Object) -> Iterator[AdmissionViolation]:
     """Check a KubeadmControlPlane's replicas, maxSurge, certificate expiry and infrastructure reference."""
-    assert control_plane.adapter
+    assert control_plane.control_plane_adapter
     config = stored_kubeadm_config(control_plane)
 
-    replicas = value_at(control_plane.plain, "spec", "replicas")
+    replicas = value_at(control_plane.plain_data, "spec", "replicas")
     runs_etcd = not value_at(config, CLUSTER_CONFIG, "etcd", "external")
     if type(replicas) is int:
         has_even_etcd_members = runs_etcd and replicas % 2 == 0
         if replicas < 1 or has_even_etcd_members:
-            yield Objection(("spec", "replicas"), "must be positive, and odd unless etcd is external")
+            yield AdmissionViolation(("spec", "replicas"), "must be positive, and odd unless etcd is external")
 
-    surge_path = (*control_plane.adapter.strategy_path, "rollingUpdate", "maxSurge")
+    surge_path = (*control_plane.control_plane_adapter.strategy_path, "rollingUpdate", "maxSurge")
     max_surge = control_plane.root.text(*surge_path)
     if max_surge.isdecimal() and max_surge not in ("0", "1"):
-        yield Objection(surge_path, "must be 0 or 1")
+        yield AdmissionViolation(surge_path, "must be 0 or 1")
 
-    expiry_path, days = read_expiry_days(control_plane)
+    expiry_path, days = read_certificate_expiry_days(control_plane)
     valid_days = value_at(config, CLUSTER_CONFIG, "certificateValidityPeriodDays")
     if type(days) is int and type(valid_days) is int and days >= valid_days:
-        yield Objection(expiry_path, "must be less than certificateValidityPeriodDays")
+        yield AdmissionViolation(expiry_path, "must be less than certificateValidityPeriodDays")
 
     if control_plane.version == "v1beta1":  # in v1beta2, the schema already requires these fields
-        path = control_plane.adapter.infrastructure_path
+        path = control_plane.control_plane_adapter.infrastructure_path
         reference = {key: control_plane.root.text(*path, key) for key in ("apiVersion", "kind", "name")}
         # An apiVersion counts as incomplete without a group before its slash.
         reference["apiVersion"] = reference["apiVersion"].rpartition("/")[0]
         for key, text in reference.items():
             if not text:
-                yield Objection((*path, key), "is missing or incomplete")
+                yield AdmissionViolation((*path, key), "is missing or incomplete")
 
 
-def check_kubeadm_update(new: Object, old: Object) -> Iterator[Objection]:
+def check_kubeadm_update(new: Object, old: Object) -> Iterator[AdmissionViolation]:
     """Object to the edits that are forbidden once a KubeadmControlPlane exists."""
     root = ("spec", "kubeadmConfigSpec")
     config = kubeadm.drop_empty_fields(stored_kubeadm_config(new, old))
@@ -138,7 +144,7 @@ def check_kubeadm_update(new: Object, old: Object) -> Iterator[Objection]:
     for part in (CLUSTER_CONFIG, INIT_CONFIG, JOIN_CONFIG):
         if value_at(old_config, part) and not value_at(config, part):
             problem = "must keep at least one field in a control plane that exists"
-            yield Objection((*root, part), problem, rule="immutable")
+            yield AdmissionViolation((*root, part), problem, rule="immutable")
 
     for field in _IMMUTABLE_CLUSTER_FIELDS:
         value = value_at(config, CLUSTER_CONFIG, field)
@@ -147,17 +153,19 @@ def check_kubeadm_update(new: Object, old: Object) -> Iterator[Objection]:
             # A variable such as ${ENDPOINT} may stand for the same value.
             is_certain = not has_placeholder(value) and not has_placeholder(old_value)
             problem = "must not change in a control plane that exists"
-            yield Objection((*root, CLUSTER_CONFIG, field), problem, is_certain=is_certain, rule="immutable")
+            yield AdmissionViolation((*root, CLUSTER_CONFIG, field), problem, is_certain=is_certain, rule="immutable")
 
     has_external_etcd = bool(value_at(config, CLUSTER_CONFIG, "etcd", "external"))
     had_external_etcd = bool(value_at(old_config, CLUSTER_CONFIG, "etcd", "external"))
     if has_external_etcd != had_external_etcd:
-        yield Objection((*root, CLUSTER_CONFIG, "etcd"), "must not change between local and external", rule="immutable")
-    if not new.annotation("controlplane.cluster.x-k8s.io/skip-coredns"):
+        yield AdmissionViolation(
+            (*root, CLUSTER_CONFIG, "etcd"), "must not change between local and external", rule="immutable"
+        )
+    if not new.annotation_node("controlplane.cluster.x-k8s.io/skip-coredns"):
         yield from _check_coredns_update(config, old_config, root)
 
 
-def _check_coredns_update(config: Any, old_config: Any, root: FieldPath) -> Iterator[Objection]:
+def _check_coredns_update(config: Any, old_config: Any, root: FieldPath) -> Iterator[AdmissionViolation]:
     path = (CLUSTER_CONFIG, "dns", "imageTag")
     version = parse_version_numbers(str(value_at(config, *path) or ""))
     old_version = parse_version_numbers(str(value_at(old_config, *path) or ""))
@@ -165,6 +173,6 @@ def _check_coredns_update(config: Any, old_config: Any, root: FieldPath) -> Iter
         return
 
     if version < old_version:
-        yield Objection((*root, *path), "must not go back to an older CoreDNS", rule="immutable")
+        yield AdmissionViolation((*root, *path), "must not go back to an older CoreDNS", rule="immutable")
     elif version[:3] > _NEWEST_COREDNS:
-        yield Objection((*root, *path), "may be too new for the provider to migrate", is_certain=False)
+        yield AdmissionViolation((*root, *path), "may be too new for the provider to migrate", is_certain=False)

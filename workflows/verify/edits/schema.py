@@ -1,7 +1,7 @@
 """Check a spec against the schema of its CRD, and apply the schema's defaults. No message quotes a value.
 
 `verify` has no API server to ask, so the schemas are bundled in `schemas.json`. The installed provider may be newer
-than they are, which is why an `Objection` can be uncertain.
+than they are, which is why an `AdmissionViolation` can be uncertain.
 
 `validate_spec` walks a spec and its schema together. It checks each value's type, size and format, in that order, and
 descends only into a value that passes. A placeholder such as `${REPLICAS}` is skipped, because its value is unknown.
@@ -39,23 +39,23 @@ _SIZE_KEYWORDS: dict[type, str] = {dict: "Properties", list: "Items", str: "Leng
 
 
 @dataclass(frozen=True, slots=True)
-class Objection:
+class AdmissionViolation:
     """A reason for the API server to reject an object."""
 
-    path: FieldPath
-    problem: str
+    field_path: FieldPath
+    message: str
     """Completes a sentence that begins with the field's path."""
     is_certain: bool = True
     """False if it depends on the release or the feature gates of the installed provider."""
     rule: str = "malformed"
 
     def __str__(self) -> str:
-        return f"{format_field_path(self.path)} {self.problem}"
+        return f"{format_field_path(self.field_path)} {self.message}"
 
 
-def needs_feature_gate(path: FieldPath, gate: str) -> Objection:
+def feature_gate_violation(path: FieldPath, gate: str) -> AdmissionViolation:
     """Return the objection to a field that is rejected unless a feature gate is on, which git does not show."""
-    return Objection(path, f"needs Cluster API's feature gate {gate}", is_certain=False)
+    return AdmissionViolation(path, f"needs Cluster API's feature gate {gate}", is_certain=False)
 
 
 @cache
@@ -121,13 +121,15 @@ def apply_schema_defaults(schema: Schema, value: Any, *, add_required: bool = Fa
     }
 
 
-def validate_spec(kind: str, version: str, spec: Any) -> Iterator[Objection]:
+def validate_spec(kind: str, version: str, spec: Any) -> Iterator[AdmissionViolation]:
     """Return each way in which a spec violates the schema of its kind and API version."""
     other_versions = [schema for name, schema in _load_schemas().get(kind, {}).items() if name != version]
     return _validate_value(get_spec_schema(kind, version), other_versions, spec, ("spec",))
 
 
-def _validate_value(schema: Schema, other_versions: list[Schema], value: Any, path: FieldPath) -> Iterator[Objection]:
+def _validate_value(
+    schema: Schema, other_versions: list[Schema], value: Any, path: FieldPath
+) -> Iterator[AdmissionViolation]:
     """Yield each way in which the value at `path` violates its schema.
 
     `other_versions` are the schemas of the same path in the kind's other API versions.
@@ -135,7 +137,7 @@ def _validate_value(schema: Schema, other_versions: list[Schema], value: Any, pa
     if not schema or has_placeholder(value):
         return
     if problem := _check_type(schema, value) or _check_size(schema, value) or _check_format(schema, value):
-        yield Objection(path, problem)
+        yield AdmissionViolation(path, problem)
     elif isinstance(value, list):
         for number, child in enumerate(value):
             other_items = _subschemas(other_versions, "items")
@@ -146,10 +148,10 @@ def _validate_value(schema: Schema, other_versions: list[Schema], value: Any, pa
 
 def _validate_mapping(
     schema: Schema, other_versions: list[Schema], mapping: dict[str, Any], path: FieldPath
-) -> Iterator[Objection]:
+) -> Iterator[AdmissionViolation]:
     for key in schema.get("required", ()):
         if key not in mapping:
-            yield Objection((*path, key), "is required")
+            yield AdmissionViolation((*path, key), "is required")
 
     fields = schema.get("properties", {})
     for key, value in mapping.items():
@@ -160,13 +162,15 @@ def _validate_mapping(
             yield from _validate_value(field, _subschemas(other_versions, "properties", key), value, (*path, key))
 
 
-def check_null_fields(schema: Schema, value: Any, path: FieldPath) -> Iterator[Objection]:
+def check_null_fields(schema: Schema, value: Any, path: FieldPath) -> Iterator[AdmissionViolation]:
     """Yield the known fields that are written without a value. A client-side apply drops them."""
     children: list[tuple[Any, Any]] = [*dict_at(value).items(), *enumerate(list_at(value))]
     for key, child in children:
         field = schema.get("items") or schema.get("additionalProperties") or schema.get("properties", {}).get(key, {})
         if child is None and "type" in field and isinstance(key, str):
-            yield Objection((*path, key), "has no value, which a server-side apply does not admit", is_certain=False)
+            yield AdmissionViolation(
+                (*path, key), "has no value, which a server-side apply does not admit", is_certain=False
+            )
         elif field:
             yield from check_null_fields(field, child, (*path, key))
 
@@ -176,7 +180,9 @@ def _subschemas(schemas: list[Schema], *path: str) -> list[Schema]:
     return [child for child in children if child]
 
 
-def _report_unknown_field(fields: dict[str, Schema], other_versions: list[Schema], path: FieldPath) -> Objection:
+def _report_unknown_field(
+    fields: dict[str, Schema], other_versions: list[Schema], path: FieldPath
+) -> AdmissionViolation:
     """Return the objection to a field that the schema lacks.
 
     It is certain if the field is misplaced, misspelt or from another API version. Any other field may have been added
@@ -184,16 +190,16 @@ def _report_unknown_field(fields: dict[str, Schema], other_versions: list[Schema
     """
     name = str(path[-1])
     if _subschemas(other_versions, "properties", name):
-        return Objection(path, "belongs to another API version")
+        return AdmissionViolation(path, "belongs to another API version")
     for parent, field in fields.items():
         if name in field.get("properties", ()):
-            return Objection(path, f"belongs below {parent}")
+            return AdmissionViolation(path, f"belongs below {parent}")
 
     spellings = {key.lower(): key for key in fields}
     typed_name = name.lower()[:_MAX_COMPARED_CHARS]
     if similar := get_close_matches(typed_name, spellings, n=1, cutoff=_TYPO_SIMILARITY):
-        return Objection(path, f"is not a field, but {spellings[similar[0]]} is")
-    return Objection(path, "is not a known field", is_certain=False)
+        return AdmissionViolation(path, f"is not a field, but {spellings[similar[0]]} is")
+    return AdmissionViolation(path, "is not a known field", is_certain=False)
 
 
 def _check_type(schema: Schema, value: Any) -> str:

@@ -48,7 +48,7 @@ def defaulted_spec(manifest: Object) -> dict[str, Any]:
     """Return the spec after the schema's defaults and the mutating webhook, in the manifest's own API version."""
     schema = get_spec_schema(manifest.kind, manifest.version)
     webhook_adds_required = manifest.kind == "TalosControlPlane"
-    spec = apply_schema_defaults(schema, dict_at(manifest.plain, "spec"), add_required=webhook_adds_required)
+    spec = apply_schema_defaults(schema, dict_at(manifest.plain_data, "spec"), add_required=webhook_adds_required)
     spec = with_defaults(spec, _ADDED_BY_WEBHOOK.get((manifest.kind, manifest.version), {}))
 
     spec = _with_version_prefix(manifest, spec)
@@ -65,8 +65,8 @@ def _with_version_prefix(manifest: Object, spec: Any) -> Any:
 
 
 def _with_rolling_update(manifest: Object, spec: Any) -> Any:
-    if manifest.kind == "KubeadmControlPlane" and manifest.adapter:
-        strategy_path = manifest.adapter.strategy_path[1:]  # without the leading "spec"
+    if manifest.kind == "KubeadmControlPlane" and manifest.control_plane_adapter:
+        strategy_path = manifest.control_plane_adapter.strategy_path[1:]  # without the leading "spec"
         if dict_at(spec, *strategy_path):
             # The webhook overwrites any other type.
             return with_value(spec, (*strategy_path, "type"), "RollingUpdate")
@@ -103,7 +103,7 @@ def _with_template_rollout_defaults(spec: dict[str, Any], version: str, old: Obj
         # The conversion to v1beta2 adds the strategy type.
         spec = with_defaults(spec, {"template": {"spec": {"rolloutStrategy": _ROLLING_UPDATE}}})
 
-    old_rollout = value_at(old.plain, "spec", *_TEMPLATE_ROLLOUT_PATH) if old else None
+    old_rollout = value_at(old.plain_data, "spec", *_TEMPLATE_ROLLOUT_PATH) if old else None
     if old_rollout == _DEFAULT_ROLLOUT["rollout"]:
         # Removing a `rollout` that only repeated the default does not count as an edit.
         spec = with_defaults(spec, {"template": {"spec": _DEFAULT_ROLLOUT}})

@@ -9,7 +9,7 @@ from collections.abc import Iterator
 from typing import Any, NamedTuple
 
 from workflows.verify.edits import kubeadm
-from workflows.verify.edits.schema import Objection
+from workflows.verify.edits.schema import AdmissionViolation
 from workflows.verify.edits.values import FieldPath, dict_at, has_placeholder, list_at
 
 _DURATION = r"[-+]?(0|((\d+\.?\d*|\.\d+)(ns|us|µs|ms|s|m|h))+)"
@@ -72,20 +72,20 @@ _LABEL_NAME = r"[A-Za-z0-9]([-\w.]{0,61}[A-Za-z0-9])?"
 _LABEL_KEY = rf"([a-z0-9]([-.a-z0-9]{{0,251}}[a-z0-9])?/)?{_LABEL_NAME}"
 
 
-def check_strings(value: Any, path: FieldPath) -> Iterator[Objection]:
+def check_string_formats(value: Any, path: FieldPath) -> Iterator[AdmissionViolation]:
     """Check every string at or below `path` against the entries of `_STRING_FORMATS` that match its path."""
     if isinstance(value, str) and not has_placeholder(value):
         path_text = ".".join(map(str, path))
         for path_pattern, value_pattern, problem in _STRING_FORMATS:
             if re.search(path_pattern, path_text) and not re.fullmatch(value_pattern, value):
-                yield Objection(path, problem)
+                yield AdmissionViolation(path, problem)
     elif path[-1] not in (*kubeadm.ARGUMENT_KEYS, "metadata", "value"):  # their keys are the user's
         children: list[tuple[str | int, Any]] = [*dict_at(value).items(), *enumerate(list_at(value))]
         for key, child in children:
-            yield from check_strings(child, (*path, key))
+            yield from check_string_formats(child, (*path, key))
 
 
-def check_labels(spec: Any) -> Iterator[Objection]:
+def check_labels(spec: Any) -> Iterator[AdmissionViolation]:
     """Object to each label of the spec's Machine template that has an invalid key or value."""
     for path in (("template", "metadata", "labels"), ("machineTemplate", "metadata", "labels")):
         for key, value in dict_at(spec, *path).items():
@@ -93,4 +93,4 @@ def check_labels(spec: Any) -> Iterator[Objection]:
             is_valid_key = has_placeholder(key) or re.fullmatch(_LABEL_KEY, key, re.ASCII)
             is_valid_value = has_placeholder(text) or re.fullmatch(f"({_LABEL_NAME})?", text, re.ASCII)
             if not (is_valid_key and is_valid_value):
-                yield Objection(("spec", *path, key), "is not a valid label")
+                yield AdmissionViolation(("spec", *path, key), "is not a valid label")

@@ -6,7 +6,7 @@ from typing import TypeVar
 from workflows.verify import shell
 from workflows.verify.findings import Severity, VerifyFinding, build_and_verify_command, make_error
 from workflows.verify.kustomize.merge import KustomizeError, MissingTarget
-from workflows.verify.kustomize.transforms import NamespaceMove
+from workflows.verify.kustomize.transforms import NamespaceOverride
 from workflows.verify.objects import Object, ObjectKey
 from workflows.yamls.located import SourceLocation, YamlNode
 
@@ -22,33 +22,33 @@ class Build:
 
     folder: str
     objects: list[Object] = field(default_factory=list)
-    generators: list[Object] = field(default_factory=list)
+    ksops_generators: list[Object] = field(default_factory=list)
     """The ksops (SOPS-encrypted Secret) generators of this kustomization and of its bases."""
-    namespace_moves: list[NamespaceMove] = field(default_factory=list)
+    namespace_overrides: list[NamespaceOverride] = field(default_factory=list)
     """The objects whose explicit namespace a kustomization has overridden."""
-    problems: list[VerifyFinding] = field(default_factory=list)
+    findings: list[VerifyFinding] = field(default_factory=list)
     """Findings for errors that would fail kustomize, and for features that verify cannot evaluate."""
-    folders: set[str] = field(default_factory=set)
+    kustomize_folders: set[str] = field(default_factory=set)
     """The folders of all kustomizations in this build."""
-    files: set[str] = field(default_factory=set)
+    file_paths: set[str] = field(default_factory=set)
     """All files that the build reads."""
     is_partial: bool = False
     """Whether the build may lack objects, because some come from sources that `verify` does not read."""
     has_remote_source: bool = False
     """Whether one of those sources is a URL or another repository."""
-    by_kustomize: bool = False
+    is_from_kustomize_binary: bool = False
     """Whether the objects come from the real kustomize, which follows every feature."""
     is_chart: bool = False
     """Whether the folder is a Helm chart, which may read any of its files."""
-    external_input: str = ""
+    external_input_description: str = ""
     """What can make the chart render differently when it is deployed, such as "the cluster". Empty if nothing can."""
-    by_plugin: bool = False
+    is_rendered_by_plugin: bool = False
     """Whether an Argo CD plugin makes the objects, in which case `objects` are only what the folder contains."""
     values_files: set[str] = field(default_factory=set)
     """The values files that a chart is given."""
     unsubstituted_objects: list[Object] = field(default_factory=list)
     """The objects before Flux substitutes its variables, in the order of `objects`. Empty if there are no variables."""
-    unresolved: set[ObjectKey] = field(default_factory=set)
+    unresolved_object_keys: set[ObjectKey] = field(default_factory=set)
     """The objects that still have a variable for Flux to substitute."""
     value_sources: list[tuple[YamlNode, Object | None]] = field(default_factory=list)
     """Each `substituteFrom` or `valuesFrom` entry, with the object that was taken for it, if any."""
@@ -62,12 +62,12 @@ class Build:
 
         Duplicates are skipped, because a base may be included several times.
         """
-        self.generators += self._not_yet_merged(other.generators)
-        self.namespace_moves += self._not_yet_merged(other.namespace_moves)
-        self.problems += self._not_yet_merged(other.problems)
-        self._merged_ids.update(map(id, (*other.generators, *other.namespace_moves, *other.problems)))
-        self.folders |= other.folders
-        self.files |= other.files
+        self.ksops_generators += self._not_yet_merged(other.ksops_generators)
+        self.namespace_overrides += self._not_yet_merged(other.namespace_overrides)
+        self.findings += self._not_yet_merged(other.findings)
+        self._merged_ids.update(map(id, (*other.ksops_generators, *other.namespace_overrides, *other.findings)))
+        self.kustomize_folders |= other.kustomize_folders
+        self.file_paths |= other.file_paths
         self.is_partial |= other.is_partial
         self.has_remote_source |= other.has_remote_source
 
@@ -81,9 +81,9 @@ class Build:
     def add_error(self, place: SourceLocation, text: str) -> None:
         """Record an error at which kustomize would stop. This build goes on, in order to find further problems."""
         command = ""  # the default opens the file in an editor
-        if place.path in self.files and not self.build_command:
+        if place.path in self.file_paths and not self.build_command:
             command = self._kustomize_command
-        self.problems.append(make_error("build", place.path, place, text, next=command))
+        self.findings.append(make_error("build", place.path, place, text, next=command))
 
     def add_kustomize_error(self, place: SourceLocation, error: KustomizeError, prefix: str = "") -> None:
         """Record `error` as a build error, unless it may be a false alarm.
@@ -95,10 +95,10 @@ class Build:
         if not may_be_false_alarm:
             self.add_error(place, f"{prefix}{error}")
 
-    def add_unsupported(self, place: SourceLocation, text: str, level: Severity = Severity.ERROR) -> None:
+    def add_unsupported_feature(self, place: SourceLocation, text: str, level: Severity = Severity.ERROR) -> None:
         """Record a feature or source that `verify` cannot evaluate. A warning also marks the build as partial."""
         if level is Severity.WARNING:
             self.is_partial = True
         build_command = self.build_command or self._kustomize_command
         finding = make_error("unread", place.path, place, text, next=build_and_verify_command(build_command))
-        self.problems.append(replace(finding, level=level))
+        self.findings.append(replace(finding, severity=level))

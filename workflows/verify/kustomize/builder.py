@@ -3,7 +3,7 @@
 Only custom resources are modelled, since the rules check nothing else. An unsupported feature produces a finding and is
 never ignored.
 
-`Builder.build` calls `build_without_fallback`, which creates an empty `Build` and hands it to `_apply_kustomization`.
+`KustomizeBuilder.build` calls `build_without_fallback`, which creates an empty `Build` and hands it to `_apply_kustomization`.
 The private methods all modify the `build` that they are given: they add or transform its objects, note the files that
 they read, and record errors in it instead of raising them. One pass can therefore report several errors.
 
@@ -25,22 +25,24 @@ from workflows.verify.kustomize import fallback, generators, limits, transforms
 from workflows.verify.kustomize.build import Build, Overlay
 from workflows.verify.kustomize.merge import KustomizeError
 from workflows.verify.kustomize.patches import apply_patch
-from workflows.verify.kustomize.private_copy import PrivateCopy
+from workflows.verify.kustomize.private_copy import KustomizationCopy
 from workflows.verify.kustomize.reader import KustomizationReader, folder_contains
 from workflows.verify.objects import Object, objects_in
-from workflows.verify.sources import Sources
+from workflows.verify.sources import DocumentCache
 from workflows.yamls.located import YamlNode
 
 
-class Builder:
+class KustomizeBuilder:
     """A reimplementation of `kustomize build`.
 
     If `restricted`, files must be in or below their kustomization's folder, which is kustomize's default.
     `kustomize` is the command that takes over a build with errors: empty if none is installed, None to disable.
     """
 
-    def __init__(self, sources: Sources, *, restricted: bool = True, kustomize: Sequence[str] | None = None) -> None:
-        self.sources = sources
+    def __init__(
+        self, sources: DocumentCache, *, restricted: bool = True, kustomize: Sequence[str] | None = None
+    ) -> None:
+        self.document_cache = sources
         self._restricted = restricted
         self._kustomize_command = kustomize
         self._reader = KustomizationReader(sources, restricted=restricted)
@@ -63,9 +65,9 @@ class Builder:
             return self._final_builds[folder]
 
         build = self.build_without_fallback(folder, overlay, kustomization, command)
-        kustomization = kustomization or self.sources.kustomization(folder)
+        kustomization = kustomization or self.document_cache.read_kustomization(folder)
         if self._kustomize_command is not None and kustomization is not None:
-            private_copy = PrivateCopy(self.sources, restricted=self._restricted)
+            private_copy = KustomizationCopy(self.document_cache, restricted=self._restricted)
             kustomization = _with_overlay(kustomization, overlay or {})
             build = fallback.rebuild_with_kustomize(build, kustomization, private_copy, self._kustomize_command)
 
@@ -99,7 +101,7 @@ class Builder:
 
         Return the result as a new Build.
         """
-        transformed = replace(build, objects=list(build.objects), problems=list(build.problems))
+        transformed = replace(build, objects=list(build.objects), findings=list(build.findings))
         self._transform(build.folder, kustomization, transformed)
         return transformed
 
@@ -116,7 +118,7 @@ class Builder:
             self._apply_component(folder, entry, build)
 
         self._check_files(folder, kustomization, build)
-        limits.report_unsupported_features(self.sources, folder, kustomization, build)
+        limits.report_unsupported_features(self.document_cache, folder, kustomization, build)
         self._transform(folder, kustomization, build)
 
     def _add_resources(self, folder: str, kustomization: YamlNode, build: Build) -> None:
@@ -133,9 +135,9 @@ class Builder:
 
     def _read_kustomization(self, folder: str, build: Build, kind: str) -> YamlNode | None:
         """Return the folder's kustomization, and record an error if it is invalid or not of the expected `kind`."""
-        by_path = self.sources.kustomizations(folder)
-        build.folders.add(folder)
-        build.files |= by_path.keys()
+        by_path = self.document_cache.read_kustomizations(folder)
+        build.kustomize_folders.add(folder)
+        build.file_paths |= by_path.keys()
         if not by_path:
             return None
 
@@ -159,7 +161,7 @@ class Builder:
         path = self._reader.resolve_path(folder, entry, build)
         if path is None:
             return []
-        if not self.sources.kustomizations(path):
+        if not self.document_cache.read_kustomizations(path):
             objects = self._reader.read_resource(folder, path, entry, build)
             if objects is not None:
                 return objects
@@ -182,7 +184,7 @@ class Builder:
 
     def _check_folder(self, path: str, entry: YamlNode, build: Build) -> bool:
         """Return whether the path is a usable kustomization folder, and record a build error if not."""
-        if not self.sources.kustomizations(path):
+        if not self.document_cache.read_kustomizations(path):
             build.add_error(entry.place, f"{entry.value} is neither a file nor a kustomization folder in this tree")
             return False
         if any(folder_contains(path, including) for including in self._in_progress):
@@ -215,21 +217,23 @@ class Builder:
         if path is None:
             return
 
-        documents = self.sources.parse_inline(entry) if entry.is_block else self.sources.documents(path)
+        documents = (
+            self.document_cache.parse_inline(entry) if entry.is_block else self.document_cache.read_documents(path)
+        )
         if documents is None:  # a folder, whose build yields the generators
             configs = self._build_base(path, entry, build)
         else:
-            build.files.add(path)
+            build.file_paths.add(path)
             configs = []
             for document in documents:
                 configs += objects_in(document)
 
         for config in configs:
             if (config.kind, config.group) == generators.KSOPS_KIND:
-                build.generators.append(config)
-                build.files.update(path for _, path in generators.encrypted_files(config))
+                build.ksops_generators.append(config)
+                build.file_paths.update(path for _, path in generators.encrypted_files(config))
             else:
-                build.add_unsupported(
+                build.add_unsupported_feature(
                     entry.place, f"generator {config}: what it makes is not verified", Severity.WARNING
                 )
 
@@ -251,7 +255,7 @@ class Builder:
                 build.add_error(entry.place, "patchesJson6902 has a target without a name, must have one")
             self._apply_patch(folder, entry, build)
 
-        if "replicas" in limits.find_customized_keys(self.sources, folder, kustomization, build):
+        if "replicas" in limits.find_customized_keys(self.document_cache, folder, kustomization, build):
             return  # a `configurations` file lets `replicas` scale any kind, which is reported as unsupported
         for replica in kustomization.items("replicas"):
             self._try_transform(build, replica, partial(transforms.set_replicas, replica=replica))
@@ -272,7 +276,7 @@ class Builder:
 
     def _set_namespace(self, build: Build, items: list[Object], namespace: YamlNode) -> list[Object]:
         objects, moves = transforms.set_namespace(items, namespace)
-        build.namespace_moves += moves
+        build.namespace_overrides += moves
         return objects
 
     def _try_transform(self, build: Build, node: YamlNode, change: Callable[[list[Object]], list[Object]]) -> None:

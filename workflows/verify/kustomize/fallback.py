@@ -10,7 +10,7 @@ from dataclasses import replace
 from workflows.verify.findings import Severity, VerifyFinding
 from workflows.verify.kustomize import program
 from workflows.verify.kustomize.build import Build
-from workflows.verify.kustomize.private_copy import CopyError, PrivateCopy
+from workflows.verify.kustomize.private_copy import CopyError, KustomizationCopy
 from workflows.verify.kustomize.transforms import object_identity
 from workflows.verify.objects import Object, group_pairs, objects_in
 from workflows.yamls.located import SourceLocation, YamlNode, to_node
@@ -20,22 +20,22 @@ INSTALL_HINT = "install kustomize or kubectl, and it is built with that"
 
 
 def rebuild_with_kustomize(
-    build: Build, kustomization: YamlNode, private_copy: PrivateCopy, command: Sequence[str]
+    build: Build, kustomization: YamlNode, private_copy: KustomizationCopy, command: Sequence[str]
 ) -> Build:
     """Return the build with kustomize's objects in place of its errors. If that fails too, the errors stay.
 
     `command` runs kustomize on the files in `private_copy`. It is empty if no program is installed.
     """
-    errors = [problem for problem in build.problems if problem.level is Severity.ERROR]
+    errors = [problem for problem in build.findings if problem.severity is Severity.ERROR]
     if not errors:
         return build
 
     try:
         folder = private_copy.add_kustomization(build.folder, kustomization)
         if not command:
-            problems = [_with_hint(problem, INSTALL_HINT) for problem in build.problems]
-            return replace(build, problems=problems)
-        output = program.run_build(command, private_copy.texts, folder)
+            problems = [_with_hint(problem, INSTALL_HINT) for problem in build.findings]
+            return replace(build, findings=problems)
+        output = program.run_build(command, private_copy.text_by_path, folder)
         documents = list(parse_documents(output, "the output of kustomize"))
     except (CopyError, program.BuildFailed, InvalidYaml) as error:
         return _hint_at_unsupported_features(build, f"kustomize cannot take over: {error}")
@@ -44,21 +44,21 @@ def rebuild_with_kustomize(
     for document in documents:
         kustomize_objects += objects_in(document)
     objects = restore_locations(kustomize_objects, build.objects, errors[0].place)
-    warnings = [problem for problem in build.problems if problem.level is not Severity.ERROR]
-    files = build.files | private_copy.source_paths
-    return replace(build, objects=objects, problems=warnings, files=files, by_kustomize=True)
+    warnings = [problem for problem in build.findings if problem.severity is not Severity.ERROR]
+    files = build.file_paths | private_copy.source_paths
+    return replace(build, objects=objects, findings=warnings, file_paths=files, is_from_kustomize_binary=True)
 
 
 def _hint_at_unsupported_features(build: Build, hint: str) -> Build:
-    problems = [_with_hint(problem, hint) if problem.rule == "unread" else problem for problem in build.problems]
-    return replace(build, problems=problems)
+    problems = [_with_hint(problem, hint) if problem.rule == "unread" else problem for problem in build.findings]
+    return replace(build, findings=problems)
 
 
 def _with_hint(problem: VerifyFinding, text: str) -> VerifyFinding:
     """Append the hint to an error. Return a warning as it is."""
-    if problem.level is not Severity.ERROR:
+    if problem.severity is not Severity.ERROR:
         return problem
-    return replace(problem, text=f"{problem.text}; {text}")
+    return replace(problem, description=f"{problem.description}; {text}")
 
 
 def restore_locations(

@@ -30,7 +30,7 @@ class SourceFile(NamedTuple):
     """A file from which a generator takes data."""
 
     node: YamlNode
-    key: str
+    data_key: str
     """The data key that gets the file's text. Empty for an env file, in which each line has its own key."""
     path: str
 
@@ -39,11 +39,11 @@ def list_source_files(entry: YamlNode) -> Iterator[SourceFile]:
     """Yield each of a generator's `files`, which are written as `KEY=PATH` or `PATH`, and its `envs`."""
     for node in entry.items("files"):
         key, _, path = str(node.value).rpartition("=")
-        yield SourceFile(node, key=key or os.path.basename(path), path=path)
+        yield SourceFile(node, data_key=key or os.path.basename(path), path=path)
     for node in entry.items("envs"):
-        yield SourceFile(node, key="", path=str(node.value))
+        yield SourceFile(node, data_key="", path=str(node.value))
     if env := entry.at("env"):  # the older form of `envs`
-        yield SourceFile(env, key="", path=str(env.value))
+        yield SourceFile(env, data_key="", path=str(env.value))
 
 
 def generate_object(
@@ -70,7 +70,7 @@ def generate_object(
 
 def _require_unique_keys(kind: str, entry: YamlNode) -> None:
     keys = [str(literal.value).partition("=")[0] for literal in entry.items("literals")]
-    keys += [file.key for file in list_source_files(entry) if file.key]
+    keys += [file.data_key for file in list_source_files(entry) if file.data_key]
     duplicates = (key for key in keys if keys.count(key) > 1)
     if duplicate := next(duplicates, None):
         raise KustomizeError(f"{kind} {entry.text('name')} has the key {duplicate!r} twice")
@@ -129,7 +129,7 @@ def _with_generated_data(item: Object, new: Object, behavior: str) -> Object:
 
 def encrypted_files(generator: Object) -> Iterator[tuple[YamlNode, str]]:
     """Yield each file entry of a ksops generator with its path, resolved relative to the generator's file."""
-    folder = os.path.dirname(generator.path) or "."
+    folder = os.path.dirname(generator.file_path) or "."
     for section in (generator.root, *generator.root.items("secretFrom")):
         for entry in (*section.items("files"), *section.items("envs"), *section.items("binaryFiles")):
             _, _, file = str(entry.value).rpartition("=")
@@ -149,6 +149,6 @@ def add_unique_objects(by_identity: dict[Identity, Object], items: list[Object])
     for item in items:
         key = object_identity(item)
         if first := by_identity.get(key):
-            duplicates.append((item, f"{item} is there already, from {first.path}:{first.root.place.line}"))
+            duplicates.append((item, f"{item} is there already, from {first.file_path}:{first.root.place.line}"))
         by_identity.setdefault(key, item)
     return duplicates

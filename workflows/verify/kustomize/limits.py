@@ -8,7 +8,7 @@ from workflows.verify.kustomize.build import Build
 from workflows.verify.kustomize.merge import KustomizeError
 from workflows.verify.kustomize.selectors import matches_target
 from workflows.verify.objects import Object
-from workflows.verify.sources import Sources
+from workflows.verify.sources import DocumentCache
 from workflows.yamls.located import YamlNode
 
 UNSUPPORTED_KEYS = ("vars", "transformers")
@@ -37,7 +37,7 @@ If kustomize's `nameReference` is configured, references to those objects are re
 """
 
 
-def report_unsupported_features(sources: Sources, folder: str, kustomization: YamlNode, build: Build) -> None:
+def report_unsupported_features(sources: DocumentCache, folder: str, kustomization: YamlNode, build: Build) -> None:
     """Add a finding to `build` for each feature in use that `verify` cannot evaluate and that may affect objects."""
     checked = [item for item in build.objects if item.is_checked_kind]
     _report_replacements(sources, folder, kustomization, build, checked)
@@ -48,7 +48,7 @@ def report_unsupported_features(sources: Sources, folder: str, kustomization: Ya
 
 
 def _report_replacements(
-    sources: Sources, folder: str, kustomization: YamlNode, build: Build, checked: list[Object]
+    sources: DocumentCache, folder: str, kustomization: YamlNode, build: Build, checked: list[Object]
 ) -> None:
     """Report the `replacements` that may change one of the checked objects."""
     targets = []
@@ -59,7 +59,7 @@ def _report_replacements(
     if replaced:
         place = kustomization.value["replacements"].place
         message = f"replacements may change {join_truncated(replaced)}: their values are not known here"
-        build.add_unsupported(place, message)
+        build.add_unsupported_feature(place, message)
 
 
 def _report_unsupported_keys(kustomization: YamlNode, build: Build, checked: list[Object]) -> None:
@@ -67,40 +67,40 @@ def _report_unsupported_keys(kustomization: YamlNode, build: Build, checked: lis
         node = kustomization.at(key)
         if checked and node and node.value:
             names = join_truncated(list(map(str, checked)))
-            build.add_unsupported(node.place, f"{key} may change {names}: their values are not known here")
+            build.add_unsupported_feature(node.place, f"{key} may change {names}: their values are not known here")
 
 
 def _report_charts(kustomization: YamlNode, build: Build) -> None:
     for key in HELM_CHART_KEYS:
         node = kustomization.at(key)
         if node and node.value:  # only a warning, because a chart changes none of the other objects
-            build.add_unsupported(node.place, f"{key}: what the charts hold is not verified", Severity.WARNING)
+            build.add_unsupported_feature(node.place, f"{key}: what the charts hold is not verified", Severity.WARNING)
 
 
 def _report_custom_fields(
-    sources: Sources, folder: str, kustomization: YamlNode, build: Build, checked: list[Object]
+    sources: DocumentCache, folder: str, kustomization: YamlNode, build: Build, checked: list[Object]
 ) -> None:
     """Report the settings that make a known feature write other fields than usual."""
     names = join_truncated(list(map(str, checked)))
     for key in find_customized_keys(sources, folder, kustomization, build):
-        build.add_unsupported(
+        build.add_unsupported_feature(
             kustomization.value[key].place, f"with `configurations`, {key} may change any field of {names}"
         )
     for entry in kustomization.items("labels"):
         if fields := entry.at("fields"):
-            build.add_unsupported(fields.place, f"labels are put into fields that may be those of {names}")
+            build.add_unsupported_feature(fields.place, f"labels are put into fields that may be those of {names}")
     has_patches = kustomization.at("patches") or kustomization.at("patchesStrategicMerge")
     if has_patches and kustomization.at("openapi", "path"):
         message = f"with a schema of their own, patches may merge lists of {names}"
-        build.add_unsupported(kustomization.value["openapi"].place, message)
+        build.add_unsupported_feature(kustomization.value["openapi"].place, message)
 
 
-def may_rewrite(sources: Sources, build: Build, item: Object) -> bool:
+def may_rewrite(sources: DocumentCache, build: Build, item: Object) -> bool:
     """Return whether a feature that this build has not followed may change one of its objects."""
-    if build.by_kustomize:
+    if build.is_from_kustomize_binary:
         return False
-    for folder in build.folders:
-        kustomization = sources.kustomization(folder)
+    for folder in build.kustomize_folders:
+        kustomization = sources.read_kustomization(folder)
         if kustomization is None:
             continue
         if any(map(kustomization.items, UNSUPPORTED_KEYS)):
@@ -111,14 +111,14 @@ def may_rewrite(sources: Sources, build: Build, item: Object) -> bool:
     return False
 
 
-def _replacement_targets(sources: Sources, folder: str, entry: YamlNode) -> list[YamlNode]:
+def _replacement_targets(sources: DocumentCache, folder: str, entry: YamlNode) -> list[YamlNode]:
     """Return the `targets` of a kustomize `replacements` entry, which may be inline or in a file.
 
     If it has none, return one target that matches every object.
     """
     documents = [entry]
     if path := entry.text("path"):
-        documents = sources.documents(os.path.normpath(f"{folder}/{path}")) or [entry]
+        documents = sources.read_documents(os.path.normpath(f"{folder}/{path}")) or [entry]
 
     targets = []
     for document in documents:
@@ -140,13 +140,13 @@ def _is_target(target: YamlNode, item: Object) -> bool:
         return True
 
 
-def find_customized_keys(sources: Sources, folder: str, kustomization: YamlNode, build: Build) -> list[str]:
+def find_customized_keys(sources: DocumentCache, folder: str, kustomization: YamlNode, build: Build) -> list[str]:
     """Return the kustomization's keys, such as `namePrefix`, whose effect is customized by a `configurations` file.
 
     Such a file makes the key change additional fields. The `configurations` files of the kustomization's bases count
     too.
     """
-    kustomizations = {base: sources.kustomization(base) for base in build.folders}
+    kustomizations = {base: sources.read_kustomization(base) for base in build.kustomize_folders}
     kustomizations[folder] = kustomization
 
     keys: set[str] = set()
@@ -163,9 +163,9 @@ def find_customized_keys(sources: Sources, folder: str, kustomization: YamlNode,
     return [key for key in sorted(keys) if kustomization.at(key)]
 
 
-def _configured_sections(sources: Sources, folder: str, kustomization: YamlNode) -> set[str]:
+def _configured_sections(sources: DocumentCache, folder: str, kustomization: YamlNode) -> set[str]:
     sections: set[str] = set()
     for entry in kustomization.items("configurations"):
-        for document in sources.documents(os.path.normpath(f"{folder}/{entry.value}")) or []:
+        for document in sources.read_documents(os.path.normpath(f"{folder}/{entry.value}")) or []:
             sections.update(document.entries())
     return sections

@@ -14,7 +14,7 @@ Without a limit, repeatedly copying a value into itself would double its size ea
 """
 
 
-def apply_operations(target: YamlNode, operations: YamlNode) -> YamlNode:
+def apply_json6902_patch(target: YamlNode, operations: YamlNode) -> YamlNode:
     """Apply JSON6902 operations to an object and return the result. Raises KustomizeError."""
     for operation in operations.value:
         target = _apply(target, operation)

@@ -11,7 +11,7 @@ A merge patch changes an object's name or kind only if its `options` set `allowN
 """
 
 from workflows.verify.kustomize.merge import KustomizeError, MissingTarget, strategic_merge
-from workflows.verify.kustomize.operations import apply_operations
+from workflows.verify.kustomize.operations import apply_json6902_patch
 from workflows.verify.kustomize.selectors import matches_target
 from workflows.verify.kustomize.transforms import all_identities, object_identity, require_unique, stringify_metadata
 from workflows.verify.objects import Object
@@ -63,7 +63,7 @@ def _apply_json_patch(resources: list[Object], target: YamlNode | None, patch: Y
     patched = []
     for resource in resources:
         if matches_target(target, resource):
-            root = apply_operations(resource.root, patch)
+            root = apply_json6902_patch(resource.root, patch)
             patched.append(resource.with_root(stringify_metadata(root, "annotations")))
         else:
             patched.append(resource)

@@ -9,7 +9,7 @@ The copy is for the fallback of `Builder`, this project's own implementation of 
     base/kustomization.yaml  resources: [pool.yaml]  ->  k1/kustomization.yaml  resources: [f0]
     base/pool.yaml                                   ->  k1/f0
 
-`PrivateCopy.add_kustomization` is the entry point. It runs a `_KustomizationRewriter`, which calls it again for each
+`KustomizationCopy.add_kustomization` is the entry point. It runs a `_KustomizationRewriter`, which calls it again for each
 base. The copy is only collected in memory here.
 """
 
@@ -23,7 +23,7 @@ from workflows.verify.files import UnreadableFile
 from workflows.verify.kustomize.limits import HELM_CHART_KEYS
 from workflows.verify.kustomize.reader import folder_contains, is_inline, is_remote
 from workflows.verify.objects import objects_in
-from workflows.verify.sources import Sources
+from workflows.verify.sources import DocumentCache
 from workflows.yamls.located import YamlNode
 
 MAX_COPY_CHARS = 64 * 2**20
@@ -56,16 +56,16 @@ class CopyError(Exception):
     """Raised if a kustomization cannot be handed to kustomize. The message gives the reason."""
 
 
-class PrivateCopy:
+class KustomizationCopy:
     """The rewritten files of one build.
 
     If `restricted`, files must be in or below their kustomization's folder, which is kustomize's default.
     """
 
-    def __init__(self, sources: Sources, *, restricted: bool) -> None:
-        self.sources = sources
-        self.restricted = restricted
-        self.texts: dict[str, str] = {}
+    def __init__(self, sources: DocumentCache, *, restricted: bool) -> None:
+        self.document_cache = sources
+        self.has_load_restrictions = restricted
+        self.text_by_path: dict[str, str] = {}
         """The content of the copy, by relative path."""
         self.source_paths: set[str] = set()
         """The files of the tree that were copied."""
@@ -81,7 +81,7 @@ class PrivateCopy:
         if folder in self._names:
             return self._names[folder]
 
-        originals = list(self.sources.kustomizations(folder).values())
+        originals = list(self.document_cache.read_kustomizations(folder).values())
         if len(originals) > 1 or any(map(_is_malformed, originals)):
             raise CopyError(f"the kustomization in {folder} is invalid")
 
@@ -102,15 +102,15 @@ class PrivateCopy:
         self._size += len(text)
         if self._size > MAX_COPY_CHARS:
             raise CopyError(f"its files have more than {MAX_COPY_CHARS:,} characters")
-        self.texts[path] = text
+        self.text_by_path[path] = text
 
 
 class _KustomizationRewriter:
     """The rewriting of one kustomization, which is in `folder` of the tree and in `name` of the copy."""
 
-    def __init__(self, copy: PrivateCopy, folder: str, name: str) -> None:
+    def __init__(self, copy: KustomizationCopy, folder: str, name: str) -> None:
         self._copy = copy
-        self._sources = copy.sources
+        self._sources = copy.document_cache
         self._folder = folder
         self._name = name
 
@@ -164,7 +164,7 @@ class _KustomizationRewriter:
 
     def _copy_resource(self, entry: YamlNode) -> str:
         path = self._resolve_path(entry)
-        if self._sources.kustomizations(path):
+        if self._sources.read_kustomizations(path):
             return f"../{self._copy.add_kustomization(path)}"
         return self._copy_file(entry)
 
@@ -232,13 +232,15 @@ class _KustomizationRewriter:
         return os.path.normpath(f"{self._folder}/{text}")
 
     def _read_if_allowed(self, path: str) -> str:
-        if self._copy.restricted and not folder_contains(os.path.realpath(self._folder), os.path.realpath(path)):
+        if self._copy.has_load_restrictions and not folder_contains(
+            os.path.realpath(self._folder), os.path.realpath(path)
+        ):
             raise CopyError(f"{path} is not in or below {self._folder}")
         return self._read_text(path)
 
     def _read_text(self, path: str) -> str:
         try:
-            text = self._sources.files.read_text(path)
+            text = self._sources.file_reader.read_text(path)
         except UnreadableFile as error:
             raise CopyError(f"{path} cannot be read ({error})") from error
         if text is None:
@@ -248,7 +250,7 @@ class _KustomizationRewriter:
 
     def _store(self, text: str) -> str:
         """Add a file with this text to the copy, and return its generated name."""
-        name = f"f{len(self._copy.texts)}"
+        name = f"f{len(self._copy.text_by_path)}"
         self._copy.add_file(f"{self._name}/{name}", text)
         return name
 

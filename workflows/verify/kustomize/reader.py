@@ -17,7 +17,7 @@ from workflows.verify.findings import Severity
 from workflows.verify.kustomize.build import Build
 from workflows.verify.kustomize.transforms import stringify_metadata
 from workflows.verify.objects import Object
-from workflows.verify.sources import Sources
+from workflows.verify.sources import DocumentCache
 from workflows.yamls.located import SourceLocation, YamlNode
 
 REMOTE_PREFIXES = ("github.com", "git@", "gitlab.com", "bitbucket.org", "ssh.")
@@ -31,8 +31,8 @@ class KustomizationReader:
     If `restricted` is true, the files must be in or below the kustomization's folder, as kustomize requires by default.
     """
 
-    def __init__(self, sources: Sources, *, restricted: bool) -> None:
-        self.sources = sources
+    def __init__(self, sources: DocumentCache, *, restricted: bool) -> None:
+        self.document_cache = sources
         self._restricted = restricted
 
     def resolve_path(self, folder: str, entry: YamlNode, build: Build) -> str | None:
@@ -43,7 +43,7 @@ class KustomizationReader:
             return None
         if is_remote(text):
             build.has_remote_source = True
-            build.add_unsupported(
+            build.add_unsupported_feature(
                 entry.place, f"{text} is not on this disk; its objects are not verified", Severity.WARNING
             )
             return None
@@ -55,20 +55,20 @@ class KustomizationReader:
         """Return the objects in a resource file, or None if the file does not exist."""
         if path.endswith(MANIFEST_SUFFIXES) and not self.check_load_allowed(folder, path, entry, build):
             return []
-        documents = self.sources.documents(path)
+        documents = self.document_cache.read_documents(path)
         if documents is None:
             return None
 
         self._record_input(path, entry, build)
         _check_resources(documents, entry, build)
 
-        text = self.sources.text(path) or ""
+        text = self.document_cache.read_text(path) or ""
         if text.startswith("%"):
             build.add_error(SourceLocation(path, 1), "begins with a directive of YAML, which kustomize does not take")
         if separator := _SEPARATOR_WITH_CONTENT.search(text):
             line = text[: separator.start()].count("\n") + 1
             build.add_error(SourceLocation(path, line), "`---` is not alone on its line")
-        return [Object(stringify_metadata(item.root, "annotations")) for item in self.sources.objects(path)]
+        return [Object(stringify_metadata(item.root, "annotations")) for item in self.document_cache.read_objects(path)]
 
     def check_load_allowed(self, folder: str, path: str, entry: YamlNode, build: Build) -> bool:
         """Return whether kustomize may load the file, and record a build error if not.
@@ -89,20 +89,20 @@ class KustomizationReader:
             return
         if not self.check_load_allowed(folder, path, entry, build):
             return
-        if self.sources.text(path) is None:
+        if self.document_cache.read_text(path) is None:
             build.add_error(entry.place, f"{file} does not exist")
         else:
-            build.files.add(path)
+            build.file_paths.add(path)
 
     def read_text(self, folder: str, file: str) -> str:
-        return self.sources.text(os.path.normpath(f"{folder}/{file}")) or ""
+        return self.document_cache.read_text(os.path.normpath(f"{folder}/{file}")) or ""
 
     def _record_input(self, path: str, entry: YamlNode, build: Build) -> None:
-        build.files.add(path)
-        for problem in self.sources.problems.get(path, []):
+        build.file_paths.add(path)
+        for problem in self.document_cache.findings_by_path.get(path, []):
             # A parse error at a placeholder is only a warning, since the file may be a template. kustomize fails on it.
-            if problem.level is Severity.WARNING:
-                build.add_error(entry.place, f"{entry.value} {problem.text}")
+            if problem.severity is Severity.WARNING:
+                build.add_error(entry.place, f"{entry.value} {problem.description}")
 
     def read_patch(self, folder: str, entry: YamlNode, build: Build) -> list[YamlNode]:
         """Return the documents of a patch entry, inline or from its file. Record an error if the entry is invalid."""
@@ -127,7 +127,7 @@ class KustomizationReader:
         if isinstance(patch.value, dict | list):
             return [patch]  # the format of older Flux Kustomizations
         _check_json_patch(str(patch.value).lstrip(), patch.place, build)
-        return self.sources.parse_inline(patch)
+        return self.document_cache.parse_inline(patch)
 
     def _read_patch_file(self, folder: str, entry: YamlNode, path_node: YamlNode, build: Build) -> list[YamlNode]:
         file = os.path.normpath(f"{folder}/{path_node.value}")
@@ -138,13 +138,13 @@ class KustomizationReader:
         if not self.check_load_allowed(folder, file, path_node, build):
             return []
 
-        documents = self.sources.documents(file)
+        documents = self.document_cache.read_documents(file)
         if documents is None:
             build.add_error(entry.place, f"patch {path_node.value} does not exist")
             return []
 
         self._record_input(file, path_node, build)
-        _check_json_patch(self.sources.text(file) or "", SourceLocation(file, 1), build)
+        _check_json_patch(self.document_cache.read_text(file) or "", SourceLocation(file, 1), build)
         if not documents and not entry.entries():
             build.add_error(entry.place, f"patch {path_node.value} is empty")
         return documents
@@ -157,7 +157,7 @@ def is_remote(entry: str) -> bool:
 def _report_if_url(file: str, entry: YamlNode, build: Build, level: Severity) -> bool:
     """Return whether the file is a URL, and if so record that it was not read. kustomize would download it."""
     if remote := file.startswith(("http://", "https://")):
-        build.add_unsupported(entry.place, f"{file} is not on this disk, and is not read", level)
+        build.add_unsupported_feature(entry.place, f"{file} is not on this disk, and is not read", level)
     return remote
 
 

@@ -25,11 +25,11 @@ SCALABLE_KINDS = frozenset(("Deployment", "ReplicationController", "ReplicaSet",
 
 
 @dataclass(frozen=True, slots=True)
-class NamespaceMove:
+class NamespaceOverride:
     """A record that a kustomization's `namespace:` overrode an object's explicit namespace."""
 
-    item: Object
-    namespace: YamlNode
+    manifest: Object
+    namespace_node: YamlNode
 
 
 Identity = tuple[str, str, str, str, str]
@@ -86,7 +86,7 @@ def _format_scalar(value: Any) -> str:
     return str(value)
 
 
-def set_namespace(resources: list[Object], namespace: YamlNode) -> tuple[list[Object], list[NamespaceMove]]:
+def set_namespace(resources: list[Object], namespace: YamlNode) -> tuple[list[Object], list[NamespaceOverride]]:
     """Apply a kustomization's `namespace` field to the objects.
 
     Return the updated objects, and a NamespaceMove for each one that had specified a different namespace. As in
@@ -103,7 +103,7 @@ def set_namespace(resources: list[Object], namespace: YamlNode) -> tuple[list[Ob
             result.append(resource.with_root(_with_metadata(resource, "namespace", namespace)))
             had_other_namespace = resource.namespace not in ("", str(namespace.value))
             if had_other_namespace and resource.kind not in CLUSTER_SCOPED_CUSTOM_KINDS:
-                moves.append(NamespaceMove(resource, namespace))
+                moves.append(NamespaceOverride(resource, namespace))
     return require_unique(result), moves
 
 

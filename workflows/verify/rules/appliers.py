@@ -54,14 +54,14 @@ def check_forced_namespaces(tree: Tree) -> Iterator[VerifyFinding]:
     relevant_moves = []
     for applier in tree.checked_appliers:
         for build in applier.builds:
-            for move in build.namespace_moves:
-                if move.item.is_checked_kind or TOOL_NAME in move.item.name:
+            for move in build.namespace_overrides:
+                if move.manifest.is_checked_kind or TOOL_NAME in move.manifest.name:
                     relevant_moves.append(move)
 
-    moves_by_place = group_pairs((move.namespace.place, move) for move in relevant_moves)
+    moves_by_place = group_pairs((move.namespace_node.place, move) for move in relevant_moves)
     for moves in moves_by_place.values():
-        unique_names = list(dict.fromkeys(str(move.item) for move in moves))
-        yield _namespace_finding(moves[0].namespace, unique_names)
+        unique_names = list(dict.fromkeys(str(move.manifest) for move in moves))
+        yield _namespace_finding(moves[0].namespace_node, unique_names)
 
 
 def _namespace_finding(target: YamlNode, names: list[str]) -> VerifyFinding:
@@ -75,7 +75,7 @@ def _namespace_finding(target: YamlNode, names: list[str]) -> VerifyFinding:
 def check_cluster_classes(tree: Tree) -> Iterator[VerifyFinding]:
     """Warn about each Cluster whose pools cannot be fully derived from its ClusterClass."""
     for applier, item in tree.checked_objects:
-        if item.is_a(CLUSTER) and (node := item.root.at("spec", "topology")):
+        if item.is_kind(CLUSTER) and (node := item.root.at("spec", "topology")):
             for reason in topology.explain_unverified(tree, applier, item):
                 text = f"its control plane and MachineDeployments are made from a ClusterClass, and {reason}"
                 command = cli_hint("plan", shell.name_or_placeholder(item.name, "CLUSTER"))
@@ -93,13 +93,13 @@ def check_external_sources(tree: Tree) -> Iterator[VerifyFinding]:
         if (item.group, item.kind) in UNSUPPORTED_APPLIER_KINDS
     ]
     unread_sources = [*tree.external_sources, *unsupported]
-    sources_by_kind = group_pairs((source.owner.kind, source) for source in unread_sources)
+    sources_by_kind = group_pairs((source.referrer.kind, source) for source in unread_sources)
     for kind, sources in sources_by_kind.items():
         source_to_show = sources[0]
-        examples = join_truncated([f"{source.owner.name}: {source.description}" for source in sources])
+        examples = join_truncated([f"{source.referrer.name}: {source.description}" for source in sources])
         text = f"{kind} applies what is not in this tree ({examples}), and verify does not read it"
         yield make_warning(
-            "unread", source_to_show.owner, source_to_show.node.place, text, next=source_to_show.next_command
+            "unread", source_to_show.referrer, source_to_show.node.place, text, next=source_to_show.next_command
         )
 
 
@@ -108,7 +108,7 @@ def check_unlisted_manifests(tree: Tree) -> Iterator[VerifyFinding]:
     orphan_paths = set()  # the paths of the pools that no Argo CD or Flux object applies
     for applier, item in tree.applied_objects:
         if item.is_pool and not applier.manifest:
-            orphan_paths |= {item.path, applier.folder}
+            orphan_paths |= {item.file_path, applier.folder}
 
     for document in tree.documents:
         path = document.place.path
@@ -119,7 +119,7 @@ def check_unlisted_manifests(tree: Tree) -> Iterator[VerifyFinding]:
         for item in objects_in(document):
             # An unlisted Application matters too, if it would have applied a pool that nothing else applies.
             is_relevant = item.is_checked_kind or _would_apply_any(item, orphan_paths)
-            if is_relevant and not is_component(tree.sources, nearest_folder):
+            if is_relevant and not is_component(tree.document_cache, nearest_folder):
                 text = f"is in no kustomization, expected in `resources` of {nearest_folder}: it is never applied"
                 yield make_warning("unlisted", item, item.root.place, text)
 
@@ -149,17 +149,17 @@ def check_git_ignored_files(tree: Tree) -> Iterator[VerifyFinding]:
 
     for applier in tree.checked_appliers:
         for build in applier.builds:
-            needed = build.files if applier.manifest else {item.path for item in build.objects}
+            needed = build.file_paths if applier.manifest else {item.file_path for item in build.objects}
             ignored_paths = sorted(
-                path for path in needed if not tree.is_trackable(path) and not tree.charts.find_chart(path)
+                path for path in needed if not tree.is_trackable(path) and not tree.charts.find_chart_folder(path)
             )
             if ignored_paths:
-                kustomization = tree.sources.kustomization(build.folder)
+                kustomization = tree.document_cache.read_kustomization(build.folder)
                 place = kustomization.place if kustomization else SourceLocation(ignored_paths[0], 1)
                 names = join_truncated(ignored_paths)
                 text = f"needs {names}, which git ignores, must be in git: no other clone can build it"
                 command = f"git check-ignore -v {shell.quote_path(ignored_paths[0])}"
-                yield make_error("build", applier.label, place, text, next=command)
+                yield make_error("build", applier.display_name, place, text, next=command)
 
 
 def check_applied_twice(tree: Tree) -> Iterator[VerifyFinding]:
@@ -172,7 +172,7 @@ def check_applied_twice(tree: Tree) -> Iterator[VerifyFinding]:
         if first_applier is not applier:
             pair = first_applier.identity, applier.identity
             clashes_by_pair.setdefault(pair, []).append(_Clash(first_applier, applier, item))
-        elif first_copy is not item and applier.label.startswith("folder "):
+        elif first_copy is not item and applier.display_name.startswith("folder "):
             # Only a plain folder needs this finding. In a kustomization, a duplicate is a build error.
             place = first_copy.root.place
             text = f"is also in {place.path}:{place.line}, must be defined once: the last one applied wins"
@@ -200,14 +200,14 @@ def _destination(applier: Applier) -> str:
 
     Each folder that nothing refers to gets its own key, since it may be meant for a different cluster.
     """
-    # `guess_id` sets apart an Application that was guessed from a partly resolved ApplicationSet. Otherwise it is
+    # `guessed_app_id` sets apart an Application that was guessed from a partly resolved ApplicationSet. Otherwise it is
     # empty.
-    return applier.label if applier.manifest is None else applier.destination + applier.guess_id
+    return applier.display_name if applier.manifest is None else applier.destination_cluster_id + applier.guessed_app_id
 
 
 def _clash_finding(clashes: list[_Clash]) -> VerifyFinding:
     first, second, _ = clashes[0]
     assert second.manifest is not None
     names = join_truncated([str(clash.item) for clash in clashes])
-    text = f"applies {names}, which {first.label} applies too, must be applied by one of them"
+    text = f"applies {names}, which {first.display_name} applies too, must be applied by one of them"
     return make_error("twice", second.manifest, second.manifest.root.place, text)

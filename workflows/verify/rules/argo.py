@@ -23,7 +23,7 @@ CLUSTER_PARAMETERS = ("workflow.parameters.clusterNamespace", "workflow.paramete
 def check_mutex(tree: Tree) -> Iterator[VerifyFinding]:
     """Check that the WorkflowTemplate has a mutex for each cluster, so that two runs never roll out the same one."""
     for _, item in tree.checked_objects:
-        if item.is_a(WORKFLOW_TEMPLATE_KIND) and WORKFLOW_TEMPLATE in item.name:
+        if item.is_kind(WORKFLOW_TEMPLATE_KIND) and WORKFLOW_TEMPLATE in item.name:
             yield from _check_template_mutex(item)
 
 
@@ -51,12 +51,12 @@ def check_worker_triggers(tree: Tree) -> Iterator[VerifyFinding]:
     """Yield an error for each trigger on MachineDeployment changes. Only a control-plane change may start a run."""
     reason = "only the control plane triggers runs; submit a run for a MachineDeployment change"
     for _, item in tree.checked_objects:
-        if item.is_a(EVENT_SOURCE) and (event := item.root.at("spec", "resource", LEGACY_WORKER_EVENT)):
+        if item.is_kind(EVENT_SOURCE) and (event := item.root.at("spec", "resource", LEGACY_WORKER_EVENT)):
             text = f"has the event {LEGACY_WORKER_EVENT}, must not: {reason}"
             yield make_error("md-upsert", item, event.place, text, next=EXPORT_COMMAND)
 
     for applier, item in tree.checked_objects:
-        if item.is_a(SENSOR) and _mentions_rollout_template(item):
+        if item.is_kind(SENSOR) and _mentions_rollout_template(item):
             for dependency in item.root.items("spec", "dependencies"):
                 if dependency.text("eventName") == LEGACY_WORKER_EVENT or _watches_workers(tree, applier, dependency):
                     text = f"depends on the event {dependency.text('eventName')}, must not: {reason}"
@@ -64,12 +64,14 @@ def check_worker_triggers(tree: Tree) -> Iterator[VerifyFinding]:
 
 
 def _mentions_rollout_template(sensor: Object) -> bool:
-    return f'"{WORKFLOW_TEMPLATE}"' in json.dumps(sensor.plain)
+    return f'"{WORKFLOW_TEMPLATE}"' in json.dumps(sensor.plain_data)
 
 
 def _watches_workers(tree: Tree, applier: Applier, dependency: YamlNode) -> bool:
     """Return whether a Sensor dependency refers to an EventSource that watches MachineDeployments."""
-    sources = tree.resolve_reference(applier, dependency.text("eventSourceName"), lambda item: item.is_a(EVENT_SOURCE))
+    sources = tree.resolve_reference(
+        applier, dependency.text("eventSourceName"), lambda item: item.is_kind(EVENT_SOURCE)
+    )
     return any(
         source.root.text("spec", "resource", dependency.text("eventName"), "resource") == MACHINE_DEPLOYMENT.plural
         for _, source in sources

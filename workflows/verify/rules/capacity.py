@@ -28,16 +28,20 @@ _MAX_REPLICA_DIGITS = 9
 """More digits than any real pool needs. The rest is cut off, because `int` rejects a very long number."""
 
 
-class PoolNeed(NamedTuple):
+class PoolDemand(NamedTuple):
     """A control plane or a worker pool, with its number of machines and its infrastructure template."""
 
     name: str
-    size: int
-    template: Object | None
+    machine_count: int
+    infrastructure_template: Object | None
 
     def can_use_host(self, host: Object) -> bool:
         """Return whether the template's `hostSelector` matches the host. An unknown template or operator matches."""
-        selector = self.template.root.at(*TEMPLATE_SPEC_PATH, "hostSelector") if self.template else None
+        selector = (
+            self.infrastructure_template.root.at(*TEMPLATE_SPEC_PATH, "hostSelector")
+            if self.infrastructure_template
+            else None
+        )
         if selector is None:
             return True
 
@@ -59,38 +63,38 @@ class PoolNeed(NamedTuple):
 class HostDemand(NamedTuple):
     """Some pools, and the only hosts on which their machines can run."""
 
-    pools: list[PoolNeed]
-    hosts: set[str]
+    pools: list[PoolDemand]
+    host_names: set[str]
 
     @property
     def machine_count(self) -> int:
-        return sum(pool.size for pool in self.pools)
+        return sum(pool.machine_count for pool in self.pools)
 
     def __str__(self) -> str:
         pool_names = dict.fromkeys(pool.name for pool in self.pools)
         return f"the {format_count(self.machine_count, 'machine')} of {join_truncated(pool_names)}"
 
 
-def find_pools_and_hosts(tree: Tree, applied_host: AppliedObject) -> tuple[list[PoolNeed], list[Object]]:
+def find_pools_and_hosts(tree: Tree, applied_host: AppliedObject) -> tuple[list[PoolDemand], list[Object]]:
     """Return the pools that compete for the given host, and all hosts of the same kind and namespace."""
     applier, host = applied_host
     is_cluster_scoped = host.kind == "Server"  # Sidero's kind of host
-    namespace = host.namespace or applier.namespace
+    namespace = host.namespace or applier.default_namespace
 
     pools = []
     hosts = []
     for other_applier, manifest in tree.applied_objects:
         if not other_applier.is_deployed or not is_same_cluster(applier, other_applier):
             continue
-        if is_cluster_scoped or may_be_same_namespace(manifest.namespace or other_applier.namespace, namespace):
+        if is_cluster_scoped or may_be_same_namespace(manifest.namespace or other_applier.default_namespace, namespace):
             machine_kind = MACHINE_KIND_BY_HOST[host.group, host.kind]
-            pools += [pool for pool in _find_pools(tree, (other_applier, manifest), machine_kind) if pool.size]
+            pools += [pool for pool in _find_pools(tree, (other_applier, manifest), machine_kind) if pool.machine_count]
             if (manifest.group, manifest.kind) == (host.group, host.kind):
                 hosts.append(manifest)
     return pools, hosts
 
 
-def compute_demands(pools: Sequence[PoolNeed], hosts: Sequence[Object]) -> Iterator[HostDemand]:
+def compute_demands(pools: Sequence[PoolDemand], hosts: Sequence[Object]) -> Iterator[HostDemand]:
     """Yield the demand on the hosts that each pool selects, and then on all hosts.
 
     For example, if pool A selects the hosts 1 to 4 and pool B only 1 and 2, then A's four hosts must hold the machines
@@ -106,7 +110,7 @@ def compute_demands(pools: Sequence[PoolNeed], hosts: Sequence[Object]) -> Itera
     yield HostDemand(list(pools), {host.name for host in hosts})
 
 
-def _select_hosts(pool: PoolNeed, hosts: Sequence[Object]) -> set[str]:
+def _select_hosts(pool: PoolDemand, hosts: Sequence[Object]) -> set[str]:
     return {host.name for host in hosts if pool.can_use_host(host)}
 
 
@@ -118,20 +122,20 @@ def _is_confined_to(selection: set[str], host_names: set[str]) -> bool:
     return selection.issubset(host_names)
 
 
-def _find_pools(tree: Tree, applied: AppliedObject, machine_kind: str) -> Iterator[PoolNeed]:
+def _find_pools(tree: Tree, applied: AppliedObject, machine_kind: str) -> Iterator[PoolDemand]:
     """Yield each pool that the object defines on hosts for `machine_kind`."""
     applier, manifest = applied
     for reference, replicas in _list_sized_references(tree, applied):
         if reference.kind.removesuffix("Template") == machine_kind:
-            template = topology.find_target(tree, applier, reference)
-            yield PoolNeed(manifest.name, _parse_replicas(replicas), template)
+            template = topology.find_referenced_object(tree, applier, reference)
+            yield PoolDemand(manifest.name, _parse_replicas(replicas), template)
 
 
 def _list_sized_references(tree: Tree, applied: AppliedObject) -> Iterator[tuple[TemplateReference, str]]:
     """Yield the references of the object's pools, each with the text of its pool's `replicas`."""
     applier, manifest = applied
     cluster_class = None
-    if manifest.is_a(CLUSTER):
+    if manifest.is_kind(CLUSTER):
         cluster_class = topology.find_cluster_class(tree, applier, manifest)
 
     if cluster_class:
@@ -141,7 +145,7 @@ def _list_sized_references(tree: Tree, applied: AppliedObject) -> Iterator[tuple
         for pool in topology.list_worker_pools(manifest):
             if reference := references.get((pool.text("class"), "infrastructure")):
                 yield reference, pool.text("replicas")
-    elif manifest.is_a(CLUSTER) or manifest.is_pool or manifest.is_machine_kind:
+    elif manifest.is_kind(CLUSTER) or manifest.is_pool or manifest.is_machine_kind:
         for reference in list_references(manifest):
             yield reference, manifest.root.text("spec", "replicas")
 

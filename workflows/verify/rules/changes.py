@@ -1,6 +1,6 @@
 """Detect edits to immutable Cluster API templates, by comparing the repository's manifests with an earlier commit.
 
-`pair_with_earlier` pairs each object with its earlier version. The other rules about changes use those pairs too.
+`pair_with_base_objects` pairs each object with its earlier version. The other rules about changes use those pairs too.
 
 An object's *applier* is the Argo CD Application, Flux object or plain folder that applies it.
 """
@@ -51,7 +51,7 @@ def check_template_edits(tree: Tree, before: Tree, since: str) -> Iterator[Verif
     An edit is *forbidden* if it is outside the template's mutable fields. It is an error if the values certainly
     differ, such as two image URLs. If they may only be written differently, such as `60s` and `1m`, it is a warning.
     """
-    for (_, item), (_, old) in pair_with_earlier(tree, before):
+    for (_, item), (_, old) in pair_with_base_objects(tree, before):
         paths = find_forbidden_edits(item, old)
         certain_paths = [path for path in paths if _is_real_difference(item, old, path)]
         if certain_paths:
@@ -82,7 +82,7 @@ def _explain_rejection(template: Object, old: Object, path: FieldPath, since: st
 
 
 def is_immutable(item: Object) -> bool:
-    if any(item.is_a(kind) for kind in IMMUTABLE_TEMPLATE_KINDS):
+    if any(item.is_kind(kind) for kind in IMMUTABLE_TEMPLATE_KINDS):
         return True
     return item.is_machine_template or item.kind == METAL3_DATA_TEMPLATE
 
@@ -110,8 +110,8 @@ def _is_real_difference(template: Object, old: Object, path: FieldPath) -> bool:
         if format_field_path(path).startswith(config_path):
             return True  # a kubeadm configuration was already normalized for the comparison
 
-    value = value_at(template.plain, *path)
-    old_value = value_at(old.plain, *path)
+    value = value_at(template.plain_data, *path)
+    old_value = value_at(old.plain_data, *path)
     if isinstance(value, str) and isinstance(old_value, str):
         same_group = path[-1] == "apiVersion" and _api_group(value) == _api_group(old_value)
         if same_group or normalize_duration(value) == normalize_duration(old_value):
@@ -142,13 +142,13 @@ def git_diff_command(since: str, place: SourceLocation) -> str:
     return f"git diff {merge_base_flag}{shell.quote_word(since)} -- {shell.quote_path(place.path)}"
 
 
-def pair_with_earlier(tree: Tree, before: Tree) -> list[ObjectChange]:
+def pair_with_base_objects(tree: Tree, before: Tree) -> list[ObjectChange]:
     """Return each object that also exists in the earlier commit. All rules share the result."""
-    for earlier, pairs in tree.comparisons:
+    for earlier, pairs in tree.comparison_cache:
         if earlier is before:
             return pairs
     pairs = list(_pair_objects(tree, before))
-    tree.comparisons.append((before, pairs))
+    tree.comparison_cache.append((before, pairs))
     return pairs
 
 
@@ -179,12 +179,14 @@ def _pair_objects(tree: Tree, before: Tree) -> Iterator[ObjectChange]:
 
 def _find_moved_object(applier: Applier, item: Object, same_name: list[AppliedObject]) -> AppliedObject | None:
     """Return the earlier version of a moved object: one with its name and namespace, preferably from the same file."""
-    namespace = item.namespace or applier.namespace
+    namespace = item.namespace or applier.default_namespace
     candidates = [
-        (owner, old) for owner, old in same_name if may_be_same_namespace(old.namespace or owner.namespace, namespace)
+        (owner, old)
+        for owner, old in same_name
+        if may_be_same_namespace(old.namespace or owner.default_namespace, namespace)
     ]
     for old_applier, old in candidates:
-        if old.path == item.path:
+        if old.file_path == item.file_path:
             return old_applier, old
     return candidates[0] if candidates else None
 
@@ -193,6 +195,6 @@ def _with_unique_keys(tree: Tree) -> Iterator[tuple[object, AppliedObject]]:
     """Yield each object with a key that is unique. One applier's manifest may be used for several clusters."""
     seen = Counter[object]()
     for applier, item in tree.applied_objects:
-        location_key = applier.identity, item.path, applier.object_key(item)
+        location_key = applier.identity, item.file_path, applier.object_key(item)
         seen[location_key] += 1
         yield (location_key, seen[location_key]), (applier, item)

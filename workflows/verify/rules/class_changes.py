@@ -30,10 +30,10 @@ class TopologyCluster:
     cluster: Object
 
     @property
-    def version(self) -> YamlNode:
+    def version_node(self) -> YamlNode:
         return self.cluster.root.find_nearest(*topology.TOPOLOGY_PATH, "version")[0]
 
-    def failure_domain(self, pool: YamlNode) -> YamlNode:
+    def failure_domain_node(self, pool: YamlNode) -> YamlNode:
         """Return the pool's `failureDomain`, or else that of its class. The node's value is None if neither has one."""
         cluster_class = topology.find_cluster_class(self.tree, self.applier, self.cluster)
         pool_class = topology.find_pool_class(cluster_class, pool)
@@ -53,7 +53,7 @@ class TopologyCluster:
         reference = class_template_refs(cluster_class).get((pool.text("class"), role))
         if reference is None:
             return None, None
-        return reference, topology.find_target(self.tree, self.applier, reference)
+        return reference, topology.find_referenced_object(self.tree, self.applier, reference)
 
 
 def find_rolling_pools(after: TopologyCluster, before: TopologyCluster) -> Iterator[tuple[Object, SourceLocation]]:
@@ -66,7 +66,7 @@ def find_rolling_pools(after: TopologyCluster, before: TopologyCluster) -> Itera
             continue
         if place := next(_find_rollout_causes(after, pool, before, old_pool), None):
             default_strategy = YamlNode(None, pool.place)
-            yield topology.make_deployment(after.cluster, pool, default_strategy), place
+            yield topology.make_machine_deployment(after.cluster, pool, default_strategy), place
 
 
 def _find_rollout_causes(
@@ -77,14 +77,14 @@ def _find_rollout_causes(
     if rollout_time and rollout_time != old_pool.text("rollout", "after"):
         yield pool.find_nearest("rollout", "after")[0].place
 
-    domain = after.failure_domain(pool)
-    if domain.value != before.failure_domain(old_pool).value:
+    domain = after.failure_domain_node(pool)
+    if domain.value != before.failure_domain_node(old_pool).value:
         yield domain.place
 
-    concurrency = after.cluster.annotation(CONCURRENCY_ANNOTATION)
+    concurrency = after.cluster.annotation_node(CONCURRENCY_ANNOTATION)
     upgrades_in_parallel = concurrency is not None and concurrency.value != "1"
-    if upgrades_in_parallel and after.version.value != before.version.value:
-        yield after.version.place
+    if upgrades_in_parallel and after.version_node.value != before.version_node.value:
+        yield after.version_node.place
 
     for role in ("bootstrap", "infrastructure"):
         yield from _find_template_change(after, pool, before, old_pool, role)

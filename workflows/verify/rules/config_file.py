@@ -46,7 +46,7 @@ def _is_config(tree: Tree, path: str) -> bool:
     """
     if os.path.basename(path) != CONFIG_FILE:
         return False
-    text = tree.sources.text(path) or ""
+    text = tree.document_cache.read_text(path) or ""
     return bool(_CONFIG_KEY.search(text)) and not _MANIFEST_KEY.search(text)
 
 
@@ -59,7 +59,7 @@ def _check_patch_files(tree: Tree, config: YamlNode) -> Iterator[VerifyFinding]:
         path = str(folder / entry.text("file"))
         try:
             is_invalid_path = "\0" in path  # no file name can contain a NUL character
-            if is_invalid_path or tree.sources.files.read_text(path) is None:
+            if is_invalid_path or tree.document_cache.file_reader.read_text(path) is None:
                 text = f"the patch {path} is not a file of this tree"
                 yield make_error("malformed", "config file", entry.place, text)
         except UnreadableFile as error:

@@ -30,8 +30,8 @@ def find_run_parameters(tree: Tree, applier: Applier, namespace: str, cluster: s
     def find(kind: Kind, name: str) -> dict[str, object] | None:
         candidates = tree.index_visible_objects(applier, name_of).get(name, [])
         for owner, item in candidates:
-            if owner.destination == applier.destination and item.is_a(kind):
-                manifest: dict[str, object] = item.plain
+            if owner.destination_cluster_id == applier.destination_cluster_id and item.is_kind(kind):
+                manifest: dict[str, object] = item.plain_data
                 return manifest
         return None
 
@@ -48,11 +48,11 @@ def is_exempt(tree: Tree, applier: Applier, item: Object, pool: Object) -> bool:
 
     `item` is the manifest that defines the pool: the pool's own, or a Cluster with a `spec.topology`.
     """
-    cluster = item.name if item.is_a(CLUSTER) else cluster_of_control_plane(tree, applier, item)
-    parameters = find_run_parameters(tree, applier, item.namespace or applier.namespace, cluster)
+    cluster = item.name if item.is_kind(CLUSTER) else cluster_of_control_plane(tree, applier, item)
+    parameters = find_run_parameters(tree, applier, item.namespace or applier.default_namespace, cluster)
     exempt_keys = parameters.get("exempt", "").split(",")
-    if item.is_a(CLUSTER):  # the topology controller appends a random suffix to the name
+    if item.is_kind(CLUSTER):  # the topology controller appends a random suffix to the name
         exempt_keys += [key.rpartition("-")[0] for key in exempt_keys]
 
-    scope = Scope.WORKERS if pool.is_a(MACHINE_DEPLOYMENT) else Scope.CONTROL_PLANE
+    scope = Scope.WORKERS if pool.is_kind(MACHINE_DEPLOYMENT) else Scope.CONTROL_PLANE
     return pool_key(scope, pool.name) in exempt_keys

@@ -11,7 +11,7 @@ from guards.kube.capi.control_planes.registry import ADAPTERS
 from guards.shared.naming import CLUSTER_LABEL
 from workflows.verify.findings import VerifyFinding, make_error
 from workflows.verify.objects import CLUSTER_CLASS, Object
-from workflows.verify.rules.changes import git_diff_command, pair_with_earlier
+from workflows.verify.rules.changes import git_diff_command, pair_with_base_objects
 from workflows.verify.rules.references import class_template_refs
 from workflows.verify.tree import Tree
 from workflows.yamls.located import SourceLocation
@@ -22,22 +22,22 @@ class ImmutableField:
     """A field that cannot be changed once its object exists."""
 
     kind: Kind
-    field: tuple[str, ...]
-    version: str = ""
+    field_path: tuple[str, ...]
+    api_version: str = ""
     """The API version of `kind` in which `field` is immutable. Empty if it is immutable in all versions."""
-    may_change: bool = False
+    only_removal_is_rejected: bool = False
     """Whether the field's value may change, so that only its removal is rejected."""
 
 
 IMMUTABLE_FIELDS = (
     ImmutableField(MACHINE_DEPLOYMENT, ("spec", "clusterName")),
     ImmutableField(MACHINE_HEALTH_CHECK, ("spec", "clusterName")),
-    ImmutableField(CLUSTER, ("spec", "controlPlaneRef"), may_change=True),
-    ImmutableField(CLUSTER, ("spec", "infrastructureRef"), may_change=True),
-    ImmutableField(CLUSTER, ("spec", "topology"), may_change=True),
+    ImmutableField(CLUSTER, ("spec", "controlPlaneRef"), only_removal_is_rejected=True),
+    ImmutableField(CLUSTER, ("spec", "infrastructureRef"), only_removal_is_rejected=True),
+    ImmutableField(CLUSTER, ("spec", "topology"), only_removal_is_rejected=True),
     *(ImmutableField(adapter.kind, field, adapter.version) for adapter in ADAPTERS for field in adapter.immutable),
 )
-"""The fields that Cluster API's webhooks treat as immutable. Those with `may_change` can be changed but not removed.
+"""The fields that Cluster API's webhooks treat as immutable. Those with `only_removal_is_rejected` can be changed but not removed.
 
 Source: Cluster API 1.10 and 1.14 (internal/webhooks, core/webhooks/admission).
 """
@@ -50,7 +50,7 @@ MACHINE_LABELS_PATH = ("spec", "template", "metadata", "labels")
 
 def check_immutable_fields(tree: Tree, before: Tree, since: str) -> Iterator[VerifyFinding]:
     """Yield an error for each immutable field that has changed since the commit `since`."""
-    for (_, new), (_, old) in pair_with_earlier(tree, before):
+    for (_, new), (_, old) in pair_with_base_objects(tree, before):
         violations = (
             *_rejected_edits(new, old, since),
             *_changed_template_kinds(new, old, since),
@@ -63,25 +63,25 @@ def check_immutable_fields(tree: Tree, before: Tree, since: str) -> Iterator[Ver
 def _rejected_edits(new: Object, old: Object, since: str) -> Iterator[tuple[SourceLocation, str]]:
     """Yield a location and message for each edit of an immutable field, and for a topology added to a Cluster."""
     for rule in IMMUTABLE_FIELDS:
-        if not new.is_a(rule.kind):
+        if not new.is_kind(rule.kind):
             continue
-        if rule.version and rule.version != new.version:
+        if rule.api_version and rule.api_version != new.version:
             continue
-        old_node = old.root.at(*rule.field)
+        old_node = old.root.at(*rule.field_path)
         if old_node is None:
             continue
 
-        node = new.root.at(*rule.field)
-        name = ".".join(rule.field)
-        place = new.place(*rule.field)
-        if rule.may_change and node is None:
+        node = new.root.at(*rule.field_path)
+        name = ".".join(rule.field_path)
+        place = new.place(*rule.field_path)
+        if rule.only_removal_is_rejected and node is None:
             yield place, f"{name} has been removed since {since}, must stay: the API server refuses that"
-        elif not rule.may_change and node and node.value != old_node.value:
+        elif not rule.only_removal_is_rejected and node and node.value != old_node.value:
             yield place, f"{name} differs from {since}, must not: the API server refuses that; give it a new name"
 
     topology = new.root.at("spec", "topology")
-    was_classless_cluster = new.is_a(CLUSTER) and not old.root.at("spec", "topology")
-    if topology and was_classless_cluster and not new.annotation(ALLOW_TOPOLOGY_ANNOTATION):
+    was_classless_cluster = new.is_kind(CLUSTER) and not old.root.at("spec", "topology")
+    if topology and was_classless_cluster and not new.annotation_node(ALLOW_TOPOLOGY_ANNOTATION):
         text = f"spec.topology is new since {since}, must not be: the API server refuses it for a Cluster that exists"
         yield topology.place, text
 
@@ -91,7 +91,7 @@ def _changed_template_kinds(new: Object, old: Object, since: str) -> Iterator[tu
 
     Cluster API allows that only for bootstrap templates (ClusterClassesAreCompatible).
     """
-    if not new.is_a(CLUSTER_CLASS):
+    if not new.is_kind(CLUSTER_CLASS):
         return
 
     old_references = class_template_refs(old)
@@ -107,7 +107,7 @@ def _orphaning_selectors(new: Object, old: Object) -> Iterator[tuple[SourceLocat
 
     No webhook rejects such a change, but the machines keep their old labels.
     """
-    if not new.is_a(MACHINE_DEPLOYMENT):
+    if not new.is_kind(MACHINE_DEPLOYMENT):
         return
 
     machine_labels = {CLUSTER_LABEL: old.root.text("spec", "clusterName"), DEPLOYMENT_LABEL: old.name}

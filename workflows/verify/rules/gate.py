@@ -4,7 +4,7 @@ A gate can be installed and still miss a pool, for example if it was exported fo
 module gathers the evidence: the config file, the policy and its binding, and the provider's controllers.
 `workflows.holding` then decides for each pool whether the gate has such a *gap*.
 
-`find_gaps` takes one manifest through `_find_pools`, `_collect_evidence` and `_find_controllers`. A gap is a *fault* if
+`find_gate_coverage_gaps` takes one manifest through `_find_pools`, `_collect_evidence` and `_find_controllers`. A gap is a *fault* if
 it contradicts the configuration, and only faults are reported. A repository can serve several management clusters, so
 an object counts as evidence only if its `owner`, the applier that applies it, has the same destination as the pool's.
 """
@@ -24,7 +24,7 @@ from workflows.holding.deployments import (
     parse_image_version,
     read_controller,
 )
-from workflows.holding.gaps import Gap, GatedPool, GateEvidence, find_gap
+from workflows.holding.gaps import GatedPool, GateEvidence, GateGap, find_gap
 from workflows.holding.policy import POLICY, GatePolicy, read_policy
 from workflows.verify.appliers.model import Applier
 from workflows.verify.configs import ClusterEntry
@@ -43,13 +43,13 @@ _POLICY_NAME_PREFIX = policy_name(namespace="")
 def check_gate_coverage(tree: Tree) -> Iterator[VerifyFinding]:
     """Yield an error for each pool that its cluster's gate should hold, but does not."""
     for applier, manifest in tree.checked_objects:
-        for gap in find_gaps(tree, applier, manifest):
-            if gap.is_fault:
+        for gap in find_gate_coverage_gaps(tree, applier, manifest):
+            if gap.contradicts_config:
                 command = ""
                 if entry := _find_config_entry(tree, applier, manifest):
                     command = f"{edit_command(entry.node.place)} && {export_command(entry.node.place.path)}"
-                subject = gap.pool if manifest.is_a(CLUSTER) else "it"
-                text = f"the gate does not hold {subject}: {gap.cause}; {gap.fix}"
+                subject = gap.pool if manifest.is_kind(CLUSTER) else "it"
+                text = f"the gate does not hold {subject}: {gap.cause}; {gap.fix_message}"
                 yield make_error("gate", manifest, manifest.place("kind"), text, next=command)
 
 
@@ -57,10 +57,10 @@ def is_gated(tree: Tree, applier: Applier, manifest: Object) -> bool:
     """Return whether the tree applies a gate for a Cluster or a pool, and nothing in it defeats that gate."""
     if _find_binding(tree, applier, manifest) is None:
         return False
-    return not any(gap.is_fault for gap in find_gaps(tree, applier, manifest))
+    return not any(gap.contradicts_config for gap in find_gate_coverage_gaps(tree, applier, manifest))
 
 
-def find_gaps(tree: Tree, applier: Applier, manifest: Object) -> Iterator[Gap]:
+def find_gate_coverage_gaps(tree: Tree, applier: Applier, manifest: Object) -> Iterator[GateGap]:
     """Yield the gaps of the pools that a manifest defines. A cluster in watch mode has none."""
     pools = list(_find_pools(tree, applier, manifest))
     if not pools:
@@ -69,9 +69,11 @@ def find_gaps(tree: Tree, applier: Applier, manifest: Object) -> Iterator[Gap]:
     if evidence is None:
         return
 
-    if manifest.is_a(CLUSTER) and evidence.exempt:  # the topology controller appends a random suffix to a pool's name
-        without_suffix = [key.rpartition("-")[0] for key in evidence.exempt]
-        evidence = replace(evidence, exempt=(*evidence.exempt, *without_suffix))
+    if (
+        manifest.is_kind(CLUSTER) and evidence.exempt_pool_keys
+    ):  # the topology controller appends a random suffix to a pool's name
+        without_suffix = [key.rpartition("-")[0] for key in evidence.exempt_pool_keys]
+        evidence = replace(evidence, exempt_pool_keys=(*evidence.exempt_pool_keys, *without_suffix))
 
     for pool in pools:
         controllers = tuple(_find_controllers(tree, applier, manifest, pool))
@@ -85,7 +87,7 @@ def _find_pools(tree: Tree, applier: Applier, manifest: Object) -> Iterator[Gate
         yield _describe_control_plane(manifest.kind, manifest.name, manifest.version)
     elif manifest.is_machine_kind:
         yield GatedPool(manifest.kind, manifest.name, Scope.WORKERS)
-    elif manifest.is_a(CLUSTER):
+    elif manifest.is_kind(CLUSTER):
         yield from _control_plane_without_manifest(tree, applier, manifest)
         for kind, key in ((MACHINE_DEPLOYMENT.name, "machineDeployments"), ("MachinePool", "machinePools")):
             for pool in manifest.root.items(*topology.TOPOLOGY_PATH, "workers", key):
@@ -97,7 +99,7 @@ def _control_plane_without_manifest(tree: Tree, applier: Applier, cluster: Objec
     cluster_class = topology.find_cluster_class(tree, applier, cluster)
     references = class_template_refs(cluster_class) if cluster_class else {}
     if reference := references.get((NO_WORKER_CLASS, "controlPlane")):
-        template = topology.find_target(tree, applier, reference)
+        template = topology.find_referenced_object(tree, applier, reference)
         kind = reference.kind.removesuffix("Template")
         version = template.version if template else ""
         yield _describe_control_plane(kind, f"{cluster.name}-control-plane", version)
@@ -136,7 +138,7 @@ def _collect_evidence(tree: Tree, applier: Applier, manifest: Object) -> GateEvi
 
     providers: tuple[str, ...] = (_configured_provider(entry),) if entry else ()
     if binding is None:
-        if not entry or entry.is_enabled("exempt", "controlPlane"):
+        if not entry or entry.is_setting_enabled("exempt", "controlPlane"):
             return None
         return GateEvidence(configured_providers=providers)  # the gate may be applied from elsewhere
 
@@ -149,14 +151,14 @@ def _collect_evidence(tree: Tree, applier: Applier, manifest: Object) -> GateEvi
 
     return GateEvidence(
         configured_providers=providers,
-        exempt=exempt,
+        exempt_pool_keys=exempt,
         policy=_read_bound_policy(tree, applier, binding, cluster),
         inactive_reason=explain_inactive_binding(tree, applier, binding),
     )
 
 
 def _configured_provider(entry: ClusterEntry) -> str:
-    provider = entry.setting("controlPlaneProvider")
+    provider = entry.find_setting("controlPlaneProvider")
     return provider.text() if provider else registry.DEFAULT_PROVIDER
 
 
@@ -165,7 +167,7 @@ def _read_bound_policy(tree: Tree, applier: Applier, binding: Object, cluster: s
     policy = None
     for definition in _find_objects(tree, applier, POLICY.name, binding.root.text("spec", "policyName")):
         with suppress(Malformed):
-            policy = read_policy(definition.plain, cluster)
+            policy = read_policy(definition.plain_data, cluster)
     return policy
 
 
@@ -194,8 +196,8 @@ def _find_binding(tree: Tree, applier: Applier, manifest: Object) -> Object | No
     permit = permit_name(find_cluster_name(tree, (applier, manifest)))
     for owner, binding in tree.index_visible_objects(applier, bound_permit_name).get(permit, []):
         namespace = binding.root.text("spec", "paramRef", "namespace")
-        is_same_namespace = may_be_same_namespace(namespace, manifest.namespace or applier.namespace)
-        if owner.destination == applier.destination and is_same_namespace:
+        is_same_namespace = may_be_same_namespace(namespace, manifest.namespace or applier.default_namespace)
+        if owner.destination_cluster_id == applier.destination_cluster_id and is_same_namespace:
             return binding
     return None
 
@@ -206,16 +208,20 @@ def _find_config_entry(tree: Tree, applier: Applier, manifest: Object) -> Cluste
     Return None if several entries match, because any of them may belong to another management cluster.
     """
     candidates = tree.cluster_entries.get(find_cluster_name(tree, (applier, manifest)), [])
-    namespace = manifest.namespace or applier.namespace
+    namespace = manifest.namespace or applier.default_namespace
     entries = [entry for entry in candidates if may_be_same_namespace(entry.namespace, namespace)]
-    if len(entries) == 1 and entries[0].is_enabled("enforce"):
+    if len(entries) == 1 and entries[0].is_setting_enabled("enforce"):
         return entries[0]
     return None
 
 
 def _find_objects(tree: Tree, applier: Applier, kind: str, name: str) -> list[Object]:
     candidates = tree.index_visible_objects(applier, name_of).get(name, [])
-    return [item for owner, item in candidates if owner.destination == applier.destination and item.kind == kind]
+    return [
+        item
+        for owner, item in candidates
+        if owner.destination_cluster_id == applier.destination_cluster_id and item.kind == kind
+    ]
 
 
 def _find_controllers(tree: Tree, applier: Applier, manifest: Object, pool: GatedPool) -> Iterator[ProviderController]:
@@ -230,12 +236,12 @@ def _find_controllers(tree: Tree, applier: Applier, manifest: Object, pool: Gate
         yield ProviderController(str(provider), parse_image_version(image_tag), service_account="")
 
     for owner, deployment in tree.index_visible_objects(applier, _provider_image).get(adapter.image, []):
-        if owner.destination != applier.destination:
+        if owner.destination_cluster_id != applier.destination_cluster_id:
             continue
-        metadata = {"name": deployment.name, "namespace": deployment.namespace or owner.namespace}
-        namespaced = deployment.plain | {"metadata": metadata}
+        metadata = {"name": deployment.name, "namespace": deployment.namespace or owner.default_namespace}
+        namespaced = deployment.plain_data | {"metadata": metadata}
         with suppress(Malformed):
-            if find_provider_deployments(adapter, [namespaced], manifest.namespace or applier.namespace):
+            if find_provider_deployments(adapter, [namespaced], manifest.namespace or applier.default_namespace):
                 yield read_controller(namespaced, adapter)
 
 

@@ -29,7 +29,7 @@ class MovedField(NamedTuple):
     """A required field whose path differs between two API versions of a kind."""
 
     kind: Kind
-    version: str
+    new_api_version: str
     """The API version that introduced the new path."""
     old_path: tuple[str, ...]
     new_path: tuple[str, ...]
@@ -82,7 +82,7 @@ def _check_unrecognized_kind(manifest: Object) -> Iterator[VerifyFinding]:
 def check_moved_fields(manifest: Object) -> Iterator[VerifyFinding]:
     """Yield an error for each required field that is written where another API version has it."""
     for kind, version, old, new in MOVED_FIELDS:
-        if not manifest.is_a(kind):
+        if not manifest.is_kind(kind):
             continue
         expected, misplaced = (new, old) if manifest.version == version else (old, new)
         if manifest.root.at(*misplaced) and not manifest.root.at(*expected):

@@ -15,11 +15,11 @@ from fnmatch import fnmatchcase
 from guards.kube.access import MACHINE_DEPLOYMENT
 from workflows.manifests import argocd
 from workflows.manifests.metadata import SYNC_WAVE
-from workflows.verify.appliers.argo_cds import ARGO_CD_CONFIG_MAP, ArgoCd
+from workflows.verify.appliers.argo_cds import ARGO_CD_CONFIG_MAP, ArgoCdInstance
 from workflows.verify.appliers.model import Applier
 from workflows.verify.findings import VerifyFinding, make_error, make_warning
 from workflows.verify.objects import Object
-from workflows.verify.rules.pairs import find_ordered_pairs, get_sync_wave, waits_for
+from workflows.verify.rules.pairs import find_apply_order_pairs, get_sync_wave, waits_for
 from workflows.verify.tree import Tree
 from workflows.yamls.located import YamlNode
 
@@ -39,9 +39,9 @@ class _HealthChecks:
 
     def __init__(self, tree: Tree) -> None:
         self._tree = tree
-        self._cache: dict[ArgoCd | None, YamlNode | None] = {}
+        self._cache: dict[ArgoCdInstance | None, YamlNode | None] = {}
 
-    def of(self, argo_cd: ArgoCd | None) -> YamlNode | None:
+    def of(self, argo_cd: ArgoCdInstance | None) -> YamlNode | None:
         if argo_cd not in self._cache:
             self._cache[argo_cd] = _find_health_check(self._tree, argo_cd)
         return self._cache[argo_cd]
@@ -50,8 +50,8 @@ class _HealthChecks:
 def check_sync_deadlock(tree: Tree) -> Iterator[VerifyFinding]:
     """Yield a finding wherever the control plane is applied only after its MachineDeployments are healthy."""
     health_checks = _HealthChecks(tree)
-    for (workers_applier, workers), (control_plane_applier, control_plane) in find_ordered_pairs(tree):
-        if not workers.is_a(MACHINE_DEPLOYMENT):
+    for (workers_applier, workers), (control_plane_applier, control_plane) in find_apply_order_pairs(tree):
+        if not workers.is_kind(MACHINE_DEPLOYMENT):
             continue
         if workers_applier.flux_manifest and control_plane_applier.flux_manifest:
             yield from _check_flux_wait(tree, workers_applier, control_plane_applier)
@@ -59,7 +59,7 @@ def check_sync_deadlock(tree: Tree) -> Iterator[VerifyFinding]:
             workers_wave = get_sync_wave(workers) or 0
             control_plane_wave = get_sync_wave(control_plane) or 0
             if workers_wave < control_plane_wave:
-                for argo_cd in tree.argo_cds.find_instances(workers_applier, workers):
+                for argo_cd in tree.argo_cd_instances.find_instances(workers_applier, workers):
                     yield from _check_argo_cd_wait(argo_cd, health_checks.of(argo_cd), workers)
 
 
@@ -82,7 +82,9 @@ def _check_flux_wait(tree: Tree, workers_applier: Applier, control_plane_applier
         yield make_error("health-override", kustomization, place, text)
 
 
-def _check_argo_cd_wait(argo_cd: ArgoCd | None, check: YamlNode | None, workers: Object) -> Iterator[VerifyFinding]:
+def _check_argo_cd_wait(
+    argo_cd: ArgoCdInstance | None, check: YamlNode | None, workers: Object
+) -> Iterator[VerifyFinding]:
     """Yield findings if Argo CD would wait for a MachineDeployment to be healthy before it applies the control plane.
 
     `argo_cd` is None if its argocd-cm is not in the repository. `check` is its custom health check, if it has one.
@@ -97,7 +99,7 @@ def _check_argo_cd_wait(argo_cd: ArgoCd | None, check: YamlNode | None, workers:
             yield make_error("health-override", ARGO_CD_CONFIG_MAP, check.place, text, next=command)
     elif argo_cd:
         text = f"has no {HEALTH_KEY}, must have: Argo CD waits for MachineDeployments, and {DEADLOCK_REASON}"
-        yield make_error("health-override", argo_cd.config, argo_cd.config.place("data"), text, next=command)
+        yield make_error("health-override", argo_cd.config_map, argo_cd.config_map.place("data"), text, next=command)
     else:
         place = workers.place("metadata", "annotations", SYNC_WAVE)
         text = f"no {ARGO_CD_CONFIG_MAP} is in this tree, Argo CD must have {HEALTH_KEY} in it: {DEADLOCK_REASON}"
@@ -105,9 +107,9 @@ def _check_argo_cd_wait(argo_cd: ArgoCd | None, check: YamlNode | None, workers:
         yield make_warning("health-override", workers, place, text, next=inspect_command)
 
 
-def _find_health_check(tree: Tree, argo_cd: ArgoCd | None) -> YamlNode | None:
+def _find_health_check(tree: Tree, argo_cd: ArgoCdInstance | None) -> YamlNode | None:
     """Return the Lua script with which this Argo CD assesses MachineDeployments, or None if it has no custom one."""
-    checks = tree.argo_cds.settings(argo_cd, HEALTH_KEY)
+    checks = tree.argo_cd_instances.find_setting_definitions(argo_cd, HEALTH_KEY)
     if not checks:
         checks = _legacy_checks(tree, argo_cd)
     if not checks:
@@ -115,15 +117,15 @@ def _find_health_check(tree: Tree, argo_cd: ArgoCd | None) -> YamlNode | None:
     return checks[0] if checks else None
 
 
-def _legacy_checks(tree: Tree, argo_cd: ArgoCd | None) -> list[YamlNode]:
+def _legacy_checks(tree: Tree, argo_cd: ArgoCdInstance | None) -> list[YamlNode]:
     """Return the health checks in the pre-2.0 `resource.customizations` key, which Argo CD still reads.
 
     Its entries may have wildcards.
     """
     exact: list[YamlNode] = []
     by_wildcard: list[YamlNode] = []
-    for setting in tree.argo_cds.settings(argo_cd, "resource.customizations"):
-        for document in tree.sources.parse_inline(setting):
+    for setting in tree.argo_cd_instances.find_setting_definitions(argo_cd, "resource.customizations"):
+        for document in tree.document_cache.parse_inline(setting):
             for pattern, entry in document.entries().items():
                 script = entry.text("health.lua")
                 if script and fnmatchcase(LEGACY_HEALTH_KEY, pattern):
@@ -132,10 +134,10 @@ def _legacy_checks(tree: Tree, argo_cd: ArgoCd | None) -> list[YamlNode]:
     return exact + by_wildcard  # an exact match takes precedence
 
 
-def _operator_checks(tree: Tree, argo_cd: ArgoCd | None) -> list[YamlNode]:
+def _operator_checks(tree: Tree, argo_cd: ArgoCdInstance | None) -> list[YamlNode]:
     """Return the MachineDeployment health checks in the Argo CD operator's ArgoCD resource."""
     checks = []
-    for setting in tree.argo_cds.settings(argo_cd, "resourceHealthChecks"):
+    for setting in tree.argo_cd_instances.find_setting_definitions(argo_cd, "resourceHealthChecks"):
         for entry in setting.items():
             if entry.text("kind") == MACHINE_DEPLOYMENT.name and (check := entry.at("check")):
                 checks.append(check)

@@ -25,18 +25,18 @@ STARTUP_TIMEOUT_PATHS = {
 def check_startup_timeouts(tree: Tree) -> Iterator[VerifyFinding]:
     """Check every MachineHealthCheck, including those that Cluster API creates from a Cluster's topology."""
     for applier, item in tree.checked_objects:
-        candidates = topology.derive_health_checks(tree, applier, item) if item.is_a(CLUSTER) else (item,)
+        candidates = topology.derive_health_checks(tree, applier, item) if item.is_kind(CLUSTER) else (item,)
         for check in candidates:
-            if check.is_a(MACHINE_HEALTH_CHECK) and check.version in STARTUP_TIMEOUT_PATHS:
+            if check.is_kind(MACHINE_HEALTH_CHECK) and check.version in STARTUP_TIMEOUT_PATHS:
                 yield from _check_timeout(check)
 
 
 def _check_timeout(item: Object) -> Iterator[VerifyFinding]:
     field = STARTUP_TIMEOUT_PATHS[item.version]
     try:
-        timeout = parse_health_check(item.plain, item.version).startup_timeout
+        timeout = parse_health_check(item.plain_data, item.version).startup_timeout
     except Malformed as error:
-        yield make_error("malformed", item, item.place(*error.path), error.problem)
+        yield make_error("malformed", item, item.place(*error.field_path), error.problem)
         return
 
     if timeout is not None and timeout < MIN_STARTUP_TIMEOUT:

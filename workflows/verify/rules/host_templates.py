@@ -11,7 +11,7 @@ from workflows.verify.appliers.pruning import PruneOutcome, predict_pruning
 from workflows.verify.edits.effect import Effect
 from workflows.verify.findings import VerifyFinding, make_warning
 from workflows.verify.objects import Object
-from workflows.verify.rules.changes import git_diff_command, pair_with_earlier
+from workflows.verify.rules.changes import git_diff_command, pair_with_base_objects
 from workflows.verify.rules.references import TEMPLATE_SPEC_PATH, resolve_references
 from workflows.verify.rules.removed_objects import find_removed_objects
 from workflows.verify.rules.teardown import format_keep_annotations
@@ -46,8 +46,8 @@ def check_node_reuse(tree: Tree, before: Tree, since: str) -> Iterator[VerifyFin
 def _rolling_pools_by_template(tree: Tree, before: Tree) -> dict[int, list[str]]:
     """Return the names of the pools that may roll out, by the `id` of their old template with `nodeReuse`."""
     pools_by_template: dict[int, list[str]] = {}
-    for pair in pair_with_earlier(tree, before):
-        if pair.paths_with_effect(Effect.REPLACES, Effect.MAY_REPLACE):
+    for pair in pair_with_base_objects(tree, before):
+        if pair.field_paths_with_effect(Effect.REPLACES, Effect.MAY_REPLACE):
             _, pool = pair.after
             for _, template in resolve_references(before, *pair.before):
                 if _reuses_nodes(template):

@@ -26,7 +26,7 @@ from workflows.verify.appliers.pruning import PruneOutcome, predict_pruning
 from workflows.verify.findings import VerifyFinding, make_error, make_warning
 from workflows.verify.objects import Object, group_pairs
 from workflows.verify.rules.capacity import compute_demands, find_pools_and_hosts
-from workflows.verify.rules.changes import git_diff_command, pair_with_earlier
+from workflows.verify.rules.changes import git_diff_command, pair_with_base_objects
 from workflows.verify.rules.pruned import PRUNING_UNKNOWN_CLAUSE
 from workflows.verify.rules.references import TEMPLATE_SPEC_PATH
 from workflows.verify.rules.removed_objects import find_removed_objects
@@ -45,7 +45,7 @@ class HostLoss:
     """The manifests of the hosts before the commit."""
     cause: str
     """What happens to the hosts, such as "powered off" or "pruned by Application metal"."""
-    outcome: PruneOutcome
+    prune_outcome: PruneOutcome
     evidence_of_use: str
     """A sentence that shows that one of the hosts has a machine. Empty if the repository does not show it."""
 
@@ -71,12 +71,12 @@ def report_host_loss(loss: HostLoss, since: str) -> VerifyFinding:
     first_host = loss.hosts[0]
     subject = f"{first_host.kind} {join_truncated(host.name for host in loss.hosts)}"
     text = f"{subject}: {loss.cause}"
-    if loss.outcome is not PruneOutcome.KEPT:
+    if loss.prune_outcome is not PruneOutcome.KEPT:
         evidence = loss.evidence_of_use or "This tree does not show which hosts are in use"
         text += f". {evidence}, and no drain or permit comes first."
         text += " Scale the pool down in an earlier commit, and take only a host that has become free"
 
-    loses_machine = loss.outcome is PruneOutcome.DELETED and bool(loss.evidence_of_use)
+    loses_machine = loss.prune_outcome is PruneOutcome.DELETED and bool(loss.evidence_of_use)
     report = make_error if loses_machine else make_warning
     return report(RULE, subject, first_host.place(), text, next=git_diff_command(since, first_host.place()))
 
@@ -86,7 +86,7 @@ def find_host_losses(tree: Tree, before: Tree) -> list[HostLoss]:
     inventories: dict[tuple[str, ...], list[_LostHost]] = {}
     for lost in (*_removed_hosts(tree, before), *_powered_off_hosts(tree, before)):
         group, kind, namespace, _ = lost.applier.object_key(lost.host)
-        inventories.setdefault((lost.applier.destination, group, kind, namespace), []).append(lost)
+        inventories.setdefault((lost.applier.destination_cluster_id, group, kind, namespace), []).append(lost)
 
     losses = []
     for inventory in inventories.values():
@@ -105,16 +105,16 @@ def _removed_hosts(tree: Tree, before: Tree) -> Iterator[_LostHost]:
         if outcome is PruneOutcome.KEPT:
             cause = "no longer applied, but not pruned either"
         elif outcome is PruneOutcome.ON_REQUEST:
-            cause = f"deleted by the next sync of {applier.label} with pruning"
+            cause = f"deleted by the next sync of {applier.display_name} with pruning"
         elif applier.manifest:
-            cause = f"pruned by {applier.label}"
+            cause = f"pruned by {applier.display_name}"
         else:
             cause = f"no longer applied, and deleted if it is pruned, {PRUNING_UNKNOWN_CLAUSE}"
         yield _LostHost(applier, host, cause, outcome)
 
 
 def _powered_off_hosts(tree: Tree, before: Tree) -> Iterator[_LostHost]:
-    for (_, host), (applier, old_host) in pair_with_earlier(tree, before):
+    for (_, host), (applier, old_host) in pair_with_base_objects(tree, before):
         is_off = host.is_host and host.root.text("spec", "online") in ("", "False")
         if is_off and old_host.root.text("spec", "online") == "True":
             yield _LostHost(applier, old_host, "powered off", PruneOutcome.DELETED)
@@ -130,15 +130,15 @@ def _find_evidence_of_use(before: Tree, lost_hosts: list[AppliedObject]) -> str:
         return ""
 
     pools, all_hosts = find_pools_and_hosts(before, lost_hosts[0])
-    templates = [pool.template for pool in pools if pool.template]
+    templates = [pool.infrastructure_template for pool in pools if pool.infrastructure_template]
     pinned_names = {template.root.text(*TEMPLATE_SPEC_PATH, "serverRef", "name") for template in templates}
     for _, host in lost_hosts:
         if host.name in pinned_names or _is_marked_in_use(host):
             return f"{host.name} is in use"
 
     for demand in compute_demands(pools, all_hosts):
-        remaining = demand.hosts - {host.name for _, host in lost_hosts}
-        if remaining != demand.hosts and len(remaining) < demand.machine_count:
+        remaining = demand.host_names - {host.name for _, host in lost_hosts}
+        if remaining != demand.host_names and len(remaining) < demand.machine_count:
             return f"The other existing hosts can hold {len(remaining)} of {demand}"
     return ""
 
@@ -152,17 +152,19 @@ def _relabelling_warnings(tree: Tree, before: Tree, since: str) -> Iterator[Veri
 
     This is no error, because a running machine keeps its host. Only its successor may find none.
     """
-    for applied_host, (_, old_host) in pair_with_earlier(tree, before):
+    for applied_host, (_, old_host) in pair_with_base_objects(tree, before):
         _, host = applied_host
         if not host.is_host or _labels(host) == _labels(old_host):
             continue
 
         pools, hosts = find_pools_and_hosts(tree, applied_host)
         for demand in compute_demands(pools, hosts):
-            has_left_pool = host.name not in demand.hosts and any(pool.can_use_host(old_host) for pool in demand.pools)
-            if has_left_pool and len(demand.hosts) < demand.machine_count:
+            has_left_pool = host.name not in demand.host_names and any(
+                pool.can_use_host(old_host) for pool in demand.pools
+            )
+            if has_left_pool and len(demand.host_names) < demand.machine_count:
                 text = (
-                    f"its new labels leave {format_count(len(demand.hosts), 'host')} for {demand}. "
+                    f"its new labels leave {format_count(len(demand.host_names), 'host')} for {demand}. "
                     "No machine is removed, but a successor may find no host. "
                     "Keep the labels, or give them to another host"
                 )

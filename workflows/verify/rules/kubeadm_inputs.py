@@ -19,9 +19,9 @@ _OPERATOR_GROUP = "operator.cluster.x-k8s.io"
 
 def find_kubeadm_config(template: Object) -> YamlNode | None:
     """Return the KubeadmConfig spec in a bootstrap template, or in the control-plane template of a ClusterClass."""
-    if template.is_a(KUBEADM.bootstrap_template):
+    if template.is_kind(KUBEADM.bootstrap_template):
         return template.root.at(*TEMPLATE_SPEC_PATH)
-    if template.is_a(KUBEADM.template):
+    if template.is_kind(KUBEADM.template):
         return template.root.at("spec", "template", *KUBEADM.config_path)
     return None
 

@@ -43,13 +43,13 @@ from workflows.verify.tree import AppliedObject, Tree, name_of
 class Teardown:
     """An object that its applier no longer applies, and whose deletion would remove machines."""
 
-    item: Object
+    removed_object: Object
     """A Namespace, a CRD, or a Cluster or control plane that also loses its protection."""
-    applier: Applier
+    old_applier: Applier
     """What applied it before the change."""
-    new_manifest: Object | None
+    new_applier_manifest: Object | None
     """That Application, Kustomization or HelmRelease after the change. None if it is gone, or was never known."""
-    outcome: PruneOutcome
+    prune_outcome: PruneOutcome
     lost_objects: tuple[AppliedObject, ...]
     """The Clusters and pools that are deleted with it. A RolloutPermit that is still applied stands for its cluster."""
 
@@ -71,12 +71,14 @@ def find_teardowns(tree: Tree, before: Tree) -> Iterator[Teardown]:
             continue
         outcome = _predict_deletion(applier, item, new_manifest)
         if outcome is not PruneOutcome.KEPT:
-            yield Teardown(item, applier, new_manifest=new_manifest, outcome=outcome, lost_objects=tuple(losses))
+            yield Teardown(
+                item, applier, new_applier_manifest=new_manifest, prune_outcome=outcome, lost_objects=tuple(losses)
+            )
 
 
 def _list_residents(tree: Tree, before: Tree) -> list[AppliedObject]:
     """Return the earlier Clusters and pools. A RolloutPermit that is still applied stands for its cluster."""
-    permits = {(applier.identity, item.key) for applier, item in tree.applied_objects if item.is_a(ROLLOUT_PERMIT)}
+    permits = {(applier.identity, item.key) for applier, item in tree.applied_objects if item.is_kind(ROLLOUT_PERMIT)}
     return [
         (applier, item)
         for applier, item in before.applied_objects
@@ -114,7 +116,7 @@ def _predict_deletion(applier: Applier, item: Object, new_manifest: Object | Non
 def _can_tear_down(item: Object) -> bool:
     group_kind = item.group, item.kind
     is_capi_crd = group_kind == CRD_KIND and item.name.endswith(f".{CAPI_GROUP}")
-    return is_capi_crd or group_kind == NAMESPACE_KIND or item.is_a(CLUSTER) or item.is_control_plane
+    return is_capi_crd or group_kind == NAMESPACE_KIND or item.is_kind(CLUSTER) or item.is_control_plane
 
 
 def _is_in_namespace(applier: Applier, namespace: Object, resident: AppliedObject) -> bool:
@@ -123,7 +125,7 @@ def _is_in_namespace(applier: Applier, namespace: Object, resident: AppliedObjec
     An object without a namespace is taken to be in the Namespace that is applied along with it.
     """
     owner, item = resident
-    name = item.namespace or owner.namespace
+    name = item.namespace or owner.default_namespace
     if not name:
         return owner is applier
     return name == namespace.name
@@ -133,7 +135,7 @@ def _required_crds(tree: Tree, resident: AppliedObject) -> set[str]:
     """Return the names of the Cluster API CRDs without which the machines of a Cluster or a pool cannot exist."""
     applier, item = resident
     kinds = {(CAPI_GROUP, CLUSTER.name), (CAPI_GROUP, MACHINE.name), (item.group, item.kind)}
-    if item.is_a(MACHINE_DEPLOYMENT) or topology.list_worker_pools(item):
+    if item.is_kind(MACHINE_DEPLOYMENT) or topology.list_worker_pools(item):
         kinds |= {(CAPI_GROUP, MACHINE_DEPLOYMENT.name), (CAPI_GROUP, MACHINE_SET.name)}
 
     references = list(list_references(item))
@@ -147,7 +149,7 @@ def _required_crds(tree: Tree, resident: AppliedObject) -> set[str]:
 
 def _find_protection(tree: Tree, applier: Applier, item: Object, cluster: str) -> set[_Safeguard]:
     """Return the policies, bindings and RolloutPermit labels that implement a cluster's `protect` setting."""
-    namespace = item.namespace or applier.namespace or "default"
+    namespace = item.namespace or applier.default_namespace or "default"
     if _is_gate_disabled(tree, applier, namespace):
         return set()
 

@@ -23,7 +23,7 @@ this key.
 """
 
 
-def find_ordered_pairs(tree: Tree) -> Iterator[tuple[AppliedObject, AppliedObject]]:
+def find_apply_order_pairs(tree: Tree) -> Iterator[tuple[AppliedObject, AppliedObject]]:
     """Return each pair of objects (first, second) in which the first must be applied before the second.
 
     The required order is: bootstrap templates, then the MachineDeployments that use them, then the cluster's control
@@ -45,11 +45,11 @@ def _can_check_order(first: AppliedObject, second: AppliedObject) -> bool:
 
 def _find_all_pairs(tree: Tree) -> Iterator[tuple[AppliedObject, AppliedObject]]:
     for applier, item in tree.checked_objects:
-        if item.is_a(MACHINE_DEPLOYMENT):
+        if item.is_kind(MACHINE_DEPLOYMENT):
             for owner, template in resolve_references(tree, applier, item):
-                if any(map(template.is_a, BOOTSTRAP_TEMPLATES)):
+                if any(map(template.is_kind, BOOTSTRAP_TEMPLATES)):
                     yield (owner, template), (applier, item)
-        elif item.adapter:  # a control plane of a supported provider
+        elif item.control_plane_adapter:  # a control plane of a supported provider
             for workers in _find_workers(tree, applier, item):
                 yield workers, (applier, item)
 
@@ -72,7 +72,7 @@ def _find_workers(tree: Tree, applier: Applier, control_plane: Object) -> list[A
 
 
 def _worker_cluster_key(item: Object) -> str:
-    return declared_cluster_name(item) if item.is_a(MACHINE_DEPLOYMENT) else SKIPPED_KEY
+    return declared_cluster_name(item) if item.is_kind(MACHINE_DEPLOYMENT) else SKIPPED_KEY
 
 
 def cluster_of_control_plane(tree: Tree, applier: Applier, item: Object) -> str:
@@ -88,18 +88,18 @@ def cluster_of_control_plane(tree: Tree, applier: Applier, item: Object) -> str:
 def find_cluster_name(tree: Tree, applied: AppliedObject) -> str:
     """Return the name of the cluster of a Cluster, a pool or a RolloutPermit. Empty if it is unknown."""
     applier, item = applied
-    if item.is_a(ROLLOUT_PERMIT):
+    if item.is_kind(ROLLOUT_PERMIT):
         return item.name.removeprefix(permit_name(""))
-    return item.name if item.is_a(CLUSTER) else cluster_of_control_plane(tree, applier, item)
+    return item.name if item.is_kind(CLUSTER) else cluster_of_control_plane(tree, applier, item)
 
 
 def _control_plane_key(item: Object) -> str:
-    return item.root.text("spec", "controlPlaneRef", "name") if item.is_a(CLUSTER) else SKIPPED_KEY
+    return item.root.text("spec", "controlPlaneRef", "name") if item.is_kind(CLUSTER) else SKIPPED_KEY
 
 
 def get_sync_wave(item: Object) -> int | None:
     """Return the object's Argo CD sync wave: 0 if absent, None if it is not a number."""
-    annotation = item.annotation(SYNC_WAVE)
+    annotation = item.annotation_node(SYNC_WAVE)
     return parse_int_annotation(annotation) if annotation else 0
 
 
@@ -130,7 +130,9 @@ def _transitive_dependencies(tree: Tree, applier: Applier) -> set[str]:
         names = {entry.text("name") for entry in manifest.root.items("spec", "dependsOn")} - dependencies
         dependencies |= names
         pending += [
-            peer for peer in tree.appliers if peer.destination == applier.destination and _is_named(peer, names)
+            peer
+            for peer in tree.appliers
+            if peer.destination_cluster_id == applier.destination_cluster_id and _is_named(peer, names)
         ]
     return dependencies
 

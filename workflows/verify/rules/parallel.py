@@ -14,7 +14,7 @@ from workflows.verify.edits.effect import Effect
 from workflows.verify.edits.values import FieldPath
 from workflows.verify.findings import VerifyFinding, make_error
 from workflows.verify.objects import Object
-from workflows.verify.rules.changes import git_diff_command, pair_with_earlier
+from workflows.verify.rules.changes import git_diff_command, pair_with_base_objects
 from workflows.verify.rules.class_changes import TopologyCluster, find_rolling_pools
 from workflows.verify.rules.exempt import is_exempt
 from workflows.verify.rules.gate import is_gated
@@ -44,12 +44,12 @@ def check_parallel_rollouts(tree: Tree, before: Tree, since: str) -> Iterator[Ve
     rolling_pools: dict[_ClusterKey, list[_RollingPool]] = {}
     topology_clusters: set[_ClusterKey] = set()
 
-    for pair in pair_with_earlier(tree, before):
+    for pair in pair_with_base_objects(tree, before):
         applier, new = pair.after
-        if not (new.is_a(MACHINE_DEPLOYMENT) or new.is_a(CLUSTER)) or _stays_gated(tree, before, pair):
+        if not (new.is_kind(MACHINE_DEPLOYMENT) or new.is_kind(CLUSTER)) or _stays_gated(tree, before, pair):
             continue
 
-        if new.is_a(CLUSTER):
+        if new.is_kind(CLUSTER):
             cluster = _cluster_key(applier, new)
             rolling_pools.setdefault(cluster, []).extend(_rolling_topology_pools(tree, before, pair))
             if new.root.at("spec", "topology"):
@@ -67,8 +67,8 @@ def _stays_gated(tree: Tree, before: Tree, pair: ObjectChange) -> bool:
 
 
 def _cluster_key(applier: Applier, manifest: Object) -> _ClusterKey:
-    name = manifest.name if manifest.is_a(CLUSTER) else declared_cluster_name(manifest)
-    return _ClusterKey(applier.destination, manifest.namespace or applier.namespace, name)
+    name = manifest.name if manifest.is_kind(CLUSTER) else declared_cluster_name(manifest)
+    return _ClusterKey(applier.destination_cluster_id, manifest.namespace or applier.default_namespace, name)
 
 
 def _rolling_deployment(tree: Tree, pair: ObjectChange) -> _RollingPool | None:
@@ -107,4 +107,4 @@ def _cluster_findings(pools: list[_RollingPool], since: str, *, has_class: bool)
 
 def find_rollout_fields(pair: ObjectChange) -> list[FieldPath]:
     """Return the changed fields that trigger a rollout of the pool, now or later."""
-    return pair.paths_with_effect(Effect.REPLACES, Effect.MAY_REPLACE)
+    return pair.field_paths_with_effect(Effect.REPLACES, Effect.MAY_REPLACE)

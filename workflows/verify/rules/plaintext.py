@@ -11,7 +11,7 @@ One value can appear in several passes. They share `seen`, the locations already
 
 Every value counts as secret unless it is known to be harmless, such as a placeholder or a certificate (`_is_secret`). A
 file that is readable in the working directory may still be encrypted when git commits it, so a finding also requires
-`tree.is_plaintext`.
+`tree.stores_plaintext`.
 """
 
 import base64
@@ -72,7 +72,7 @@ PLAINTEXT_MESSAGE = "unencrypted in git, must be encrypted and rotated"
 def check_plaintext_secrets(tree: Tree) -> Iterator[VerifyFinding]:
     """Yield an error for each plaintext secret in a generator, a manifest, a patch or a Helm template."""
     seen: set[SourceLocation] = set()
-    secret_files = {item.path for item in tree.raw_objects if item.kind == "Secret"}
+    secret_files = {item.file_path for item in tree.raw_objects if item.kind == "Secret"}
     for document in (*tree.documents, *_outside_kustomizations(tree)):
         for entry in normalize_keys(document).items("secretGenerator"):
             yield from _check_generator(tree, entry, f"secretGenerator {entry.text('name')}", seen, secret_files)
@@ -85,11 +85,11 @@ def check_plaintext_secrets(tree: Tree) -> Iterator[VerifyFinding]:
         yield from _check_secret(tree, item, seen, is_raw=True)
 
     for _, item in tree.applied_objects:  # catches values added by patches
-        if not tree.charts.is_template(item.path):
+        if not tree.charts.is_template(item.file_path):
             yield from _check_secret(tree, item, seen, is_raw=False)
 
-    for path in sorted(tree.chart_templates):
-        for item in find_literal_secrets(tree.sources.text(path) or "", path):
+    for path in sorted(tree.chart_template_paths):
+        for item in find_literal_secrets(tree.document_cache.read_text(path) or "", path):
             yield from _check_secret(tree, item, seen, is_raw=False)
 
 
@@ -99,7 +99,7 @@ def _outside_kustomizations(tree: Tree) -> Iterator[YamlNode]:
     for applier in tree.appliers:
         folders |= applier.kustomize_folders
     for folder in sorted(folders - tree.kustomize_folders):
-        if kustomization := tree.sources.kustomization(folder):
+        if kustomization := tree.document_cache.read_kustomization(folder):
             yield kustomization
 
 
@@ -112,7 +112,7 @@ def _check_secret(tree: Tree, item: Object, seen: set[SourceLocation], *, is_raw
         return
 
     unreported = [
-        (key, place) for key, place in _plaintext_keys(item) if place not in seen and tree.is_plaintext(place.path)
+        (key, place) for key, place in _plaintext_keys(item) if place not in seen and tree.stores_plaintext(place.path)
     ]
     seen |= {place for _, place in unreported}
     if unreported:
@@ -128,7 +128,7 @@ def _encrypt_command(secret: Object, place: SourceLocation) -> str:
     sops cannot encrypt a file that is already partly encrypted. For such a file, the command opens an editor in which
     the user deletes the plaintext value, and then opens sops, in which the user enters it again.
     """
-    file = shell.quote_path(secret.path)
+    file = shell.quote_path(secret.file_path)
     if secret.root.at("sops"):
         return f"${{EDITOR:-vi}} +{place.line} {file} && sops {file}"
     return f"sops --encrypt {SOPS_DATA_ONLY_FLAG} --in-place {file}"
@@ -207,7 +207,7 @@ def _check_literals(tree: Tree, entry: YamlNode, subject: str, seen: set[SourceL
         seen.add(literal.place)
         argo_cd_type = entry.text("options", "labels", ARGO_CD_SECRET_LABEL)
         is_secret = _is_secret(key, value.strip("'\""), argo_cd_type)
-        if is_secret and tree.is_plaintext(literal.place.path):
+        if is_secret and tree.stores_plaintext(literal.place.path):
             yield make_error("plaintext-secret", subject, literal.place, f"literal {key} {PLAINTEXT_MESSAGE}")
 
 
@@ -215,7 +215,7 @@ def _check_files(tree: Tree, entry: YamlNode, subject: str, secret_files: set[st
     env_files = []
     for generator in (entry, *entry.items("secretFrom")):
         # Only an environment file is listed without a key.
-        env_files += [source.node for source in list_source_files(generator) if not source.key]
+        env_files += [source.node for source in list_source_files(generator) if not source.data_key]
 
     ksops_kind, _ = KSOPS_KIND
     is_ksops = entry.text("kind") == ksops_kind
@@ -223,7 +223,7 @@ def _check_files(tree: Tree, entry: YamlNode, subject: str, secret_files: set[st
     for node, file in files:
         if is_ksops and file in secret_files:  # a Secret's manifest gets a finding of its own
             continue
-        if _holds_only_manifests(entry, tree.sources.text(file) or ""):
+        if _holds_only_manifests(entry, tree.document_cache.read_text(file) or ""):
             continue
         if _has_plaintext(tree, file, environment=node in env_files):
             command = f"sops --encrypt --in-place {shell.quote_path(file)}"
@@ -243,14 +243,14 @@ def _has_plaintext(tree: Tree, file: str, *, environment: bool) -> bool:
     With `environment`, the file is read as KEY=value lines. Otherwise its whole content is one value.
     """
     try:
-        text = tree.sources.files.read_text(file)
+        text = tree.document_cache.file_reader.read_text(file)
     except UnreadableFile:
-        return tree.is_plaintext(file)  # binary, so not encrypted by sops, which writes text
+        return tree.stores_plaintext(file)  # binary, so not encrypted by sops, which writes text
     if text is None or is_encrypted(text):
         return False
     variables = _parse_env_file(text) if environment else [(_NO_KEY, text)]
     has_secret = any(_is_secret(key, value, argo_cd_type="") for key, value in variables)
-    return has_secret and tree.is_plaintext(file)
+    return has_secret and tree.stores_plaintext(file)
 
 
 def is_encrypted(text: str) -> bool:

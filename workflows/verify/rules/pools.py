@@ -19,7 +19,7 @@ from workflows.verify.findings import Severity, VerifyFinding, make_error, make_
 from workflows.verify.objects import AUTOSCALER_PREFIX, Object
 from workflows.verify.rules.exempt import is_exempt
 from workflows.verify.rules.gate import is_gated
-from workflows.verify.rules.topology import derive_control_plane, derive_deployments
+from workflows.verify.rules.topology import derive_control_plane, derive_machine_deployments
 from workflows.verify.tree import Tree
 
 ON_DELETE_WARNING = "rollout strategy is OnDelete: runs skip it, and its machines stay outdated until you delete them"
@@ -39,8 +39,11 @@ def check_pools(tree: Tree) -> Iterator[VerifyFinding]:
         elif manifest.is_machine_kind:
             text = "belongs to no MachineDeployment or control plane, so no run gates or verifies its replacement"
             yield make_warning("unread", manifest, manifest.place("kind"), text)
-        elif manifest.is_a(CLUSTER):
-            for pool in (*derive_deployments(tree, applier, manifest), *derive_control_plane(tree, applier, manifest)):
+        elif manifest.is_kind(CLUSTER):
+            for pool in (
+                *derive_machine_deployments(tree, applier, manifest),
+                *derive_control_plane(tree, applier, manifest),
+            ):
                 yield from _pool_findings(tree, applier, manifest, pool)
 
 
@@ -62,9 +65,9 @@ def _pool_findings(tree: Tree, applier: Applier, manifest: Object, pool: Object)
         if problem.rule != "malformed" and is_exempt(tree, applier, manifest, pool):
             continue
 
-        is_worker_strategy = problem.rule == "strategy" and pool.is_a(MACHINE_DEPLOYMENT)
+        is_worker_strategy = problem.rule == "strategy" and pool.is_kind(MACHINE_DEPLOYMENT)
         if is_worker_strategy and is_gated(tree, applier, manifest) and parse_pool(pool).strategy.type == "OnDelete":
-            yield replace(problem, level=Severity.WARNING, text=ON_DELETE_WARNING)
+            yield replace(problem, severity=Severity.WARNING, description=ON_DELETE_WARNING)
         else:
             yield problem
 
@@ -83,11 +86,11 @@ def _check_manifest(manifest: Object) -> Iterator[VerifyFinding]:
     try:
         pool = parse_pool(manifest)
     except Malformed as error:
-        yield make_error("malformed", manifest, manifest.place(*error.path), error.problem)
+        yield make_error("malformed", manifest, manifest.place(*error.field_path), error.problem)
         return
 
     problems = list(check_pool_strategy(pool))
-    if not manifest.is_a(MACHINE_DEPLOYMENT):
+    if not manifest.is_kind(MACHINE_DEPLOYMENT):
         problems += check_pool_size(pool, allow_two=False)
     for problem in problems:
         path = (*strategy_path, *problem.field) if problem.field else _replicas_path(manifest)
@@ -102,14 +105,18 @@ def parse_pool(manifest: Object) -> Pool:
     """Return a Pool with the strategy and size from a MachineDeployment or control plane manifest. Raises Malformed."""
     return replace(
         BLANK_POOL,
-        scope=Scope.WORKERS if manifest.is_a(MACHINE_DEPLOYMENT) else Scope.CONTROL_PLANE,
+        scope=Scope.WORKERS if manifest.is_kind(MACHINE_DEPLOYMENT) else Scope.CONTROL_PLANE,
         replicas=_effective_replicas(manifest),
-        strategy=parse_strategy(manifest.plain, *_strategy_path(manifest)),
+        strategy=parse_strategy(manifest.plain_data, *_strategy_path(manifest)),
     )
 
 
 def _strategy_path(manifest: Object) -> tuple[str, ...]:
-    return manifest.adapter.strategy_path if manifest.adapter else deployment_strategy_path(manifest.version)
+    return (
+        manifest.control_plane_adapter.strategy_path
+        if manifest.control_plane_adapter
+        else deployment_strategy_path(manifest.version)
+    )
 
 
 def _effective_replicas(manifest: Object) -> int:
@@ -117,16 +124,16 @@ def _effective_replicas(manifest: Object) -> int:
 
     If an autoscaled MachineDeployment sets no replicas, use the autoscaler's minimum, as Cluster API does.
     """
-    if not manifest.is_a(MACHINE_DEPLOYMENT):
-        return get_replicas(manifest.plain, *_replicas_path(manifest)) or 0
+    if not manifest.is_kind(MACHINE_DEPLOYMENT):
+        return get_replicas(manifest.plain_data, *_replicas_path(manifest)) or 0
 
     min_size = manifest.root.text("metadata", "annotations", f"{AUTOSCALER_PREFIX}-min-size")
     max_size = manifest.root.text("metadata", "annotations", f"{AUTOSCALER_PREFIX}-max-size")
     is_autoscaled = bool(max_size) and min_size.isdecimal()
     if is_autoscaled and not manifest.root.text("spec", "replicas"):
         return max(int(min_size), 1)
-    return get_replicas(manifest.plain, *_replicas_path(manifest)) or 1
+    return get_replicas(manifest.plain_data, *_replicas_path(manifest)) or 1
 
 
 def _replicas_path(manifest: Object) -> tuple[str, ...]:
-    return manifest.adapter.replicas_path if manifest.adapter else ("spec", "replicas")
+    return manifest.control_plane_adapter.replicas_path if manifest.control_plane_adapter else ("spec", "replicas")

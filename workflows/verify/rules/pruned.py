@@ -24,7 +24,7 @@ def check_pruned_pools(tree: Tree, before: Tree, since: str) -> Iterator[VerifyF
     """Warn about each Cluster or pool that the change drops from an applier that prunes automatically."""
     for applier, resource, new_manifest in find_dropped_pools(tree, before):
         # The rules run twice: for the deployed manifests, and for the others.
-        if applier.is_deployed != tree.checks_deployed:
+        if applier.is_deployed != tree.is_checking_deployed:
             continue
         if predict_pruning(resource, applier.manifest, new_manifest) is not PruneOutcome.DELETED:
             continue
@@ -43,7 +43,7 @@ def check_pruned_pools(tree: Tree, before: Tree, since: str) -> Iterator[VerifyF
 def describe_removal(applier: Applier, resource: Object) -> str:
     """Describe the removal of a pool whose applier is deleted with it, is a HelmRelease, or is not in the tree."""
     if applier.manifest:
-        return f"{resource} leaves {applier.label}, which deletes all its machines at once"
+        return f"{resource} leaves {applier.display_name}, which deletes all its machines at once"
     consequence = "all its machines are deleted at once if it is pruned"
     return f"{resource} is no longer applied: {consequence}, {PRUNING_UNKNOWN_CLAUSE}"
 
@@ -59,11 +59,11 @@ def find_dropped_pools(tree: Tree, before: Tree) -> Iterator[tuple[Applier, Obje
         for applier in tree.appliers
         if applier.manifest and applier.manifest.kind in PRUNE_FIELDS
     }
-    broken_appliers = find_broken_appliers(tree)
+    broken_appliers = find_broken_applier_ids(tree)
     for applier, resource in before.applied_objects:
         if not applier.is_deployed or not has_machines(resource):
             continue
-        if applier.identity in broken_appliers or resource.path in tree.sources.problems:
+        if applier.identity in broken_appliers or resource.file_path in tree.document_cache.findings_by_path:
             continue  # a failed build prunes nothing
 
         if _has_left_destination(tree, before, applier, resource):
@@ -72,17 +72,17 @@ def find_dropped_pools(tree: Tree, before: Tree) -> Iterator[tuple[Applier, Obje
 
 def _has_left_destination(after: Tree, before: Tree, applier: Applier, resource: Object) -> bool:
     destinations = _find_destinations(after, applier, resource)
-    if applier.destination in destinations:
+    if applier.destination_cluster_id in destinations:
         return False
     # A cluster's identifier can change between commits, so the object must also reach fewer clusters than before.
     return len(destinations) < len(_find_destinations(before, applier, resource))
 
 
-def find_broken_appliers(tree: Tree) -> set[str]:
+def find_broken_applier_ids(tree: Tree) -> set[str]:
     """Return the identities of the appliers whose build has an error."""
     identities = set()
     for applier in tree.appliers:
-        if any(problem.level is Severity.ERROR for problem in applier.problems):
+        if any(problem.severity is Severity.ERROR for problem in applier.findings):
             identities.add(applier.identity)
     return identities
 
@@ -97,13 +97,15 @@ def _find_destinations(tree: Tree, applier: Applier, resource: Object) -> list[s
         is_leftover = applier.manifest and not other_applier.manifest
         if is_leftover or (other.group, other.kind) != (resource.group, resource.kind):
             continue
-        if may_be_same_namespace(other.namespace or other_applier.namespace, resource.namespace or applier.namespace):
-            destinations.append(other_applier.destination)
+        if may_be_same_namespace(
+            other.namespace or other_applier.default_namespace, resource.namespace or applier.default_namespace
+        ):
+            destinations.append(other_applier.destination_cluster_id)
     return destinations
 
 
 def has_machines(resource: Object) -> bool:
-    return resource.is_a(CLUSTER) or resource.is_machine_kind or resource.is_control_plane
+    return resource.is_kind(CLUSTER) or resource.is_machine_kind or resource.is_control_plane
 
 
 def is_deleted_automatically(applier: Applier, resource: Object, new_manifest: Object | None) -> bool:
@@ -118,4 +120,4 @@ def is_deleted_automatically(applier: Applier, resource: Object, new_manifest: O
 
 def _is_kept_by_argo_cd(resource: Object, new_manifest: Object | None) -> bool:
     """Return whether this is an Application's pool. Argo CD does not prune it, because its Cluster owns it."""
-    return new_manifest is not None and new_manifest.kind == "Application" and not resource.is_a(CLUSTER)
+    return new_manifest is not None and new_manifest.kind == "Application" and not resource.is_kind(CLUSTER)

@@ -63,13 +63,13 @@ def list_references(referrer: Object) -> Iterator[TemplateReference]:
         yield from _read_reference(referrer, *spec, "bootstrap", "configRef")
         yield from _read_reference(referrer, *spec, "infrastructureRef")
         yield from _cluster_references(referrer)
-    elif referrer.adapter:  # only a supported control plane has one
-        yield from _read_reference(referrer, *referrer.adapter.infrastructure_path)
+    elif referrer.control_plane_adapter:  # only a supported control plane has one
+        yield from _read_reference(referrer, *referrer.control_plane_adapter.infrastructure_path)
         yield from _cluster_references(referrer)
-    elif referrer.is_a(CLUSTER):
+    elif referrer.is_kind(CLUSTER):
         yield from _read_reference(referrer, "spec", "controlPlaneRef")
         yield from _read_reference(referrer, "spec", "infrastructureRef")
-    elif referrer.is_a(CLUSTER_CLASS):
+    elif referrer.is_kind(CLUSTER_CLASS):
         yield from class_template_refs(referrer).values()
 
 
@@ -191,7 +191,7 @@ def check_references(tree: Tree) -> Iterator[VerifyFinding]:
     `replacements` or name references, may rewrite the referenced names.
     """
     for applier in tree.checked_appliers:
-        if any(problem.rule == "unread" and problem.level is Severity.ERROR for problem in applier.problems):
+        if any(problem.rule == "unread" and problem.severity is Severity.ERROR for problem in applier.findings):
             continue
         for item in applier.objects:
             for reference in list_references(item):

@@ -2,19 +2,19 @@
 
 from collections.abc import Iterator
 
-from workflows.verify.edits.schema import Objection
+from workflows.verify.edits.schema import AdmissionViolation
 from workflows.verify.edits.values import value_at
-from workflows.verify.edits.webhooks import find_objections
+from workflows.verify.edits.webhooks import find_admission_violations
 from workflows.verify.findings import VerifyFinding, make_error, make_warning
 from workflows.verify.objects import Object
-from workflows.verify.rules.changes import pair_with_earlier
+from workflows.verify.rules.changes import pair_with_base_objects
 from workflows.verify.rules.groups import check_moved_fields
 from workflows.verify.tree import Tree
 
 
 def check_admission(tree: Tree, before: Tree, since: str) -> Iterator[VerifyFinding]:
     """Yield a finding for each reason why a CRD's schema or a webhook would reject a new or edited object."""
-    earlier = {(id(applier), id(item)): old for (applier, item), (_, old) in pair_with_earlier(tree, before)}
+    earlier = {(id(applier), id(item)): old for (applier, item), (_, old) in pair_with_base_objects(tree, before)}
     for applier, item in tree.checked_objects:
         if not item.is_checked_kind:
             continue
@@ -22,8 +22,8 @@ def check_admission(tree: Tree, before: Tree, since: str) -> Iterator[VerifyFind
             continue  # a separate rule reports a field of another API version
 
         old = earlier.get((id(applier), id(item)))
-        for objection in find_objections(item, old):
-            yield report_objection(item, objection)
+        for objection in find_admission_violations(item, old):
+            yield report_admission_violation(item, objection)
 
 
 def check_endless_rollout(tree: Tree, before: Tree, since: str) -> Iterator[VerifyFinding]:
@@ -32,19 +32,19 @@ def check_endless_rollout(tree: Tree, before: Tree, since: str) -> Iterator[Veri
     The list is dropped when a machine's TalosConfig is stored. The provider then finds that the new machine differs
     from the control plane, and replaces it again, without end.
     """
-    for (_, item), (_, old) in pair_with_earlier(tree, before):
-        if not item.adapter or not item.adapter.uses_talos:
+    for (_, item), (_, old) in pair_with_base_objects(tree, before):
+        if not item.control_plane_adapter or not item.control_plane_adapter.uses_talos:
             continue
 
-        config_path = item.adapter.config_path
+        config_path = item.control_plane_adapter.config_path
         for key, node in item.root.entries(*config_path).items():
-            if node.value == [] and value_at(old.plain, *config_path, key) != []:
+            if node.value == [] and value_at(old.plain_data, *config_path, key) != []:
                 text = f"{key} is an empty list: the provider would replace every machine again and again; leave it out"
                 yield make_error("talos-patch", item, node.place, text)
 
 
-def report_objection(item: Object, objection: Objection) -> VerifyFinding:
-    place = item.place(*objection.path)
+def report_admission_violation(item: Object, objection: AdmissionViolation) -> VerifyFinding:
+    place = item.place(*objection.field_path)
     if objection.is_certain:
         return make_error(objection.rule, item, place, f"{objection}: the API server rejects the object")
     return make_warning(objection.rule, item, place, f"{objection}: the API server may reject the object")

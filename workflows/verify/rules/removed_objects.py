@@ -15,7 +15,7 @@ from guards.kube.access import (
 )
 from workflows.verify.appliers.model import Applier
 from workflows.verify.objects import Object, group_pairs
-from workflows.verify.rules.pruned import find_broken_appliers
+from workflows.verify.rules.pruned import find_broken_applier_ids
 from workflows.verify.tree import Tree
 
 NAMESPACE_KIND = ("", "Namespace")
@@ -40,7 +40,10 @@ def find_removed_objects(
         name = _applier_name(applier)
         new_appliers = _find_new_versions(applier, appliers_by_name.get(name, []), old_count=old_counts[name])
         new_owners = owners.get(_object_identity(applier, item), [])
-        if not _is_still_applied(applier, new_appliers, new_owners) and item.path not in tree.sources.problems:
+        if (
+            not _is_still_applied(applier, new_appliers, new_owners)
+            and item.file_path not in tree.document_cache.findings_by_path
+        ):
             new_manifest = new_appliers[0].manifest if new_appliers else None
             yield applier, item, new_manifest
 
@@ -49,11 +52,11 @@ def _objects_to_compare(
     tree: Tree, before: Tree, is_relevant: Callable[[Object], bool]
 ) -> Iterator[tuple[Applier, Object]]:
     """Yield the old objects whose removal would be reported, each with its old applier."""
-    broken = find_broken_appliers(tree)
+    broken = find_broken_applier_ids(tree)
     for applier, item in before.applied_objects:
         if not is_relevant(item):
             continue
-        if applier.is_deployed is not tree.checks_deployed:
+        if applier.is_deployed is not tree.is_checking_deployed:
             continue  # the rules run twice: for the deployed manifests, and for the others
         if applier.identity in broken:
             continue  # a failed build prunes nothing
@@ -67,7 +70,7 @@ def _is_still_applied(old: Applier, new_appliers: list[Applier], new_owners: lis
 
 
 def _applier_name(applier: Applier) -> tuple[str, str]:
-    return applier.label, applier.instance_id
+    return applier.display_name, applier.generated_app_id
 
 
 def _find_new_versions(old: Applier, same_name: list[Applier], *, old_count: int) -> list[Applier]:
@@ -91,7 +94,7 @@ def is_same_cluster(applier: Applier, other: Applier) -> bool:
 
     A folder without an applier is taken to be applied where Argo CD or Flux runs.
     """
-    if applier.destination == other.destination:
+    if applier.destination_cluster_id == other.destination_cluster_id:
         return True
     if applier.manifest and other.manifest:
         return False
@@ -99,4 +102,4 @@ def is_same_cluster(applier: Applier, other: Applier) -> bool:
 
 
 def _applies_locally(applier: Applier) -> bool:
-    return applier.destination == applier.controller_cluster
+    return applier.destination_cluster_id == applier.controller_cluster_id

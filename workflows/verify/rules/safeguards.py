@@ -34,13 +34,17 @@ _SAFEGUARD_KEYS = (
 
 def check_dropped_safeguards(tree: Tree, before: Tree, since: str) -> Iterator[VerifyFinding]:
     """Warn about each cluster with a safeguard that was on before the change, and whose key is now missing."""
-    earlier = {(entry.file.place.path, str(entry)): entry for entry in find_cluster_entries(before.documents)}
+    earlier = {
+        (entry.config_document.place.path, str(entry)): entry for entry in find_cluster_entries(before.documents)
+    }
     for entry in find_cluster_entries(tree.documents):
-        old = earlier.get((entry.file.place.path, str(entry)))
+        old = earlier.get((entry.config_document.place.path, str(entry)))
         if old is None or _chooses_watch_mode(entry):
             continue
 
-        if keys := [key for key in _SAFEGUARD_KEYS if old.is_enabled(*key.split(".")) and _is_unset(entry, key)]:
+        if keys := [
+            key for key in _SAFEGUARD_KEYS if old.is_setting_enabled(*key.split(".")) and _is_unset(entry, key)
+        ]:
             text = f"has lost {', '.join(keys)} since {since}; restore what you did not mean to turn off"
             yield make_warning("safeguard", f"Cluster {entry}", entry.node.place, text)
 
@@ -52,7 +56,7 @@ def describe_unset_safeguards(tree: Tree) -> Iterator[str]:
     """
     clusters: dict[str, list[str]] = {}
     for entry in find_cluster_entries(tree.documents):
-        expected = _ESSENTIAL_KEYS if entry.is_enabled("enforce") else ("enforce",)
+        expected = _ESSENTIAL_KEYS if entry.is_setting_enabled("enforce") else ("enforce",)
         if keys := [key for key in expected if _is_unset(entry, key)]:
             clusters.setdefault(", ".join(keys), []).append(str(entry))
 
@@ -61,10 +65,10 @@ def describe_unset_safeguards(tree: Tree) -> Iterator[str]:
 
 
 def _chooses_watch_mode(entry: ClusterEntry) -> bool:
-    return entry.setting("enforce") is not None and not entry.is_enabled("enforce")
+    return entry.find_setting("enforce") is not None and not entry.is_setting_enabled("enforce")
 
 
 def _is_unset(entry: ClusterEntry, key: str) -> bool:
-    if key == "preconditions.localVolumes" and entry.is_enabled("preconditions", "allVolumes"):
+    if key == "preconditions.localVolumes" and entry.is_setting_enabled("preconditions", "allVolumes"):
         return False  # allVolumes includes the local volumes
-    return entry.setting(*key.split(".")) is None
+    return entry.find_setting(*key.split(".")) is None

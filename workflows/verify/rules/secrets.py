@@ -38,7 +38,7 @@ def check_decryption(tree: Tree) -> Iterator[VerifyFinding]:
             gitops_folders |= applier.kustomize_folders
 
     for applier in tree.checked_appliers:
-        for generator in applier.generators:
+        for generator in applier.ksops_generators:
             yield from _check_ksops_generator(tree, applier, generator)
         # A folder that Argo CD or Flux applies is judged by their settings, whatever else includes it.
         skipped_folders = set() if applier.manifest else gitops_folders
@@ -51,14 +51,14 @@ def _check_unlisted(tree: Tree) -> Iterator[VerifyFinding]:
     used_generators = set()
     decrypted_files: set[str] = set()
     for applier in tree.appliers:
-        for generator in applier.generators:
+        for generator in applier.ksops_generators:
             used_generators.add(generator.root.place)
             decrypted_files.update(path for _, path in encrypted_files(generator))
 
     checked_appliers = set(tree.checked_appliers)
     for item in tree.raw_objects:
-        if item.kind == "Secret" and item.root.at("sops") and item.path not in decrypted_files:
-            yield from _check_encrypted_secret(checked_appliers, item, appliers_by_file.get(item.path, []))
+        if item.kind == "Secret" and item.root.at("sops") and item.file_path not in decrypted_files:
+            yield from _check_encrypted_secret(checked_appliers, item, appliers_by_file.get(item.file_path, []))
         if (item.kind, item.group) == KSOPS_KIND and item.root.place not in used_generators:
             text = "is in `generators` of no kustomization, must be: its Secrets are not made at all"
             yield make_error("secret-build", item, item.root.place, text)
@@ -67,7 +67,7 @@ def _check_unlisted(tree: Tree) -> Iterator[VerifyFinding]:
 def _appliers_by_file(tree: Tree) -> dict[str, list[Applier]]:
     appliers: dict[str, list[Applier]] = {}
     for applier in tree.appliers:
-        for path in {item.path for item in applier.objects}:
+        for path in {item.file_path for item in applier.objects}:
             appliers.setdefault(path, []).append(applier)
     return appliers
 
@@ -84,12 +84,12 @@ def _check_secret_generators(tree: Tree, applier: Applier, skipped_folders: set[
 
     entries = []
     for folder in sorted(applier.kustomize_folders - skipped_folders):
-        if kustomization := tree.sources.kustomization(folder):
+        if kustomization := tree.document_cache.read_kustomization(folder):
             entries += kustomization.items("secretGenerator")
 
     for entry in entries:
         for node, file in list_generator_files(entry):
-            if (text := tree.sources.text(file)) and is_encrypted(text):
+            if (text := tree.document_cache.read_text(file)) and is_encrypted(text):
                 remedy = USE_SOPS_HINT if applier.flux_manifest else USE_KSOPS_HINT
                 message = f"{node.value} is included without being decrypted: {remedy}"
                 report = make_error if applier.manifest else make_warning  # an external Flux may apply it
@@ -125,14 +125,14 @@ def _check_encrypted_secret(
 def _check_ksops_generator(tree: Tree, applier: Applier, generator: Object) -> Iterator[VerifyFinding]:
     """Check that a ksops generator's files exist, and that the tool that builds it can run the plugin."""
     for entry, path in encrypted_files(generator):
-        if tree.sources.text(path) is None:
+        if tree.document_cache.read_text(path) is None:
             yield make_error("secret-build", generator, entry.place, f"lists {entry.value}, which does not exist")
 
     if applier.flux_manifest:
         text = "Flux runs no exec generators, expected the encrypted files in `resources` and spec.decryption"
         yield make_error("secret-build", generator, generator.root.place, text)
     elif FUNCTION_ANNOTATION in generator.root.entries("metadata", "annotations"):
-        folder = next(build.folder for build in applier.builds if generator in build.generators)
+        folder = next(build.folder for build in applier.builds if generator in build.ksops_generators)
         yield from _check_build_options(tree, applier, generator, folder)
 
 
@@ -140,8 +140,8 @@ def _check_build_options(tree: Tree, applier: Applier, generator: Object, folder
     """Check that each Argo CD instance that may build the generator runs kustomize with plugins enabled."""
     flags = " ".join(PLUGIN_FLAGS)
     command = f"kustomize build {flags} {shell.quote_path(folder)} | grep -A3 'kind: Secret'"
-    for argo_cd in tree.argo_cds.find_instances(applier, generator):
-        options = tree.argo_cds.settings(argo_cd, BUILD_OPTIONS_KEY)
+    for argo_cd in tree.argo_cd_instances.find_instances(applier, generator):
+        options = tree.argo_cd_instances.find_setting_definitions(argo_cd, BUILD_OPTIONS_KEY)
         if not options:
             text = (
                 f"Argo CD must build with {flags}, and no {BUILD_OPTIONS_KEY} is in this tree to see it: "

@@ -1,7 +1,7 @@
 """Describe the next machine of each pool from a repository's manifests, as input for the rules of `guards.judge`.
 
 Such a description is a `Successor`. Its *parts* are `ConfigObject`s: the specs of the pool, of its templates, and of
-the Sidero Servers that the machine may be given. A rule blames a part, and `owner_of` leads back to that manifest.
+the Sidero Servers that the machine may be given. A rule blames a part, and `source_manifest_of` leads back to that manifest.
 
 Call `successors` for every manifest first, and then `unused_successors`, so that templates without a pool are checked
 too. A pool is defined by a MachineDeployment, a control plane, or the topology of a Cluster with a ClusterClass. All
@@ -56,21 +56,21 @@ class SuccessorReader:
     tree: Tree
     capabilities: Capabilities
     """The tools that the rules may use, such as talosctl."""
-    _owners: dict[int, tuple[ConfigObject, Object]] = field(default_factory=dict)
+    _manifest_by_part_id: dict[int, tuple[ConfigObject, Object]] = field(default_factory=dict)
     """Each part with its manifest, by the part's `id()`. Keeping the part alive keeps that id from being reused."""
-    _used_objects: set[int] = field(default_factory=set)
+    _used_manifest_ids: set[int] = field(default_factory=set)
     """The `id()` of each manifest from which a part was taken."""
 
-    def owner_of(self, part: ConfigObject) -> Object:
+    def source_manifest_of(self, part: ConfigObject) -> Object:
         """Return the manifest from which this reader took the part."""
-        _, manifest = self._owners[id(part)]
+        _, manifest = self._manifest_by_part_id[id(part)]
         return manifest
 
     def successors(self, applier: Applier, manifest: Object) -> Iterator[Successor]:
         """Yield the next machine of each pool that the object defines."""
-        if manifest.is_a(CLUSTER):
+        if manifest.is_kind(CLUSTER):
             yield from self._topology_successors(applier, manifest)
-        elif manifest.is_a(MACHINE_DEPLOYMENT):
+        elif manifest.is_kind(MACHINE_DEPLOYMENT):
             yield self._worker_successor(applier, manifest)
         elif manifest.is_control_plane:
             yield from self._control_plane_successors(applier, manifest)
@@ -81,13 +81,13 @@ class SuccessorReader:
         successor = self._make_successor(applier, pool, version_path, list_references(pool), is_control_plane=False)
 
         skip_annotation = pool.root.text("metadata", "annotations", SKIP_CHECKS)
-        skipped = parse_skipped_checks(pool.plain) if skip_annotation else ()
+        skipped = parse_skipped_checks(pool.plain_data) if skip_annotation else ()
         control_plane = None if pool.is_scaled_to_zero else self._find_control_plane(applier, pool)
-        return replace(successor, skipped_checks=skipped, control_plane=control_plane)
+        return replace(successor, skipped_preflight_checks=skipped, control_plane=control_plane)
 
     def _control_plane_successors(self, applier: Applier, pool: Object) -> Iterator[Successor]:
         """Yield a machine for each bootstrap configuration. Talos can have two: `controlplane` and `init`."""
-        adapter = pool.adapter
+        adapter = pool.control_plane_adapter
         version_path = adapter.version_path if adapter else ("spec", "version")
         successor = self._make_successor(applier, pool, version_path, list_references(pool), is_control_plane=True)
         if adapter is None:  # the configuration of an unsupported provider cannot be read
@@ -97,14 +97,19 @@ class SuccessorReader:
         specs = find_talos_configs(pool) or [_node_at(pool, *adapter.config_path)]
         for spec in specs:
             config = self._make_part(pool, spec)
-            yield replace(successor, bootstrap=config, bootstrap_kind=adapter.bootstrap.name, provider=adapter.provider)
+            yield replace(
+                successor,
+                bootstrap=config,
+                bootstrap_kind=adapter.bootstrap.name,
+                control_plane_provider=adapter.provider,
+            )
 
     def unused_successors(self, manifest: Object) -> Iterator[Successor]:
         """Yield a machine without a version for a template, ServerClass or Server that no pool uses.
 
         Call `successors` for every pool first, because that records which manifests are used.
         """
-        if id(manifest) in self._used_objects:
+        if id(manifest) in self._used_manifest_ids:
             return
 
         no_version = YamlNode("", manifest.root.place)
@@ -126,7 +131,7 @@ class SuccessorReader:
                 is_control_plane=False,
                 version=no_version,
                 bootstrap_kind="TalosConfig",
-                servers=(part,) if is_server else None,
+                candidate_servers=(part,) if is_server else None,
                 server_class=None if is_server else part,
                 capabilities=self.capabilities,
             )
@@ -184,11 +189,13 @@ class SuccessorReader:
             infrastructure_kind=infrastructure.kind,
             infrastructure=infrastructure.part,
             server_class=server_class,
-            servers=tuple(servers) or None,
+            candidate_servers=tuple(servers) or None,
             environments=environments,
-            provider_talos=talos_inputs.find_provider_talos_version(self.tree, applier),
-            kubeadm_provider=kubeadm_inputs.find_provider_release(self.tree, applier) if is_control_plane else "",
-            network=_node_at(cluster, "spec", "clusterNetwork") if cluster else None,
+            provider_talos_version=talos_inputs.find_provider_talos_version(self.tree, applier),
+            kubeadm_provider_version=kubeadm_inputs.find_provider_release(self.tree, applier)
+            if is_control_plane
+            else "",
+            cluster_network=_node_at(cluster, "spec", "clusterNetwork") if cluster else None,
             capabilities=self.capabilities,
         )
 
@@ -205,14 +212,14 @@ class SuccessorReader:
         return infrastructure, bootstrap
 
     def _read_infrastructure(self, applier: Applier, reference: TemplateReference, *, is_certain: bool) -> _Template:
-        manifest = topology.find_target(self.tree, applier, reference)
+        manifest = topology.find_referenced_object(self.tree, applier, reference)
         if manifest is None:
             return _Template(reference.kind)
         spec = _node_at(manifest, *TEMPLATE_SPEC_PATH)
         return _Template(reference.kind, self._make_part(manifest, spec, certain=is_certain))
 
     def _read_bootstrap(self, applier: Applier, reference: TemplateReference, *, is_certain: bool) -> _Template:
-        if manifest := topology.find_target(self.tree, applier, reference):
+        if manifest := topology.find_referenced_object(self.tree, applier, reference):
             if specs := find_talos_configs(manifest):
                 return _Template("TalosConfig", self._make_part(manifest, specs[0], certain=is_certain))
             if spec := kubeadm_inputs.find_kubeadm_config(manifest):
@@ -251,13 +258,13 @@ class SuccessorReader:
 
     def _find_cluster(self, applier: Applier, manifest: Object) -> Object | None:
         def is_match(other: Object) -> bool:
-            return other.is_a(CLUSTER) and may_be_same_namespace(other.namespace, manifest.namespace)
+            return other.is_kind(CLUSTER) and may_be_same_namespace(other.namespace, manifest.namespace)
 
         candidates = self.tree.resolve_reference(applier, self.cluster_name(applier, manifest), is_match)
         return next((cluster for _, cluster in candidates), None)
 
     def cluster_name(self, applier: Applier, manifest: Object) -> str:
-        return manifest.name if manifest.is_a(CLUSTER) else cluster_of_control_plane(self.tree, applier, manifest)
+        return manifest.name if manifest.is_kind(CLUSTER) else cluster_of_control_plane(self.tree, applier, manifest)
 
     def _find_control_plane(self, applier: Applier, workers: Object) -> Successor | None:
         """Return the control plane of a MachineDeployment's cluster, or None if it is missing or ambiguous."""
@@ -266,16 +273,20 @@ class SuccessorReader:
             return None
 
         _, manifest = candidates[0]
-        if manifest.adapter is None:
+        if manifest.control_plane_adapter is None:
             return None
         part = ConfigObject(manifest.kind, manifest.name, _node_at(manifest, "spec"))
-        return Successor(part, is_control_plane=True, version=_node_at(manifest, *manifest.adapter.version_path))
+        return Successor(
+            part, is_control_plane=True, version=_node_at(manifest, *manifest.control_plane_adapter.version_path)
+        )
 
     def _control_plane_candidates(self, applier: Applier, workers: Object) -> list[AppliedObject]:
         cluster = self._find_cluster(applier, workers)
         candidates = []
         if cluster and (name := cluster.root.text("spec", "controlPlaneRef", "name")):
-            candidates = self.tree.resolve_reference(applier, name, lambda manifest: manifest.adapter is not None)
+            candidates = self.tree.resolve_reference(
+                applier, name, lambda manifest: manifest.control_plane_adapter is not None
+            )
         cluster_name = declared_cluster_name(workers)
         if not candidates and cluster_name:  # fall back on the control planes' cluster label
             candidates = self.tree.index_visible_objects(applier, _cluster_label).get(cluster_name, [])
@@ -287,7 +298,7 @@ class SuccessorReader:
         ]
 
     def _make_part(self, manifest: Object, spec: YamlNode, *, certain: bool = True) -> ConfigObject:
-        """Wrap one spec of a manifest for the rules, and remember the manifest for `owner_of`."""
+        """Wrap one spec of a manifest for the rules, and remember the manifest for `source_manifest_of`."""
         configs = manifest.root.at("spec", "controlPlaneConfig")
         # `init` configures only the first machine, unless a YAML alias gives `controlplane` the same spec.
         is_init_only = configs is not None and spec is configs.at("init") and spec is not configs.at("controlplane")
@@ -295,12 +306,12 @@ class SuccessorReader:
             manifest.kind,
             manifest.name,
             spec,
-            certain=certain,
-            is_substituted=self.tree.is_substituted(manifest),
+            is_certain=certain,
+            is_substituted=self.tree.may_substitute_variables(manifest),
             is_init_config=is_init_only,
         )
-        self._owners[id(part)] = part, manifest
-        self._used_objects.add(id(manifest))
+        self._manifest_by_part_id[id(part)] = part, manifest
+        self._used_manifest_ids.add(id(manifest))
         return part
 
 
@@ -313,7 +324,7 @@ def _list_template_roles(cluster: Object) -> list[tuple[str, tuple[str, str]]]:
 
 
 def _cluster_label(manifest: Object) -> str:
-    return declared_cluster_name(manifest) if manifest.adapter else ""
+    return declared_cluster_name(manifest) if manifest.control_plane_adapter else ""
 
 
 def _node_at(manifest: Object, *path: str) -> YamlNode:

@@ -21,7 +21,7 @@ from dataclasses import dataclass, field, replace
 
 from guards.judge import findings
 from guards.judge.rules import COMPARISON_RULES, RULES, VERSION_STEP_RULES, judge
-from guards.judge.successor import Capabilities, NotYaml, Successor
+from guards.judge.successor import Capabilities, InvalidPatchYaml, Successor
 from guards.judge.talos import rules as talos_rules
 from guards.kube.access import CLUSTER, MACHINE_DEPLOYMENT
 from guards.talos import talosctl
@@ -29,7 +29,7 @@ from workflows.verify.appliers.model import Applier
 from workflows.verify.findings import VerifyFinding, make_error, make_warning
 from workflows.verify.objects import Object
 from workflows.verify.rules import parallel, topology
-from workflows.verify.rules.changes import pair_with_earlier
+from workflows.verify.rules.changes import pair_with_base_objects
 from workflows.verify.rules.exempt import find_run_parameters
 from workflows.verify.rules.successor_reader import SuccessorReader
 from workflows.verify.tree import ObjectChange, Tree
@@ -66,7 +66,7 @@ def check_version_steps(tree: Tree, before: Tree, since: str) -> Iterator[Verify
     old_reader = SuccessorReader(before, Capabilities())
     evaluator = _Evaluator(reader)
 
-    for pair in pair_with_earlier(tree, before):
+    for pair in pair_with_base_objects(tree, before):
         applier, manifest = pair.after
         successors = _changed_successors(pair, reader, old_reader)
         yield from evaluator.evaluate(applier, manifest, successors, COMPARISON_RULES)
@@ -78,10 +78,10 @@ def _changed_successors(change: ObjectChange, reader: SuccessorReader, old_reade
     Workers are checked only if the change rolls them out. A control plane is paired with its earlier version.
     """
     applier, manifest = change.after
-    if manifest.is_a(MACHINE_DEPLOYMENT):
+    if manifest.is_kind(MACHINE_DEPLOYMENT):
         workers = reader.successors(applier, manifest)
         return [replace(worker, is_rolling=True) for worker in workers if parallel.find_rollout_fields(change)]
-    if manifest.is_a(CLUSTER) and _chains_upgrades(topology.find_cluster_class(reader.tree, applier, manifest)):
+    if manifest.is_kind(CLUSTER) and _chains_upgrades(topology.find_cluster_class(reader.tree, applier, manifest)):
         return []
 
     pairs = zip(reader.successors(applier, manifest), old_reader.successors(*change.before), strict=False)
@@ -101,9 +101,9 @@ def _open_tools(tree: Tree) -> Iterator[Capabilities]:
     """Provide the rules with a YAML parser and, if it is installed, with talosctl."""
 
     def documents(text: YamlNode) -> list[YamlNode]:
-        parsed, parse_error = tree.sources.try_parse_inline(text)
+        parsed, parse_error = tree.document_cache.try_parse_inline(text)
         if parse_error:
-            raise NotYaml(parse_error.text, parse_error.place)
+            raise InvalidPatchYaml(parse_error.message, parse_error.place)
         return parsed
 
     with ExitStack() as stack:
@@ -111,7 +111,7 @@ def _open_tools(tree: Tree) -> Iterator[Capabilities]:
         with suppress(talosctl.TalosctlUnavailable):
             session = stack.enter_context(talosctl.talosctl_session())
             get_talosctl = _with_deadline(session)
-        yield Capabilities(documents, talosctl=get_talosctl, may_have_placeholders=True, cache=tree.talosctl_cache)
+        yield Capabilities(documents, get_talosctl=get_talosctl, may_have_placeholders=True, cache=tree.talosctl_cache)
 
 
 def _with_deadline(program: talosctl.Talosctl) -> Callable[[], talosctl.Talosctl]:
@@ -132,12 +132,14 @@ def _find_usable_servers(reader: SuccessorReader, successors: Iterable[Successor
     """Return the `id()` of the manifest of each Server whose patches cause no error for one of these successors."""
     manifest_ids: set[int] = set()
     for successor in successors:
-        if not successor.servers:
+        if not successor.candidate_servers:
             continue
         problems = judge(successor, talos_rules.RULES)
-        broken_part_ids = {id(problem.part) for _, problem in problems if problem.level is findings.RuleLevel.ERROR}
-        usable = [server for server in successor.servers if id(server) not in broken_part_ids]
-        manifest_ids |= {id(reader.owner_of(server)) for server in usable}
+        broken_part_ids = {
+            id(problem.config_object) for _, problem in problems if problem.level is findings.RuleLevel.ERROR
+        }
+        usable = [server for server in successor.candidate_servers if id(server) not in broken_part_ids]
+        manifest_ids |= {id(reader.source_manifest_of(server)) for server in usable}
     return manifest_ids
 
 
@@ -162,10 +164,12 @@ class _Evaluator:
                 level, text = self._level_and_text(applier, manifest, rule, problem)
                 if level is not findings.RuleLevel.NOT_CHECKED:
                     report = make_error if level is findings.RuleLevel.ERROR else make_warning
-                    rule_id = rule.verify_id or rule.precondition
-                    yield report(rule_id, self.reader.owner_of(problem.part), problem.node.place, text)
+                    rule_id = rule.verify_id or rule.precondition_id
+                    yield report(
+                        rule_id, self.reader.source_manifest_of(problem.config_object), problem.yaml_node.place, text
+                    )
                 elif applier.is_deployed:
-                    self.reader.tree.not_checked.append(problem)
+                    self.reader.tree.skipped_check_findings.append(problem)
 
     def _level_and_text(
         self, applier: Applier, manifest: Object, rule: findings.Rule, problem: findings.RuleFinding
@@ -175,14 +179,17 @@ class _Evaluator:
         level, text = findings.format_for_offline(rule, problem, waivers)
 
         # A Server that suits another pool may never be given to this one.
-        suits_other_pool = not problem.part.certain and id(self.reader.owner_of(problem.part)) in self.usable_servers
+        suits_other_pool = (
+            not problem.config_object.is_certain
+            and id(self.reader.source_manifest_of(problem.config_object)) in self.usable_servers
+        )
         if level is findings.RuleLevel.ERROR and suits_other_pool:
             return findings.RuleLevel.WARNING, f"if {manifest.kind} {manifest.name} is given it: {problem.text}"
         return level, text
 
     def _waivers(self, applier: Applier, manifest: Object) -> list[str]:
         """Return the preconditions that the cluster's `waive` parameter turns off."""
-        namespace = manifest.namespace or applier.namespace
+        namespace = manifest.namespace or applier.default_namespace
         cluster = self.reader.cluster_name(applier, manifest)
         parameters = find_run_parameters(self.reader.tree, applier, namespace, cluster)
         return parameters.get("waive", "").split(",")

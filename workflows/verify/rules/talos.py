@@ -9,11 +9,11 @@ from workflows.yamls.located import YamlNode
 
 def find_talos_configs(item: Object) -> list[YamlNode]:
     """Return the TalosConfig specs in an object."""
-    if item.is_a(TALOS_CONFIG_TEMPLATE):
+    if item.is_kind(TALOS_CONFIG_TEMPLATE):
         specs = [item.root.at("spec", "template", "spec")]
-    elif item.is_a(TALOS_CONTROL_PLANE):
+    elif item.is_kind(TALOS_CONTROL_PLANE):
         specs = [item.root.at("spec", "controlPlaneConfig", role) for role in ("controlplane", "init")]
-    elif item.is_a(TALOS.template):
+    elif item.is_kind(TALOS.template):
         specs = [item.root.at(*TEMPLATE_SPEC_PATH, "controlPlaneConfig", "controlplane")]
     else:
         return []

@@ -6,7 +6,7 @@ An object's *applier* is the Argo CD Application, Flux object or plain folder th
 from collections.abc import Iterator
 
 from guards.judge.successor import ConfigObject
-from guards.judge.talos.releases import PROVIDER_IMAGE, talos_of_provider_image
+from guards.judge.talos.releases import PROVIDER_IMAGE, provider_image_talos_version
 from guards.kube.access import SIDERO_GROUP
 from guards.talos.versions import MinorVersion
 from workflows.verify.appliers.model import Applier
@@ -61,7 +61,7 @@ def find_environments(tree: Tree, applier: Applier) -> list[Object]:
 def find_provider_talos_version(tree: Tree, applier: Applier) -> MinorVersion | None:
     """Return the Talos version that the bootstrap provider is built on, if the repository has its Deployment."""
     images = [image for image in deployed_images(tree, applier) if PROVIDER_IMAGE in image]
-    versions = {talos_of_provider_image(image) for image in images}
+    versions = {provider_image_talos_version(image) for image in images}
     return versions.pop() if len(versions) == 1 else None
 
 
@@ -74,7 +74,11 @@ def deployed_images(tree: Tree, applier: Applier) -> Iterator[str]:
 def find_objects_of_kind(tree: Tree, applier: Applier, group: str, kind: str) -> list[Object]:
     """Return the objects of a kind that are deployed to the same cluster as the applier's objects."""
     candidates = tree.index_visible_objects(applier, _kind).get(kind, [])
-    return [item for owner, item in candidates if item.group == group and owner.destination == applier.destination]
+    return [
+        item
+        for owner, item in candidates
+        if item.group == group and owner.destination_cluster_id == applier.destination_cluster_id
+    ]
 
 
 def _kind(item: Object) -> str:

@@ -24,24 +24,26 @@ def check_teardowns(tree: Tree, before: Tree, since: str) -> Iterator[VerifyFind
     reported: set[tuple[str, ...]] = set()
     for teardown in sorted(find_teardowns(tree, before), key=_precedence):
         names = _list_lost_clusters(before, teardown)
-        if has_machines(teardown.item):  # a Cluster and its control plane are one teardown
-            namespace = teardown.item.namespace or teardown.applier.namespace
-            cluster = (teardown.applier.destination, namespace, *names)
+        if has_machines(teardown.removed_object):  # a Cluster and its control plane are one teardown
+            namespace = teardown.removed_object.namespace or teardown.old_applier.default_namespace
+            cluster = (teardown.old_applier.destination_cluster_id, namespace, *names)
             if cluster in reported:
                 continue
             reported.add(cluster)
 
-        if teardown.new_manifest:  # point to the setting that turns pruning on
-            prune_field = PRUNE_FIELDS.get(teardown.new_manifest.kind, ())
-            place = teardown.new_manifest.place(*prune_field)
+        if teardown.new_applier_manifest:  # point to the setting that turns pruning on
+            prune_field = PRUNE_FIELDS.get(teardown.new_applier_manifest.kind, ())
+            place = teardown.new_applier_manifest.place(*prune_field)
         else:
-            place = teardown.item.place()
+            place = teardown.removed_object.place()
 
         cause = _describe_cause(teardown)
         remedy = _describe_remedy(teardown)
         text = f"{cause} would delete the machines of Cluster {join_truncated(names)} at once. {remedy}"
-        report = make_error if teardown.outcome is PruneOutcome.DELETED else make_warning
-        yield report(RULE, teardown.item, place, text, next=git_diff_command(since, teardown.item.place()))
+        report = make_error if teardown.prune_outcome is PruneOutcome.DELETED else make_warning
+        yield report(
+            RULE, teardown.removed_object, place, text, next=git_diff_command(since, teardown.removed_object.place())
+        )
 
 
 def _precedence(teardown: Teardown) -> tuple[bool, bool]:
@@ -49,18 +51,18 @@ def _precedence(teardown: Teardown) -> tuple[bool, bool]:
 
     The order matters because only the first teardown of each cluster is reported.
     """
-    return teardown.outcome is not PruneOutcome.DELETED, teardown.item.is_control_plane
+    return teardown.prune_outcome is not PruneOutcome.DELETED, teardown.removed_object.is_control_plane
 
 
 def _describe_cause(teardown: Teardown) -> str:
     """Return the start of the message, which continues with "would delete the machines"."""
-    with_protection = " together with its protection" if has_machines(teardown.item) else ""
-    if teardown.applier.manifest is None:
+    with_protection = " together with its protection" if has_machines(teardown.removed_object) else ""
+    if teardown.old_applier.manifest is None:
         return f"leaves git{with_protection}, and pruning it"
-    if teardown.new_manifest is None:
-        return f"loses {teardown.applier.label}{with_protection}, and deleting that"
-    action = "pruning it" if teardown.outcome is PruneOutcome.DELETED else "a sync with pruning"
-    return f"leaves {teardown.applier.label}{with_protection}, and {action}"
+    if teardown.new_applier_manifest is None:
+        return f"loses {teardown.old_applier.display_name}{with_protection}, and deleting that"
+    action = "pruning it" if teardown.prune_outcome is PruneOutcome.DELETED else "a sync with pruning"
+    return f"leaves {teardown.old_applier.display_name}{with_protection}, and {action}"
 
 
 def format_keep_annotations(applier: Applier) -> str:
@@ -79,8 +81,8 @@ def _list_lost_clusters(before: Tree, teardown: Teardown) -> list[str]:
 
 
 def _describe_remedy(teardown: Teardown) -> str:
-    annotations = format_keep_annotations(teardown.applier)
-    remove_last = "its protection" if has_machines(teardown.item) else f"the {teardown.item.kind}"
+    annotations = format_keep_annotations(teardown.old_applier)
+    remove_last = "its protection" if has_machines(teardown.removed_object) else f"the {teardown.removed_object.kind}"
     return (
         f"To keep them, restore it, or give it the annotation {annotations} in an earlier commit. "
         f"To tear down, delete the Cluster first, and remove {remove_last} in a later commit"

@@ -51,7 +51,7 @@ def find_cluster_class(tree: Tree, applier: Applier, cluster: Object) -> Object 
     reference = TemplateReference(
         cluster, topology.place, group=CLUSTER.group, kind=CLUSTER_CLASS.name, namespace=namespace, name=name
     )
-    return find_target(tree, applier, reference)
+    return find_referenced_object(tree, applier, reference)
 
 
 def find_pool_class(cluster_class: Object | None, pool: YamlNode) -> YamlNode | None:
@@ -60,7 +60,7 @@ def find_pool_class(cluster_class: Object | None, pool: YamlNode) -> YamlNode | 
     return next((entry for entry in classes if entry.text("class") == pool.text("class")), None)
 
 
-def find_target(tree: Tree, applier: Applier, reference: TemplateReference) -> Object | None:
+def find_referenced_object(tree: Tree, applier: Applier, reference: TemplateReference) -> Object | None:
     """Return the object that a reference points to, or None if the tree does not have it."""
     return next((item for _, item in tree.resolve_reference(applier, reference.name, reference.points_to)), None)
 
@@ -97,13 +97,13 @@ def _touches_machines(patch: YamlNode) -> bool:
     return not all(HARMLESS_PATCH_TARGETS.issuperset(names) for names in targets)
 
 
-def derive_deployments(tree: Tree, applier: Applier, cluster: Object) -> Iterator[Object]:
+def derive_machine_deployments(tree: Tree, applier: Applier, cluster: Object) -> Iterator[Object]:
     """Yield the MachineDeployments that a Cluster's topology describes."""
     cluster_class = find_cluster_class(tree, applier, cluster)
     for pool in list_worker_pools(cluster):
         strategy = _worker_strategy(cluster, cluster_class, pool)
         if strategy is not None:  # else the class is missing, which a separate rule reports
-            yield make_deployment(cluster, pool, strategy)
+            yield make_machine_deployment(cluster, pool, strategy)
 
 
 def _worker_strategy(cluster: Object, cluster_class: Object | None, pool: YamlNode) -> YamlNode | None:
@@ -130,7 +130,7 @@ def derive_control_plane(tree: Tree, applier: Applier, cluster: Object) -> Itera
         return
 
     kind = CONTROL_PLANE_TEMPLATES[reference.kind]
-    template = find_target(tree, applier, reference)
+    template = find_referenced_object(tree, applier, reference)
     adapter = registry.adapter_for_version(kind, template.version) if template else None
     if adapter is None:
         adapter = registry.adapters_for_kind(kind)[0]  # the preferred one
@@ -223,7 +223,7 @@ def _strategy(pool: YamlNode, version: str) -> YamlNode | None:
     return pool.at(*path_in_spec)
 
 
-def make_deployment(cluster: Object, pool: YamlNode, strategy: YamlNode) -> Object:
+def make_machine_deployment(cluster: Object, pool: YamlNode, strategy: YamlNode) -> Object:
     """Return the MachineDeployment that Cluster API creates for a topology pool."""
     path_in_spec = deployment_strategy_path(cluster.version)[1:]
     content = _nest_under(path_in_spec, strategy)

@@ -14,7 +14,7 @@ from workflows.verify.configs import find_cluster_entries
 from workflows.verify.files import FilteredFiles
 from workflows.verify.findings import Severity, VerifyFinding, edit_command, make_error, make_warning
 from workflows.verify.generated import export_command, is_generated
-from workflows.verify.inputs import is_incomplete, read_applier_inputs, read_object_inputs
+from workflows.verify.inputs import may_have_unread_manifests, read_applier_inputs, read_object_inputs
 from workflows.verify.objects import may_be_same_namespace
 from workflows.verify.rules.appliers import UNSUPPORTED_APPLIER_KINDS
 from workflows.verify.rules.pairs import find_cluster_name
@@ -81,9 +81,11 @@ def _find_clusters(tree: Tree) -> Iterator[tuple[ClusterName, bool]]:
     An exported pool does not count, because it has its cluster's name from the config file.
     """
     for applier, item in tree.applied_objects:
-        shows_cluster = item.is_a(CLUSTER) or (item.is_pool and not is_generated(tree.sources, item.path))
+        shows_cluster = item.is_kind(CLUSTER) or (
+            item.is_pool and not is_generated(tree.document_cache, item.file_path)
+        )
         if shows_cluster and (name := find_cluster_name(tree, (applier, item))):
-            yield ClusterName(item.namespace or applier.namespace, name), applier.is_deployed
+            yield ClusterName(item.namespace or applier.default_namespace, name), applier.is_deployed
 
 
 def _may_be_in_unread_source(tree: Tree, cluster_name: str) -> bool:
@@ -91,13 +93,13 @@ def _may_be_in_unread_source(tree: Tree, cluster_name: str) -> bool:
 
     A chart counts only if its files, values or release mention the cluster's name.
     """
-    files = tree.sources.files
+    files = tree.document_cache.file_reader
     has_excluded_files = isinstance(files, FilteredFiles) and bool(files.excluded_paths)
     if has_excluded_files or any(not source.is_chart for source in tree.external_sources):
         return True
 
-    for broken_file in tree.sources.problems:
-        text = tree.sources.text(broken_file)
+    for broken_file in tree.document_cache.findings_by_path:
+        text = tree.document_cache.read_text(broken_file)
         if not text or cluster_name in text:
             return True
 
@@ -116,10 +118,10 @@ def _may_be_in_unread_source(tree: Tree, cluster_name: str) -> bool:
 
 def _may_create_cluster(tree: Tree, applier: Applier, cluster_name: str) -> bool:
     """Return whether the part of an Application or Kustomization that was not rendered may define this cluster."""
-    has_error = any(problem.level is Severity.ERROR for problem in applier.problems)
+    has_error = any(problem.severity is Severity.ERROR for problem in applier.findings)
     if has_error or any(build.has_remote_source for build in applier.builds):
         return True
-    if not is_incomplete(applier):
+    if not may_have_unread_manifests(applier):
         return False
     if applier.manifest and applier.manifest.name in cluster_name:
         return True

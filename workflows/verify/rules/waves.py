@@ -15,7 +15,7 @@ from workflows.manifests.metadata import SYNC_WAVE
 from workflows.verify.appliers.model import Applier
 from workflows.verify.findings import VerifyFinding, make_error, make_warning
 from workflows.verify.objects import Object
-from workflows.verify.rules.pairs import find_ordered_pairs, get_sync_wave, parse_int_annotation, waits_for
+from workflows.verify.rules.pairs import find_apply_order_pairs, get_sync_wave, parse_int_annotation, waits_for
 from workflows.verify.tree import AppliedObject, Tree
 
 
@@ -23,7 +23,7 @@ def check_apply_order(tree: Tree) -> Iterator[VerifyFinding]:
     """Yield a finding for each invalid sync wave, and for each pair of objects that may be applied out of order."""
     yield from _check_wave_syntax(tree)
 
-    for first, second in find_ordered_pairs(tree):
+    for first, second in find_apply_order_pairs(tree):
         first_applier, earlier = first
         second_applier, later = second
         if first_applier.flux_manifest and second_applier.flux_manifest:
@@ -38,7 +38,7 @@ def _check_wave_syntax(tree: Tree) -> Iterator[VerifyFinding]:
     for applier, item in tree.checked_objects:
         if not item.is_checked_kind or applier.flux_manifest:  # Flux ignores sync waves
             continue
-        annotation = item.annotation(SYNC_WAVE)
+        annotation = item.annotation_node(SYNC_WAVE)
         if annotation is not None and parse_int_annotation(annotation) is None:
             text = f"sync wave is {annotation.value!r}, must be a whole number in quotes"
             yield make_error("waves", item, annotation.place, text)
@@ -54,13 +54,13 @@ def _check_wave_order(earlier: Object, later: Object) -> Iterator[VerifyFinding]
         return
 
     reason = _explain_order(later)
-    if earlier.annotation(SYNC_WAVE) is not None:
+    if earlier.annotation_node(SYNC_WAVE) is not None:
         text = f"sync wave is {later_wave}, must be later than {earlier_wave}, the wave of {earlier}: {reason}"
         yield make_error("waves", later, later.place("metadata", "annotations", SYNC_WAVE), text)
         return
 
     # A MachineDeployment without a wave has to move from 0 to -1 to precede the control plane. Its template needs -2.
-    later_must_move = not later.is_control_plane and later.annotation(SYNC_WAVE) is None
+    later_must_move = not later.is_control_plane and later.annotation_node(SYNC_WAVE) is None
     suggested_wave = later_wave - 2 if later_must_move else later_wave - 1
     text = (
         f"has no sync wave, which means 0, must be earlier than {later_wave}, the wave of {later}: {reason}; "
@@ -103,7 +103,7 @@ def _report_separate_appliers(first: AppliedObject, second: AppliedObject) -> Ve
 
 def _describe_applier(applier: Applier) -> str:
     """Return a phrase such as "Application homelab" or "the folder clusters"."""
-    return applier.label if applier.manifest else f"the {applier.label}"
+    return applier.display_name if applier.manifest else f"the {applier.display_name}"
 
 
 def _explain_order(later: Object) -> str:

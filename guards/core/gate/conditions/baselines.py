@@ -14,25 +14,25 @@ from guards.core.gate.machines.accounting import gate_of
 from guards.core.gate.machines.tracking import tracked_records
 from guards.core.poll import Poll
 from guards.core.replacements import Replacement
-from guards.core.workloads import MAX_READING_AGE, Baseline
+from guards.core.workloads import MAX_READING_AGE, WorkloadBaseline
 
 
-def find_stored_baseline(poll: Poll, machine_name: str) -> Baseline | None:
+def find_stored_baseline(poll: Poll, machine_name: str) -> WorkloadBaseline | None:
     """Return the baseline that was stored with the machine's permit, or before its hooks, which may drain the Node."""
     stored = _stored_record(poll, machine_name)
     # A stopped run leaves the record of an unused permit behind. Its baseline can be of any age, so it counts only
     # if this poll still tracks the record.
     is_tracked = any(record.name == machine_name for record in tracked_records(poll).replacements)
-    if stored and stored.baseline:
-        is_permit_unused = stored.departed_at is None
+    if stored and stored.workload_baseline:
+        is_permit_unused = stored.removal_started_at is None
         if is_permit_unused and is_tracked:
-            return stored.baseline
+            return stored.workload_baseline
 
     preparation = poll.run_state.preparations.get(machine_name)
-    return preparation.baseline if preparation else None
+    return preparation.workload_baseline if preparation else None
 
 
-def find_baseline(poll: Poll, machine_name: str) -> Baseline | None:
+def find_baseline(poll: Poll, machine_name: str) -> WorkloadBaseline | None:
     """Return the machine's stored baseline, or else one that has just been read."""
     if baseline := find_stored_baseline(poll, machine_name):
         return baseline
@@ -40,7 +40,7 @@ def find_baseline(poll: Poll, machine_name: str) -> Baseline | None:
     for machine in poll.snapshot.machines:
         if machine.name != machine_name:
             continue
-        reading = poll.snapshot.workloads.baselines.get(machine.node)
+        reading = poll.snapshot.workload_readings.baselines.get(machine.node_name)
         if reading and poll.now - reading.read_at <= MAX_READING_AGE:
             return reading.baseline
     return None
@@ -51,15 +51,15 @@ def with_baseline(poll: Poll, record: Replacement) -> Replacement:
 
     If a successor is replaced too, its Node is not used for a new baseline, because its workloads may be broken.
     """
-    if record.baseline or not poll.parameters.compares_workloads:
+    if record.workload_baseline or not poll.parameters.compares_workloads:
         return record
-    if record.departed_at is not None:
+    if record.removal_started_at is not None:
         # After the removal has begun, only a new record may still get a baseline. A record is opened this late if
         # the controller has picked another machine than the expected one.
-        is_new = _stored_record(poll, record.name) is None and record.departed == record.name
+        is_new = _stored_record(poll, record.name) is None and record.removed_machine_name == record.name
         if not is_new:
             return record
-    return replace(record, baseline=find_baseline(poll, record.name))
+    return replace(record, workload_baseline=find_baseline(poll, record.name))
 
 
 def _stored_record(poll: Poll, name: str) -> Replacement | None:

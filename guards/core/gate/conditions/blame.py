@@ -24,10 +24,10 @@ def with_suspected_hooks(poll: Poll, wait: Wait, machines: Iterable[Machine] = (
     key = blame_key(wait)
     suspected_hooks = ""
     if key:
-        suspected_hooks = poll.run_state.blamed.get(key, _describe_recent_hooks(poll, machines))
+        suspected_hooks = poll.run_state.suspected_hooks_by_wait.get(key, _describe_recent_hooks(poll, machines))
 
-    details = [text for text in (describe_suspected_hooks(suspected_hooks), wait.seen) if text]
-    return replace(wait, seen="; ".join(details))
+    details = [text for text in (describe_suspected_hooks(suspected_hooks), wait.detail) if text]
+    return replace(wait, detail="; ".join(details))
 
 
 def blame_key(wait: Wait) -> str:
@@ -45,5 +45,5 @@ def _describe_recent_hooks(poll: Poll, machines: Iterable[Machine]) -> str:
     for machine in machines:
         preparation = poll.run_state.preparations.get(machine.name)
         if preparation and preparation.is_recent(poll.snapshot.server_time):
-            return preparation.hooks
+            return preparation.hooks_description
     return ""

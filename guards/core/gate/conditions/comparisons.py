@@ -13,7 +13,13 @@ from guards.core.gate.conditions.hooks import find_successor
 from guards.core.poll import Poll
 from guards.core.replacements import Replacement
 from guards.core.verdict import Wait
-from guards.core.workloads import COMPARISON_STABLE_FOR, MAX_READING_AGE, Comparison, ComparisonReading, Regression
+from guards.core.workloads import (
+    COMPARISON_STABLE_FOR,
+    MAX_READING_AGE,
+    BaselineComparison,
+    ComparisonReading,
+    Regression,
+)
 from guards.shared.durations import format_duration
 from guards.shared.preconditions import waiver_instructions
 from guards.shared.remedies import Remedy, Risk, Step, new_run_remedy, safe_remedy
@@ -29,23 +35,23 @@ A corrected commit would make Cluster API remove another working machine before 
 
 def needs_workload_comparison(poll: Poll, record: Replacement) -> bool:
     """Return whether the replacement is complete only once its baseline works again."""
-    if not poll.parameters.compares_workloads or record.scale_down:
+    if not poll.parameters.compares_workloads or record.is_scale_down:
         return False
-    return record.baseline is not None and bool(record.baseline.workloads)
+    return record.workload_baseline is not None and bool(record.workload_baseline.workloads)
 
 
-def build_comparison(poll: Poll, record: Replacement) -> Comparison | None:
+def build_comparison(poll: Poll, record: Replacement) -> BaselineComparison | None:
     """Return the comparison that the record needs now, or None.
 
     There is none until the `afterMachine` hooks have succeeded, because a workload may depend on their work.
     """
     successor = find_successor(poll, record)
-    if not needs_workload_comparison(poll, record) or record.pending or successor is None:
+    if not needs_workload_comparison(poll, record) or record.departures_awaiting_hooks or successor is None:
         return None
-    if record.baseline is None or record.available_at is None:
+    if record.workload_baseline is None or record.available_at is None:
         return None
     available_at = record.available_at.replace(microsecond=0)  # the RolloutPermit stores whole seconds
-    return Comparison(record.baseline, successor.node, available_at)
+    return BaselineComparison(record.workload_baseline, successor.node_name, available_at)
 
 
 def latest_regressions(poll: Poll, record: Replacement) -> tuple[Regression, ...]:
@@ -56,20 +62,22 @@ def latest_regressions(poll: Poll, record: Replacement) -> tuple[Regression, ...
 
 def comparison_waits(poll: Poll, record: Replacement) -> Iterator[Wait]:
     """Yield a reason to wait until the record's baseline has worked for `COMPARISON_STABLE_FOR`."""
-    if record.baseline is None or not needs_workload_comparison(poll, record):
+    if record.workload_baseline is None or not needs_workload_comparison(poll, record):
         return
 
-    subject = f"the workloads of Node {record.baseline.node}"
+    subject = f"the workloads of Node {record.workload_baseline.node_name}"
     reading = _latest_reading(poll, record)
     if reading is None:
-        yield Wait("workload", f"{subject} have not been compared yet", key=ROUTINE_WAIT_KEY, about=subject)
-    elif not reading.passes:
+        yield Wait(
+            "workload", f"{subject} have not been compared yet", key=ROUTINE_WAIT_KEY, awaited_description=subject
+        )
+    elif not reading.is_passing:
         yield _failed_comparison_wait(poll, record, reading, subject)
     elif poll.now - reading.read_at > MAX_READING_AGE:
-        yield Wait("workload", f"{subject} have no current result", key=record.name, about=subject)
+        yield Wait("workload", f"{subject} have no current result", key=record.name, awaited_description=subject)
     elif not reading.is_stable:
         reason = f"{subject} work again, and must do so for {format_duration(COMPARISON_STABLE_FOR)}"
-        yield Wait("workload", reason, key=ROUTINE_WAIT_KEY, about=subject)
+        yield Wait("workload", reason, key=ROUTINE_WAIT_KEY, awaited_description=subject)
 
 
 def connect_cluster_remedy(poll: Poll) -> Remedy:
@@ -85,23 +93,23 @@ def skip_workloads_remedy(poll: Poll, record: Replacement) -> Remedy:
 
 def _latest_reading(poll: Poll, record: Replacement) -> ComparisonReading | None:
     comparison = build_comparison(poll, record)
-    return poll.snapshot.workloads.comparisons.get(comparison) if comparison else None
+    return poll.snapshot.workload_readings.comparisons.get(comparison) if comparison else None
 
 
 def _failed_comparison_wait(poll: Poll, record: Replacement, reading: ComparisonReading, subject: str) -> Wait:
     """Return the wait for a comparison that has found regressions, or could not read the cluster."""
     # A comparison fails at first on every new Node, which must pull its images. So page only after `stuckAfter`.
-    is_stuck = poll.now - reading.since >= poll.parameters.stuck_after
+    is_stuck = poll.now - reading.same_result_since >= poll.parameters.stuck_after
     stop_waiting = skip_workloads_remedy(poll, record)
     if reading.error:
         return Wait(
             "workload",
             f"{subject} cannot be compared",
-            seen=reading.error,
+            detail=reading.error,
             key=record.name,
             remedies=(connect_cluster_remedy(poll), stop_waiting),
             urgent=is_stuck,
-            about=subject,
+            awaited_description=subject,
         )
 
     first_regression, *further_regressions = reading.regressions
@@ -112,11 +120,13 @@ def _failed_comparison_wait(poll: Poll, record: Replacement, reading: Comparison
         remedies += regression.remedies[1:]
     remedies += [REVERT_COMMIT_REMEDY, stop_waiting, _waiver_remedy(poll, first_regression)]
     reason = "; ".join(regression.text for regression in reading.regressions)
-    return Wait("workload", reason, key=record.name, remedies=tuple(remedies), urgent=is_stuck, about=subject)
+    return Wait(
+        "workload", reason, key=record.name, remedies=tuple(remedies), urgent=is_stuck, awaited_description=subject
+    )
 
 
 def _waiver_remedy(poll: Poll, regression: Regression) -> Remedy:
     """Return the remedy that waives a regression. It starts a new run, because a run never rereads its settings."""
-    waive = Step(waiver_instructions("workload", regression.name))
+    waive = Step(waiver_instructions("workload", regression.waiver_name))
     stop = Step("stop the run", commands.cli(poll, "stop"))
     return new_run_remedy(commands.submit(poll), waive, stop, loss=Risk.SAFEGUARDS)

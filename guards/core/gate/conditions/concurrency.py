@@ -8,7 +8,7 @@ from guards.core.gate.conditions.records import has_data_safeguards
 from guards.core.gate.machines.order import pools_in_order
 from guards.core.gate.machines.roster import pool_key_of
 from guards.core.model import Pool
-from guards.core.poll import Poll, budget_of
+from guards.core.poll import Poll, max_unavailable_in
 from guards.parameters import Scope
 
 
@@ -18,7 +18,7 @@ def max_parallel_pools(poll: Poll, pool: Pool) -> int:
         return 1
     if has_data_safeguards(poll, pool_key_of(pool)):
         return max_open_replacements(poll, Scope.WORKERS)
-    return budget_of(poll, Scope.WORKERS)
+    return max_unavailable_in(poll, Scope.WORKERS)
 
 
 def estimate_total_time(poll: Poll, times: Mapping[Pool, timedelta]) -> timedelta:
@@ -28,7 +28,7 @@ def estimate_total_time(poll: Poll, times: Mapping[Pool, timedelta]) -> timedelt
     takes the lane that is free first.
     """
     sequential_time = timedelta(0)
-    lanes = [timedelta(0)] * min(len(times), budget_of(poll, Scope.WORKERS))
+    lanes = [timedelta(0)] * min(len(times), max_unavailable_in(poll, Scope.WORKERS))
     for pool in pools_in_order(poll):
         if pool not in times:
             continue

@@ -23,7 +23,7 @@ from guards.core.gate.conditions.hooks import (
     has_finished_after_hooks,
     has_succeeded_for,
 )
-from guards.core.gate.machines.accounting import gate_of, machines_about_to_go
+from guards.core.gate.machines.accounting import gate_of, machines_pending_removal
 from guards.core.gate.machines.roster import pool_key_of
 from guards.core.model import Machine, Pool
 from guards.core.poll import Poll, is_ready
@@ -36,13 +36,13 @@ def build_departure(poll: Poll, name: str) -> Departure:
     results = _before_machine_results(poll, name)
     machine = find_machine(poll, name)
     if machine is None:
-        return Departure(machine=name, prepared=results)
+        return Departure(machine_name=name, before_hook_results=results)
     return Departure(
-        machine=name,
-        node=machine.node,
+        machine_name=name,
+        node_name=machine.node_name,
         addresses=",".join(machine.addresses),
         version=machine.version,
-        prepared=results,
+        before_hook_results=results,
     )
 
 
@@ -51,12 +51,12 @@ def _before_machine_results(poll: Poll, name: str) -> dict[str, str]:
     run = find_before_machine_run(poll, name)
     preparation = poll.run_state.preparations.get(name)
     if run is None and preparation:  # an operator's override can let the machine go after its round has ended
-        run = find_hook_run_in_round(poll, preparation.round, Phase.BEFORE_MACHINE)
+        run = find_hook_run_in_round(poll, preparation.round_number, Phase.BEFORE_MACHINE)
     if not has_succeeded_for(run, name):
         return {}
 
     results = {}
-    for hook in run.names:
+    for hook in run.hook_names:
         if hook not in run.results:  # its result was too long, and no other hook's result may take its place
             results[hook] = ""
         elif run.results[hook]:
@@ -66,13 +66,13 @@ def _before_machine_results(poll: Poll, name: str) -> dict[str, str]:
 
 def with_pending_hooks(poll: Poll, record: Replacement) -> Replacement:
     """Return the record with `permitted` and `pending` updated for this poll."""
-    if not configured_hooks(poll, record.pool, Phase.AFTER_MACHINE):
-        return replace(record, permitted=None, pending=())
+    if not configured_hooks(poll, record.pool_key, Phase.AFTER_MACHINE):
+        return replace(record, permitted_departure=None, departures_awaiting_hooks=())
 
     stored_records = gate_of(poll.snapshot).records.replacements
     stored = next((other for other in stored_records if other.name == record.name), None)
-    was_pending = stored.pending if stored else ()
-    permitted = stored.permitted if stored else None
+    was_pending = stored.departures_awaiting_hooks if stored else ()
+    permitted = stored.permitted_departure if stored else None
 
     pending = _pending_departures(poll, record, stored, was_pending, permitted)
 
@@ -81,7 +81,9 @@ def with_pending_hooks(poll: Poll, record: Replacement) -> Replacement:
     if available_at and hooks_just_finished:  # the soak time and the checks follow the hooks
         available_at = poll.snapshot.server_time
     now_permitted = _permitted_departure(poll, record, permitted)
-    return replace(record, permitted=now_permitted, pending=tuple(pending), available_at=available_at)
+    return replace(
+        record, permitted_departure=now_permitted, departures_awaiting_hooks=tuple(pending), available_at=available_at
+    )
 
 
 def _pending_departures(
@@ -92,11 +94,13 @@ def _pending_departures(
     permitted: Departure | None,
 ) -> list[Departure]:
     """Return the departures whose hooks have not finished, including one that has just begun."""
-    pending = [departure for departure in was_pending if not has_finished_after_hooks(poll, record, departure.machine)]
+    pending = [
+        departure for departure in was_pending if not has_finished_after_hooks(poll, record, departure.machine_name)
+    ]
     departed_name = _find_newly_departed(poll, record, stored)
-    pending_names = {departure.machine for departure in pending}
+    pending_names = {departure.machine_name for departure in pending}
     if departed_name and departed_name not in pending_names:
-        if permitted and permitted.machine == departed_name:  # its Machine may be gone by now
+        if permitted and permitted.machine_name == departed_name:  # its Machine may be gone by now
             pending.append(permitted)
         else:
             pending.append(build_departure(poll, departed_name))
@@ -109,19 +113,22 @@ def _find_newly_departed(poll: Poll, record: Replacement, stored: Replacement | 
     A new Machine that was never Ready leaves nothing to clean up, so it needs no hooks. But if it disappeared between
     two polls without a permit, it may have become Ready unseen, and the hooks do run.
     """
-    if stored and stored.departed_at:
-        is_already_recorded = stored.departed_at == record.departed_at and stored.departed == record.departed
-        vanished_unseen = stored.permitted is None and find_machine(poll, record.departed) is None
-        may_have_served = stored.was_ready or vanished_unseen
+    if stored and stored.removal_started_at:
+        is_already_recorded = (
+            stored.removal_started_at == record.removal_started_at
+            and stored.removed_machine_name == record.removed_machine_name
+        )
+        vanished_unseen = stored.permitted_departure is None and find_machine(poll, record.removed_machine_name) is None
+        may_have_served = stored.successor_was_ready or vanished_unseen
         if is_already_recorded or not may_have_served:
             return ""
 
-    if record.in_place:  # the machine is its own successor
-        machine = find_machine(poll, record.successor)
-        permitted = stored.permitted if stored else None
+    if record.is_in_place:  # the machine is its own successor
+        machine = find_machine(poll, record.successor_name)
+        permitted = stored.permitted_departure if stored else None
         if machine and _was_updated(machine, permitted):
             return machine.name
-    return record.departed
+    return record.removed_machine_name
 
 
 def _was_updated(machine: Machine, permitted: Departure | None) -> bool:
@@ -131,9 +138,9 @@ def _was_updated(machine: Machine, permitted: Departure | None) -> bool:
     API changes it too. A real update always interrupts the Ready condition. So a Machine that has been Ready
     since before that timestamp was not updated.
     """
-    if machine.updating:
+    if machine.in_place_update_message:
         return True
-    if permitted is None or permitted.machine != machine.name:
+    if permitted is None or permitted.machine_name != machine.name:
         return False
     if is_ready(machine) and machine.ready_since and machine.update_changed_at:
         return machine.ready_since >= machine.update_changed_at
@@ -146,17 +153,17 @@ def _permitted_departure(poll: Poll, record: Replacement, saved: Departure | Non
     `saved` has the inputs that an earlier poll saved. They are kept if the `beforeMachine` results are no longer
     available because the Machine's round has ended: a controller may still use the permit, even after its revocation.
     """
-    pool = next((pool for pool in poll.snapshot.pools if pool_key_of(pool) == record.pool), None)
+    pool = next((pool for pool in poll.snapshot.pools if pool_key_of(pool) == record.pool_key), None)
     # Once the original machine has left, the next one that can leave is its successor.
-    name = record.successor if record.departed_at else record.name
+    name = record.successor_name if record.removal_started_at else record.name
     if pool is None or not _is_about_to_go(poll, pool, name):
         return None
     current = build_departure(poll, name)
-    if saved is None or saved.machine != name:
+    if saved is None or saved.machine_name != name:
         return current
-    has_hook_results = bool(current.prepared)
+    has_hook_results = bool(current.before_hook_results)
     return current if has_hook_results else saved
 
 
 def _is_about_to_go(poll: Poll, pool: Pool, name: str) -> bool:
-    return any(machine.name == name for machine in machines_about_to_go(poll, pool))
+    return any(machine.name == name for machine in machines_pending_removal(poll, pool))

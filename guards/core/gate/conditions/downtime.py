@@ -15,7 +15,7 @@ from datetime import timedelta
 
 from guards.core.gate.machines.removals import Loss, Removal, classify_loss
 from guards.core.model import Machine, Pool, Ready
-from guards.core.poll import Poll, find_unavailable_machines, is_hidden
+from guards.core.poll import Poll, find_unavailable_machines, is_state_unknown
 from guards.core.run_state import Downtime, RunState
 from guards.core.verdict import Wait
 from guards.core.wording import join_machine_names
@@ -32,20 +32,20 @@ def record_downtimes(poll: Poll) -> RunState:
         return run_state
 
     elapsed = timedelta(0)
-    if run_state.looked_at:  # None at a pod's first poll
-        elapsed = poll.now - run_state.looked_at
+    if run_state.last_polled_at:  # None at a pod's first poll
+        elapsed = poll.now - run_state.last_polled_at
 
     downtimes = {}
     for machine in filter(_lacks_a_ready_node, find_unavailable_machines(poll.snapshot)):
-        last_transition = machine.node_ready_since if machine.node else machine.ready_since
+        last_transition = machine.node_ready_since if machine.node_name else machine.ready_since
         failed_at = last_transition or machine.created_at
         previous = run_state.downtimes.get(machine.uid)
-        if previous is None or previous.since != failed_at:
+        if previous is None or previous.failed_at != failed_at:
             downtimes[machine.uid] = Downtime(failed_at)
-        elif is_hidden(machine):  # this poll has not seen it down
+        elif is_state_unknown(machine):  # this poll has not seen it down
             downtimes[machine.uid] = previous
         else:
-            downtimes[machine.uid] = replace(previous, seen=previous.seen + elapsed)
+            downtimes[machine.uid] = replace(previous, observed_duration=previous.observed_duration + elapsed)
     return replace(run_state, downtimes=downtimes)
 
 
@@ -53,7 +53,7 @@ def _lacks_a_ready_node(machine: Machine) -> bool:
     """Return whether the machine's Node is absent or not Ready. A machine that is being deleted does not count."""
     if machine.deleting_since is not None:
         return False
-    return not machine.node or machine.node_ready is not Ready.TRUE
+    return not machine.node_name or machine.node_ready_status is not Ready.TRUE
 
 
 def remaining_watch_time(poll: Poll, machine: Machine) -> timedelta:
@@ -66,7 +66,7 @@ def remaining_watch_time(poll: Poll, machine: Machine) -> timedelta:
     if classify_loss(poll, machine) not in (Loss.BROKEN, Loss.DEGRADED):
         return timedelta(0)
     recorded = poll.run_state.downtimes.get(machine.uid)
-    seen_down_for = recorded.seen if recorded else timedelta(0)
+    seen_down_for = recorded.observed_duration if recorded else timedelta(0)
     return max(_required_downtime(poll) - seen_down_for, timedelta(0))
 
 
@@ -94,7 +94,7 @@ def downtime_waits(poll: Poll, _pool: Pool, removal: Removal) -> Iterator[Wait]:
     yield Wait(
         "downtime",
         f"confirming that {subject}",
-        seen=f"a run must see that for {required}, in case a clock was stepped",
+        detail=f"a run must see that for {required}, in case a clock was stepped",
         until=poll.snapshot.server_time + time_left,
-        about=subject,
+        awaited_description=subject,
     )

@@ -34,7 +34,7 @@ def record_connection(poll: Poll) -> RunState:
     """Record that the cluster is connected, so that a lost Secret cannot turn the rule off for this run."""
     if not poll.snapshot.heartbeats:
         return poll.run_state
-    return replace(poll.run_state, connected=True)
+    return replace(poll.run_state, was_cluster_connected=True)
 
 
 def heartbeat_waits(poll: Poll, _pool: Pool, removal: Removal) -> Iterator[Wait]:
@@ -58,9 +58,9 @@ def final_heartbeat_waits(poll: Poll) -> tuple[Wait, ...]:
     """
     if poll.parameters.repair:
         return ()
-    if poll.run_state.observes:  # a read-only CLI command repeats what the run has stored
+    if poll.run_state.is_read_only:  # a read-only CLI command repeats what the run has stored
         # `before` names the removal that a wait delays. A wait at the end of the step has none.
-        final_waits = [wait for wait in poll.run_state.waits if not wait.before]
+        final_waits = [wait for wait in poll.run_state.waits if not wait.delayed_machines_text]
         return tuple(wait for wait in final_waits if wait.rule == "heartbeat")
     return tuple(_check_heartbeats(poll, exempt=None))
 
@@ -84,7 +84,7 @@ def _check_heartbeats(poll: Poll, exempt: Machine | None) -> Iterator[Wait]:
     """Yield at most one wait for the heartbeats of the Ready Nodes. The machine `exempt` needs no heartbeat."""
     leases = poll.snapshot.heartbeats
     if leases is None:
-        if poll.run_state.connected:
+        if poll.run_state.was_cluster_connected:
             yield _disconnected_wait(poll)
         return
     if leases.error or leases.is_outdated(poll.now):
@@ -93,10 +93,10 @@ def _check_heartbeats(poll: Poll, exempt: Machine | None) -> Iterator[Wait]:
 
     other_machines = [machine for machine in poll.snapshot.machines if machine is not exempt]
     ready_machines = [machine for machine in other_machines if _needs_heartbeat(machine, poll)]
-    silent_machines = [machine for machine in ready_machines if leases.status_of(machine.node) in _FAILURE_TEXTS]
+    silent_machines = [machine for machine in ready_machines if leases.status_of(machine.node_name) in _FAILURE_TEXTS]
     if silent_machines:
         yield _silent_nodes_wait(poll, leases, silent_machines)
-    elif any(leases.status_of(machine.node) is HeartbeatStatus.AWAITED for machine in ready_machines):
+    elif any(leases.status_of(machine.node_name) is HeartbeatStatus.AWAITED for machine in ready_machines):
         yield Wait("heartbeat", "waiting for a heartbeat of every Node", key=ROUTINE_WAIT_KEY)
 
 
@@ -121,10 +121,10 @@ def _disconnected_wait(poll: Poll) -> Wait:
 def _silent_nodes_wait(poll: Poll, leases: Heartbeats, machines: list[Machine]) -> Wait:
     causes = []
     for machine in machines:
-        cause = _FAILURE_TEXTS[leases.status_of(machine.node)]
-        causes.append(f"Node {machine.node} of Machine {machine.name} {cause}")
+        cause = _FAILURE_TEXTS[leases.status_of(machine.node_name)]
+        causes.append(f"Node {machine.node_name} of Machine {machine.name} {cause}")
 
-    nodes = join_truncated(machine.node for machine in machines)
+    nodes = join_truncated(machine.node_name for machine in machines)
     remedies = (
         safe_remedy(f"check the power, network and kubelet of Node {nodes}"),
         safe_remedy("if the Machine stays Ready, bring Cluster API's controller back", commands.GET_CORE_CONTROLLER),
@@ -139,7 +139,7 @@ def _needs_heartbeat(machine: Machine, poll: Poll) -> bool:
 
     A machine that is down, leaving or updating already counts against the budget.
     """
-    if not machine.node or not is_ready(machine):
+    if not machine.node_name or not is_ready(machine):
         return False
     return not (is_departing(machine) or is_in_update(machine, poll))
 

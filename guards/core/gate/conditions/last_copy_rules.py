@@ -33,7 +33,7 @@ def last_copy_holds(poll: Poll, pool: Pool, removal: Removal) -> Iterator[Findin
     for machine in removal_candidates(poll, pool, removal):
         if machine.name not in protected_names or is_available(machine):
             continue
-        remedies = commands.repair_remedy(poll, machine), commands.see_explain(poll)
+        remedies = commands.repair_remedy(poll, machine), commands.explain_remedy(poll)
         if is_broken(machine, poll) or ready_condition_age(machine, poll) >= poll.parameters.repair_after:
             yield Finding("repair", describe_last_copy(machine), remedies=remedies)
         else:
@@ -49,7 +49,7 @@ def recovery_waits(poll: Poll, pool: Pool, removal: Removal) -> Iterator[Wait]:
             time_left = remaining_recovery_time(poll, machine)
             reason = f"{machine.name} is back, and must stay Ready for {format_duration(RECOVERY_PERIOD)}"
             until = poll.snapshot.server_time + time_left if time_left else None
-            yield Wait("recovery", reason, seen="it may hold the last copy of some data", until=until)
+            yield Wait("recovery", reason, detail="it may hold the last copy of some data", until=until)
 
 
 def describe_last_copy(machine: Machine) -> str:

@@ -4,7 +4,7 @@ The operator marks its Machine with Cluster API's `skip-remediation` or `paused`
 every permit that could remove the machine, or that relies on it staying up. A marked machine that is down still counts
 against the budget.
 
-Here, *marked* always refers to these two annotations. A third one, `delete-machine` (`goes_first`), tells Cluster API
+Here, *marked* always refers to these two annotations. A third one, `delete-machine` (`has_delete_annotation`), tells Cluster API
 which machine to remove next. Suppose that w-1 is next, and w-2 of the same MachineSet is marked. If the operator
 switches w-2 off, the MachineSet may use the permit for w-2 instead. So w-1 is held, unless it alone goes first.
 
@@ -33,12 +33,16 @@ MAX_REMEDIES = 3
 
 def machines_in_maintenance(machines: Iterable[Machine]) -> list[Machine]:
     """Return the machines under maintenance. A mark cannot stop a removal that has begun."""
-    return [machine for machine in exclude_deleting(machines) if machine.maintenance_marks and not machine.leaving]
+    return [
+        machine
+        for machine in exclude_deleting(machines)
+        if machine.maintenance_annotations and not machine.is_leaving_etcd
+    ]
 
 
 def maintenance_finding(poll: Poll, machines: Sequence[Machine]) -> Finding:
     """Return the finding that names these marked machines, with the commands that end their maintenance."""
-    remedies = tuple(commands.end_maintenance(poll, machine) for machine in machines[:MAX_REMEDIES])
+    remedies = tuple(commands.end_maintenance_remedy(poll, machine) for machine in machines[:MAX_REMEDIES])
     return Finding("maintenance", f"{names_with_verb(machines)} marked for maintenance", remedies=remedies)
 
 
@@ -71,12 +75,12 @@ def _could_remove(removal: Removal, machine: Machine) -> bool:
     """
     if machine in removal.machines:
         return True
-    if removal.permit.kind != MACHINE_SET or machine.machine_set != removal.permit.uid:
+    if removal.permit.kind != MACHINE_SET or machine.machine_set_uid != removal.permit.uid:
         return False
-    # The `delete-machine` annotation (`goes_first`) takes precedence over health.
-    if machine.goes_first:
+    # The `delete-machine` annotation (`has_delete_annotation`) takes precedence over health.
+    if machine.has_delete_annotation:
         return True
-    return not all(expected.goes_first for expected in removal.machines)
+    return not all(expected.has_delete_annotation for expected in removal.machines)
 
 
 def _relies_on_paused_machine(poll: Poll, pool: Pool, machine: Machine) -> bool:
@@ -105,15 +109,19 @@ def maintenance_holds(poll: Poll, pool: Pool, removal: Removal) -> Iterator[Find
 
     for machine in removal_candidates(poll, pool, removal):
         # Just after a pause, the conditions can still show an outage although the host is back.
-        is_just_unpaused = machine.shows_pause and not machine.paused
+        is_just_unpaused = machine.has_paused_condition and not machine.paused
         if is_just_unpaused and not is_available(machine):
             yield Finding("paused", f"Cluster API has not updated the status of {machine.name} since it was paused")
 
 
 def _with_reorder_remedy(poll: Poll, finding: Finding, removal: Removal, blockers: Sequence[Machine]) -> Finding:
     """Add the remedy that makes the controller pick the expected machines instead of the marked `blockers`."""
-    steps = [commands.mark_for_deletion(poll, machine.name) for machine in removal.machines if not machine.goes_first]
-    steps += [commands.unmark_for_deletion(poll, blocker.name) for blocker in blockers if blocker.goes_first]
+    steps = [
+        commands.mark_for_deletion(poll, machine.name)
+        for machine in removal.machines
+        if not machine.has_delete_annotation
+    ]
+    steps += [commands.unmark_for_deletion(poll, blocker.name) for blocker in blockers if blocker.has_delete_annotation]
     text = f"{finding.text}, and the controller could remove {join_machine_names(blockers)} instead"
     reorder = multi_command_remedy(f"make {removal} go first", steps)
     return replace(finding, text=text, remedies=(*finding.remedies, reorder))

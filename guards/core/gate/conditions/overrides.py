@@ -12,7 +12,7 @@ from guards.core.wording import join_truncated
 from guards.shared.remedies import Remedy
 
 
-def unless_last_copy(poll: Poll, machines: Collection[Machine], *overrides: Remedy) -> tuple[Remedy, ...]:
+def overrides_unless_last_copy(poll: Poll, machines: Collection[Machine], *overrides: Remedy) -> tuple[Remedy, ...]:
     """Return `overrides`, or no remedy at all if removing the machines may destroy a last copy."""
     if last_copy_warning(poll, machines):
         return ()

@@ -28,7 +28,7 @@ from guards.core.gate.machines.removals import Loss, Removal
 from guards.core.gate.machines.retried import is_named_retry
 from guards.core.gate.machines.roster import pool_key_of
 from guards.core.model import Machine, Pool
-from guards.core.poll import Poll, is_young
+from guards.core.poll import Poll, is_recently_created
 from guards.core.replacements import Replacement
 from guards.core.verdict import Wait
 from guards.core.wording import join_truncated
@@ -56,7 +56,7 @@ def _deferred_checks(poll: Poll, pool: Pool, removal: Removal) -> list[Check]:
     # In a retry, the failed successor may be why a check fails. Such a check is deferred to the next successor.
     deferred: list[Check] = []
     if is_named_retry(poll, pool, removal) and not _has_passed_its_checks(poll, removal):
-        deferred = checks_for_pools(poll, [record.pool for record in retried_records(poll)])
+        deferred = checks_for_pools(poll, [record.pool_key for record in retried_records(poll)])
     return deferred
 
 
@@ -68,7 +68,9 @@ def _has_passed_its_checks(poll: Poll, removal: Removal) -> bool:
     if removal.takes_only_unavailable:
         return False  # some retries need the successor taken down, which fails the checks
     removed_names = {machine.name for machine in removal.machines}
-    return any(record.checked and record.successor in removed_names for record in open_replacements(poll))
+    return any(
+        record.has_passed_checks and record.successor_name in removed_names for record in open_replacements(poll)
+    )
 
 
 def check_waits_for_machines(
@@ -81,10 +83,12 @@ def check_waits_for_machines(
 
     Set `broken` if the machines are broken. A failing check with `skipForRepair` may then be skipped.
     """
-    started = [record for record in open_replacements(poll) if record.departed_at and not record.awaits_only_workloads]
+    started = [
+        record for record in open_replacements(poll) if record.removal_started_at and not record.awaits_only_workloads
+    ]
     disturbed_at = _last_disturbance_time(poll, pool, started)
     removal_name = f"{pool.reference} {join_truncated(machine.name for machine in machines)}"
-    pool_keys = [pool_key_of(pool)] + [record.pool for record in started]
+    pool_keys = [pool_key_of(pool)] + [record.pool_key for record in started]
     for check in checks_for_pools(poll, pool_keys):
         wait = find_check_wait(poll, check, disturbed_at, removal_name)
         if wait is None:
@@ -104,7 +108,7 @@ def _broken_machine_check_waits(poll: Poll, check: Check, wait: Wait, machines: 
     for machine in machines:
         reasons += reasons_not_to_skip(poll, check, machine)
     for record in other_replacements(poll, machines):
-        if record.departed_at:
+        if record.removal_started_at:
             reasons.append(f"{record} is open")
 
     if reasons:
@@ -119,8 +123,8 @@ def _broken_machine_remedies(poll: Poll, machine: Machine) -> tuple[Remedy, ...]
 
     A successor needs no override, because it can be retried. Notifications and `explain` say how.
     """
-    if any(record.successor == machine.name for record in open_replacements(poll)):
-        return commands.repair_remedy(poll, machine), commands.see_explain(poll)
+    if any(record.successor_name == machine.name for record in open_replacements(poll)):
+        return commands.repair_remedy(poll, machine), commands.explain_remedy(poll)
     text = f"override the gate, which may destroy data: it skips the checks and hooks of {machine.name}"
     return commands.repair_remedy(poll, machine), commands.override_remedy(poll, machine, text)
 
@@ -132,14 +136,14 @@ def _last_disturbance_time(poll: Poll, pool: Pool, started: list[Replacement]) -
     """
     times = []
     for record in started:
-        latest_stage_at = record.available_at or record.gone_at or record.departed_at
+        latest_stage_at = record.available_at or record.gone_at or record.removal_started_at
         times.append(latest_stage_at)
     for machine in poll.snapshot.machines:
-        if machine.node and not _is_scale_up(poll, machine):
+        if machine.node_name and not _is_scale_up(poll, machine):
             times.append(machine.ready_since)
 
     # In the pool itself, even a machine from a scale-up counts.
-    times += [machine.ready_since for machine in poll.snapshot.machines_in(pool) if machine.node]
+    times += [machine.ready_since for machine in poll.snapshot.machines_in_pool(pool) if machine.node_name]
     return max(filter(None, times), default=None)
 
 
@@ -149,8 +153,8 @@ def _is_scale_up(poll: Poll, machine: Machine) -> bool:
     A machine that becomes Ready normally restarts the `stableFor` period of every pool's health checks. A machine from
     a scale-up does not restart it for other pools, because an autoscaler could then delay their rollout forever.
     """
-    run_start_on_server = poll.run_state.started_at + poll.snapshot.server_ahead
-    if machine.created_at < run_start_on_server or not is_young(machine, poll):
+    run_start_on_server = poll.run_state.started_at + poll.snapshot.server_clock_offset
+    if machine.created_at < run_start_on_server or not is_recently_created(machine, poll):
         return False
-    rolling_pools = [pool for pool in poll.run_state.pinned.values() if not pool.idle]
+    rolling_pools = [pool for pool in poll.run_state.pinned_pools.values() if not pool.is_idle]
     return not any(pool.scope == machine.scope and pool.name == machine.pool for pool in rolling_pools)

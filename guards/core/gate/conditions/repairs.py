@@ -31,9 +31,9 @@ from guards.core.gate.machines.damage import (
     down_machines_with_data,
     last_copy_names,
     machines_in_transition,
+    may_hold_data_reason,
     recorded_last_copies,
     repair_candidates,
-    why_possibly_not_empty,
 )
 from guards.core.gate.machines.order import count_deleted_first, exclude_deleting
 from guards.core.gate.machines.removals import Loss, Removal, classify_loss, holds_no_data, removal_candidates
@@ -78,18 +78,18 @@ def _check_one_at_a_time(poll: Poll, pool: Pool) -> Iterator[Finding]:
     if awaited:
         yield Finding("order", f"waiting for {join_machine_names(awaited)}")
 
-    lacks_a_machine = len(poll.snapshot.machines_in(pool)) < pool.replicas
+    lacks_a_machine = len(poll.snapshot.machines_in_pool(pool)) < pool.replicas
     if lacks_a_machine and not waits_for_control_plane(poll.snapshot, pool):
         yield Finding("order", "waiting for a new Machine")
 
     heartbeats = poll.snapshot.heartbeats
     if heartbeats and heartbeats.read_at is None and not heartbeats.error:
-        yield Finding("order", "waiting for the Node Leases")  # `why_name_is_required` needs them
+        yield Finding("order", "waiting for the Node Leases")  # `name_required_reason` needs them
 
 
 def _check_successor_is_created(poll: Poll, pool: Pool, removal: Removal) -> Iterator[Finding]:
     """Yield a hold if the worker needs a successor that Cluster API would not create during the upgrade."""
-    remaining_count = len(exclude_deleting(poll.snapshot.machines_in(pool))) - len(removal.machines)
+    remaining_count = len(exclude_deleting(poll.snapshot.machines_in_pool(pool))) - len(removal.machines)
     if remaining_count < pool.replicas and waits_for_control_plane(poll.snapshot, pool):
         yield Finding("repair", "Cluster API creates no successor until the control plane has its new version")
 
@@ -119,15 +119,15 @@ def find_scale_down_blockers(poll: Poll, pool: Pool, removal: Removal) -> list[M
     controller stop scaling down the outdated one. A permit would then go unused.
     """
     machine_set = find_permitted_set(pool, removal.permit)
-    if machine_set is None or not machine_set.outdated:
+    if machine_set is None or not machine_set.is_outdated:
         return []
     if machine_set.uid in predict_scale_downs(poll.snapshot, pool):
         return []
 
-    machines = exclude_deleting(poll.snapshot.machines_in(pool))
-    in_other_sets = [machine for machine in machines if machine.machine_set != machine_set.uid]
+    machines = exclude_deleting(poll.snapshot.machines_in_pool(pool))
+    in_other_sets = [machine for machine in machines if machine.machine_set_uid != machine_set.uid]
     down = [machine for machine in in_other_sets if not is_available(machine)]
-    up_to_date = [machine for machine in down if not machine.outdated]
+    up_to_date = [machine for machine in down if not machine.outdated_reasons]
     return up_to_date or down
 
 
@@ -141,7 +141,7 @@ def _check_deletion_order(poll: Poll, pool: Pool, removal: Removal) -> Iterator[
     chosen = choose_machines_to_repair(poll, pool, removal)
     if not chosen:
         pronoun = "it" if len(repairable) == 1 else "them"
-        reason = why_name_is_required(poll, repairable[0])
+        reason = name_required_reason(poll, repairable[0])
         yield Finding("repair", f"{join_machine_names(repairable)} may go only if you name {pronoun}: {reason}")
         return
 
@@ -196,8 +196,8 @@ def _precede_available_machines(poll: Poll, pool: Pool, chosen: list[Machine]) -
     """
     if pool.scope is Scope.CONTROL_PLANE:
         return True
-    machines = exclude_deleting(poll.snapshot.machines_in(pool))
-    available = [peer for peer in machines if peer.machine_set == chosen[0].machine_set and is_available(peer)]
+    machines = exclude_deleting(poll.snapshot.machines_in_pool(pool))
+    available = [peer for peer in machines if peer.machine_set_uid == chosen[0].machine_set_uid and is_available(peer)]
     chosen_uids = {machine.uid for machine in chosen}
     return count_deleted_first(poll.snapshot, pool, chosen + available, chosen_uids) > 0
 
@@ -210,9 +210,9 @@ def choose_machines_to_repair(poll: Poll, pool: Pool, removal: Removal) -> list[
     """
     allowed = []
     for machine in repair_candidates(poll, pool, removal):
-        if machine.maintenance_marks:
+        if machine.maintenance_annotations:
             continue
-        if machine.name in poll.parameters.repair_machines or not why_name_is_required(poll, machine):
+        if machine.name in poll.parameters.repair_machines or not name_required_reason(poll, machine):
             allowed.append(machine)
 
     empty = [machine for machine in allowed if holds_no_data(poll, machine)]
@@ -221,10 +221,10 @@ def choose_machines_to_repair(poll: Poll, pool: Pool, removal: Removal) -> list[
     return due or preferred
 
 
-def why_name_is_required(poll: Poll, machine: Machine) -> str:
+def name_required_reason(poll: Poll, machine: Machine) -> str:
     """Return why the machine goes only if the operator names it, or "" if it needs no name."""
     if holds_no_data(poll, machine):
-        if reason := why_possibly_not_empty(poll, machine):
+        if reason := may_hold_data_reason(poll, machine):
             return reason
         if machine in recorded_last_copies(poll):
             return describe_last_copy(machine)

@@ -27,7 +27,9 @@ def retry_holds(poll: Poll, pool: Pool, removal: Removal, allowed: Sequence[Remo
     if not is_named_retry(poll, pool, removal):
         records = retried_records(poll)
         if records and not skips_the_queue(poll, removal):
-            yield Finding("retry", f"the retry of {join_truncated(record.successor for record in records)} goes first")
+            yield Finding(
+                "retry", f"the retry of {join_truncated(record.successor_name for record in records)} goes first"
+            )
         return
 
     for reason in describe_other_outages(poll, removal.machines[0]):
@@ -35,8 +37,8 @@ def retry_holds(poll: Poll, pool: Pool, removal: Removal, allowed: Sequence[Remo
 
     # If hooks for the failed successor were still running, their success would count for the next successor.
     for machine_round in poll.run_state.rounds:
-        if machine_round.stage is Stage.FINISH and not machine_round.finished:
-            yield Finding("retry", f"the afterMachine hooks of {machine_round.machine} are still running")
+        if machine_round.stage is Stage.FINISH and not machine_round.is_finished:
+            yield Finding("retry", f"the afterMachine hooks of {machine_round.machine_name} are still running")
     for earlier in allowed:
         yield Finding("retry", f"{earlier} goes first")
 

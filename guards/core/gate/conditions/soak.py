@@ -30,27 +30,27 @@ def replacement_soak_waits(poll: Poll, record: Replacement) -> Iterator[Wait]:
     if started_at is None or not _needs_soak(poll, record):
         return
 
-    duration = soak_time(poll, record.pool)
+    duration = soak_time(poll, record.pool_key)
     elapsed = timestamp_age(started_at, poll)
     if elapsed >= duration:
         return
 
     until = poll.snapshot.server_time + duration - elapsed
-    removed = record.departed or record.name
-    event = f"{removed} left" if record.scale_down else f"{record.successor} became available"
-    pool = find_record_pool(poll, record) or record.pool
+    removed = record.removed_machine_name or record.name
+    event = f"{removed} left" if record.is_scale_down else f"{record.successor_name} became available"
+    pool = find_record_pool(poll, record) or record.pool_key
     yield Wait(
         "soak",
         f"{pool} soaks for {format_duration(duration)}",
-        seen=f"{event} at {started_at:%H:%M:%S} UTC",
+        detail=f"{event} at {started_at:%H:%M:%S} UTC",
         until=until,
-        about=f"the soak time until {until:%Y-%m-%d %H:%M:%S} UTC",
+        awaited_description=f"the soak time until {until:%Y-%m-%d %H:%M:%S} UTC",
     )
 
 
 def _needs_soak(poll: Poll, record: Replacement) -> bool:
     """Return whether the soak time applies to the record. Only a scale-down can be exempt."""
-    if not record.scale_down:
+    if not record.is_scale_down:
         return True
 
     pool = find_record_pool(poll, record)
@@ -58,4 +58,4 @@ def _needs_soak(poll: Poll, record: Replacement) -> bool:
         return True
     # After a scale-down, the health checks normally show that the storage has rebuilt the lost copies. If a run has
     # permitted the removal and the pool has no check, only the soak time gives the storage time to do so.
-    return record.cause is Cause.PERMIT and not checks_for_pools(poll, [record.pool])
+    return record.cause is Cause.PERMIT and not checks_for_pools(poll, [record.pool_key])

@@ -53,7 +53,7 @@ def upgrade_cycle_remedies(poll: Poll, removal: Removal) -> tuple[Remedy, ...]:
     stranded: set[str] = set()
     for pool in poll.snapshot.pools:
         stranded.update(find_stranded_workers(poll, pool))
-    down = [machine for machine in poll.snapshot.machines if machine.name in stranded and machine.node]
+    down = [machine for machine in poll.snapshot.machines if machine.name in stranded and machine.node_name]
 
     remedies = []
     if down:
@@ -78,7 +78,7 @@ def upgrade_cycle_remedies(poll: Poll, removal: Removal) -> tuple[Remedy, ...]:
 
 def count_blocked_replicas(poll: Poll, pool: Pool) -> int:
     """Count the workers that Cluster API does not create until the control plane has its new version."""
-    missing = pool.replicas - len(poll.snapshot.machines_in(pool))
+    missing = pool.replicas - len(poll.snapshot.machines_in_pool(pool))
     if missing > 0 and waits_for_control_plane(poll.snapshot, pool):
         return missing
     return 0
@@ -96,8 +96,8 @@ def find_stranded_workers(poll: Poll, pool: Pool) -> list[str]:
     because it may recover.
     """
     lost = []
-    for machine in exclude_deleting(poll.snapshot.machines_in(pool)):
-        if machine.outdated and _is_lost(poll, machine):
+    for machine in exclude_deleting(poll.snapshot.machines_in_pool(pool)):
+        if machine.outdated_reasons and _is_lost(poll, machine):
             lost.append(machine.name)
     if lost and waits_for_control_plane(poll.snapshot, pool):
         return lost

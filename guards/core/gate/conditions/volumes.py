@@ -1,6 +1,6 @@
 """Delay a removal that would destroy the data of a volume.
 
-Replacing a machine wipes its host. Probes report the volumes that would not survive, as one `Outcome` each. Other
+Replacing a machine wipes its host. Probes report the volumes that would not survive, as one `PreconditionOutcome` each. Other
 preconditions stop the whole rollout, but these delay only a removal that could take the machine with the volume.
 """
 
@@ -13,7 +13,7 @@ from guards.core.gate.machines.order import exclude_deleting
 from guards.core.gate.machines.removals import Loss, Removal, classify_loss, predict_removals, removal_candidates
 from guards.core.gate.machines.tracking import never_ready_successors
 from guards.core.model import Machine, Pool
-from guards.core.outcomes import Outcome, Status
+from guards.core.outcomes import PreconditionOutcome, Status
 from guards.core.poll import Poll
 from guards.core.verdict import Wait
 from guards.shared.preconditions import PER_MACHINE_PROBES, Probe, is_waived, parse_probes, waiver_instructions
@@ -32,22 +32,26 @@ MAX_LISTED_VOLUMES = 10
 """How many volumes get a wait of their own. Waits are stored in the Lease, whose size is limited."""
 
 
-def data_loss_outcomes(poll: Poll, pool: Pool, machines: Collection[Machine]) -> list[Outcome]:
+def data_loss_outcomes(poll: Poll, pool: Pool, machines: Collection[Machine]) -> list[PreconditionOutcome]:
     """Return the outcomes, waived or not, about the data that wiping these machines would destroy."""
     names_with_data = _names_with_data(poll, machines)
     if not names_with_data:
         return []
 
-    outcomes: list[Outcome] = []
+    outcomes: list[PreconditionOutcome] = []
     for probe, rules in PER_MACHINE_PROBES.items():
-        probe_outcomes = poll.snapshot.probed.outcomes.get(probe)
+        probe_outcomes = poll.snapshot.probe_results.outcomes_by_probe.get(probe)
         if probe_outcomes is not None:
             outcomes += _outcomes_about(pool, names_with_data, probe_outcomes)
-        elif probe in parse_probes(poll.parameters.preconditions) and not poll.run_state.observes:
+        elif probe in parse_probes(poll.parameters.preconditions) and not poll.run_state.is_read_only:
             # An enabled probe without a result counts as unknown, except in a read-only CLI command (`observes`).
             rule = rules[0]  # a probe without a result is reported under its first rule
             text = f"{rule} has not been evaluated"
-            outcomes.append(Outcome(rule, Status.UNKNOWN, pool=pool.reference, name=pool.name, text=text))
+            outcomes.append(
+                PreconditionOutcome(
+                    rule, Status.UNKNOWN, pool_reference=pool.reference, object_name=pool.name, message=text
+                )
+            )
     return outcomes
 
 
@@ -55,28 +59,30 @@ def _names_with_data(poll: Poll, machines: Collection[Machine]) -> set[str]:
     never_ready_names = never_ready_successors(poll)
     names_with_data = set()
     for machine in machines:
-        if not machine.node or machine.name in never_ready_names:
+        if not machine.node_name or machine.name in never_ready_names:
             continue
         if classify_loss(poll, machine) is not Loss.NOTHING:
             names_with_data.add(machine.name)
     return names_with_data
 
 
-def _outcomes_about(pool: Pool, names_with_data: set[str], probe_outcomes: Iterable[Outcome]) -> list[Outcome]:
+def _outcomes_about(
+    pool: Pool, names_with_data: set[str], probe_outcomes: Iterable[PreconditionOutcome]
+) -> list[PreconditionOutcome]:
     outcomes = []
-    in_pool = [outcome for outcome in probe_outcomes if outcome.pool == pool.reference]
+    in_pool = [outcome for outcome in probe_outcomes if outcome.pool_reference == pool.reference]
     for outcome in in_pool:
-        affects_whole_pool = not outcome.machine
-        if affects_whole_pool or outcome.machine in names_with_data:
+        affects_whole_pool = not outcome.machine_name
+        if affects_whole_pool or outcome.machine_name in names_with_data:
             outcomes.append(outcome)
     return outcomes
 
 
-def find_wipe_blockers(poll: Poll, pool: Pool, machines: Collection[Machine]) -> list[Outcome]:
+def find_wipe_blockers(poll: Poll, pool: Pool, machines: Collection[Machine]) -> list[PreconditionOutcome]:
     """Return the outcomes that forbid wiping these machines."""
     waivers = poll.parameters.waive
     unmet = (outcome for outcome in data_loss_outcomes(poll, pool, machines) if outcome.status is not Status.SKIPPED)
-    return [outcome for outcome in unmet if not is_waived(waivers, outcome.rule, outcome.name)]
+    return [outcome for outcome in unmet if not is_waived(waivers, outcome.rule, outcome.object_name)]
 
 
 def machines_to_wipe(poll: Poll, pool: Pool) -> list[Machine]:
@@ -84,8 +90,8 @@ def machines_to_wipe(poll: Poll, pool: Pool) -> list[Machine]:
     next_uids: set[str] = set()
     for removal in predict_removals(poll, pool):
         next_uids.update(machine.uid for machine in removal_candidates(poll, pool, removal))
-    machines = exclude_deleting(poll.snapshot.machines_in(pool))
-    to_replace = [machine for machine in machines if machine.outdated or machine.uid in next_uids]
+    machines = exclude_deleting(poll.snapshot.machines_in_pool(pool))
+    to_replace = [machine for machine in machines if machine.outdated_reasons or machine.uid in next_uids]
     return _exclude_in_place_updates(poll, pool, to_replace)
 
 
@@ -95,11 +101,13 @@ def _exclude_in_place_updates(poll: Poll, pool: Pool, machines: list[Machine]) -
     Nothing is certain in a pool with surplus machines, which deletes some of them. A control-plane provider
     chooses between update and replacement only once it has the permit.
     """
-    if len(exclude_deleting(poll.snapshot.machines_in(pool))) > pool.replicas:
+    if len(exclude_deleting(poll.snapshot.machines_in_pool(pool))) > pool.replicas:
         return machines
     # A MachineSet that `moves` hands its Machines to the up-to-date MachineSet instead of deleting them.
-    in_place_sets = {machine_set.uid for machine_set in pool.sets if machine_set.outdated and machine_set.moves}
-    return [machine for machine in machines if machine.machine_set not in in_place_sets]
+    in_place_sets = {
+        machine_set.uid for machine_set in pool.machine_sets if machine_set.is_outdated and machine_set.updates_in_place
+    }
+    return [machine for machine in machines if machine.machine_set_uid not in in_place_sets]
 
 
 def volume_waits(poll: Poll, pool: Pool, removal: Removal) -> Iterator[Wait]:
@@ -111,7 +119,7 @@ def volume_waits(poll: Poll, pool: Pool, removal: Removal) -> Iterator[Wait]:
     at_risk = _exclude_in_place_updates(poll, pool, removal_candidates(poll, pool, removal))
     outcomes = find_wipe_blockers(poll, pool, at_risk)
     records = (*open_replacements(poll), *gate_of(poll.snapshot).records.replacements)
-    is_rebuilding = any(record.departed_at for record in records)
+    is_rebuilding = any(record.removal_started_at for record in records)
     for outcome in outcomes[:MAX_LISTED_VOLUMES]:
         yield _volume_wait(poll, removal, outcome, is_rebuilding=is_rebuilding)
 
@@ -120,28 +128,28 @@ def volume_waits(poll: Poll, pool: Pool, removal: Removal) -> Iterator[Wait]:
         yield Wait(unlisted[0].rule, f"{len(unlisted)} more volumes", key="more", remedies=(listing,))
 
 
-def _volume_wait(poll: Poll, removal: Removal, outcome: Outcome, *, is_rebuilding: bool) -> Wait:
+def _volume_wait(poll: Poll, removal: Removal, outcome: PreconditionOutcome, *, is_rebuilding: bool) -> Wait:
     """Return the wait for one volume that the removal could destroy, with its remedies."""
     has_failed = outcome.status is Status.FAILED
-    text = outcome.text if has_failed else f"not checked: {outcome.text}"
+    text = outcome.message if has_failed else f"not checked: {outcome.message}"
     remedies = list(outcome.remedies)
     if not remedies:
         remedies.append(safe_remedy("fix the cause, so that the data survives the wipe"))
 
     expected = [machine.name for machine in removal.machines]
-    if outcome.machine and outcome.machine not in expected:
-        text += f"; the controller could pick {outcome.machine} instead"
+    if outcome.machine_name and outcome.machine_name not in expected:
+        text += f"; the controller could pick {outcome.machine_name} instead"
         mark_commands = [commands.mark_for_deletion(poll, name) for name in expected]
         remedies.append(multi_command_remedy(f"make {removal} go first", mark_commands))
     remedies.append(_rerun_remedy(poll, outcome))
 
     may_end_by_itself = is_rebuilding and outcome.rule in PER_MACHINE_PROBES[Probe.STORAGE]
     is_urgent = has_failed and not may_end_by_itself
-    key = f"{outcome.rule}/{outcome.name}"
+    key = f"{outcome.rule}/{outcome.object_name}"
     return Wait(outcome.rule, text, key=key, remedies=tuple(remedies), urgent=is_urgent)
 
 
-def _rerun_remedy(poll: Poll, outcome: Outcome) -> Remedy:
+def _rerun_remedy(poll: Poll, outcome: PreconditionOutcome) -> Remedy:
     """Return the remedy that starts a new run with a changed config file. A run never rereads its settings."""
     stop = Step("stop the run", commands.cli(poll, "stop"))
     if outcome.rule == "unguarded-volume" and outcome.status is Status.FAILED:
@@ -149,5 +157,5 @@ def _rerun_remedy(poll: Poll, outcome: Outcome) -> Remedy:
         return Remedy(
             "start a run", commands.submit(poll), loss=Risk.NOTHING, first=(stop, install), purpose=Purpose.RERUN
         )
-    waive = Step(waiver_instructions(outcome.rule, outcome.name))
+    waive = Step(waiver_instructions(outcome.rule, outcome.object_name))
     return new_run_remedy(commands.submit(poll), waive, stop, loss=Risk.DATA)

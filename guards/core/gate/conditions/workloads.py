@@ -42,9 +42,9 @@ def workload_waits(poll: Poll, pool: Pool, removal: Removal) -> Iterator[Wait]:
         if successor is None:
             continue
         # A `checked` record has passed its hooks, soak time and checks, so its successor has been available before.
-        if not is_available(successor) and not record.checked:
+        if not is_available(successor) and not record.has_passed_checks:
             continue  # a successor that is still starting counts against the budget instead
-        if record.pending:
+        if record.departures_awaiting_hooks:
             continue  # the removal already waits for this record's `afterMachine` hooks
 
         possible_machines = removal_candidates(poll, pool, removal)
@@ -72,7 +72,7 @@ def _unavailable_successor_wait(poll: Poll, record: Replacement, successor: Mach
     reason = f"{subject} cannot be compared, because {successor.name} is not available"
     remedies = commands.repair_remedy(poll, successor), skip_workloads_remedy(poll, record)
     is_stuck = ready_condition_age(successor, poll) >= poll.parameters.stuck_after
-    return Wait("workload", reason, key=record.name, remedies=remedies, urgent=is_stuck, about=subject)
+    return Wait("workload", reason, key=record.name, remedies=remedies, urgent=is_stuck, awaited_description=subject)
 
 
 def _may_fix_workloads(
@@ -83,21 +83,23 @@ def _may_fix_workloads(
     `unverified` are all the open replacements whose workloads are not known to work yet.
     """
     # If a bad commit has produced two successors and each waited for the other, a revert could replace neither.
-    if any(other.successor == machine.name for other in unverified):
+    if any(other.successor_name == machine.name for other in unverified):
         return True
 
     # Suppose that a bad commit replaced machine A, which did not run the affected workload. Draining machine B then
     # moves the pod to A's successor, where it fails. After a revert, replacing A's successor is what fixes the pod.
-    has_the_broken_pod = any(regression.node == machine.node for regression in latest_regressions(poll, record))
+    has_the_broken_pod = any(
+        regression.node_name == machine.node_name for regression in latest_regressions(poll, record)
+    )
     return has_the_broken_pod and _is_reverted(poll, pool, machine)
 
 
 def _is_reverted(poll: Poll, pool: Pool, machine: Machine) -> bool:
     """Return whether the machine's spec was reverted: it is outdated, while an older machine is up to date."""
-    if not machine.outdated:
+    if not machine.outdated_reasons:
         return False
-    for peer in poll.snapshot.machines_in(pool):
-        if not peer.outdated and spec_applied_at(peer) < spec_applied_at(machine):
+    for peer in poll.snapshot.machines_in_pool(pool):
+        if not peer.outdated_reasons and spec_applied_at(peer) < spec_applied_at(machine):
             return True
     return False
 
@@ -107,11 +109,11 @@ def needs_baseline(poll: Poll, removal: Removal, machine: Machine) -> bool:
 
     The successor in an open replacement needs no baseline, because the record keeps that of the original machine.
     """
-    if not poll.parameters.compares_workloads or not machine.node:
+    if not poll.parameters.compares_workloads or not machine.node_name:
         return False
     if removal.loss is not Loss.HEALTHY or classify_loss(poll, machine) is not Loss.HEALTHY:
         return False  # nothing works on a machine that is down, and a surplus one gets no successor
-    return all(record.successor != machine.name for record in open_replacements(poll))
+    return all(record.successor_name != machine.name for record in open_replacements(poll))
 
 
 def baseline_waits(poll: Poll, removal: Removal) -> Iterator[Wait]:
@@ -119,12 +121,12 @@ def baseline_waits(poll: Poll, removal: Removal) -> Iterator[Wait]:
     for machine in removal.machines:
         if not needs_baseline(poll, removal, machine) or find_baseline(poll, machine.name):
             continue
-        subject = f"the workloads of Node {machine.node}"
-        reading = poll.snapshot.workloads.baselines.get(machine.node)
+        subject = f"the workloads of Node {machine.node_name}"
+        reading = poll.snapshot.workload_readings.baselines.get(machine.node_name)
         if reading and reading.error:
             reason = f"{subject} cannot be read"
             connect = connect_cluster_remedy(poll)
-            yield Wait("baseline", reason, seen=reading.error, key=machine.name, remedies=(connect,))
+            yield Wait("baseline", reason, detail=reading.error, key=machine.name, remedies=(connect,))
         else:
             yield Wait("baseline", f"{subject} are being read", key=ROUTINE_WAIT_KEY)
 

@@ -15,71 +15,73 @@ from guards.core.gate.conditions.repairs import repair_holds
 from guards.core.gate.conditions.retries import retry_holds
 from guards.core.gate.conditions.successors import successor_holds, unfilled_replica_holds
 from guards.core.gate.conditions.windows import window_holds
-from guards.core.gate.holds.authority import health_unknown, not_ours_to_permit, stopped_by_operator
-from guards.core.gate.holds.budget import budget, one_machine_per_pool, unexpected_availability_loss
-from guards.core.gate.holds.order import out_of_turn, template_changed
-from guards.core.gate.holds.quorum import quorum
-from guards.core.gate.holds.replacements import open_replacement
-from guards.core.gate.holds.request import Hold, Request
+from guards.core.gate.holds.authority import operator_stop_holds, out_of_scope_holds, unknown_health_holds
+from guards.core.gate.holds.budget import availability_loss_holds, budget_holds, one_machine_per_pool_holds
+from guards.core.gate.holds.order import rollout_order_holds, template_change_holds
+from guards.core.gate.holds.quorum import quorum_holds
+from guards.core.gate.holds.replacements import open_replacement_holds
+from guards.core.gate.holds.request import Hold, PermitRequest
 from guards.core.gate.machines.removals import Loss
 from guards.core.verdict import Finding
 
 
-def _repair_run_holds(request: Request) -> Iterator[Finding]:
+def _repair_run_holds(request: PermitRequest) -> Iterator[Finding]:
     if not request.poll.parameters.repair:
         return
     yield from repair_holds(request.poll, request.pool, request.removal)
-    earlier = [removal for _, removal in request.allowed_ahead if removal.machines]
+    earlier = [removal for _, removal in request.allowed_removals_ahead if removal.machines]
     if request.removal.machines and earlier:
         yield Finding("order", f"{earlier[0]} goes first")
 
 
-def _under_maintenance(request: Request) -> Iterator[Finding]:
+def _under_maintenance(request: PermitRequest) -> Iterator[Finding]:
     return maintenance_holds(request.poll, request.pool, request.removal)
 
 
-def _no_successor(request: Request) -> Iterator[Finding]:
+def _no_successor(request: PermitRequest) -> Iterator[Finding]:
     return successor_holds(request.poll, request.pool, request.removal)
 
 
-def _may_be_filled_first(request: Request) -> Iterator[Finding]:
+def _may_be_filled_first(request: PermitRequest) -> Iterator[Finding]:
     return unfilled_replica_holds(request.poll, request.pool, request.removal)
 
 
-def _no_usable_window(request: Request) -> Iterator[Finding]:
+def _no_usable_window(request: PermitRequest) -> Iterator[Finding]:
     return window_holds(request.poll, request.pool)
 
 
-def _retry(request: Request) -> Iterator[Finding]:
-    return retry_holds(request.poll, request.pool, request.removal, [removal for _, removal in request.allowed_ahead])
+def _retry(request: PermitRequest) -> Iterator[Finding]:
+    return retry_holds(
+        request.poll, request.pool, request.removal, [removal for _, removal in request.allowed_removals_ahead]
+    )
 
 
-def _possible_last_copy(request: Request) -> Iterator[Finding]:
+def _possible_last_copy(request: PermitRequest) -> Iterator[Finding]:
     return last_copy_holds(request.poll, request.pool, request.removal)
 
 
-def _failed_precondition(request: Request) -> Iterator[Finding]:
+def _failed_precondition(request: PermitRequest) -> Iterator[Finding]:
     return precondition_holds(request.poll, request.pool, request.removal)
 
 
 FIRST: tuple[Hold, ...] = (
-    not_ours_to_permit,
-    stopped_by_operator,
-    health_unknown,
+    out_of_scope_holds,
+    operator_stop_holds,
+    unknown_health_holds,
     _under_maintenance,
     _repair_run_holds,
-    quorum,
-    unexpected_availability_loss,
+    quorum_holds,
+    availability_loss_holds,
 )
 """The holds that apply to every removal."""
 
 _IN_TURN: tuple[Hold, ...] = (
-    out_of_turn,
-    template_changed,
+    rollout_order_holds,
+    template_change_holds,
     _no_successor,
-    one_machine_per_pool,
-    budget,
-    open_replacement,
+    one_machine_per_pool_holds,
+    budget_holds,
+    open_replacement_holds,
     _no_usable_window,
     _retry,
 )
@@ -87,22 +89,22 @@ BY_LOSS: Mapping[Loss, tuple[Hold, ...]] = {
     # No data and no capacity is at stake.
     Loss.NOTHING: (_no_successor, _may_be_filled_first),
     # Its capacity is gone already, but its disks may hold the last copy.
-    Loss.BROKEN: (out_of_turn, template_changed, _no_successor, open_replacement, _retry),
+    Loss.BROKEN: (rollout_order_holds, template_change_holds, _no_successor, open_replacement_holds, _retry),
     # It may still serve, so it only has an earlier place in the queue.
     Loss.DEGRADED: _IN_TURN,
     # The pool keeps its replicas, so only the data matters.
-    Loss.SURPLUS: (_no_successor, open_replacement, _no_usable_window, _retry),
+    Loss.SURPLUS: (_no_successor, open_replacement_holds, _no_usable_window, _retry),
     Loss.HEALTHY: _IN_TURN,
 }
 """The further holds that apply to a removal, by the state of the machine that it takes."""
-NOT_IN_A_REPAIR_RUN: tuple[Hold, ...] = (out_of_turn, one_machine_per_pool, budget)
+NOT_IN_A_REPAIR_RUN: tuple[Hold, ...] = (rollout_order_holds, one_machine_per_pool_holds, budget_holds)
 """The holds that `_repair_run_holds` replaces."""
 
 LAST: tuple[Hold, ...] = (_possible_last_copy, _failed_precondition)
 """Further holds for every removal. They can end the run, so they come last: an open replacement finishes first."""
 
 
-def find_holds(request: Request) -> Iterator[Finding]:
+def find_holds(request: PermitRequest) -> Iterator[Finding]:
     """Yield the reasons to withhold the permit, the most important first."""
     loss = request.removal.loss
     if loss is Loss.BROKEN and not skips_the_queue(request.poll, request.removal):

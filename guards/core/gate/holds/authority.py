@@ -3,67 +3,67 @@
 from collections.abc import Iterator
 
 from guards.core.gate import commands
-from guards.core.gate.holds.request import Request
+from guards.core.gate.holds.request import PermitRequest
 from guards.core.gate.machines.accounting import gate_of, is_covered_by_override, is_gate_open
 from guards.core.gate.machines.order import exclude_deleting
 from guards.core.model import Ready
-from guards.core.poll import is_hidden
+from guards.core.poll import is_state_unknown
 from guards.core.verdict import Finding
 from guards.core.wording import join_machine_names, join_truncated
 from guards.shared.naming import HOLD_ANNOTATION
 from guards.shared.remedies import new_run_remedy, safe_remedy, suggest_rerun
 
 
-def not_ours_to_permit(request: Request) -> Iterator[Finding]:
+def out_of_scope_holds(request: PermitRequest) -> Iterator[Finding]:
     """Withhold the permit if the gate does not control this removal, or if it is left to another run."""
     poll = request.poll
     pool = request.pool
     gate = gate_of(poll.snapshot)
-    if gate.missing:
-        yield Finding("gate", gate.missing, remedies=(commands.CHECK_INSTALLATION,))
-    if pool.ungated:
-        yield Finding("gate", pool.ungated)
+    if gate.not_found_message:
+        yield Finding("gate", gate.not_found_message, remedies=(commands.CHECK_INSTALLATION,))
+    if pool.ungated_reason:
+        yield Finding("gate", pool.ungated_reason)
     if is_gate_open(poll.snapshot, pool):
-        state = "exempt" if pool.exempt else "open"
+        state = "exempt" if pool.is_exempt else "open"
         yield Finding("override", f"the pool is {state} and rolls without permits")
-    if pool.wrong_strategy:  # the predictions hold only for maxSurge 0 and maxUnavailable 1
+    if pool.unsupported_strategy_reason:  # the predictions hold only for maxSurge 0 and maxUnavailable 1
         fix_strategy = safe_remedy(f"correct the strategy of {pool} in git")
-        yield Finding("strategy", pool.wrong_strategy, remedies=(fix_strategy,))
+        yield Finding("strategy", pool.unsupported_strategy_reason, remedies=(fix_strategy,))
     if is_covered_by_override(poll, request.removal.permit):
         yield Finding("override", "an operator has permitted it")
     if not poll.parameters.covers(pool.scope):
         submit = commands.submit(poll, scope=pool.scope)
         yield Finding("scope", "not in this run's scope", remedies=(new_run_remedy(submit),))
-    if poll.run_state.restored:  # what this run remembers may be newer than the restored objects
+    if poll.run_state.backup_restore_evidence:  # what this run remembers may be newer than the restored objects
         start_again = new_run_remedy(commands.submit(poll))
         yield Finding("new-run", "the management cluster was restored", remedies=(start_again,))
 
 
-def stopped_by_operator(request: Request) -> Iterator[Finding]:
+def operator_stop_holds(request: PermitRequest) -> Iterator[Finding]:
     """Withhold the permit while the Cluster has the hold annotation, or an object of the rollout is paused."""
     poll = request.poll
     cluster = request.poll.snapshot.cluster
-    if cluster.hold is not None:
-        remedies = commands.lift_hold(poll), suggest_rerun(commands.submit(poll))
-        yield Finding("hold", f"annotation {HOLD_ANNOTATION} is {cluster.hold!r}", remedies=remedies)
+    if cluster.hold_annotation is not None:
+        remedies = commands.remove_hold_remedy(poll), suggest_rerun(commands.submit(poll))
+        yield Finding("hold", f"annotation {HOLD_ANNOTATION} is {cluster.hold_annotation!r}", remedies=remedies)
 
-    paused = poll.blocking_pauses or request.pool.paused
+    paused = poll.blocking_pauses or request.pool.paused_object_names
     if paused:
         yield Finding("paused", f"{join_truncated(paused)} is paused")
 
 
-def health_unknown(request: Request) -> Iterator[Finding]:
+def unknown_health_holds(request: PermitRequest) -> Iterator[Finding]:
     """Withhold the permit while the state of a machine or of the pool is unknown.
 
     Unknown is never healthy. That goes for every machine of the cluster, not only for those of this pool.
     """
     snapshot = request.poll.snapshot
     pool = request.pool
-    if snapshot.cluster.remote_connection is not Ready.TRUE:
+    if snapshot.cluster.remote_connection_status is not Ready.TRUE:
         yield Finding("unknown", "Cluster API does not report a connection to the workload cluster")
 
-    stale = [machine for machine in exclude_deleting(snapshot.machines) if is_hidden(machine)]
+    stale = [machine for machine in exclude_deleting(snapshot.machines) if is_state_unknown(machine)]
     if stale:
         yield Finding("unknown", f"the status of {join_machine_names(stale)} is stale")
-    if pool.unknown:
-        yield Finding("unknown", join_truncated(pool.unknown))
+    if pool.unknown_state_reasons:
+        yield Finding("unknown", join_truncated(pool.unknown_state_reasons))

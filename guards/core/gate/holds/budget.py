@@ -2,12 +2,12 @@
 
 They count the worst case, in which every permit that can still be used has been used (`machines.accounting`).
 
-Each hold gets a `Request` for one removal from one pool, and yields its objections, the most important first:
+Each hold gets a `PermitRequest` for one removal from one pool, and yields its objections, the most important first:
 
 - `budget` looks across pools. The pool's *peers* are the other pools that share its budget: those of its scope, or all
   of them with `budgetScope: cluster`.
-- `one_machine_per_pool` looks inside the pool. Even with a budget of 2, two healthy workers of a pool go in turn.
-- `unexpected_availability_loss` covers a removal that should need no budget, such as that of a surplus machine.
+- `one_machine_per_pool_holds` looks inside the pool. Even with a budget of 2, two healthy workers of a pool go in turn.
+- `availability_loss_holds` covers a removal that should need no budget, such as that of a surplus machine.
 
 A machine is *stable* once it has been available for long enough to be relied on.
 """
@@ -17,20 +17,20 @@ from collections.abc import Collection, Iterator
 from guards.core.gate import commands
 from guards.core.gate.conditions.priority import queued_repairs
 from guards.core.gate.conditions.upgrade_cycle import count_stranded_replicas, upgrade_cycle_holds
-from guards.core.gate.holds.request import Request
+from guards.core.gate.holds.request import PermitRequest
 from guards.core.gate.machines.accounting import count_stable_machines, count_worst_case_down, is_gate_open
 from guards.core.gate.machines.health import is_down, is_stable
 from guards.core.gate.machines.order import exclude_deleting
 from guards.core.gate.machines.removals import Loss, Removal, predict_removals
 from guards.core.model import Pool
-from guards.core.poll import Poll, budget_of, is_available, is_in_update, is_ready
+from guards.core.poll import Poll, is_available, is_in_update, is_ready, max_unavailable_in
 from guards.core.verdict import Finding
 from guards.core.wording import join_machine_names, join_truncated
 from guards.parameters import SCOPES, BudgetScope, Scope
 from guards.shared.remedies import multi_command_remedy, new_run_remedy
 
 
-def budget(request: Request) -> Iterator[Finding]:
+def budget_holds(request: PermitRequest) -> Iterator[Finding]:
     """Let a machine go only if the budget has room for it beside everything else that uses the budget."""
     poll = request.poll
     pool = request.pool
@@ -38,7 +38,7 @@ def budget(request: Request) -> Iterator[Finding]:
     peers = [peer for peer in poll.snapshot.pools if peer is not pool and peer.scope in scopes]
 
     usage = _count_budget_usage(request, scopes, peers)
-    limit = budget_of(poll, *scopes)
+    limit = max_unavailable_in(poll, *scopes)
     if sum(usage.values()) < limit:
         return
 
@@ -51,7 +51,7 @@ def budget(request: Request) -> Iterator[Finding]:
     yield Finding("budget", f"waiting for {join_truncated(usage)} (budget {limit})")
 
 
-def _count_budget_usage(request: Request, scopes: Collection[Scope], peers: list[Pool]) -> dict[str, int]:
+def _count_budget_usage(request: PermitRequest, scopes: Collection[Scope], peers: list[Pool]) -> dict[str, int]:
     """Return how much of the budget each pool or orphaned Machine uses, apart from the requested removal."""
     poll = request.poll
     pool = request.pool
@@ -65,26 +65,26 @@ def _count_budget_usage(request: Request, scopes: Collection[Scope], peers: list
 
     for machine in poll.snapshot.machines:
         # No pool counts an orphaned Machine, but its Node is as much a part of the cluster as any other.
-        is_orphan_in_scope = bool(machine.foreign) and machine.scope in scopes
+        is_orphan_in_scope = bool(machine.orphan_reason) and machine.scope in scopes
         if is_orphan_in_scope and (machine.deleting_since or not is_ready(machine)):
             usage[machine.name] = 1
 
     # Assume that one of this pool's unavailable machines is the machine to remove, so that it does not count twice.
-    # If that is not so, `one_machine_per_pool` or `quorum` withholds the permit.
+    # If that is not so, `one_machine_per_pool_holds` or `quorum` withholds the permit.
     others_in_the_pool = count_worst_case_down(poll, pool) - 1
     if others_in_the_pool > 0:
         usage[pool.reference] = others_in_the_pool
     return usage
 
 
-def _is_about_to_remove(request: Request, peer: Pool) -> bool:
+def _is_about_to_remove(request: PermitRequest, peer: Pool) -> bool:
     """Return whether the pool needs room in the budget soon, because it is ahead in the queue or needs no permit."""
     if peer in request.pools_ahead:
         return True
     return is_gate_open(request.poll.snapshot, peer) and bool(predict_removals(request.poll, peer))
 
 
-def one_machine_per_pool(request: Request) -> Iterator[Finding]:
+def one_machine_per_pool_holds(request: PermitRequest) -> Iterator[Finding]:
     """Let a worker go only while the rest of its pool is complete. For the control plane, `quorum` does that."""
     poll = request.poll
     pool = request.pool
@@ -92,7 +92,7 @@ def one_machine_per_pool(request: Request) -> Iterator[Finding]:
     if pool.scope is not Scope.WORKERS:
         return
 
-    machines = poll.snapshot.machines_in(pool)
+    machines = poll.snapshot.machines_in_pool(pool)
     # Machines that are down until they get a permit must not wait for each other, or none of them could go.
     excused: set[str] = set()
     if removal.takes_only_unavailable:
@@ -112,7 +112,7 @@ def one_machine_per_pool(request: Request) -> Iterator[Finding]:
         yield Finding("budget", "an earlier permit of this pool may still be used")
 
 
-def unexpected_availability_loss(request: Request) -> Iterator[Finding]:
+def availability_loss_holds(request: PermitRequest) -> Iterator[Finding]:
     """Withhold the permit for an unavailable or surplus machine if it would cost availability after all.
 
     It would if an earlier permit is used too, or if a scale-down takes a healthy worker and keeps one that is down.
@@ -124,7 +124,7 @@ def unexpected_availability_loss(request: Request) -> Iterator[Finding]:
         return
 
     # A machine that has only just become Ready is not relied on, but its removal is a loss all the same.
-    available = [machine for machine in poll.snapshot.machines_in(pool) if is_available(machine)]
+    available = [machine for machine in poll.snapshot.machines_in_pool(pool) if is_available(machine)]
     staying = [machine for machine in available if machine not in removal.machines]
     loses_replica = len(staying) < min(len(available), pool.replicas)
     if not loses_replica:
@@ -139,8 +139,8 @@ def unexpected_availability_loss(request: Request) -> Iterator[Finding]:
 def _check_down_machine_goes_first(poll: Poll, pool: Pool, removal: Removal) -> Iterator[Finding]:
     """Yield a hold if a scale-down would take a surplus machine, and keep one that is down."""
     kept_down = []
-    for machine in exclude_deleting(poll.snapshot.machines_in(pool)):
-        stays_in_set = machine.machine_set == removal.permit.uid and machine not in removal.machines
+    for machine in exclude_deleting(poll.snapshot.machines_in_pool(pool)):
+        stays_in_set = machine.machine_set_uid == removal.permit.uid and machine not in removal.machines
         if stays_in_set and is_down(machine, poll):
             kept_down.append(machine)
 
@@ -148,7 +148,7 @@ def _check_down_machine_goes_first(poll: Poll, pool: Pool, removal: Removal) -> 
         down_name = kept_down[0].name
         steps = [commands.mark_for_deletion(poll, down_name)]
         for machine in removal.machines:
-            if machine.goes_first and is_stable(machine, poll):
+            if machine.has_delete_annotation and is_stable(machine, poll):
                 steps.append(commands.unmark_for_deletion(poll, machine.name))
         mark = multi_command_remedy(f"make {down_name} go first", steps)
         yield Finding("delete-machine", f"it would go instead of {down_name}, which is down", remedies=(mark,))

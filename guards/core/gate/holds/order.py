@@ -1,7 +1,7 @@
 """The holds that keep the order: unavailable machines first, then the control plane, then the workers.
 
-A `Request` asks whether one removal may get its permit now. A hold objects by yielding a finding. The removals are
-judged in the order of a queue, and `request.allowed_ahead` lists the earlier ones that get a permit at this poll.
+A `PermitRequest` asks whether one removal may get its permit now. A hold objects by yielding a finding. The removals are
+judged in the order of a queue, and `request.allowed_removals_ahead` lists the earlier ones that get a permit at this poll.
 
 A finding of the rule `order` means that something else must finish first. One of the rule `new-run` means that waiting
 does not help, because the work belongs to another run.
@@ -13,7 +13,7 @@ from guards.core.gate import commands
 from guards.core.gate.conditions.data_safety import machines_with_data
 from guards.core.gate.conditions.priority import precedes_control_plane, skips_the_queue
 from guards.core.gate.conditions.successors import unfinished_control_plane_holds
-from guards.core.gate.holds.request import Request
+from guards.core.gate.holds.request import PermitRequest
 from guards.core.gate.machines.accounting import count_worst_case_down, is_gate_open
 from guards.core.gate.machines.order import exclude_deleting
 from guards.core.gate.machines.removals import predict_removals
@@ -26,16 +26,16 @@ from guards.parameters import Scope
 from guards.shared.remedies import Remedy, new_run_remedy
 
 
-def out_of_turn(request: Request) -> Iterator[Finding]:
+def rollout_order_holds(request: PermitRequest) -> Iterator[Finding]:
     """Withhold the permit while an unavailable machine, or the control plane, has its turn."""
     yield from _unavailable_machine_goes_first(request)
     yield from _control_plane_goes_first(request)
 
 
-def _unavailable_machine_goes_first(request: Request) -> Iterator[Finding]:
+def _unavailable_machine_goes_first(request: PermitRequest) -> Iterator[Finding]:
     removal = request.removal
     # A machine that is down may hold a copy that another one needs, so nothing with data goes at the same time.
-    for _, earlier in request.allowed_ahead:
+    for _, earlier in request.allowed_removals_ahead:
         if not machines_with_data(earlier):
             continue
         if earlier.takes_only_unavailable:
@@ -46,7 +46,7 @@ def _unavailable_machine_goes_first(request: Request) -> Iterator[Finding]:
             return
 
 
-def _control_plane_goes_first(request: Request) -> Iterator[Finding]:
+def _control_plane_goes_first(request: PermitRequest) -> Iterator[Finding]:
     poll = request.poll
     pool = request.pool
     removal = request.removal
@@ -58,7 +58,9 @@ def _control_plane_goes_first(request: Request) -> Iterator[Finding]:
     follows_the_control_plane = not precedes_control_plane(poll, pool, removal)
     if follows_the_control_plane:
         yield from control_plane_run_holds(poll)
-        if any(_has_work_left(poll, control_plane) for control_plane in poll.snapshot.pools_of(Scope.CONTROL_PLANE)):
+        if any(
+            _has_work_left(poll, control_plane) for control_plane in poll.snapshot.pools_in_scope(Scope.CONTROL_PLANE)
+        ):
             yield Finding("order", "the control plane goes first")
     yield from _control_plane_unsettled(poll)
     if follows_the_control_plane:
@@ -66,23 +68,23 @@ def _control_plane_goes_first(request: Request) -> Iterator[Finding]:
 
 
 def _has_work_left(poll: Poll, pool: Pool) -> bool:
-    return bool(predict_removals(poll, pool) or count_worst_case_down(poll, pool) or pool.pending)
+    return bool(predict_removals(poll, pool) or count_worst_case_down(poll, pool) or pool.pending_upgrade_message)
 
 
 def _control_plane_unsettled(poll: Poll) -> Iterator[Finding]:
     """Yield why the control plane is not at rest."""
-    for pool in poll.snapshot.pools_of(Scope.CONTROL_PLANE):
-        count = len(poll.snapshot.machines_in(pool))
+    for pool in poll.snapshot.pools_in_scope(Scope.CONTROL_PLANE):
+        count = len(poll.snapshot.machines_in_pool(pool))
         if count < pool.replicas:
             yield Finding("order", f"waiting for the control plane ({count} of {pool.replicas} machines exist)")
-        problems = [*pool.unknown, *pool.held_up]
+        problems = [*pool.unknown_state_reasons, *pool.health_problems]
         if not pool.etcd_healthy:
             problems.append("etcd health is not reported")
         if problems:
             yield Finding("order", f"{pool} has not settled: {join_truncated(problems)}")
 
     # A control plane of an unsupported kind has no pool, but its Machines still show whether it is at rest.
-    machines = poll.snapshot.machines_of(Scope.CONTROL_PLANE)
+    machines = poll.snapshot.machines_in_scope(Scope.CONTROL_PLANE)
     unsettled = [machine for machine in machines if is_departing(machine) or not is_ready(machine)]
     if unsettled:
         yield Finding("order", f"waiting for the control plane ({join_machine_names(unsettled)})")
@@ -94,7 +96,7 @@ def _control_plane_unsettled(poll: Poll) -> Iterator[Finding]:
 
 def control_plane_run_holds(poll: Poll) -> Iterator[Finding]:
     """Ask for another run if the control plane needs permits, and this run covers only the workers."""
-    for pool in poll.snapshot.pools_of(Scope.CONTROL_PLANE):
+    for pool in poll.snapshot.pools_in_scope(Scope.CONTROL_PLANE):
         if poll.parameters.covers(pool.scope):
             continue  # this run grants its permits
         if predict_removals(poll, pool) and not is_gate_open(poll.snapshot, pool):
@@ -102,7 +104,7 @@ def control_plane_run_holds(poll: Poll) -> Iterator[Finding]:
             yield Finding("new-run", f"{pool} must roll first", remedies=(run,))
 
 
-def template_changed(request: Request) -> Iterator[Finding]:
+def template_change_holds(request: PermitRequest) -> Iterator[Finding]:
     """Leave a worker pool to the next run if its template has changed during this one.
 
     The same commit may also change the control plane, which must go first. Argo CD may not have applied that change
@@ -118,15 +120,15 @@ def template_changed(request: Request) -> Iterator[Finding]:
 
 def has_new_template(poll: Poll, pool: Pool) -> bool:
     """Return whether the worker pool got a new template during this run, and has outdated machines that are Ready."""
-    pinned = poll.run_state.pinned  # the pools as this run has recorded them, by UID
+    pinned = poll.run_state.pinned_pools  # the pools as this run has recorded them, by UID
     if pool.scope is not Scope.WORKERS or not pinned:
         return False
-    if pool.from_topology:
+    if pool.is_topology_managed:
         return False  # Cluster API's topology controller changes the control plane first by itself
-    if pool.uid in pinned and pinned[pool.uid].template == pool.template:
+    if pool.uid in pinned and pinned[pool.uid].template_fingerprint == pool.template_fingerprint:
         return False
-    machines = exclude_deleting(poll.snapshot.machines_in(pool))
-    return any(machine.outdated and is_ready(machine) for machine in machines)
+    machines = exclude_deleting(poll.snapshot.machines_in_pool(pool))
+    return any(machine.outdated_reasons and is_ready(machine) for machine in machines)
 
 
 def _new_run_remedy(submit: str) -> Remedy:

@@ -2,7 +2,7 @@
 
 from collections.abc import Iterator
 
-from guards.core.gate.holds.request import Request
+from guards.core.gate.holds.request import PermitRequest
 from guards.core.gate.machines.accounting import find_other_member_permit
 from guards.core.gate.machines.health import is_stable
 from guards.core.poll import is_in_update, is_ready
@@ -11,7 +11,7 @@ from guards.core.wording import join_machine_names, join_truncated
 from guards.parameters import Scope
 
 
-def quorum(request: Request) -> Iterator[Finding]:
+def quorum_holds(request: PermitRequest) -> Iterator[Finding]:
     """Let a control-plane machine go only while every other member exists, is healthy, and has no permit."""
     poll = request.poll
     pool = request.pool
@@ -19,7 +19,7 @@ def quorum(request: Request) -> Iterator[Finding]:
     if pool.scope is not Scope.CONTROL_PLANE:
         return
     (target,) = removal.machines  # the permit names this Machine, so no other one can go with it
-    machines = poll.snapshot.machines_of(Scope.CONTROL_PLANE)
+    machines = poll.snapshot.machines_in_scope(Scope.CONTROL_PLANE)
 
     unstable = [machine for machine in machines if machine is not target and not is_stable(machine, poll)]
     if unstable:
@@ -33,17 +33,17 @@ def quorum(request: Request) -> Iterator[Finding]:
 
     # While the target is down, etcd as a whole is unhealthy. Some providers report each member, and so can tell
     # that all the others are healthy.
-    is_expendable = target.name in (pool.expendable or ())
+    is_expendable = target.name in (pool.etcd_safe_to_remove_names or ())
     etcd_can_spare_it = is_expendable and removal.takes_only_unavailable and not is_ready(target)
-    if not target.node and not etcd_can_spare_it:
+    if not target.node_name and not etcd_can_spare_it:
         yield Finding("quorum", f"{target.name} has no Node")
     if not is_ready(target) and not removal.takes_only_unavailable:
         yield Finding("quorum", f"waiting for {target.name} to come back, or to count as broken")
 
     # A target that is down is itself a reason for the provider's complaints, so they count only if it is Ready.
-    provider_objects = not pool.etcd_healthy or (bool(pool.held_up) and is_ready(target))
+    provider_objects = not pool.etcd_healthy or (bool(pool.health_problems) and is_ready(target))
     if provider_objects and not etcd_can_spare_it:
-        yield Finding("quorum", join_truncated(pool.held_up) or "the provider does not report etcd as healthy")
+        yield Finding("quorum", join_truncated(pool.health_problems) or "the provider does not report etcd as healthy")
 
     if permit := find_other_member_permit(poll, removal.permit):
         yield Finding("quorum", f"the permit for {permit} may still be used")

@@ -7,8 +7,8 @@ For example, a check waits for Ceph to recover after each machine. Wiping w-2 be
 destroy a second copy of the same data. A pool with such a *data safeguard* is called *guarded*. The limit is the
 budget, or one if there are per-machine hooks or this is a repair run.
 
-A `Request` is one removal that asks for a permit. Its `allowed_ahead` lists the removals that get theirs earlier in the
-same poll. `open_replacement` checks three ways to exceed the limit, in this order: by this removal alone, together with
+A `PermitRequest` is one removal that asks for a permit. Its `allowed_removals_ahead` lists the removals that get theirs earlier in the
+same poll. `open_replacement_holds` checks three ways to exceed the limit, in this order: by this removal alone, together with
 the replacements that have a record, and together with those that have none yet.
 """
 
@@ -21,10 +21,10 @@ from guards.core.gate.conditions.data_safety import (
     machines_with_data,
     max_open_replacements,
 )
-from guards.core.gate.conditions.overrides import unless_last_copy
+from guards.core.gate.conditions.overrides import overrides_unless_last_copy
 from guards.core.gate.conditions.records import has_data_safeguards, open_replacements, other_replacements
 from guards.core.gate.conditions.upgrade_cycle import count_blocked_replicas, find_stranded_workers, upgrade_cycle_holds
-from guards.core.gate.holds.request import Request
+from guards.core.gate.holds.request import PermitRequest
 from guards.core.gate.machines.accounting import is_gate_open
 from guards.core.gate.machines.order import exclude_deleting
 from guards.core.gate.machines.removals import Loss, predict_removals
@@ -36,14 +36,14 @@ from guards.parameters import SCOPES, Scope
 from guards.shared.remedies import safe_remedy
 
 
-def open_replacement(request: Request) -> Iterator[Finding]:
+def open_replacement_holds(request: PermitRequest) -> Iterator[Finding]:
     """Withhold the permit if too many replacements would then be open at once."""
     yield from _too_many_in_one_write(request)
     yield from _already_open(request)
     yield from _about_to_open(request)
 
 
-def _too_many_in_one_write(request: Request) -> Iterator[Finding]:
+def _too_many_in_one_write(request: PermitRequest) -> Iterator[Finding]:
     """Withhold the permit for a scale-down that would wipe more machines at once than the limit allows."""
     poll = request.poll
     pool = request.pool
@@ -54,29 +54,29 @@ def _too_many_in_one_write(request: Request) -> Iterator[Finding]:
     if not has_data_safeguards(poll, pool_key_of(pool)) or len(to_wipe) <= limit:
         return
 
-    count = len(exclude_deleting(poll.snapshot.machines_in(pool)))
+    count = len(exclude_deleting(poll.snapshot.machines_in_pool(pool)))
     remedies = [safe_remedy(f"set replicas of {pool} to {count} in git, submit, and scale down after the rollout")]
     override_text = "remove them together, which skips their checks and hooks and can lose their data"
     override = commands.override_remedy(poll, to_wipe[0], override_text)
-    remedies += unless_last_copy(poll, to_wipe, override)
+    remedies += overrides_unless_last_copy(poll, to_wipe, override)
     limits = f"the soak time, checks or hooks allow {limit} at a time"
     text = f"Cluster API would remove {len(to_wipe)} machines in one write, and {limits}"
     yield Finding("scale-down", text, remedies=tuple(remedies))
 
 
-def _already_open(request: Request) -> Iterator[Finding]:
+def _already_open(request: PermitRequest) -> Iterator[Finding]:
     """Withhold the permit while the open replacements leave no room, and their successors are not available."""
     poll = request.poll
     for record in find_blocking_replacements(poll, request.pool, request.removal):
         record_pool = find_record_pool(poll, record)
         # A stranded successor is replaced only after the control plane's upgrade, so waiting for it would never end.
-        if record_pool and record.successor in find_stranded_workers(poll, record_pool):
+        if record_pool and record.successor_name in find_stranded_workers(poll, record_pool):
             yield from upgrade_cycle_holds(poll, request.pool, request.removal, f"{record} is open")
         if record.available_at is None:
-            yield Finding("replacement", f"{record} is open, and waits for {record.waiting_for}")
+            yield Finding("replacement", f"{record} is open, and waits for {record.wait_message}")
 
 
-def _about_to_open(request: Request) -> Iterator[Finding]:
+def _about_to_open(request: PermitRequest) -> Iterator[Finding]:
     """Count the removals that have no record yet: those that get a permit at this poll, and those that need none."""
     poll = request.poll
     removal = request.removal
@@ -94,7 +94,7 @@ def _about_to_open(request: Request) -> Iterator[Finding]:
         yield Finding("replacement", f"{join_truncated(map(str, rolling))} is open and rolls without permits")
 
 
-def _counted_record_names(request: Request, *, is_guarded_ahead: bool) -> set[str]:
+def _counted_record_names(request: PermitRequest, *, is_guarded_ahead: bool) -> set[str]:
     """Return the other open replacements that count towards the limit: normally, those where either pool is guarded."""
     poll = request.poll
     removal = request.removal
@@ -106,24 +106,24 @@ def _counted_record_names(request: Request, *, is_guarded_ahead: bool) -> set[st
     return recorded
 
 
-def _unrecorded_machines_ahead(request: Request, recorded: set[str], *, is_guarded_ahead: bool) -> list[Machine]:
+def _unrecorded_machines_ahead(request: PermitRequest, recorded: set[str], *, is_guarded_ahead: bool) -> list[Machine]:
     """Return the machines that get a permit earlier in this poll, and whose new records will count too."""
     opening = []
-    for pool, earlier in request.allowed_ahead:
+    for pool, earlier in request.allowed_removals_ahead:
         if is_guarded_ahead or _either_is_guarded(request, pool):
             opening += [machine for machine in machines_with_data(earlier) if machine.name not in recorded]
     return opening
 
 
-def _is_guarded_removal_ahead(request: Request) -> bool:
+def _is_guarded_removal_ahead(request: PermitRequest) -> bool:
     """Return whether a pool with data safeguards gets a permit to wipe a machine earlier in this poll."""
-    for pool, earlier in request.allowed_ahead:
+    for pool, earlier in request.allowed_removals_ahead:
         if has_data_safeguards(request.poll, pool_key_of(pool)) and machines_with_data(earlier):
             return True
     return False
 
 
-def _either_is_guarded(request: Request, other: Pool) -> bool:
+def _either_is_guarded(request: PermitRequest, other: Pool) -> bool:
     """Return whether the request's pool or `other` has a soak time, a check or a hook.
 
     Data can be replicated across pools, so a safeguard in one of them makes both wait for each other.
@@ -131,18 +131,18 @@ def _either_is_guarded(request: Request, other: Pool) -> bool:
     return any(has_data_safeguards(request.poll, pool_key_of(pool)) for pool in (request.pool, other))
 
 
-def _rolling_without_permits(request: Request) -> list[Pool]:
+def _rolling_without_permits(request: PermitRequest) -> list[Pool]:
     """Return the pools that an override has opened, and that may remove a machine at any moment."""
     poll = request.poll
     if request.removal.loss is Loss.BROKEN and request.pool.scope is Scope.CONTROL_PLANE:
         return []  # etcd does not wait for workers
 
-    replacing = {record.pool for record in open_replacements(poll) if record.available_at is None}
+    replacing = {record.pool_key for record in open_replacements(poll) if record.available_at is None}
     overridden_pools = []
     for pool in poll.snapshot.pools:
         if not is_gate_open(poll.snapshot, pool) or not predict_removals(poll, pool):
             continue
-        if pool.exempt:
+        if pool.is_exempt:
             continue  # the user has chosen not to have it counted
         if pool_key_of(pool) in replacing:
             continue  # its record is counted already

@@ -10,7 +10,7 @@ from guards.core.verdict import Finding
 
 
 @dataclass(frozen=True, slots=True)
-class Request:
+class PermitRequest:
     """May this removal get its permit now?"""
 
     poll: Poll
@@ -18,9 +18,9 @@ class Request:
     removal: Removal
     pools_ahead: tuple[Pool, ...] = ()
     """The pools that are ahead in the queue and must not be overtaken, even between two of their machines."""
-    allowed_ahead: tuple[tuple[Pool, Removal], ...] = ()
+    allowed_removals_ahead: tuple[tuple[Pool, Removal], ...] = ()
     """The removals ahead in the queue that get a permit at this poll. The RolloutPermit does not list them yet."""
 
 
-Hold = Callable[[Request], Iterator[Finding]]
+Hold = Callable[[PermitRequest], Iterator[Finding]]
 """A function that yields its reasons to withhold the permit. It yields nothing if it has no objection."""

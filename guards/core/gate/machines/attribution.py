@@ -23,17 +23,21 @@ from guards.parameters import Scope
 
 def explains_removal(permit: Permit, machine: Machine, snapshot: Snapshot) -> bool:
     """Return whether the permit explains the machine's removal."""
-    if machine.scope is Scope.CONTROL_PLANE and is_spent_by_update(permit, machine) and not machine.updating:
+    if (
+        machine.scope is Scope.CONTROL_PLANE
+        and is_spent_by_update(permit, machine)
+        and not machine.in_place_update_message
+    ):
         return False  # it explains only the update, which has ended
     if is_permit_for(permit, machine):
         return True
 
     for pool in snapshot.pools:
-        for machine_set in pool.sets:
-            if machine_set.uid != machine.machine_set or not is_permit_for(permit, machine_set):
+        for machine_set in pool.machine_sets:
+            if machine_set.uid != machine.machine_set_uid or not is_permit_for(permit, machine_set):
                 continue
             is_used = machine_set.generation != permit.generation
-            is_within_limit = machine_set.replicas >= (permit.floor or 0)
+            is_within_limit = machine_set.replicas >= (permit.min_replicas or 0)
             is_still_shrinking = len(machines_in_set(snapshot, pool, machine_set)) > machine_set.replicas
             if is_used and is_within_limit and is_still_shrinking:
                 return True
@@ -45,7 +49,7 @@ def has_permit(poll: Poll, machine: Machine) -> bool:
     for permit in gate_of(poll.snapshot).permits:
         if explains_removal(permit, machine, poll.snapshot):
             return True
-        if permit.uid == machine.machine_set and permit in usable_permits(poll):
+        if permit.uid == machine.machine_set_uid and permit in usable_permits(poll):
             return True
     return False
 
@@ -56,10 +60,10 @@ def find_unpermitted_removals(snapshot: Snapshot) -> list[Machine]:
     for pool in snapshot.pools:
         if not _needs_permits(snapshot, pool):
             continue
-        for machine in snapshot.machines_in(pool):
-            if not machine.leaving and machine.deleting_since is None:
+        for machine in snapshot.machines_in_pool(pool):
+            if not machine.is_leaving_etcd and machine.deleting_since is None:
                 continue
-            if machine.name in pool.remediating:
+            if machine.name in pool.remediating_machine_names:
                 continue  # the gate admits a provider's own remediation
             if not any(explains_removal(permit, machine, snapshot) for permit in _permits_and_overrides(snapshot)):
                 machines.append(machine)
@@ -72,17 +76,19 @@ def _needs_permits(snapshot: Snapshot, pool: Pool) -> bool:
         return False
     if pool.scope is Scope.CONTROL_PLANE or scale_down_needs_permit(snapshot, pool):
         return True
-    return len(exclude_deleting(snapshot.machines_in(pool))) < pool.replicas  # otherwise this is a plain scale-down
+    return (
+        len(exclude_deleting(snapshot.machines_in_pool(pool))) < pool.replicas
+    )  # otherwise this is a plain scale-down
 
 
 def find_unpermitted_updates(snapshot: Snapshot) -> list[Machine]:
     """Return the control-plane machines that are being updated in place without a permit or an override."""
     machines = []
-    for pool in snapshot.pools_of(Scope.CONTROL_PLANE):
+    for pool in snapshot.pools_in_scope(Scope.CONTROL_PLANE):
         if is_gate_open(snapshot, pool):
             continue  # its updates need no permit
-        for machine in snapshot.machines_in(pool):
-            if not machine.updating:
+        for machine in snapshot.machines_in_pool(pool):
+            if not machine.in_place_update_message:
                 continue
             if not any(is_permit_for(permit, machine) for permit in _permits_and_overrides(snapshot)):
                 machines.append(machine)
@@ -91,4 +97,4 @@ def find_unpermitted_updates(snapshot: Snapshot) -> list[Machine]:
 
 def _permits_and_overrides(snapshot: Snapshot) -> tuple[Permit, ...]:
     """Return all permits and overrides. Even an expired one explains a removal that it has admitted."""
-    return (snapshot.gate or Gate()).entries
+    return (snapshot.gate or Gate()).permits_and_overrides

@@ -23,18 +23,18 @@ def never_ready_workers(poll: Poll) -> frozenset[str]:
 
 def _compute_never_ready(poll: Poll) -> frozenset[str]:
     stored = gate_of(poll.snapshot).records
-    once_ready_names = {record.successor for record in stored.replacements if record.was_ready}
+    once_ready_names = {record.successor_name for record in stored.replacements if record.successor_was_ready}
     # The roster is the stored list of the machines that may hold data. An entry is `NAME` or `NAME@STATE`.
     on_roster: set[str] = set()
-    for roster in stored.roster.values():
+    for roster in stored.machine_names_by_pool.values():
         on_roster.update(entry.partition("@")[0] for entry in roster)
 
     names = set()
-    for worker in poll.snapshot.machines_of(Scope.WORKERS):
-        if not worker.never_available or worker.name in once_ready_names:
+    for worker in poll.snapshot.machines_in_scope(Scope.WORKERS):
+        if not worker.was_never_available or worker.name in once_ready_names:
             continue
         # A deletion overwrites the Node's conditions, so for a deleting worker rely on what the run has recorded.
-        node_never_ran = worker.name not in on_roster if worker.deleting_since else worker.node_never_ready
+        node_never_ran = worker.name not in on_roster if worker.deleting_since else worker.was_node_never_ready
         if node_never_ran and _has_reliable_conditions(poll, worker):
             names.add(worker.name)
     return frozenset(names)
@@ -50,7 +50,7 @@ def _has_reliable_conditions(poll: Poll, machine: Machine) -> bool:
     if machine.paused or machine.was_paused or cluster.paused:
         return False
 
-    connected_at = cluster.remote_connection_since if cluster.remote_connection is Ready.TRUE else None
+    connected_at = cluster.remote_connection_since if cluster.remote_connection_status is Ready.TRUE else None
     if connected_at is None or connected_at > machine.created_at:
         return False
     ready_times = (other.ready_since for other in poll.snapshot.machines if is_ready(other) and other.ready_since)

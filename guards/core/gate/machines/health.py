@@ -12,10 +12,10 @@ from guards.core.poll import (
     UPDATE_SETTLE_TIME,
     Poll,
     is_available,
-    is_hidden,
     is_past_min_ready,
     is_ready,
     is_settling_after_update,
+    is_state_unknown,
     timestamp_age,
     update_end_time,
 )
@@ -41,12 +41,12 @@ def is_stable(machine: Machine, poll: Poll) -> bool:
 
 def is_down(machine: Machine, poll: Poll) -> bool:
     """Return whether the machine has been unavailable for DOWN_AFTER, and not because of an in-place update."""
-    if is_hidden(machine) or machine.updating:
+    if is_state_unknown(machine) or machine.in_place_update_message:
         return False
     update_ended_at = update_end_time(machine)
     if update_ended_at and timestamp_age(update_ended_at, poll) < UPDATE_SETTLE_TIME:
         return False
-    is_unavailable = not is_ready(machine) or bool(machine.unmet)
+    is_unavailable = not is_ready(machine) or bool(machine.unmet_condition_messages)
     return is_unavailable and ready_condition_age(machine, poll) >= DOWN_AFTER
 
 
@@ -63,8 +63,8 @@ def is_degraded(machine: Machine, poll: Poll) -> bool:
     """
     if not is_down(machine, poll):
         return False
-    if machine.node:
-        return is_ready(machine) or machine.node_ready is Ready.TRUE
+    if machine.node_name:
+        return is_ready(machine) or machine.node_ready_status is Ready.TRUE
     return ready_condition_age(machine, poll) >= poll.parameters.repair_after
 
 
@@ -73,16 +73,16 @@ def never_had_a_node(machine: Machine) -> bool:
 
     It must lack both a nodeRef and a host, because a missing nodeRef alone is not proof.
     """
-    return machine.scope is Scope.WORKERS and not (machine.node or machine.has_host)
+    return machine.scope is Scope.WORKERS and not (machine.node_name or machine.has_host)
 
 
 def _node_downtime(machine: Machine, poll: Poll) -> timedelta:
     """Return how long the Node has not been Ready, counting only time in which Cluster API could reach the cluster."""
     cluster = poll.snapshot.cluster
     since = machine.node_ready_since
-    if not machine.node or machine.node_ready is Ready.TRUE:
+    if not machine.node_name or machine.node_ready_status is Ready.TRUE:
         return timedelta(0)
-    if since is None or cluster.remote_connection is not Ready.TRUE:
+    if since is None or cluster.remote_connection_status is not Ready.TRUE:
         return timedelta(0)  # the downtime is unknown
     if cluster.remote_connection_since:
         since = max(since, cluster.remote_connection_since)
@@ -95,7 +95,7 @@ def available_since(machine: Machine, pool: Pool | None) -> datetime:
     update_ended_at = update_end_time(machine)
     available_at = ready_at
     if pool:
-        available_at += pool.min_ready
+        available_at += pool.min_ready_duration
 
     settled_at = ready_at
     if update_ended_at:

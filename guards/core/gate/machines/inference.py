@@ -35,13 +35,13 @@ def infer_replacements(poll: Poll, group: PoolMachines) -> Iterator[Replacement]
     """
     departing = [machine for machine in group.machines if is_departing(machine) and group.is_tracked(machine)]
     for machine in departing:
-        yield replace(_inferred_record(poll, group, machine.name), departed=machine.name)
+        yield replace(_inferred_record(poll, group, machine.name), removed_machine_name=machine.name)
 
     joined = [machine for machine in group.staying_machines if not never_had_a_node(machine)]
     yield from _successor_records(poll, group, joined)
 
     if _is_rolling_out(poll, group):
-        pool_name = group.key.rpartition("/")[2]
+        pool_name = group.pool_key.rpartition("/")[2]
         unfilled = group.replicas - len(joined) - len(departing)
         for number in range(1, unfilled + 1):
             yield _inferred_record(poll, group, f"{pool_name}-replica-{number}")
@@ -58,9 +58,9 @@ def _successor_records(poll: Poll, group: PoolMachines, joined: list[Machine]) -
 
 def _is_rolling_out(poll: Poll, group: PoolMachines) -> bool:
     """Return whether the pool has outdated machines, or an earlier release left its checks unfinished."""
-    if group.pool is not None and group.pool.uid in poll.run_state.unconfirmed:
+    if group.pool is not None and group.pool.uid in poll.run_state.unconfirmed_pool_uids:
         return True
-    return any(machine.outdated for machine in group.machines)
+    return any(machine.outdated_reasons for machine in group.machines)
 
 
 def _likely_successors(poll: Poll, group: PoolMachines, joined: list[Machine]) -> list[Machine]:
@@ -71,7 +71,7 @@ def _likely_successors(poll: Poll, group: PoolMachines, joined: list[Machine]) -
     for machine in sorted(joined, key=spec_applied_at):
         is_newer = _is_clearly_newer(machine, oldest_outdated)
         # In a pool that has outdated machines, age is no evidence: `clusterctl move` gives all Machines the same age.
-        is_result_of_rollout = not machine.outdated and (is_rolling_out or is_newer)
+        is_result_of_rollout = not machine.outdated_reasons and (is_rolling_out or is_newer)
         if is_result_of_rollout or is_in_update(machine, poll) or _is_newer_than_last_permit(poll, machine):
             successors.append(machine)
     return successors
@@ -83,7 +83,7 @@ def _is_clearly_newer(machine: Machine, oldest_outdated: datetime | None) -> boo
 
 def _inferred_record(poll: Poll, group: PoolMachines, name: str) -> Replacement:
     now = poll.snapshot.server_time
-    return Replacement(name=name, pool=group.key, cause=Cause.INFERRED, opened_at=now, departed_at=now)
+    return Replacement(name=name, pool_key=group.pool_key, cause=Cause.INFERRED, opened_at=now, removal_started_at=now)
 
 
 def _record_for_successor(poll: Poll, group: PoolMachines, successor: Machine) -> Replacement:
@@ -93,7 +93,7 @@ def _record_for_successor(poll: Poll, group: PoolMachines, successor: Machine) -
     # Any other machine may have served, and so counts as having been Ready.
     is_proven_new = not in_place and _is_newer_than_last_permit(poll, successor)
     record = _inferred_record(poll, group, successor.name)
-    return replace(record, successor=successor.name, in_place=in_place, was_ready=not is_proven_new)
+    return replace(record, successor_name=successor.name, is_in_place=in_place, successor_was_ready=not is_proven_new)
 
 
 def _was_updated_in_place(machine: Machine) -> bool:
@@ -121,5 +121,9 @@ def _oldest_outdated_time(poll: Poll, pool: Pool | None) -> datetime | None:
         pools = pools[pools.index(pool) :]
     times = []
     for later_pool in pools:
-        times += [spec_applied_at(machine) for machine in poll.snapshot.machines_in(later_pool) if machine.outdated]
+        times += [
+            spec_applied_at(machine)
+            for machine in poll.snapshot.machines_in_pool(later_pool)
+            if machine.outdated_reasons
+        ]
     return min(times, default=None)

@@ -7,7 +7,7 @@ in Cluster API.
 that applies. Any other control plane follows the Talos provider. Workers are sorted by a priority, which among healthy
 ones depends on the pool's policy (`pool.deletion_order`, such as `Oldest`).
 
-A machine `goes_first` if an operator has marked it for deletion. A MachineSet `moves` if its Machines are updated in
+A machine `has_delete_annotation` if an operator has marked it for deletion. A MachineSet `moves` if its Machines are updated in
 place instead of being deleted.
 """
 
@@ -53,7 +53,7 @@ def pools_in_order(poll: Poll) -> list[Pool]:
 
 def outdated_in_deletion_order(snapshot: Snapshot, pool: Pool) -> tuple[Machine, ...]:
     """Return the pool's outdated machines that are not deleting yet, in deletion order."""
-    outdated = [machine for machine in exclude_deleting(snapshot.machines_in(pool)) if machine.outdated]
+    outdated = [machine for machine in exclude_deleting(snapshot.machines_in_pool(pool)) if machine.outdated_reasons]
     return sort_by_deletion_order(snapshot, pool, outdated)
 
 
@@ -78,7 +78,7 @@ def sort_by_deletion_order(snapshot: Snapshot, pool: Pool, machines: Iterable[Ma
 
 def _control_plane_sort_key(machine: Machine) -> tuple[bool, bool, datetime, str]:
     """Sort annotated machines first, then outdated ones, then the oldest."""
-    return not machine.goes_first, not machine.outdated, machine.created_at, machine.name
+    return not machine.has_delete_annotation, not machine.outdated_reasons, machine.created_at, machine.name
 
 
 def count_deleted_first(snapshot: Snapshot, pool: Pool, machines: Collection[Machine], uids: Collection[str]) -> int:
@@ -94,14 +94,14 @@ def count_deleted_first(snapshot: Snapshot, pool: Pool, machines: Collection[Mac
 
 def may_precede_a_new_machine(snapshot: Snapshot, pool: Pool, worker: Machine) -> bool:
     """Return whether the worker's MachineSet could pick it before a Machine that has no Node yet."""
-    new = replace(worker, node="", goes_first=False, updating="")
+    new = replace(worker, node_name="", has_delete_annotation=False, in_place_update_message="")
     return _deletion_priority(snapshot, pool, worker) + PRIORITY_MARGIN >= _deletion_priority(snapshot, pool, new)
 
 
 def may_swap_order(snapshot: Snapshot, pool: Pool, one: Machine, other: Machine) -> bool:
     """Return whether two workers are so old that their order by age can change from one minute to the next."""
     is_ordered_by_age = pool.deletion_order in ("Oldest", "Newest")
-    if not is_ordered_by_age or one.created_at == other.created_at or one.goes_first:
+    if not is_ordered_by_age or one.created_at == other.created_at or one.has_delete_annotation:
         return False  # their ages do not decide
     difference = abs(_deletion_priority(snapshot, pool, one) - _deletion_priority(snapshot, pool, other))
     younger_age = snapshot.server_time - max(one.created_at, other.created_at)
@@ -113,27 +113,29 @@ def is_skipped_by_update(pool: Pool, machine: Machine) -> bool:
 
     It skips a machine that is already updating or has no Node, and picks a healthy one.
     """
-    if machine.node and not machine.updating:
+    if machine.node_name and not machine.in_place_update_message:
         return False
-    return any(machine_set.moves for machine_set in pool.sets if machine_set.uid == machine.machine_set)
+    return any(
+        machine_set.updates_in_place for machine_set in pool.machine_sets if machine_set.uid == machine.machine_set_uid
+    )
 
 
 def _awaits_new_set(pool: Pool) -> bool:
-    return bool(pool.sets) and all(machine_set.outdated for machine_set in pool.sets)
+    return bool(pool.machine_sets) and all(machine_set.is_outdated for machine_set in pool.machine_sets)
 
 
 def _deletion_priority(snapshot: Snapshot, pool: Pool, machine: Machine) -> float:
     """Return the priority that Cluster API gives a worker. The worker with the highest is deleted first."""
     # Until the new MachineSet exists, it is unknown whether the old ones will have their Machines updated in place.
-    if not machine.node and _awaits_new_set(pool):
+    if not machine.node_name and _awaits_new_set(pool):
         return SKIPPED_PRIORITY
     if is_skipped_by_update(pool, machine):
         return SKIPPED_PRIORITY
-    if machine.goes_first:
+    if machine.has_delete_annotation:
         return MARKED_PRIORITY
-    if machine.updating:
+    if machine.in_place_update_message:
         return UPDATING_PRIORITY
-    if machine.failing or not machine.node:
+    if machine.has_failed_health_condition or not machine.node_name:
         return UNHEALTHY_PRIORITY
 
     # With order Oldest, a healthy machine of about a year ties with an unhealthy one.

@@ -26,10 +26,12 @@ def is_recovery_confirmed(poll: Poll, machine: Machine) -> bool:
 
     heartbeats = poll.snapshot.heartbeats
     if heartbeats is None:
-        return not poll.run_state.connected  # a run that has lost its connection cannot confirm the recovery
+        return (
+            not poll.run_state.was_cluster_connected
+        )  # a run that has lost its connection cannot confirm the recovery
     if heartbeats.error or heartbeats.is_outdated(poll.now):
         return False
-    return heartbeats.status_of(machine.node) is HeartbeatStatus.FRESH
+    return heartbeats.status_of(machine.node_name) is HeartbeatStatus.FRESH
 
 
 def has_recovered(poll: Poll, machine: Machine) -> bool:
@@ -55,12 +57,12 @@ def _observed_stable_time(poll: Poll, machine: Machine) -> timedelta:
     Count no time in which Cluster API was paused or disconnected: Ready then keeps its last value.
     """
     cluster = poll.snapshot.cluster
-    is_paused = cluster.paused or machine.paused or machine.shows_pause
-    if is_paused or cluster.remote_connection is Ready.FALSE:
+    is_paused = cluster.paused or machine.paused or machine.has_paused_condition
+    if is_paused or cluster.remote_connection_status is Ready.FALSE:
         return timedelta(0)
 
     ages = [ready_condition_age(machine, poll)]
-    for changed_at in (cluster.remote_connection_since, machine.requirements_since):
+    for changed_at in (cluster.remote_connection_since, machine.conditions_changed_at):
         if changed_at:
             ages.append(timestamp_age(changed_at, poll))
     return min(ages)

@@ -36,9 +36,9 @@ def predict_scale_downs(snapshot: Snapshot, pool: Pool) -> dict[str, int]:
     """Return by how many replicas the controller asks to lower each old MachineSet, by UID. Others are left out."""
     old_sets = []
     current_sets = []
-    for machine_set in pool.sets:
+    for machine_set in pool.machine_sets:
         counts = _count_machines(snapshot, pool, machine_set)
-        if machine_set.outdated:
+        if machine_set.is_outdated:
             old_sets.append(counts)
         else:
             current_sets.append(counts)
@@ -57,7 +57,7 @@ def predict_scale_downs(snapshot: Snapshot, pool: Pool) -> dict[str, int]:
 
 def _count_machines(snapshot: Snapshot, pool: Pool, machine_set: MachineSet) -> _SetCounts:
     machines = exclude_deleting(machines_in_set(snapshot, pool, machine_set))
-    available = sum(machine.available is Ready.TRUE for machine in machines)
+    available = sum(machine.available_status is Ready.TRUE for machine in machines)
     return _SetCounts(machine_set.uid, replicas=machine_set.replicas, machines=len(machines), available=available)
 
 

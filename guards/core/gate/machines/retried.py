@@ -16,15 +16,17 @@ from guards.core.replacements import Replacement
 
 def is_retried(poll: Poll, record: Replacement) -> bool:
     """Return whether this run is to replace the record's successor."""
-    if poll.parameters.repair or record.successor not in poll.parameters.repair_machines:
+    if poll.parameters.repair or record.successor_name not in poll.parameters.repair_machines:
         return False
-    is_outdated = any(machine.name == record.successor and machine.outdated for machine in poll.snapshot.machines)
+    is_outdated = any(
+        machine.name == record.successor_name and machine.outdated_reasons for machine in poll.snapshot.machines
+    )
     return is_outdated and record.gone_at is not None
 
 
 def is_named_retry(poll: Poll, pool: Pool, removal: Removal) -> bool:
     """Return whether the removal takes a named successor, and the controller could pick no other machine."""
-    retried_names = {record.successor for record in tracked_records(poll).replacements if is_retried(poll, record)}
+    retried_names = {record.successor_name for record in tracked_records(poll).replacements if is_retried(poll, record)}
     if not retried_names:
         return False
     possible_machines = removal_candidates(poll, pool, removal)

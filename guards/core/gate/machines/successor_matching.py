@@ -10,7 +10,7 @@ Suppose that a pool has three replicas, and w-1 has been removed. At each poll, 
 
 If a pool has several records, the one with the latest removal chooses first.
 
-In a record, `departed` is the name of the removed Machine, `departed_at` is when its removal began, and `gone_at` is
+In a record, `departed` is the name of the removed Machine, `removal_started_at` is when its removal began, and `gone_at` is
 when a poll first found that it no longer exists.
 """
 
@@ -41,14 +41,14 @@ def match_successors(
     new_machines = _candidate_successors(group, old_names)
     vacancies = group.replicas - len(staying)
     # A record keeps a successor that is already on the roster. Every other record takes one of the new Machines.
-    newest_first = sorted(records, key=lambda record: (record.departed_at, record.name), reverse=True)
+    newest_first = sorted(records, key=lambda record: (record.removal_started_at, record.name), reverse=True)
     for stored in newest_first:
-        is_gone = stored.departed not in existing_names
+        is_gone = stored.removed_machine_name not in existing_names
         has_just_gone = is_gone and stored.gone_at is None
         record = _with_gone_time(stored, now, is_gone=is_gone, has_just_gone=has_just_gone)
-        if record.successor in old_names:
+        if record.successor_name in old_names:
             # If the successor came before the old machine was gone, waits still start at the old host's wipe.
-            if has_just_gone and stored.departed:
+            if has_just_gone and stored.removed_machine_name:
                 record = replace(record, available_at=now)
             yield record
             continue
@@ -59,10 +59,10 @@ def match_successors(
             successor = _likeliest_successor(record, new_machines)
         if successor:
             new_machines.remove(successor)
-            yield replace(record, successor=successor.name, scale_down=False)
+            yield replace(record, successor_name=successor.name, is_scale_down=False)
         else:
             # Without a vacant replica, no successor will come, so the removal was a scale-down.
-            yield replace(record, successor="", scale_down=vacancies <= 0)
+            yield replace(record, successor_name="", is_scale_down=vacancies <= 0)
             vacancies -= 1
 
 
@@ -94,17 +94,17 @@ def _likeliest_successor(record: Replacement, new_machines: list[Machine]) -> Ma
     """
 
     def is_created_after_removal(machine: Machine) -> bool:
-        if record.departed_at is None:
+        if record.removal_started_at is None:
             return False
         # Kubernetes stores a creationTimestamp in whole seconds.
-        return machine.created_at >= record.departed_at.replace(microsecond=0)
+        return machine.created_at >= record.removal_started_at.replace(microsecond=0)
 
     def is_plausible(machine: Machine) -> bool:
         return record.gone_at is not None or is_created_after_removal(machine) or never_had_a_node(machine)
 
     def rank(machine: Machine) -> tuple[object, ...]:
         is_newer = is_created_after_removal(machine)
-        is_current_match = is_newer and machine.name == record.successor
+        is_current_match = is_newer and machine.name == record.successor_name
         return is_current_match, is_newer, machine.has_host, machine.created_at, machine.name
 
     plausible = [machine for machine in new_machines if is_plausible(machine)]

@@ -1,6 +1,6 @@
 """Note in a replacement's record how far its successor has come. `tracking` does this for each record at each poll.
 
-`was_ready` says whether the successor's Node has ever been Ready. If not, it holds no data, and can be removed without
+`successor_was_ready` says whether the successor's Node has ever been Ready. If not, it holds no data, and can be removed without
 hooks or checks. A wrong "never" could lose data, so whenever the run may have missed a Ready period, it assumes one.
 
 `available_at` is when the soak time and the checks start to count. It is None while the old Machine still exists (the
@@ -16,7 +16,7 @@ from guards.core.gate.machines.roster import (
     is_in_service,
 )
 from guards.core.model import Machine, Ready
-from guards.core.poll import Poll, is_hidden, is_ready
+from guards.core.poll import Poll, is_ready, is_state_unknown
 from guards.core.replacements import Replacement
 from guards.parameters import required_condition_types
 from guards.shared.hooks import Phase, select_hook_names
@@ -35,16 +35,16 @@ def with_successor_progress(
 ) -> Replacement:
     """Record whether the successor has ever been Ready, and since when it has been available."""
     if successor is None:
-        if not record.scale_down or record.gone_at is None:
+        if not record.is_scale_down or record.gone_at is None:
             return replace(record, available_at=None)
         # The waits of a scale-down start when the machine is gone, or when its hooks end.
         available_at = record.available_at or record.gone_at
         return replace(record, available_at=max(record.gone_at, available_at))
 
-    if record.was_ready or _may_have_been_ready(poll, record, successor):
-        record = replace(record, was_ready=True, node_changed_at=None)
-    elif successor.node and not is_hidden(successor):
-        record = replace(record, node_changed_at=successor.node_ready_since)
+    if record.successor_was_ready or _may_have_been_ready(poll, record, successor):
+        record = replace(record, successor_was_ready=True, node_ready_transition_at=None)
+    elif successor.node_name and not is_state_unknown(successor):
+        record = replace(record, node_ready_transition_at=successor.node_ready_since)
 
     if record.gone_at is None or not is_in_service(successor, poll):
         return replace(record, available_at=None)
@@ -55,7 +55,7 @@ def _availability_time(poll: Poll, group: PoolMachines, record: Replacement, suc
     """Return the time from which the soak time and the checks of an available successor count."""
     reported_at = available_since(successor, group.pool)
     required_conditions = required_condition_types(poll.parameters.required_conditions, record.scope)
-    hooks = select_hook_names(poll.parameters.hooks, Phase.AFTER_MACHINE, [record.pool])
+    hooks = select_hook_names(poll.parameters.hooks, Phase.AFTER_MACHINE, [record.pool_key])
 
     if record.available_at:
         return max(reported_at, record.available_at)
@@ -76,9 +76,9 @@ def _may_have_been_ready(poll: Poll, record: Replacement, successor: Machine) ->
 
     For a hidden successor the answer is False for now. The question is asked again when its state is known.
     """
-    if is_ready(successor) or successor.node_ready is Ready.TRUE:
+    if is_ready(successor) or successor.node_ready_status is Ready.TRUE:
         return True
-    if not successor.node or is_hidden(successor):
+    if not successor.node_name or is_state_unknown(successor):
         return False
 
     cluster = poll.snapshot.cluster
@@ -90,12 +90,12 @@ def _may_have_been_ready(poll: Poll, record: Replacement, successor: Machine) ->
 
     transition_at = successor.node_ready_since
     if transition_at is not None:
-        is_unchanged_since_last_poll = transition_at == record.node_changed_at
+        is_unchanged_since_last_poll = transition_at == record.node_ready_transition_at
         is_unchanged_since_creation = transition_at <= successor.created_at + MAX_POLL_GAP
         if is_unchanged_since_last_poll or is_unchanged_since_creation:
             return False
 
-    last_seen_at = poll.run_state.never_ready.get(successor.name)
-    if poll.snapshot.after_failure or last_seen_at is None:
+    last_seen_at = poll.run_state.never_ready_confirmed_at.get(successor.name)
+    if poll.snapshot.follows_observation_gap or last_seen_at is None:
         return True
     return poll.now - last_seen_at > MAX_POLL_GAP

@@ -23,9 +23,9 @@ def waits_for_control_plane(snapshot: Snapshot, workers: Pool) -> bool:
     """Return whether Cluster API creates no machine for this MachineDeployment until the control plane is upgraded."""
     if not needs_stable_control_plane(workers):
         return False
-    for control_plane in snapshot.pools_of(Scope.CONTROL_PLANE):
+    for control_plane in snapshot.pools_in_scope(Scope.CONTROL_PLANE):
         target_version = parse_version_numbers(control_plane.version)
-        for machine in snapshot.machines_in(control_plane):
+        for machine in snapshot.machines_in_pool(control_plane):
             if machine.version and parse_version_numbers(machine.version) < target_version:
                 return True
     return False
@@ -39,11 +39,11 @@ def needs_stable_control_plane(workers: Pool) -> bool:
 def could_join_now(snapshot: Snapshot, workers: Pool) -> bool:
     """Return whether this pool's version suits every API server of a control plane that is being upgraded."""
     worker_minor = parse_version_numbers(workers.version)[:2]
-    for control_plane in snapshot.pools_of(Scope.CONTROL_PLANE):
+    for control_plane in snapshot.pools_in_scope(Scope.CONTROL_PLANE):
         if find_blocking_skew(workers, control_plane):
             return False
         # A kubelet must not have a newer minor version than any API server. Cluster API compares only the specs.
-        for machine in snapshot.machines_in(control_plane):
+        for machine in snapshot.machines_in_pool(control_plane):
             if parse_version_numbers(machine.version)[:2] < worker_minor:
                 return False
     return bool(worker_minor)  # False if the workers' version is unknown
@@ -51,8 +51,8 @@ def could_join_now(snapshot: Snapshot, workers: Pool) -> bool:
 
 def awaits_topology_version(snapshot: Snapshot, workers: Pool) -> bool:
     """Return whether the topology controller has yet to give this MachineDeployment the control plane's version."""
-    versions = {pool.version for pool in snapshot.pools_of(Scope.CONTROL_PLANE)}
-    return workers.scope is Scope.WORKERS and bool(workers.pending) and workers.version not in versions
+    versions = {pool.version for pool in snapshot.pools_in_scope(Scope.CONTROL_PLANE)}
+    return workers.scope is Scope.WORKERS and bool(workers.pending_upgrade_message) and workers.version not in versions
 
 
 def find_blocking_skew(workers: Pool, control_plane: Pool) -> str | None:
@@ -71,7 +71,7 @@ def describe_version_skew(workers: Pool, version: str, control_plane: str) -> st
     if breaks_kubeadm_rule and not _skips_check(workers, "KubeadmVersionSkew"):
         return f"version is {workers.version}, kubeadm needs the minor version of {control_plane} ({version})"
 
-    breaks_topology_rule = workers.from_topology and workers.version != version
+    breaks_topology_rule = workers.is_topology_managed and workers.version != version
     if breaks_topology_rule and not _skips_check(workers, "ControlPlaneVersionSkew"):
         return f"version is {workers.version}, must be {version} like {control_plane} under a ClusterClass"
     if _skips_check(workers, "KubernetesVersionSkew"):
@@ -88,4 +88,4 @@ def describe_version_skew(workers: Pool, version: str, control_plane: str) -> st
 
 def _skips_check(workers: Pool, check: str) -> bool:
     """Return whether the MachineDeployment tells Cluster API to skip this preflight check."""
-    return check in workers.skipped_checks or "All" in workers.skipped_checks
+    return check in workers.skipped_preflight_checks or "All" in workers.skipped_preflight_checks

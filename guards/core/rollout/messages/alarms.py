@@ -28,12 +28,12 @@ def wait_step_alarms(poll: Poll) -> Iterator[Message]:
     machines = exclude_deleting(poll.snapshot.machines)
     down = [machine for machine in machines if is_down(machine, poll) and _should_be_up(machine, poll)]
     for machine in down:
-        if not machine.maintenance_marks:  # otherwise an operator has taken it down
+        if not machine.maintenance_annotations:  # otherwise an operator has taken it down
             yield _down_alarm(poll, machine)
 
     # If no machine is down, a cached pool may merely have outdated `replicas`, so wait for freshly listed objects.
     budget_violations = list(find_budget_violations(poll))
-    if budget_violations and (down or poll.snapshot.whole):
+    if budget_violations and (down or poll.snapshot.is_full_read):
         yield _budget_alarm(poll, budget_violations, down)
 
     if not poll.run_state.waits and held_duration(poll) >= WAIT_OVERDUE_AFTER:
@@ -43,12 +43,12 @@ def wait_step_alarms(poll: Poll) -> Iterator[Message]:
 def _down_alarm(poll: Poll, machine: Machine) -> Message:
     text = with_causes(f"Machine {machine.name} is unavailable while the run waits", [machine])
     key = f"down {machine.uid} {_failure_date(machine)}"
-    return urgent_message(poll, key, Finding(rule="", text=text, remedies=(commands.check_machines(poll),)))
+    return urgent_message(poll, key, Finding(rule="", text=text, remedies=(commands.inspect_machines_remedy(poll),)))
 
 
 def _budget_alarm(poll: Poll, budget_violations: list[Finding], down: list[Machine]) -> Message:
     note = Finding(rule="", text="the run keeps waiting, and grants no permit")
-    remedies = suggest_remedies(poll, active=True) or (commands.check_machines(poll),)
+    remedies = suggest_remedies(poll, active=True) or (commands.inspect_machines_remedy(poll),)
     causes = prepend_remedies(remedies, [*budget_violations, note])
     last_failure_date = max(map(_failure_date, down), default="")
     return urgent_message(poll, f"budget {last_failure_date}", *causes)
@@ -60,7 +60,7 @@ def _stall_alarm(poll: Poll, budget_violations: list[Finding]) -> Message:
     key = f"held {poll.run_state.held_since} {days_held}"
     budget_problems = [*budget_violations, *check_budget_left(poll)]
     reasons = budget_problems or outline_gate(poll)
-    remedies = [*suggest_remedies(poll, active=True), commands.see_explain(poll)]
+    remedies = [*suggest_remedies(poll, active=True), commands.explain_remedy(poll)]
     causes = prepend_remedies(remedies, reasons)
     return urgent_message(poll, key, *causes, lead=describe_held_since(poll))
 

@@ -19,10 +19,10 @@ COMPARE_CLOCKS = Remedy(
 def clock_findings(poll: Poll) -> Iterator[Finding]:
     """Yield the evidence that a clock is wrong, and its effect on timers and overrides."""
     run_state = poll.run_state
-    if run_state.jumping_since is not None and run_state.ages_since is not None:
+    if run_state.clock_unstable_since is not None and run_state.last_clock_jump_at is not None:
         text = (
-            f"the API server's clock has jumped: object ages are measured from {run_state.ages_since:%H:%M:%S} UTC, "
-            f"and the run fails if it is still jumping at {run_state.jumping_since + MAX_JUMPING_TIME:%H:%M:%S} UTC"
+            f"the API server's clock has jumped: object ages are measured from {run_state.last_clock_jump_at:%H:%M:%S} UTC, "
+            f"and the run fails if it is still jumping at {run_state.clock_unstable_since + MAX_JUMPING_TIME:%H:%M:%S} UTC"
         )
         yield Finding("clock", text, remedies=(COMPARE_CLOCKS,))
 
@@ -41,13 +41,17 @@ def _prolonged_overrides(poll: Poll) -> Iterator[Finding]:
     Its expiry is an absolute time, so it now lasts longer than the operator asked for with `--for`. A run never changes
     an override, so it can only warn.
     """
-    clock = poll.run_state.clock
-    if clock.jumped_at is None or not clock.set_back:
+    clock = poll.run_state.clock_record
+    if clock.jumped_at is None or not clock.set_back_duration:
         return
 
     close_gate = Remedy("close the gate", commands.cli(poll, "gate close"), Risk.NOTHING, purpose=Purpose.BRAKE)
     for override in gate_of(poll.snapshot).overrides:
-        may_predate_jump = override.at is None or override.at <= clock.jumped_at + clock.set_back
+        may_predate_jump = (
+            override.created_at is None or override.created_at <= clock.jumped_at + clock.set_back_duration
+        )
         if override.expires_at and may_predate_jump:
-            text = f"its override may end {format_duration(clock.set_back)} late, because the clock was set back"
+            text = (
+                f"its override may end {format_duration(clock.set_back_duration)} late, because the clock was set back"
+            )
             yield Finding("clock", text, subject=f"{override.kind} {override.name}", remedies=(close_gate,))

@@ -33,7 +33,7 @@ def deadline_warnings(
     """
     is_assumed = False
     if left is None:
-        is_assumed = not any(poll.run_state.replacement_times.values())
+        is_assumed = not any(poll.run_state.replacement_durations.values())
         left = _estimate_time_left(poll)
 
     if poll.parameters.repair or not deadline:
@@ -57,7 +57,7 @@ def workflow_size_warnings(poll: Poll, done: int) -> Iterator[Finding]:
 
     Argo records every hook's pod in the Workflow. `done` is the number of machines that the run has already replaced.
     """
-    pending = {pool: count for pool, count in _pending_counts(poll).items() if not pool.exempt}
+    pending = {pool: count for pool, count in _pending_counts(poll).items() if not pool.is_exempt}
     if poll.parameters.repair or not poll.parameters.enforce or not pending:
         return
 
@@ -96,7 +96,7 @@ def _pending_counts(poll: Poll) -> dict[Pool, int]:
         if not poll.parameters.covers(pool.scope):
             continue
         # A ClusterClass gives the workers their new version only after the control plane.
-        count = pool.replicas if pool.pending else len(outdated_machines_in(poll.snapshot, pool))
+        count = pool.replicas if pool.pending_upgrade_message else len(outdated_machines_in(poll.snapshot, pool))
         if count:
             counts[pool] = count
     return counts
@@ -104,7 +104,7 @@ def _pending_counts(poll: Poll) -> dict[Pool, int]:
 
 def _estimate_time_left(poll: Poll) -> timedelta:
     """Estimate the rest of the rollout from the replacement times that have been measured."""
-    median_by_pool = {pool: median_low(times) for pool, times in poll.run_state.replacement_times.items() if times}
+    median_by_pool = {pool: median_low(times) for pool, times in poll.run_state.replacement_durations.items() if times}
     default_time = median_low(median_by_pool.values()) if median_by_pool else DEFAULT_REPLACEMENT_TIME
 
     times = {}

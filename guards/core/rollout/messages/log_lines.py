@@ -19,8 +19,8 @@ def verdict_lines(verdict: Verdict) -> list[str | Finding]:
 
     Two polls that see the same state give the same lines.
     """
-    status_lines = [f"  {verdict.sentence}"] if verdict.exit is None else []  # the final status has its own line
-    return [*verdict.counts, *verdict.findings, *status_lines]
+    status_lines = [f"  {verdict.message}"] if verdict.exit is None else []  # the final status has its own line
+    return [*verdict.machine_count_lines, *verdict.findings, *status_lines]
 
 
 def weighted_progress(poll: Poll) -> tuple[int, int]:
@@ -42,8 +42,8 @@ def count_progress(poll: Poll) -> tuple[int, int]:
     total = sum(pool.replicas for pool in poll.pools)
     done = 0
     for pool in poll.pools:
-        for machine in poll.snapshot.machines_in(pool):
-            is_up_to_date = not (machine.outdated or machine.updating)
-            if is_up_to_date and machine.deleting_since is None and machine.ready is Ready.TRUE:
+        for machine in poll.snapshot.machines_in_pool(pool):
+            is_up_to_date = not (machine.outdated_reasons or machine.in_place_update_message)
+            if is_up_to_date and machine.deleting_since is None and machine.ready_status is Ready.TRUE:
                 done += 1
     return min(done, total), total

@@ -8,7 +8,7 @@ from guards.core.gate.machines.tracking import tracked_records
 from guards.core.history import Event, MachineChanged, MachineState, MachineWaiting, ReplacementChanged, StepStarted
 from guards.core.model import Machine
 from guards.core.poll import Poll, find_available_uids
-from guards.core.replacements import Records
+from guards.core.replacements import ReplacementRecords
 from guards.core.rollout.tracking.completion import describe_machine_wait
 from guards.core.rollout.tracking.connectivity import counts_as_ready, is_explained_by_outage
 from guards.core.rollout.tracking.replacements import is_new_in_run
@@ -21,14 +21,14 @@ class MachineObservation:
     state: MachineState
     scope: str
     pool: str | None
-    reason: str = ""
+    wait_reason: str = ""
     """What the machine waits for, such as "no node yet". Empty if it is Ready or its state is unknown."""
-    created: datetime | None = None
+    created_at: datetime | None = None
     """The Machine's creation time.
 
     This field and `ready` are set only for a new Machine that is Ready. Otherwise both are None.
     """
-    ready: datetime | None = None
+    ready_at: datetime | None = None
 
 
 def observe_machines(poll: Poll) -> dict[str, MachineObservation]:
@@ -56,14 +56,14 @@ def _build_observation(machine: Machine, state: MachineState, poll: Poll) -> Mac
     scope = str(machine.scope)
     if state is not MachineState.READY:
         reason = "" if state is MachineState.UNSEEN else describe_machine_wait(machine)
-        return MachineObservation(state, scope, machine.pool, reason=reason)
+        return MachineObservation(state, scope, machine.pool, wait_reason=reason)
     if not is_new_in_run(machine, poll) or machine.ready_since is None:
         return MachineObservation(state, scope, machine.pool)
 
     # Convert the API server's timestamps to this pod's clock, which all other events use.
-    created_at = machine.created_at - poll.snapshot.server_ahead
-    ready_at = machine.ready_since - poll.snapshot.server_ahead
-    return MachineObservation(state, scope, machine.pool, created=created_at, ready=ready_at)
+    created_at = machine.created_at - poll.snapshot.server_clock_offset
+    ready_at = machine.ready_since - poll.snapshot.server_clock_offset
+    return MachineObservation(state, scope, machine.pool, created_at=created_at, ready_at=ready_at)
 
 
 def machine_change_events(
@@ -90,31 +90,33 @@ def _changes_of_machine(
     """Yield an event if the machine's state has changed, and another if it now waits for something else."""
     # When a machine is first seen, report it unless it is Ready and older than the run.
     if previous is None:
-        has_changed = current.state is not MachineState.READY or current.created is not None
+        has_changed = current.state is not MachineState.READY or current.created_at is not None
     else:
         has_changed = current.state is not previous.state
 
     if has_changed:
         was_starting = previous is None or previous.state is MachineState.STARTING
-        created_at = current.created if was_starting else None
-        ready_at = current.ready if was_starting else None
+        created_at = current.created_at if was_starting else None
+        ready_at = current.ready_at if was_starting else None
         yield MachineChanged(at, name, current.state, current.scope, current.pool, created=created_at, ready=ready_at)
 
     # After a change of state, the reason is reported again even if it is the same.
     last_reason = ""
     if previous and not has_changed:
-        last_reason = previous.reason
-    if current.reason != last_reason:
-        yield MachineWaiting(at, name, current.reason)
+        last_reason = previous.wait_reason
+    if current.wait_reason != last_reason:
+        yield MachineWaiting(at, name, current.wait_reason)
 
 
-def replacement_events(poll: Poll, before: Records, after: Records) -> Iterator[ReplacementChanged]:
+def replacement_events(
+    poll: Poll, before: ReplacementRecords, after: ReplacementRecords
+) -> Iterator[ReplacementChanged]:
     """Yield an event for each machine replacement that started or finished between `before` and `after`.
 
     Unused permits are reported by separate events.
     """
-    open_before = {record.name: record for record in before.replacements if record.departed_at}
-    open_after = {record.name: record for record in after.replacements if record.departed_at}
+    open_before = {record.name: record for record in before.replacements if record.removal_started_at}
+    open_after = {record.name: record for record in after.replacements if record.removal_started_at}
     tracked = {record.name: record for record in tracked_records(poll).replacements}
 
     opened_or_closed = set(open_before).symmetric_difference(open_after)
@@ -126,7 +128,7 @@ def replacement_events(poll: Poll, before: Records, after: Records) -> Iterator[
             at=poll.now,
             open=has_opened,
             name=name,
-            pool=record.pool,
+            pool=record.pool_key,
             cause=str(record.cause),
-            successor=record.successor,
+            successor=record.successor_name,
         )

@@ -14,7 +14,7 @@ from guards.core.rollout.tracking.connectivity import counts_as_down
 from guards.parameters import Scope
 
 
-def is_at_rest(poll: Poll) -> bool:
+def has_nothing_to_do(poll: Poll) -> bool:
     """Return whether the run has nothing to do.
 
     That is so if its pools exist, none of them needs a rollout, and the control plane is within its unavailability
@@ -38,6 +38,6 @@ def has_failed(machine: Machine, poll: Poll) -> bool:
 
     A down machine that belongs to no pool counts as failed even while it is starting, unless it is being deleted.
     """
-    if machine.foreign:
+    if machine.orphan_reason:
         return machine.deleting_since is None and counts_as_down(machine, poll)
     return is_down_unexpectedly(machine, poll)

@@ -12,7 +12,14 @@ from guards.core.gate.commands import describe_machines
 from guards.core.gate.machines.health import ready_condition_age
 from guards.core.gate.machines.order import exclude_deleting
 from guards.core.model import Machine, Snapshot
-from guards.core.poll import Poll, budget_of, is_settling_after_update, is_young, timestamp_age, update_end_time
+from guards.core.poll import (
+    Poll,
+    is_recently_created,
+    is_settling_after_update,
+    max_unavailable_in,
+    timestamp_age,
+    update_end_time,
+)
 from guards.core.rollout.rules.counts import spare_worker_uids
 from guards.core.rollout.rules.outlook import has_repairs
 from guards.core.rollout.tracking.connectivity import counts_as_down
@@ -31,8 +38,8 @@ def check_budget_left(poll: Poll) -> Iterator[Finding]:
         return
 
     for scope in poll.scopes:
-        down = [machine for machine in poll.snapshot.machines_of(scope) if is_down_unexpectedly(machine, poll)]
-        limit = budget_of(poll, scope)
+        down = [machine for machine in poll.snapshot.machines_in_scope(scope) if is_down_unexpectedly(machine, poll)]
+        limit = max_unavailable_in(poll, scope)
         if len(down) >= limit:
             text = f"{scope}: {join_machine_names(down)} down and not being replaced, budget {limit} is already used up"
             repair = inspection_remedy(f"repair {down[0].name} first", describe_machines(poll, down[0]))
@@ -48,22 +55,22 @@ def is_down_unexpectedly(machine: Machine, poll: Poll) -> bool:
     """
     if machine.deleting_since is not None or not counts_as_down(machine, poll):
         return False
-    if machine.updating or _may_be_rebooting(machine, poll) or may_come_back(machine, poll):
+    if machine.in_place_update_message or _may_be_rebooting(machine, poll) or may_recover(machine, poll):
         return False
 
     newest_creation_times = poll.snapshot.memoize(_newest_by_pool)
-    if machine.outdated and machine.created_at != newest_creation_times[machine.scope, machine.pool]:
+    if machine.outdated_reasons and machine.created_at != newest_creation_times[machine.scope, machine.pool]:
         return True
-    return not is_young(machine, poll)  # a young machine is still within its time to start up
+    return not is_recently_created(machine, poll)  # a young machine is still within its time to start up
 
 
-def may_come_back(machine: Machine, poll: Poll) -> bool:
+def may_recover(machine: Machine, poll: Poll) -> bool:
     """Return whether a run in enforce mode should wait for this unavailable machine instead of failing.
 
     It waits if the machine failed only recently, or if the pool has more machines than replicas and can spare it.
     Waiting is safe because the gate blocks removals meanwhile.
     """
-    failed_recently = bool(machine.node) and ready_condition_age(machine, poll) < poll.parameters.repair_after
+    failed_recently = bool(machine.node_name) and ready_condition_age(machine, poll) < poll.parameters.repair_after
     if not poll.parameters.enforce:
         return False
     return failed_recently or machine.uid in spare_worker_uids(poll)

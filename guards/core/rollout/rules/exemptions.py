@@ -16,7 +16,7 @@ def with_exemptions(snapshot: Snapshot, parameters: Parameters) -> Snapshot:
 
     An exempt worker pool is omitted, and an exempt control plane is marked as exempt. In enforce mode, the machines of
     an OnDelete worker pool are marked as up to date, and a worker pool with an unsupported strategy gets an explanation
-    in `wrong_strategy`.
+    in `unsupported_strategy_reason`.
     """
     for pool in snapshot.pools:
         if pool_key(pool.scope, pool.name) in parameters.exempt:
@@ -34,7 +34,7 @@ def _apply_exemption(snapshot: Snapshot, pool: Pool) -> Snapshot:
     """
     if pool.scope is Scope.CONTROL_PLANE:
         # `ungated` says why the admission policy does not cover the pool, which is no problem if it is exempt.
-        return _with_pool(snapshot, replace(pool, exempt=True, ungated=""))
+        return _with_pool(snapshot, replace(pool, is_exempt=True, ungated_reason=""))
 
     other_pools = [other for other in snapshot.pools if other.uid != pool.uid]
     pool_id = (pool.scope, pool.name)
@@ -46,7 +46,7 @@ def _apply_exemption(snapshot: Snapshot, pool: Pool) -> Snapshot:
 def _apply_strategy(snapshot: Snapshot, pool: Pool) -> Snapshot:
     """Return the snapshot with this worker pool marked if the run cannot roll it out because of its strategy.
 
-    A pool with an unsupported strategy gets an explanation in `wrong_strategy`.
+    A pool with an unsupported strategy gets an explanation in `unsupported_strategy_reason`.
 
     The machines of an OnDelete pool are marked as up to date, because an operator replaces them. They still count
     against the unavailability budget, and their replacements are tracked.
@@ -55,23 +55,27 @@ def _apply_strategy(snapshot: Snapshot, pool: Pool) -> Snapshot:
         return _mark_up_to_date(snapshot, pool)
 
     wrong = "; ".join(finding.text for finding in check_pool_strategy(pool))
-    return snapshot if wrong == pool.wrong_strategy else _with_pool(snapshot, replace(pool, wrong_strategy=wrong))
+    return (
+        snapshot
+        if wrong == pool.unsupported_strategy_reason
+        else _with_pool(snapshot, replace(pool, unsupported_strategy_reason=wrong))
+    )
 
 
 def _mark_up_to_date(snapshot: Snapshot, pool: Pool) -> Snapshot:
-    """Return the snapshot with nothing outdated in this pool. `left_to_delete` counts the machines that were."""
-    outdated_uids = {machine.uid for machine in snapshot.machines_in(pool) if machine.outdated}
-    if not outdated_uids and not pool.unfinished:
+    """Return the snapshot with nothing outdated in this pool. `manual_delete_count` counts the machines that were."""
+    outdated_uids = {machine.uid for machine in snapshot.machines_in_pool(pool) if machine.outdated_reasons}
+    if not outdated_uids and not pool.unfinished_reasons:
         return snapshot
 
-    sets = tuple(replace(machine_set, outdated=False) for machine_set in pool.sets)
-    pool = replace(pool, unfinished=(), sets=sets, left_to_delete=len(outdated_uids))
+    sets = tuple(replace(machine_set, is_outdated=False) for machine_set in pool.machine_sets)
+    pool = replace(pool, unfinished_reasons=(), machine_sets=sets, manual_delete_count=len(outdated_uids))
     snapshot = _with_pool(snapshot, pool)
 
     machines = []
     for machine in snapshot.machines:
         if machine.uid in outdated_uids:
-            machines.append(replace(machine, outdated=()))
+            machines.append(replace(machine, outdated_reasons=()))
         else:
             machines.append(machine)
 
@@ -84,10 +88,10 @@ def describe_on_delete_pools(snapshot: Snapshot, uid: str = "") -> list[str]:
 
     If `uid` is given, only the pool with that UID is considered.
     """
-    pools = [pool for pool in snapshot.pools if pool.left_to_delete]
+    pools = [pool for pool in snapshot.pools if pool.manual_delete_count]
     if uid:
         pools = [pool for pool in pools if pool.uid == uid]
-    return [f"{pool} is OnDelete and keeps {pool.left_to_delete} outdated until you delete them" for pool in pools]
+    return [f"{pool} is OnDelete and keeps {pool.manual_delete_count} outdated until you delete them" for pool in pools]
 
 
 def _with_pool(snapshot: Snapshot, pool: Pool) -> Snapshot:

@@ -28,8 +28,8 @@ def has_repairs(poll: Poll) -> bool:
             continue
         if any(removal.keeps_availability for removal in turn.removals):
             return True
-        machines = exclude_deleting(poll.snapshot.machines_in(turn.pool))
-        if any(machine.outdated and not is_ready(machine) for machine in machines):
+        machines = exclude_deleting(poll.snapshot.machines_in_pool(turn.pool))
+        if any(machine.outdated_reasons and not is_ready(machine) for machine in machines):
             return True
     return _has_due_hooks(poll)
 
@@ -48,7 +48,7 @@ def scopes_with_work(poll: Poll) -> set[Scope]:
     """Return the scopes in which a machine is still to be replaced or removed, or a replacement is open."""
     scopes: set[Scope] = {pool.scope for pool in poll.pools if is_outdated(poll.snapshot, pool)}
     scopes.update(turn.pool.scope for turn in plan(poll))
-    scopes.update(record.scope for record in open_replacements(poll) if record.departed_at)
+    scopes.update(record.scope for record in open_replacements(poll) if record.removal_started_at)
     return scopes
 
 
@@ -60,7 +60,7 @@ def scope_for_next_run(poll: Poll) -> Scope:
     """Return the smallest scope that covers the work that is left."""
     scopes = {turn.pool.scope for turn in plan(poll)}
     scopes.update(record.scope for record in open_replacements(poll))
-    if scopes == {Scope.WORKERS} or poll.snapshot.unsupported_control_plane:
+    if scopes == {Scope.WORKERS} or poll.snapshot.control_plane_kind_error:
         return Scope.WORKERS
     return Scope.ALL
 

@@ -24,15 +24,20 @@ from guards.core.gate.machines.health import ready_condition_age
 from guards.core.gate.machines.order import exclude_deleting
 from guards.core.lease_state import LeaseState
 from guards.core.model import Machine
-from guards.core.poll import Poll, budget_of, is_hidden, may_be_starting
-from guards.core.rollout.rules.at_rest import has_failed, is_at_rest
+from guards.core.poll import Poll, is_state_unknown, max_unavailable_in, may_be_starting
+from guards.core.rollout.rules.at_rest import has_failed, has_nothing_to_do
 from guards.core.rollout.rules.budget import control_plane_violations, find_budget_violations
 from guards.core.rollout.rules.counts import BudgetCounts, count_budgets
-from guards.core.rollout.rules.down_machines import check_budget_left, may_come_back
+from guards.core.rollout.rules.down_machines import check_budget_left, may_recover
 from guards.core.rollout.rules.last_run import check_last_run
 from guards.core.rollout.rules.requirements import check_configuration, check_provider, check_remediation_support
 from guards.core.rollout.rules.scaling import may_be_scaling
-from guards.core.rollout.tracking.connectivity import STALE_LIMIT, WORKLOAD_OUTAGE_LIMIT, counts_as_down, is_unreachable
+from guards.core.rollout.tracking.connectivity import (
+    STALE_LIMIT,
+    WORKLOAD_OUTAGE_LIMIT,
+    counts_as_down,
+    is_cluster_unreachable,
+)
 from guards.core.verdict import Finding
 from guards.core.wording import join_machine_names
 from guards.parameters import Scope
@@ -43,7 +48,7 @@ def wait_before_refusing(poll: Poll, lease_state: LeaseState) -> Finding | None:
 
     Preflight waits only if the sole problem is a machine state that may be temporary, such as a scale-up in progress.
     """
-    at_rest = poll.snapshot.cluster.control_plane_initialized and is_at_rest(poll) and not poll.parameters.repair
+    at_rest = poll.snapshot.cluster.control_plane_initialized and has_nothing_to_do(poll) and not poll.parameters.repair
     if _has_lasting_refusal(poll, lease_state, at_rest=at_rest):
         return None
     if wait := _wait_for_status(poll):
@@ -72,12 +77,12 @@ def _has_lasting_refusal(poll: Poll, lease_state: LeaseState, *, at_rest: bool) 
 
 def _wait_for_status(poll: Poll) -> Finding | None:
     """Return the wait for machines whose status is unknown, during an outage or just after one."""
-    hidden = [machine for machine in poll.machines if is_hidden(machine)]
+    hidden = [machine for machine in poll.machines if is_state_unknown(machine)]
     if not hidden:
         return None
 
     started_at = poll.run_state.started_at
-    if is_unreachable(poll.snapshot):
+    if is_cluster_unreachable(poll.snapshot):
         outage_since = poll.run_state.outage_since or started_at
         until = outage_since + WORKLOAD_OUTAGE_LIMIT
     elif poll.now - started_at < STALE_LIMIT:
@@ -113,7 +118,7 @@ def _is_explained_by_scale_up(poll: Poll, lease_state: LeaseState) -> bool:
 
 
 def _wait_for_reboots(poll: Poll, down: list[Machine], deadline: datetime) -> Finding:
-    downtimes = [ready_condition_age(machine, poll) for machine in down if may_come_back(machine, poll)]
+    downtimes = [ready_condition_age(machine, poll) for machine in down if may_recover(machine, poll)]
     # Stop waiting once the machine that failed last has been down for `repairAfter`, and so counts as broken.
     if downtimes:
         time_until_broken = poll.parameters.repair_after - min(downtimes)
@@ -126,7 +131,7 @@ def _wait_finding(poll: Poll, awaited: str, until: datetime) -> Finding:
 
     `until` is on the pod's clock. It is shown without seconds, so that the text does not change at every poll.
     """
-    server_until = until + poll.snapshot.server_ahead
+    server_until = until + poll.snapshot.server_clock_offset
     shown_until = server_until + timedelta(minutes=1)  # round up, because the seconds are cut off
     gate_note = "; the gate stays closed meanwhile" if poll.parameters.enforce else ""
 
@@ -150,20 +155,22 @@ def _may_recover(counts: BudgetCounts, poll: Poll) -> bool:
     if any(is_gate_open(poll.snapshot, pool) for pool in poll.pools):
         return False
 
-    recovering = [machine for machine in exclude_deleting(counts.not_ready) if may_come_back(machine, poll)]
-    lost_count = len(counts.not_ready) - len(recovering)
-    members_down = sum(counts_as_down(machine, poll) for machine in poll.snapshot.machines_of(Scope.CONTROL_PLANE))
-    return lost_count <= counts.allowed and members_down <= budget_of(poll, Scope.CONTROL_PLANE)
+    recovering = [machine for machine in exclude_deleting(counts.not_ready_machines) if may_recover(machine, poll)]
+    lost_count = len(counts.not_ready_machines) - len(recovering)
+    members_down = sum(
+        counts_as_down(machine, poll) for machine in poll.snapshot.machines_in_scope(Scope.CONTROL_PLANE)
+    )
+    return lost_count <= counts.max_unavailable and members_down <= max_unavailable_in(poll, Scope.CONTROL_PLANE)
 
 
 def _count_added_replicas(poll: Poll, lease_state: LeaseState) -> int:
     """Count the replicas that the pools have gained since the last run recorded their sizes."""
-    if lease_state.progress is None:
+    if lease_state.run_state is None:
         return 0
 
     added_count = 0
     for pool in poll.pools:
-        if recorded_pool := lease_state.progress.pinned.get(pool.uid):
+        if recorded_pool := lease_state.run_state.pinned_pools.get(pool.uid):
             added_count += max(0, pool.replicas - recorded_pool.replicas)
     return added_count
 
@@ -174,9 +181,9 @@ def _is_growing(counts: BudgetCounts, poll: Poll, lease_state: LeaseState) -> bo
     That is the case if the budget is met once the added machines that are still starting are left out of the count.
     """
     added_count = _count_added_replicas(poll, lease_state)
-    starting_count = sum(may_be_starting(machine, poll) for machine in exclude_deleting(counts.not_ready))
+    starting_count = sum(may_be_starting(machine, poll) for machine in exclude_deleting(counts.not_ready_machines))
     # In enforce mode the gate stays closed meanwhile, so it is safe to attribute all starting machines to a scale-up.
     explained_count = starting_count if poll.parameters.enforce else min(added_count, starting_count)
 
-    excess = len(counts.not_ready) - counts.allowed
-    return len(counts.deleting) <= counts.allowed and excess <= explained_count
+    excess = len(counts.not_ready_machines) - counts.max_unavailable
+    return len(counts.deleting_machines) <= counts.max_unavailable and excess <= explained_count

@@ -2,9 +2,9 @@
 
 A repair run starts on a cluster that may be over its budget, so the budget rules do not apply. It tolerates the
 machines that were down when it began, and fails if another one goes down (`repair_run_violations`). Where an ordinary
-run would wait for a person, a repair run ends and prints the remedies (`why_operator_is_needed`).
+run would wait for a person, a repair run ends and prints the remedies (`operator_needed_finding`).
 
-A `Turn` is one pool's entry in the gate's plan: its pending removals, and the hold or the waits that delay them.
+A `PoolGatePlan` is one pool's entry in the gate's plan: its pending removals, and the hold or the waits that delay them.
 
 For example, w-1 and w-2 are down, and the operator names only w-1. If w-3 fails too, the run ends at once. Otherwise it
 replaces w-1, and then ends at the hold that protects w-2's data. A run that meets no such obstacle succeeds, and
@@ -31,7 +31,7 @@ from guards.core.gate.machines.damage import damaged_uids, down_machines_with_da
 from guards.core.gate.machines.health import is_down
 from guards.core.gate.machines.order import exclude_deleting
 from guards.core.gate.machines.removals import Loss, holds_no_data
-from guards.core.gate.plan import Turn, is_in_step, permits_to_grant, plan
+from guards.core.gate.plan import PoolGatePlan, is_in_step, permits_to_grant, plan
 from guards.core.model import Machine
 from guards.core.poll import Poll, find_unavailable_machines, is_ready, may_be_starting, timestamp_age
 from guards.core.rollout.rules.counts import count_scope
@@ -52,9 +52,11 @@ def _outlasts_this_run(hold: Finding) -> bool:
 def repair_run_violations(poll: Poll) -> Iterator[Finding]:
     """Yield what ends a repair run at once, as a budget violation ends an ordinary one."""
     counts = count_scope(poll, Scope.CONTROL_PLANE)
-    if counts.unexcused_missing > 1:
-        text = f"control-plane: {counts.missing} of {counts.replicas} members are down, and a repair run allows one"
-        yield Finding("quorum", with_causes(text, counts.not_ready), gist=text)
+    if counts.unexcused_missing_count > 1:
+        text = (
+            f"control-plane: {counts.missing_count} of {counts.replicas} members are down, and a repair run allows one"
+        )
+        yield Finding("quorum", with_causes(text, counts.not_ready_machines), gist=text)
 
     unavailable = exclude_deleting(find_unavailable_machines(poll.snapshot))
     failed = [machine for machine in unavailable if _has_failed(poll, machine)]
@@ -86,14 +88,14 @@ def removes_empty_workers(poll: Poll, step: Scope) -> bool:
     if poll.now - progress.at >= limit:
         return False
 
-    awaiting_hooks = {record.successor for record in open_replacements(poll) if record.pending}
+    awaiting_hooks = {record.successor_name for record in open_replacements(poll) if record.departures_awaiting_hooks}
     if any(machine.name in awaiting_hooks for machine in machines_in_transition(poll)):
         return False  # the run waits for that machine first, and it may need its hooks to become available
 
     for turn in plan(poll):
         if turn.waits:
             continue
-        if turn.hold and not look_up_rule(turn.hold.rule).awaits_controllers:
+        if turn.blocking_finding and not look_up_rule(turn.blocking_finding.rule).awaits_controllers:
             continue
         for removal in turn.removals:
             if removal.loss is Loss.NOTHING and is_in_step(poll, step, turn.pool, removal):
@@ -101,7 +103,7 @@ def removes_empty_workers(poll: Poll, step: Scope) -> bool:
     return False
 
 
-def why_operator_is_needed(poll: Poll) -> Finding | None:
+def operator_needed_finding(poll: Poll) -> Finding | None:
     """Return why the repair run can do nothing more by itself, or None. It first completes the current machine.
 
     The first case that applies decides:
@@ -136,7 +138,7 @@ def _is_busy(poll: Poll) -> bool:
     """Return whether a machine is being created, started or removed, or hooks are running or due."""
     for pool in poll.snapshot.pools:
         creatable_replicas = pool.replicas - count_blocked_replicas(poll, pool)
-        if len(poll.snapshot.machines_in(pool)) < creatable_replicas:
+        if len(poll.snapshot.machines_in_pool(pool)) < creatable_replicas:
             return True
     if has_running_hooks(poll):
         return True
@@ -145,19 +147,19 @@ def _is_busy(poll: Poll) -> bool:
     return bool(machines_in_transition(poll))
 
 
-def _will_proceed_unaided(poll: Poll, turn: Turn) -> bool:
+def _will_proceed_unaided(poll: Poll, turn: PoolGatePlan) -> bool:
     """Return whether the pool's removals are delayed only by something that ends without an operator."""
     if turn.waits:
         return not any(_needs_intervention(poll, wait) for wait in turn.waits)
-    return turn.hold is not None and turn.hold.rule == "repair-after"
+    return turn.blocking_finding is not None and turn.blocking_finding.rule == "repair-after"
 
 
-def _lasting_obstacles(poll: Poll, turns: list[Turn]) -> Iterator[Finding]:
+def _lasting_obstacles(poll: Poll, turns: list[PoolGatePlan]) -> Iterator[Finding]:
     """Yield the obstacles that need an operator: first those of pending removals, then of open replacements."""
     for turn in turns:
         yield from (wait.finding for wait in turn.waits if _needs_intervention(poll, wait))
-        if turn.hold and not turn.waits and _outlasts_this_run(turn.hold):
-            yield replace(turn.hold, subject=turn.pool.reference)
+        if turn.blocking_finding and not turn.waits and _outlasts_this_run(turn.blocking_finding):
+            yield replace(turn.blocking_finding, subject=turn.pool.reference)
     for record in open_replacements(poll):
         yield from (wait.finding for wait in completion_waits(poll, record) if _needs_intervention(poll, wait))
 

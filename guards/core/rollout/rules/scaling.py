@@ -12,8 +12,8 @@ shortfall. With only 2, it does not.
 
 from guards.core.lease_state import LeaseState
 from guards.core.model import Pool
-from guards.core.poll import Poll, budget_of, is_available, is_young
-from guards.core.rollout.tracking.connectivity import is_unreachable
+from guards.core.poll import Poll, is_available, is_recently_created, max_unavailable_in
+from guards.core.rollout.tracking.connectivity import is_cluster_unreachable
 from guards.core.rollout.tracking.pools import count_filled_replicas
 from guards.core.run_state import PinnedPool
 from guards.parameters import Scope
@@ -25,9 +25,9 @@ def is_scaling(poll: Poll, lease_state: LeaseState) -> bool:
     if not all(_has_scaled_up(poll, pool, lease_state) for pool in short_pools):
         return False
 
-    has_wrong_size = any(len(poll.snapshot.machines_in(pool)) != pool.replicas for pool in poll.pools)
+    has_wrong_size = any(len(poll.snapshot.machines_in_pool(pool)) != pool.replicas for pool in poll.pools)
     is_changing = bool(short_pools) or has_wrong_size
-    return is_changing and not is_unreachable(poll.snapshot)
+    return is_changing and not is_cluster_unreachable(poll.snapshot)
 
 
 def may_be_scaling(poll: Poll, lease_state: LeaseState) -> bool:
@@ -36,11 +36,11 @@ def may_be_scaling(poll: Poll, lease_state: LeaseState) -> bool:
     It waits as long as a scale-up could explain the missing machines, but no longer than the run's progress timeout.
     """
     for scope in poll.scopes:
-        short_pools = [pool for pool in poll.snapshot.pools_of(scope) if _count_shortfall(poll, pool)]
+        short_pools = [pool for pool in poll.snapshot.pools_in_scope(scope) if _count_shortfall(poll, pool)]
         unexplained_pools = [pool for pool in short_pools if _is_scale_up_ruled_out(poll, pool, lease_state)]
         lost_count = sum(_count_shortfall(poll, pool) for pool in unexplained_pools)
         has_timed_out = poll.now - poll.run_state.started_at >= poll.progress_timeout(scope)
-        if short_pools and (has_timed_out or lost_count > budget_of(poll, scope)):
+        if short_pools and (has_timed_out or lost_count > max_unavailable_in(poll, scope)):
             return False
     return True
 
@@ -66,7 +66,7 @@ def _has_scaled_up(poll: Poll, pool: Pool, lease_state: LeaseState) -> bool:
 
     if last_pin is not None and count_filled_replicas(last_pin) >= pool.replicas:
         return False  # the pool already had this many machines in the last run
-    for machine_set in pool.sets:
+    for machine_set in pool.machine_sets:
         if machine_set.replicas == pool.replicas and machine_set.generation == 1:
             return False  # the MachineSet was created at this size, and has never been resized
 
@@ -77,12 +77,12 @@ def _has_scaled_up(poll: Poll, pool: Pool, lease_state: LeaseState) -> bool:
 
 def _is_scale_up_ruled_out(poll: Poll, pool: Pool, lease_state: LeaseState) -> bool:
     """Return whether the pool's state rules out a scale-up as the reason for its missing machines."""
-    machines = poll.snapshot.machines_in(pool)
+    machines = poll.snapshot.machines_in_pool(pool)
     last_pin = _pin_of_last_run(pool, lease_state)
     living = [machine for machine in machines if machine.deleting_since is None]
     if len(living) < min(len(machines), pool.replicas):
         return True  # a machine that the pool needs is being deleted
-    if not all(is_available(machine) or is_young(machine, poll) for machine in living):
+    if not all(is_available(machine) or is_recently_created(machine, poll) for machine in living):
         return True  # an old machine is down
     is_edited_control_plane = pool.scope is Scope.CONTROL_PLANE and pool.generation > 1
     if is_edited_control_plane and not any(map(is_available, machines)):
@@ -91,7 +91,7 @@ def _is_scale_up_ruled_out(poll: Poll, pool: Pool, lease_state: LeaseState) -> b
     if last_pin is None:
         return False
     # An unchanged spec rules out a scale-up, unless the last run already saw one in progress.
-    return last_pin.generation == pool.generation and not last_pin.unfilled
+    return last_pin.generation == pool.generation and not last_pin.unfilled_replicas
 
 
 def _has_yet_to_start(poll: Poll, pool: Pool) -> bool:
@@ -99,20 +99,20 @@ def _has_yet_to_start(poll: Poll, pool: Pool) -> bool:
 
     The `plan` command sees a pool in this state when it previews a scale-up.
     """
-    machines = poll.snapshot.machines_in(pool)
-    if pool.paused or not all(map(is_available, machines)):
+    machines = poll.snapshot.machines_in_pool(pool)
+    if pool.paused_object_names or not all(map(is_available, machines)):
         return False
     if pool.scope is Scope.CONTROL_PLANE:
         return pool.etcd_healthy
-    requested_count = sum(machine_set.replicas for machine_set in pool.sets)
-    return bool(pool.sets) and requested_count == len(machines)
+    requested_count = sum(machine_set.replicas for machine_set in pool.machine_sets)
+    return bool(pool.machine_sets) and requested_count == len(machines)
 
 
 def _pin_of_last_run(pool: Pool, lease_state: LeaseState) -> PinnedPool | None:
-    return lease_state.progress.pinned.get(pool.uid) if lease_state.progress else None
+    return lease_state.run_state.pinned_pools.get(pool.uid) if lease_state.run_state else None
 
 
 def _count_shortfall(poll: Poll, pool: Pool) -> int:
     """Count the pool's replicas that have no available machine."""
-    available_count = sum(is_available(machine) for machine in poll.snapshot.machines_in(pool))
+    available_count = sum(is_available(machine) for machine in poll.snapshot.machines_in_pool(pool))
     return max(0, pool.replicas - available_count)

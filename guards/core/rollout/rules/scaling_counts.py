@@ -15,7 +15,7 @@ One snapshot cannot tell an added machine from a successor, so this uses two thi
 from guards.core.gate.machines.accounting import scale_down_needs_permit
 from guards.core.gate.machines.health import never_had_a_node
 from guards.core.model import Machine, Pool
-from guards.core.poll import Poll, is_young
+from guards.core.poll import Poll, is_recently_created
 from guards.core.rollout.tracking.pools import count_filled_replicas
 
 
@@ -23,7 +23,7 @@ def _established_size(pool: Pool, poll: Poll) -> int:
     """Return the pool's size without the replicas that are still being added: 3 as a scale-up from 3 to 5 begins."""
     if pool.deleting:
         return 0
-    pin = poll.run_state.pinned.get(pool.uid)
+    pin = poll.run_state.pinned_pools.get(pool.uid)
     return count_filled_replicas(pin) if pin else pool.replicas
 
 
@@ -34,7 +34,7 @@ def find_scaling_machines(pool: Pool, poll: Poll) -> tuple[Machine, ...]:
     scaling, and a second one uses the budget. Likewise, only as many starting machines are returned as the pool has
     beyond its established size.
     """
-    machines = poll.snapshot.machines_in(pool)
+    machines = poll.snapshot.machines_in_pool(pool)
     surplus = _count_surplus(pool, poll)
     deleting = tuple(machine for machine in machines if machine.deleting_since is not None)
     scaled_away = deleting[: max(0, surplus)]
@@ -56,7 +56,7 @@ def find_scaling_machines(pool: Pool, poll: Poll) -> tuple[Machine, ...]:
 def _count_surplus(pool: Pool, poll: Poll) -> int:
     """Count the Machines beyond those that the pool is to keep. Negative if it has fewer."""
     size_to_keep = _established_size(pool, poll) if _may_scale_both_ways(pool, poll) else pool.replicas
-    return len(poll.snapshot.machines_in(pool)) - size_to_keep
+    return len(poll.snapshot.machines_in_pool(pool)) - size_to_keep
 
 
 def _may_scale_both_ways(pool: Pool, poll: Poll) -> bool:
@@ -64,30 +64,30 @@ def _may_scale_both_ways(pool: Pool, poll: Poll) -> bool:
 
     That happens when an autoscaler reverses a change before it is complete.
     """
-    pin = poll.run_state.pinned.get(pool.uid)
-    return pool.deleting or (pin is not None and pin.idle)
+    pin = poll.run_state.pinned_pools.get(pool.uid)
+    return pool.deleting or (pin is not None and pin.is_idle)
 
 
 def _is_scale_down_held(pool: Pool, poll: Poll) -> bool:
     """Return whether the pool has extra Machines whose removal needs a permit, as with `protect: strict`."""
-    return len(poll.snapshot.machines_in(pool)) > pool.replicas and scale_down_needs_permit(poll.snapshot, pool)
+    return len(poll.snapshot.machines_in_pool(pool)) > pool.replicas and scale_down_needs_permit(poll.snapshot, pool)
 
 
 def _starting_machines(pool: Pool, poll: Poll) -> list[Machine]:
-    machines = poll.snapshot.machines_in(pool)
+    machines = poll.snapshot.machines_in_pool(pool)
     starting = [machine for machine in machines if not poll.run_state.milestones[machine.uid].was_ready]
     if _is_scale_down_held(pool, poll):
         # An old machine that this run has never seen Ready is then down rather than starting.
-        return [machine for machine in starting if is_young(machine, poll)]
+        return [machine for machine in starting if is_recently_created(machine, poll)]
     return starting
 
 
 def count_uncreated_replicas(pool: Pool, poll: Poll) -> int:
     """Count the replicas that have no Machine because the pool is scaling up or being deleted."""
     if pool.deleting:
-        remaining = sum(machine.deleting_since is None for machine in poll.snapshot.machines_in(pool))
+        remaining = sum(machine.deleting_since is None for machine in poll.snapshot.machines_in_pool(pool))
         return max(0, pool.replicas - remaining)
-    pin = poll.run_state.pinned.get(pool.uid)
+    pin = poll.run_state.pinned_pools.get(pool.uid)
     starting = sum(machine.deleting_since is None for machine in find_scaling_machines(pool, poll))
     if pin is None:
         return 0

@@ -57,7 +57,7 @@ def find_suspending_wait(poll: Poll, step: Scope) -> Wait | None:
 
     if _needs_operator(waits[0]):
         return waits[0]
-    if poll.run_state.suspensions >= MAX_SUSPENSIONS:
+    if poll.run_state.suspension_count >= MAX_SUSPENSIONS:
         return None
     if any(_needs_operator(wait) for wait in waits):
         # Other waits come first. The pod normally stays, to ask the operator as soon as they have ended.
@@ -89,7 +89,7 @@ def _may_suspend(poll: Poll, step: Scope) -> bool:
         return False
 
     # While an operator has suspended the whole Workflow, Argo would not start the step in which the run waits.
-    return not poll.run_state.workflow.suspended
+    return not poll.run_state.workflow.is_suspended
 
 
 def _has_work_left(poll: Poll, step: Scope) -> bool:
@@ -100,7 +100,7 @@ def _has_work_left(poll: Poll, step: Scope) -> bool:
 
 def _timed_suspension(poll: Poll, waits: tuple[Wait, ...]) -> Wait | None:
     """Return the first wait that has a known end, and is long enough to be worth a suspension."""
-    if any(round_.record and not round_.finished for round_ in poll.run_state.rounds):
+    if any(round_.replacement_name and not round_.is_finished for round_ in poll.run_state.rounds):
         return None  # the soak time or the checks of that round come first
     earliest_end = poll.snapshot.server_time + MIN_SUSPENSION
     for wait in waits:
@@ -134,7 +134,7 @@ def slot_releasing_wait(poll: Poll, step: Scope) -> Wait | None:
     """
     waits = sole_pending_waits(poll, step)
     causes = _blocking_waits(poll, waits)
-    if not causes or not poll.run_state.workflow.has_slot:
+    if not causes or not poll.run_state.workflow.holds_semaphore:
         return None
     if held_duration(poll) < WAIT_OVERDUE_AFTER:
         return None

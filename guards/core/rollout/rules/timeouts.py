@@ -14,10 +14,10 @@ from guards.core.explain.deletions import deletion_findings
 from guards.core.explain.findings import report_gate_state
 from guards.core.explain.remedies import suggest_remedies
 from guards.core.explain.unused import controller_may_retry
-from guards.core.gate.commands import check_machines, submit
+from guards.core.gate.commands import inspect_machines_remedy, submit
 from guards.core.poll import Poll
 from guards.core.rollout.rules.waiting import active_time
-from guards.core.rollout.tracking.clock_skew import is_catching_up
+from guards.core.rollout.tracking.clock_skew import is_clock_catching_up
 from guards.core.rollout.tracking.retries import MAX_LOST_MACHINES, count_lost_machines
 from guards.core.rollout.tracking.stall import progress_and_timeout, scopes_to_await
 from guards.core.rollout.tracking.updates import in_place_findings
@@ -46,7 +46,7 @@ def timeout_causes(poll: Poll, scope: Scope, remaining: list[str]) -> tuple[Find
         return ()
     # If the API server's clock was set back, a machine's Ready timestamp lies in the future. The rollout then only
     # seems stalled until the clock has caught up.
-    if is_catching_up(poll, limit):
+    if is_clock_catching_up(poll, limit):
         return ()
 
     return _stall_causes(poll, scope, remaining, progress=progress, limit=limit)
@@ -66,9 +66,9 @@ def _stall_causes(
     loops = _describe_replacement_loops(poll, scopes)
     waiting_for = _describe_awaited(pauses + loops + remaining)
 
-    last_event = f"{progress.what} at {progress.at:%H:%M:%S} UTC"
+    last_event = f"{progress.description} at {progress.at:%H:%M:%S} UTC"
     gist = f"{scope}: no progress for {format_duration(limit)} (last: {last_event})"
-    suggestions = suggest_remedies(poll) or (check_machines(poll),)
+    suggestions = suggest_remedies(poll) or (inspect_machines_remedy(poll),)
     stalled = Finding(rule="", text=f"{gist}, waiting for {waiting_for}", remedies=suggestions, gist=gist)
 
     # The next run must acknowledge this failure, so the commands that the holds print need that flag too.
@@ -95,7 +95,7 @@ def _describe_replacement_loops(poll: Poll, scopes: tuple[Scope, ...]) -> list[s
     """Describe each pool whose new machines keep failing, in words that follow "waiting for"."""
     causes = []
     for scope in scopes:
-        for pool in poll.snapshot.pools_of(scope):
+        for pool in poll.snapshot.pools_in_scope(scope):
             lost_count = count_lost_machines(poll, pool)
             if lost_count > MAX_LOST_MACHINES:
                 causes.append(f"a stable replacement in {pool} ({lost_count} in a row were lost)")

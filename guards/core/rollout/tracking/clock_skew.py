@@ -8,9 +8,9 @@ appears to have booted, which only a later pod on the same host can see.
 
 `note_clock` maintains these fields of the run state:
 
-- `server_ahead`: the offset at the pod's first poll or at the latest jump, with which later polls compare theirs.
+- `server_clock_offset`: the offset at the pod's first poll or at the latest jump, with which later polls compare theirs.
 - `ages_since`: the time on the pod's clock from which ages count. Each jump moves it to the present.
-- `jumping_since`: when the current series of jumps began, or None while the clock is stable.
+- `clock_unstable_since`: when the current series of jumps began, or None while the clock is stable.
 - `calm`: the streak of polls since the latest jump. Once it is long enough, the series is over.
 - `clock`: what a later pod needs, namely the hosts' boot times and the latest jump.
 """
@@ -43,47 +43,47 @@ MAX_STORED_BOOTS = 8
 def note_clock(poll: Poll) -> RunState:
     """Update the run state with the API server's clock offset and any jump detected at this poll."""
     run_state = poll.run_state
-    is_first_poll = run_state.server_ahead is None
+    is_first_poll = run_state.server_clock_offset is None
     jump = _measure_jump(poll)
 
     if abs(jump) > MAX_CLOCK_DRIFT:
         return _record_jump(poll, jump)
     if is_first_poll:
         return _initialize_clock(poll)
-    if run_state.jumping_since is None:
+    if run_state.clock_unstable_since is None:
         return run_state
 
     # The clock has jumped earlier. `calm` counts the polls since the latest jump.
-    stable_polls = extend_streak(run_state.calm, poll.now)
+    stable_polls = extend_streak(run_state.stable_clock_streak, poll.now)
     if stable_polls.has_lasted(poll.now, STABLE_CLOCK_POLLS, STABLE_CLOCK_PERIOD):
-        return replace(run_state, calm=stable_polls, jumping_since=None)
-    return replace(run_state, calm=stable_polls)
+        return replace(run_state, stable_clock_streak=stable_polls, clock_unstable_since=None)
+    return replace(run_state, stable_clock_streak=stable_polls)
 
 
 def _measure_jump(poll: Poll) -> timedelta:
     """Return how far the API server's clock has moved from its recorded offset."""
-    recorded_offset = poll.run_state.server_ahead
+    recorded_offset = poll.run_state.server_clock_offset
     if recorded_offset is None:  # this pod's first poll
         return _jump_since_earlier_pod(poll)
-    return poll.snapshot.server_ahead - recorded_offset
+    return poll.snapshot.server_clock_offset - recorded_offset
 
 
 def _with_this_boot(poll: Poll, earlier_boots: Mapping[str, datetime]) -> dict[str, datetime]:
     """Add this host's boot time on the API server's clock, and forget the least recently used hosts."""
     boots = dict(earlier_boots)
-    if boot := poll.snapshot.boot:
+    if boot := poll.snapshot.host_boot:
         boots.pop(boot.id, None)  # so that it comes last
-        boots[boot.id] = boot.at + poll.snapshot.server_ahead
+        boots[boot.id] = boot.at + poll.snapshot.server_clock_offset
     return dict(list(boots.items())[-MAX_STORED_BOOTS:])
 
 
 def _jump_since_earlier_pod(poll: Poll) -> timedelta:
     """Return how far the clock has jumped since a pod last ran on this host. Zero if none has."""
-    recorded = poll.run_state.clock.boots
-    boot = poll.snapshot.boot
+    recorded = poll.run_state.clock_record.boot_times_by_id
+    boot = poll.snapshot.host_boot
     if boot is None or boot.id not in recorded:
         return timedelta(0)
-    booted_at = boot.at + poll.snapshot.server_ahead
+    booted_at = boot.at + poll.snapshot.server_clock_offset
     return booted_at - recorded[boot.id]
 
 
@@ -93,37 +93,42 @@ def _record_jump(poll: Poll, jump: timedelta) -> RunState:
     snapshot = poll.snapshot
 
     # Jumps add up until the clock is stable again, so a jump forward cancels an earlier jump back.
-    earlier_set_back = run_state.clock.set_back if run_state.jumping_since else timedelta(0)
+    earlier_set_back = run_state.clock_record.set_back_duration if run_state.clock_unstable_since else timedelta(0)
     set_back = max(earlier_set_back - jump, timedelta(0))
     boots = _with_this_boot(poll, earlier_boots={})  # the jump has invalidated the earlier times
-    clock = ClockRecord(boots=boots, jumped_at=snapshot.server_time, set_back=set_back)
-    since = run_state.jumping_since or poll.now
+    clock = ClockRecord(boot_times_by_id=boots, jumped_at=snapshot.server_time, set_back_duration=set_back)
+    since = run_state.clock_unstable_since or poll.now
     return replace(
         run_state,
-        server_ahead=snapshot.server_ahead,
-        ages_since=poll.now,
-        jumping_since=since,
-        calm=None,
-        clock=clock,
+        server_clock_offset=snapshot.server_clock_offset,
+        last_clock_jump_at=poll.now,
+        clock_unstable_since=since,
+        stable_clock_streak=None,
+        clock_record=clock,
     )
 
 
 def _initialize_clock(poll: Poll) -> RunState:
     """Record the clock's offset at a pod's first poll."""
     run_state = poll.run_state
-    clock = replace(run_state.clock, boots=_with_this_boot(poll, run_state.clock.boots))
+    clock = replace(
+        run_state.clock_record, boot_times_by_id=_with_this_boot(poll, run_state.clock_record.boot_times_by_id)
+    )
     return replace(
-        run_state, server_ahead=poll.snapshot.server_ahead, ages_since=_initial_ages_since(poll), clock=clock
+        run_state,
+        server_clock_offset=poll.snapshot.server_clock_offset,
+        last_clock_jump_at=_initial_ages_since(poll),
+        clock_record=clock,
     )
 
 
 def _initial_ages_since(poll: Poll) -> datetime | None:
     """Return the time from which ages count in a new pod: no earlier than a jump that a previous pod saw."""
-    ages_since = poll.run_state.ages_since
-    jumped_at = poll.run_state.clock.jumped_at
+    ages_since = poll.run_state.last_clock_jump_at
+    jumped_at = poll.run_state.clock_record.jumped_at
     if jumped_at is None:
         return ages_since
-    jump_on_pod_clock = min(jumped_at - poll.snapshot.server_ahead, poll.now)
+    jump_on_pod_clock = min(jumped_at - poll.snapshot.server_clock_offset, poll.now)
     return max(ages_since, jump_on_pod_clock) if ages_since else jump_on_pod_clock
 
 
@@ -138,23 +143,23 @@ def _status_time(machine: Machine) -> datetime:
     return machine.ready_since or machine.created_at
 
 
-def is_catching_up(poll: Poll, within: timedelta) -> bool:
+def is_clock_catching_up(poll: Poll, within: timedelta) -> bool:
     """Return whether the rollout only seems stalled because the API server's clock was set back.
 
     A machine that became Ready before the jump now has a timestamp in the future, and does not count as stable until
     the clock has caught up. The result is True if all machines are Ready, and such a timestamp is still ahead or was
     reached less than `within` ago.
     """
-    clock = poll.run_state.clock
+    clock = poll.run_state.clock_record
     if clock.jumped_at is None or not all(map(is_ready, poll.snapshot.machines)):
         return False
 
-    time_before_jump = clock.jumped_at + clock.set_back
+    time_before_jump = clock.jumped_at + clock.set_back_duration
     earliest = max(clock.jumped_at, poll.snapshot.server_time - within)
     status_times = (_status_time(machine) for machine in poll.snapshot.machines)
     return any(earliest < time <= time_before_jump for time in status_times)
 
 
-def has_jumped_too_long(poll: Poll) -> bool:
-    since = poll.run_state.jumping_since
+def is_clock_unstable_too_long(poll: Poll) -> bool:
+    since = poll.run_state.clock_unstable_since
     return since is not None and poll.now - since >= MAX_JUMPING_TIME

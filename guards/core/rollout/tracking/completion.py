@@ -18,7 +18,7 @@ A `Pool` brings five kinds of text about what its Machines do not show. All but 
 - `unfinished`: leftovers of the rollout, such as an old MachineSet that still has a replica.
 - `unknown`: why the machines cannot be compared with the spec, such as a missing permission.
 - `pending`: an upgrade that the topology controller, which applies a ClusterClass, has not passed on to the pool yet.
-- `held_up`: the failing health conditions for which the control-plane provider waits.
+- `health_problems`: the failing health conditions for which the control-plane provider waits.
 - `blocked`: the controller's own account of why it cannot create or remove a Machine.
 """
 
@@ -39,7 +39,7 @@ from guards.core.poll import (
     is_past_min_ready,
     is_settling_after_update,
 )
-from guards.core.rollout.tracking.connectivity import is_unreachable
+from guards.core.rollout.tracking.connectivity import is_cluster_unreachable
 from guards.core.rollout.tracking.debounce import SustainedCondition
 from guards.core.wording import join_truncated
 from guards.parameters import Scope
@@ -55,11 +55,11 @@ MAX_REASONS_LENGTH = 640
 
 def _finished_scopes(poll: Poll) -> Iterator[str]:
     """Yield the scopes whose machines are all confirmed up to date and available."""
-    if not is_unreachable(poll.snapshot):
+    if not is_cluster_unreachable(poll.snapshot):
         yield from (scope for scope in poll.scopes if not describe_work_left(poll, (scope,)))
 
 
-ROLLOUT_COMPLETE = SustainedCondition("done", _finished_scopes, min_polls=3, period=timedelta(seconds=30))
+ROLLOUT_COMPLETE = SustainedCondition("done", _finished_scopes, min_polls=3, min_duration=timedelta(seconds=30))
 """The condition for completing the control plane or the workers: all their machines are up to date and available.
 
 It must hold for several polls in a row. Machine conditions can flap, and controllers report before they have finished.
@@ -71,32 +71,34 @@ def done_since(poll: Poll, scope: Scope) -> datetime | None:
 
     None if they are not, or if that state is too recent to be confirmed.
     """
-    if any(is_settling_after_update(machine, poll) for machine in poll.snapshot.machines_of(scope)):
+    if any(is_settling_after_update(machine, poll) for machine in poll.snapshot.machines_in_scope(scope)):
         return None
 
     # A machine may still reboot after an in-place update, so that needs a longer period than the default.
-    period = UPDATE_SETTLE_TIME if scope in poll.run_state.updated else None
+    period = UPDATE_SETTLE_TIME if scope in poll.run_state.in_place_update_scopes else None
     return ROLLOUT_COMPLETE.confirmed_since(poll, scope, period)
 
 
 def outdated_machines_in(snapshot: Snapshot, pool: Pool) -> tuple[Machine, ...]:
     """Return the pool's outdated machines that are not deleting yet."""
-    return tuple(machine for machine in exclude_deleting(snapshot.machines_in(pool)) if machine.outdated)
+    return tuple(machine for machine in exclude_deleting(snapshot.machines_in_pool(pool)) if machine.outdated_reasons)
 
 
 def is_outdated(snapshot: Snapshot, pool: Pool) -> bool:
     """Return whether the pool has a pending rollout or in-place update. An unknown state counts as outdated."""
-    is_updating = any(machine.updating for machine in snapshot.machines_in(pool))
-    return bool(pool.unfinished or pool.unknown or is_updating or outdated_machines_in(snapshot, pool))
+    is_updating = any(machine.in_place_update_message for machine in snapshot.machines_in_pool(pool))
+    return bool(
+        pool.unfinished_reasons or pool.unknown_state_reasons or is_updating or outdated_machines_in(snapshot, pool)
+    )
 
 
 def pending_topology_change(snapshot: Snapshot, pool: Pool) -> str:
     """Return why the topology controller may still change the pool; empty if it will not."""
     topology = snapshot.cluster.topology
-    if pool.pending:
-        return pool.pending
-    if topology and pool.from_topology:
-        return topology.unapplied
+    if pool.pending_upgrade_message:
+        return pool.pending_upgrade_message
+    if topology and pool.is_topology_managed:
+        return topology.unapplied_reason
     return ""
 
 
@@ -106,14 +108,14 @@ def describe_unfinished(snapshot: Snapshot, scopes: Iterable[Scope], order: Sequ
     A scope that has no pools always counts as unfinished. `order` has the pools in the order of their turns.
     """
     scopes = tuple(scopes)
-    reasons = [f"{scope}: no pool found" for scope in scopes if not snapshot.pools_of(scope)]
+    reasons = [f"{scope}: no pool found" for scope in scopes if not snapshot.pools_in_scope(scope)]
 
     ordered_pools = order or snapshot.pools
     pools_in_scope = [pool for pool in ordered_pools if pool.scope in scopes]
     unfinished_pools = [pool for pool in pools_in_scope if _unfinished_reasons(snapshot, pool)]
     for pool in _sort_stuck_first(snapshot, unfinished_pools):
         details = list(_unfinished_reasons(snapshot, pool))
-        if cause := why_pool_is_blocked(snapshot, pool):
+        if cause := pool_blocked_reason(snapshot, pool):
             details.append(f"blocked: {cause}")
         reasons.append(f"{pool}: {', '.join(details)}")
     return reasons
@@ -127,7 +129,7 @@ def _sort_stuck_first(snapshot: Snapshot, pools: Iterable[Pool]) -> list[Pool]:
     under_way = []
     queued = []
     for pool in pools:
-        if len(snapshot.machines_in(pool)) < pool.replicas or _unsettled_machines(snapshot, pool):
+        if len(snapshot.machines_in_pool(pool)) < pool.replicas or _unsettled_machines(snapshot, pool):
             under_way.append(pool)
         else:
             queued.append(pool)
@@ -137,7 +139,7 @@ def _sort_stuck_first(snapshot: Snapshot, pools: Iterable[Pool]) -> list[Pool]:
 
 
 def _last_change(snapshot: Snapshot, pool: Pool) -> datetime:
-    machines = snapshot.machines_in(pool)
+    machines = snapshot.machines_in_pool(pool)
     changes = [machine.deleting_since or machine.ready_since or machine.created_at for machine in machines]
     return max(changes, default=snapshot.server_time)
 
@@ -164,9 +166,9 @@ def _repairs_left(poll: Poll, scopes: Iterable[Scope]) -> list[str]:
     changing_machines = machines_in_transition(poll)
     queued = {turn.pool.uid for turn in plan(poll)}
     reasons = []
-    pools = chain.from_iterable(snapshot.pools_of(scope) for scope in scopes)
+    pools = chain.from_iterable(snapshot.pools_in_scope(scope) for scope in scopes)
     for pool in _sort_stuck_first(snapshot, pools):
-        machines = snapshot.machines_in(pool)
+        machines = snapshot.machines_in_pool(pool)
         lacks_machines = len(machines) + count_blocked_replicas(poll, pool) < pool.replicas
         is_changing = any(machine in machines for machine in changing_machines)
         if pool.uid in queued or lacks_machines or is_changing:
@@ -187,13 +189,13 @@ def _reasons_by_pool(snapshot: Snapshot) -> dict[tuple[Scope, str], list[str]]:
 
 def _why_pool_is_unfinished(snapshot: Snapshot, pool: Pool) -> list[str]:
     """Return what keeps the pool's rollout from being finished. Empty if nothing does."""
-    machines = snapshot.machines_in(pool)
+    machines = snapshot.machines_in_pool(pool)
     unsettled = _unsettled_machines(snapshot, pool)
     reasons = _describe_unavailable(unsettled)
     has_unavailable = bool(reasons)
 
     if settling := [machine.name for machine in unsettled if is_available(machine)]:
-        min_ready = format_duration(pool.min_ready)
+        min_ready = format_duration(pool.min_ready_duration)
         details = f"{join_truncated(settling)}; minReadySeconds {min_ready}"
         reasons.append(f"{len(settling)} Ready and not Available yet ({details})")
     if len(machines) != pool.replicas:
@@ -202,17 +204,17 @@ def _why_pool_is_unfinished(snapshot: Snapshot, pool: Pool) -> list[str]:
         reasons.append(_count_and_list("outdated", [machine.name for machine in to_replace]))
 
     if not has_unavailable:  # otherwise those machines already explain the wait
-        reasons += pool.held_up  # the failing health conditions that stop the control-plane provider
+        reasons += pool.health_problems  # the failing health conditions that stop the control-plane provider
     if pending_change := pending_topology_change(snapshot, pool):
         reasons.append(pending_change)
-    if pool.unknown:
-        reasons.append(f"cannot determine whether it is up to date ({join_truncated(pool.unknown)})")
-    return reasons or list(pool.unfinished)  # an old MachineSet is only reported if there is no other reason
+    if pool.unknown_state_reasons:
+        reasons.append(f"cannot determine whether it is up to date ({join_truncated(pool.unknown_state_reasons)})")
+    return reasons or list(pool.unfinished_reasons)  # an old MachineSet is only reported if there is no other reason
 
 
 def _unsettled_machines(snapshot: Snapshot, pool: Pool) -> list[Machine]:
     """Return the pool's machines that are unavailable, or still within minReadySeconds."""
-    machines = snapshot.machines_in(pool)
+    machines = snapshot.machines_in_pool(pool)
     available = find_available_uids(snapshot)
     return [machine for machine in machines if not (machine.uid in available and is_past_min_ready(machine))]
 
@@ -229,17 +231,17 @@ def _describe_unavailable(machines: list[Machine]) -> list[str]:
     return descriptions
 
 
-def why_pool_is_blocked(snapshot: Snapshot, pool: Pool) -> str:
+def pool_blocked_reason(snapshot: Snapshot, pool: Pool) -> str:
     """Return the controller's message about why the pool's rollout is blocked, or "" if there is none.
 
     Also return "" if no machine is missing and at least one is unavailable: the unavailable machine already explains
     the delay.
     """
-    machines = snapshot.machines_in(pool)
-    if not pool.blocked or not _unfinished_reasons(snapshot, pool):
+    machines = snapshot.machines_in_pool(pool)
+    if not pool.blocked_reason or not _unfinished_reasons(snapshot, pool):
         return ""
     if len(machines) < pool.replicas or all(map(is_available, machines)):
-        return pool.blocked
+        return pool.blocked_reason
     return ""
 
 
@@ -261,25 +263,25 @@ def _with_reasons(machines: list[Machine]) -> list[str]:
 def describe_machine_wait(machine: Machine) -> str:
     """Return what a deleting or unavailable machine waits for, mostly as Cluster API reports it. Empty if unknown."""
     if machine.deleting_since is not None:
-        return machine.deletion
-    if machine.updating:
-        return f"being updated in place, {machine.updating}"
-    if machine.leaving:
+        return machine.deletion_message
+    if machine.in_place_update_message:
+        return f"being updated in place, {machine.in_place_update_message}"
+    if machine.is_leaving_etcd:
         return "leaving etcd"
-    if machine.unread:
+    if machine.has_only_legacy_conditions:
         return "its conditions are those of an older Cluster API"
-    if machine.stale and machine.ready is Ready.TRUE:
+    if machine.is_status_stale and machine.ready_status is Ready.TRUE:
         return "its status is older than its spec"
-    if machine.ready is Ready.TRUE and machine.unmet:
-        return machine.unmet[0]
+    if machine.ready_status is Ready.TRUE and machine.unmet_condition_messages:
+        return machine.unmet_condition_messages[0]
 
-    cause = f": {machine.cause}" if machine.cause else ""
+    cause = f": {machine.not_ready_message}" if machine.not_ready_message else ""
     if machine.awaits_bootstrap_data:
         return f"waiting for bootstrap data{cause}"
     if not machine.infrastructure_ready:
         return f"waiting for infrastructure{cause}"
-    if not machine.node:
-        return f"no node yet: {machine.node_awaited}" if machine.node_awaited else "no node yet"
+    if not machine.node_name:
+        return f"no node yet: {machine.waiting_for_node_message}" if machine.waiting_for_node_message else "no node yet"
     reason = machine.ready_reason or "no Ready condition yet"
     return reason + cause
 
@@ -288,7 +290,7 @@ def newest_transition(snapshot: Snapshot, scopes: Iterable[Scope]) -> datetime |
     """Return the latest time at which a machine of the scopes was created or its Ready condition changed."""
     instants = []
     for scope in scopes:
-        for machine in snapshot.machines_of(scope):
+        for machine in snapshot.machines_in_scope(scope):
             instants.append(machine.created_at)
             if machine.ready_since is not None:
                 instants.append(machine.ready_since)

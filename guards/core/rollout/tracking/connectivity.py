@@ -7,15 +7,15 @@ fallbacks keep a run from failing for that:
 - A machine with a stale status keeps its last Ready value for up to a minute (`counts_as_ready`).
 - During an outage of the API, a machine that was last seen available does not count as down (`is_explained_by_outage`).
 
-At each poll, `advance` calls `note_stale`, `note_outage` and `note_last_known_state`, in that order. They keep what the
+At each poll, `advance` calls `note_stale_machines`, `note_outage` and `note_last_known_state`, in that order. They keep what the
 fallbacks need in these fields of the run state:
 
 - `stale_since`: the time at which each machine's status was first seen to be stale.
 - `outage_since`: the start of the current outage.
-- `good_at`: the time of the last poll without an outage.
+- `last_reachable_at`: the time of the last poll without an outage.
 - `sight`: the series of polls that have reached the cluster again.
 - `seen`: each machine's last known Ready value. It is lost when the pod restarts.
-- `unavailable`: the machines that were last known to be unavailable. A new pod uses this and `good_at` instead.
+- `unavailable`: the machines that were last known to be unavailable. A new pod uses this and `last_reachable_at` instead.
 
 Only the rules that count machines against the budget use the fallbacks. Whether a rollout is complete, a cluster is up
 to date, or a machine needs remediation is decided from the current poll alone (`is_ready`, `is_available`).
@@ -31,10 +31,10 @@ from guards.core.poll import (
     find_available_uids,
     find_unavailable_machines,
     is_available,
-    is_hidden,
+    is_available_once_ready,
     is_ready,
-    is_young,
-    may_serve,
+    is_recently_created,
+    is_state_unknown,
 )
 from guards.core.run_state import RunState, extend_streak
 from guards.parameters import SCOPES
@@ -59,13 +59,13 @@ def counts_as_ready(machine: Machine, poll: Poll) -> bool:
     A machine whose status is stale keeps its last Ready value for one minute (STALE_LIMIT). A machine that is annotated
     for an in-place update counts as not Ready, even if its Ready condition is still True.
     """
-    if machine.updating or machine.unread:
+    if machine.in_place_update_message or machine.has_only_legacy_conditions:
         return False
-    if not machine.stale:
-        return machine.ready is Ready.TRUE
+    if not machine.is_status_stale:
+        return machine.ready_status is Ready.TRUE
 
     run_state = poll.run_state
-    was_ready = run_state.seen.get(machine.uid, _is_ready_without_observation(machine, run_state))
+    was_ready = run_state.last_known_ready_by_uid.get(machine.uid, _is_ready_without_observation(machine, run_state))
     stale_since = run_state.stale_since.get(machine.uid, poll.now)
     return was_ready and poll.now - stale_since <= STALE_LIMIT
 
@@ -75,7 +75,7 @@ def counts_as_available(machine: Machine, poll: Poll) -> bool:
 
     This is meant only for the rule that fails a run if too many replicas are missing or unavailable.
     """
-    return counts_as_ready(machine, poll) and may_serve(machine)
+    return counts_as_ready(machine, poll) and is_available_once_ready(machine)
 
 
 def counts_as_down(machine: Machine, poll: Poll) -> bool:
@@ -93,9 +93,9 @@ def _is_ready_without_observation(machine: Machine, run_state: RunState) -> bool
     It counts as Ready if its stale status is Ready, or if the run's earlier pod last saw it available. The earlier
     pod's observation is not used while the workload cluster is unreachable, which `is_explained_by_outage` handles.
     """
-    can_use_history = run_state.outage_since is None and run_state.good_at is not None
+    can_use_history = run_state.outage_since is None and run_state.last_reachable_at is not None
     was_available = can_use_history and _was_available(machine, run_state)
-    return machine.ready is Ready.TRUE or was_available
+    return machine.ready_status is Ready.TRUE or was_available
 
 
 def is_explained_by_outage(machine: Machine, run_state: RunState) -> bool:
@@ -104,15 +104,15 @@ def is_explained_by_outage(machine: Machine, run_state: RunState) -> bool:
     The only effect is that the machine does not count against the unavailability budget. The result is False once the
     machine reports a current status, and for a machine created after the cluster was last seen reachable.
     """
-    if run_state.outage_since is None or not may_serve(machine):
+    if run_state.outage_since is None or not is_available_once_ready(machine):
         return False
     if _was_handed_over(machine, run_state):
         return True
-    if machine.unread:
+    if machine.has_only_legacy_conditions:
         return True  # its state is unknown, which itself counts as an outage
-    if not machine.stale:
+    if not machine.is_status_stale:
         return False  # its status is current, so the outage hides nothing
-    if machine.node and _was_available(machine, run_state):
+    if machine.node_name and _was_available(machine, run_state):
         return True
     return _was_starting_before_outage(machine, run_state)
 
@@ -123,15 +123,15 @@ def _was_handed_over(machine: Machine, run_state: RunState) -> bool:
     A provider may delete the next old machine just before the new one is reported Ready (see `handover`). If that
     deletion interrupts the workload API, Cluster API cannot update the new machine's status until the outage ends.
     """
-    if run_state.handover is None or run_state.handover.starting != machine.uid:
+    if run_state.handover is None or run_state.handover.starting_uid != machine.uid:
         return False
-    if run_state.handover.inferred:  # the outage hid the handover, so the run has only assumed it
-        return is_hidden(machine) or machine.uid not in run_state.was_ready
+    if run_state.handover.is_inferred:  # the outage hid the handover, so the run has only assumed it
+        return is_state_unknown(machine) or machine.uid not in run_state.ever_ready_uids
 
     reported_at = machine.ready_since
-    reachable_at = run_state.good_at
+    reachable_at = run_state.last_reachable_at
     status_predates_outage = reported_at is not None and reachable_at is not None and reported_at <= reachable_at
-    return is_hidden(machine) or status_predates_outage
+    return is_state_unknown(machine) or status_predates_outage
 
 
 def _was_available(machine: Machine, run_state: RunState) -> bool:
@@ -140,12 +140,12 @@ def _was_available(machine: Machine, run_state: RunState) -> bool:
     If the run started during an outage, the machine is assumed to have been available, and the run waits for
     connectivity.
     """
-    if machine.uid in run_state.seen:
-        return run_state.seen[machine.uid]
-    if run_state.good_at is None:
+    if machine.uid in run_state.last_known_ready_by_uid:
+        return run_state.last_known_ready_by_uid[machine.uid]
+    if run_state.last_reachable_at is None:
         # A "forgetful" run has lost an earlier pod's state, so it cannot assume that the machine was available.
-        return not run_state.forgetful
-    return machine.created_at <= run_state.good_at and machine.uid not in run_state.unavailable
+        return not run_state.has_lost_state
+    return machine.created_at <= run_state.last_reachable_at and machine.uid not in run_state.unavailable_uids
 
 
 def _was_starting_before_outage(machine: Machine, run_state: RunState) -> bool:
@@ -155,13 +155,13 @@ def _was_starting_before_outage(machine: Machine, run_state: RunState) -> bool:
     another. Its milestone is the furthest stage of its life that the run has seen.
     """
     milestone = run_state.milestones.get(machine.uid)
-    is_starting = not machine.outdated and milestone is not None and not milestone.was_ready
-    existed_before = run_state.good_at is not None and machine.created_at <= run_state.good_at
-    is_reachable_again = run_state.sight is not None
+    is_starting = not machine.outdated_reasons and milestone is not None and not milestone.was_ready
+    existed_before = run_state.last_reachable_at is not None and machine.created_at <= run_state.last_reachable_at
+    is_reachable_again = run_state.reachable_streak is not None
     return is_reachable_again and existed_before and is_starting
 
 
-def is_unreachable(snapshot: Snapshot) -> bool:
+def is_cluster_unreachable(snapshot: Snapshot) -> bool:
     """Return whether the status of the workload cluster's Nodes is unknown.
 
     This happens if Cluster API cannot reach that cluster, or while Cluster API itself is being upgraded.
@@ -170,21 +170,21 @@ def is_unreachable(snapshot: Snapshot) -> bool:
 
 
 def _is_unreachable(snapshot: Snapshot) -> bool:
-    if snapshot.cluster.remote_connection is Ready.FALSE:
+    if snapshot.cluster.remote_connection_status is Ready.FALSE:
         return True
-    with_node = [machine for machine in snapshot.machines if machine.node and machine.deleting_since is None]
-    all_disconnected = bool(with_node) and all(machine.connection_down for machine in with_node)
-    return all_disconnected or any(machine.unread for machine in snapshot.machines)
+    with_node = [machine for machine in snapshot.machines if machine.node_name and machine.deleting_since is None]
+    all_disconnected = bool(with_node) and all(machine.is_connection_down for machine in with_node)
+    return all_disconnected or any(machine.has_only_legacy_conditions for machine in snapshot.machines)
 
 
 # updates of the run state
 
 
-def note_stale(poll: Poll) -> RunState:
+def note_stale_machines(poll: Poll) -> RunState:
     """Record since when each machine's status has been stale."""
     stale_since = {}
     for machine in find_unavailable_machines(poll.snapshot):
-        if machine.stale:
+        if machine.is_status_stale:
             stale_since[machine.uid] = poll.run_state.stale_since.get(machine.uid, poll.now)
     return replace(poll.run_state, stale_since=stale_since)
 
@@ -196,15 +196,15 @@ def note_outage(poll: Poll) -> RunState:
     """
     run_state = poll.run_state
     now = poll.now
-    if is_unreachable(poll.snapshot):
-        return replace(run_state, outage_since=run_state.outage_since or now, sight=None)
+    if is_cluster_unreachable(poll.snapshot):
+        return replace(run_state, outage_since=run_state.outage_since or now, reachable_streak=None)
     if run_state.outage_since is None:
         return run_state
 
-    reachable_polls = extend_streak(run_state.sight, now)
+    reachable_polls = extend_streak(run_state.reachable_streak, now)
     if now - reachable_polls.since >= RECOVERY_PERIOD:
-        return replace(run_state, outage_since=None, sight=reachable_polls)
-    return replace(run_state, sight=reachable_polls)
+        return replace(run_state, outage_since=None, reachable_streak=reachable_polls)
+    return replace(run_state, reachable_streak=reachable_polls)
 
 
 def note_last_known_state(poll: Poll) -> RunState:
@@ -214,7 +214,7 @@ def note_last_known_state(poll: Poll) -> RunState:
     """
     run_state = poll.run_state
     not_available = find_unavailable_machines(poll.snapshot)
-    scopes = [scope for scope in SCOPES if poll.parameters.covers(scope) or poll.snapshot.pools_of(scope)]
+    scopes = [scope for scope in SCOPES if poll.parameters.covers(scope) or poll.snapshot.pools_in_scope(scope)]
     watched_machines = [machine for machine in not_available if machine.scope in scopes]
 
     readiness = dict.fromkeys(find_available_uids(poll.snapshot), True)
@@ -222,8 +222,8 @@ def note_last_known_state(poll: Poll) -> RunState:
     down_uids = {machine.uid for machine in watched_machines if not _is_or_was_available(machine, poll)}
 
     if run_state.outage_since is None:
-        run_state = replace(run_state, good_at=poll.snapshot.server_time)
-    return replace(run_state, seen=readiness, unavailable=frozenset(down_uids))
+        run_state = replace(run_state, last_reachable_at=poll.snapshot.server_time)
+    return replace(run_state, last_known_ready_by_uid=readiness, unavailable_uids=frozenset(down_uids))
 
 
 def _last_known_readiness(machines: Iterable[Machine], poll: Poll) -> Iterator[tuple[str, bool]]:
@@ -234,12 +234,12 @@ def _last_known_readiness(machines: Iterable[Machine], poll: Poll) -> Iterator[t
     """
     run_state = poll.run_state
     for machine in machines:
-        if not is_hidden(machine):
+        if not is_state_unknown(machine):
             yield machine.uid, is_ready(machine)
         elif run_state.outage_since is None:
             yield machine.uid, counts_as_ready(machine, poll)
-        elif machine.uid in run_state.seen:
-            yield machine.uid, run_state.seen[machine.uid]
+        elif machine.uid in run_state.last_known_ready_by_uid:
+            yield machine.uid, run_state.last_known_ready_by_uid[machine.uid]
         elif _may_have_come_up_between_pods(machine, poll):
             yield machine.uid, True
 
@@ -252,14 +252,14 @@ def _may_have_come_up_between_pods(machine: Machine, poll: Poll) -> bool:
     run_state = poll.run_state
     milestone = poll.run_state.milestones.get(machine.uid)
     was_ready = milestone is not None and milestone.was_ready
-    starting = bool(machine.node) and is_young(machine, poll) and not was_ready
-    is_first_poll = run_state.looked_at is None
-    return starting and is_first_poll and not run_state.forgetful
+    starting = bool(machine.node_name) and is_recently_created(machine, poll) and not was_ready
+    is_first_poll = run_state.last_polled_at is None
+    return starting and is_first_poll and not run_state.has_lost_state
 
 
 def _is_or_was_available(machine: Machine, poll: Poll) -> bool:
     """Return whether the machine is available, or was last known to be if its state is hidden."""
-    if not is_hidden(machine):
+    if not is_state_unknown(machine):
         return is_available(machine)
     if poll.run_state.outage_since is None:
         return counts_as_available(machine, poll)

@@ -25,9 +25,9 @@ class SustainedCondition:
     """
     min_polls: int
     """In how many consecutive polls the condition must be true."""
-    period: timedelta
+    min_duration: timedelta
     """For how long the condition must be true."""
-    in_every_step: bool = False
+    polls_faster_in_every_step: bool = False
     """Whether every step polls faster while the condition is being confirmed.
 
     If False, only the step that supervises the affected machines does so.
@@ -38,16 +38,20 @@ class SustainedCondition:
 
         `period` overrides how long it must last.
         """
-        streak = poll.run_state.sustained.get((self.name, group))
-        return streak.since if streak and streak.has_lasted(poll.now, self.min_polls, period or self.period) else None
+        streak = poll.run_state.condition_streaks.get((self.name, group))
+        return (
+            streak.since
+            if streak and streak.has_lasted(poll.now, self.min_polls, period or self.min_duration)
+            else None
+        )
 
     def is_being_confirmed(self, poll: Poll, scope: Scope) -> bool:
         """Return whether this condition is true now, but has not lasted long enough to count.
 
-        Only the machines of `scope` are examined, unless `in_every_step` is set.
+        Only the machines of `scope` are examined, unless `polls_faster_in_every_step` is set.
         """
-        for name, group in poll.run_state.sustained:
-            is_relevant = name == self.name and (self.in_every_step or group == scope)
+        for name, group in poll.run_state.condition_streaks:
+            is_relevant = name == self.name and (self.polls_faster_in_every_step or group == scope)
             if is_relevant and self.confirmed_since(poll, group) is None:
                 return True
         return False

@@ -15,7 +15,7 @@ from datetime import datetime, timedelta
 from guards.core.gate.machines.order import exclude_deleting
 from guards.core.model import Machine
 from guards.core.poll import Poll, is_ready, timestamp_age
-from guards.core.rollout.tracking.connectivity import counts_as_down, is_unreachable
+from guards.core.rollout.tracking.connectivity import counts_as_down, is_cluster_unreachable
 from guards.core.run_state import Handover, RunState
 from guards.parameters import Scope
 
@@ -25,10 +25,10 @@ _ALREADY_GONE = ""
 
 def note_handover(poll: Poll) -> RunState:
     """Record the start or the end of a handover. Call this after `note_last_known_state`."""
-    if Scope.CONTROL_PLANE not in poll.scopes and not poll.snapshot.pools_of(Scope.CONTROL_PLANE):
+    if Scope.CONTROL_PLANE not in poll.scopes and not poll.snapshot.pools_in_scope(Scope.CONTROL_PLANE):
         return poll.run_state
 
-    run_state = replace(poll.run_state, was_ready=_members_seen_ready(poll), handover=_ongoing_handover(poll))
+    run_state = replace(poll.run_state, ever_ready_uids=_members_seen_ready(poll), handover=_ongoing_handover(poll))
     handover = _detect_handover(replace(poll, run_state=run_state))
     return replace(run_state, handover=handover) if handover else run_state
 
@@ -44,7 +44,7 @@ def tolerated_starting_machine(poll: Poll) -> Machine | None:
         return None
     deleting, starting = pair
 
-    if handover.deleting != deleting.uid or handover.starting != starting.uid:
+    if handover.deleting_uid != deleting.uid or handover.starting_uid != starting.uid:
         return None
     if handover_time_left(handover, poll) <= timedelta(0):
         return None
@@ -56,23 +56,25 @@ def handover_time_left(handover: Handover, poll: Poll) -> timedelta:
 
     Zero or less if the time is up.
     """
-    return poll.parameters.handover_grace - (poll.now - handover.since)
+    return poll.parameters.handover_grace - (poll.now - handover.started_at)
 
 
 def _members_seen_ready(poll: Poll) -> frozenset[str]:
-    members = poll.snapshot.machines_of(Scope.CONTROL_PLANE)
-    return frozenset(member.uid for member in members if is_ready(member) or member.uid in poll.run_state.was_ready)
+    members = poll.snapshot.machines_in_scope(Scope.CONTROL_PLANE)
+    return frozenset(
+        member.uid for member in members if is_ready(member) or member.uid in poll.run_state.ever_ready_uids
+    )
 
 
 def _ongoing_handover(poll: Poll) -> Handover | None:
     """Return the recorded handover, unless it is over."""
     handover = poll.run_state.handover
-    members = poll.snapshot.machines_of(Scope.CONTROL_PLANE)
+    members = poll.snapshot.machines_in_scope(Scope.CONTROL_PLANE)
     return handover if handover and _is_ongoing(handover, poll.run_state, members) else None
 
 
 def _detect_handover(poll: Poll) -> Handover | None:
-    if is_unreachable(poll.snapshot):  # the conditions do not show which machine is down
+    if is_cluster_unreachable(poll.snapshot):  # the conditions do not show which machine is down
         return _infer_handover(poll) or _observe_handover(poll)
     return _observe_handover(poll)
 
@@ -87,9 +89,9 @@ def _observe_handover(poll: Poll) -> Handover | None:
         return None
 
     recorded = poll.run_state.handover
-    if recorded is not None and recorded.deleting == deleting.uid:
-        return replace(recorded, starting=starting.uid)  # the same deletion keeps its start time
-    return Handover(deleting=deleting.uid, starting=starting.uid, since=_deletion_start(deleting, poll))
+    if recorded is not None and recorded.deleting_uid == deleting.uid:
+        return replace(recorded, starting_uid=starting.uid)  # the same deletion keeps its start time
+    return Handover(deleting_uid=deleting.uid, starting_uid=starting.uid, started_at=_deletion_start(deleting, poll))
 
 
 def _deletion_start(machine: Machine, poll: Poll) -> datetime:
@@ -104,27 +106,27 @@ def _infer_handover(poll: Poll) -> Handover | None:
     The evidence is that the new machine has a Node and the provider has already begun to replace another machine.
     Return that overlap, or None.
     """
-    machines = poll.snapshot.machines_of(Scope.CONTROL_PLANE)
+    machines = poll.snapshot.machines_in_scope(Scope.CONTROL_PLANE)
     recorded = poll.run_state.handover
     new_machines = [machine for machine in exclude_deleting(machines) if _is_new(machine, poll)]
     joined = [machine for machine in new_machines if _is_starting(machine, poll.run_state)]
     if len(joined) != 1:
         return None
     starting = joined[0]
-    if recorded is not None and recorded.starting == starting.uid:
+    if recorded is not None and recorded.starting_uid == starting.uid:
         return None
 
     deleting = [machine for machine in machines if machine.deleting_since is not None]
     if len(deleting) == 1:
         since = _deletion_start(deleting[0], poll)
-        return Handover(deleting=deleting[0].uid, starting=starting.uid, since=since, inferred=True)
+        return Handover(deleting_uid=deleting[0].uid, starting_uid=starting.uid, started_at=since, is_inferred=True)
 
     # The deleted machine may be gone already, and even have a successor.
-    replicas = sum(pool.replicas for pool in poll.snapshot.pools_of(Scope.CONTROL_PLANE))
+    replicas = sum(pool.replicas for pool in poll.snapshot.pools_in_scope(Scope.CONTROL_PLANE))
     has_newer_machine = any(machine.created_at > starting.created_at for machine in machines)
     has_moved_on = len(machines) < replicas or has_newer_machine
     if has_moved_on and not deleting:
-        return Handover(deleting=_ALREADY_GONE, starting=starting.uid, since=poll.now, inferred=True)
+        return Handover(deleting_uid=_ALREADY_GONE, starting_uid=starting.uid, started_at=poll.now, is_inferred=True)
     return None
 
 
@@ -133,7 +135,7 @@ def _deleting_and_down(poll: Poll) -> tuple[Machine, Machine] | None:
 
     A machine that is still starting counts as down. One that only appears down during a workload API outage does not.
     """
-    control_plane = poll.snapshot.machines_of(Scope.CONTROL_PLANE)
+    control_plane = poll.snapshot.machines_in_scope(Scope.CONTROL_PLANE)
     deleting = [machine for machine in control_plane if machine.deleting_since is not None]
     down = [machine for machine in control_plane if machine.deleting_since is None and counts_as_down(machine, poll)]
     if len(deleting) == 1 and len(down) == 1:
@@ -149,8 +151,8 @@ def _qualifies_for_handover(starting: Machine, poll: Poll) -> bool:
 
     The newest machine may qualify even if it is outdated, because a commit may have arrived after its creation.
     """
-    members = exclude_deleting(poll.snapshot.machines_of(Scope.CONTROL_PLANE))
-    if starting.outdated and starting.created_at != max(member.created_at for member in members):
+    members = exclude_deleting(poll.snapshot.machines_in_scope(Scope.CONTROL_PLANE))
+    if starting.outdated_reasons and starting.created_at != max(member.created_at for member in members):
         return False
     return _is_new(starting, poll) and _is_starting(starting, poll.run_state)
 
@@ -167,13 +169,13 @@ def _is_starting(machine: Machine, run_state: RunState) -> bool:
 
     A machine that was Ready earlier and is down now has failed, so it does not count as starting.
     """
-    if machine.updating or machine.update_changed_at:
+    if machine.in_place_update_message or machine.update_changed_at:
         return False  # an in-place update is not a first start
-    if machine.foreign:
+    if machine.orphan_reason:
         return False  # it belongs to no pool
-    return bool(machine.node) and machine.uid not in run_state.was_ready
+    return bool(machine.node_name) and machine.uid not in run_state.ever_ready_uids
 
 
 def _is_ongoing(handover: Handover, run_state: RunState, machines: tuple[Machine, ...]) -> bool:
     """Return whether the deleted machine still exists, or an outage hides whether the handover has ended."""
-    return run_state.outage_since is not None or any(machine.uid == handover.deleting for machine in machines)
+    return run_state.outage_since is not None or any(machine.uid == handover.deleting_uid for machine in machines)

@@ -25,9 +25,9 @@ def lifecycle_stage_of(machine: Machine) -> LifecycleStage:
     """Return the lifecycle stage that the machine is in."""
     if machine.deleting_since is not None:
         return LifecycleStage.DELETING
-    if machine.ready is Ready.TRUE:
+    if machine.ready_status is Ready.TRUE:
         return LifecycleStage.READY
-    if machine.node:
+    if machine.node_name:
         return LifecycleStage.HAS_A_NODE
     if machine.infrastructure_ready:
         return LifecycleStage.INFRASTRUCTURE_READY
@@ -45,20 +45,22 @@ def note_milestones(poll: Poll) -> RunState:
         previous = run_state.milestones.get(machine.uid)
         milestones[machine.uid] = _furthest_milestone(previous, machine, poll.now)
 
-    progress = dict(run_state.progress)
+    progress = dict(run_state.last_progress_by_scope)
     for scope in SCOPES:
         if scope not in progress:
             progress[scope] = Progress(run_state.started_at, "the run began")
         elif description := _describe_progress(poll, milestones, scope):
             progress[scope] = Progress(poll.now, description)
-    return replace(run_state, milestones=milestones, progress=progress)
+    return replace(run_state, milestones=milestones, last_progress_by_scope=progress)
 
 
 def _furthest_milestone(before: Milestone | None, machine: Machine, now: datetime) -> Milestone:
     reached = lifecycle_stage_of(machine)
-    if before is not None and before.rank >= reached:
+    if before is not None and before.stage >= reached:
         return before
-    return Milestone(name=machine.name, scope=machine.scope, rank=reached, at=now, pool=machine.pool)
+    return Milestone(
+        machine_name=machine.name, scope=machine.scope, stage=reached, reached_at=now, pool_name=machine.pool
+    )
 
 
 def _progress_filter(poll: Poll, scope: Scope) -> Callable[[Milestone], bool]:
@@ -67,7 +69,7 @@ def _progress_filter(poll: Poll, scope: Scope) -> Callable[[Milestone], bool]:
     Replacing the same replica over and over is not progress. Neither is adding a machine to another pool, as an
     autoscaler does. Counting such events would keep a stalled rollout from ever timing out.
     """
-    pools = poll.snapshot.pools_of(scope)
+    pools = poll.snapshot.pools_in_scope(scope)
     failed_successor_counts = {pool.name: count_lost_machines(poll, pool) for pool in pools}
     rolling = [pool for pool in pools if is_replacing(poll, pool)]
     # While a rolling pool has a backlog (outdated machines, or too few Ready ones), only the rolling pools count.
@@ -76,9 +78,9 @@ def _progress_filter(poll: Poll, scope: Scope) -> Callable[[Milestone], bool]:
         uninvolved_pools = {pool.name for pool in pools if pool not in rolling}
 
     def is_progress(milestone: Milestone) -> bool:
-        if milestone.pool in uninvolved_pools:
+        if milestone.pool_name in uninvolved_pools:
             return False
-        return not is_replacement_loop(milestone, failed_successor_counts.get(milestone.pool, 0))
+        return not is_replacement_loop(milestone, failed_successor_counts.get(milestone.pool_name, 0))
 
     return is_progress
 
@@ -93,21 +95,21 @@ def _describe_progress(poll: Poll, after: Mapping[str, Milestone], scope: Scope)
     if after == before:
         return ""
 
-    is_first_poll = poll.run_state.looked_at is None
+    is_first_poll = poll.run_state.last_polled_at is None
     is_progress = _progress_filter(poll, scope)
     events = []
     for uid, milestone in before.items():
         is_gone = milestone.scope is scope and uid not in after
         # A machine can vanish between two polls. Judge that as a deletion, whatever stage it was last seen in.
-        if is_gone and is_progress(replace(milestone, rank=LifecycleStage.DELETING)):
-            events.append(f"{milestone.name} is gone")
+        if is_gone and is_progress(replace(milestone, stage=LifecycleStage.DELETING)):
+            events.append(f"{milestone.machine_name} is gone")
 
     for uid, milestone in after.items():
         if uid in before:
-            has_advanced = milestone.rank > before[uid].rank
+            has_advanced = milestone.stage > before[uid].stage
         else:
-            may_have_been_ready = is_first_poll and milestone.rank == LifecycleStage.READY
+            may_have_been_ready = is_first_poll and milestone.stage == LifecycleStage.READY
             has_advanced = not may_have_been_ready
         if milestone.scope is scope and has_advanced and is_progress(milestone):
-            events.append(f"{milestone.name} {milestone.rank}")
+            events.append(f"{milestone.machine_name} {milestone.stage}")
     return join_truncated(events, MAX_NAMED_EVENTS)

@@ -10,13 +10,13 @@ from dataclasses import replace
 
 from guards.core.gate.machines.order import exclude_deleting
 from guards.core.model import Machine, Pool, Snapshot
-from guards.core.poll import Poll, is_young
+from guards.core.poll import Poll, is_recently_created
 from guards.core.rollout.tracking.completion import is_outdated
 from guards.core.run_state import PinnedPool, RunState
 from guards.parameters import Scope
 
 
-def create_pin(pool: Pool) -> PinnedPool:
+def create_pinned_pool(pool: Pool) -> PinnedPool:
     """Return a record of the pool's generation, replicas and strategy, which must not change during a run.
 
     A new record assumes that the pool is rolling out and is not scaling up.
@@ -33,22 +33,22 @@ def create_pin(pool: Pool) -> PinnedPool:
 
 def is_replacing(poll: Poll, pool: Pool) -> bool:
     """Return whether the pool has machines to replace, or had some earlier in this run."""
-    pool_pin = poll.run_state.pinned.get(pool.uid)
-    was_replacing = pool_pin is not None and not pool_pin.idle
+    pool_pin = poll.run_state.pinned_pools.get(pool.uid)
+    was_replacing = pool_pin is not None and not pool_pin.is_idle
     return _has_old_machines(poll.snapshot, pool) or was_replacing
 
 
-def is_bystander(poll: Poll, pool_pin: PinnedPool) -> bool:
+def is_pool_outside_rollout(poll: Poll, pool_pin: PinnedPool) -> bool:
     """Return whether the pool takes no part in the rollout, and so may change its replicas or strategy during the run.
 
     A pool takes no part if it has had no machines to replace. For the control plane, this holds only once a worker pool
     has had machines to replace.
     """
-    if not pool_pin.idle:
+    if not pool_pin.is_idle:
         return False
     if pool_pin.scope is Scope.WORKERS:
         return True
-    return any(not other.idle for other in poll.run_state.pinned.values())
+    return any(not other.is_idle for other in poll.run_state.pinned_pools.values())
 
 
 def count_filled_replicas(pool_pin: PinnedPool) -> int:
@@ -56,16 +56,16 @@ def count_filled_replicas(pool_pin: PinnedPool) -> int:
 
     For example, right after scaling from 3 to 5 the result is 3. It becomes 4 when the first added machine is Ready.
     """
-    return pool_pin.replicas - pool_pin.unfilled
+    return pool_pin.replicas - pool_pin.unfilled_replicas
 
 
-def note_pins(poll: Poll) -> RunState:
+def note_pinned_pools(poll: Poll) -> RunState:
     """Record each newly seen pool's generation, replicas and strategy, and return the updated run state.
 
     For a pool that is already recorded, update details such as how many of its replicas have had a Ready machine. Call
     `note_milestones` first, because it records which machines have been Ready.
     """
-    previous_pins = poll.run_state.pinned
+    previous_pins = poll.run_state.pinned_pools
     is_any_replacing = any(is_replacing(poll, pool) for pool in poll.snapshot.pools)
     pins = _required_pins(previous_pins, is_any_replacing=is_any_replacing)
     for pool in poll.snapshot.pools:
@@ -73,7 +73,7 @@ def note_pins(poll: Poll) -> RunState:
             pins[pool.uid] = _updated_pin(poll, pool, previous_pins[pool.uid])
         else:
             pins[pool.uid] = _first_pin(poll, pool, is_any_replacing=is_any_replacing)
-    return replace(poll.run_state, pinned=pins)
+    return replace(poll.run_state, pinned_pools=pins)
 
 
 def _required_pins(pins: Mapping[str, PinnedPool], *, is_any_replacing: bool) -> dict[str, PinnedPool]:
@@ -81,7 +81,7 @@ def _required_pins(pins: Mapping[str, PinnedPool], *, is_any_replacing: bool) ->
     if not is_any_replacing:
         return dict(pins)
     # Deleting an idle worker pool during another pool's rollout is harmless.
-    return {uid: pin for uid, pin in pins.items() if pin.scope is Scope.CONTROL_PLANE or not pin.idle}
+    return {uid: pin for uid, pin in pins.items() if pin.scope is Scope.CONTROL_PLANE or not pin.is_idle}
 
 
 def _first_pin(poll: Poll, pool: Pool, *, is_any_replacing: bool) -> PinnedPool:
@@ -92,23 +92,23 @@ def _first_pin(poll: Poll, pool: Pool, *, is_any_replacing: bool) -> PinnedPool:
 
     `is_any_replacing` says whether any pool of the cluster is replacing machines.
     """
-    is_first_poll = not poll.run_state.pinned
+    is_first_poll = not poll.run_state.pinned_pools
     idle = not is_replacing(poll, pool)
     may_be_reason_for_run = is_first_poll and poll.parameters.covers(pool.scope) and not is_any_replacing
     unfilled = _count_unfilled_replicas(poll, pool)
     return replace(
-        create_pin(pool),
-        idle=idle,
-        template=pool.template if is_first_poll and poll.parameters.enforce else "",
-        unfilled=unfilled if idle and not may_be_reason_for_run else 0,
+        create_pinned_pool(pool),
+        is_idle=idle,
+        template_fingerprint=pool.template_fingerprint if is_first_poll and poll.parameters.enforce else "",
+        unfilled_replicas=unfilled if idle and not may_be_reason_for_run else 0,
     )
 
 
 def _count_unfilled_replicas(poll: Poll, pool: Pool) -> int:
     """Count the replicas of a newly seen pool that a scale-up may still be filling."""
     # A machine that has been Ready, or is too old to be starting, is not part of a scale-up in progress.
-    machines = poll.snapshot.machines_in(pool)
-    established_count = sum(_was_ready(machine, poll) or not is_young(machine, poll) for machine in machines)
+    machines = poll.snapshot.machines_in_pool(pool)
+    established_count = sum(_was_ready(machine, poll) or not is_recently_created(machine, poll) for machine in machines)
 
     # A worker pool can scale up from zero, but a control plane cannot.
     can_scale_up = pool.scope is Scope.WORKERS or established_count > 0
@@ -117,19 +117,21 @@ def _count_unfilled_replicas(poll: Poll, pool: Pool) -> int:
 
 def _updated_pin(poll: Poll, pool: Pool, pool_pin: PinnedPool) -> PinnedPool:
     """Return the pin with the progress of a scale-up, and with those spec changes that do not end the run."""
-    machines = exclude_deleting(poll.snapshot.machines_in(pool))
+    machines = exclude_deleting(poll.snapshot.machines_in_pool(pool))
     ready_count = sum(_was_ready(machine, poll) for machine in machines)
     # A replica stays filled when its machine is removed. Only a scale-down lowers the count.
     highest_count = max(count_filled_replicas(pool_pin), ready_count)
     filled_replicas = min(pool.replicas, highest_count)
 
     accepted = _accept_spec_changes(poll, pool, pool_pin)
-    return replace(accepted, idle=not is_replacing(poll, pool), unfilled=accepted.replicas - filled_replicas)
+    return replace(
+        accepted, is_idle=not is_replacing(poll, pool), unfilled_replicas=accepted.replicas - filled_replicas
+    )
 
 
 def _accept_spec_changes(poll: Poll, pool: Pool, pool_pin: PinnedPool) -> PinnedPool:
     """Copy the settings that may change into the pin. Only a difference from the pin ends the run."""
-    if is_bystander(poll, pool_pin):
+    if is_pool_outside_rollout(poll, pool_pin):
         return replace(pool_pin, replicas=pool.replicas, strategy=pool.strategy)
     if poll.parameters.enforce or not poll.parameters.covers(pool.scope):
         return replace(pool_pin, replicas=pool.replicas)
@@ -141,8 +143,8 @@ def _was_ready(machine: Machine, poll: Poll) -> bool:
 
 
 def _has_old_machines(snapshot: Snapshot, pool: Pool) -> bool:
-    machines = snapshot.machines_in(pool)
+    machines = snapshot.machines_in_pool(pool)
     if not machines:
         return False
     # `is_outdated` ignores outdated machines that are already being deleted.
-    return is_outdated(snapshot, pool) or any(machine.outdated for machine in machines)
+    return is_outdated(snapshot, pool) or any(machine.outdated_reasons for machine in machines)

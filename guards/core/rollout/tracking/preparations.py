@@ -10,9 +10,9 @@ A machine normally gets its permit right after its `beforeMachine` hooks. If som
 Time is "excused", and not added to `held`, while the hooks run, while the machine is free to leave, and during the
 `stableFor` period that the hooks have restarted.
 
-Two functions share the timekeeping. `with_preparations` looks ahead: it sets `counts_from` to now if the machine is
+Two functions share the timekeeping. `with_preparations` looks ahead: it sets `hold_measured_since` to now if the machine is
 held, and to `EXCUSED_PERIOD` from now if it is excused. At the next poll, `note_preparation_delays` adds whatever time
-has passed beyond `counts_from`. So a machine that is excused at 10:00 gains nothing at a poll at 10:01, but gains three
+has passed beyond `hold_measured_since`. So a machine that is excused at 10:00 gains nothing at a poll at 10:01, but gains three
 minutes if the next poll comes only at 10:05.
 
 An *obstacle* is a hold or a wait that keeps the machine from its permit. Its `blame_key` is empty if no hook could have
@@ -28,7 +28,7 @@ from guards.core.gate.conditions.baselines import find_baseline
 from guards.core.gate.conditions.blame import blame_key
 from guards.core.gate.conditions.checks import is_failing_check
 from guards.core.gate.conditions.hooks import find_hook_run, find_open_round
-from guards.core.gate.machines.accounting import machines_about_to_go, outstanding_permits
+from guards.core.gate.machines.accounting import machines_pending_removal, outstanding_permits
 from guards.core.gate.machines.tracking import tracked_records
 from guards.core.gate.plan import plan
 from guards.core.poll import Poll
@@ -54,18 +54,20 @@ def note_preparation_delays(poll: Poll) -> RunState:
     excused_until = [permit.granted_at + EXCUSED_PERIOD for permit in permits if permit.granted_at]
     preparations = dict(poll.run_state.preparations)
     for machine_name, preparation in poll.run_state.preparations.items():
-        start = max([preparation.counts_from, *excused_until])
+        start = max([preparation.hold_measured_since, *excused_until])
         if now > start:
-            preparations[machine_name] = replace(preparation, held=preparation.held + (now - start), counts_from=now)
+            preparations[machine_name] = replace(
+                preparation, held_duration=preparation.held_duration + (now - start), hold_measured_since=now
+            )
 
     passing_keys = _passing_check_keys(poll)
-    blamed = {key: hooks for key, hooks in poll.run_state.blamed.items() if key not in passing_keys}
-    return replace(poll.run_state, preparations=preparations, blamed=blamed)
+    blamed = {key: hooks for key, hooks in poll.run_state.suspected_hooks_by_wait.items() if key not in passing_keys}
+    return replace(poll.run_state, preparations=preparations, suspected_hooks_by_wait=blamed)
 
 
 def _passing_check_keys(poll: Poll) -> set[str]:
     """Return the blame keys of the passing checks. If several checks share a name, all of them must pass."""
-    readings = poll.snapshot.readings
+    readings = poll.snapshot.check_readings
     failing_names = {check.name for check, reading in readings.items() if reading.passing_since is None}
     return {CHECK_KEY_PREFIX + check.name for check in readings if check.name not in failing_names}
 
@@ -79,7 +81,9 @@ def with_preparations(poll: Poll) -> Poll:
         if not _has_departed(poll, machine_name, preparation):
             preparations[machine_name] = _update_preparation(poll, machine_name, preparation)
 
-    return poll.with_run_state(preparations=preparations, blamed=_find_blamed_hooks(poll, preparations))
+    return poll.with_run_state(
+        preparations=preparations, suspected_hooks_by_wait=_find_blamed_hooks(poll, preparations)
+    )
 
 
 def _find_blamed_hooks(poll: Poll, preparations: dict[str, Preparation]) -> dict[str, str]:
@@ -87,11 +91,11 @@ def _find_blamed_hooks(poll: Poll, preparations: dict[str, Preparation]) -> dict
 
     The blame for a check lasts until the check passes. Any other lasts only while it holds a prepared machine.
     """
-    previous_blame = poll.run_state.blamed
+    previous_blame = poll.run_state.suspected_hooks_by_wait
     blamed = {key: hooks for key, hooks in previous_blame.items() if key.startswith(CHECK_KEY_PREFIX)}
 
     for machine_name, preparation in preparations.items():
-        recent_hooks = preparation.hooks if preparation.is_recent(poll.snapshot.server_time) else ""
+        recent_hooks = preparation.hooks_description if preparation.is_recent(poll.snapshot.server_time) else ""
         for obstacle in _find_obstacles(poll, machine_name):
             key = blame_key(obstacle)
             hooks = previous_blame.get(key, recent_hooks)
@@ -103,7 +107,7 @@ def _find_blamed_hooks(poll: Poll, preparations: dict[str, Preparation]) -> dict
 def is_removable_now(poll: Poll, machine: str) -> bool:
     """Return whether a controller can remove the machine now, with or without a permit."""
     for pool in poll.snapshot.pools:
-        if any(removable.name == machine for removable in machines_about_to_go(poll, pool)):
+        if any(removable.name == machine for removable in machines_pending_removal(poll, pool)):
             return True
     return False
 
@@ -111,7 +115,7 @@ def is_removable_now(poll: Poll, machine: str) -> bool:
 def preparation_poll_interval(poll: Poll) -> timedelta:
     """Return how soon to poll again, so that a hold is measured closely and a person is asked promptly."""
     for preparation in poll.run_state.preparations.values():
-        if preparation.needs_a_person or not preparation.is_stale:
+        if preparation.needs_operator or not preparation.is_stale:
             return EXCUSED_PERIOD / 2
     return timedelta.max
 
@@ -120,35 +124,35 @@ def _new_preparations(poll: Poll) -> Iterator[tuple[str, Preparation]]:
     """Yield the machine's name and a new preparation for each round that has just called its before hooks."""
     now = poll.snapshot.server_time
     for round_ in poll.run_state.rounds:
-        if round_.stage is not Stage.PREPARE or round_.finished:
+        if round_.stage is not Stage.PREPARE or round_.is_finished:
             continue
-        previous = poll.run_state.preparations.get(round_.machine)
-        if previous and previous.round == round_.number:
+        previous = poll.run_state.preparations.get(round_.machine_name)
+        if previous and previous.round_number == round_.number:
             continue
 
         call_descriptions = []
-        for phase, call in round_.calls.items():
+        for phase, call in round_.hook_calls.items():
             hook_names = ", ".join(hook_names_in_call(call))
             call_descriptions.append(f"{phase} ({hook_names})")
         hooks = " and ".join(call_descriptions)
 
         # Count how often the hooks had to run again because their effect had worn off.
-        repeats = previous.repeats if previous else 0
+        repeats = previous.repeat_count if previous else 0
         if previous and previous.is_stale:
             repeats += 1
 
-        preparation = Preparation(round_.number, hooks, began_at=now, counts_from=now, repeats=repeats)
-        yield round_.machine, replace(preparation, baseline=find_baseline(poll, round_.machine))
+        preparation = Preparation(round_.number, hooks, started_at=now, hold_measured_since=now, repeat_count=repeats)
+        yield round_.machine_name, replace(preparation, workload_baseline=find_baseline(poll, round_.machine_name))
 
 
 def _has_departed(poll: Poll, machine_name: str, preparation: Preparation) -> bool:
     """Return whether the machine is gone, or its removal or update has begun since these hooks were called."""
-    began_at = preparation.began_at.replace(microsecond=0)  # Kubernetes stores whole seconds
+    began_at = preparation.started_at.replace(microsecond=0)  # Kubernetes stores whole seconds
     for record in tracked_records(poll).replacements:
-        is_its_update = record.in_place and record.successor == machine_name
-        if record.departed != machine_name and not is_its_update:
+        is_its_update = record.is_in_place and record.successor_name == machine_name
+        if record.removed_machine_name != machine_name and not is_its_update:
             continue
-        if record.departed_at and record.departed_at >= began_at:
+        if record.removal_started_at and record.removal_started_at >= began_at:
             return True
     return all(machine.name != machine_name for machine in poll.snapshot.machines)
 
@@ -163,12 +167,12 @@ def _update_preparation(poll: Poll, machine_name: str, preparation: Preparation)
 
     # Argo reports the end of a hook only after Resume, so a suspension counts even if the hook seems to be running.
     is_unhindered = is_running or _is_settling(poll, preparation, obstacles) or is_removable_now(poll, machine_name)
-    is_excused = is_unhindered and not poll.run_state.workflow.suspended
+    is_excused = is_unhindered and not poll.run_state.workflow.is_suspended
     awaits_only_hooks = {wait.rule for wait in obstacles} == {"hook"}
     return replace(
         preparation,
-        counts_from=now + EXCUSED_PERIOD if is_excused else now,
-        needs_a_person=preparation.is_exhausted and awaits_only_hooks,
+        hold_measured_since=now + EXCUSED_PERIOD if is_excused else now,
+        needs_operator=preparation.is_exhausted and awaits_only_hooks,
     )
 
 
@@ -182,7 +186,7 @@ def _with_end_of_hooks(poll: Poll, preparation: Preparation, *, is_running: bool
 
 def _is_settling(poll: Poll, preparation: Preparation, obstacles: list[Wait]) -> bool:
     """Return whether the machine waits only for the `stableFor` period that its hooks have restarted."""
-    stable_at = preparation.stable_at
+    stable_at = preparation.checks_stable_at
     is_within_stable_for = stable_at is not None and poll.snapshot.server_time < stable_at
     return is_within_stable_for and all(_is_stable_for_wait(wait) for wait in obstacles)
 
@@ -192,7 +196,7 @@ def _are_before_hooks_running(poll: Poll, machine_name: str) -> bool:
     round_ = find_open_round(poll, machine_name)
     if round_ is None or round_.stage is not Stage.PREPARE:
         return False
-    return any(find_hook_run(poll, machine_name, phase) is None for phase in round_.calls)
+    return any(find_hook_run(poll, machine_name, phase) is None for phase in round_.hook_calls)
 
 
 def _with_stable_for(poll: Poll, preparation: Preparation, obstacles: list[Wait]) -> Preparation:
@@ -204,14 +208,14 @@ def _with_stable_for(poll: Poll, preparation: Preparation, obstacles: list[Wait]
     now = poll.snapshot.server_time
     hooks_are_recent = preparation.ended_at is None or now <= preparation.ended_at + SIDE_EFFECT_PERIOD
     if hooks_are_recent and any(_may_be_caused_by_hooks(wait) or _is_stable_for_wait(wait) for wait in obstacles):
-        preparation = replace(preparation, disturbed=True, stable_at=None)
+        preparation = replace(preparation, may_have_caused_hold=True, checks_stable_at=None)
 
     # While the check still fails, nobody knows when its period will end. So the end is recorded only once no obstacle
     # is left that a hook could have caused.
-    needs_estimate = preparation.disturbed and preparation.stable_at is None
+    needs_estimate = preparation.may_have_caused_hold and preparation.checks_stable_at is None
     if needs_estimate and not any(map(_may_be_caused_by_hooks, obstacles)):
         ends = (wait.until for wait in obstacles if _is_stable_for_wait(wait) and wait.until)
-        return replace(preparation, stable_at=max(ends, default=None))
+        return replace(preparation, checks_stable_at=max(ends, default=None))
     return preparation
 
 
@@ -228,14 +232,14 @@ def _find_obstacles(poll: Poll, machine_name: str) -> list[Wait]:
     """Return what keeps the machine from its permit. A hold is returned as a `Wait` too."""
     for turn in plan(poll):
         for removal in turn.removals:
-            if removal in turn.allowed:
+            if removal in turn.allowed_removals:
                 continue
             if not any(machine.name == machine_name for machine in removal.machines):
                 continue
 
-            if waits := [wait for wait in turn.waits if wait.before == removal.key]:
+            if waits := [wait for wait in turn.waits if wait.delayed_machines_text == removal.key]:
                 return waits
-            if turn.hold and turn.hold.rule:
-                return [Wait(turn.hold.rule, turn.hold.text)]
+            if turn.blocking_finding and turn.blocking_finding.rule:
+                return [Wait(turn.blocking_finding.rule, turn.blocking_finding.text)]
             return []
     return []

@@ -12,20 +12,24 @@ def note_replacements(poll: Poll) -> RunState:
 
     At the first poll, also record each pool's size and the machines that are already starting.
     """
-    if not poll.run_state.sizes:
+    if not poll.run_state.initial_replicas_by_pool:
         sizes = {pool.uid: pool.replicas for pool in poll.pools}
-        not_ready = [machine for machine in poll.machines if machine.ready is not Ready.TRUE]
+        not_ready = [machine for machine in poll.machines if machine.ready_status is not Ready.TRUE]
         arriving = frozenset(machine.uid for machine in not_ready if _is_starting(machine, poll))
-        poll = replace(poll, run_state=replace(poll.run_state, sizes=sizes, arriving=arriving))
+        poll = replace(
+            poll, run_state=replace(poll.run_state, initial_replicas_by_pool=sizes, initially_starting_uids=arriving)
+        )
 
     replaced = sum(_count_replaced(pool, poll) for pool in poll.pools)
-    return replace(poll.run_state, replaced=max(poll.run_state.replaced, replaced))
+    return replace(poll.run_state, replaced_count=max(poll.run_state.replaced_count, replaced))
 
 
 def is_new_in_run(machine: Machine, poll: Poll) -> bool:
     """Return whether the machine was created during the run, or was still starting when the run began."""
-    began_at = poll.run_state.started_at + poll.snapshot.server_ahead
-    return not machine.foreign and (machine.created_at >= began_at or machine.uid in poll.run_state.arriving)
+    began_at = poll.run_state.started_at + poll.snapshot.server_clock_offset
+    return not machine.orphan_reason and (
+        machine.created_at >= began_at or machine.uid in poll.run_state.initially_starting_uids
+    )
 
 
 def _is_starting(machine: Machine, poll: Poll) -> bool:
@@ -33,7 +37,7 @@ def _is_starting(machine: Machine, poll: Poll) -> bool:
 
     A machine that has a Node but a stale status does not count as starting, because it may have become Ready long ago.
     """
-    return may_be_starting(machine, poll) and not (machine.node and machine.stale)
+    return may_be_starting(machine, poll) and not (machine.node_name and machine.is_status_stale)
 
 
 def _count_replaced(pool: Pool, poll: Poll) -> int:
@@ -41,9 +45,9 @@ def _count_replaced(pool: Pool, poll: Poll) -> int:
 
     A new Ready machine counts only if it takes the place of an old one. Machines added by a scale-up do not count.
     """
-    living = [machine for machine in poll.snapshot.machines_in(pool) if machine.deleting_since is None]
+    living = [machine for machine in poll.snapshot.machines_in_pool(pool) if machine.deleting_since is None]
     new_machines = [machine for machine in living if is_new_in_run(machine, poll)]
     old_count = len(living) - len(new_machines)
-    vacated_count = poll.run_state.sizes.get(pool.uid, 0) - old_count
+    vacated_count = poll.run_state.initial_replicas_by_pool.get(pool.uid, 0) - old_count
     ready_count = sum(map(is_ready, new_machines))
     return max(0, min(vacated_count, ready_count))

@@ -7,7 +7,7 @@ from guards.core.rounds import Round
 
 def rounds_in_hook_stage(poll: Poll) -> list[Round]:
     """Return the unfinished rounds that are at a stage with hooks."""
-    return [round_ for round_ in poll.run_state.rounds if round_.stage.runs_hooks and not round_.finished]
+    return [round_ for round_ in poll.run_state.rounds if round_.stage.runs_hooks and not round_.is_finished]
 
 
 def is_in_hook_stage(poll: Poll) -> bool:
@@ -18,6 +18,6 @@ def is_in_hook_stage(poll: Poll) -> bool:
 def has_running_hooks(poll: Poll) -> bool:
     """Return whether any hooks that a round has requested have not finished."""
     for round_ in rounds_in_hook_stage(poll):
-        if any(find_hook_run(poll, round_.machine, phase) is None for phase in round_.calls):
+        if any(find_hook_run(poll, round_.machine_name, phase) is None for phase in round_.hook_calls):
             return True
     return False

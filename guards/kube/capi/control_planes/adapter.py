@@ -14,7 +14,7 @@ from guards.kube.access import TALOS_CONFIG, Kind, pluralize_kind
 from guards.kube.capi.conditions import Condition
 from guards.kube.capi.fingerprints import Fingerprints
 from guards.kube.ports import Object
-from guards.shared.values import Deletion, Reference
+from guards.shared.values import MachineDeletion, Reference
 
 Path = tuple[str, ...]
 """The keys that lead to a field of an API object, such as `("spec", "version")`."""
@@ -91,16 +91,16 @@ class ControlPlaneMachine:
     deleting: bool = False
     has_node: bool = False
     failure_domain: str = ""
-    annotations: frozenset[str] = frozenset()
+    annotation_keys: frozenset[str] = frozenset()
     """The keys of the Machine's annotations."""
     conditions: Mapping[str, Condition] = field(default_factory=dict)
     """The v1beta2 conditions by type."""
-    origin: Reference | None = None
+    source_template: Reference | None = None
     """The template that the Machine's infrastructure machine was cloned from. None if unknown."""
-    config: Fingerprints | None = None
+    config_hashes: Fingerprints | None = None
     """The hashes of the fields in the Machine's bootstrap configuration. None if unknown."""
     deleting_since: datetime | None = None
-    hooks_since: datetime | None = None
+    pre_terminate_since: datetime | None = None
     """The time at which the Machine's deletion reached the pre-terminate hooks, if Cluster API records it."""
     has_drain_timeout: bool = False
     """Whether the Machine has a drain timeout."""
@@ -110,8 +110,8 @@ class ControlPlaneMachine:
 class MachineEvent:
     """A Kubernetes event about a Machine."""
 
-    last_seen: datetime
-    note: str
+    last_seen_at: datetime
+    message: str
 
 
 @dataclass(frozen=True, slots=True)
@@ -120,13 +120,13 @@ class ControlPlane:
 
     name: str
     state: ControlPlaneState
-    members: Sequence[ControlPlaneMachine]
+    machines: Sequence[ControlPlaneMachine]
     now: datetime
     """The time of the poll on the API server's clock."""
     failure_domains: Sequence[str] = ()
-    paused_object: str = ""
+    paused_object_name: str = ""
     """The paused object as `Kind name`: the control plane or its Cluster. Empty if neither is paused."""
-    events: Mapping[str, MachineEvent] | None = None
+    machine_events: Mapping[str, MachineEvent] | None = None
     """For each Machine, by name, the Kubernetes Event in which the provider explains why that Machine is waiting.
 
     None if Events cannot be read. `Adapter.explaining_event` determines which Event is used.
@@ -147,7 +147,7 @@ class Assessment:
     """The names of the Machines in the order in which the provider removes them. Empty if it is not predicted."""
     expendable: tuple[str, ...] | None = None
     """The names of the Machines that etcd can safely lose. None if the adapter does not determine them."""
-    deletions: tuple[Deletion, ...] = ()
+    deletions: tuple[MachineDeletion, ...] = ()
     """For each Machine, how far its deletion has come and whether deleting it is safe, if the adapter knows."""
     ungated: str = ""
     """The reason why the gate cannot hold this control plane's removals. Empty if it can."""

@@ -18,7 +18,7 @@ from dataclasses import dataclass, replace
 from datetime import timedelta
 
 from guards.kube.access import BOOTSTRAP_GROUP, CONTROL_PLANE_GROUP, Kind
-from guards.kube.capi.causes import MAX_REASON_CHARS, flatten_message, scaling_cause
+from guards.kube.capi.causes import MAX_REASON_CHARS, flatten_message, scaling_blocked_reason
 from guards.kube.capi.conditions import CONDITIONS_PATH, MISSING_CONDITION, Condition, conditions_by_type
 from guards.kube.capi.control_planes.adapter import (
     Adapter,
@@ -52,7 +52,7 @@ _ROLLOUT_BEFORE_PATH = {"v1beta2": ("spec", "rollout", "before"), "v1beta1": ("s
 
 
 @dataclass(frozen=True, kw_only=True)
-class Kubeadm(Adapter):
+class KubeadmAdapter(Adapter):
     """The adapter for KubeadmControlPlane. It reads KCP's UpToDate condition instead of comparing configurations."""
 
     def read(self, control_plane: Object) -> ControlPlaneState:
@@ -64,7 +64,7 @@ class Kubeadm(Adapter):
         # Find out whether KCP has seen the current spec. status.observedGeneration cannot show that, because it lags
         # while the gate holds a removal. Use the condition that KCP sets right after the Machines' UpToDate instead.
         generation = get_int(control_plane, "metadata", "generation")
-        is_current = health[_COMPONENTS_HEALTHY].generation == generation
+        is_current = health[_COMPONENTS_HEALTHY].observed_generation == generation
         stale_reason = ""
         if not is_current:
             stale_reason = f"its controller has not compared the machines with generation {generation} yet"
@@ -76,7 +76,7 @@ class Kubeadm(Adapter):
             infrastructure=parse_reference(control_plane, *self.infrastructure_path),
             etcd_healthy=is_current and is_etcd_healthy,
             health_problems=tuple(_health_problems(health)),
-            blocked_reason=scaling_cause(control_plane, self.version),
+            blocked_reason=scaling_blocked_reason(control_plane, self.version),
             rollout_after=get_time(control_plane, *self.rollout_after_path),
             stale_reason=stale_reason,
             rolling_out=conditions.get("RollingOut", MISSING_CONDITION).status is Ready.TRUE,
@@ -85,18 +85,18 @@ class Kubeadm(Adapter):
         )
 
     def assess(self, control_plane: ControlPlane) -> Assessment:
-        outdated = {member.name: _why_outdated(member, control_plane) for member in control_plane.members}
+        outdated = {member.name: _why_outdated(member, control_plane) for member in control_plane.machines}
         return Assessment(
             outdated,
             unknown=tuple(_reasons_for_uncertainty(control_plane)),
             removal_order=tuple(_removal_order(control_plane, outdated)),
-            expendable=tuple(member.name for member in control_plane.members if _is_expendable(member, control_plane)),
+            expendable=tuple(member.name for member in control_plane.machines if _is_expendable(member, control_plane)),
         )
 
 
 def _health_problems(conditions: Mapping[str, Condition]) -> Iterator[str]:
     for name, condition in conditions.items():
-        if condition.found and condition.status is not Ready.TRUE:
+        if condition.is_present and condition.status is not Ready.TRUE:
             detail = flatten_message(condition.message or condition.reason, MAX_REASON_CHARS)
             yield f"{name} is {condition.status}: {detail}"
 
@@ -125,10 +125,10 @@ def _why_outdated(member: ControlPlaneMachine, control_plane: ControlPlane) -> t
 
 def _reasons_for_uncertainty(control_plane: ControlPlane) -> Iterator[str]:
     """Yield the reasons why the UpToDate conditions may not show every outdated Machine."""
-    up_to_date = {member.name: _status(member, "UpToDate") for member in control_plane.members}
+    up_to_date = {member.name: _status(member, "UpToDate") for member in control_plane.machines}
     if control_plane.state.stale_reason:
         yield control_plane.state.stale_reason
-    for member in control_plane.members:
+    for member in control_plane.machines:
         if member.has_node and not member.deleting and up_to_date[member.name] is Ready.UNKNOWN:
             yield f"Machine {member.name} has no UpToDate condition, which Cluster API writes since 1.9"
     if control_plane.state.rolling_out and Ready.FALSE not in up_to_date.values():
@@ -141,7 +141,7 @@ def _is_expendable(member: ControlPlaneMachine, control_plane: ControlPlane) -> 
     It needs at least two other Machines, whose etcd members must be healthy unless etcd is external. The Machine's own
     health is ignored, as in KubeadmControlPlane's preflight checks for a deletion.
     """
-    peers = [peer for peer in control_plane.members if peer is not member]
+    peers = [peer for peer in control_plane.machines if peer is not member]
     if len(peers) < _MIN_REMAINING_MACHINES or control_plane.state.stale_reason:
         return False
     if control_plane.state.external_etcd:
@@ -154,7 +154,7 @@ def _removal_order(control_plane: ControlPlane, outdated: Mapping[str, tuple[str
 
     Only the first is certain: replacements resize the failure domains.
     """
-    remaining = [member for member in control_plane.members if not member.deleting]
+    remaining = [member for member in control_plane.machines if not member.deleting]
     remaining.sort(key=lambda member: (member.created_at, member.name))
     while remaining:
         candidates = _removal_candidates(remaining, outdated)
@@ -168,7 +168,7 @@ def _removal_candidates(
 ) -> list[ControlPlaneMachine]:
     """Return the group from which KCP picks: the first one, in its order of preference, that is not empty."""
     outdated_members = [member for member in members if outdated[member.name]]
-    marked_for_deletion = [member for member in members if DELETE_MACHINE in member.annotations]
+    marked_for_deletion = [member for member in members if DELETE_MACHINE in member.annotation_keys]
     groups_by_preference = (
         [member for member in marked_for_deletion if outdated[member.name]],
         marked_for_deletion,
@@ -209,7 +209,7 @@ def _pick_from_fullest_domain(
 
 _BOOTSTRAP_VERSIONS = ("v1beta2", "v1beta1")
 
-KUBEADM = Kubeadm(
+KUBEADM = KubeadmAdapter(
     provider="kubeadm",
     kind=Kind("KubeadmControlPlane", CONTROL_PLANE_GROUP, "kubeadmcontrolplanes", ("v1beta2",)),
     bootstrap=Kind("KubeadmConfig", BOOTSTRAP_GROUP, "kubeadmconfigs", _BOOTSTRAP_VERSIONS),

@@ -4,7 +4,7 @@ from collections.abc import Iterator
 from dataclasses import dataclass
 
 from guards.kube.access import TALOS_CONFIG, TALOS_CONFIG_TEMPLATE, TALOS_CONTROL_PLANE
-from guards.kube.capi.causes import MAX_REASON_CHARS, control_plane_cause
+from guards.kube.capi.causes import MAX_REASON_CHARS, control_plane_blocked_reason
 from guards.kube.capi.conditions import get_condition
 from guards.kube.capi.control_planes.adapter import (
     Adapter,
@@ -14,7 +14,7 @@ from guards.kube.capi.control_planes.adapter import (
     ControlPlaneMachine,
     ControlPlaneState,
 )
-from guards.kube.capi.fingerprints import find_empty_field_mismatches, talos_differences, talos_fingerprints
+from guards.kube.capi.fingerprints import find_empty_field_mismatches, talos_config_differences, talos_fingerprints
 from guards.kube.capi.references import describe_mismatch, parse_reference
 from guards.kube.fields import get_dict, require_str
 from guards.kube.ports import Object
@@ -25,30 +25,30 @@ CONFIG_PATH = ("spec", "controlPlaneConfig", "controlplane")
 
 
 @dataclass(frozen=True, kw_only=True)
-class Talos(Adapter):
+class TalosAdapter(Adapter):
     """The adapter for Sidero Labs' TalosControlPlane.
 
     The provider removes machines with the delete-machine annotation first, then outdated ones, then the oldest. It
     writes no UpToDate condition, so this class reimplements its test for outdated machines.
     """
 
-    reference_fields: tuple[str, ...] = ("apiVersion", "kind", "name")
+    required_reference_fields: tuple[str, ...] = ("apiVersion", "kind", "name")
     """The fields that the control plane's reference to its infrastructure template must have."""
 
     def read(self, control_plane: Object) -> ControlPlaneState:
-        for field in self.reference_fields:
+        for field in self.required_reference_fields:
             require_str(control_plane, *self.infrastructure_path, field)
         return ControlPlaneState(
             version=require_str(control_plane, *self.version_path),
             infrastructure=parse_reference(control_plane, *self.infrastructure_path),
             etcd_healthy=_is_etcd_healthy(control_plane),
             health_problems=tuple(_health_problems(control_plane)),
-            blocked_reason=control_plane_cause(control_plane),
+            blocked_reason=control_plane_blocked_reason(control_plane),
             config=talos_fingerprints(get_dict(control_plane, *CONFIG_PATH)),
         )
 
     def assess(self, control_plane: ControlPlane) -> Assessment:
-        outdated = {member.name: tuple(_why_outdated(member, control_plane.state)) for member in control_plane.members}
+        outdated = {member.name: tuple(_why_outdated(member, control_plane.state)) for member in control_plane.machines}
         empty_fields = _describe_empty_field_mismatches(control_plane)
         if not empty_fields:
             return Assessment(outdated)
@@ -67,7 +67,7 @@ def _is_etcd_healthy(control_plane: Object) -> bool:
     statuses = set()
     for name in ("EtcdClusterHealthy", "EtcdClusterHealthyCondition"):
         health = get_condition(control_plane, ("status", "conditions"), name)
-        if health.found:
+        if health.is_present:
             statuses.add(health.status)
     return statuses == {Ready.TRUE}
 
@@ -92,10 +92,10 @@ def _why_outdated(member: ControlPlaneMachine, desired: ControlPlaneState) -> It
     """
     if member.version != desired.version:
         yield f"version {member.version or 'absent'}, wanted {desired.version}"
-    if member.origin is not None and member.origin != desired.infrastructure:
-        yield f"infrastructure {describe_mismatch(member.origin, desired.infrastructure)}"
-    if member.config is not None and desired.config is not None:
-        yield from talos_differences(member.config, desired.config)
+    if member.source_template is not None and member.source_template != desired.infrastructure:
+        yield f"infrastructure {describe_mismatch(member.source_template, desired.infrastructure)}"
+    if member.config_hashes is not None and desired.config is not None:
+        yield from talos_config_differences(member.config_hashes, desired.config)
 
 
 def _describe_empty_field_mismatches(control_plane: ControlPlane) -> str:
@@ -109,13 +109,13 @@ def _describe_empty_field_mismatches(control_plane: ControlPlane) -> str:
         return ""
 
     paths: set[str] = set()
-    for member in control_plane.members:
-        if not member.deleting and member.config is not None:
-            paths |= find_empty_field_mismatches(member.config, desired)
+    for member in control_plane.machines:
+        if not member.deleting and member.config_hashes is not None:
+            paths |= find_empty_field_mismatches(member.config_hashes, desired)
     return ", ".join(f"controlPlaneConfig.{path}" for path in sorted(paths))
 
 
-TALOS = Talos(
+TALOS = TalosAdapter(
     provider="talos",
     kind=TALOS_CONTROL_PLANE,
     bootstrap=TALOS_CONFIG,

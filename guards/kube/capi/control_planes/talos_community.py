@@ -12,8 +12,8 @@ from datetime import datetime, timedelta
 from guards.kube.access import EVENT, Kind
 from guards.kube.capi.conditions import MISSING_CONDITION
 from guards.kube.capi.control_planes.adapter import Assessment, ControlPlane, ControlPlaneMachine, DeleteGate
-from guards.kube.capi.control_planes.talos import TALOS, Talos
-from guards.shared.values import Deletion, DeletionStage
+from guards.kube.capi.control_planes.talos import TALOS, TalosAdapter
+from guards.shared.values import DeletionStage, MachineDeletion
 
 CLEANUP_HOOK = "pre-terminate.delete.hook.machine.cluster.x-k8s.io/tcp-cleanup"
 _INFRASTRUCTURE_PATH = ("spec", "machineTemplate", "spec", "infrastructureRef")
@@ -40,7 +40,7 @@ This must exceed 30 minutes, because a recurring Event is rewritten only that of
 
 
 @dataclass(frozen=True, kw_only=True)
-class TalosCommunity(Talos):
+class TalosCommunityAdapter(TalosAdapter):
     """The adapter for the community Talos control-plane provider.
 
     It checks that each Machine has the provider's pre-terminate hook, which removes the etcd member. Before v0.9 the
@@ -53,7 +53,7 @@ class TalosCommunity(Talos):
         return (*super().granted, EVENT)
 
     def assess(self, control_plane: ControlPlane) -> Assessment:
-        deletions = tuple(_assess_deletion(member, control_plane) for member in control_plane.members)
+        deletions = tuple(_assess_deletion(member, control_plane) for member in control_plane.machines)
         return replace(super().assess(control_plane), deletions=deletions, ungated=_why_ungated(control_plane))
 
     def explaining_event(self, member: ControlPlaneMachine) -> str:
@@ -62,8 +62,8 @@ class TalosCommunity(Talos):
 
 def _why_ungated(control_plane: ControlPlane) -> str:
     """Return why the gate cannot protect etcd, or "" if every remaining Machine has the pre-terminate hook."""
-    remaining = [member for member in control_plane.members if not member.deleting]
-    unhooked = [member.name for member in remaining if CLEANUP_HOOK not in member.annotations]
+    remaining = [member for member in control_plane.machines if not member.deleting]
+    unhooked = [member.name for member in remaining if CLEANUP_HOOK not in member.annotation_keys]
     if not unhooked:
         return ""
     return (
@@ -73,24 +73,24 @@ def _why_ungated(control_plane: ControlPlane) -> str:
     )
 
 
-def _assess_deletion(member: ControlPlaneMachine, control_plane: ControlPlane) -> Deletion:
+def _assess_deletion(member: ControlPlaneMachine, control_plane: ControlPlane) -> MachineDeletion:
     stage, detail = _deletion_stage(member, control_plane)
     risks = "; ".join(_deletion_risks(member, control_plane))
-    return Deletion(
-        machine=member.name,
+    return MachineDeletion(
+        machine_name=member.name,
         stage=stage,
         detail=detail,
         unsafe_reason=risks,
-        endless_drain=member.has_node and not member.has_drain_timeout,
+        drain_can_block_forever=member.has_node and not member.has_drain_timeout,
     )
 
 
 def _deletion_risks(member: ControlPlaneMachine, control_plane: ControlPlane) -> Iterator[str]:
     """Yield the reasons why deleting this Machine now would not remove its etcd member safely."""
-    if CLEANUP_HOOK not in member.annotations:
+    if CLEANUP_HOOK not in member.annotation_keys:
         yield f"it lacks the annotation {CLEANUP_HOOK}, so it would be wiped while it is still an etcd member"
-    for peer in control_plane.members:
-        if peer is not member and _CLEANUP_STARTED_ANNOTATION in peer.annotations:
+    for peer in control_plane.machines:
+        if peer is not member and _CLEANUP_STARTED_ANNOTATION in peer.annotation_keys:
             yield f"the provider is removing the etcd member of {peer.name}"
 
 
@@ -103,7 +103,7 @@ def _deletion_reason(member: ControlPlaneMachine) -> str:
 
 def _is_at_hook(member: ControlPlaneMachine) -> bool:
     """Return whether the Machine's deletion is waiting for the provider's pre-terminate hook."""
-    return _deletion_reason(member) == _HOOK_REASON and CLEANUP_HOOK in member.annotations
+    return _deletion_reason(member) == _HOOK_REASON and CLEANUP_HOOK in member.annotation_keys
 
 
 def _deletion_stage(member: ControlPlaneMachine, control_plane: ControlPlane) -> tuple[DeletionStage | None, str]:
@@ -119,10 +119,10 @@ def _deletion_stage(member: ControlPlaneMachine, control_plane: ControlPlane) ->
     if why := _why_hook_is_delayed(member, control_plane):
         return "unserved-hook", why
 
-    events = control_plane.events
+    events = control_plane.machine_events
     quorum_event = events.get(member.name) if events else None
-    if quorum_event and control_plane.now - quorum_event.last_seen < _MAX_EVENT_AGE:
-        return "quorum-hold", quorum_event.note
+    if quorum_event and control_plane.now - quorum_event.last_seen_at < _MAX_EVENT_AGE:
+        return "quorum-hold", quorum_event.message
 
     # Without a current Event, only the elapsed time distinguishes a working provider from a stopped one.
     if not _is_hook_overdue(member, control_plane.now):
@@ -133,8 +133,8 @@ def _deletion_stage(member: ControlPlaneMachine, control_plane: ControlPlane) ->
 
 
 def _is_hook_overdue(member: ControlPlaneMachine, now: datetime) -> bool:
-    if member.hooks_since:
-        return now - member.hooks_since >= _MAX_HOOK_DURATION
+    if member.pre_terminate_since:
+        return now - member.pre_terminate_since >= _MAX_HOOK_DURATION
     if member.deleting_since:
         return now - member.deleting_since >= _MAX_DELETION_DURATION
     return False
@@ -146,11 +146,11 @@ def _why_hook_is_delayed(member: ControlPlaneMachine, control_plane: ControlPlan
     The provider handles one deletion at a time, oldest first. If any deleting Machine lacks the hook, the provider
     waits until that Machine is gone.
     """
-    if control_plane.paused_object:
-        return f"{control_plane.paused_object} is paused"
-    deleting = [peer for peer in control_plane.members if peer.deleting]
+    if control_plane.paused_object_name:
+        return f"{control_plane.paused_object_name} is paused"
+    deleting = [peer for peer in control_plane.machines if peer.deleting]
     deleting.sort(key=_deletion_order)
-    unhooked = [peer for peer in deleting if CLEANUP_HOOK not in peer.annotations]
+    unhooked = [peer for peer in deleting if CLEANUP_HOOK not in peer.annotation_keys]
     next_to_leave = unhooked[0] if unhooked else deleting[0]
     if next_to_leave is member:
         return ""
@@ -165,7 +165,7 @@ def _v1beta1(kind: Kind) -> Kind:
     return replace(kind, versions=("v1beta1",))
 
 
-TALOS_COMMUNITY = TalosCommunity(
+TALOS_COMMUNITY = TalosCommunityAdapter(
     provider="talos-community",
     kind=_v1beta1(TALOS.kind),
     bootstrap=_v1beta1(TALOS.bootstrap),
@@ -173,7 +173,7 @@ TALOS_COMMUNITY = TalosCommunity(
     compares_origins=True,
     strategy_path=TALOS.strategy_path,
     infrastructure_path=_INFRASTRUCTURE_PATH,
-    reference_fields=("apiGroup", "kind", "name"),
+    required_reference_fields=("apiGroup", "kind", "name"),
     config_path=TALOS.config_path,
     immutable=((*_INFRASTRUCTURE_PATH, "apiGroup"), (*_INFRASTRUCTURE_PATH, "kind")),
     immutable_bootstrap=True,

@@ -77,7 +77,7 @@ def test_etcd_of_kubeadm_is_checked_without_talosctl():
 
 
 def test_repair_run_and_retry_each_stop_the_active_run_once():
-    run_state = {"last_copies": frozenset({"w-1"})}
+    run_state = {"last_copy_names": frozenset({"w-1"})}
     poll = make_poll(
         w="old+broken old old", records=[record("w", "w-1")], checks=encode_checks([CHECK]), run_state=run_state
     )
@@ -93,7 +93,7 @@ def test_repair_run_keeps_its_condition_if_the_marks_are_set_already():
 
 @pytest.mark.parametrize(
     ("facts", "status"),
-    [({"missing": "it is gone"}, "gets no permit"), ({"cp_pool": {"ungated": "no hook"}}, "goes next")],
+    [({"missing": "it is gone"}, "gets no permit"), ({"cp_pool": {"ungated_reason": "no hook"}}, "goes next")],
 )
 def test_machine_goes_next_with_an_ungated_provider_but_not_without_a_rollout_permit(facts, status):
     assert f"cp-1 {status}: " in summarize_gate(make_poll(cp="old old old", **facts))

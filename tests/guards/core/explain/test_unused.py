@@ -16,7 +16,7 @@ from tests.support.gate.polls import OLD, cases, machine_set, make_poll, overrid
 MISSING = "DevMachineTemplate does not exist"
 UNHEALTHY = "EtcdClusterHealthy is False"
 TALOS = {"provider": "talos"}
-KUBEADM = {"provider": "kubeadm", "kind": "KubeadmControlPlane", "expendable": ("cp-1",)}
+KUBEADM = {"provider": "kubeadm", "kind": "KubeadmControlPlane", "etcd_safe_to_remove_names": ("cp-1",)}
 DOMAINS = {"failure_domains": ("a", "b")}
 BACK_OFF, UNKNOWN = ("back-off", "backs off"), ("unused-permit", "the cause is unknown")
 
@@ -41,24 +41,30 @@ CAUSES = {
     "just-after-the-sync-period": (workers(91, sync_period="1m"), None),
     "after-the-sync-period": (workers(120, sync_period="1m"), UNKNOWN),
     "long-sync-period": (workers(18 * 60, sync_period="1h"), UNKNOWN),
-    "error": (workers(10, w_pool={"blocked": MISSING}), ("unused-permit", f'reports "{MISSING}"')),
-    "nothing-was-rejected": (workers(120, w_pool={"sets": (machine_set("w-old", 3),)}), UNKNOWN),
-    "paused-pool": (workers(120, w_pool={"paused": ("MachineDeployment w",)}), None),
+    "error": (workers(10, w_pool={"blocked_reason": MISSING}), ("unused-permit", f'reports "{MISSING}"')),
+    "nothing-was-rejected": (workers(120, w_pool={"machine_sets": (machine_set("w-old", 3),)}), UNKNOWN),
+    "paused-pool": (workers(120, w_pool={"paused_object_names": ("MachineDeployment w",)}), None),
     "paused-cluster": (workers(120, cluster={"paused": True}), None),
     "talos-may-wait-for-a-boot": (control_plane(119, TALOS), None),
     "talos-does-not-back-off": (control_plane(120, TALOS), ("unused-permit", "provider=control-plane-talos ")),
     "talos-ignores-domains": (control_plane(25 * 60, TALOS, cluster=DOMAINS), UNKNOWN),
-    "talos-unhealthy": (control_plane(10, TALOS | {"held_up": (UNHEALTHY,)}), ("unused-permit", UNHEALTHY)),
+    "talos-unhealthy": (control_plane(10, TALOS | {"health_problems": (UNHEALTHY,)}), ("unused-permit", UNHEALTHY)),
     "kubeadm": (control_plane(120, KUBEADM), BACK_OFF),
     "kubeadm-sync-period": (control_plane(120, KUBEADM, sync_period="1m"), UNKNOWN),
-    "kubeadm-has-not-compared": (control_plane(120, KUBEADM | {"unknown": ("generation 2 is new",)}), UNKNOWN),
-    "kubeadm-error": (control_plane(10, KUBEADM | {"blocked": MISSING}), ("unused-permit", MISSING)),
-    "kubeadm-unhealthy": (control_plane(10, KUBEADM | {"held_up": (UNHEALTHY,)}), ("unused-permit", UNHEALTHY)),
-    "kubeadm-repair": (control_plane(10, KUBEADM | {"held_up": (UNHEALTHY,)}, cp="old+broken old old"), BACK_OFF),
+    "kubeadm-has-not-compared": (
+        control_plane(120, KUBEADM | {"unknown_state_reasons": ("generation 2 is new",)}),
+        UNKNOWN,
+    ),
+    "kubeadm-error": (control_plane(10, KUBEADM | {"blocked_reason": MISSING}), ("unused-permit", MISSING)),
+    "kubeadm-unhealthy": (control_plane(10, KUBEADM | {"health_problems": (UNHEALTHY,)}), ("unused-permit", UNHEALTHY)),
+    "kubeadm-repair": (
+        control_plane(10, KUBEADM | {"health_problems": (UNHEALTHY,)}, cp="old+broken old old"),
+        BACK_OFF,
+    ),
     "kubeadm-marked": (control_plane(10, KUBEADM, cp="old+marked old old", cluster=DOMAINS), BACK_OFF),
     "community-sync-period": (control_plane(120, {"provider": "talos-community"}, sync_period="1m"), BACK_OFF),
     "open-pool": (
-        control_plane(10, KUBEADM, permits=[], overrides=[override("Cluster", "homelab", at=after(-10))]),
+        control_plane(10, KUBEADM, permits=[], overrides=[override("Cluster", "homelab", created_at=after(-10))]),
         BACK_OFF,
     ),
 }

@@ -16,7 +16,7 @@ from guards.core.gate.transitions import grant_permits
 from guards.core.invariants import Violation, find_permit_violations
 from guards.core.poll import Poll
 from guards.parameters import Scope
-from guards.shared.strict import HeldPools
+from guards.shared.strict import ScaleDownGatedPools
 from tests.support.core.builders import after
 from tests.support.gate.polls import (
     NEW,
@@ -39,13 +39,13 @@ OVERRIDES = [
     *[[]] * 8,
     [override("MachineDeployment", "x")],
     [override("Machine", "cp-1")],
-    [override("MachineSet", "x-old", generation=1, floor=1)],
-    [override("MachineSet", "x-new", generation=1, floor=1)],
+    [override("MachineSet", "x-old", generation=1, min_replicas=1)],
+    [override("MachineSet", "x-new", generation=1, min_replicas=1)],
 ]
 
 
 def strict(poll: Poll) -> Poll:
-    return with_gate(poll, replace(poll.snapshot.gate, held_pools=HeldPools.parse("*")))
+    return with_gate(poll, replace(poll.snapshot.gate, held_pools=ScaleDownGatedPools.parse("*")))
 
 
 def draw_machines(random: Random, ages: list[str]) -> str:
@@ -64,9 +64,9 @@ def draw_workers(random: Random, name: str) -> dict:
     living = [each for each in machines.split() if "deleting" not in each and "orphaned" not in each]
     old = sum("old" in each for each in living)
     lowered = max(old + random.choice([0, 0, 0, 0, -1, 1]), 0)
-    outdated = machine_set(f"{name}-old", lowered, moves=random.random() < 0.15)
+    outdated = machine_set(f"{name}-old", lowered, updates_in_place=random.random() < 0.15)
     pool = {
-        "sets": (outdated, machine_set(f"{name}-new", len(living) - old)),
+        "machine_sets": (outdated, machine_set(f"{name}-new", len(living) - old)),
         "replicas": len(machines.split()) + random.choice([0, 0, 0, 0, -1, -1, -2, 1]),
         "deletion_order": random.choice(["", "Oldest", "Newest"]),
     }
@@ -79,7 +79,7 @@ def draw(seed: int) -> Poll:
     stored = []
     for pool in random.sample(["cp", "w", "x"], random.choice([0, 0, 1, 1, 2])):
         successor = random.choice(["", f"{pool}-1", f"{pool}-2"])
-        stored.append(record(pool, successor, was_ready=random.random() < 0.7))
+        stored.append(record(pool, successor, successor_was_ready=random.random() < 0.7))
     permits = []
     for each in random.sample([("cp-2", None), ("w-old", 2), ("x-old", 2), ("w-new", 2)], random.choice([0, 0, 1])):
         earlier = permit(*each, revoked=random.choice([None, 10, 77, 100]))

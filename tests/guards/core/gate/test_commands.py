@@ -18,7 +18,7 @@ def test_command_names_the_namespace_of_the_runs_unless_it_is_the_default(namesp
 
 
 def test_explain_is_offered_as_an_explanation_that_loses_nothing():
-    remedy = commands.see_explain(make_poll())
+    remedy = commands.explain_remedy(make_poll())
     assert remedy.command == f"capi-rollout explain {CLUSTER}"
     assert (remedy.loss, remedy.purpose) == (Risk.NOTHING, Purpose.EXPLAIN)
 
@@ -39,7 +39,7 @@ def test_repair_begins_by_describing_that_machine():
 
 def test_hold_is_lifted_by_removing_its_annotation():
     assert (
-        commands.lift_hold(make_poll()).command
+        commands.remove_hold_remedy(make_poll()).command
         == f"{KUBECTL} annotate clusters.cluster.x-k8s.io homelab capi-rollout/hold-"
     )
 
@@ -47,7 +47,7 @@ def test_hold_is_lifted_by_removing_its_annotation():
 def test_nudge_annotates_the_pool_with_the_current_time():
     poll = make_poll()
     expected = f"{KUBECTL} annotate machinedeployments.cluster.x-k8s.io w capi-rollout/nudge=$(date +%s) --overwrite"
-    assert commands.nudge_controller(poll, pool_of(poll, "w")) == expected
+    assert commands.trigger_reconcile(poll, pool_of(poll, "w")) == expected
 
 
 def test_object_of_a_provider_is_named_with_its_group():
@@ -55,7 +55,7 @@ def test_object_of_a_provider_is_named_with_its_group():
 
 
 def test_creating_workers_during_an_upgrade_adds_to_the_checks_that_are_skipped_already():
-    poll = make_poll(w_pool={"skipped_checks": ("KubeadmVersionSkew",)})
+    poll = make_poll(w_pool={"skipped_preflight_checks": ("KubeadmVersionSkew",)})
     remedy = commands.skip_upgrade_wait_remedy(poll, pool_of(poll, "w"))
     annotation = "machineset.cluster.x-k8s.io/skip-preflight-checks=KubeadmVersionSkew,ControlPlaneIsStable"
     assert remedy.command.startswith(
@@ -72,7 +72,7 @@ def test_removing_the_mark_of_connect_deletes_only_that_key_of_the_secret():
 
 @pytest.mark.parametrize(("stored", "time"), [([record("w")], "11:30"), ([record("cp")], "12:00")])
 def test_closing_a_record_quotes_its_stored_time_if_it_has_been_stored(stored, time):
-    command = commands.close_replacement(make_poll(records=stored), record("w", departed_at=NOON))
+    command = commands.close_replacement(make_poll(records=stored), record("w", removal_started_at=NOON))
     assert command == f"{SKIP} --since 2026-01-01T{time}:00Z"
 
 
@@ -92,7 +92,7 @@ def test_commands_for_several_machines():
 
 
 def test_end_of_a_maintenance_removes_every_mark():
-    remedy = commands.end_maintenance(make_poll(), machine("w-1", skips_remediation=True, paused=True))
+    remedy = commands.end_maintenance_remedy(make_poll(), machine("w-1", skips_remediation=True, paused=True))
     marks = "cluster.x-k8s.io/skip-remediation- cluster.x-k8s.io/paused-"
     assert remedy.command == f"{KUBECTL} annotate machines.cluster.x-k8s.io w-1 {marks}"
 

@@ -8,13 +8,13 @@ from dataclasses import replace
 import pytest
 
 from guards.core.gate.holds import find_holds
-from guards.core.gate.holds.budget import unexpected_availability_loss
-from guards.core.gate.holds.order import template_changed
-from guards.core.gate.holds.request import Request
+from guards.core.gate.holds.budget import availability_loss_holds
+from guards.core.gate.holds.order import template_change_holds
+from guards.core.gate.holds.request import PermitRequest
 from guards.core.gate.machines.removals import predict_removals
 from guards.core.model import Ready
 from guards.core.run_state import PinnedPool
-from guards.shared.strict import HeldPools
+from guards.shared.strict import ScaleDownGatedPools
 from tests.support.core.builders import WORKERS
 from tests.support.gate.polls import (
     OLD,
@@ -48,7 +48,7 @@ def reasons(name, state):
     poll = make_poll(**state)
     pool, *others = (pool_of(poll, each) for each in (name, *earlier))
     allowed = tuple((each, predict_removals(poll, each)[0]) for each in others)
-    return find_holds(Request(poll, pool, predict_removals(poll, pool)[0], (), allowed))
+    return find_holds(PermitRequest(poll, pool, predict_removals(poll, pool)[0], (), allowed))
 
 
 def check(name, state, expected):
@@ -68,25 +68,34 @@ ALWAYS = {
         {"missing": "it is gone"},
         ("gate", "it is gone; next: check the installation: capi-rollout doctor"),
     ),
-    "ungated": ({"w_pool": {"ungated": "no label"}}, ("gate", "no label")),
+    "ungated": ({"w_pool": {"ungated_reason": "no label"}}, ("gate", "no label")),
     "open": ({"overrides": [override("MachineDeployment", "w")]}, ("override", "is open and")),
-    "exempt": ({"w_pool": {"exempt": True}}, ("override", "is exempt and")),
+    "exempt": ({"w_pool": {"is_exempt": True}}, ("override", "is exempt and")),
     "strategy": (
-        {"w_pool": {"wrong_strategy": "maxSurge is 1"}},
+        {"w_pool": {"unsupported_strategy_reason": "maxSurge is 1"}},
         ("strategy", "maxSurge is 1; next: correct the strategy of MachineDeployment w in git"),
     ),
-    "overridden": ({"overrides": [override("MachineSet", "w-old", generation=1, floor=2)]}, ("override", "operator")),
+    "overridden": (
+        {"overrides": [override("MachineSet", "w-old", generation=1, min_replicas=2)]},
+        ("override", "operator"),
+    ),
     "scope": ({"scope": "control-plane"}, ("scope", f"{SUBMIT} --scope workers")),
-    "restored": ({"run_state": {"restored": "Machines"}}, ("new-run", f"restored; next: start a run: {SUBMIT}")),
+    "restored": (
+        {"run_state": {"backup_restore_evidence": "Machines"}},
+        ("new-run", f"restored; next: start a run: {SUBMIT}"),
+    ),
     "hold": (
-        {"cluster": {"marks": {"capi-rollout/hold": ""}}},
+        {"cluster": {"rollout_annotations": {"capi-rollout/hold": ""}}},
         ("hold", f"homelab capi-rollout/hold-; then start a run: {SUBMIT}"),
     ),
     "cluster-paused": ({"cluster": {"paused": True}}, ("paused", "Cluster homelab is paused")),
-    "parked": ({"x": OLD, "w_pool": {"paused": ("MachineDeployment w",)}}, ("paused", "MachineDeployment w is")),
-    "unreachable": ({"cluster": {"remote_connection": Ready.UNKNOWN}}, ("unknown", "connection")),
+    "parked": (
+        {"x": OLD, "w_pool": {"paused_object_names": ("MachineDeployment w",)}},
+        ("paused", "MachineDeployment w is"),
+    ),
+    "unreachable": ({"cluster": {"remote_connection_status": Ready.UNKNOWN}}, ("unknown", "connection")),
     "stale": ({"x": "stale stale+deleting new"}, ("unknown", "of x-1 is stale")),
-    "unknown": ({"w_pool": {"unknown": ("not granted",)}}, ("unknown", "not granted")),
+    "unknown": ({"w_pool": {"unknown_state_reasons": ("not granted",)}}, ("unknown", "not granted")),
 }
 
 
@@ -99,8 +108,8 @@ def test_blocker_such_as_a_paused_cluster_withholds_the_permit_even_for_a_machin
 
 
 SICK = {"etcd_healthy": False}
-EXPENDABLE = SICK | {"expendable": ("cp-1",)}
-HELD_UP = {"held_up": ("a component is down",)}
+EXPENDABLE = SICK | {"etcd_safe_to_remove_names": ("cp-1",)}
+HELD_UP = {"health_problems": ("a component is down",)}
 QUORUM = {
     "healthy": ({}, None),
     "peer-is-down": ({"cp": "old rebooting old"} | TWO, ("quorum", "waiting for cp-2")),
@@ -113,7 +122,10 @@ QUORUM = {
     "held-up-by-the-target": ({"cp": BROKEN, "cp_pool": HELD_UP}, None),
     "broken-and-etcd": ({"cp": BROKEN, "cp_pool": SICK}, ("quorum", "etcd")),
     "peers-are-healthy": ({"cp": BROKEN, "cp_pool": EXPENDABLE}, None),
-    "other-is-expendable": ({"cp": BROKEN, "cp_pool": SICK | {"expendable": ("cp-2",)}}, ("quorum", "etcd")),
+    "other-is-expendable": (
+        {"cp": BROKEN, "cp_pool": SICK | {"etcd_safe_to_remove_names": ("cp-2",)}},
+        ("quorum", "etcd"),
+    ),
     "ready-target-is-no-excuse": ({"cp": "old+unmet old old", "cp_pool": EXPENDABLE}, ("quorum", "etcd")),
     "no-node": ({"cp": "old+nodeless old old"}, ("quorum", "cp-1 has no Node")),
     "no-node-but-expendable": ({"cp": "old+nodeless old old", "cp_pool": EXPENDABLE}, None),
@@ -135,13 +147,13 @@ RETRY = {"w": DEGRADED, "records": [record("w", "w-1")]}
 ORDER = {
     "outdated": ({"cp": OLD}, FIRST),
     "unavailable": ({"cp": "new new"}, FIRST),
-    "pending": ({"cp_pool": {"pending": "an upgrade"}}, FIRST),
-    "unknown": ({"cp_pool": {"unknown": ("not granted",)}}, ("order", "cp has not settled: not granted")),
+    "pending": ({"cp_pool": {"pending_upgrade_message": "an upgrade"}}, FIRST),
+    "unknown": ({"cp_pool": {"unknown_state_reasons": ("not granted",)}}, ("order", "cp has not settled: not granted")),
     "held-up": ({"cp_pool": HELD_UP}, ("order", "a component is down")),
     "etcd": ({"cp_pool": SICK}, ("order", "etcd health is not reported")),
     "workers-run": ({"scope": "workers"}, None),
     "other-run": ({"cp": OLD, "scope": "workers"}, ("new-run", f"{SUBMIT} --scope all")),
-    "exempt": ({"cp": OLD, "scope": "workers", "cp_pool": {"exempt": True}}, FIRST),
+    "exempt": ({"cp": OLD, "scope": "workers", "cp_pool": {"is_exempt": True}}, FIRST),
     "unsupported": (UNSUPPORTED, None),
     "unsupported-moving": (UNSUPPORTED | {"cp": "deleting leaving rebooting"}, ("order", "(cp-1, cp-2, cp-3)")),
     "unsupported-updating": (UNSUPPORTED | {"cp": "new updated new"}, ("order", "in-place update of cp-2")),
@@ -168,7 +180,7 @@ ORDER = {
     "repair-first": ({"x": DEGRADED, "allowed": "x"} | TWO, ("order", "x-1 is unavailable and goes first")),
     "healthy-beside": ({"x": OLD, "allowed": "x"} | TWO, None),
     "unfilled-beside": (
-        {"x": "", "x_pool": {"sets": (machine_set("x-old", 1),), "replicas": 1}, "allowed": "x"} | TWO,
+        {"x": "", "x_pool": {"machine_sets": (machine_set("x-old", 1),), "replicas": 1}, "allowed": "x"} | TWO,
         None,
     ),
     "one-broken-at-a-time": ({"w": BROKEN, "x": BROKEN, "allowed": "x"}, ("order", "x-1 is unavailable and goes")),
@@ -210,7 +222,7 @@ def test_repair_run_replaces_the_order_and_the_budget_but_keeps_the_other_holds(
 
 
 def pinned(template, uid="uid-w"):
-    return {"run_state": {"pinned": {uid: PinnedPool("MachineDeployment", "w", WORKERS, 1, 3, None, template)}}}
+    return {"run_state": {"pinned_pools": {uid: PinnedPool("MachineDeployment", "w", WORKERS, 1, 3, None, template)}}}
 
 
 CHANGED = ("new-run", f"changed during this run; next: start a run, unless the trigger has queued one: {SUBMIT}")
@@ -218,7 +230,7 @@ TEMPLATES = {
     "same": ("w", pinned("b"), None),
     "changed": ("w", pinned("a"), CHANGED),
     "new-pool": ("w", pinned("b", "other"), CHANGED),
-    "topology": ("w", pinned("a") | {"w_pool": {"from_topology": True}}, None),
+    "topology": ("w", pinned("a") | {"w_pool": {"is_topology_managed": True}}, None),
     "only-a-broken-one-is-outdated": ("w", pinned("a") | {"w": "old+broken new new"}, None),
     "control-plane": ("cp", pinned("a"), None),
 }
@@ -290,10 +302,10 @@ MARK, UNMARK = ANNOTATE.format("w-4") + "=true", ANNOTATE.format("w-1") + "-"
 @pytest.mark.parametrize(("first", "commands"), [("new", (MARK,)), ("marked", (MARK, UNMARK))])
 def test_scale_down_that_would_keep_a_worker_that_is_down_is_held_until_that_worker_is_marked(first, commands):
     poll = make_poll(w=f"{first} new new off")
-    poll = with_gate(poll, replace(poll.snapshot.gate, held_pools=HeldPools(("w",))))
+    poll = with_gate(poll, replace(poll.snapshot.gate, held_pools=ScaleDownGatedPools(("w",))))
     pool = pool_of(poll, "w")
     (removal,) = predict_removals(poll, pool)
-    hold = next(find_holds(Request(poll, pool, removal)))
+    hold = next(find_holds(PermitRequest(poll, pool, removal)))
     assert (hold.rule, hold.text) == ("delete-machine", "it would go instead of w-4, which is down")
     assert [each.commands for each in hold.remedies] == [commands]
 
@@ -329,12 +341,16 @@ REPLACEMENTS = {
     "same-plan-two": ("cp", ALLOWED | CP_SOAKS | TWO, None),
     "counted-once": ("cp", ALLOWED | CP_SOAKS | TWO | {"permits": [permit("w-old", 2)]}, None),
     "third": ("cp", ALLOWED | CP_SOAKS | TWO | {"x": "new new", "records": [record("x")]}, W1_FIRST),
-    "never-ready-successor": ("cp", UPGRADE | {"w": HOSTLESS, "records": [record("w", "w-1", was_ready=False)]}, None),
+    "never-ready-successor": (
+        "cp",
+        UPGRADE | {"w": HOSTLESS, "records": [record("w", "w-1", successor_was_ready=False)]},
+        None,
+    ),
     "broken-successor": ("cp", UPGRADE | {"w": BROKEN}, ("cycle", f"starting with cp-1, {UNLESS_W1}: {OPEN} cp-1 ")),
     "rebooting-successor": ("cp", UPGRADE | {"w": "old+rebooting old old"}, ("replacement", "w-1 is open")),
     "up-to-date-successor": (
         "cp",
-        UPGRADE | {"w": "hostless old old", "records": [record("w", "w-1", was_ready=False)]},
+        UPGRADE | {"w": "hostless old old", "records": [record("w", "w-1", successor_was_ready=False)]},
         ("replacement", "w-1 is open"),
     ),
     "open-pool-soak-there": ("cp", OPENED | WORKERS_SOAK, ROLLS),
@@ -343,11 +359,15 @@ REPLACEMENTS = {
     "open-pool-two": ("cp", OPENED | CP_SOAKS | TWO, None),
     "open-pool-counted-once": ("cp", OPENED | CP_SOAKS | TWO | {"w": "old old", "records": [record("w")]}, None),
     "open-pool-is-done": ("cp", OPENED | CP_SOAKS | {"w": "new new new"}, None),
-    "open-pool-is-paused": ("cp", OPENED | CP_SOAKS | {"w_pool": {"paused": ("MachineDeployment w",)}}, None),
+    "open-pool-is-paused": (
+        "cp",
+        OPENED | CP_SOAKS | {"w_pool": {"paused_object_names": ("MachineDeployment w",)}},
+        None,
+    ),
     "open-pool-is-blocked": ("cp", OPENED | CP_SOAKS | {"cp": STRANDED["cp"], "w": "old old"}, None),
     "open-pool-and-broken-member": ("cp", OPENED | CP_SOAKS | {"cp": BROKEN}, None),
     "open-pool-and-broken-worker": ("x", OPENED | WORKERS_SOAK | {"x": BROKEN}, ROLLS),
-    "exempt-pool": ("w", {"cp": OLD, "cp_pool": {"exempt": True}, "w": BROKEN} | WORKERS_SOAK, None),
+    "exempt-pool": ("w", {"cp": OLD, "cp_pool": {"is_exempt": True}, "w": BROKEN} | WORKERS_SOAK, None),
     "scale-down": ("w", {"w": "old old old old", "canary": SOAK}, ("scale-down", f"can lose their data: {OPEN} w-1 ")),
     "surge": (
         "w",
@@ -373,7 +393,7 @@ APPLIES_TO = {
     "replacement": (OPEN_ELSEWHERE, "replacement", "broken degraded surplus healthy"),
     "template": (pinned("a"), "new-run", "broken degraded healthy"),
     "successor": ({"w_pool": {"version": "v1.36.0"}}, "version-skew", "no-data broken degraded surplus healthy"),
-    "no-new-set": ({"w_pool": {"sets": (machine_set("w-old", 3),)}}, "order", " ".join(KINDS)),
+    "no-new-set": ({"w_pool": {"machine_sets": (machine_set("w-old", 3),)}}, "order", " ".join(KINDS)),
 }
 
 
@@ -393,14 +413,14 @@ def test_with_hooks_only_one_machine_is_replaced_at_a_time_even_if_the_budget_al
 def test_run_of_the_workers_offers_a_whole_run_if_the_control_plane_changed_too():
     poll = make_poll(cp=OLD, w=OLD, scope="workers", **pinned("a"))
     pool = pool_of(poll, "w")
-    (hold,) = template_changed(Request(poll, pool, predict_removals(poll, pool)[0]))
+    (hold,) = template_change_holds(PermitRequest(poll, pool, predict_removals(poll, pool)[0]))
     assert "--scope workers" not in hold.remedies[0].command
 
 
 def test_scale_down_does_not_ask_to_mark_a_worker_of_another_machine_set():
     poll = make_poll(w="new new new off")
-    poll = with_gate(poll, replace(poll.snapshot.gate, held_pools=HeldPools(("w",))))
+    poll = with_gate(poll, replace(poll.snapshot.gate, held_pools=ScaleDownGatedPools(("w",))))
     pool = pool_of(poll, "w")
     (removal,) = predict_removals(poll, pool)
-    poll = with_machine(poll, "w-4", machine_set="uid-w-old")
-    assert [hold.rule for hold in unexpected_availability_loss(Request(poll, pool, removal))] == ["budget"]
+    poll = with_machine(poll, "w-4", machine_set_uid="uid-w-old")
+    assert [hold.rule for hold in availability_loss_holds(PermitRequest(poll, pool, removal))] == ["budget"]

@@ -2,10 +2,10 @@
 
 import pytest
 
-from guards.core.gate.plan import Turn, all_holds, current_set_names, is_in_step, permits_to_grant, plan
-from guards.core.outcomes import Outcome, ProbeResults, Status
+from guards.core.gate.plan import PoolGatePlan, all_holds, current_set_names, is_in_step, permits_to_grant, plan
+from guards.core.outcomes import PreconditionOutcome, ProbeResults, Status
 from guards.core.replacements import Departure
-from guards.core.rollout.rules.dead_ends import find_dead_end
+from guards.core.rollout.rules.dead_ends import find_permanent_blocker
 from guards.core.rollout.rules.outlook import has_permits_or_hooks_left, has_repairs
 from guards.core.run_state import WorkflowState
 from guards.core.verdict import Finding
@@ -16,10 +16,12 @@ from tests.support.gate.preconditions import with_results
 
 BROKEN, DEGRADED = "old+broken old old", "old+degraded old old"
 BOTH = {"w": OLD, "x": OLD}
-PARKED = {"w_pool": {"paused": ("MachineDeployment w",)}}
-SUSPENDED = {"run_state": {"workflow": WorkflowState(suspended=True)}}
-HOLD = {"cluster": {"marks": {"capi-rollout/hold": "maintenance"}}}
-TWO_OLD_SETS = {"sets": (machine_set("w-old", 1), machine_set("w-new", 2, outdated=True), machine_set("w-next", 0))}
+PARKED = {"w_pool": {"paused_object_names": ("MachineDeployment w",)}}
+SUSPENDED = {"run_state": {"workflow": WorkflowState(is_suspended=True)}}
+HOLD = {"cluster": {"rollout_annotations": {"capi-rollout/hold": "maintenance"}}}
+TWO_OLD_SETS = {
+    "machine_sets": (machine_set("w-old", 1), machine_set("w-new", 2, is_outdated=True), machine_set("w-next", 0))
+}
 APPROVAL = '{"": {"afterFirstMachine": true}}'
 
 PLANS = {
@@ -46,7 +48,7 @@ PLANS = {
     ),
     "parked-pool-is-overtaken": (BOTH | PARKED, [("w", "", "paused"), ("x", "x-1", None)]),
     "pending-pool-is-overtaken": (
-        BOTH | {"w_pool": {"pending": "an upgrade", "version": "v1.34.0"}},
+        BOTH | {"w_pool": {"pending_upgrade_message": "an upgrade", "version": "v1.34.0"}},
         [("w", "", "order"), ("x", "x-1", None)],
     ),
     "approval-for-one-of-two": (
@@ -60,19 +62,25 @@ PLANS = {
 @pytest.mark.parametrize(("state", "expected"), **cases(PLANS))
 def test_each_outdated_pool_is_either_allowed_a_removal_or_given_a_reason_to_wait(state, expected):
     turns = plan(make_poll(**state))
-    assert [(t.pool.name, " ".join(map(str, t.allowed)), t.hold and t.hold.rule) for t in turns] == expected
+    assert [
+        (t.pool.name, " ".join(map(str, t.allowed_removals)), t.blocking_finding and t.blocking_finding.rule)
+        for t in turns
+    ] == expected
 
 
 def test_each_of_a_pools_two_pending_machine_removals_gets_its_own_reason_for_waiting():
     (turn,) = plan(make_poll(w="old+hostless hostless new", w_pool=TWO_OLD_SETS, **SUSPENDED))
-    assert [(each.rule, each.before) for each in turn.waits] == [("suspended", "w-1"), ("suspended", "w-2")]
-    assert turn.hold.text == turn.waits[0].text
+    assert [(each.rule, each.delayed_machines_text) for each in turn.waits] == [
+        ("suspended", "w-1"),
+        ("suspended", "w-2"),
+    ]
+    assert turn.blocking_finding.text == turn.waits[0].text
 
 
 def test_too_short_maintenance_window_does_not_end_a_run_whose_workflow_is_suspended():
     pool = TWO_OLD_SETS | {"replicas": 2}
     (turn,) = plan(make_poll(w="old+hostless degraded new", w_pool=pool, windows="12:00 1m", **SUSPENDED))
-    assert turn.hold.rule == "no-window"
+    assert turn.blocking_finding.rule == "no-window"
     assert len(turn.waits) == 1
     assert turn.ends_run is False
 
@@ -111,7 +119,7 @@ def test_run_has_work_left_while_a_pool_in_its_scope_needs_a_machine_removed_or_
     assert (has_permits_or_hooks_left(poll), has_repairs(poll)) == (work, repairs)
 
 
-RESTORED = {"run_state": {"restored": "Machines"}}
+RESTORED = {"run_state": {"backup_restore_evidence": "Machines"}}
 UPGRADE = {"cp": "old+v1.34 old+v1.34 old+v1.34", "w": "new new"}
 REPLACED_AGAIN = {"w": "old+broken new new", "records": [record("w", "w-1")], "scope": "control-plane", "canary": SOAK}
 OF_CP, OF_W = "TalosControlPlane cp", "MachineDeployment w"
@@ -145,26 +153,26 @@ DEAD_ENDS = {
 
 @pytest.mark.parametrize(("state", "step", "expected"), **cases(DEAD_ENDS))
 def test_run_ends_if_the_next_removal_is_blocked_by_something_that_waiting_cannot_resolve(state, step, expected):
-    found = find_dead_end(make_poll(**state), step)
+    found = find_permanent_blocker(make_poll(**state), step)
     assert (found and (found.rule, found.subject)) == expected
 
 
 def test_control_plane_only_run_suggests_scope_all_if_a_new_worker_must_be_replaced_again():
     submit = "capi-rollout submit --cluster homelab --cluster-namespace default --scope all"
     assert (
-        find_dead_end(make_poll(**REPLACED_AGAIN)).text_with_remedies
+        find_permanent_blocker(make_poll(**REPLACED_AGAIN)).text_with_remedies
         == f"w-1 must be replaced first; next: start a run: {submit}"
     )
 
 
 @pytest.mark.parametrize("rule", ["hold", "new-run", "version-skew", "cycle", "no-window", "scale-down"])
 def test_pool_counts_as_permanently_blocked_if_waiting_cannot_fix_the_cause(rule):
-    assert Turn(make_poll().pools[0], (), (), Finding(rule, "a reason")).ends_run
+    assert PoolGatePlan(make_poll().pools[0], (), (), Finding(rule, "a reason")).ends_run
 
 
 @pytest.mark.parametrize(("successor", "due"), [("new+degraded", True), ("new+rebooting", False)])
 def test_after_machine_hooks_may_run_once_the_new_machines_node_is_ready(successor, due):
-    stored = [record("w", "w-1", pending=(Departure("w-0"),))]
+    stored = [record("w", "w-1", departures_awaiting_hooks=(Departure("w-0"),))]
     poll = make_poll(w=f"{successor} new new", records=stored, hooks='{"": {"afterMachine": ["purge"]}}')
     assert (has_permits_or_hooks_left(poll), has_repairs(poll)) == (due, due)
 
@@ -178,18 +186,20 @@ def test_usable_permit_for_a_successor_holds_the_next_machine_at_the_poll_that_c
 
 HEALTHY_THEN_BROKEN = {
     "w": "old broken new new",
-    "w_pool": {"sets": (machine_set("w-old", 1), machine_set("w-new", 3, outdated=True), machine_set("w-next", 0))},
+    "w_pool": {
+        "machine_sets": (machine_set("w-old", 1), machine_set("w-new", 3, is_outdated=True), machine_set("w-next", 0))
+    },
 }
 HEALTHY_THEN_UNFILLED = {
     "w": OLD,
-    "w_pool": {"sets": (machine_set("w-old", 3), machine_set("w-old-too", 1), machine_set("w-new", 0))},
+    "w_pool": {"machine_sets": (machine_set("w-old", 3), machine_set("w-old-too", 1), machine_set("w-new", 0))},
 }
 STALE_MEMBER = {"cp": "stale new new", "scope": "workers"}
 
 
 def test_allowed_removal_holds_a_broken_machine_of_the_same_pool():
     (turn,) = plan(make_poll(**HEALTHY_THEN_BROKEN))
-    assert ([each.key for each in turn.allowed], turn.hold.text) == (["w-1"], "w-1 goes first")
+    assert ([each.key for each in turn.allowed_removals], turn.blocking_finding.text) == (["w-1"], "w-1 goes first")
 
 
 @pytest.mark.parametrize(
@@ -197,19 +207,19 @@ def test_allowed_removal_holds_a_broken_machine_of_the_same_pool():
 )
 def test_later_write_gets_no_permit_if_the_controllers_first_one_is_held_for_good(state, rule, allowed):
     turn = plan(make_poll(**HEALTHY_THEN_UNFILLED, **state))[-1]
-    assert (turn.hold.rule, [each.permit.name for each in turn.allowed]) == (rule, allowed)
+    assert (turn.blocking_finding.rule, [each.permit.name for each in turn.allowed_removals]) == (rule, allowed)
 
 
 def without_template(**state):
     poll = make_poll(preconditions="references", **state)
-    missing = Outcome("missing-template", Status.FAILED, OF_W, "b", "it does not exist", "")
+    missing = PreconditionOutcome("missing-template", Status.FAILED, OF_W, "b", "it does not exist", "")
     return with_results(poll, ProbeResults(poll.now, {Probe.REFERENCES: (missing,)}))
 
 
 def test_failed_precondition_explains_each_removal_that_waits_for_the_controllers():
     (turn,) = plan(without_template(**HEALTHY_THEN_BROKEN, **STALE_MEMBER))
-    assert turn.hold.rule == "missing-template"
-    assert [(each.pool, each.before) for each in turn.waits] == [(OF_W, "w-1"), (OF_W, "w-2")]
+    assert turn.blocking_finding.rule == "missing-template"
+    assert [(each.pool, each.delayed_machines_text) for each in turn.waits] == [(OF_W, "w-1"), (OF_W, "w-2")]
 
 
 @pytest.mark.parametrize(
@@ -217,12 +227,12 @@ def test_failed_precondition_explains_each_removal_that_waits_for_the_controller
 )
 def test_failed_precondition_explains_neither_an_operators_hold_nor_one_during_a_replacement(state, rule):
     (turn,) = plan(without_template(**state))
-    assert (turn.hold.rule, turn.waits) == (rule, ())
+    assert (turn.blocking_finding.rule, turn.waits) == (rule, ())
 
 
 def test_hold_for_a_deliberate_wait_has_the_key_of_that_wait():
     (turn,) = plan(make_poll(w=OLD, **SUSPENDED))
-    assert turn.hold.key == "argo"
+    assert turn.blocking_finding.key == "argo"
 
 
 def test_all_holds_of_a_removal_take_only_the_pools_ahead_of_it_into_account():
@@ -247,5 +257,5 @@ def test_control_plane_step_of_a_repair_run_takes_only_an_empty_worker_and_only_
 
 def test_turn_without_a_hold_does_not_end_the_run():
     (turn,) = plan(make_poll(w=OLD))
-    assert turn.hold is None
+    assert turn.blocking_finding is None
     assert not turn.ends_run

@@ -2,8 +2,8 @@
 
 import pytest
 
-from guards.core.gate.holds.replacements import open_replacement
-from guards.core.gate.holds.request import Request
+from guards.core.gate.holds.replacements import open_replacement_holds
+from guards.core.gate.holds.request import PermitRequest
 from guards.core.gate.machines.removals import predict_removals
 from tests.support.gate.polls import OLD, SOAK, cases, make_poll, override, pool_of, record
 
@@ -16,7 +16,10 @@ def reasons(poll, name, allowed=()):
     """Return why the pool's next removal is held, if those of the `allowed` pools get a permit at this poll."""
     pool, *others = (pool_of(poll, each) for each in (name, *allowed))
     ahead = tuple((each, predict_removals(poll, each)[0]) for each in others)
-    return [each.text for each in open_replacement(Request(poll, pool, predict_removals(poll, pool)[0], (), ahead))]
+    return [
+        each.text
+        for each in open_replacement_holds(PermitRequest(poll, pool, predict_removals(poll, pool)[0], (), ahead))
+    ]
 
 
 def test_every_replacement_counts_beside_a_guarded_one_that_is_permitted_at_the_same_poll():
@@ -30,8 +33,8 @@ def test_two_unguarded_pools_do_not_count_against_each_other_beside_an_open_pool
 
 
 LEFT_OUT = {
-    "exempt": {"w": OLD, "w_pool": {"exempt": True}},
-    "paused": {"w": OLD, "w_pool": {"paused": ("MachineDeployment w",)}},
+    "exempt": {"w": OLD, "w_pool": {"is_exempt": True}},
+    "paused": {"w": OLD, "w_pool": {"paused_object_names": ("MachineDeployment w",)}},
     "counted-by-its-record": {"w": "rebooting old old", "records": [record("w", "w-1")]},
 }
 

@@ -48,7 +48,11 @@ def test_named_run_keeps_its_scope_repair_and_machines():
 
 
 def test_hold_that_needs_a_new_run_keeps_the_scope():
-    check("w", {"scope": "workers", "run_state": {"restored": "Machines"}}, ("new-run", f"{SUBMIT} --scope workers"))
+    check(
+        "w",
+        {"scope": "workers", "run_state": {"backup_restore_evidence": "Machines"}},
+        ("new-run", f"{SUBMIT} --scope workers"),
+    )
 
 
 @pytest.mark.thorough

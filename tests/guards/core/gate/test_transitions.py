@@ -12,7 +12,7 @@ from guards.core.gate.transitions import (
     time_until_next_deadline,
 )
 from guards.core.history import ReplacementChanged
-from guards.core.replacements import Records
+from guards.core.replacements import ReplacementRecords
 from guards.core.rollout.messages.machine_events import replacement_events
 from tests.support.core.builders import NOON, after
 from tests.support.gate.polls import OLD, cases, make_poll, permit, record
@@ -66,7 +66,7 @@ def event(is_open, successor=""):
     return ReplacementChanged(NOON, is_open, "w-0", "workers/w", "permit", successor)
 
 
-VACANT, UNUSED = record("w"), record("w", departed_at=None)
+VACANT, UNUSED = record("w"), record("w", removal_started_at=None)
 EVENTS = {
     "permitted": ([], [UNUSED], [], []),
     "permit-ends-unused": ([UNUSED], [], [], []),
@@ -79,7 +79,14 @@ EVENTS = {
 
 @pytest.mark.parametrize(("before", "now", "stored", "expected"), **cases(EVENTS))
 def test_events_are_emitted_when_a_machine_is_removed_and_when_its_replacement_completes(before, now, stored, expected):
-    assert list(replacement_events(make_poll(records=stored), Records(tuple(before)), Records(tuple(now)))) == expected
+    assert (
+        list(
+            replacement_events(
+                make_poll(records=stored), ReplacementRecords(tuple(before)), ReplacementRecords(tuple(now))
+            )
+        )
+        == expected
+    )
 
 
 DEADLINES = {

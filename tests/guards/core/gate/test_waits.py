@@ -26,7 +26,7 @@ from tests.support.gate.builders import (
 from tests.support.hooks.polls import hooks
 
 SUBJECT = "MachineDeployment homelab-workers"
-SUSPENDED = {"workflow": WorkflowState(suspended=True)}
+SUSPENDED = {"workflow": WorkflowState(is_suspended=True)}
 RECORD = succeeded("w-0", "w-1", available_at=ago(100))
 
 
@@ -46,7 +46,9 @@ def test_removing_a_broken_machine_needs_no_approval_unless_another_replacement_
     canary = '{"": {"soak": "10m", "beforeWorkers": true}}'
     poll = soaking(records=stored, canary=canary, checks={CEPH: FAILING}, run_state=SUSPENDED)
     found = find_waits(poll, WORKER_POOL, removal(W_2, loss=loss))
-    assert [(each.rule, each.pool, each.before) for each in found] == [(rule, SUBJECT, "w-2") for rule in rules.split()]
+    assert [(each.rule, each.pool, each.delayed_machines_text) for each in found] == [
+        (rule, SUBJECT, "w-2") for rule in rules.split()
+    ]
 
 
 def test_a_suspended_workflow_waits_for_argo_resume() -> None:
@@ -56,12 +58,12 @@ def test_a_suspended_workflow_waits_for_argo_resume() -> None:
     assert find_waits(make_poll(), WORKER_POOL, removal(W_2)) == ()
 
 
-@pytest.mark.parametrize(("key", "subject"), [(RECORD.pool, SUBJECT), ("workers/deleted", "workers/deleted")])
+@pytest.mark.parametrize(("key", "subject"), [(RECORD.pool_key, SUBJECT), ("workers/deleted", "workers/deleted")])
 def test_wait_reasons_list_the_soak_time_first_and_failing_checks_before_recently_passing_ones(
     key: str, subject: str
 ) -> None:
     poll = soaking(checks={check("slow"): passing(10), CEPH: FAILING})
-    found = waits_to_close(poll, replace(RECORD, pool=key))
+    found = waits_to_close(poll, replace(RECORD, pool_key=key))
     assert [(each.rule, each.until is None, each.pool) for each in found] == [
         ("soak", False, subject),
         ("check", True, subject),
@@ -70,9 +72,9 @@ def test_wait_reasons_list_the_soak_time_first_and_failing_checks_before_recentl
 
 
 def test_cli_uses_the_reasons_for_waiting_that_the_run_stored_instead_of_recomputing_them() -> None:
-    before, closing = Wait("soak", "", pool=SUBJECT, before="w-2"), Wait("soak", "", pool=SUBJECT)
+    before, closing = Wait("soak", "", pool=SUBJECT, delayed_machines_text="w-2"), Wait("soak", "", pool=SUBJECT)
     stored = (before, closing, replace(before, pool="other"), replace(closing, pool="other"))
-    poll = soaking(run_state={"observes": True, "waits": stored})
+    poll = soaking(run_state={"is_read_only": True, "waits": stored})
     assert (find_waits(poll, WORKER_POOL, removal(W_2)), waits_to_close(poll, RECORD)) == ((before,), [closing])
 
 
@@ -87,7 +89,7 @@ def test_cli_uses_the_reasons_for_waiting_that_the_run_stored_instead_of_recompu
 def test_hooks_soak_time_and_health_checks_that_delay_a_removal_are_listed_in_a_fixed_order(
     loss: Loss, pending: bool, phases: list[str]
 ) -> None:
-    stored = [replace(RECORD, pending=(Departure("w-0"),))] if pending else []
+    stored = [replace(RECORD, departures_awaiting_hooks=(Departure("w-0"),))] if pending else []
     found = find_waits(soaking(records=stored, checks={CEPH: FAILING}, **hooks()), WORKER_POOL, removal(W_2, loss=loss))
     assert [each.reason.split()[4] for each in found if each.rule == "hook"] == phases
     assert [each.rule for each in found] == (["hook", "soak"] * pending + ["check", "hook"] if phases else [])
@@ -98,7 +100,7 @@ def test_check_that_fails_just_after_a_machines_before_hooks_names_them_as_a_pos
     (wait,) = find_waits(
         make_poll(checks={CEPH: FAILING}, run_state={"preparations": prepared}), WORKER_POOL, removal(W_2)
     )
-    assert "this began with the hooks beforeMachine evict" in wait.seen
+    assert "this began with the hooks beforeMachine evict" in wait.detail
 
 
 @pytest.mark.parametrize(("facts", "first"), [(hooks(), "baseline"), ({"run_state": SUSPENDED}, "suspended")])

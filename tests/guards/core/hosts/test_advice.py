@@ -17,24 +17,24 @@ STORAGE = {"storage": ROOK}
 FAILED = {"w": "broken new hostless"}
 PROBLEMS = {
     "returned": (host(RETURNED), {}, "old installation again"),
-    "slow wipe": (host(WIPING, since=after(-1800)), {}, "not wiped"),
+    "slow wipe": (host(WIPING, stage_since=after(-1800)), {}, "not wiped"),
     "risk": (host(), FAILED, "must not be rebooted"),
-    "risk before another request": (host(REBOOTED, obstacle="data"), FAILED, "must not be rebooted"),
-    "lost after the reboot": (host(REBOOTED, since=after(-600)), {}, "has not reached"),
-    "ignores requests": (host(REBOOTED, since=after(-600), obstacle="no more"), {}, "still runs"),
+    "risk before another request": (host(REBOOTED, reboot_blocked_reason="data"), FAILED, "must not be rebooted"),
+    "lost after the reboot": (host(REBOOTED, stage_since=after(-600)), {}, "has not reached"),
+    "ignores requests": (host(REBOOTED, stage_since=after(-600), reboot_blocked_reason="no more"), {}, "still runs"),
     "by hand": (host(), BY_HAND, "by hand"),
     "storage was read": (host(storage_risks=()), BY_HAND | STORAGE, "by hand"),
-    "storage stays unread": (host(since=after(-120)), BY_HAND | STORAGE, "by hand"),
-    "lasting obstacle": (host(since=after(-120), obstacle="etcd"), {}, "cannot reboot it: etcd"),
-    "silent peer": (host(obstacle="heartbeat"), {"silent": "w-1"}, "cannot reboot"),
+    "storage stays unread": (host(stage_since=after(-120)), BY_HAND | STORAGE, "by hand"),
+    "lasting obstacle": (host(stage_since=after(-120), reboot_blocked_reason="etcd"), {}, "cannot reboot it: etcd"),
+    "silent peer": (host(reboot_blocked_reason="heartbeat"), {"silent": "w-1"}, "cannot reboot"),
 }
 NO_PROBLEMS = {
-    "the run reboots it": (host(since=after(-599)), {}),
+    "the run reboots it": (host(stage_since=after(-599)), {}),
     "wiping": (host(WIPING), FAILED),
-    "rebooting": (host(REBOOTED, since=after(-599)), FAILED),
-    "not released": (host(LEFT, obstacle="in use"), BY_HAND | FAILED | {"silent": "w-2"}),
-    "storage is yet to be read": (host(since=after(-119)), BY_HAND | STORAGE),
-    "recent obstacle": (host(since=after(-119), obstacle="etcd"), {}),
+    "rebooting": (host(REBOOTED, stage_since=after(-599)), FAILED),
+    "not released": (host(LEFT, reboot_blocked_reason="in use"), BY_HAND | FAILED | {"silent": "w-2"}),
+    "storage is yet to be read": (host(stage_since=after(-119)), BY_HAND | STORAGE),
+    "recent obstacle": (host(stage_since=after(-119), reboot_blocked_reason="etcd"), {}),
 }
 
 
@@ -55,7 +55,7 @@ def test_host_on_its_way_needs_nobody(freed, facts) -> None:
 
 
 def test_every_overdue_host_gets_a_remedy() -> None:
-    poll = poll_with(host(REBOOTED, since=LONG_AGO), host(WIPING, 7, since=after(-600)))
+    poll = poll_with(host(REBOOTED, stage_since=LONG_AGO), host(WIPING, 7, stage_since=after(-600)))
     assert [remedy.command for remedy in advice.host_remedies(poll)] == [
         "kubectl describe server.metal.sidero.dev s-0",
         "kubectl describe server.metal.sidero.dev s-7",
@@ -64,11 +64,13 @@ def test_every_overdue_host_gets_a_remedy() -> None:
 
 def test_risk_is_announced_even_after_a_request_to_reboot() -> None:
     (request,) = advice.host_waits(poll_with(host(), **BY_HAND))
-    (warning,) = advice.host_waits(poll_with(host(serving=("w-9",)), **BY_HAND))
+    (warning,) = advice.host_waits(poll_with(host(ready_peer_names=("w-9",)), **BY_HAND))
     assert (request.key, warning.key) == ("s-0 w-0 released", "s-0 w-0 released last-copy/w-9")
 
 
-@pytest.mark.parametrize(("freed", "pages"), [(host(), False), (host(RETURNED), True), (host(serving=("w-9",)), True)])
+@pytest.mark.parametrize(
+    ("freed", "pages"), [(host(), False), (host(RETURNED), True), (host(ready_peer_names=("w-9",)), True)]
+)
 def test_spare_host_pages_only_if_it_returned_or_holds_data(freed, pages) -> None:
     poll = poll_with(freed, w="new new", **BY_HAND)
     (finding,) = advice.spare_host_findings(poll)
@@ -78,13 +80,13 @@ def test_spare_host_pages_only_if_it_returned_or_holds_data(freed, pages) -> Non
 
 
 TO_KEEP = {
-    "released": (host(installation=""), FAILED, True),
+    "released": (host(installation_id=""), FAILED, True),
     "no risk": (host(), {}, False),
     "rebooted": (host(REBOOTED), FAILED, False),
     "not needed": (host(number=7), FAILED, False),
     "identified": (host(LEFT), FAILED, True),
-    "may have a BMC": (host(LEFT, installation=""), FAILED, False),
-    "rebooted by hand": (host(IN_USE, installation=""), FAILED | {"waive": "host-power"}, True),
+    "may have a BMC": (host(LEFT, installation_id=""), FAILED, False),
+    "rebooted by hand": (host(IN_USE, installation_id=""), FAILED | {"waive": "host-power"}, True),
 }
 
 
@@ -105,24 +107,24 @@ def test_risk_is_accepted_with_a_waiver_a_stop_and_a_new_run() -> None:
 
 @pytest.mark.parametrize("facts", [FAILED, BY_HAND])
 def test_no_waiver_is_offered_if_no_run_would_then_reboot(facts) -> None:
-    remedies = advice.host_remedies(poll_with(host(serving=("w-9",)), **facts))
+    remedies = advice.host_remedies(poll_with(host(ready_peer_names=("w-9",)), **facts))
     assert {remedy.ends_with_a_run for remedy in remedies} == {False}
 
 
 REBOOTS = {
     "checked": ({}, Risk.NOTHING, "reset or reboot"),
-    "no permit": ({"permitted": False}, Risk.DATA, "if the data of w-0 exists elsewhere, reset"),
+    "no permit": ({"left_with_permit": False}, Risk.DATA, "if the data of w-0 exists elsewhere, reset"),
     "control plane": ({"scope": CP}, Risk.NOTHING, "reset or reboot"),
-    "withheld worker": ({"stage": REBOOTED, "obstacle": "no more"}, Risk.NOTHING, "reset or reboot"),
-    "withheld member": ({"scope": CP, "obstacle": "etcd"}, Risk.QUORUM, "if etcd has its quorum"),
-    "marked": ({"marked": True}, Risk.NOTHING, "if the work on the host is done"),
+    "withheld worker": ({"stage": REBOOTED, "reboot_blocked_reason": "no more"}, Risk.NOTHING, "reset or reboot"),
+    "withheld member": ({"scope": CP, "reboot_blocked_reason": "etcd"}, Risk.QUORUM, "if etcd has its quorum"),
+    "marked": ({"is_under_maintenance": True}, Risk.NOTHING, "if the work on the host is done"),
     "not released": ({"stage": LEFT}, Risk.NOTHING, "if its Server has no BMC"),
 }
 
 
 @pytest.mark.parametrize(("changes", "loss", "beginning"), **cases(REBOOTS))
 def test_reboot_by_hand_states_its_conditions_and_its_loss(changes, loss, beginning) -> None:
-    (remedy,) = advice.host_remedies(poll_with(host(since=LONG_AGO, **changes)))
+    (remedy,) = advice.host_remedies(poll_with(host(stage_since=LONG_AGO, **changes)))
     assert remedy.loss is loss
     assert remedy.text.startswith(beginning)
     assert remedy.command == (

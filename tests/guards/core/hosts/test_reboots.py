@@ -4,7 +4,7 @@ from dataclasses import replace
 
 import pytest
 
-from guards.core.evidence import EtcdView, FailedQuery, Member, NoAnswerReason, TalosAnswers, TalosTarget
+from guards.core.evidence import EtcdMemberInfo, EtcdView, FailedQuery, NoAnswerReason, TalosAnswers, TalosTarget
 from guards.core.freed import HostStage
 from guards.core.hosts import reboots
 from tests.support.core.builders import CLUSTER, CP, NOON, after
@@ -20,35 +20,38 @@ BY_HAND = {
         {"w": "old old old", "canary": SOAK, "records": [record("w", gone_at=NOON)]},
         "no new Machine",
     ),
-    "no permit": (host(permitted=False), {}, "without a permit"),
-    "marked": (host(marked=True), {}, "maintenance"),
-    "not identified": (host(installation=""), {}, "identified"),
-    "restored": (host(), {"run_state": {"restored": True}}, "restored"),
+    "no permit": (host(left_with_permit=False), {}, "without a permit"),
+    "marked": (host(is_under_maintenance=True), {}, "maintenance"),
+    "not identified": (host(installation_id=""), {}, "identified"),
+    "restored": (host(), {"run_state": {"backup_restore_evidence": True}}, "restored"),
 }
 
 
 @pytest.mark.parametrize(("freed", "facts", "cause"), **cases(BY_HAND))
 def test_host_is_left_to_an_operator(freed, facts, cause) -> None:
     poll = poll_with(freed, **facts)
-    assert cause in reboots.why_manual_reboot(poll, freed)
+    assert cause in reboots.manual_reboot_reason(poll, freed)
     assert reboots.hosts_to_contact(poll) == []
 
 
 @pytest.mark.parametrize("stage", HostStage)
 def test_only_released_and_rebooted_hosts_are_contacted(stage) -> None:
-    freed = host(stage, since=after(-120))
+    freed = host(stage, stage_since=after(-120))
     is_due = stage in (HostStage.RELEASED, HostStage.REBOOTED)
     assert reboots.hosts_to_contact(poll_with(freed)) == ([freed] if is_due else [])
 
 
 def test_host_gets_two_minutes_to_act_on_the_latest_request() -> None:
     assert (
-        reboots.hosts_to_contact(poll_with(host(HostStage.REBOOTED, since=after(-600), rebooted_at=after(-119)))) == []
+        reboots.hosts_to_contact(
+            poll_with(host(HostStage.REBOOTED, stage_since=after(-600), reboot_requested_at=after(-119)))
+        )
+        == []
     )
 
 
 def test_only_the_recorded_installation_on_the_same_host_is_a_target() -> None:
-    strangers = [SILENCE, replace(ANSWER, uuid="s-7"), replace(ANSWER, id="successor")]
+    strangers = [SILENCE, replace(ANSWER, host_uuid="s-7"), replace(ANSWER, node_identity="successor")]
     assert reboots.find_old_installation(host(), [*strangers, ANSWER]) == ANSWER
     assert reboots.find_old_installation(host(), strangers) == (
         "10.0.0.9: no answer; 10.0.0.1: another host answers; 10.0.0.1: another installation answers"
@@ -58,30 +61,30 @@ def test_only_the_recorded_installation_on_the_same_host_is_a_target() -> None:
 
 @pytest.mark.parametrize(("requests", "boot_time", "expected"), [(0, 0, False), (1, 1000, False), (1, 500, True)])
 def test_another_boot_counts_only_after_a_request(requests, boot_time, expected) -> None:
-    assert reboots.has_booted_again(host(reboots=requests, boot_time=boot_time), ANSWER) is expected
+    assert reboots.has_booted_again(host(reboot_count=requests, boot_time=boot_time), ANSWER) is expected
 
 
 def test_host_gets_three_requests() -> None:
-    assert not reboots.why_reboots_exhausted(host(reboots=2))
-    assert reboots.why_reboots_exhausted(host(reboots=3))
+    assert not reboots.reboots_exhausted_reason(host(reboot_count=2))
+    assert reboots.reboots_exhausted_reason(host(reboot_count=3))
 
 
-@pytest.mark.parametrize("field", ["has_power_management", "bound", "in_use", "clean", "wiping"])
+@pytest.mark.parametrize("field", ["has_power_management", "has_server_binding", "in_use", "is_clean", "is_wiping"])
 def test_server_that_sidero_is_handling_is_not_rebooted(field) -> None:
-    assert reboots.why_not_released(replace(RELEASED_SERVER, **{field: True}))
+    assert reboots.not_released_reason(replace(RELEASED_SERVER, **{field: True}))
 
 
 def test_server_must_be_accepted_and_named_by_no_machine() -> None:
-    assert not reboots.why_not_released(RELEASED_SERVER)
-    assert reboots.why_not_released(None)
-    assert reboots.why_not_released(replace(RELEASED_SERVER, accepted=False))
-    assert "other/m" in reboots.why_not_released(replace(RELEASED_SERVER, named_by=("other/m",)))
+    assert not reboots.not_released_reason(RELEASED_SERVER)
+    assert reboots.not_released_reason(None)
+    assert reboots.not_released_reason(replace(RELEASED_SERVER, accepted=False))
+    assert "other/m" in reboots.not_released_reason(replace(RELEASED_SERVER, referring_metal_machines=("other/m",)))
 
 
 def test_paused_or_deleting_cluster_stops_reboots() -> None:
-    assert not reboots.why_cluster_stopped(CLUSTER)
-    assert reboots.why_cluster_stopped(replace(CLUSTER, paused=True))
-    assert reboots.why_cluster_stopped(replace(CLUSTER, deleting=True))
+    assert not reboots.cluster_stopped_reason(CLUSTER)
+    assert reboots.cluster_stopped_reason(replace(CLUSTER, paused=True))
+    assert reboots.cluster_stopped_reason(replace(CLUSTER, deleting=True))
 
 
 NEEDED = {
@@ -96,19 +99,22 @@ NEEDED = {
 
 @pytest.mark.parametrize(("node", "pod_node", "sidero_nodes", "expected"), **cases(NEEDED))
 def test_host_that_the_run_or_sidero_needs_stays_up(node, pod_node, sidero_nodes, expected) -> None:
-    assert bool(reboots.why_host_must_stay_up(poll_with(node_name=pod_node), host(node=node), sidero_nodes)) is expected
+    assert (
+        bool(reboots.host_must_stay_up_reason(poll_with(node_name=pod_node), host(node_name=node), sidero_nodes))
+        is expected
+    )
 
 
 def test_etcd_is_asked_on_the_control_plane_machines_that_stay() -> None:
     poll = poll_with(cp="new deleting hostless")
     assert reboots.etcd_peers(poll, host(scope=CP)) == [
-        TalosTarget("uid-cp-1", "cp-1", "node-cp-1", (), control_plane=True)
+        TalosTarget("uid-cp-1", "cp-1", "node-cp-1", (), is_control_plane=True)
     ]
     assert reboots.etcd_peers(poll, host()) == []
 
 
 def view(member_id: int, voters: int = 3, learners: int = 0, **changes) -> EtcdView:
-    members = tuple(Member(number, "", number > voters, ()) for number in range(1, voters + learners + 1))
+    members = tuple(EtcdMemberInfo(number, "", number > voters, ()) for number in range(1, voters + learners + 1))
     return replace(EtcdView(member_id, 1, False, (), (), members), **changes)
 
 
@@ -118,14 +124,14 @@ QUORUMS = {
     "no answer": ([SILENCE], "no other"),
     "one member answers twice": ([view(1), view(1)], "only 1"),
     "the longest list counts": ([view(1, voters=4), view(2)], "only 2"),
-    "no leader": ([view(1), view(2, leader=0)], "only 1"),
-    "a learner answers": ([view(1), view(2, learner=True)], "only 1"),
+    "no leader": ([view(1), view(2, leader_id=0)], "only 1"),
+    "a learner answers": ([view(1), view(2, is_learner=True)], "only 1"),
     "errors": ([view(1), view(2, errors=("corrupt",))], "only 1"),
 }
 
 
 @pytest.mark.parametrize(("views", "cause"), **cases(QUORUMS))
 def test_other_machines_must_have_quorum_among_themselves(views, cause) -> None:
-    reason = reboots.why_etcd_needs_host(TalosAnswers(NOON, {}, dict(zip("abc", views, strict=False))))
+    reason = reboots.etcd_needs_host_reason(TalosAnswers(NOON, {}, dict(zip("abc", views, strict=False))))
     assert bool(reason) == bool(cause)
     assert cause in reason

@@ -6,7 +6,7 @@ from unittest.mock import patch
 import pytest
 
 from guards.core.model import Machine, MachineSet, Pool
-from guards.core.outcomes import Outcome
+from guards.core.outcomes import PreconditionOutcome
 from guards.core.preconditions.host_supply import host_outcomes
 from guards.core.preconditions.hosts import Host, HostClaim, HostProblem, HostState, Inventory, TemplateMatch
 from guards.parameters import Scope
@@ -33,7 +33,7 @@ def evaluate(
     waivers: tuple[str, ...] = (),
     cp: tuple[Machine, ...] = OLD_CP,
     unknown: str = "",
-) -> list[Outcome]:
+) -> list[PreconditionOutcome]:
     """Return the host precondition's outcomes for the worker pool.
 
     Each Machine that has a host runs on a host of the same name.
@@ -41,7 +41,7 @@ def evaluate(
     hosts = [Host("Server", m.name, HostState.TAKEN, m.name) for m in (*cp, *machines) if m.has_host]
     hosts += [Host("Server", name, HostState.FREE) for name in free.split()]
     hosts += [Host("Server", name, HostState.RELEASING) for name in releasing.split()]
-    hosts = [replace(host, power=problem) if host.name in dead.split() else host for host in hosts]
+    hosts = [replace(host, power_problem=problem) if host.name in dead.split() else host for host in hosts]
     misfits = {str(workers): misfit, str(CP): cp_misfit}
     templates = {name: TemplateMatch(dict.fromkeys(each.split(), BROKEN), unknown) for name, each in misfits.items()}
     seen = snapshot(*cp, *machines, pools=(CP, workers))
@@ -49,7 +49,7 @@ def evaluate(
 
 
 def unmet(**world: object) -> list[str]:
-    return [f"{each.status} {each.rule}/{each.name}" for each in evaluate(**world)]
+    return [f"{each.status} {each.rule}/{each.object_name}" for each in evaluate(**world)]
 
 
 def wants(hosts: str, name: str = "rival", machine: str = "") -> HostClaim:
@@ -63,18 +63,18 @@ def test_precondition_fails_if_a_host_to_be_reused_has_a_power_fault_or_does_not
 
 
 def test_host_power_precondition_also_checks_the_machines_of_an_outdated_machine_set() -> None:
-    workers = replace(WORKERS, sets=(MachineSet("old", "uid-old", 1, 3, outdated=True),))
-    machines = (*OLD[:2], machine("w-3", machine_set="uid-old"))
+    workers = replace(WORKERS, machine_sets=(MachineSet("old", "uid-old", 1, 3, is_outdated=True),))
+    machines = (*OLD[:2], machine("w-3", machine_set_uid="uid-old"))
     assert unmet(machines=machines, workers=workers, dead="w-3") == ["failed host-power/w-3"]
 
 
 def test_failed_host_check_names_the_host_the_machine_the_cause_and_the_fix() -> None:
     (found,) = evaluate(dead="w-3")
-    assert (found.pool, found.name, found.machine) == (str(WORKERS), "w-3", "w-3")
+    assert (found.pool_reference, found.object_name, found.machine_name) == (str(WORKERS), "w-3", "w-3")
     assert [
         word
         for word in ("Server w-3", BROKEN.cause, BROKEN.fix)
-        if word not in format_with_remedies(found.text, found.remedies)
+        if word not in format_with_remedies(found.message, found.remedies)
     ] == []
 
 
@@ -157,14 +157,16 @@ def test_replacement_in_progress_is_not_mistaken_for_a_shortage_of_hosts(
 
 
 def test_host_precondition_passes_although_an_outdated_machine_is_still_waiting_for_a_host() -> None:
-    stuck = replace(NEWCOMER, outdated=("template",))
+    stuck = replace(NEWCOMER, outdated_reasons=("template",))
     assert unmet(machines=(stuck, *OLD[1:]), free="w-1", waiting=(wants("", machine="w-4"),)) == []
 
 
 def test_host_of_a_machine_that_is_updated_in_place_is_not_checked() -> None:
-    assert unmet(machines=(old("w-1", updating="running"), *OLD[1:]), dead="w-1") == []
-    moving = replace(WORKERS, sets=(MachineSet("old", "uid-old", 1, 3, outdated=True, moves=True),))
-    assert unmet(machines=tuple(replace(m, machine_set="uid-old") for m in OLD), workers=moving, dead="w-1") == []
+    assert unmet(machines=(old("w-1", in_place_update_message="running"), *OLD[1:]), dead="w-1") == []
+    moving = replace(
+        WORKERS, machine_sets=(MachineSet("old", "uid-old", 1, 3, is_outdated=True, updates_in_place=True),)
+    )
+    assert unmet(machines=tuple(replace(m, machine_set_uid="uid-old") for m in OLD), workers=moving, dead="w-1") == []
 
 
 def test_host_precondition_result_is_unknown_if_a_machines_host_cannot_be_identified() -> None:

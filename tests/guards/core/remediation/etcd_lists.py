@@ -3,7 +3,7 @@
 from collections.abc import Iterable, Mapping
 from dataclasses import dataclass, field
 
-from guards.core.evidence import EtcdView, FailedQuery, Member, NoAnswerReason
+from guards.core.evidence import EtcdMemberInfo, EtcdView, FailedQuery, NoAnswerReason
 from guards.core.model import Machine
 from guards.core.remediation.quorum import find_quorum_risks
 from tests.support.core.builders import machine
@@ -24,18 +24,20 @@ def url(number: int) -> str:
 
 def machines(count: int) -> list[Machine]:
     """Return `count` control-plane machines from cp-0 on; the first is the remediation target in all tests."""
-    return [machine(f"cp-{n}", node=f"node-{n}", addresses=(address(n),)) for n in range(count)]
+    return [machine(f"cp-{n}", node_name=f"node-{n}", addresses=(address(n),)) for n in range(count)]
 
 
-def own(number: int, *, name: str | None = None, at: str = "", learner: bool = False, started: bool = True) -> Member:
+def own(
+    number: int, *, name: str | None = None, at: str = "", learner: bool = False, started: bool = True
+) -> EtcdMemberInfo:
     """Return the etcd member of the machine with this number."""
     called = f"node-{number}" if name is None else name
-    return Member(100 + number, called if started else "", learner, (at or url(number),))
+    return EtcdMemberInfo(100 + number, called if started else "", learner, (at or url(number),))
 
 
-def stale(name: str, at: str, number: int = 500) -> Member:
+def stale(name: str, at: str, number: int = 500) -> EtcdMemberInfo:
     """Return a voting etcd member that no machine runs any more."""
-    return Member(number, name, False, (at,))
+    return EtcdMemberInfo(number, name, False, (at,))
 
 
 @dataclass
@@ -46,7 +48,7 @@ class Told:
     """
 
     cps: list[Machine]
-    members: tuple[Member, ...]
+    members: tuple[EtcdMemberInfo, ...]
     silent: frozenset[int] = frozenset()
     changed: Mapping[int, dict[str, object]] = field(default_factory=dict)
     """Overrides of the fields of a machine's etcd view, by machine number."""
@@ -60,8 +62,8 @@ class Told:
             return NOBODY
         told: dict[str, object] = {
             "member_id": mine.id,
-            "leader": self._leader(),
-            "learner": mine.learner,
+            "leader_id": self._leader(),
+            "is_learner": mine.is_learner,
             "errors": (),
             "alarms": (),
             "members": tuple(sorted(self.members, key=lambda member: member.id)),
@@ -74,7 +76,7 @@ class Told:
 
         The leader is the first responding voter other than the machine to be remediated, or else that machine.
         """
-        able = [m.id for m in self.members if m.id - 100 not in self.silent and m.hostname and not m.learner]
+        able = [m.id for m in self.members if m.id - 100 not in self.silent and m.hostname and not m.is_learner]
         mine = [each for each in able if each - 100 in range(len(self.cps))]
         return next((each for each in mine if each != 100), mine[0] if mine else 0)
 
@@ -85,5 +87,5 @@ def rules(told: Told, answers: Mapping[str, object] | None = None) -> set[str]:
     return {finding.rule for finding in found}
 
 
-def healthy(count: int, *more: Member, without: Iterable[int] = ()) -> tuple[Member, ...]:
+def healthy(count: int, *more: EtcdMemberInfo, without: Iterable[int] = ()) -> tuple[EtcdMemberInfo, ...]:
     return (*(own(n) for n in range(count) if n not in set(without)), *more)

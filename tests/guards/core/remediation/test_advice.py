@@ -22,14 +22,14 @@ from guards.core.remediation.advice import (
 from guards.core.remediation.case import RemediationCase
 from guards.core.remediation.ladder import EscalationStep
 from guards.core.remediation.proof import determine_action_state
-from guards.core.remediation.silence import record_silent_machines
+from guards.core.remediation.silence import record_unreachable_machines
 from guards.core.run_state import LifecycleStage, Milestone, RunState
 from tests.support.core.builders import CP, NOON, WORKERS, after, deleting, down, machine, parameters, snapshot, stale
 from tests.support.messages import says
 from tests.support.remediation.stuck_worlds import stuck
 
 HOUR = timedelta(hours=1)
-STUCK = down("w-1", addresses=("10.0.0.1",), resource_version="77", kubelet_silent=True)
+STUCK = down("w-1", addresses=("10.0.0.1",), resource_version="77", is_kubelet_unresponsive=True)
 BOOTED = int((NOON - HOUR).timestamp())
 SILENT = FailedQuery(NoAnswerReason.UNREACHABLE, "10.0.0.1: no answer")
 
@@ -57,7 +57,12 @@ def answer(hostname: str) -> TalosAnswer:
 
 
 def test_remediation_candidates_are_down_machines_that_are_not_deleting_updating_or_stale() -> None:
-    busy = (deleting("w-2"), down("w-3", updating="pending hook"), stale("w-4"), down("w-5", unread=True))
+    busy = (
+        deleting("w-2"),
+        down("w-3", in_place_update_message="pending hook"),
+        stale("w-4"),
+        down("w-5", has_only_legacy_conditions=True),
+    )
     seen = snapshot(STUCK, *busy, machine("w-6"), down("cp-1"))
     assert find_down_machines(seen, WORKERS) == (STUCK,)
     assert [one.name for one in find_down_machines(seen, CP)] == ["cp-1"]
@@ -68,10 +73,10 @@ def test_remediation_candidates_are_down_machines_that_are_not_deleting_updating
     [
         (30, LeaseState(), True),
         (29.9, LeaseState(), False),
-        (60, LeaseState(acts=(act(minutes=29),)), False),
-        (60, LeaseState(acts=(act(minutes=30),)), True),
-        (60, LeaseState(acts=(act(minutes=5, uid="uid-w-2"),)), True),
-        (60, LeaseState(acts=(act(minutes=5, state=ActionState.REFUSED),)), True),
+        (60, LeaseState(remediations=(act(minutes=29),)), False),
+        (60, LeaseState(remediations=(act(minutes=30),)), True),
+        (60, LeaseState(remediations=(act(minutes=5, uid="uid-w-2"),)), True),
+        (60, LeaseState(remediations=(act(minutes=5, state=ActionState.REFUSED),)), True),
     ],
     ids=["half an hour", "a little less", "act since", "act long ago", "act on another one", "refused act"],
 )
@@ -92,12 +97,12 @@ def test_remediation_queries_talos_on_every_machine_whose_health_it_depends_on()
     assert {one.name for one in list_talos_targets(make_poll(everybody), CP)} == {"cp-1", "cp-2", "cp-3"}
     assert len(list_talos_targets(make_poll(everybody, budgetScope="cluster"), CP)) == 5
     asked = list_talos_targets(make_poll(everybody), WORKERS)
-    assert [(one.name, one.control_plane) for one in asked] == [
+    assert [(one.name, one.is_control_plane) for one in asked] == [
         *((f"cp-{n}", True) for n in (1, 2, 3)),
         ("w-1", False),
         ("w-2", False),
     ]
-    assert (asked[3].uid, asked[3].node, asked[3].addresses) == (STUCK.uid, STUCK.node, STUCK.addresses)
+    assert (asked[3].uid, asked[3].node_name, asked[3].addresses) == (STUCK.uid, STUCK.node_name, STUCK.addresses)
 
 
 HEARD = {STUCK.uid: SILENT, "uid-w-2": answer("node-w-2")}
@@ -107,19 +112,19 @@ HEARD = {STUCK.uid: SILENT, "uid-w-2": answer("node-w-2")}
 def test_time_that_a_machine_has_been_unreachable_is_reset_if_it_was_not_queried_for_over_five_minutes(
     minutes: float, since: float
 ) -> None:
-    before = run_state(silent_since={STUCK.uid: after(-600)}, asked_at=after(-60 * minutes))
-    found = record_silent_machines(before, TalosAnswers(NOON, HEARD, {}), (STUCK,), NOON)
-    assert (found.silent_since, found.asked_at) == ({STUCK.uid: after(since)}, NOON)
+    before = run_state(talos_unreachable_since={STUCK.uid: after(-600)}, talos_queried_at=after(-60 * minutes))
+    found = record_unreachable_machines(before, TalosAnswers(NOON, HEARD, {}), (STUCK,), NOON)
+    assert (found.talos_unreachable_since, found.talos_queried_at) == ({STUCK.uid: after(since)}, NOON)
 
 
 def test_time_since_which_a_machine_has_been_unreachable_is_kept_across_a_pod_restart() -> None:
     """Check that a restarted pod, which has not queried the machine yet, continues the unreachable timer stored in the
     Lease.
     """
-    before = run_state(silent_since={STUCK.uid: after(-600)})
-    assert record_silent_machines(before, TalosAnswers(NOON, HEARD, {}), (STUCK,), NOON).silent_since == {
-        STUCK.uid: after(-600)
-    }
+    before = run_state(talos_unreachable_since={STUCK.uid: after(-600)})
+    assert record_unreachable_machines(
+        before, TalosAnswers(NOON, HEARD, {}), (STUCK,), NOON
+    ).talos_unreachable_since == {STUCK.uid: after(-600)}
 
 
 DELETE = Action.DELETE
@@ -140,7 +145,7 @@ def test_requested_reboot_or_delete_is_marked_confirmed_pending_or_failed_by_the
     case: str,
 ) -> None:
     done, machines, silent, state = PROOFS[case]
-    seen = make_poll(snapshot(*machines, machine("w-2")), run_state(silent_since=silent))
+    seen = make_poll(snapshot(*machines, machine("w-2")), run_state(talos_unreachable_since=silent))
     assert determine_action_state(done, seen, TalosAnswers(NOON, {}, {})) is state
 
 
@@ -148,7 +153,7 @@ def test_requested_reboot_or_delete_is_marked_confirmed_pending_or_failed_by_the
 def test_reboot_request_is_marked_unconfirmed_if_the_machine_has_not_rebooted_after_five_minutes(
     minutes: float, state: ActionState
 ) -> None:
-    answers = TalosAnswers(NOON, {STUCK.uid: answer(STUCK.node)}, {})
+    answers = TalosAnswers(NOON, {STUCK.uid: answer(STUCK.node_name)}, {})
     assert determine_action_state(act(minutes=minutes), make_poll(snapshot(STUCK)), answers) is state
 
 
@@ -165,7 +170,7 @@ def test_justification_of_a_reboot_or_delete_includes_how_long_the_machine_was_s
     )
     assert says(found, "for 1h", "has a node", "stage running", "11:00:00 UTC", "2 others")
     assert says(found, "UID uid-w-1", "resourceVersion 77", "12:00:00 UTC")
-    view = EtcdView(1, 1, learner=False, errors=(), alarms=(), members=())
+    view = EtcdView(1, 1, is_learner=False, errors=(), alarms=(), members=())
     etcd = {"uid-cp-1": view, "uid-cp-2": view, "uid-cp-3": SILENT, STUCK.uid: view}
     found = describe_evidence(
         RemediationCase(
@@ -195,9 +200,9 @@ def test_evidence_times_are_utc_in_any_local_time_zone(monkeypatch: pytest.Monke
 def advised(*acts: RemediationRecord, **told: object) -> tuple[str, bool]:
     """Return the findings about w-1, and whether the run has to end."""
     answers = TalosAnswers(NOON, {STUCK.uid: answer("node-w-1")}, {})
-    found = decide_remediation(make_poll(snapshot(STUCK), **told), LeaseState(acts=acts), WORKERS, answers)
+    found = decide_remediation(make_poll(snapshot(STUCK), **told), LeaseState(remediations=acts), WORKERS, answers)
     assert found.order is None
-    return "; ".join(map(str, found.findings)), found.exhausted
+    return "; ".join(map(str, found.findings)), found.is_exhausted
 
 
 def test_run_waits_for_confirmation_that_a_remediation_action_took_effect() -> None:
@@ -215,7 +220,7 @@ def test_exhausted_remediation_budget_ends_run_and_lists_last_three_actions() ->
 
 
 def test_exhausted_remediation_budget_has_a_remedy() -> None:
-    spent = LeaseState(acts=(act(state=ActionState.PROVEN, minutes=100, uid="uid-w-2"),))
+    spent = LeaseState(remediations=(act(state=ActionState.PROVEN, minutes=100, uid="uid-w-2"),))
     answers = TalosAnswers(NOON, {STUCK.uid: answer("node-w-1")}, {})
     (finding,) = decide_remediation(make_poll(snapshot(STUCK), maxRemediations="1"), spent, WORKERS, answers).findings
     assert finding.rule == "R-budget"
@@ -239,7 +244,7 @@ def test_run_ends_when_no_further_remediation_action_is_possible_for_a_stuck_mac
 )
 def test_reboot_is_proven_by_both_the_boot_time_and_a_shorter_uptime(booted, uptime, asked, state) -> None:
     """The times are seconds after the request, at which the machine had been up for an hour."""
-    reply = replace(answer(STUCK.node), boot_time=int(after(booted).timestamp()), up_for=timedelta(seconds=uptime))
+    reply = replace(answer(STUCK.node_name), boot_time=int(after(booted).timestamp()), uptime=timedelta(seconds=uptime))
     assert (
         determine_action_state(act(), make_poll(snapshot(STUCK)), TalosAnswers(after(asked), {STUCK.uid: reply}, {}))
         is state

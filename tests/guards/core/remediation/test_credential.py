@@ -5,14 +5,14 @@ from datetime import timedelta
 import pytest
 
 from guards.core.evidence import Credential
-from guards.core.remediation.credential import why_credential_unusable
+from guards.core.remediation.credential import unusable_credential_reason
 from tests.support.core.builders import NOON, parameters
 
 MOMENT = timedelta(microseconds=1)
 
 
 def why_not(*roles: str, left: timedelta = timedelta(hours=1), **changes: object) -> str:
-    return why_credential_unusable(Credential(roles, NOON + left), NOON, parameters(**changes))
+    return unusable_credential_reason(Credential(roles, NOON + left), NOON, parameters(**changes))
 
 
 def test_talosconfig_with_the_operator_role_is_sufficient_for_remediation() -> None:

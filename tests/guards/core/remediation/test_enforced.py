@@ -28,7 +28,10 @@ from tests.support.gate.objections import against
 
 BROKEN, REBOOTING = failed("w-1", 900), failed("w-1", 60)
 FAILS = {"checks": {CEPH: FAILING}}
-SKIPPABLE = {"checks": {check(skip_for_repair=True): FAILING}, "run_state": {"passed": {"ceph": (ago(2000), ago(0))}}}
+SKIPPABLE = {
+    "checks": {check(skip_for_repair=True): FAILING},
+    "run_state": {"check_passing_periods": {"ceph": (ago(2000), ago(0))}},
+}
 OPEN = "[R-data] the replacement of w-0 is open, and waits for a new Machine"
 
 

@@ -10,13 +10,13 @@ from datetime import timedelta
 
 import pytest
 
-from guards.core.evidence import EtcdView, FailedQuery, Member, NoAnswerReason
+from guards.core.evidence import EtcdMemberInfo, EtcdView, FailedQuery, NoAnswerReason
 from guards.core.lease_state import Action, ActionState, LeaseState, RemediationRecord
 from guards.core.model import Ready
 from guards.core.poll import Poll
 from guards.core.remediation.advice import RemediationOrder
-from guards.core.remediation.invariants import Violated, assert_action_is_safe
-from guards.shared.values import Deletion
+from guards.core.remediation.invariants import InvariantViolated, assert_action_is_safe
+from guards.shared.values import MachineDeletion
 from tests.support.core.builders import CP, NOON, WORKERS, after, machine
 from tests.support.remediation.stuck_worlds import Stuck, rung, stuck
 
@@ -38,13 +38,13 @@ def broken(
     """
     order, lease_state = (
         RemediationOrder(rung(action), facts.target, why),
-        LeaseState(acts=acts or (act(facts, action),)),
+        LeaseState(remediations=acts or (act(facts, action),)),
     )
     try:
         assert_action_is_safe(
             order, Poll(facts.snapshot, facts.run_state, facts.parameters), facts.answers, lease_state
         )
-    except Violated as error:
+    except InvariantViolated as error:
         return set(re.findall(r"([a-z-]+) \(", str(error)))
     return set()
 
@@ -62,38 +62,41 @@ def test_deleting_a_control_plane_machine_requires_providers_etcd_hook_but_reboo
     action: Action, violated: set[str]
 ) -> None:
     facts = stuck(CP, action)
-    unhooked = (Deletion(facts.target.name, None, "", "no hook", endless_drain=False),)
+    unhooked = (MachineDeletion(facts.target.name, None, "", "no hook", drain_can_block_forever=False),)
     pools = tuple(replace(pool, deletions=unhooked) for pool in facts.snapshot.pools)
     assert broken(replace(facts, snapshot=replace(facts.snapshot, pools=pools)), action) == violated
 
 
 def test_etcd_hook_is_required_only_of_the_machine_that_is_deleted() -> None:
     facts = stuck(CP, Action.DELETE)
-    hooked = Deletion(facts.target.name, None, "", "", endless_drain=False)
-    deletions = (hooked, replace(hooked, machine="cp-2", unsafe_reason="no hook"))
+    hooked = MachineDeletion(facts.target.name, None, "", "", drain_can_block_forever=False)
+    deletions = (hooked, replace(hooked, machine_name="cp-2", unsafe_reason="no hook"))
     pools = tuple(replace(pool, deletions=deletions) for pool in facts.snapshot.pools)
     assert broken(replace(facts, snapshot=replace(facts.snapshot, pools=pools)), Action.DELETE) == set()
 
 
 ABOUT_THE_MACHINE: dict[str, tuple[Callable[[Stuck], Stuck], str]] = {
-    "one is not Ready": (lambda f: f.with_machine(1, ready=Ready.FALSE), "available-peers"),
-    "one is stale": (lambda f: f.with_machine(1, stale=True), "available-peers"),
-    "one is unread": (lambda f: f.with_machine(2, unread=True), "available-peers"),
+    "one is not Ready": (lambda f: f.with_machine(1, ready_status=Ready.FALSE), "available-peers"),
+    "one is stale": (lambda f: f.with_machine(1, is_status_stale=True), "available-peers"),
+    "one is unread": (lambda f: f.with_machine(2, has_only_legacy_conditions=True), "available-peers"),
     "one deletes": (lambda f: f.with_machine(1, deleting_since=NOON), "available-peers"),
-    "one updates": (lambda f: f.with_machine(1, updating="kubelet"), "available-peers"),
-    "one lacks a condition": (lambda f: f.with_machine(1, unmet=("StorageSettled",)), "available-peers"),
-    "one is nobody's": (lambda f: f.with_machine(1, foreign="has no owner"), "available-peers"),
+    "one updates": (lambda f: f.with_machine(1, in_place_update_message="kubelet"), "available-peers"),
+    "one lacks a condition": (
+        lambda f: f.with_machine(1, unmet_condition_messages=("StorageSettled",)),
+        "available-peers",
+    ),
+    "one is nobody's": (lambda f: f.with_machine(1, orphan_reason="has no owner"), "available-peers"),
     "one is silent": (lambda f: f.with_answer(2, SILENT), "available-peers"),
     "one was not asked": (lambda f: f.with_answer(2, None), "available-peers"),
-    "nobody's": (lambda f: f.with_machine(0, foreign="has no owner"), "acting-scope"),
+    "nobody's": (lambda f: f.with_machine(0, orphan_reason="has no owner"), "acting-scope"),
     "paused": (lambda f: f.with_machine(0, paused=True), "acting-scope"),
     "deleting": (lambda f: f.with_machine(0, deleting_since=NOON), "acting-scope"),
     "no UID": (lambda f: f.with_machine(0, uid=""), "exact-object"),
     "no resourceVersion": (lambda f: f.with_machine(0, resource_version=""), "exact-object"),
-    "Ready": (lambda f: f.with_machine(0, ready=Ready.TRUE), "confirmed-down"),
-    "stale": (lambda f: f.with_machine(0, stale=True), "confirmed-down"),
-    "unread": (lambda f: f.with_machine(0, unread=True), "confirmed-down"),
-    "updating": (lambda f: f.with_machine(0, updating="kubelet"), "confirmed-down"),
+    "Ready": (lambda f: f.with_machine(0, ready_status=Ready.TRUE), "confirmed-down"),
+    "stale": (lambda f: f.with_machine(0, is_status_stale=True), "confirmed-down"),
+    "unread": (lambda f: f.with_machine(0, has_only_legacy_conditions=True), "confirmed-down"),
+    "updating": (lambda f: f.with_machine(0, in_place_update_message="kubelet"), "confirmed-down"),
 }
 
 
@@ -135,7 +138,7 @@ def test_final_safety_check_forbids_a_reboot_if_another_machine_of_the_pool_is_m
 
 def test_safety_check_before_a_reboot_fails_unless_the_lease_lists_it_as_the_only_planned_action() -> None:
     facts = stuck(WORKERS, Action.REBOOT)
-    mine, other = act(facts, Action.REBOOT), act(facts, Action.REBOOT, uid="uid-w-9")
+    mine, other = act(facts, Action.REBOOT), act(facts, Action.REBOOT, machine_uid="uid-w-9")
     assert broken(facts, acts=(replace(mine, state=ActionState.SENT),)) == {"recorded-intent"}
     assert broken(facts, acts=(mine, other)) == {"recorded-intent"}
     assert broken(facts, acts=(other,)) == {"once-only", "recorded-intent"}
@@ -144,7 +147,7 @@ def test_safety_check_before_a_reboot_fails_unless_the_lease_lists_it_as_the_onl
 
 def test_same_action_is_never_repeated_on_a_machine() -> None:
     facts = stuck(WORKERS, Action.REBOOT)
-    last_year = act(facts, Action.REBOOT, at=after(-365 * 86400), state=ActionState.UNPROVEN)
+    last_year = act(facts, Action.REBOOT, recorded_at=after(-365 * 86400), state=ActionState.UNPROVEN)
     assert broken(facts, acts=(last_year, act(facts, Action.REBOOT))) == {"once-only"}
     refused = replace(last_year, state=ActionState.REFUSED)
     assert broken(facts, acts=(refused, act(facts, Action.REBOOT))) == set(), "Talos has refused it: nothing was done"
@@ -159,8 +162,12 @@ def test_remediation_limit_counts_the_planned_action_and_all_actions_of_the_last
     hours: float, allowed: bool
 ) -> None:
     facts = stuck(WORKERS, Action.REBOOT, maxRemediations="3")
-    before = [act(facts, Action.REBOOT, uid=f"uid-{n}", at=NOON, state=ActionState.PROVEN) for n in range(2)]
-    old = act(facts, Action.DELETE, uid="uid-old", at=NOON - timedelta(hours=hours), state=ActionState.PROVEN)
+    before = [
+        act(facts, Action.REBOOT, machine_uid=f"uid-{n}", recorded_at=NOON, state=ActionState.PROVEN) for n in range(2)
+    ]
+    old = act(
+        facts, Action.DELETE, machine_uid="uid-old", recorded_at=NOON - timedelta(hours=hours), state=ActionState.PROVEN
+    )
     assert broken(facts, acts=(*before, act(facts, Action.REBOOT))) == set()
     assert broken(facts, acts=(old, *before, act(facts, Action.REBOOT))) == (set() if allowed else {"action-limit"})
 
@@ -171,7 +178,7 @@ def test_remediation_limit_counts_the_planned_action_and_all_actions_of_the_last
 def seen(*listed: int, learner: int = 0, own: tuple[int, int] = (101, 102)) -> Stuck:
     """Return a stuck control plane of three in which the two peers report these etcd members."""
     facts = stuck(CP, Action.REBOOT)
-    members = tuple(Member(id, f"node-{id}", id == learner, ()) for id in listed)
+    members = tuple(EtcdMemberInfo(id, f"node-{id}", id == learner, ()) for id in listed)
     for number, id in enumerate(own, start=1):
         facts = facts.with_etcd(number, EtcdView(id, 101, False, (), (), members))
     return facts
@@ -226,7 +233,7 @@ def test_remediation_in_a_control_plane_of_five_is_forbidden_if_etcd_lists_an_un
     pools = tuple(replace(pool, replicas=5) if pool.scope is CP else pool for pool in facts.snapshot.pools)
     facts = replace(facts, snapshot=replace(facts.snapshot, machines=(*facts.snapshot.machines, *more), pools=pools))
     for listed, violated in ((range(100, 105), set()), (range(100, 106), {"etcd-quorum"})):
-        members = tuple(Member(id, f"node-{id}", False, ()) for id in listed)
+        members = tuple(EtcdMemberInfo(id, f"node-{id}", False, ()) for id in listed)
         for number in range(1, 5):
             facts = facts.with_answer(number, facts.answers.machines["uid-cp-2"])
             facts = facts.with_etcd(number, EtcdView(100 + number, 101, False, (), (), members))

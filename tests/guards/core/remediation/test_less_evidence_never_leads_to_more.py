@@ -12,7 +12,7 @@ import pytest
 from hypothesis import HealthCheck, event, given, settings
 from hypothesis import strategies as st
 
-from guards.core.evidence import EtcdView, FailedQuery, Member, NoAnswerReason, TalosAnswer
+from guards.core.evidence import EtcdMemberInfo, EtcdView, FailedQuery, NoAnswerReason, TalosAnswer
 from guards.core.lease_state import Action, ActionState
 from guards.core.model import Ready
 from guards.parameters import SCOPES, Scope
@@ -22,7 +22,7 @@ from tests.support.remediation.stuck_worlds import Stuck, answer, rung, stuck
 Change = Callable[[Stuck], Stuck]
 
 
-def nameless(members: tuple[Member, ...]) -> tuple[Member, ...]:
+def nameless(members: tuple[EtcdMemberInfo, ...]) -> tuple[EtcdMemberInfo, ...]:
     """Return the members with the first one's host name removed."""
     return tuple(replace(m, hostname="") if m is members[0] else m for m in members)
 
@@ -31,25 +31,30 @@ NOT_ASKED = FailedQuery(NoAnswerReason.NOT_ASKED, "not asked")
 NO_ANSWER = FailedQuery(NoAnswerReason.UNREACHABLE, "no answer")
 WELL = {(scope, action): stuck(scope, action) for scope in SCOPES for action in Action}
 """The four baseline scenarios that lead to a remediation action, by scope and action."""
-STALE = {"ready": Ready.UNKNOWN, "ready_reason": "ConnectionDown", "stale": True, "connection_down": True}
+STALE = {
+    "ready_status": Ready.UNKNOWN,
+    "ready_reason": "ConnectionDown",
+    "is_status_stale": True,
+    "is_connection_down": True,
+}
 
 
 def of_etcd(number: int, **changes: object) -> Change:
     """Return a change that alters this machine's view of etcd."""
 
     def changed(world: Stuck) -> Stuck:
-        uid = world.snapshot.machines_of(world.scope)[number].uid
+        uid = world.snapshot.machines_in_scope(world.scope)[number].uid
         seen = world.answers.etcd.get(uid)
         return world.with_etcd(number, replace(seen, **changes)) if isinstance(seen, EtcdView) else world  # type: ignore[arg-type]
 
     return changed
 
 
-def of_members(number: int, change: Callable[[tuple[Member, ...]], tuple[Member, ...]]) -> Change:
+def of_members(number: int, change: Callable[[tuple[EtcdMemberInfo, ...]], tuple[EtcdMemberInfo, ...]]) -> Change:
     """Return a change that alters the etcd members that this machine lists."""
 
     def changed(world: Stuck) -> Stuck:
-        uid = world.snapshot.machines_of(world.scope)[number].uid
+        uid = world.snapshot.machines_in_scope(world.scope)[number].uid
         seen = world.answers.etcd.get(uid)
         if not isinstance(seen, EtcdView):
             return world
@@ -97,7 +102,7 @@ def of_look(**changes: object) -> Change:
 
 def named(number: int, hostname: str) -> Change:
     def changed(world: Stuck) -> Stuck:
-        one = world.snapshot.machines_of(world.scope)[number]
+        one = world.snapshot.machines_in_scope(world.scope)[number]
         return world.with_answer(number, replace(answer(one, after(-10_800)), hostname=hostname))
 
     return changed
@@ -109,62 +114,63 @@ LESS: dict[str, Change] = {
     **{f"{n}: no answer": of_answer(n, NO_ANSWER) for n in (1, 2)},
     **{f"{n}: no etcd row": of_whole_etcd(n, None) for n in range(3)},
     **{f"{n}: etcd silent": of_whole_etcd(n, NO_ANSWER) for n in range(3)},
-    **{f"{n}: no leader": of_etcd(n, leader=0) for n in range(3)},
+    **{f"{n}: no leader": of_etcd(n, leader_id=0) for n in range(3)},
     **{f"{n}: no list": of_etcd(n, members=()) for n in (1, 2)},
     **{f"{n}: a member less": of_members(n, lambda rows: rows[:-1]) for n in (1, 2)},
     **{f"{n}: a name less": of_members(n, nameless) for n in (1, 2)},
     **{f"{n}: no addresses": of_machine(n, addresses=()) for n in range(3)},
     **{f"{n}: no host names": of_machine(n, hostnames=()) for n in range(3)},
-    **{f"{n}: no node": of_machine(n, node="") for n in (1, 2)},
+    **{f"{n}: no node": of_machine(n, node_name="") for n in (1, 2)},
     **{f"{n}: stale": of_machine(n, **STALE) for n in (1, 2)},
-    **{f"{n}: stale, True": of_machine(n, stale=True) for n in (1, 2)},
-    **{f"{n}: unread": of_machine(n, ready=Ready.UNKNOWN, unread=True) for n in range(3)},
-    **{f"{n}: Unknown": of_machine(n, ready=Ready.UNKNOWN) for n in (1, 2)},
-    **{f"{n}: unmet": of_machine(n, unmet=("StorageSettled is missing",)) for n in (1, 2)},
+    **{f"{n}: stale, True": of_machine(n, is_status_stale=True) for n in (1, 2)},
+    **{f"{n}: unread": of_machine(n, ready_status=Ready.UNKNOWN, has_only_legacy_conditions=True) for n in range(3)},
+    **{f"{n}: Unknown": of_machine(n, ready_status=Ready.UNKNOWN) for n in (1, 2)},
+    **{f"{n}: unmet": of_machine(n, unmet_condition_messages=("StorageSettled is missing",)) for n in (1, 2)},
     "no peer urls": on_all(
         *(of_members(n, lambda rows: tuple(replace(r, peer_urls=()) for r in rows)) for n in (1, 2))
     ),
-    "probe Unknown": lambda world: world.with_cluster(remote_connection=Ready.UNKNOWN),
-    "probe False": lambda world: world.with_cluster(remote_connection=Ready.FALSE),
-    "no sight": of_run_state(steady=None),
-    "up to date unknown": of_pools(unknown=("MetalMachines are not granted",)),
-    "nothing seen before": of_run_state(seen={}),
+    "probe Unknown": lambda world: world.with_cluster(remote_connection_status=Ready.UNKNOWN),
+    "probe False": lambda world: world.with_cluster(remote_connection_status=Ready.FALSE),
+    "no sight": of_run_state(steady_poll_streak=None),
+    "up to date unknown": of_pools(unknown_state_reasons=("MetalMachines are not granted",)),
+    "nothing seen before": of_run_state(last_known_ready_by_uid={}),
     "infrastructure not ready": of_machine(0, infrastructure_ready=False),
     "infrastructure of a neighbour": of_machine(1, infrastructure_ready=False),
 }
 """Scenario changes that each remove one observation of a machine's health, identity or connectivity."""
 
 OTHER: dict[str, Change] = {
-    **{f"{n}: updating": of_machine(n, updating="x") for n in range(3)},
+    **{f"{n}: updating": of_machine(n, in_place_update_message="x") for n in range(3)},
     **{f"{n}: deleting": of_machine(n, deleting_since=after(-60)) for n in range(3)},
-    **{f"{n}: not ready": of_machine(n, ready=Ready.FALSE) for n in (1, 2)},
+    **{f"{n}: not ready": of_machine(n, ready_status=Ready.FALSE) for n in (1, 2)},
     **{f"{n}: another host": named(n, "somebody-else") for n in range(3)},
-    **{f"{n}: learner": of_etcd(n, learner=True) for n in (1, 2)},
+    **{f"{n}: learner": of_etcd(n, is_learner=True) for n in (1, 2)},
     **{f"{n}: alarm": of_etcd(n, alarms=("NOSPACE",)) for n in (1, 2)},
     **{f"{n}: errors": of_etcd(n, errors=("x",)) for n in (1, 2)},
-    "outdated": of_machine(0, outdated=("version",)),
+    "outdated": of_machine(0, outdated_reasons=("version",)),
     "paused": of_machine(0, paused=True),
-    "hands off": of_machine(0, remediation_blocked_by=("skip-remediation",)),
-    "stranger": of_machine(0, foreign="has no owner"),
-    "hold": lambda world: world.with_cluster(marks={"capi-rollout/hold": "x"}),
+    "hands off": of_machine(0, remediation_blocked_reasons=("skip-remediation",)),
+    "stranger": of_machine(0, orphan_reason="has no owner"),
+    "hold": lambda world: world.with_cluster(rollout_annotations={"capi-rollout/hold": "x"}),
     "cluster paused": lambda world: world.with_cluster(paused=True),
-    "restored": of_look(restored="Machines"),
-    "forgetful": of_run_state(forgetful=True),
-    "clock ahead": of_look(server_ahead=timedelta(hours=1)),
-    "own node": lambda w: replace(w, parameters=w.parameters.model_copy(update={"node_name": w.target.node})),
+    "restored": of_look(backup_restore_evidence="Machines"),
+    "forgetful": of_run_state(has_lost_state=True),
+    "clock ahead": of_look(server_clock_offset=timedelta(hours=1)),
+    "own node": lambda w: replace(w, parameters=w.parameters.model_copy(update={"node_name": w.target.node_name})),
     "no budget": lambda w: replace(w, parameters=w.parameters.model_copy(update={"max_remediations": 0})),
     "only reboots": lambda w: replace(w, parameters=w.parameters.model_copy(update={"remediate": "reboot"})),
     "all acts refused": lambda w: replace(
         w,
         lease_state=replace(
-            w.lease_state, acts=tuple(replace(act, state=ActionState.REFUSED) for act in w.lease_state.acts)
+            w.lease_state,
+            remediations=tuple(replace(act, state=ActionState.REFUSED) for act in w.lease_state.remediations),
         ),
     ),
     "target unreachable": of_answer(0, NO_ANSWER),
     "target left etcd": on_all(*(of_members(n, lambda rows: rows[1:]) for n in (1, 2)), of_whole_etcd(0, NO_ANSWER)),
     "stale member": on_all(
         *(
-            of_members(n, lambda rows: (*rows, Member(900, "node-cp-2", False, ("https://10.9.9.9:2380",))))
+            of_members(n, lambda rows: (*rows, EtcdMemberInfo(900, "node-cp-2", False, ("https://10.9.9.9:2380",))))
             for n in (1, 2)
         )
     ),

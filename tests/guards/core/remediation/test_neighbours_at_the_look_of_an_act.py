@@ -15,21 +15,22 @@ EACH = pytest.mark.parametrize("action", Action)
 IN_SCOPE = pytest.mark.parametrize("scope", SCOPES)
 
 UNSEEN: dict[str, dict[str, object]] = {
-    "not-ready": {"ready": Ready.FALSE, "ready_reason": "NotReady"},
-    "unknown": {"ready": Ready.UNKNOWN, "ready_reason": "NodeHealthyUnknown"},
-    "no-condition": {"ready": Ready.UNKNOWN, "ready_reason": "", "ready_since": None},
+    "not-ready": {"ready_status": Ready.FALSE, "ready_reason": "NotReady"},
+    "unknown": {"ready_status": Ready.UNKNOWN, "ready_reason": "NodeHealthyUnknown"},
+    "no-condition": {"ready_status": Ready.UNKNOWN, "ready_reason": "", "ready_since": None},
     "connection-down": {
-        "ready": Ready.UNKNOWN, "ready_reason": "ConnectionDown", "stale": True, "connection_down": True,
+        "ready_status": Ready.UNKNOWN, "ready_reason": "ConnectionDown",
+        "is_status_stale": True, "is_connection_down": True,
     },
-    "inspection-failed": {"ready": Ready.UNKNOWN, "ready_reason": "InspectionFailed", "stale": True},
-    "stale-and-true": {"stale": True},
-    "unread": {"ready": Ready.UNKNOWN, "unread": True},
-    "unread-and-true": {"unread": True},
-    "updating-in-place": {"updating": "annotation update-in-progress is set"},
-    "unmet-condition": {"unmet": ("StorageSettled is False: 3 volumes rebuild",)},
-    "unmet-condition-missing": {"unmet": ("StorageSettled is missing",)},
+    "inspection-failed": {"ready_status": Ready.UNKNOWN, "ready_reason": "InspectionFailed", "is_status_stale": True},
+    "stale-and-true": {"is_status_stale": True},
+    "unread": {"ready_status": Ready.UNKNOWN, "has_only_legacy_conditions": True},
+    "unread-and-true": {"has_only_legacy_conditions": True},
+    "updating-in-place": {"in_place_update_message": "annotation update-in-progress is set"},
+    "unmet-condition": {"unmet_condition_messages": ("StorageSettled is False: 3 volumes rebuild",)},
+    "unmet-condition-missing": {"unmet_condition_messages": ("StorageSettled is missing",)},
     "deleting": {"deleting_since": NOON},
-    "deleting-and-ready": {"deleting_since": after(-5), "ready": Ready.TRUE},
+    "deleting-and-ready": {"deleting_since": after(-5), "ready_status": Ready.TRUE},
 }  # fmt: skip
 
 
@@ -106,7 +107,7 @@ def test_remediation_is_blocked_while_another_machine_of_the_pool_is_missing_or_
         (Scope.CONTROL_PLANE, BudgetScope.CLUSTER, True),
     ],
 )
-@pytest.mark.parametrize("changes", [{"ready": Ready.FALSE}, {"deleting_since": NOON}], ids=["down", "deleting"])
+@pytest.mark.parametrize("changes", [{"ready_status": Ready.FALSE}, {"deleting_since": NOON}], ids=["down", "deleting"])
 def test_down_control_plane_machine_always_blocks_remediating_a_worker(
     changes: dict[str, object], scope: Scope, budget: BudgetScope, forbids: bool, action: Action
 ) -> None:
@@ -134,7 +135,7 @@ def test_remediation_is_blocked_while_another_machine_is_still_within_min_ready_
 
     Its storage may be rebuilding, and Cluster API removes no other machine in that time either.
     """
-    now = stuck(Scope.WORKERS, action).with_machine(1, available=Ready.FALSE)
+    now = stuck(Scope.WORKERS, action).with_machine(1, available_status=Ready.FALSE)
     assert "R-others" in now.against(rung(action))
     assert "available-peers" in now.violated(rung(action))
     assert now.order() is None

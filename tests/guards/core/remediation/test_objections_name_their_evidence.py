@@ -10,7 +10,7 @@ from guards.core.evidence import FailedQuery, NoAnswerReason, TalosAnswer
 from guards.core.lease_state import Action, ActionState, LeaseState, RemediationRecord
 from guards.core.model import Ready
 from guards.core.remediation.ladder import EscalationStep
-from guards.core.run_state import Streak
+from guards.core.run_state import PollStreak
 from tests.support.core.builders import CP, NOON, WORKERS, after, parameters
 from tests.support.remediation.stuck_worlds import Stuck, answer, rung, stuck
 
@@ -24,7 +24,7 @@ def worker(**changes: object) -> Stuck:
 
 def told(facts: Stuck, number: int, **changes: object) -> Stuck:
     """Return a copy with changed fields in the Talos answer of machine `number`."""
-    said = facts.answers.machines[facts.snapshot.machines_of(facts.scope)[number].uid]
+    said = facts.answers.machines[facts.snapshot.machines_in_scope(facts.scope)[number].uid]
     return facts.with_answer(number, replace(said, **changes))  # type: ignore[type-var, arg-type]
 
 
@@ -35,25 +35,25 @@ def refused(minutes: float) -> Stuck:
     act = RemediationRecord(
         Action.REBOOT, target.name, target.uid, at, "run-1", "uid-workers", 1, ActionState.REFUSED, 1
     )
-    return replace(facts, lease_state=LeaseState(acts=(act,)))
+    return replace(facts, lease_state=LeaseState(remediations=(act,)))
 
 
 CASES: dict[str, tuple[Callable[[], Stuck], str, tuple[str, ...]]] = {
     "a person's mark": (
-        lambda: worker().with_machine(0, remediation_blocked_by=("skip it, says Ann",)),
+        lambda: worker().with_machine(0, remediation_blocked_reasons=("skip it, says Ann",)),
         "R-hands-off",
         ("Ann",),
     ),
     "paused": (lambda: worker().with_machine(1, paused=True), "R-paused", ("Machine w-2",)),
     "held": (
-        lambda: worker().with_cluster(marks={"capi-rollout/hold": "the disks sync"}),
+        lambda: worker().with_cluster(rollout_annotations={"capi-rollout/hold": "the disks sync"}),
         "R-hold",
         ("Cluster homelab", "the disks sync"),
     ),
     "on its own node": (lambda: worker(nodeName="node-w-1"), "R-own-node", ("node-w-1",)),
     "on an unknown node": (lambda: worker(nodeName=""), "R-own-node", ("node (unknown)",)),
     "one deletes": (
-        lambda: worker().with_machine(1, deleting_since=NOON, deletion="DrainingNode: pdb"),
+        lambda: worker().with_machine(1, deleting_since=NOON, deletion_message="DrainingNode: pdb"),
         "R-deleting",
         ("w-2: DrainingNode: pdb",),
     ),
@@ -68,20 +68,26 @@ CASES: dict[str, tuple[Callable[[], Stuck], str, tuple[str, ...]]] = {
         "R-updating",
         ("w-1",),
     ),
-    "one updates": (lambda: worker().with_machine(1, updating="kubelet"), "R-updating", ("w-2: kubelet",)),
-    "one is down": (lambda: worker().with_machine(1, ready=Ready.FALSE), "R-others", ("w-2",)),
+    "one updates": (
+        lambda: worker().with_machine(1, in_place_update_message="kubelet"),
+        "R-updating",
+        ("w-2: kubelet",),
+    ),
+    "one is down": (lambda: worker().with_machine(1, ready_status=Ready.FALSE), "R-others", ("w-2",)),
     "two are down": (
-        lambda: worker().with_machine(1, ready=Ready.FALSE).with_machine(2, stale=True),
+        lambda: worker().with_machine(1, ready_status=Ready.FALSE).with_machine(2, is_status_stale=True),
         "R-others",
         ("w-2, w-3 are not",),
     ),
     "out of sight": (
-        lambda: worker().with_cluster(remote_connection=Ready.FALSE, remote_connection_message="dial tcp: timeout"),
+        lambda: worker().with_cluster(
+            remote_connection_status=Ready.FALSE, remote_connection_message="dial tcp: timeout"
+        ),
         "R-sight",
         ("RemoteConnectionProbe is False", "dial tcp: timeout"),
     ),
     "no word of sight": (
-        lambda: worker().with_cluster(remote_connection=Ready.UNKNOWN),
+        lambda: worker().with_cluster(remote_connection_status=Ready.UNKNOWN),
         "R-sight",
         ("RemoteConnectionProbe is Unknown", "no such condition"),
     ),
@@ -96,7 +102,7 @@ CASES: dict[str, tuple[Callable[[], Stuck], str, tuple[str, ...]]] = {
         ("10.0.1.1: permission denied",),
     ),
     "it is silent since noon": (
-        lambda: worker().with_machine(0, kubelet_silent=True).with_answer(0, SILENT),
+        lambda: worker().with_machine(0, is_kubelet_unresponsive=True).with_answer(0, SILENT),
         "R-silence",
         ("no route", "at 12:30:00 UTC"),
     ),
@@ -108,7 +114,7 @@ CASES: dict[str, tuple[Callable[[], Stuck], str, tuple[str, ...]]] = {
     "all are silent": (
         lambda: (
             worker()
-            .with_machine(0, kubelet_silent=True)
+            .with_machine(0, is_kubelet_unresponsive=True)
             .with_answer(0, SILENT)
             .with_answer(1, SILENT)
             .with_answer(2, SILENT)
@@ -145,12 +151,14 @@ def test_message_for_blocked_remediation_gives_the_actual_and_desired_number_of_
 def test_message_names_the_rule_when_remediation_is_refused_because_of_unreliable_data() -> None:
     facts = worker()
     run_state, first = facts.run_state, rung(Action.REBOOT)
-    assert facts.against(first, replace(run_state, restored="resourceVersion went back")) == {"R-restored"}
-    assert facts.against(first, replace(run_state, forgetful=True)) == {"R-memory"}
-    assert facts.against(first, replace(run_state, down_before=frozenset({facts.target.uid}))) == {"R-before"}
-    assert facts.against(first, replace(run_state, steady=None)) == {"R-sight"}
-    assert facts.against(first, replace(run_state, steady=Streak(after(-59), 9))) == {"R-sight"}
-    assert facts.against(first, replace(run_state, steady=Streak(after(-600), 2))) == {"R-sight"}
+    assert facts.against(first, replace(run_state, backup_restore_evidence="resourceVersion went back")) == {
+        "R-restored"
+    }
+    assert facts.against(first, replace(run_state, has_lost_state=True)) == {"R-memory"}
+    assert facts.against(first, replace(run_state, initially_down_uids=frozenset({facts.target.uid}))) == {"R-before"}
+    assert facts.against(first, replace(run_state, steady_poll_streak=None)) == {"R-sight"}
+    assert facts.against(first, replace(run_state, steady_poll_streak=PollStreak(after(-59), 9))) == {"R-sight"}
+    assert facts.against(first, replace(run_state, steady_poll_streak=PollStreak(after(-600), 2))) == {"R-sight"}
 
 
 def test_reboot_is_forbidden_if_the_machine_recently_booted_or_recently_refused_a_reboot() -> None:
@@ -167,13 +175,13 @@ def test_reboot_is_forbidden_if_the_machine_recently_booted_or_recently_refused_
 
 def test_machine_unreachable_for_the_whole_stuck_after_period_may_be_deleted() -> None:
     facts = worker().with_answer(0, SILENT)
-    run_state = replace(facts.run_state, silent_since={facts.target.uid: after(-1800)})
+    run_state = replace(facts.run_state, talos_unreachable_since={facts.target.uid: after(-1800)})
     assert facts.against(EscalationStep(Action.DELETE, "unreachable for 30m"), run_state) == set()
 
 
 def test_etcd_member_is_matched_by_talos_host_name() -> None:
     """A control-plane machine without a Node is identified by the host name that Talos reports."""
-    facts = stuck(CP, Action.REBOOT).with_machine(0, node="")
+    facts = stuck(CP, Action.REBOOT).with_machine(0, node_name="")
     assert isinstance(facts.answers.machines[facts.target.uid], TalosAnswer)
     assert facts.against(rung(Action.REBOOT)) == set()
     assert facts.with_answer(0, SILENT).against(rung(Action.REBOOT)) == {"R-silence", "Q-unmatched"}
@@ -185,8 +193,8 @@ def test_ready_peer_in_talos_booting_stage_does_not_block_remediation() -> None:
 
 
 def test_another_machine_with_available_false_blocks_rebooting_a_worker_but_not_a_control_plane_machine() -> None:
-    assert "available-peers " in worker().with_machine(1, available=Ready.FALSE).violated(rung(Action.REBOOT))
-    assert stuck(CP, Action.REBOOT).with_machine(1, available=Ready.FALSE).violated(rung(Action.REBOOT)) == ""
+    assert "available-peers " in worker().with_machine(1, available_status=Ready.FALSE).violated(rung(Action.REBOOT))
+    assert stuck(CP, Action.REBOOT).with_machine(1, available_status=Ready.FALSE).violated(rung(Action.REBOOT)) == ""
 
 
 @pytest.mark.parametrize("budget", ["scope", "cluster"])
@@ -204,5 +212,5 @@ def test_final_safety_check_forbids_rebooting_a_machine_that_talos_reports_as_re
 
 def test_previously_unreachable_machine_is_not_deleted_if_talos_now_answers_permission_denied() -> None:
     facts = worker().with_answer(0, FailedQuery(NoAnswerReason.DENIED, "10.0.1.1: denied"))
-    run_state = replace(facts.run_state, silent_since={facts.target.uid: after(-1800)})
+    run_state = replace(facts.run_state, talos_unreachable_since={facts.target.uid: after(-1800)})
     assert facts.against(rung(Action.DELETE), run_state) == {"R-silence"}

@@ -12,8 +12,8 @@ from guards.core.poll import Poll
 from guards.core.remediation.case import RemediationCase
 from guards.core.remediation.ladder import EscalationStep
 from guards.core.remediation.objections import find_action_objections
-from guards.core.run_state import RunState, Streak
-from guards.shared.values import Deletion
+from guards.core.run_state import PollStreak, RunState
+from guards.shared.values import MachineDeletion
 from tests.support.core.builders import (
     CLUSTER,
     CP,
@@ -31,12 +31,12 @@ from tests.support.core.builders import (
 STUCK = down("w-1", addresses=("10.0.0.1",))
 OTHERS = (machine("w-2"), machine("w-3"))
 LONG_BOOTED = int((NOON - timedelta(hours=2)).timestamp())
-STEADY = RunState(started_at=NOON - timedelta(hours=1), steady=Streak(NOON - timedelta(minutes=5), 10))
+STEADY = RunState(started_at=NOON - timedelta(hours=1), steady_poll_streak=PollStreak(NOON - timedelta(minutes=5), 10))
 
 
 def answer(one: Machine, boot_time: int = LONG_BOOTED) -> TalosAnswer:
     up_for = NOON - datetime.fromtimestamp(boot_time, UTC)
-    return TalosAnswer("10.0.0.9", one.node, "v1.12.4", boot_time, up_for, "running")
+    return TalosAnswer("10.0.0.9", one.node_name, "v1.12.4", boot_time, up_for, "running")
 
 
 def rules(
@@ -78,17 +78,17 @@ def test_recently_booted_machine_is_not_remediated() -> None:
 
 
 def test_orphaned_machine_is_never_remediated() -> None:
-    assert "R-foreign" in rules(snapshot(replace(STUCK, foreign="has no owner"), *OTHERS))
+    assert "R-foreign" in rules(snapshot(replace(STUCK, orphan_reason="has no owner"), *OTHERS))
 
 
 def test_orphaned_control_plane_machine_blocks_worker_remediation() -> None:
-    stranger = machine("cp-9", pool="", foreign="has no owner")
+    stranger = machine("cp-9", pool="", orphan_reason="has no owner")
     assert rules(snapshot(STUCK, *OTHERS, *HEALTHY_CP, stranger)) == {"R-foreign", "R-others"}
 
 
 @pytest.mark.parametrize("seen", [Ready.FALSE, Ready.UNKNOWN])
 def test_unreachable_workload_api_blocks_remediation(seen: Ready) -> None:
-    poll = snapshot(STUCK, *OTHERS, cluster=replace(CLUSTER, remote_connection=seen))
+    poll = snapshot(STUCK, *OTHERS, cluster=replace(CLUSTER, remote_connection_status=seen))
     assert rules(poll) == {"R-sight"}
 
 
@@ -127,7 +127,10 @@ def test_deleting_cluster_blocks_remediation() -> None:
     [(Action.DELETE, "w-1", True), (Action.DELETE, "w-2", False), (Action.REBOOT, "w-1", False)],
 )
 def test_unsafe_deletion_forbids_only_the_delete_of_its_own_machine(action: Action, name: str, forbidden: bool) -> None:
-    pools = (pool(CP), pool(WORKERS, deletions=(Deletion(name, None, "", "no hook", endless_drain=False),)))
+    pools = (
+        pool(CP),
+        pool(WORKERS, deletions=(MachineDeletion(name, None, "", "no hook", drain_can_block_forever=False),)),
+    )
     assert ("R-hook" in rules(snapshot(STUCK, *OTHERS, pools=pools), action)) is forbidden
 
 

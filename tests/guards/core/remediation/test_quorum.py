@@ -7,7 +7,7 @@ from itertools import combinations_with_replacement, product
 
 import pytest
 
-from guards.core.evidence import EtcdView, FailedQuery, Member, NoAnswerReason, is_same_host
+from guards.core.evidence import EtcdMemberInfo, EtcdView, FailedQuery, NoAnswerReason, is_same_host
 from guards.core.model import Machine
 from guards.core.remediation.quorum import find_quorum_risks, is_etcd_member
 from tests.support.core.builders import machine
@@ -17,7 +17,7 @@ NOBODY = FailedQuery(NoAnswerReason.UNREACHABLE, "10.0.0.9: no answer")
 
 
 def machines(count: int) -> list[Machine]:
-    return [machine(f"cp-{n}", node=f"node-{n}", addresses=(f"10.0.0.{n}",)) for n in range(count)]
+    return [machine(f"cp-{n}", node_name=f"node-{n}", addresses=(f"10.0.0.{n}",)) for n in range(count)]
 
 
 def peer(number: int) -> tuple[str, ...]:
@@ -27,7 +27,9 @@ def peer(number: int) -> tuple[str, ...]:
 def etcd(cps: list[Machine], states: tuple[str, ...]) -> dict[str, EtcdView | FailedQuery]:
     """Return each machine's etcd view for these states: one shared member list that omits absent machines."""
     members = tuple(
-        Member(100 + n, cps[n].node, state == "learner", peer(n)) for n, state in enumerate(states) if state != "absent"
+        EtcdMemberInfo(100 + n, cps[n].node_name, state == "learner", peer(n))
+        for n, state in enumerate(states)
+        if state != "absent"
     )
     leader = next(
         (m.id for m, s in zip(members, [s for s in states if s != "absent"], strict=True) if s == "healthy"), 0
@@ -88,12 +90,12 @@ def doubts(*, node: str = "node-0", **view: object) -> set[str]:
     seen = told[cps[1].uid]
     assert isinstance(seen, EtcdView)
     told[cps[1].uid] = replace(seen, **view)  # type: ignore[arg-type]
-    target = replace(cps[0], node=node)
+    target = replace(cps[0], node_name=node)
     return {finding.rule for finding in find_quorum_risks(target, cps[1:], told)}
 
 
-def members(*names: str) -> tuple[Member, ...]:
-    return tuple(Member(100 + number, name, False, peer(number)) for number, name in enumerate(names))
+def members(*names: str) -> tuple[EtcdMemberInfo, ...]:
+    return tuple(EtcdMemberInfo(100 + number, name, False, peer(number)) for number, name in enumerate(names))
 
 
 def test_unresponsive_machine_with_two_healthy_etcd_peers_is_safe_to_remediate() -> None:
@@ -105,10 +107,13 @@ def test_unresponsive_machine_with_two_healthy_etcd_peers_is_safe_to_remediate()
     [
         ("Q-alarm", {"alarms": ("NOSPACE of member 101",)}),
         ("Q-alarm", {"errors": ("etcdserver: no leader",)}),
-        ("Q-leader", {"leader": 0}),
-        ("Q-leader", {"leader": 999}),
-        ("Q-leader", {"leader": 100}),
-        ("Q-learner", {"learner": True, "members": (*members("node-0", "node-1"), Member(102, "", False, peer(2)))}),
+        ("Q-leader", {"leader_id": 0}),
+        ("Q-leader", {"leader_id": 999}),
+        ("Q-leader", {"leader_id": 100}),
+        (
+            "Q-learner",
+            {"is_learner": True, "members": (*members("node-0", "node-1"), EtcdMemberInfo(102, "", False, peer(2)))},
+        ),
         ("Q-lists", {"members": members("node-0", "node-1")}),
         ("Q-member", {"member_id": 999}),
         ("Q-unmatched", {"member_id": 100}),
@@ -123,7 +128,7 @@ def test_remediation_is_forbidden_if_one_etcd_member_reports_an_alarm_or_an_inco
 
 def test_leader_that_is_not_a_member_forbids_remediation() -> None:
     cps = machines(3)
-    told = {uid: replace(view, leader=999) for uid, view in etcd(cps, SAFE).items() if isinstance(view, EtcdView)}
+    told = {uid: replace(view, leader_id=999) for uid, view in etcd(cps, SAFE).items() if isinstance(view, EtcdView)}
     assert {finding.rule for finding in find_quorum_risks(cps[0], cps[1:], told)} == {"Q-leader"}
 
 
@@ -131,7 +136,7 @@ def test_machine_without_a_node_is_not_remediated_if_an_unidentified_etcd_member
     assert doubts(node="") == {"Q-unmatched"}
     cps = machines(3)
     told = etcd(cps, ("absent", "healthy", "healthy"))
-    assert find_quorum_risks(replace(cps[0], node=""), cps[1:], told) == []
+    assert find_quorum_risks(replace(cps[0], node_name=""), cps[1:], told) == []
 
 
 def test_stale_member_without_a_machine_forbids_remediation() -> None:
@@ -139,7 +144,7 @@ def test_stale_member_without_a_machine_forbids_remediation() -> None:
     cps = machines(3)
     stale = members("node-0", "node-1", "node-2", "node-9")
     told: dict[str, EtcdView | FailedQuery] = {
-        cps[n].uid: EtcdView(100 + n, 101, learner=False, errors=(), alarms=(), members=stale) for n in (1, 2)
+        cps[n].uid: EtcdView(100 + n, 101, is_learner=False, errors=(), alarms=(), members=stale) for n in (1, 2)
     }
     assert {finding.rule for finding in find_quorum_risks(cps[0], cps[1:], told)} == {"Q-unmatched"}
     assert is_etcd_member(cps[0], cps[1:], told) is None

@@ -4,7 +4,7 @@ from dataclasses import replace
 
 import pytest
 
-from guards.core.evidence import Member, TalosAnswer
+from guards.core.evidence import EtcdMemberInfo, TalosAnswer
 from guards.core.model import Machine
 from guards.core.remediation.quorum import is_etcd_member
 from tests.guards.core.remediation.etcd_lists import DARK, Told, address, healthy, machines, own, rules, stale, url
@@ -34,13 +34,13 @@ STALE = {
 
 @pytest.mark.parametrize("size", [3, 4, 5])
 @pytest.mark.parametrize("member", STALE.values(), ids=STALE)
-def test_stale_etcd_member_forbids_remediation(member: Member, size: int) -> None:
+def test_stale_etcd_member_forbids_remediation(member: EtcdMemberInfo, size: int) -> None:
     assert "Q-unmatched" in rules(Told(machines(size), healthy(size, member), DARK))
 
 
 @pytest.mark.parametrize("member", STALE.values(), ids=STALE)
 def test_stale_etcd_member_forbids_remediation_even_if_the_stuck_machine_has_already_left_etcd(
-    member: Member,
+    member: EtcdMemberInfo,
 ) -> None:
     """The exception is a stale member with the stuck machine's name and address, which looks the same as that machine's
     own member.
@@ -66,7 +66,7 @@ def test_remediation_is_forbidden_if_another_control_plane_machine_is_not_an_etc
     ids=["learner", "unstarted", "unstarted-learner"],
 )
 def test_remediation_is_forbidden_if_another_etcd_member_is_a_learner_or_has_not_started(
-    odd: Member, target: str
+    odd: EtcdMemberInfo, target: str
 ) -> None:
     told = Told(machines(4), healthy(3, odd, without=[0] if target == "left" else []), DARK)
     assert "Q-learner" in rules(told)
@@ -76,7 +76,9 @@ def test_remediation_is_forbidden_if_another_etcd_member_is_a_learner_or_has_not
 @pytest.mark.parametrize(
     "odd", [own(0, learner=True), own(0, started=False)], ids=["learner", "unstarted"]
 )  # fmt: skip
-def test_machine_is_not_remediated_if_its_etcd_member_is_a_learner_or_has_not_started(odd: Member, size: int) -> None:
+def test_machine_is_not_remediated_if_its_etcd_member_is_a_learner_or_has_not_started(
+    odd: EtcdMemberInfo, size: int
+) -> None:
     assert "Q-learner" in rules(Told(machines(size), (odd, *healthy(size, without=[0])), DARK))
 
 
@@ -84,7 +86,7 @@ def test_machine_is_not_remediated_if_its_etcd_member_is_a_learner_or_has_not_st
 
 
 def named(one: Machine, **names: object) -> Machine:
-    return replace(one, **{"node": "", **names})  # type: ignore[arg-type]
+    return replace(one, **{"node_name": "", **names})  # type: ignore[arg-type]
 
 
 def answer(hostname: str) -> TalosAnswer:
@@ -95,12 +97,12 @@ def answer(hostname: str) -> TalosAnswer:
 
 
 NAMES: dict[str, tuple[dict[str, object], str | None]] = {
-    "node": ({"node": "etcd-name"}, None),
-    "node-with-a-domain": ({"node": "etcd-name.lan"}, None),
+    "node": ({"node_name": "etcd-name"}, None),
+    "node-with-a-domain": ({"node_name": "etcd-name.lan"}, None),
     "hostname-address": ({"hostnames": ("etcd-name",)}, None),
-    "hostname-address-beside-another-node-name": ({"node": "ip-10-0-0-7", "hostnames": ("x", "etcd-name")}, None),
+    "hostname-address-beside-another-node-name": ({"node_name": "ip-10-0-0-7", "hostnames": ("x", "etcd-name")}, None),
     "talos-host-name": ({}, "etcd-name"),
-    "talos-host-name-beside-another-node-name": ({"node": "ip-10-0-0-7"}, "etcd-name"),
+    "talos-host-name-beside-another-node-name": ({"node_name": "ip-10-0-0-7"}, "etcd-name"),
 }
 
 
@@ -130,7 +132,7 @@ def test_remediation_is_forbidden_if_two_control_plane_machines_have_the_same_no
     for first, second in ((0, 1), (1, 0), (1, 2), (2, 1)):
         for name in (f"node-{second}", f"node-{second}.lan", f"NODE-{second}"):
             cps = machines(3)
-            cps[first] = replace(cps[first], node=name)
+            cps[first] = replace(cps[first], node_name=name)
             assert "Q-unmatched" in rules(Told(cps, healthy(3), DARK)), (first, second, name)
 
 
@@ -140,7 +142,7 @@ def test_remediation_is_forbidden_if_two_etcd_members_and_their_nodes_share_one_
     safely.
     """
     cps = machines(3)
-    cps[other] = replace(cps[other], node="node-1")
+    cps[other] = replace(cps[other], node_name="node-1")
     members = tuple(own(n, name="node-1" if n == other else None) for n in range(3))
     assert "Q-unmatched" in rules(Told(cps, members, DARK))
 

@@ -10,7 +10,7 @@ from itertools import combinations_with_replacement, product
 
 import pytest
 
-from guards.core.evidence import EtcdView, FailedQuery, Member
+from guards.core.evidence import EtcdMemberInfo, EtcdView, FailedQuery
 from guards.core.remediation.quorum import find_quorum_risks
 from tests.guards.core.remediation.etcd_lists import NOBODY, machines, url
 
@@ -115,7 +115,7 @@ def provable(states: tuple[str, ...], rows: tuple[Row, ...]) -> bool:
 
 def views(size: int, states: tuple[str, ...], rows: tuple[Row, ...]) -> dict[str, EtcdView | FailedQuery]:
     members = tuple(
-        Member(row.id, f"node-{row.name}" if row.started else "", not row.votes, (url(row.at),))
+        EtcdMemberInfo(row.id, f"node-{row.name}" if row.started else "", not row.votes, (url(row.at),))
         for row in sorted(rows, key=lambda row: row.id)
     )
     leader = next((row.id for row in rows if row.alive and row.votes and row.run_by != 0), 0)

@@ -4,7 +4,7 @@ state.
 
 import pytest
 
-from guards.core.evidence import Member
+from guards.core.evidence import EtcdMemberInfo
 from guards.core.remediation.quorum import find_quorum_risks
 from tests.guards.core.remediation.etcd_lists import DARK, Told, healthy, machines, own, stale, url
 from tests.support.messages import says
@@ -14,8 +14,12 @@ CASES: dict[str, tuple[Told, str, tuple[str, ...]]] = {
     "two voters": (Told(machines(2), healthy(2)), "Q-voters", ("2 voting members", "cp-0")),
     "one voter beside one that left": (Told(machines(2), healthy(2, without=[0])), "Q-voters", ("1 voting", "cp-0")),
     "silent": (Told(machines(3), healthy(3), frozenset({2})), "Q-silent", ("cp-2", "10.0.0.9: no answer")),
-    "another leader": (Told(machines(3), healthy(3), DARK, {2: {"leader": 100}}), "Q-leader", ("cp-1", "cp-2")),
-    "no leader": (Told(machines(3), healthy(3), DARK, {1: {"leader": 0}, 2: {"leader": 0}}), "Q-leader", ("cp-1",)),
+    "another leader": (Told(machines(3), healthy(3), DARK, {2: {"leader_id": 100}}), "Q-leader", ("cp-1", "cp-2")),
+    "no leader": (
+        Told(machines(3), healthy(3), DARK, {1: {"leader_id": 0}, 2: {"leader_id": 0}}),
+        "Q-leader",
+        ("cp-1",),
+    ),
     "another list": (
         Told(machines(3), healthy(3), DARK, {2: {"members": (own(1), own(2))}}),
         "Q-lists",
@@ -46,12 +50,12 @@ CASES: dict[str, tuple[Told, str, tuple[str, ...]]] = {
         ("node-1 (65)", f"{url(2)}, which is cp-2's, and cp-1 at 10.0.0.2"),
     ),
     "also at another machine's address": (
-        Told(machines(3), (own(0), Member(101, "node-1", False, (url(1), url(2))), own(2))),
+        Told(machines(3), (own(0), EtcdMemberInfo(101, "node-1", False, (url(1), url(2))), own(2))),
         "Q-unmatched",
         (f"{url(1)}, {url(2)}, which is cp-2's",),
     ),
     "at no address": (
-        Told(machines(3), (own(0), Member(101, "node-1", False, ()), own(2))),
+        Told(machines(3), (own(0), EtcdMemberInfo(101, "node-1", False, ()), own(2))),
         "Q-unmatched",
         ("no peer URL",),
     ),

@@ -6,7 +6,7 @@ from datetime import datetime, timedelta
 
 import pytest
 
-from guards.core.evidence import EtcdView, FailedQuery, Member, NoAnswerReason, TalosAnswer, TalosAnswers
+from guards.core.evidence import EtcdMemberInfo, EtcdView, FailedQuery, NoAnswerReason, TalosAnswer, TalosAnswers
 from guards.core.lease_state import Action, ActionState, LeaseState, RemediationRecord
 from guards.core.model import Machine
 from guards.core.poll import Poll
@@ -24,7 +24,7 @@ SILENT = FailedQuery(NoAnswerReason.UNREACHABLE, "10.0.0.1: no answer")
 
 def done(target: Machine, state: ActionState = ActionState.PROVEN, action: Action = Action.REBOOT) -> LeaseState:
     act = RemediationRecord(action, target.name, target.uid, NOON - HOUR, "run-1", "uid-pool", 1, state, 5, "")
-    return LeaseState(acts=(act,))
+    return LeaseState(remediations=(act,))
 
 
 def next_for(
@@ -35,7 +35,7 @@ def next_for(
     **told: str,
 ) -> EscalationStep | Finding:
     poll = snapshot(target, *(m for m in OTHERS if target.name.startswith("cp-")))
-    run_state = RunState(started_at=NOON - HOUR, silent_since={target.uid: NOON - silent})
+    run_state = RunState(started_at=NOON - HOUR, talos_unreachable_since={target.uid: NOON - silent})
     return choose_escalation_step(
         target,
         Poll(poll, run_state, parameters(**told)),
@@ -46,7 +46,9 @@ def next_for(
 
 def down_for_hours(target: Machine) -> RunState:
     milestone = Milestone(target.name, target.scope, LifecycleStage.HAS_A_NODE, NOON - 3 * HOUR)
-    return RunState(started_at=LONG_AGO, milestones={target.uid: milestone}, down_since={target.uid: milestone.at})
+    return RunState(
+        started_at=LONG_AGO, milestones={target.uid: milestone}, down_since={target.uid: milestone.reached_at}
+    )
 
 
 def test_unsuccessful_reboot_escalates_to_delete() -> None:
@@ -81,7 +83,7 @@ def test_a_machine_of_an_unknown_pool_is_never_deleted() -> None:
 
 
 REFUSED = LeaseState(
-    acts=tuple(
+    remediations=tuple(
         RemediationRecord(
             Action.REBOOT, "w-1", "uid-w-1", NOON - timedelta(minutes=ago), "run-1", "uid-pool", 1, ActionState.REFUSED
         )
@@ -113,11 +115,11 @@ def test_message_gives_reason_and_describe_command_when_no_remediation_action_is
 
 def test_outdated_control_plane_machine_that_left_etcd_may_be_deleted() -> None:
     members = (
-        Member(2, "node-cp-2", False, ("https://10.0.0.2:2380",)),
-        Member(3, "node-cp-3", False, ("https://10.0.0.3:2380",)),
+        EtcdMemberInfo(2, "node-cp-2", False, ("https://10.0.0.2:2380",)),
+        EtcdMemberInfo(3, "node-cp-3", False, ("https://10.0.0.3:2380",)),
     )
     etcd: dict[str, EtcdView | FailedQuery] = {
-        f"uid-cp-{number}": EtcdView(number, 2, learner=False, errors=(), alarms=(), members=members)
+        f"uid-cp-{number}": EtcdView(number, 2, is_learner=False, errors=(), alarms=(), members=members)
         for number in (2, 3)
     }
     found = next_for(old("cp-1"), done(old("cp-1")), etcd)
@@ -128,8 +130,8 @@ def test_outdated_control_plane_machine_that_left_etcd_may_be_deleted() -> None:
 
 def test_etcd_member_is_matched_by_its_talos_host_name_if_the_node_name_differs() -> None:
     """Check that a peer whose Node name matches no etcd member is matched by the host name that Talos reports."""
-    others = (replace(OTHERS[0], node="ip-10-0-0-2"), OTHERS[1])
-    members = tuple(Member(n, f"node-cp-{n}", False, (f"https://10.0.0.{n}:2380",)) for n in (2, 3))
+    others = (replace(OTHERS[0], node_name="ip-10-0-0-2"), OTHERS[1])
+    members = tuple(EtcdMemberInfo(n, f"node-cp-{n}", False, (f"https://10.0.0.{n}:2380",)) for n in (2, 3))
     views = {f"uid-cp-{n}": EtcdView(n, 2, False, (), (), members) for n in (2, 3)}
     said = TalosAnswer("10.0.0.2", "node-cp-2", "v1.12.4", 42, timedelta(days=1), "running")
     gone = old("cp-1")
@@ -142,7 +144,7 @@ def test_etcd_member_is_matched_by_its_talos_host_name_if_the_node_name_differs(
 
 
 def test_machine_without_a_node_may_report_any_hostname_except_that_of_another_machine() -> None:
-    new, others = machine("w-1", node=""), (machine("w-2"), machine("w-3"))
+    new, others = machine("w-1", node_name=""), (machine("w-2"), machine("w-3"))
     for hostname, itself in (("talos-abc", True), ("node-w-2", False), ("node-w-3.lan", False)):
         said = TalosAnswer("10.0.0.1", hostname, "v1.12.4", 42, timedelta(days=1), "running")
         assert is_answer_from(new, said, others) is itself
@@ -204,15 +206,17 @@ def test_unrepairable_machine_that_was_down_before_the_run_fails_it_only_if_the_
 ) -> None:
     target = down("w-1")
     since = NOON - 3 * HOUR
-    stuck = replace(down_for_hours(target), silent_since={target.uid: since})
+    stuck = replace(down_for_hours(target), talos_unreachable_since={target.uid: since})
     lease_state = done(down("w-9") if rule == "R-budget" else target, ActionState.UNPROVEN)
     told = parameters(maxRemediations=budget)
     for before, last, ends in ((False, 1, True), (True, 1, False), (True, 30, True)):
         moved = {target.scope: Progress(NOON - timedelta(minutes=last), "w-2 Ready")}
-        run_state = replace(stuck, down_before=frozenset({target.uid} if before else ()), progress=moved)
+        run_state = replace(
+            stuck, initially_down_uids=frozenset({target.uid} if before else ()), last_progress_by_scope=moved
+        )
         silent = TalosAnswers(NOON, {target.uid: SILENT}, {})
         found = decide_remediation(Poll(snapshot(target), run_state, told), lease_state, target.scope, silent)
-        assert ([finding.rule for finding in found.findings], found.exhausted) == ([rule], ends)
+        assert ([finding.rule for finding in found.findings], found.is_exhausted) == ([rule], ends)
 
 
 @pytest.mark.parametrize(
@@ -229,5 +233,5 @@ def test_run_keeps_waiting_for_a_slowly_booting_machine_although_max_remediation
     own = TalosAnswer("10.0.0.1", "node-w-1", "v1.12.4", 0, up_for * HOUR, stage)
     poll = Poll(snapshot(target), run_state, parameters(maxRemediations="1"))
     found = decide_remediation(poll, done(down("w-9")), target.scope, TalosAnswers(NOON, {target.uid: own}, {}))
-    assert found.exhausted is ends
+    assert found.is_exhausted is ends
     assert found.order is None

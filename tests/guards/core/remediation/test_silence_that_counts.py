@@ -15,13 +15,13 @@ from guards.core.poll import Poll
 from guards.core.remediation.case import RemediationCase
 from guards.core.remediation.ladder import EscalationStep, choose_escalation_step
 from guards.core.remediation.objections import find_action_objections
-from guards.core.remediation.silence import record_silent_machines
+from guards.core.remediation.silence import record_unreachable_machines
 from guards.core.remediation.talos_objections import may_still_be_booting
 from guards.core.run_state import RunState
 from guards.talos.no_answer import classify_failure
 from tests.support.core.builders import NOON, after, down, machine, parameters, snapshot
 
-STUCK = down("w-1", addresses=("10.0.0.1",), kubelet_silent=True)
+STUCK = down("w-1", addresses=("10.0.0.1",), is_kubelet_unresponsive=True)
 OTHERS = (machine("w-2"), machine("w-3"))
 SILENT = FailedQuery(NoAnswerReason.UNREACHABLE, "10.0.0.1: no answer")
 UNSEEN = {
@@ -32,7 +32,7 @@ UNSEEN = {
 
 
 def rounds(at: datetime, told: TalosAnswer | FailedQuery | None) -> TalosAnswers:
-    found = {one.uid: answer(one.node) for one in OTHERS}
+    found = {one.uid: answer(one.node_name) for one in OTHERS}
     return TalosAnswers(at, {**found, **({STUCK.uid: told} if told else {})}, {})
 
 
@@ -47,7 +47,7 @@ def test_machine_that_was_not_queried_is_not_remediated(case: str) -> None:
     wanted = parameters(maxRemediations="3", nodeName="management-1")
     run_state = RunState(started_at=after(-7200), down_since={STUCK.uid: after(-7000)})
     for second in range(-7000, 1, 100):
-        run_state = record_silent_machines(run_state, rounds(after(second), told), (seen, *OTHERS), after(second))
+        run_state = record_unreachable_machines(run_state, rounds(after(second), told), (seen, *OTHERS), after(second))
     poll = snapshot(seen, *OTHERS)
     found = choose_escalation_step(seen, Poll(poll, run_state, wanted), LeaseState(), rounds(NOON, told))
     assert not (isinstance(found, EscalationStep) and found.action is Action.DELETE)
@@ -70,8 +70,8 @@ def test_local_socket_error_does_not_count_as_machine_unreachable(name: str) -> 
     The query never left: no route for the address family, a link-local address, or no free file descriptor.
     """
     number = getattr(errno, name)
-    connection: Any = SimpleNamespace(address="fe80::1", operation="connect", lost=None)
-    assert classify_failure(OSError(number, "x"), connection).why is not NoAnswerReason.UNREACHABLE
+    connection: Any = SimpleNamespace(address="fe80::1", operation="connect", disconnect_error=None)
+    assert classify_failure(OSError(number, "x"), connection).reason is not NoAnswerReason.UNREACHABLE
 
 
 SPANS = {
@@ -86,8 +86,8 @@ def test_machines_unreachable_timer_restarts_after_a_poll_that_does_not_find_it_
 ) -> None:
     run_state = RunState(started_at=after(-7200))
     for second, told in ((-120, SILENT), (-90, SILENT), (-60, between), (-30, SILENT), (0, SILENT)):
-        run_state = record_silent_machines(run_state, rounds(after(second), told), (STUCK, *OTHERS), after(second))
-    assert run_state.silent_since.get(STUCK.uid) == after(-30)
+        run_state = record_unreachable_machines(run_state, rounds(after(second), told), (STUCK, *OTHERS), after(second))
+    assert run_state.talos_unreachable_since.get(STUCK.uid) == after(-30)
 
 
 def test_unreachable_timer_restarts_after_long_gap_between_queries() -> None:
@@ -96,7 +96,9 @@ def test_unreachable_timer_restarts_after_long_gap_between_queries() -> None:
     """
     run_state = RunState(started_at=after(-7200))
     for second in (-2400, 0):
-        run_state = record_silent_machines(run_state, rounds(after(second), SILENT), (STUCK, *OTHERS), after(second))
+        run_state = record_unreachable_machines(
+            run_state, rounds(after(second), SILENT), (STUCK, *OTHERS), after(second)
+        )
     found = choose_escalation_step(
         STUCK, Poll(snapshot(STUCK, *OTHERS), run_state, parameters()), LeaseState(), rounds(NOON, SILENT)
     )
@@ -108,10 +110,10 @@ def test_silent_machine_counts_as_unreachable_only_if_most_other_machines_answer
     others = [replace(OTHERS[0], uid=f"other-{number}") for number in range(5)]
     heard = rounds(NOON, SILENT).machines[OTHERS[0].uid]
     answers = {one.uid: heard if number < answering else SILENT for number, one in enumerate(others)}
-    run_state = record_silent_machines(
+    run_state = record_unreachable_machines(
         RunState(started_at=NOON), TalosAnswers(NOON, {STUCK.uid: SILENT, **answers}, {}), (STUCK,), NOON
     )
-    assert (STUCK.uid in run_state.silent_since) is counts
+    assert (STUCK.uid in run_state.talos_unreachable_since) is counts
 
 
 def test_machine_whose_kubelet_still_reports_does_not_count_as_unreachable() -> None:
@@ -119,11 +121,13 @@ def test_machine_whose_kubelet_still_reports_does_not_count_as_unreachable() -> 
 
     Only the path to its Talos API is broken, and it may still serve its storage.
     """
-    alive = replace(STUCK, kubelet_silent=False)
+    alive = replace(STUCK, is_kubelet_unresponsive=False)
     run_state = RunState(started_at=after(-7200))
     for second in range(-3600, 1, 30):
-        run_state = record_silent_machines(run_state, rounds(after(second), SILENT), (alive, *OTHERS), after(second))
-    assert not run_state.silent_since
+        run_state = record_unreachable_machines(
+            run_state, rounds(after(second), SILENT), (alive, *OTHERS), after(second)
+        )
+    assert not run_state.talos_unreachable_since
     poll = Poll(snapshot(alive, *OTHERS), run_state, parameters())
     found = choose_escalation_step(alive, poll, LeaseState(), rounds(NOON, SILENT))
     assert isinstance(found, EscalationStep)
@@ -143,8 +147,8 @@ def test_time_in_which_all_machines_were_unreachable_does_not_count_against_the_
     run_state = RunState(started_at=after(-7200))
     for second in range(-3600, 0, 30):
         nobody = TalosAnswers(after(second), {one.uid: SILENT for one in (STUCK, *others)}, {})
-        run_state = record_silent_machines(run_state, nobody, (STUCK,), after(second))
-    run_state = record_silent_machines(run_state, rounds(NOON, SILENT), (STUCK,), NOON)
+        run_state = record_unreachable_machines(run_state, nobody, (STUCK,), after(second))
+    run_state = record_unreachable_machines(run_state, rounds(NOON, SILENT), (STUCK,), NOON)
     found = choose_escalation_step(
         STUCK, Poll(snapshot(STUCK, *OTHERS), run_state, parameters()), LeaseState(), rounds(NOON, SILENT)
     )
@@ -161,7 +165,7 @@ def test_rebooted_machine_that_does_not_answer_is_deleted_only_after_30_minutes_
     A manual upgrade blocks the delete while Talos reports it, but Talos cannot report it during the restart.
     """
     run_state = RunState(
-        started_at=after(-7200), silent_since={} if silent_for is None else {STUCK.uid: after(-silent_for)}
+        started_at=after(-7200), talos_unreachable_since={} if silent_for is None else {STUCK.uid: after(-silent_for)}
     )
     poll = Poll(snapshot(STUCK, *OTHERS), run_state, parameters(stuckAfter="30m", scope="workers"))
     against = find_action_objections(
@@ -175,7 +179,7 @@ def test_rebooted_machine_that_does_not_answer_is_deleted_only_after_30_minutes_
 @pytest.mark.parametrize("stage", ["installing", "running"])
 def test_machine_counts_as_still_starting_while_talos_reports_that_it_is_installing(stage: str) -> None:
     poll = Poll(snapshot(STUCK, *OTHERS), RunState(started_at=NOON), parameters())
-    answers = rounds(NOON, replace(answer(STUCK.node), stage=stage))
+    answers = rounds(NOON, replace(answer(STUCK.node_name), stage=stage))
     assert may_still_be_booting(
         RemediationCase(STUCK, EscalationStep(Action.REBOOT, ""), poll, LeaseState(), answers)
     ) is (stage == "installing")

@@ -16,7 +16,7 @@ from tests.support.core.builders import CP, WORKERS, after
 from tests.support.core.requests import last_run, polled, recorded, seen, submission
 
 EVENT = submission(Origin.TRIGGER, "event")
-NONE, OLDER = RequestRecord(), replace(recorded(), generation=1)
+NONE, OLDER = RequestRecord(), replace(recorded(), handled_generation=1)
 
 
 def verdict(state=None, record=OLDER, run=EVENT, last=None, **changes):
@@ -36,8 +36,14 @@ CASES = {
     "its own result": ({"last": last_run(run="event", workflow="event")}, None),
     "a finished run of the generation": ({"last": last_run(0)}, "superseded"),
     "a finished run of another": ({"last": last_run(0, generation=1)}, None),
-    "a finished repair": ({"last": last_run(0), "record": replace(recorded(is_repair=True), generation=1)}, None),
-    "only a repair": ({"last": last_run(0), "record": replace(recorded(is_repair=True), generation=0)}, "superseded"),
+    "a finished repair": (
+        {"last": last_run(0), "record": replace(recorded(is_repair=True), handled_generation=1)},
+        None,
+    ),
+    "only a repair": (
+        {"last": last_run(0), "record": replace(recorded(is_repair=True), handled_generation=0)},
+        "superseded",
+    ),
     "a run without a result": ({"last": last_run()}, None),
     "a run that yielded to it": ({"last": last_run(0, age=-1)}, None),
     "a stop after the commit": ({"record": replace(OLDER, stopped_at=after(-60))}, "stopped"),
@@ -82,7 +88,7 @@ def test_a_commit_in_its_scope_overtakes_only_the_backstops_run(scope, changed, 
 def test_a_declined_event_is_used_up_and_leaves_its_work_to_a_person():
     poll = polled(tcpGeneration="2")
     assert record_declined_run(poll, OLDER, EVENT) == recorded(Ending.FAILED)
-    assert record_declined_run(poll, replace(OLDER, ending=Ending.STOPPED), EVENT) == recorded(Ending.STOPPED)
+    assert record_declined_run(poll, replace(OLDER, run_ending=Ending.STOPPED), EVENT) == recorded(Ending.STOPPED)
     assert record_declined_run(poll, recorded(), EVENT) == recorded()
     assert record_declined_run(polled(seen(""), tcpGeneration="2"), OLDER, EVENT) == recorded()
     assert record_declined_run(poll, OLDER, submission(Origin.BACKSTOP)) == OLDER
@@ -96,7 +102,7 @@ def test_a_declined_event_is_used_up_and_leaves_its_work_to_a_person():
     ],
 )  # fmt: skip
 def test_which_generation_a_run_uses_up(arguments, generation):
-    assert record_admitted_run(polled(**arguments), OLDER, submission(name="new")).generation == generation
+    assert record_admitted_run(polled(**arguments), OLDER, submission(name="new")).handled_generation == generation
 
 
 def test_a_second_preflight_lifts_no_stop():
@@ -106,7 +112,7 @@ def test_a_second_preflight_lifts_no_stop():
 def test_the_backstops_run_inherits_the_scope_and_the_count_of_fruitless_runs():
     record = recorded(origin=Origin.BACKSTOP)
     request = record_admitted_run(polled(scope=CP), record, submission(Origin.BACKSTOP, "new")).request
-    assert (request.asked_scope, request.fruitless) == (Scope.ALL, 1)
+    assert (request.requested_scope, request.no_progress_run_count) == (Scope.ALL, 1)
 
 
 def test_a_run_or_a_stop_in_the_same_second_does_not_decline_the_event():
@@ -115,7 +121,7 @@ def test_a_run_or_a_stop_in_the_same_second_does_not_decline_the_event():
 
 
 def test_a_run_of_another_control_plane_covers_no_generation():
-    assert verdict(record=NONE, last=replace(last_run(0), generations={}), tcpGeneration="1") is None
+    assert verdict(record=NONE, last=replace(last_run(0), pool_generations={}), tcpGeneration="1") is None
 
 
 def test_a_refusal_offers_a_run():
@@ -128,8 +134,8 @@ def test_a_refusal_offers_a_run():
 
 @pytest.mark.parametrize(("name", "started"), [("created", ""), ("other", "created")])
 def test_a_declined_run_of_the_backstop_makes_way_for_the_next(name, started):
-    record = replace(OLDER, started="created")
-    assert record_declined_run(polled(), record, submission(Origin.BACKSTOP, name)).started == started
+    record = replace(OLDER, pending_run_name="created")
+    assert record_declined_run(polled(), record, submission(Origin.BACKSTOP, name)).pending_run_name == started
 
 
 def test_a_declined_event_leaves_a_run_of_the_workers_and_later_generations():
@@ -142,14 +148,16 @@ def test_a_declined_event_leaves_a_run_of_the_workers_and_later_generations():
 )
 def test_an_event_lifts_no_stop_of_a_cluster_without_a_status(origin, initialized, ending):
     poll = polled(seen(generation=3, control_plane_initialized=initialized), tcpGeneration="2")
-    record = record_admitted_run(poll, replace(OLDER, ending=Ending.STOPPED), submission(origin, "new"))
-    assert (record.ending, record.generation) == (ending, 2)
+    record = record_admitted_run(poll, replace(OLDER, run_ending=Ending.STOPPED), submission(origin, "new"))
+    assert (record.run_ending, record.handled_generation) == (ending, 2)
 
 
 def test_a_persons_request_is_recorded_and_the_backstop_never_widens_it():
     record = record_admitted_run(polled(scope=CP), NONE, submission())
     assert record == recorded(None, scope=CP)
-    assert record_admitted_run(polled(scope=CP), record, submission(Origin.BACKSTOP, "new")).request.asked_scope is CP
+    assert (
+        record_admitted_run(polled(scope=CP), record, submission(Origin.BACKSTOP, "new")).request.requested_scope is CP
+    )
 
 
 @pytest.mark.parametrize(("created", "is_declined"), [(-3601, True), (-3600, False)])

@@ -28,8 +28,8 @@ CASES = {
     "a user's Workflow": (seen(), recorded(origin=Origin.OWN_WORKFLOW), None, None),
     "another Cluster": (seen(uid="other"), recorded(), None, None),
     "a restored etcd": (seen(restored="it went back"), recorded(), None, None),
-    "already started": (seen(), replace(recorded(), started=next_run_name(seen(), recorded())), None, None),
-    "two fruitless runs": (seen(), recorded(origin=Origin.BACKSTOP, fruitless=1), None, None),
+    "already started": (seen(), replace(recorded(), pending_run_name=next_run_name(seen(), recorded())), None, None),
+    "two fruitless runs": (seen(), recorded(origin=Origin.BACKSTOP, no_progress_run_count=1), None, None),
     "a new control plane": (seen(generation=3), recorded(), None, None),
     "a new control plane outside the scope": (seen(generation=3), recorded(scope=WORKERS), WORKERS, WORKERS),
     "new workers": (seen(template="b"), recorded(), CP, "all"),
@@ -58,10 +58,12 @@ def test_only_an_unfinished_run_passes_on_its_limits():
 
 
 def test_a_run_that_saw_a_restore_is_not_followed():
-    progress = RunState(started_at=NOON, restored="it went back")
-    assert not next_run(seen(), recorded(), progress=progress, progress_run="earlier")
-    assert next_run(seen(), recorded(), progress=progress, progress_run="another")
-    assert next_run(seen(), recorded(), progress=replace(progress, restored=""), progress_run="earlier")
+    progress = RunState(started_at=NOON, backup_restore_evidence="it went back")
+    assert not next_run(seen(), recorded(), run_state=progress, saved_by_run_uid="earlier")
+    assert next_run(seen(), recorded(), run_state=progress, saved_by_run_uid="another")
+    assert next_run(
+        seen(), recorded(), run_state=replace(progress, backup_restore_evidence=""), saved_by_run_uid="earlier"
+    )
 
 
 def test_which_runs_are_fruitless():
@@ -70,7 +72,7 @@ def test_which_runs_are_fruitless():
     assert count_runs_without_progress(seen(template="b"), recorded(origin=Origin.BACKSTOP, scope=CP)) == 1
     assert count_runs_without_progress(seen(template="b"), record) == 0
     assert count_runs_without_progress(seen("w-1"), record) == 0
-    assert count_runs_without_progress(seen(), replace(record, ending=Ending.HOLD)) == 0
+    assert count_runs_without_progress(seen(), replace(record, run_ending=Ending.HOLD)) == 0
     assert count_runs_without_progress(seen(), recorded()) == 0
 
 

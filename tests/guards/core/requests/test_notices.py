@@ -5,7 +5,7 @@ import pytest
 from guards.core.lease_state import LeaseState
 from guards.core.request_record import ENDED_TOPIC, HELD_TOPIC, RECOVERED_TOPIC, Ending, RequestRecord
 from guards.core.requests.notices import (
-    Notice,
+    BackstopNotice,
     UnfinishedRun,
     is_notice_due,
     stalled_run_notice,
@@ -21,7 +21,10 @@ from tests.support.golden_cases import assert_golden
 
 @pytest.mark.parametrize(("is_deliberate", "period"), [(False, 86400), (True, 7 * 86400)])
 def test_a_reminder_is_daily_or_weekly(is_deliberate, period):
-    notice, record = Notice(HELD_TOPIC, (), is_deliberate), RequestRecord(notified={HELD_TOPIC: NOON})
+    notice, record = (
+        BackstopNotice(HELD_TOPIC, (), is_deliberate),
+        RequestRecord(notified_at_by_topic={HELD_TOPIC: NOON}),
+    )
     assert is_notice_due(notice, RequestRecord(), NOON)
     assert [is_notice_due(notice, record, after(seconds)) for seconds in (period - 1, period, -period)] == [
         False,
@@ -35,7 +38,7 @@ def test_how_long_a_run_may_be_silent(run, exit, limit):
     def notice(age, *, is_queued=False):
         active = UnfinishedRun("active", "active", False, is_queued, after(-9000))
         pending = UnfinishedRun("pending", "pending", True, False, after(-9999))
-        return stalled_run_notice(polled(), [pending, active], LeaseState(outcome=last_run(exit, run=run, age=age)))
+        return stalled_run_notice(polled(), [pending, active], LeaseState(last_run=last_run(exit, run=run, age=age)))
 
     assert notice(limit).topic == "stalled active"
     assert not notice(limit - 1)
@@ -58,14 +61,14 @@ def test_commits_that_keep_coming_delay_the_notice_for_less_than_an_hour():
         (seen(template="b"), Ending.CHANGED, 0, ENDED_TOPIC, True, True),
         (seen(), Ending.FAILED, 4, RECOVERED_TOPIC, True, True),
         (seen(broken="w-1"), Ending.FAILED, 4, ENDED_TOPIC, True, False),
-        (seen(marks={"capi-rollout/hold": ""}), Ending.FAILED, 4, ENDED_TOPIC, False, False),
-        (seen(marks={"capi-rollout/hold": ""}), Ending.HOLD, 0, ENDED_TOPIC, False, False),
+        (seen(rollout_annotations={"capi-rollout/hold": ""}), Ending.FAILED, 4, ENDED_TOPIC, False, False),
+        (seen(rollout_annotations={"capi-rollout/hold": ""}), Ending.HOLD, 0, ENDED_TOPIC, False, False),
         (seen(), Ending.HOLD, 0, RECOVERED_TOPIC, True, True),
     ],
 )
 def test_the_notice_of_waiting_work(state, ending, exit, topic, pages, offers_a_run):
     record = replace(recorded(ending), waiting_since=NOON)
-    notice = waiting_work_notice(polled(state), record, LeaseState(outcome=last_run(exit)))
+    notice = waiting_work_notice(polled(state), record, LeaseState(last_run=last_run(exit)))
     commands = " ".join(command for remedy in notice.findings[0].remedies for command in remedy.commands)
     assert (notice.topic, not notice.is_deliberate) == (topic, pages)
     assert offers_a_run in (None, "submit" in commands)
@@ -73,8 +76,8 @@ def test_the_notice_of_waiting_work(state, ending, exit, topic, pages, offers_a_
 
 
 def test_a_topic_is_forgotten_after_a_week():
-    record = RequestRecord(notified={HELD_TOPIC: NOON, ENDED_TOPIC: after(1)})
-    assert list(without_old_topics(record, after(7 * 86400)).notified) == [ENDED_TOPIC]
+    record = RequestRecord(notified_at_by_topic={HELD_TOPIC: NOON, ENDED_TOPIC: after(1)})
+    assert list(without_old_topics(record, after(7 * 86400)).notified_at_by_topic) == [ENDED_TOPIC]
 
 
 def test_the_advice_for_a_stalled_run():
@@ -111,7 +114,7 @@ def test_first_run_of_a_cluster_has_forty_minutes_to_begin(minutes, is_stalled):
 
 
 def test_unused_permit_does_not_hide_an_unfinished_replacement():
-    unused = replace(polls.record("cp", departed="", departed_at=None, gone_at=None), name="cp-1")
+    unused = replace(polls.record("cp", removed_machine_name="", removal_started_at=None, gone_at=None), name="cp-1")
     records = [unused, polls.record("w")]
     poll = polls.make_poll(
         cp=polls.OLD, w="old old", permits=[polls.permit("cp-1")], records=records, canary=polls.SOAK

@@ -19,7 +19,7 @@ def test_stored_fingerprints_keep_their_value():
 
 def test_workers_count_with_the_template_that_they_are_yet_to_get():
     control_plane, workers = seen().pools
-    pending = replace(seen(), pools=(control_plane, replace(workers, pending_template="b")))
+    pending = replace(seen(), pools=(control_plane, replace(workers, pending_template_fingerprint="b")))
     assert fingerprint_specs(pending) == fingerprint_specs(seen(template="b"))
 
 
@@ -30,10 +30,10 @@ def test_generation_is_recorded_only_for_a_known_control_plane():
 
 
 def test_new_request_keeps_only_the_time_of_a_stop_and_unrelated_topics():
-    kept = RequestRecord(stopped_at=NOON, notified={"expiry": NOON})
-    earlier = replace(kept, ending=Ending.STOPPED, started="run", waiting_since=NOON)
+    kept = RequestRecord(stopped_at=NOON, notified_at_by_topic={"expiry": NOON})
+    earlier = replace(kept, run_ending=Ending.STOPPED, pending_run_name="run", waiting_since=NOON)
     earlier = request_record.with_notification(earlier, ENDED_TOPIC, NOON)
-    assert set(earlier.notified) == {"expiry", ENDED_TOPIC}
+    assert set(earlier.notified_at_by_topic) == {"expiry", ENDED_TOPIC}
     request = recorded().request
     expected = replace(kept, cluster_uid=CLUSTER.uid, request=request)
     assert request_record.with_request(earlier, seen(), request) == expected

@@ -19,4 +19,4 @@ def test_argo_ui_does_not_show_a_replacement_as_abandoned_while_the_old_worker_i
     removal.
     """
     poll = make_poll(w="old old old", w_pool=sets(2, 0)).with_run_state(**in_round(machine, stage=Stage.REPLACE))
-    assert bool(with_rounds(poll, Scope.WORKERS).run_state.rounds[0].abandoned) is abandoned
+    assert bool(with_rounds(poll, Scope.WORKERS).run_state.rounds[0].abandoned_reason) is abandoned

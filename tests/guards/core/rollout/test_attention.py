@@ -74,7 +74,10 @@ def stabilizing(seconds: float) -> Wait:
 def test_estimated_end_of_the_wait_for_stable_health_checks_is_reused_by_later_polls(
     waits: list[Wait], moving: bool, started: datetime | None, continued: datetime | None
 ) -> None:
-    found = [estimate_stable_at(make_poll(run_state={"stable_at": at}), waits, moving=moving) for at in (None, EARLIER)]
+    found = [
+        estimate_stable_at(make_poll(run_state={"checks_stable_at": at}), waits, moving=moving)
+        for at in (None, EARLIER)
+    ]
     assert found == [started, continued]
 
 
@@ -91,7 +94,7 @@ def test_estimated_end_of_the_wait_for_stable_health_checks_is_reused_by_later_p
 def test_timer_for_paging_an_operator_starts_when_a_health_check_restarts_its_stable_for_period(
     wait: Wait, due: datetime | None, since: datetime | None
 ) -> None:
-    assert compute_held_since(make_poll(run_state={"stable_at": due}), [wait], moving=False) == since
+    assert compute_held_since(make_poll(run_state={"checks_stable_at": due}), [wait], moving=False) == since
 
 
 def test_soak_is_reported_as_restarted_only_if_the_machine_replacement_is_taking_too_long() -> None:
@@ -104,13 +107,15 @@ def test_soak_is_reported_as_restarted_only_if_the_machine_replacement_is_taking
 def test_approval_resets_the_wait_time_after_which_operators_are_alerted(
     rule: str, approved: str, since: datetime | None
 ) -> None:
-    workflow = WorkflowState(approved=frozenset(approved.split()))
+    workflow = WorkflowState(granted_approval_ids=frozenset(approved.split()))
     poll = make_poll(run_state={"held_since": EARLIER, "waits": (Wait(rule, "", key="a b"),), "workflow": workflow})
     assert compute_held_since(poll, [STABILIZING], moving=False) == since
 
 
 def test_machine_that_needs_a_manual_delete_starts_the_timer_for_alerting_an_operator() -> None:
-    never_joined = starting("cp-1", ago(900), outdated=old("cp-1").outdated, available=Ready.FALSE)
+    never_joined = starting(
+        "cp-1", ago(900), outdated_reasons=old("cp-1").outdated_reasons, available_status=Ready.FALSE
+    )
     assert compute_held_since(make_poll(never_joined, CP_2, CP_3), [], moving=True) == NOON
 
 

@@ -30,11 +30,11 @@ def test_run_fails_at_the_first_poll_if_two_machines_are_deleting_and_only_one_i
     verdict = last(seen, parameters(), WORKERS)
     assert verdict.exit is Exit.REFUSED
     assert rules(verdict) >= {"G1"}
-    assert says(verdict.sentence, "deleting (w-1, w-2)", "1 allowed")
+    assert says(verdict.message, "deleting (w-1, w-2)", "1 allowed")
 
 
 def test_deleting_machines_count_against_the_budget_even_while_they_are_still_ready() -> None:
-    still_ready = {"ready": machine("x").ready}
+    still_ready = {"ready_status": machine("x").ready_status}
     seen = snapshot(deleting("w-1", **still_ready), deleting("w-2", **still_ready), old("w-3"))
     verdict = last([seen], parameters(), WORKERS)
     assert verdict.exit is Exit.REFUSED
@@ -45,13 +45,13 @@ def test_second_machine_down_during_a_replacement_violates_budget_rule_g2() -> N
     verdict = last([snapshot(deleting("w-1"), down("w-2"), old("w-3"))], parameters(), WORKERS)
     assert verdict.exit is Exit.REFUSED
     assert rules(verdict) == {"G2"}
-    assert says(verdict.sentence, "Ready (w-1, w-2)", "1 allowed")
+    assert says(verdict.message, "Ready (w-1, w-2)", "1 allowed")
 
 
 def test_budget_violation_suggests_a_pause_command_for_each_pool_in_rollout() -> None:
-    broken = down("cp-2", outdated=("version",))
+    broken = down("cp-2", outdated_reasons=("version",))
     seen = snapshot(deleting("cp-1"), broken, old("cp-3"), old("w-1"), machine("w-2"), machine("w-3"))
-    commands = "\n".join(last([seen], parameters(), CP).commands)
+    commands = "\n".join(last([seen], parameters(), CP).pause_commands)
     pause = "kubectl -n default annotate"
     assert (
         f"{pause} taloscontrolplanes.controlplane.cluster.x-k8s.io homelab-cp cluster.x-k8s.io/paused=true" in commands
@@ -88,14 +88,14 @@ def test_cluster_wide_budget_counts_control_plane_machines_and_workers_together(
 
 
 def test_orphaned_machine_that_is_down_counts_against_the_budget() -> None:
-    stranger = down("w-9", pool="", foreign="has no owner")
+    stranger = down("w-9", pool="", orphan_reason="has no owner")
     verdict = last([snapshot(deleting("w-1"), old("w-2"), old("w-3"), stranger)], parameters(), WORKERS)
     assert verdict.exit is Exit.REFUSED
-    assert "w-9" in verdict.sentence
+    assert "w-9" in verdict.message
 
 
 def test_ready_orphaned_machine_does_not_count_as_a_replica() -> None:
-    stranger = machine("w-9", pool="", foreign="has no owner")
+    stranger = machine("w-9", pool="", orphan_reason="has no owner")
     looks = [snapshot(machine("w-3"), stranger, at=after(s)) for s in (0, 15, 30)]
     verdict = last(looks, parameters(), WORKERS)
     assert verdict.exit is Exit.REFUSED
@@ -127,7 +127,7 @@ def test_run_does_not_fail_if_a_machine_is_briefly_missing_on_two_separate_occas
 
 
 def test_run_polls_again_within_ten_seconds_while_a_replica_is_missing() -> None:
-    assert watch(gap(0), parameters(), WORKERS)[0].poll_within.total_seconds() == 10
+    assert watch(gap(0), parameters(), WORKERS)[0].max_poll_interval.total_seconds() == 10
 
 
 @pytest.mark.parametrize("limit", ["1", "2"])

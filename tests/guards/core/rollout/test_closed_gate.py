@@ -48,7 +48,7 @@ def advanced(poll: Poll) -> Poll:
         ([*ROLLING, JOINING], reached(LifecycleStage.READY), ["w-4"]),
         ([*ROLLING, JOINING], {}, ["w-4"]),
         ([*ROLLING, starting("w-4", ago(9000))], {}, ["w-4"]),
-        ([*ROLLING, starting("w-4", outdated=("version",))], {}, ["w-4"]),
+        ([*ROLLING, starting("w-4", outdated_reasons=("version",))], {}, ["w-4"]),
         ([*ROLLING, starting("w-4", deleting_since=NOON)], {}, ["w-4"]),
         ([*ROLLING, hostless("w-4")], {"enforce": False}, ["w-4"]),
         ([old("w-1"), W_2, hostless("w-4")], {}, ["w-4"]),
@@ -66,7 +66,7 @@ def advanced(poll: Poll) -> Poll:
 def test_extra_worker_that_is_still_starting_does_not_count_against_the_unavailability_budget(
     machines: list[Machine], facts: dict[str, Any], counted: list[str]
 ) -> None:
-    assert [each.name for each in count_budgets(make_poll(*machines, **facts))[-1].not_ready] == counted
+    assert [each.name for each in count_budgets(make_poll(*machines, **facts))[-1].not_ready_machines] == counted
 
 
 @pytest.mark.parametrize(
@@ -77,7 +77,7 @@ def test_extra_worker_that_is_still_starting_does_not_count_against_the_unavaila
 def test_run_postpones_a_pool_with_nonzero_max_surge_while_other_pools_can_roll_out(
     machines: list[Machine], parked: bool
 ) -> None:
-    surging = pool(WORKERS, wrong_strategy="maxSurge is 1")
+    surging = pool(WORKERS, unsupported_strategy_reason="maxSurge is 1")
     assert make_poll(*machines, pools=(CP_POOL, surging)).skipped_pools == (surging,) * parked
 
 
@@ -86,7 +86,7 @@ def test_run_remembers_the_peak_machine_count_of_a_control_plane_of_an_unsupport
     unsupported: str, before: int, size: int
 ) -> None:
     poll = make_poll(deleting("cp-1"), CP_2, CP_3)
-    seen = replace(poll.snapshot, unsupported_control_plane=unsupported)
+    seen = replace(poll.snapshot, control_plane_kind_error=unsupported)
     run_state = RunState(started_at=poll.now, control_plane_size=before)
     assert build_poll(run_state, seen, poll.parameters).run_state.control_plane_size == size
 
@@ -96,5 +96,5 @@ def test_poll_leaves_out_a_worker_pool_that_is_exempt_from_the_gate() -> None:
 
 
 def test_run_state_records_replacement_machines_that_have_never_been_ready() -> None:
-    poll = make_poll(starting("w-1"), W_2, W_3, records=[vacant(successor="w-1")])
-    assert advanced(poll).run_state.never_ready == {"w-1": poll.now}
+    poll = make_poll(starting("w-1"), W_2, W_3, records=[vacant(successor_name="w-1")])
+    assert advanced(poll).run_state.never_ready_confirmed_at == {"w-1": poll.now}

@@ -4,7 +4,7 @@ import pytest
 
 from guards.core.explain.deletions import deletion_findings
 from guards.core.rollout.advance import build_poll
-from guards.core.rollout.tracking.completion import why_pool_is_blocked
+from guards.core.rollout.tracking.completion import pool_blocked_reason
 from guards.core.run_state import RunState
 from guards.kube.capi.observe import Observer
 from guards.parameters import Parameters, Scope
@@ -22,7 +22,7 @@ def world() -> Simulation:
     """Return a simulation in which the provider has deleted cp-1, whose drain takes a minute."""
     found = Simulation(timings=LAB, provider="talos-community", control_plane="cp", workers={"w": 1})
     found.plan("cp-1", drain=MINUTE)
-    found.change("cp", config="2")
+    found.change_pool_spec("cp", config="2")
     found.advance(10)
     return found
 
@@ -67,7 +67,7 @@ def test_etcd_hook_without_a_start_time_counts_as_stuck_15_minutes_after_the_mac
     machine = faults.get_machine(world, "cp-1")
     for minutes, expected in ((10, "etcd-hook"), (5, "unserved-hook")):
         world.advance(minutes * MINUTE)
-        machine.hooks_started = None
+        machine.hook_wait_started_at = None
         world.touch(machine)
         assert stages(world) == {"cp-1": expected}
 
@@ -111,7 +111,7 @@ def test_deletion_is_reported_as_waiting_for_the_etcd_hook_even_if_events_cannot
     world: Simulation,
 ) -> None:
     etcd_faults.stop_etcd(world, "cp-3")
-    world.revoked.add(("list", "events"))
+    world.revoked_permissions.add(("list", "events"))
     assert stages(world, 10 * MINUTE) == {"cp-1": "etcd-hook"}
 
 
@@ -132,11 +132,11 @@ def test_deleted_machine_leaves_its_etcd_member_behind_if_another_member_is_down
 def test_unhealthy_etcd_is_reported_as_the_reason_why_the_provider_does_not_continue_the_rollout(
     world: Simulation,
 ) -> None:
-    world.once(lambda: world.machine("cp-1") is None, lambda: etcd_faults.stop_etcd(world, "cp-3"))
+    world.schedule_when(lambda: world.machine("cp-1") is None, lambda: etcd_faults.stop_etcd(world, "cp-3"))
     world.advance(5 * MINUTE)
     snapshot = Observer(world, world, PARAMETERS).poll()
-    assert len(snapshot.machines_of(Scope.CONTROL_PLANE)) == 2
+    assert len(snapshot.machines_in_scope(Scope.CONTROL_PLANE)) == 2
     assert (
-        why_pool_is_blocked(snapshot, snapshot.pools[0])
+        pool_blocked_reason(snapshot, snapshot.pools[0])
         == "etcd cluster is not healthy: expected to have 2 members, got 1"
     )

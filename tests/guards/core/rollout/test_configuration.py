@@ -114,7 +114,10 @@ def test_run_is_refused_if_it_targets_a_control_plane_or_workers_that_the_cluste
 
 
 def test_poll_lists_the_paused_cluster_pools_and_machines_that_affect_the_run() -> None:
-    pools = (pool(CP, paused=("TalosControlPlane homelab-cp",)), pool(WORKERS, paused=("MachineSet x", "MachineSet y")))
+    pools = (
+        pool(CP, paused_object_names=("TalosControlPlane homelab-cp",)),
+        pool(WORKERS, paused_object_names=("MachineSet x", "MachineSet y")),
+    )
     seen = snapshot(machine("w-1", paused=True), machine("w-2"), pools=pools, cluster=replace(CLUSTER, paused=True))
     workers = ["MachineSet x", "MachineSet y", "Machine w-1"]
     assert make_poll(seen).paused_objects == ("Cluster homelab", "TalosControlPlane homelab-cp", *workers)
@@ -137,7 +140,7 @@ def test_preflight_refuses_to_roll_out_more_machine_deployments_at_once_than_the
 def test_machine_deployment_with_no_replicas_and_no_machines_does_not_count_as_a_parallel_rollout(
     replicas: int, machines: tuple[Machine, ...], rolls: bool
 ) -> None:
-    extra = pool(WORKERS, name="extra", uid="uid-extra", replicas=replicas, unfinished=("an old set",))
+    extra = pool(WORKERS, name="extra", uid="uid-extra", replicas=replicas, unfinished_reasons=("an old set",))
     assert bool(found(snapshot(*OLD, *machines, pools=(pool(CP), pool(WORKERS), extra)))) is rolls
 
 
@@ -163,7 +166,7 @@ def test_preflight_refuses_the_run_if_the_stuck_after_parameter_exceeds_a_rollou
 
 
 def test_preflight_refuses_a_cluster_with_the_hold_annotation_and_prints_the_command_to_remove_it() -> None:
-    held = snapshot(*OLD, cluster=replace(CLUSTER, marks={"capi-rollout/hold": ""}))
+    held = snapshot(*OLD, cluster=replace(CLUSTER, rollout_annotations={"capi-rollout/hold": ""}))
     assert says(
         only(held), "[hold]", "kubectl -n default annotate clusters.cluster.x-k8s.io homelab capi-rollout/hold-"
     )

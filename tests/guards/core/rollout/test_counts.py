@@ -37,19 +37,19 @@ def counted(*machines: Machine, slots: int = 5, **told: str) -> dict[str, Budget
     }
 
 
-FOREIGN = machine("w-9", pool="", foreign="has no owner")
-LOST = down("w-8", pool="", foreign="has no owner")
+FOREIGN = machine("w-9", pool="", orphan_reason="has no owner")
+LOST = down("w-8", pool="", orphan_reason="has no owner")
 FIVE = (deleting("w-1"), down("w-2"), down("w-3"), machine("w-4"), machine("w-5"), FOREIGN, LOST)
 
 
 def test_replicas_and_machines_are_counted_separately_for_the_control_plane_and_the_workers() -> None:
     found = counted(*FIVE)
     assert {label: counts.replicas for label, counts in found.items()} == {"control-plane": 3, "workers": 5}
-    assert join_machine_names(found["workers"].available) == "w-4, w-5"
-    assert join_machine_names(found["workers"].not_ready) == "w-1, w-2, w-3, w-8"
-    assert join_machine_names(found["workers"].deleting) == "w-1"
-    assert found["workers"].missing == 3
-    assert found["workers"].living_count == 4, (
+    assert join_machine_names(found["workers"].available_machines) == "w-4, w-5"
+    assert join_machine_names(found["workers"].not_ready_machines) == "w-1, w-2, w-3, w-8"
+    assert join_machine_names(found["workers"].deleting_machines) == "w-1"
+    assert found["workers"].missing_count == 3
+    assert found["workers"].non_deleting_count == 4, (
         "w-2 to w-5: a stranger is none of the pool's, a deleting one is on its way"
     )
 
@@ -58,12 +58,16 @@ def test_machine_keeps_its_last_known_availability_for_a_short_time_after_its_st
     before, now = snapshot(), snapshot(stale("w-1"), machine("w-2"), machine("w-3"), at=after(9))
     run_state = build_poll(RunState(started_at=NOON), before, parameters()).run_state
     workers = count_budgets(build_poll(run_state, now, parameters()))[1]
-    assert (join_machine_names(workers.available), workers.not_ready, workers.living_count) == ("w-1, w-2, w-3", (), 3)
+    assert (join_machine_names(workers.available_machines), workers.not_ready_machines, workers.non_deleting_count) == (
+        "w-1, w-2, w-3",
+        (),
+        3,
+    )
 
 
 def test_cluster_wide_budget_sums_the_replicas_of_the_control_plane_and_the_workers() -> None:
     found = counted(*FIVE, budgetScope="cluster")
-    assert {label: (counts.replicas, counts.missing) for label, counts in found.items()} == {"cluster": (8, 3)}
+    assert {label: (counts.replicas, counts.missing_count) for label, counts in found.items()} == {"cluster": (8, 3)}
 
 
 @pytest.mark.parametrize(
@@ -87,7 +91,7 @@ def test_remediating_a_control_plane_machine_restarts_only_the_control_plane_tim
     rebooted = record_action_as_progress(run_state, CP, after(950), "our reboot of cp-1")
     assert decide(build_poll(run_state, later, told), CP).exit is Exit.TIMED_OUT
     assert decide(build_poll(rebooted, later, told), CP).exit is None
-    assert rebooted.progress[WORKERS] == run_state.progress[WORKERS]
+    assert rebooted.last_progress_by_scope[WORKERS] == run_state.last_progress_by_scope[WORKERS]
 
 
 def test_machines_are_counted_only_once_per_poll_for_each_unavailability_budget(
@@ -122,7 +126,7 @@ def test_control_plane_budget_still_applies_if_the_cluster_wide_budget_is_larger
 def test_starting_machine_may_briefly_overlap_with_a_deleting_one_only_in_the_control_plane() -> None:
     new = down("cp-4", created_at=NOON)
     found = counted(deleting("cp-2"), new, old("cp-3"))
-    assert (found["control-plane"].handover, found["workers"].handover) == (new, None)
+    assert (found["control-plane"].handover_machine, found["workers"].handover_machine) == (new, None)
 
 
 def test_machine_lifecycle_stages_have_readable_names() -> None:

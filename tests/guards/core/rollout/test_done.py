@@ -27,7 +27,7 @@ from tests.support.core.looks import last, rules, watch
 def test_step_succeeds_only_after_three_healthy_polls_that_span_thirty_seconds() -> None:
     verdicts = watch([snapshot(at=after(s)) for s in (0, 15, 29, 30)], parameters(), CP)
     assert [v.exit for v in verdicts] == [None, None, None, Exit.DONE]
-    assert verdicts[0].poll_within.total_seconds() == 10
+    assert verdicts[0].max_poll_interval.total_seconds() == 10
 
 
 def test_step_succeeds_only_after_three_polls_in_a_row_show_a_finished_rollout() -> None:
@@ -46,11 +46,11 @@ def test_step_restarts_its_final_stability_wait_if_a_machine_is_briefly_not_read
     "machines",
     [
         (old("cp-1"), machine("cp-2"), machine("cp-3")),
-        (machine("cp-1"), machine("cp-2"), deleting("cp-3", outdated=())),
+        (machine("cp-1"), machine("cp-2"), deleting("cp-3", outdated_reasons=())),
         (machine("cp-1"), machine("cp-2")),
         (machine("cp-1"), machine("cp-2"), machine("cp-3"), machine("cp-4")),
         (machine("cp-1"), machine("cp-2"), down("cp-3")),
-        (machine("cp-1"), machine("cp-2"), machine("cp-3", pool="", foreign="has no owner")),
+        (machine("cp-1"), machine("cp-2"), machine("cp-3", pool="", orphan_reason="has no owner")),
     ],
     ids=["outdated", "deleting", "too-few", "too-many", "not-ready", "stranger-for-a-slot"],
 )
@@ -64,11 +64,11 @@ def test_step_does_not_complete_until_the_pool_has_the_right_number_of_ready_up_
 
 
 def test_old_machine_set_with_replicas_prevents_completion() -> None:
-    behind = pool(WORKERS, unfinished=("MachineSet x of an older template still has 1 replicas",))
+    behind = pool(WORKERS, unfinished_reasons=("MachineSet x of an older template still has 1 replicas",))
     looks = [snapshot(pools=(pool(CP), behind), at=after(s)) for s in (0, 20, 40)]
     verdict = last(looks, parameters(), WORKERS)
     assert verdict.exit is None
-    assert "MachineSet x" in verdict.sentence
+    assert "MachineSet x" in verdict.message
 
 
 def test_workers_step_does_not_report_success_if_it_finds_no_worker_pool() -> None:
@@ -93,8 +93,8 @@ def test_step_without_progress_times_out_and_its_message_names_the_last_machine_
     looks = [begin, *stuck(60, 60 + 899, 60 + 900)]
     verdicts = watch(looks, parameters(controlPlaneTimeout="15m"), CP)
     assert [v.exit for v in verdicts] == [None, None, None, Exit.TIMED_OUT]
-    assert "cp-1 is gone, cp-4 created" in verdicts[-1].sentence
-    assert verdicts[-1].commands
+    assert "cp-1 is gone, cp-4 created" in verdicts[-1].message
+    assert verdicts[-1].pause_commands
 
 
 def test_machine_reaching_its_next_lifecycle_stage_resets_the_progress_timeout() -> None:
@@ -136,14 +136,17 @@ def test_run_fails_if_a_pools_rollout_strategy_changes_even_to_another_valid_one
 
 
 def test_run_fails_if_the_spec_changes_while_the_cluster_has_the_hold_annotation() -> None:
-    held, new = replace(CLUSTER, marks={"capi-rollout/hold": "disk swap"}), (pool(CP, generation=2), pool(WORKERS))
+    held, new = (
+        replace(CLUSTER, rollout_annotations={"capi-rollout/hold": "disk swap"}),
+        (pool(CP, generation=2), pool(WORKERS)),
+    )
     verdict = last([snapshot(), snapshot(pools=new, cluster=held, at=after(10))], parameters(), CP)
     assert verdict.exit is Exit.REFUSED
 
 
 @pytest.mark.parametrize("generation", [1, 2], ids=["by annotation", "by spec.paused, or after a second commit"])
 def test_manual_pause_is_reported_and_the_run_keeps_waiting(generation: int) -> None:
-    paused = pool(CP, generation=generation, paused=("TalosControlPlane homelab-cp",))
+    paused = pool(CP, generation=generation, paused_object_names=("TalosControlPlane homelab-cp",))
     looks = [
         snapshot(),
         snapshot(old("cp-1"), machine("cp-2"), machine("cp-3"), pools=(paused, pool(WORKERS)), at=after(9)),
@@ -171,7 +174,9 @@ def test_deleting_or_recreating_the_cluster_or_a_pool_fails_the_run(changed: Sna
 
 
 def test_run_reports_a_machine_that_has_no_owner_reference_with_rule_id_g6() -> None:
-    seen = snapshot(machine("cp-1"), machine("cp-2"), machine("cp-3"), machine("cp-9", pool="", foreign="has no owner"))
+    seen = snapshot(
+        machine("cp-1"), machine("cp-2"), machine("cp-3"), machine("cp-9", pool="", orphan_reason="has no owner")
+    )
     assert "G6" in rules(last([seen], parameters(), CP))
 
 
@@ -192,4 +197,4 @@ def test_workers_step_does_not_time_out_while_the_control_plane_is_making_progre
 def test_run_with_remediation_enabled_polls_at_least_every_minute(acts: str, seconds: int) -> None:
     asked = parameters(pollInterval="10m", maxRemediations=acts)
     verdict = last([snapshot(old("w-1"), machine("w-2"), machine("w-3"))], asked, WORKERS)
-    assert verdict.poll_within == timedelta(seconds=seconds)
+    assert verdict.max_poll_interval == timedelta(seconds=seconds)

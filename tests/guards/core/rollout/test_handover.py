@@ -50,12 +50,12 @@ def test_run_fails_if_a_starting_and_a_deleting_control_plane_machine_overlap_be
     verdict = last([overlap(at=after(second))], parameters(handoverGrace=grace), CP)
     assert (verdict.exit is Exit.REFUSED) is ends
     if ends:
-        assert "cp-2, cp-4" in verdict.sentence
+        assert "cp-2, cp-4" in verdict.message
 
 
 @pytest.mark.parametrize(
     "wrong",
-    [{"node": ""}, {"pool": "", "foreign": "has no owner"}],
+    [{"node_name": ""}, {"pool": "", "orphan_reason": "has no owner"}],
     ids=["no-node", "stranger"],
 )
 def test_run_fails_if_a_second_machine_is_deleted_while_the_first_replacement_has_no_node_or_no_owner(
@@ -66,7 +66,7 @@ def test_run_fails_if_a_second_machine_is_deleted_while_the_first_replacement_ha
 
 def test_starting_machine_may_overlap_with_a_deletion_even_if_a_commit_has_already_outdated_it() -> None:
     """A commit may have made the new machine outdated between its creation and the first poll that saw the overlap."""
-    behind = {"outdated": ("version",)}
+    behind = {"outdated_reasons": ("version",)}
     assert last([overlap(**behind)], parameters(), CP).exit is None
     newer = machine("cp-5", created_at=after(-1))
     older = new(**{**behind, "created_at": after(-2)})
@@ -118,8 +118,8 @@ def test_tolerance_for_two_control_plane_machines_being_down_does_not_extend_to_
     seen = snapshot(deleting("cp-2", since=NOON), new(), old("cp-3"), deleting("w-1"), down("w-2"), old("w-3"))
     verdict = last([seen], parameters(), CP)
     assert verdict.exit is Exit.REFUSED
-    assert says(verdict.sentence, "workers: ", "(w-1, w-2)", "[G2]")
-    assert "control-plane:" not in verdict.sentence
+    assert says(verdict.message, "workers: ", "(w-1, w-2)", "[G2]")
+    assert "control-plane:" not in verdict.message
 
 
 def test_run_tolerates_one_control_plane_machine_being_deleted_while_another_is_starting() -> None:
@@ -129,7 +129,7 @@ def test_run_tolerates_one_control_plane_machine_being_deleted_while_another_is_
 
 def test_run_polls_again_when_the_grace_period_for_two_overlapping_replacements_ends() -> None:
     verdict = last([overlap(at=after(113))], parameters(), CP)
-    assert verdict.poll_within.total_seconds() == 7
+    assert verdict.max_poll_interval.total_seconds() == 7
     assert any("allowed until 12:02:00 UTC" in f.text for f in verdict.findings)
 
 

@@ -16,7 +16,7 @@ from tests.support.core.builders import WORKERS as WORKER_SCOPE
 from tests.support.core.looks import rules
 from tests.support.core.outages import NO_PROBE, Step
 
-COMMITTED = {"outdated": ("version v1.35.1, wanted v1.35.2",)}
+COMMITTED = {"outdated_reasons": ("version v1.35.1, wanted v1.35.2",)}
 """The Machine field overrides that mark a previously up-to-date machine as outdated by a second commit."""
 
 
@@ -40,7 +40,7 @@ def pair(second: float, *, generation: int = 1, third: Machine | None = None, **
     ("starting", "third"),
     [
         (COMMITTED, old("cp-3")),
-        ({"outdated": ("version", "patch", "template")}, old("cp-3")),
+        ({"outdated_reasons": ("version", "patch", "template")}, old("cp-3")),
         ({}, machine("cp-3")),
         (COMMITTED, machine("cp-3")),
     ],
@@ -53,7 +53,7 @@ def test_new_commit_does_not_reset_the_grace_period_for_two_control_plane_machin
     if restart:
         run.restart(10)
     run.see(*(pair(s, generation=2, third=third, **starting) for s in (11, 60, 119)))
-    assert set(run.exits) == {None}, run.last.sentence
+    assert set(run.exits) == {None}, run.last.message
     assert "G3" in rules(run.last)
     run.see(pair(120, generation=2, third=third, **starting))
     assert run.last.exit is Exit.REFUSED
@@ -100,7 +100,7 @@ def test_run_fails_if_a_machine_that_was_ready_before_is_down_while_another_is_d
 
 
 def test_run_fails_if_a_new_machine_stops_being_ready_while_another_machine_is_being_deleted() -> None:
-    well = {"ready": Ready.TRUE}
+    well = {"ready_status": Ready.TRUE}
     run = Step().see(pair(1), pair(20, **well), pair(30))
     assert run.exits == [None, None, Exit.REFUSED]
 
@@ -124,15 +124,15 @@ def test_another_new_machine_does_not_restart_the_grace_period_for_two_machines_
     """The grace period does not restart even if the API server's clock jumps back, so that the deletion appears to have
     just begun.
     """
-    run = Step().see(pair(1), pair(20, ready=Ready.TRUE))
+    run = Step().see(pair(1), pair(20, ready_status=Ready.TRUE))
     jumped = [
         replace(
             make_poll(second, deleting("cp-2", since=NOON), machine("cp-4"), new("cp-5", created_at=after(15))),
-            server_ahead=timedelta(seconds=-60),
+            server_clock_offset=timedelta(seconds=-60),
         )
         for second in (60, 119, 120)
     ]
-    assert set(run.see(*jumped[:2]).exits) == {None}, run.last.sentence
+    assert set(run.see(*jumped[:2]).exits) == {None}, run.last.message
     assert run.see(jumped[2]).last.exit is Exit.REFUSED
 
 
@@ -152,7 +152,7 @@ def test_each_overlap_of_a_starting_and_a_deleting_control_plane_machine_gets_it
     run = Step().see(pair(1), pair(90), make_poll(100, machine("cp-4", created_at=after(-600)), old("cp-3")))
     second = [deleting("cp-3", since=after(700)), new("cp-5", created_at=after(200)), machine("cp-4")]
     run.see(make_poll(701, *second), make_poll(819, *second))
-    assert set(run.exits) == {None}, run.last.sentence
+    assert set(run.exits) == {None}, run.last.message
     assert run.see(make_poll(820, *second)).last.exit is Exit.REFUSED
 
 
@@ -160,7 +160,7 @@ def test_run_fails_if_a_third_machine_goes_down_while_one_is_deleting_and_anothe
     """One deleting plus one starting machine is tolerated; a third machine down, or a second deletion, fails the run at
     once.
     """
-    run = Step().see(pair(1)).see(pair(20, third=down("cp-3", outdated=("version",))))
+    run = Step().see(pair(1)).see(pair(20, third=down("cp-3", outdated_reasons=("version",))))
     assert run.last.exit is Exit.REFUSED
     run = Step().see(pair(1)).see(pair(20, third=deleting("cp-3", since=after(10))))
     assert run.last.exit is Exit.REFUSED
@@ -173,7 +173,10 @@ def test_run_fails_if_a_deleting_and_a_starting_control_plane_machine_overlap_fo
 
 @pytest.mark.parametrize(
     ("why", "rule"),
-    [({"updating": "annotation update-in-progress is set"}, "G2"), ({"unmet": ("StorageSettled is False",)}, "G5")],
+    [
+        ({"in_place_update_message": "annotation update-in-progress is set"}, "G2"),
+        ({"unmet_condition_messages": ("StorageSettled is False",)}, "G5"),
+    ],
     ids=str,
 )
 def test_in_place_update_violates_the_budget_while_another_control_plane_machine_is_being_deleted(
@@ -197,8 +200,8 @@ def test_workload_api_outage_while_two_control_plane_replacements_overlap_does_n
     again.
     """
     run = Step().see(pair(1))
-    run.see(*(out_of_sight(make_poll(s, new(), new("cp-5", node=""), old("cp-3"))) for s in (60, 300, 599)))
-    assert set(run.exits) == {None}, run.last.sentence
+    run.see(*(out_of_sight(make_poll(s, new(), new("cp-5", node_name=""), old("cp-3"))) for s in (60, 300, 599)))
+    assert set(run.exits) == {None}, run.last.message
 
 
 def test_machine_that_failed_before_an_api_outage_still_counts_as_down_during_the_outage() -> None:
@@ -206,5 +209,5 @@ def test_machine_that_failed_before_an_api_outage_still_counts_as_down_during_th
     failed = down("cp-4", ready_since=after(100))
     run.see(make_poll(101, failed, machine("cp-5"), old("cp-3")))
     assert set(run.exits) == {None}
-    run.see(out_of_sight(make_poll(200, failed, machine("cp-5"), new("cp-6", node=""))))
+    run.see(out_of_sight(make_poll(200, failed, machine("cp-5"), new("cp-6", node_name=""))))
     assert run.last.exit is Exit.REFUSED

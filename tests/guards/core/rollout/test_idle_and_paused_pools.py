@@ -47,7 +47,7 @@ def make_poll(second: float, replicas: int, *machines: Machine, **spec: object) 
 
 
 def going(name: str) -> Machine:
-    return deleting(name, outdated=())
+    return deleting(name, outdated_reasons=())
 
 
 SCALING = {
@@ -95,10 +95,10 @@ def test_new_not_ready_machine_counts_against_the_budget_once_the_pools_scale_up
 
 def test_run_rereads_the_cluster_instead_of_failing_if_a_deletion_may_be_a_scale_down() -> None:
     verdict = last(
-        [make_poll(0, 2, A, B), replace(make_poll(10, 2, A, going("b")), whole=False)], parameters(), WORKERS
+        [make_poll(0, 2, A, B), replace(make_poll(10, 2, A, going("b")), is_full_read=False)], parameters(), WORKERS
     )
     assert verdict.exit is None
-    assert verdict.relist is True
+    assert verdict.needs_relist is True
 
 
 def test_deleting_an_idle_pool_does_not_fail_the_run() -> None:
@@ -109,7 +109,7 @@ def test_deleting_an_idle_pool_does_not_fail_the_run() -> None:
 @pytest.mark.parametrize("strategy", [SURGE, Strategy("OnDelete", None, None)], ids=["surge", "OnDelete"])
 def test_only_pools_that_replace_machines_need_a_safe_rollout_strategy(strategy: Strategy) -> None:
     assert ask(make_poll(0, 2, A, B, strategy=strategy)).decision is Decision.ROLL
-    assert ask(make_poll(0, 0, strategy=strategy, unfinished=("no MachineSet yet",))).decision is Decision.ROLL
+    assert ask(make_poll(0, 0, strategy=strategy, unfinished_reasons=("no MachineSet yet",))).decision is Decision.ROLL
     assert ask(snapshot(*ROLLING, pools=(pool(CP, strategy=strategy), pool(WORKERS)))).decision is Decision.ROLL
 
 
@@ -140,12 +140,12 @@ def test_failed_run_still_blocks_new_runs_after_scaling_but_not_after_a_template
     failed = build_poll(RunState(started_at=NOON), make_poll(0, 2, A, B), parameters())
     ended = LastRun("earlier", "earlier", {each.uid: 1 for each in failed.pools}, int(Exit.TIMED_OUT), "stuck", NOON)
     poll = build_poll(RunState(started_at=NOON), make_poll(60, 1, machine_of_it, generation=2), parameters())
-    assert any(check_last_run(poll, LeaseState(outcome=ended, progress=failed.run_state))) is refused
+    assert any(check_last_run(poll, LeaseState(last_run=ended, run_state=failed.run_state))) is refused
 
 
 # pauses
 
-PAUSED = {"paused": ("MachineDeployment burst", "MachineSet burst-1")}
+PAUSED = {"paused_object_names": ("MachineDeployment burst", "MachineSet burst-1")}
 
 
 def test_paused_pool_does_not_count_as_a_parallel_rollout() -> None:
@@ -159,13 +159,13 @@ def test_paused_pool_does_not_count_as_a_parallel_rollout() -> None:
 
 
 def test_a_paused_machine_set_does_not_pause_its_pool() -> None:
-    sentence = ask(make_poll(0, 2, old("a"), old("b"), paused=("MachineSet burst-1",))).sentence
+    sentence = ask(make_poll(0, 2, old("a"), old("b"), paused_object_names=("MachineSet burst-1",))).sentence
     assert "[parallel-deployments]" in sentence
     assert "[paused]" in sentence
 
 
 def test_paused_worker_pool_does_not_count_against_the_cluster_wide_unavailability_budget() -> None:
-    pools = (pool(CP), pool(WORKERS, paused=("MachineDeployment homelab-workers",)))
+    pools = (pool(CP), pool(WORKERS, paused_object_names=("MachineDeployment homelab-workers",)))
     seen = snapshot(*(old(f"{stem}-{n}") for stem in ("cp", "w") for n in (1, 2, 3)), pools=pools)
     assert ask(seen, budgetScope="cluster").decision is Decision.ROLL
 
@@ -182,9 +182,9 @@ PAUSES = {
     "Cluster homelab": replace(STALLED, cluster=replace(CLUSTER, paused=True)),
     "Machine w-1": snapshot(old("w-1", paused=True), old("w-2"), old("w-3")),
     "Machine cp-1": snapshot(machine("cp-1", paused=True), *STALLED.machines[:3], machine("cp-2"), machine("cp-3")),
-    "MachineSet set": replace(STALLED, pools=(pool(CP), pool(WORKERS, paused=("MachineSet set",)))),
+    "MachineSet set": replace(STALLED, pools=(pool(CP), pool(WORKERS, paused_object_names=("MachineSet set",)))),
     "MachineDeployment homelab-workers": replace(
-        STALLED, pools=(pool(CP), pool(WORKERS, paused=("MachineDeployment homelab-workers",)))
+        STALLED, pools=(pool(CP), pool(WORKERS, paused_object_names=("MachineDeployment homelab-workers",)))
     ),
 }
 
@@ -194,5 +194,5 @@ PAUSES = {
 def test_timeout_message_names_the_paused_object(paused: str, scope: str) -> None:
     verdict = last([STALLED, replace(PAUSES[paused], taken_at=after(3600))], parameters(scope=scope), WORKERS)
     assert verdict.exit is Exit.TIMED_OUT
-    assert "[paused]" in verdict.sentence
-    assert paused in verdict.sentence.partition("[paused]")[0]
+    assert "[paused]" in verdict.message
+    assert paused in verdict.message.partition("[paused]")[0]

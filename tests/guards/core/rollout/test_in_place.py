@@ -6,7 +6,7 @@ from datetime import timedelta
 import pytest
 
 from guards.core.lease_state import LeaseState
-from guards.core.model import HealthCheck, Machine, MachineSet, Snapshot
+from guards.core.model import Machine, MachineHealthCheck, MachineSet, Snapshot
 from guards.core.rollout.advance import build_poll
 from guards.core.rollout.preflight import preflight
 from guards.core.rollout.rules.pause_commands import pause_commands
@@ -32,7 +32,10 @@ from tests.support.core.outages import Step
 from tests.support.core.updates import updated, updating
 
 HOUR = 3600
-SETS = (MachineSet("old", "old", 1, 3, outdated=True, moves=True), MachineSet("new", "new", 1, 0, outdated=False))
+SETS = (
+    MachineSet("old", "old", 1, 3, is_outdated=True, updates_in_place=True),
+    MachineSet("new", "new", 1, 0, is_outdated=False),
+)
 
 
 def workers(second: float, first: Machine, *others: Machine) -> Snapshot:
@@ -61,7 +64,7 @@ def done_at(*states: tuple[int, Machine]) -> int:
 
 
 def test_updating_machine_counts_against_the_budget_even_while_ready() -> None:
-    verdict = step().see(workers(0, machine("w-1", updating="annotation"), down("w-2"), old("w-3"))).last
+    verdict = step().see(workers(0, machine("w-1", in_place_update_message="annotation"), down("w-2"), old("w-3"))).last
     assert (verdict.exit, rules(verdict)) == (Exit.REFUSED, {"G2"})
 
 
@@ -84,7 +87,7 @@ BACK = updated("w-1", 0, ready_since=after(300))
         ([(0, updating("w-1")), (20, updated("w-1", 20))], 110),
         ([(0, machine("w-1")), (20, updated("w-1", 15))], 105),
         ([(0, updated("w-1", 0)), (50, down("w-1", update_changed_at=NOON)), (300, BACK)], 390),
-        ([(0, updated("w-1", 0, old_kubelet="v1.35.0")), (400, updated("w-1", 0))], 400),
+        ([(0, updated("w-1", 0, outdated_kubelet_version="v1.35.0")), (400, updated("w-1", 0))], 400),
     ],
     ids=["seen", "between two polls", "late reboot", "old kubelet"],
 )
@@ -101,10 +104,10 @@ def test_run_completes_only_after_the_last_in_place_update_has_settled(
         (updating("w-1"), Decision.ROLL),
         (updating("w-1", update_failed=True), Decision.ROLL),
         (updated("w-1", -89), Decision.ROLL),
-        (updated("w-1", -HOUR, old_kubelet="v1.35.0"), Decision.ROLL),
+        (updated("w-1", -HOUR, outdated_kubelet_version="v1.35.0"), Decision.ROLL),
         (down("w-1", update_changed_at=after(-200), ready_since=after(-150)), Decision.ROLL),
         (updated("w-1", -90), Decision.CONVERGED),
-        (updated("w-1", -25 * HOUR, old_kubelet="v1.35.0"), Decision.CONVERGED),
+        (updated("w-1", -25 * HOUR, outdated_kubelet_version="v1.35.0"), Decision.CONVERGED),
         (updated("w-1", -25 * HOUR, ready_since=after(-40)), Decision.CONVERGED),
         (down("w-1", update_changed_at=after(-2 * HOUR)), Decision.UNHEALTHY),
     ],
@@ -124,7 +127,7 @@ def test_updating_the_same_machine_for_each_new_commit_counts_as_progress() -> N
             run.see(replace(workers(now, state, *rest), pools=pools)).restart(now)
     assert {verdict.exit for verdict in run.verdicts} == {None}
     assert run.run_state is not None
-    assert (run.run_state.updated_machines, run.run_state.replaced) == (1, 0)
+    assert (run.run_state.updated_in_place_count, run.run_state.replaced_count) == (1, 0)
 
 
 def test_run_times_out_if_the_same_machine_is_updated_in_place_again_and_again() -> None:
@@ -141,25 +144,26 @@ def test_machine_counts_as_updated_only_if_updated_during_this_run_and_ready_aga
     lost = down("w-3", update_changed_at=after(5))
     run = step().see(workers(0, old("w-1")), workers(9, updated("w-1", 5), updated("w-2", -HOUR), lost))
     assert run.run_state is not None
-    assert run.run_state.updated_machines == 1
+    assert run.run_state.updated_in_place_count == 1
 
 
 def test_failed_in_place_update_is_reported_immediately_and_again_when_the_step_times_out() -> None:
-    failed = updating("w-1", updating="InPlaceUpdateFailed: hook failed", update_failed=True)
+    failed = updating("w-1", in_place_update_message="InPlaceUpdateFailed: hook failed", update_failed=True)
     first, last = step().see(workers(0, failed), workers(2 * HOUR, failed)).verdicts
     assert (first.exit, last.exit) == (None, Exit.TIMED_OUT)
     assert "update-failed" in rules(first)
-    assert "[update-failed]" in last.sentence
-    assert "Machine w-1: InPlaceUpdateFailed: hook failed" in last.sentence
+    assert "[update-failed]" in last.message
+    assert "Machine w-1: InPlaceUpdateFailed: hook failed" in last.message
 
 
 @pytest.mark.parametrize(
-    ("hung", "awaited"), [(updating("w-1"), "rebooting"), (updated("w-1", 0, old_kubelet="v1.34.9"), "v1.34.9")]
+    ("hung", "awaited"),
+    [(updating("w-1"), "rebooting"), (updated("w-1", 0, outdated_kubelet_version="v1.34.9"), "v1.34.9")],
 )
 def test_timeout_message_says_what_a_stuck_in_place_update_is_waiting_for(hung: Machine, awaited: str) -> None:
     last = step().see(workers(0, hung), workers(2 * HOUR, hung)).last
     assert last.exit is Exit.TIMED_OUT
-    assert awaited in last.sentence
+    assert awaited in last.message
 
 
 def test_pausing_the_whole_cluster_is_suggested_only_during_an_in_place_update() -> None:
@@ -167,7 +171,7 @@ def test_pausing_the_whole_cluster_is_suggested_only_during_an_in_place_update()
         pause = """clusters.cluster.x-k8s.io homelab --type merge -p '{"spec":{"paused":true}}'"""
         return any(pause in command for command in pause_commands(seen))
 
-    paused = (pool(CP), pool(WORKERS, paused=("MachineDeployment homelab-workers",)))
+    paused = (pool(CP), pool(WORKERS, paused_object_names=("MachineDeployment homelab-workers",)))
     assert pauses_cluster(workers(0, updating("w-1")))
     assert pauses_cluster(replace(workers(0, updating("w-1")), pools=paused))
     assert not pauses_cluster(workers(0, old("w-1")))
@@ -175,9 +179,9 @@ def test_pausing_the_whole_cluster_is_suggested_only_during_an_in_place_update()
 
 
 def announced(min_ready: int = 0, moves: bool = True) -> Snapshot:
-    sets = (replace(SETS[0], moves=moves), SETS[1])
-    pools = (pool(CP), pool(WORKERS, sets=sets, min_ready=timedelta(seconds=min_ready)))
-    return snapshot(*(old(f"w-{n}", machine_set="old") for n in (1, 2, 3)), pools=pools)
+    sets = (replace(SETS[0], updates_in_place=moves), SETS[1])
+    pools = (pool(CP), pool(WORKERS, machine_sets=sets, min_ready_duration=timedelta(seconds=min_ready)))
+    return snapshot(*(old(f"w-{n}", machine_set_uid="old") for n in (1, 2, 3)), pools=pools)
 
 
 @pytest.mark.parametrize(
@@ -199,9 +203,9 @@ def test_preflight_warns_about_in_place_updates_in_watch_mode_if_min_ready_secon
 
 
 def test_preflight_warns_that_updates_of_an_unsupported_control_plane_are_not_gated() -> None:
-    other = updating("cp-1", pool="", foreign="is owned by an unknown RKE2ControlPlane")
+    other = updating("cp-1", pool="", orphan_reason="is owned by an unknown RKE2ControlPlane")
     seen = announced()
-    seen = replace(seen, pools=seen.pools[1:], machines=(other, *seen.machines_of(WORKERS)))
+    seen = replace(seen, pools=seen.pools[1:], machines=(other, *seen.machines_in_scope(WORKERS)))
     assert "[in-place]" in start(seen, enforce=True, scope="workers").sentence
 
 
@@ -212,5 +216,7 @@ def test_preflight_warns_that_updates_of_an_unsupported_control_plane_are_not_ga
 def test_preflight_warns_if_the_reboot_of_an_in_place_update_could_trigger_a_machine_health_check(
     minutes: int, selected: str, moves: bool, warns: bool
 ) -> None:
-    check = HealthCheck("nodes", None, (selected,), timedelta(minutes=minutes))
-    assert ("[health-check]" in start(replace(announced(moves=moves), health_checks=(check,))).sentence) is warns
+    check = MachineHealthCheck("nodes", None, (selected,), timedelta(minutes=minutes))
+    assert (
+        "[health-check]" in start(replace(announced(moves=moves), machine_health_checks=(check,))).sentence
+    ) is warns

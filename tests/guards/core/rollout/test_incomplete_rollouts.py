@@ -27,8 +27,8 @@ from tests.support.core.builders import (
 from tests.support.core.looks import last, rules, watch
 from tests.support.core.outages import NAMES, Step, make_poll
 
-UNREAD = {"unread": True, "ready": Ready.UNKNOWN, "ready_reason": ""}
-UNMET = {"unmet": ("StorageSettled is False: 3 volumes rebuild",)}
+UNREAD = {"has_only_legacy_conditions": True, "ready_status": Ready.UNKNOWN, "ready_reason": ""}
+UNMET = {"unmet_condition_messages": ("StorageSettled is False: 3 volumes rebuild",)}
 STEM = {CP: "cp", WORKERS: "w"}
 
 
@@ -42,15 +42,15 @@ def last_third(scope: Scope) -> dict[str, tuple[int, tuple[Machine, ...]]]:
     """
     stem = STEM[scope]
     one, two, three = (machine(f"{stem}-{n}") for n in (1, 2, 3))
-    leaving = replace(deleting(f"{stem}-1"), outdated=())
+    leaving = replace(deleting(f"{stem}-1"), outdated_reasons=())
     of_two = {"two-gone-of-two": (2, (three,)), "one-gone-one-deleting-of-two": (2, (leaving, two))}
     return {
         "deleting": (1, (leaving, two, three)),
         "deleting-its-old-template": (1, (deleting(f"{stem}-1"), two, three)),
-        "deleting-and-still-ready": (1, (replace(leaving, ready=Ready.TRUE), two, three)),
+        "deleting-and-still-ready": (1, (replace(leaving, ready_status=Ready.TRUE), two, three)),
         "gone": (1, (two, three)),
         "created": (1, (starting(f"{stem}-4", after(-60)), two, three)),
-        "updating": (1, (replace(one, updating="pending hook"), two, three)),
+        "updating": (1, (replace(one, in_place_update_message="pending hook"), two, three)),
         **(of_two if scope is WORKERS else {}),
     }
 
@@ -67,12 +67,12 @@ def test_preflight_does_not_treat_a_rollout_as_complete_while_its_last_machine_i
 @pytest.mark.parametrize("scope", SCOPES)
 def test_preflight_does_not_start_a_run_if_an_up_to_date_pool_has_two_unavailable_machines(scope: Scope) -> None:
     stem = STEM[scope]
-    leaving = replace(deleting(f"{stem}-1"), outdated=())
+    leaving = replace(deleting(f"{stem}-1"), outdated_reasons=())
     for machines in (
         (leaving, down(f"{stem}-2"), machine(f"{stem}-3")),
         (down(f"{stem}-2"), machine(f"{stem}-3")),
         (machine(f"{stem}-3"),),
-        (leaving, replace(deleting(f"{stem}-2"), outdated=()), machine(f"{stem}-3")),
+        (leaving, replace(deleting(f"{stem}-2"), outdated_reasons=()), machine(f"{stem}-3")),
     ):
         ending = ask(snapshot(*machines))
         assert ending.decision in (Decision.SCALING, Decision.UNHEALTHY, Decision.REFUSED), ending.sentence
@@ -81,12 +81,15 @@ def test_preflight_does_not_start_a_run_if_an_up_to_date_pool_has_two_unavailabl
 DOUBTS = {
     "unread": (machine("w-1", **UNREAD), {}),
     "unmet": (machine("w-1", **UNMET), {}),
-    "updating": (machine("w-1", updating="pending hook"), {}),
-    "not-available-yet": (machine("w-1", available=Ready.FALSE), {"min_ready": timedelta(minutes=10)}),
-    "availability-unknown": (machine("w-1", available=Ready.UNKNOWN), {}),
-    "template-not-granted": (machine("w-1"), {"unknown": ("MetalMachines of infrastructure.x are not granted",)}),
-    "an-old-set": (machine("w-1"), {"unfinished": ("MachineSet x still has 1 replica",)}),
-    "stale": (machine("w-1", stale=True), {}),
+    "updating": (machine("w-1", in_place_update_message="pending hook"), {}),
+    "not-available-yet": (machine("w-1", available_status=Ready.FALSE), {"min_ready_duration": timedelta(minutes=10)}),
+    "availability-unknown": (machine("w-1", available_status=Ready.UNKNOWN), {}),
+    "template-not-granted": (
+        machine("w-1"),
+        {"unknown_state_reasons": ("MetalMachines of infrastructure.x are not granted",)},
+    ),
+    "an-old-set": (machine("w-1"), {"unfinished_reasons": ("MachineSet x still has 1 replica",)}),
+    "stale": (machine("w-1", is_status_stale=True), {}),
 }
 
 
@@ -104,7 +107,7 @@ def test_preflight_lets_the_run_proceed_if_it_cannot_tell_whether_a_pool_is_up_t
     code 77.
     """
     for scope in SCOPES:
-        unsure = replace(pool(scope), unknown=("MetalMachines are not granted",))
+        unsure = replace(pool(scope), unknown_state_reasons=("MetalMachines are not granted",))
         other = pool(WORKERS if scope is CP else CP)
         assert ask(snapshot(pools=(unsure, other))).decision is Decision.ROLL
 
@@ -113,22 +116,22 @@ def test_preflight_lets_the_run_proceed_if_it_cannot_tell_whether_a_pool_is_up_t
 
 
 def test_success_is_reported_only_after_relisting_every_resource_kind() -> None:
-    looks = [replace(snapshot(at=after(s)), whole=False) for s in (0, 10, 20, 30, 40, 50)]
+    looks = [replace(snapshot(at=after(s)), is_full_read=False) for s in (0, 10, 20, 30, 40, 50)]
     verdicts = watch(looks, parameters(), CP)
     assert {v.exit for v in verdicts} == {None}
-    assert verdicts[-1].relist
+    assert verdicts[-1].needs_relist
     assert last([*looks, snapshot(at=after(60))], parameters(), CP).exit is Exit.DONE
 
 
 def test_step_keeps_running_if_a_fresh_list_shows_an_outdated_machine_that_the_cache_missed() -> None:
-    looks = [replace(snapshot(at=after(s)), whole=False) for s in (0, 10, 20, 30, 40)]
+    looks = [replace(snapshot(at=after(s)), is_full_read=False) for s in (0, 10, 20, 30, 40)]
     outdated = snapshot(old("cp-1"), machine("cp-2"), machine("cp-3"), at=after(50))
     assert last([*looks, outdated], parameters(), CP).exit is None
 
 
 @pytest.mark.parametrize("quiet", [30, 60, 89])
 def test_run_waits_ninety_seconds_after_an_in_place_update_before_completing(quiet: int) -> None:
-    before = snapshot(machine("cp-1", updating="pending hook"), machine("cp-2"), machine("cp-3"))
+    before = snapshot(machine("cp-1", in_place_update_message="pending hook"), machine("cp-2"), machine("cp-3"))
     looks = [before, *(snapshot(at=after(1 + s)) for s in (0, quiet // 2, quiet))]
     assert {v.exit for v in watch(looks, parameters(), CP)} == {None}
     more = [snapshot(at=after(1 + s)) for s in (90, 95, 100)]
@@ -138,8 +141,8 @@ def test_run_waits_ninety_seconds_after_an_in_place_update_before_completing(qui
 def waiting(second: float, minutes: int) -> Snapshot:
     """Return a snapshot whose last worker became Ready at noon and is Available only after minReadySeconds."""
     late = Ready.TRUE if second >= 60 * minutes else Ready.FALSE
-    one = machine("w-3", ready_since=NOON, available=late)
-    pools = (pool(CP), pool(WORKERS, min_ready=timedelta(minutes=minutes)))
+    one = machine("w-3", ready_since=NOON, available_status=late)
+    pools = (pool(CP), pool(WORKERS, min_ready_duration=timedelta(minutes=minutes)))
     return snapshot(machine("w-1"), machine("w-2"), one, pools=pools, at=after(second))
 
 
@@ -178,9 +181,9 @@ def test_changing_replicas_during_a_rollout_fails_the_run_but_does_not_suggest_p
     looks = [snapshot(*rolling), snapshot(*rolling, pools=(changed, other), at=after(10))]
     verdict = last(looks, parameters(), scope)
     assert verdict.exit is Exit.REFUSED
-    assert f"from 3 to {replicas}" in verdict.sentence
-    assert "submit" in verdict.sentence, "how to go on"
-    assert not verdict.commands
+    assert f"from 3 to {replicas}" in verdict.message
+    assert "submit" in verdict.message, "how to go on"
+    assert not verdict.pause_commands
 
 
 @pytest.mark.parametrize("scope", SCOPES)
@@ -195,9 +198,9 @@ def test_machines_added_by_a_scale_up_do_not_violate_the_budget(scope: Scope) ->
         looks = [snapshot(*rolling), snapshot(*rolling, *machines, pools=(changed, other), at=after(10))]
         return last(looks, parameters(), scope)
 
-    assert not ends(*new[:2], replicas=5).commands
-    assert "[G2]" in ends(*new, replicas=5).sentence, "one more than the change asks for"
-    assert "[G2]" in ends(*new[:2], replicas=4).sentence
+    assert not ends(*new[:2], replicas=5).pause_commands
+    assert "[G2]" in ends(*new, replicas=5).message, "one more than the change asks for"
+    assert "[G2]" in ends(*new[:2], replicas=4).message
 
 
 def test_machines_removed_by_a_scale_down_do_not_violate_the_budget() -> None:
@@ -212,8 +215,8 @@ def test_machines_removed_by_a_scale_down_do_not_violate_the_budget() -> None:
         ]
         return last(looks, parameters(), WORKERS)
 
-    assert not ends("w-1", "w-2", "w-3").commands
-    assert "[G1]" in ends("w-1", "w-2", "w-3", "w-4").sentence
+    assert not ends("w-1", "w-2", "w-3").pause_commands
+    assert "[G1]" in ends("w-1", "w-2", "w-3", "w-4").message
 
 
 def test_run_fails_if_a_pool_is_scaled_while_too_many_of_its_machines_are_down() -> None:
@@ -221,7 +224,7 @@ def test_run_fails_if_a_pool_is_scaled_while_too_many_of_its_machines_are_down()
     ill = snapshot(down("w-1"), down("w-2"), old("w-3"), pools=(pool(CP), changed), at=after(10))
     verdict = last([snapshot(old("w-1"), old("w-2"), old("w-3")), ill], parameters(), WORKERS)
     assert verdict.exit is Exit.REFUSED
-    assert verdict.commands
+    assert verdict.pause_commands
 
 
 # after an upgrade of Cluster API
@@ -237,7 +240,7 @@ def test_run_times_out_if_machine_conditions_stay_unreadable_for_ten_minutes(
     names: tuple[str, ...], before: bool
 ) -> None:
     run = Step().see(*([make_poll(0)] if before else []), *(unread(s, *names) for s in (10, 100, 300, 609)))
-    assert set(run.exits) == {None}, run.last.sentence
+    assert set(run.exits) == {None}, run.last.message
     assert "G4" in rules(run.last)
     assert run.see(unread(610, *names)).last.exit is Exit.TIMED_OUT
 
@@ -250,7 +253,7 @@ def test_two_deletions_violate_the_budget_even_with_unreadable_conditions() -> N
 
 def test_machine_without_any_status_condition_counts_against_the_unavailability_budget() -> None:
     run = Step(scope=WORKERS).see(make_poll(0))
-    bare = {"ready": Ready.UNKNOWN, "ready_reason": "", "ready_since": None, "node": "", "uid": "uid-new"}
+    bare = {"ready_status": Ready.UNKNOWN, "ready_reason": "", "ready_since": None, "node_name": "", "uid": "uid-new"}
     run.see(unread(10, *NAMES[:3], w_2=bare, w_3={**bare, "uid": "uid-newer"}))
     assert run.last.exit is Exit.REFUSED
 
@@ -271,7 +274,7 @@ def test_run_does_not_fail_if_machine_conditions_are_unreadable_for_a_few_minute
 # conditions that the run requires
 
 
-@pytest.mark.parametrize("why", [UNMET, {"updating": "pending hook"}], ids=["unmet", "updating"])
+@pytest.mark.parametrize("why", [UNMET, {"in_place_update_message": "pending hook"}], ids=["unmet", "updating"])
 @pytest.mark.parametrize("scope", SCOPES)
 def test_ready_machine_counts_as_unavailable_if_it_is_updating_or_lacks_a_required_condition(
     scope: Scope, why: dict[str, object]
@@ -292,18 +295,18 @@ def test_run_keeps_waiting_while_one_machine_lacks_a_required_condition(scope: S
     machines = (machine(f"{stem}-1", **UNMET), machine(f"{stem}-2"), machine(f"{stem}-3"))
     verdict = last([snapshot(*machines, at=after(s)) for s in (0, 15, 30, 60)], parameters(), scope)
     assert verdict.exit is None
-    assert "StorageSettled" in verdict.sentence
+    assert "StorageSettled" in verdict.message
 
 
 def test_run_lists_all_objects_again_before_it_fails_because_a_pool_has_too_many_machines() -> None:
     """The MachineDeployment watch may be stale, so the desired replicas may have increased."""
     new = [starting(f"w-{number}", after(9)) for number in (4, 5)]
     seen = snapshot(*(machine(f"w-{n}") for n in (1, 2, 3)), *new, at=after(10))
-    first = last([snapshot(old("w-1")), replace(seen, whole=False)], parameters(), WORKERS)
+    first = last([snapshot(old("w-1")), replace(seen, is_full_read=False)], parameters(), WORKERS)
     assert first.exit is None
-    assert first.relist is True
-    assert first.poll_within == timedelta(0)
-    assert last([snapshot(old("w-1")), replace(seen, whole=True)], parameters(), WORKERS).exit is Exit.REFUSED
+    assert first.needs_relist is True
+    assert first.max_poll_interval == timedelta(0)
+    assert last([snapshot(old("w-1")), replace(seen, is_full_read=True)], parameters(), WORKERS).exit is Exit.REFUSED
 
 
 def test_workers_step_ignores_an_outdated_control_plane_only_in_a_workers_only_run() -> None:

@@ -71,7 +71,7 @@ def test_second_stall_after_some_progress_is_not_treated_as_a_duplicate_of_the_f
 
 def test_run_sends_one_notification_for_its_own_reboot_and_none_for_another_runs_reboot() -> None:
     poll = at(NOON)
-    assert told(poll, [replace(REBOOT, state=ActionState.INTENDED), replace(REBOOT, run="another")]) == []
+    assert told(poll, [replace(REBOOT, state=ActionState.INTENDED), replace(REBOOT, run_uid="another")]) == []
     (message,) = told(poll, [REBOOT])
     assert message.event is NotificationEvent.ACT
     assert says(message.text, "reboot of w-1", "12:00:00 UTC", "(sent)", "it hangs")

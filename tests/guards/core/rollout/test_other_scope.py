@@ -29,7 +29,7 @@ def test_control_plane_budget_violation_fails_a_workers_run(names: tuple[str, ..
     verdict = last([snapshot(), *polls], parameters(scope="workers", enforce=enforce), WORKERS)
     assert verdict.exit == Exit.REFUSED
     assert rule in rules(verdict)
-    assert verdict.sentence.startswith("control-plane: ")
+    assert verdict.message.startswith("control-plane: ")
 
 
 def test_control_plane_run_finishes_its_rollout_before_failing_because_too_many_workers_are_down() -> None:
@@ -50,6 +50,6 @@ def test_control_plane_run_finishes_its_rollout_before_failing_because_too_many_
 def test_control_plane_only_run_ignores_down_workers_whose_pool_is_not_rolling_out(
     enforce: str, outdated: tuple[str, ...]
 ) -> None:
-    workers = [replace(each, outdated=outdated) for each in (down("w-1"), down("w-2"), machine("w-3"))]
+    workers = [replace(each, outdated_reasons=outdated) for each in (down("w-1"), down("w-2"), machine("w-3"))]
     polls = [snapshot(*workers, at=after(second)) for second in (0, 20, 40)]
     assert last(polls, parameters(scope="control-plane", enforce=enforce), CP).exit is Exit.DONE

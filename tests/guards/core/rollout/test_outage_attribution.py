@@ -12,10 +12,10 @@ from guards.core.poll import Poll, is_available
 from guards.core.rollout.tracking.connectivity import (
     counts_as_down,
     counts_as_ready,
+    is_cluster_unreachable,
     is_explained_by_outage,
-    is_unreachable,
 )
-from guards.core.run_state import Handover, LifecycleStage, Milestone, RunState, Streak
+from guards.core.run_state import Handover, LifecycleStage, Milestone, PollStreak, RunState
 from tests.guards.core.rollout.test_memory_updates import taught
 from tests.support.core.builders import (
     CLUSTER,
@@ -32,11 +32,11 @@ from tests.support.core.builders import (
 )
 
 UID = "uid-w-1"
-DARK = RunState(started_at=after(-900), outage_since=after(-60), good_at=after(-60))
+DARK = RunState(started_at=after(-900), outage_since=after(-60), last_reachable_at=after(-60))
 """The run state after the workload API has been unreachable for a minute."""
-WELL = replace(DARK, seen={UID: True})
+WELL = replace(DARK, last_known_ready_by_uid={UID: True})
 """The run state during a workload API outage, in which the Workflow's current pod last saw worker w-1 available."""
-COMING_BACK = replace(DARK, sight=Streak(NOON, 1), unavailable=frozenset({UID}))
+COMING_BACK = replace(DARK, reachable_streak=PollStreak(NOON, 1), unavailable_uids=frozenset({UID}))
 
 
 def on_the_way(rank: LifecycleStage) -> RunState:
@@ -51,12 +51,12 @@ def on_the_way(rank: LifecycleStage) -> RunState:
     [
         (stale("w-1"), WELL, True),
         (stale("w-1"), replace(WELL, outage_since=None), False),
-        (stale("w-1"), replace(DARK, seen={UID: False}), False),
+        (stale("w-1"), replace(DARK, last_known_ready_by_uid={UID: False}), False),
         (down("w-1"), WELL, False),
         (stale("w-1", deleting_since=NOON), WELL, False),
-        (stale("w-1", updating="kubelet"), WELL, False),
-        (stale("w-1", node=""), WELL, False),
-        (machine("w-1", unread=True), WELL, True),
+        (stale("w-1", in_place_update_message="kubelet"), WELL, False),
+        (stale("w-1", node_name=""), WELL, False),
+        (machine("w-1", has_only_legacy_conditions=True), WELL, True),
     ],
     ids=["stale", "no outage", "was ill", "seen to be ill", "deleting", "updating", "no node", "older conditions"],
 )
@@ -84,9 +84,9 @@ def test_starting_machine_is_exempt_from_the_budget_during_an_api_outage_until_i
     [
         (after(-60), DARK, True),
         (after(-59), DARK, False),
-        (after(-60), replace(DARK, unavailable=frozenset({UID})), False),
-        (after(-60), replace(DARK, good_at=None), True),
-        (after(-60), replace(DARK, good_at=None, forgetful=True), False),
+        (after(-60), replace(DARK, unavailable_uids=frozenset({UID})), False),
+        (after(-60), replace(DARK, last_reachable_at=None), True),
+        (after(-60), replace(DARK, last_reachable_at=None, has_lost_state=True), False),
     ],
     ids=["there at the last good look", "newer", "was ill", "the run began in the dark", "nobody knows any more"],
 )
@@ -102,10 +102,10 @@ def test_machine_does_not_count_as_down_during_an_api_outage_if_it_was_available
         (stale("w-1"), on_the_way(LifecycleStage.HAS_A_NODE), True),
         (stale("w-1", created_at=after(-60)), on_the_way(LifecycleStage.HAS_A_NODE), True),
         (stale("w-1", created_at=after(-59)), on_the_way(LifecycleStage.HAS_A_NODE), False),
-        (stale("w-1", outdated=("version",)), on_the_way(LifecycleStage.HAS_A_NODE), False),
+        (stale("w-1", outdated_reasons=("version",)), on_the_way(LifecycleStage.HAS_A_NODE), False),
         (stale("w-1"), on_the_way(LifecycleStage.READY), False),
         (stale("w-1"), COMING_BACK, False),
-        (stale("w-1"), replace(on_the_way(LifecycleStage.HAS_A_NODE), sight=None), False),
+        (stale("w-1"), replace(on_the_way(LifecycleStage.HAS_A_NODE), reachable_streak=None), False),
         (down("w-1"), on_the_way(LifecycleStage.HAS_A_NODE), False),
     ],
     ids=["starting", "just made", "newer", "outdated", "was Ready", "unknown", "still dark", "seen to be ill"],
@@ -126,19 +126,24 @@ def test_starting_machine_with_stale_status_is_exempt_from_the_budget_just_after
         (down("w-1"), True, False),
         (stale("w-1"), True, True),
         (stale("w-1"), False, False),
-        (machine("w-1", unread=True), True, False),
-        (stale("w-1", unread=True), True, False),
+        (machine("w-1", has_only_legacy_conditions=True), True, False),
+        (stale("w-1", has_only_legacy_conditions=True), True, False),
     ],
     ids=["Ready", "not Ready", "stale and was Ready", "stale and was not", "unread", "unread and stale"],
 )
 def test_machine_with_a_stale_status_keeps_its_last_known_readiness(
     seen: Machine, was_ready: bool, ready: bool
 ) -> None:
-    assert counts_as_ready(seen, Poll(snapshot(seen), replace(WELL, seen={UID: was_ready}), parameters())) is ready
+    assert (
+        counts_as_ready(
+            seen, Poll(snapshot(seen), replace(WELL, last_known_ready_by_uid={UID: was_ready}), parameters())
+        )
+        is ready
+    )
 
 
 def test_api_outage_exempts_a_machine_from_the_budget_even_if_it_lacks_a_required_condition() -> None:
-    unmet = {"unmet": ("StorageSettled is False",)}
+    unmet = {"unmet_condition_messages": ("StorageSettled is False",)}
     assert not is_available(machine("w-1", **unmet))
     assert is_explained_by_outage(stale("w-1", **unmet), WELL)
 
@@ -175,19 +180,19 @@ def test_nodeless_and_deleting_machines_are_ignored_when_detecting_an_outage(
     machines: tuple[Machine, ...], unreachable: bool
 ) -> None:
     seen = replace(snapshot(), machines=machines)
-    assert is_unreachable(seen) is unreachable
+    assert is_cluster_unreachable(seen) is unreachable
 
 
 def test_machine_counts_as_unavailable_once_its_status_has_been_stale_for_a_minute_without_an_outage() -> None:
     """Recording the machine as unavailable keeps a later API outage from exempting it from the budget."""
-    first, turned = snapshot(machine("w-1"), machine("w-2")), stale("w-1", connection_down=False)
+    first, turned = snapshot(machine("w-1"), machine("w-2")), stale("w-1", is_connection_down=False)
     looks = [replace(snapshot(turned, machine("w-2")), taken_at=after(second)) for second in (10, 70, 71)]
-    assert UID not in taught([first, *looks[:2]]).unavailable
-    assert UID in taught([first, looks[0], looks[2]]).unavailable
+    assert UID not in taught([first, *looks[:2]]).unavailable_uids
+    assert UID in taught([first, looks[0], looks[2]]).unavailable_uids
 
 
 def test_workload_api_outage_counts_as_over_only_after_a_minute_of_uninterrupted_connectivity() -> None:
-    dark = replace(CLUSTER, remote_connection=Ready.FALSE)
+    dark = replace(CLUSTER, remote_connection_status=Ready.FALSE)
     away = [snapshot(at=after(second), cluster=dark) for second in (0, 50)]
     back = [snapshot(at=after(second)) for second in (10, 60, 119, 120)]
     looks = (away[0], back[0], away[1], *back[1:])

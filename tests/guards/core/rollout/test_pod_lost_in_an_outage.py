@@ -44,7 +44,9 @@ def test_machine_that_is_still_not_ready_after_a_workload_api_outage_counts_agai
     ready: Ready, code: Exit | None
 ) -> None:
     step = next_pod().see(dark(150, JOINED, NEXT, old("cp-3")))
-    step.see(*(snapshot(replace(JOINED, ready=ready), NEXT, old("cp-3"), at=after(second)) for second in (200, 260)))
+    step.see(
+        *(snapshot(replace(JOINED, ready_status=ready), NEXT, old("cp-3"), at=after(second)) for second in (200, 260))
+    )
     assert step.last.exit is code
 
 
@@ -55,7 +57,7 @@ def test_machine_that_is_still_not_ready_after_a_workload_api_outage_counts_agai
         (BOOTING, (BOOTING, NEXT, old("cp-3"))),
         (BOOTING, (JOINED, NEXT, down("cp-3"))),
         (BOOTING, (JOINED, down("cp-2"), old("cp-3"))),
-        (BOOTING, (JOINED, replace(NEXT, node="node"), old("cp-3"))),
+        (BOOTING, (JOINED, replace(NEXT, node_name="node"), old("cp-3"))),
     ],
     ids=["it was Ready", "it has no Node", "a third is down", "the provider has not moved on", "two have joined"],
 )
@@ -71,6 +73,6 @@ def test_pod_that_restarts_during_an_api_outage_does_not_mistake_a_joined_worker
 ) -> None:
     new = starting("w-4", after(-600))
     step = Step(scope=CP).see(snapshot(new, old("w-2"), old("w-3"))).restart(290, renewed=0)
-    machines = (replace(new, node=node, **DARK), starting("w-5", after(100)), old("w-3", **DARK))
+    machines = (replace(new, node_name=node, **DARK), starting("w-5", after(100)), old("w-3", **DARK))
     assert step.see(*(dark(second, *machines) for second in (290, 330, 400))).last.exit is code
     assert Step(scope=WORKERS).see(snapshot(*machines, at=after(400))).last.exit is Exit.REFUSED, "only in an outage"

@@ -34,16 +34,22 @@ def said(*machines: Machine, replicas: int = 0, **changes: object) -> str:
 
 DOWN: dict[str, tuple[Machine, str]] = {
     "not ready": (down("w-1"), "NotReady"),
-    "not ready, with a condition unmet": (down("w-1", unmet=UNMET), "NotReady"),
-    "no condition yet": (down("w-1", ready=Ready.UNKNOWN, ready_reason=""), "no Ready condition yet"),
+    "not ready, with a condition unmet": (down("w-1", unmet_condition_messages=UNMET), "NotReady"),
+    "no condition yet": (down("w-1", ready_status=Ready.UNKNOWN, ready_reason=""), "no Ready condition yet"),
     "out of sight": (stale("w-1"), "ConnectionDown"),
-    "an old status": (machine("w-1", stale=True), "its status is older than its spec"),
-    "old conditions": (machine("w-1", unread=True), "its conditions are those of an older Cluster API"),
-    "updating": (machine("w-1", updating="pending hook"), "being updated in place, pending hook"),
-    "unmet": (machine("w-1", unmet=UNMET), UNMET[0]),
-    "no node": (down("w-1", node=""), "no node yet"),
-    "a Node is awaited": (down("w-1", node="", node_awaited="Waiting for x"), "no node yet: Waiting for x"),
-    "no infrastructure": (down("w-1", node="", infrastructure_ready=False), "waiting for infrastructure"),
+    "an old status": (machine("w-1", is_status_stale=True), "its status is older than its spec"),
+    "old conditions": (
+        machine("w-1", has_only_legacy_conditions=True),
+        "its conditions are those of an older Cluster API",
+    ),
+    "updating": (machine("w-1", in_place_update_message="pending hook"), "being updated in place, pending hook"),
+    "unmet": (machine("w-1", unmet_condition_messages=UNMET), UNMET[0]),
+    "no node": (down("w-1", node_name=""), "no node yet"),
+    "a Node is awaited": (
+        down("w-1", node_name="", waiting_for_node_message="Waiting for x"),
+        "no node yet: Waiting for x",
+    ),
+    "no infrastructure": (down("w-1", node_name="", infrastructure_ready=False), "waiting for infrastructure"),
 }
 
 
@@ -54,18 +60,23 @@ def test_pool_status_message_says_why_a_machine_is_not_ready(case: str) -> None:
 
 
 def test_message_about_an_unfinished_pool_groups_its_machines_as_deleting_not_ready_or_outdated() -> None:
-    machines = (deleting("w-1"), deleting("w-2", deletion=""), down("w-3"), old("w-4"), machine("w-5"))
-    assert said(*machines, replicas=4, unknown=("MetalMachines are not granted",), unfinished=("an old set",)) == (
+    machines = (deleting("w-1"), deleting("w-2", deletion_message=""), down("w-3"), old("w-4"), machine("w-5"))
+    assert said(
+        *machines,
+        replicas=4,
+        unknown_state_reasons=("MetalMachines are not granted",),
+        unfinished_reasons=("an old set",),
+    ) == (
         "MachineDeployment homelab-workers: 2 deleting (w-1: DrainingNode, w-2), 1 not Ready (w-3: NotReady), "
         "5 machines of 4, 1 outdated (w-4), cannot determine whether it is up to date (MetalMachines are not granted)"
     )
-    assert said(machine("w-1"), unfinished=("an old set",)) == "MachineDeployment homelab-workers: an old set"
+    assert said(machine("w-1"), unfinished_reasons=("an old set",)) == "MachineDeployment homelab-workers: an old set"
     assert said(machine("w-1")) == ""
 
 
 def test_progress_message_quotes_a_failing_etcd_condition_unless_a_down_machine_explains_it() -> None:
     etcd = "EtcdClusterHealthyCondition is False: 2 members"
-    control_plane = pool(CP, held_up=(etcd,))
+    control_plane = pool(CP, health_problems=(etcd,))
     waiting = "TalosControlPlane homelab-cp: 1 outdated (cp-1)"
     others = (machine("cp-2"), machine("cp-3"))
     assert describe_unfinished(snapshot(old("cp-1"), *others, pools=(control_plane,)), (CP,)) == [f"{waiting}, {etcd}"]
@@ -86,9 +97,12 @@ def test_status_message_names_the_first_four_outdated_machines_and_counts_the_re
 
 def test_worker_pool_is_unfinished_until_its_machines_are_available() -> None:
     """Only workers must also be Available, because the control plane has no minReadySeconds."""
-    fresh = machine("w-1", available=Ready.FALSE)
-    assert says(said(fresh, machine("w-2"), min_ready=timedelta(minutes=10)), "(w-1;", "minReadySeconds 10m")
-    assert describe_unfinished(snapshot(*(machine(f"cp-{n}", available=Ready.FALSE) for n in (1, 2, 3))), (CP,)) == []
+    fresh = machine("w-1", available_status=Ready.FALSE)
+    assert says(said(fresh, machine("w-2"), min_ready_duration=timedelta(minutes=10)), "(w-1;", "minReadySeconds 10m")
+    assert (
+        describe_unfinished(snapshot(*(machine(f"cp-{n}", available_status=Ready.FALSE) for n in (1, 2, 3))), (CP,))
+        == []
+    )
 
 
 def test_workers_are_reported_as_unfinished_if_no_worker_pool_is_found() -> None:
@@ -102,9 +116,9 @@ def test_workers_are_reported_as_unfinished_if_no_worker_pool_is_found() -> None
         (down("w-1"), {}, False),
         (deleting("w-1"), {}, False),
         (old("w-1"), {}, True),
-        (machine("w-1", updating="pending hook"), {}, True),
-        (machine("w-1"), {"unknown": ("not granted",)}, True),
-        (machine("w-1"), {"unfinished": ("an old set",)}, True),
+        (machine("w-1", in_place_update_message="pending hook"), {}, True),
+        (machine("w-1"), {"unknown_state_reasons": ("not granted",)}, True),
+        (machine("w-1"), {"unfinished_reasons": ("an old set",)}, True),
     ],
 )
 def test_pool_is_outdated_if_it_has_old_or_updating_machines_or_an_unknown_state(

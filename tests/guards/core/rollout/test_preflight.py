@@ -6,7 +6,7 @@ from datetime import timedelta
 import pytest
 
 from guards.core.lease_state import LeaseState
-from guards.core.model import HealthCheck, Ready, Snapshot, Strategy
+from guards.core.model import MachineHealthCheck, Ready, Snapshot, Strategy
 from guards.core.poll import Poll
 from guards.core.rollout.advance import build_poll
 from guards.core.rollout.preflight import check_step_start, preflight
@@ -63,13 +63,15 @@ def test_preflight_succeeds_at_the_first_poll_if_the_cluster_is_already_up_to_da
 
 
 def test_preflight_says_why_it_cannot_tell_whether_a_pool_is_up_to_date() -> None:
-    assert says(ask(snapshot(pools=with_workers(unknown=("not granted",)))).sentence, "0 of 3", "not granted")
+    assert says(
+        ask(snapshot(pools=with_workers(unknown_state_reasons=("not granted",)))).sentence, "0 of 3", "not granted"
+    )
 
 
 def test_preflight_warns_about_storage_if_the_workers_have_no_readiness_gate_or_required_condition() -> None:
     assert says(ask(snapshot(*OLD_WORKERS)).sentence, "homelab-workers", "docs/storage.md")
     assert "storage.md" not in ask(snapshot(*OLD_WORKERS), requiredConditions="StorageSettled").sentence
-    assert "storage.md" not in ask(snapshot(*OLD_WORKERS, pools=with_workers(gated=True))).sentence
+    assert "storage.md" not in ask(snapshot(*OLD_WORKERS, pools=with_workers(has_readiness_requirements=True))).sentence
 
 
 @pytest.mark.parametrize("machines", [OLD_CP, ()], ids=["roll", "converged"])
@@ -112,7 +114,7 @@ ORDER: dict[str, tuple[Snapshot, Decision]] = {
         snapshot(*OLD_CP, cluster=replace(CLUSTER, deleting=True, control_plane_initialized=False)), Decision.REFUSED),
     "converged-before-refusals": (snapshot(pools=SURGING), Decision.CONVERGED),
     "handover-to-the-last-machine": (
-        snapshot(deleting("cp-2", outdated=()), down("cp-4", created_at=after(-60)), machine("cp-3")), Decision.ROLL),
+        snapshot(deleting("cp-2", outdated_reasons=()), down("cp-4", created_at=after(-60)), machine("cp-3")), Decision.ROLL),
     "starting-for-too-long": (snapshot(starting("w-4", after(-3600)), machine("w-2"), machine("w-3")), Decision.UNHEALTHY),
     "missing-beside-down": (snapshot(machine("cp-1"), down("cp-2")), Decision.UNHEALTHY),
 }  # fmt: skip
@@ -137,8 +139,8 @@ def test_preflight_refuses_the_cluster_as_unhealthy_if_a_machine_is_down_and_not
 
 
 MORE_THAN_THAT = {
-    "two-deleting": (deleting("w-1", outdated=()), deleting("w-2", outdated=()), machine("w-3")),
-    "deleting-and-down": (deleting("w-1", outdated=()), down("w-2"), machine("w-3")),
+    "two-deleting": (deleting("w-1", outdated_reasons=()), deleting("w-2", outdated_reasons=()), machine("w-3")),
+    "deleting-and-down": (deleting("w-1", outdated_reasons=()), down("w-2"), machine("w-3")),
     "two-gone": (machine("w-3"),),
     "gone-and-down": (down("w-2"), machine("w-3")),
     "gone-and-starting": (starting("w-4", after(-60)), machine("w-3")),
@@ -173,22 +175,22 @@ REFUSALS: dict[str, tuple[Snapshot, dict[str, object], str]] = {
     "cp-of-1": (snapshot(old("cp-1"), pools=with_cp(replicas=1)), {}, "control-plane-size"),
     "cp-of-2": (snapshot(old("cp-1"), old("cp-2"), pools=with_cp(replicas=2)), {}, "control-plane-size"),
     "cluster-paused": (snapshot(*OLD_CP, cluster=replace(CLUSTER, paused=True)), {}, "paused"),
-    "cp-paused": (snapshot(*OLD_CP, pools=with_cp(paused=("TalosControlPlane homelab-cp",))), {}, "paused"),
-    "set-paused": (snapshot(*OLD_WORKERS, pools=with_workers(paused=("MachineSet x",))), {}, "paused"),
+    "cp-paused": (snapshot(*OLD_CP, pools=with_cp(paused_object_names=("TalosControlPlane homelab-cp",))), {}, "paused"),
+    "set-paused": (snapshot(*OLD_WORKERS, pools=with_workers(paused_object_names=("MachineSet x",))), {}, "paused"),
     "machine-paused": (snapshot(old("cp-1", paused=True), old("cp-2"), old("cp-3")), {}, "paused"),
-    "held": (snapshot(*OLD_CP, cluster=replace(CLUSTER, marks={"capi-rollout/hold": "disk swap"})), {}, "hold"),
+    "held": (snapshot(*OLD_CP, cluster=replace(CLUSTER, rollout_annotations={"capi-rollout/hold": "disk swap"})), {}, "hold"),
     "two-deployments": (
         snapshot(*OLD_WORKERS, *(old(f"x-{i}", pool="extra") for i in (1, 2, 3)),
                  pools=(pool(CP), pool(WORKERS), pool(WORKERS, name="extra", uid="uid-extra"))), {},
         "parallel-deployments"),
     "shared-budget": (snapshot(*OLD_CP, *OLD_WORKERS), {"budgetScope": "cluster"}, "shared-budget"),
     "young-and-not-the-newest": (
-        snapshot(old("w-1", ready=Ready.FALSE, created_at=after(-600)), old("w-2", created_at=after(-300)), old("w-3")),
+        snapshot(old("w-1", ready_status=Ready.FALSE, created_at=after(-600)), old("w-2", created_at=after(-300)), old("w-3")),
         {}, "budget-left"),
     "budget-of-etcd-used-up": (
-        snapshot(old("cp-1", ready=Ready.FALSE), old("cp-2"), old("cp-3")), {"maxConcurrentUnavailable": "2"}, "budget-left",
+        snapshot(old("cp-1", ready_status=Ready.FALSE), old("cp-2"), old("cp-3")), {"maxConcurrentUnavailable": "2"}, "budget-left",
     ),
-    "budget-used-up": (snapshot(old("w-1", ready=Ready.FALSE), old("w-2"), old("w-3")), {}, "budget-left"),
+    "budget-used-up": (snapshot(old("w-1", ready_status=Ready.FALSE), old("w-2"), old("w-3")), {}, "budget-left"),
     "new-one-long-dead": (snapshot(starting("cp-4", created=after(-2700)), old("cp-2"), old("cp-3")), {}, "budget-left"),
     "already-two": (snapshot(deleting("w-1"), starting("w-4"), old("w-3")), {}, "G2"),
     "no-control-plane": (snapshot(pools=(pool(WORKERS),)), {}, "has-pools"),
@@ -220,14 +222,14 @@ ACCEPTED: dict[str, tuple[Snapshot, dict[str, object]]] = {
     "workers-need-no-tcp": (snapshot(*OLD_WORKERS, pools=(pool(WORKERS),)), {"scope": "workers"}),
     "already-rolling": (snapshot(deleting("w-1"), old("w-2"), old("w-3")), {}),
     "booting-replacement-of-the-commit-before": (
-        snapshot(starting("cp-4", created=after(-600), outdated=("version v1.35.1, wanted v1.35.2",)),
+        snapshot(starting("cp-4", created=after(-600), outdated_reasons=("version v1.35.1, wanted v1.35.2",)),
                  old("cp-2"), old("cp-3")), {}),
     "booting-replacement": (snapshot(starting("cp-4", created=after(-600)), old("cp-2"), old("cp-3")), {}),
     "both-scopes-own-budgets": (snapshot(*OLD_CP, *OLD_WORKERS), {}),
     "no-deployments-with-all": (snapshot(*OLD_CP, pools=(pool(CP),)), {}),
     "beside-an-empty-deployment": (
         snapshot(*OLD_WORKERS, pools=(
-            pool(CP), pool(WORKERS), pool(WORKERS, name="spare", uid="uid-spare", replicas=0, unfinished=("no set yet",)),
+            pool(CP), pool(WORKERS), pool(WORKERS, name="spare", uid="uid-spare", replicas=0, unfinished_reasons=("no set yet",)),
         )), {}),
 }  # fmt: skip
 
@@ -253,7 +255,7 @@ def test_all_refusal_reasons_are_reported_together() -> None:
     seen = snapshot(
         *OLD_CP,
         pools=with_cp(strategy=Strategy("RollingUpdate", 1, None)),
-        cluster=replace(CLUSTER, marks={"capi-rollout/hold": "x"}),
+        cluster=replace(CLUSTER, rollout_annotations={"capi-rollout/hold": "x"}),
     )
     sentence = ask(seen).sentence
     assert "[max-surge]" in sentence
@@ -279,7 +281,9 @@ def test_rollout_step_repeats_the_preflight_checks_and_refuses_a_paused_cluster(
 
 
 def with_check(timeout: timedelta | None, *machines: str) -> Snapshot:
-    return replace(snapshot(*OLD_CP, *OLD_WORKERS), health_checks=(HealthCheck("boot", timeout, machines),))
+    return replace(
+        snapshot(*OLD_CP, *OLD_WORKERS), machine_health_checks=(MachineHealthCheck("boot", timeout, machines),)
+    )
 
 
 def test_preflight_refuses_a_run_if_a_machine_health_check_would_preempt_the_runs_own_remediation() -> None:
@@ -303,7 +307,7 @@ def test_stuck_after_must_be_shorter_than_the_timeout_when_remediation_is_enable
 
 def test_unreachable_cluster_is_not_reported_as_converged() -> None:
     """The connection probe fails after one minute, but Machines keep their last conditions for five."""
-    ending = ask(snapshot(cluster=replace(CLUSTER, remote_connection=Ready.FALSE)))
+    ending = ask(snapshot(cluster=replace(CLUSTER, remote_connection_status=Ready.FALSE)))
     assert ending.decision is Decision.ROLL
     assert "workload API" in ending.sentence
 
@@ -321,8 +325,8 @@ def test_preflight_lets_a_run_start_while_both_pools_are_replacing_their_last_ma
     """Both pools are on their last replacement when a run is stopped near the end of a rollout of both and then
     resubmitted.
     """
-    going = deleting("cp-1", outdated=())
-    new = starting("w-4", after(-60), node="node-w-4")
+    going = deleting("cp-1", outdated_reasons=())
+    new = starting("w-4", after(-60), node_name="node-w-4")
     for control_plane in (going, starting("cp-4", after(-60))):
         seen = snapshot(control_plane, machine("cp-2"), machine("cp-3"), new, machine("w-2"), machine("w-3"))
         assert ask(seen).decision is Decision.ROLL
@@ -330,7 +334,7 @@ def test_preflight_lets_a_run_start_while_both_pools_are_replacing_their_last_ma
 
 def test_new_machine_whose_kubelet_stopped_reporting_is_unhealthy_not_starting() -> None:
     """The machine was Ready for a while and died before the run, so no rollout is in progress."""
-    dead = down("w-1", created_at=after(-1200), kubelet_silent=True)
+    dead = down("w-1", created_at=after(-1200), is_kubelet_unresponsive=True)
     assert ask(snapshot(dead, machine("w-2"), machine("w-3"))).decision is Decision.UNHEALTHY
-    young = replace(dead, kubelet_silent=False)
+    young = replace(dead, is_kubelet_unresponsive=False)
     assert ask(snapshot(young, machine("w-2"), machine("w-3"))).decision is Decision.ROLL

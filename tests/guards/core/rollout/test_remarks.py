@@ -3,10 +3,10 @@
 from dataclasses import replace
 from datetime import timedelta
 
-from guards.core.model import HealthCheck, Snapshot
+from guards.core.model import MachineHealthCheck, Snapshot
 from guards.core.poll import Poll
 from guards.core.rollout.advance import build_poll
-from guards.core.rollout.messages.remarks import collect_remarks
+from guards.core.rollout.messages.remarks import collect_info_findings
 from guards.core.run_state import RunState
 from tests.support.core.builders import (
     CLUSTER,
@@ -31,7 +31,7 @@ def said(*looks: Snapshot, **told: object) -> list[str]:
     wanted, run_state = parameters(**told), RunState(started_at=looks[0].taken_at)
     for each in looks:
         run_state = build_poll(run_state, each, wanted).run_state
-    return [str(finding) for finding in collect_remarks(Poll(looks[-1], run_state, wanted))]
+    return [str(finding) for finding in collect_info_findings(Poll(looks[-1], run_state, wanted))]
 
 
 def test_healthy_cluster_or_normal_rollout_produces_no_informational_findings() -> None:
@@ -43,7 +43,7 @@ def test_message_names_the_starting_and_the_deleting_machine_and_until_when_both
     new = down("cp-4", created_at=NOON)
     (line,) = said(snapshot(*pair, new, at=after(30)))
     assert says(line, "[G3]", "cp-4 is up to date", "node-cp-4", "cp-2", "12:02:00 UTC")
-    behind = replace(new, outdated=("version",))
+    behind = replace(new, outdated_reasons=("version",))
     assert "cp-4 was up to date" in said(snapshot(*pair, behind, at=after(30)))[0]
 
 
@@ -58,12 +58,12 @@ def test_message_about_a_workload_api_outage_gives_its_cause_start_time_and_dead
 
 
 def test_run_names_the_machines_whose_conditions_were_written_by_an_older_cluster_api() -> None:
-    seen = make_poll(30, w_1={"unread": True}, w_2={"unread": True})
+    seen = make_poll(30, w_1={"has_only_legacy_conditions": True}, w_2={"has_only_legacy_conditions": True})
     assert says(said(make_poll(0), seen)[-1], "[G4]", "w-1, w-2", "older Cluster API")
 
 
 def test_clock_jump_is_reported_until_the_clock_is_stable_again() -> None:
-    jumped = replace(snapshot(at=after(10)), server_ahead=timedelta(hours=1))
+    jumped = replace(snapshot(at=after(10)), server_clock_offset=timedelta(hours=1))
     (line,) = said(snapshot(), jumped)
     assert says(line, "[clock]", "12:00:10 UTC", "12:10:10 UTC")
     calm = [replace(jumped, taken_at=after(second)) for second in (20, 50, 80)]
@@ -71,7 +71,7 @@ def test_clock_jump_is_reported_until_the_clock_is_stable_again() -> None:
 
 
 def test_orphaned_and_surplus_machines_are_reported_as_informational_findings_under_rule_g6() -> None:
-    stranger = machine("w-9", pool="", foreign="has no owner")
+    stranger = machine("w-9", pool="", orphan_reason="has no owner")
     four = [machine(f"w-{n}") for n in (1, 2, 3, 4)]
     foreign, surplus = said(snapshot(*four, stranger))
     assert says(foreign, "[G6]", "Machine w-9", "has no owner")
@@ -81,7 +81,7 @@ def test_orphaned_and_surplus_machines_are_reported_as_informational_findings_un
 
 
 def test_run_logs_an_informational_message_when_a_pool_is_paused_or_its_spec_changes() -> None:
-    paused = pool(WORKERS, generation=2, paused=("MachineSet x",))
+    paused = pool(WORKERS, generation=2, paused_object_names=("MachineSet x",))
     notes = replace(snapshot(pools=(pool(CP), paused)), notes=("read at v1beta1",), taken_at=after(9))
     pause, note, commit = said(snapshot(), notes)
     assert says(pause, "[paused]", "MachineSet x")
@@ -92,7 +92,7 @@ def test_run_logs_an_informational_message_when_a_pool_is_paused_or_its_spec_cha
 
 def test_short_machine_health_check_startup_timeout_is_only_logged_if_remediation_is_off() -> None:
     """With remediation enabled, preflight refuses the run instead of reporting an informational finding."""
-    hasty = replace(snapshot(), health_checks=(HealthCheck("boot", timedelta(minutes=5), ("w-1",)),))
+    hasty = replace(snapshot(), machine_health_checks=(MachineHealthCheck("boot", timedelta(minutes=5), ("w-1",)),))
     assert [line.partition(":")[0] for line in said(hasty)] == ["MachineHealthCheck boot"]
     assert said(hasty, maxRemediations="1") == []
 

@@ -19,7 +19,7 @@ FOUND = (Finding("G6", "one too many"),)
 
 
 def test_poll_logs_the_machine_counts_then_its_findings_then_the_status_message() -> None:
-    assert verdict_lines(Verdict(None, "waiting", FOUND, counts=("workers: 2/3",))) == [
+    assert verdict_lines(Verdict(None, "waiting", FOUND, machine_count_lines=("workers: 2/3",))) == [
         "workers: 2/3",
         *FOUND,
         "  waiting",
@@ -36,7 +36,7 @@ def test_log_lines_of_a_finished_rollout_contain_its_findings_but_not_its_final_
         ((machine("w-1"), machine("w-2"), machine("w-3")), 3),
         ((old("w-1"), machine("w-2"), machine("w-3")), 2),
         ((down("w-1"), old("w-2"), machine("w-3")), 1),
-        ((deleting("w-1", outdated=(), ready=Ready.TRUE), machine("w-2")), 1),
+        ((deleting("w-1", outdated_reasons=(), ready_status=Ready.TRUE), machine("w-2")), 1),
         ((machine("w-1"), machine("w-2"), machine("w-3"), machine("w-4")), 3),
     ],
     ids=["all", "outdated", "down", "deleting", "one too many"],

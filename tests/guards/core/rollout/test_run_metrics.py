@@ -5,7 +5,7 @@ from datetime import timedelta
 
 import pytest
 
-from guards.core.lease_state import Pace
+from guards.core.lease_state import ReplacementDurations
 from guards.core.poll import Poll
 from guards.core.rollout.advance import build_poll
 from guards.core.rollout.tracking.timings import measure_pace, updated_paces
@@ -21,8 +21,8 @@ def test_estimate_of_the_time_per_replacement_ignores_implausibly_short_or_long_
     starts_in: int, apart: int, is_a_turn: bool
 ) -> None:
     found = measure_pace(machine("w-1", created_at=after(at), ready_since=after(at + starts_in)) for at in (0, apart))
-    assert found.turn == (timedelta(seconds=apart) if is_a_turn else None)
-    assert found.starting == (timedelta(seconds=starts_in) or None)
+    assert found.replacement_duration == (timedelta(seconds=apart) if is_a_turn else None)
+    assert found.startup_duration == (timedelta(seconds=starts_in) or None)
 
 
 def three(second: int, run_state: RunState) -> Poll:
@@ -31,12 +31,12 @@ def three(second: int, run_state: RunState) -> Poll:
     The API server's clock is one minute ahead.
     """
     workers = (machine(f"w-{at}", created_at=after(at), ready_since=after(at + 10)) for at in (59, 60, 360))
-    seen = replace(snapshot(*workers, at=after(second)), server_ahead=timedelta(minutes=1))
+    seen = replace(snapshot(*workers, at=after(second)), server_clock_offset=timedelta(minutes=1))
     return build_poll(run_state, seen, parameters())
 
 
 def test_stored_replacement_durations_come_only_from_machines_created_during_the_run() -> None:
-    usual = Pace(timedelta(minutes=5), timedelta(seconds=10), 2)
+    usual = ReplacementDurations(timedelta(minutes=5), timedelta(seconds=10), 2)
     assert updated_paces({}, three(400, RunState(started_at=NOON))) == {"MachineDeployment homelab-workers": usual}
 
 
@@ -44,6 +44,6 @@ def test_run_counts_the_replaced_machines_and_the_most_machines_that_were_down_a
     first = build_poll(
         RunState(started_at=NOON), snapshot(down("w-1", created_at=NOON), down("w-2")), parameters()
     ).run_state
-    assert (first.replaced, first.most_down) == (0, 2)
+    assert (first.replaced_count, first.peak_not_ready_count) == (0, 2)
     later = three(400, first).run_state
-    assert (later.replaced, later.most_down) == (2, 2)
+    assert (later.replaced_count, later.peak_not_ready_count) == (2, 2)

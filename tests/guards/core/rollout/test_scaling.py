@@ -9,7 +9,7 @@ import pytest
 from guards.core.model import Machine
 from guards.core.rollout.rules.counts import count_budgets, count_other_scope
 from guards.core.run_state import LifecycleStage, Milestone, PinnedPool
-from guards.shared.strict import HeldPools
+from guards.shared.strict import ScaleDownGatedPools
 from tests.support.core.builders import HEALTHY_WORKERS, NOON, WORKERS, deleting, pool, starting
 from tests.support.gate.builders import W_2, W_3, ago, hostless, make_poll
 from tests.support.gate.polls import with_gate
@@ -28,15 +28,15 @@ def test_machines_not_yet_created_during_a_scale_up_are_counted_as_scaling_and_n
     machines: list[Machine], scaling: list[str], uncreated: int
 ) -> None:
     workers = pool(WORKERS, replicas=5)
-    pin = PinnedPool(workers.kind, workers.name, WORKERS, 1, 5, workers.strategy, idle=True, unfilled=2)
+    pin = PinnedPool(workers.kind, workers.name, WORKERS, 1, 5, workers.strategy, is_idle=True, unfilled_replicas=2)
     milestones = {
-        m.uid: Milestone(m.name, WORKERS, LifecycleStage.READY if m.node else LifecycleStage.CREATED, NOON)
+        m.uid: Milestone(m.name, WORKERS, LifecycleStage.READY if m.node_name else LifecycleStage.CREATED, NOON)
         for m in machines
     }
     counts = count_budgets(
-        make_poll(*machines, pools=(workers,), run_state={"pinned": {workers.uid: pin}, "milestones": milestones})
+        make_poll(*machines, pools=(workers,), run_state={"pinned_pools": {workers.uid: pin}, "milestones": milestones})
     )[-1]
-    assert ([each.name for each in counts.scaling], counts.uncreated) == (scaling, uncreated)
+    assert ([each.name for each in counts.scaling_machines], counts.uncreated_count) == (scaling, uncreated)
 
 
 @pytest.mark.parametrize(
@@ -48,16 +48,16 @@ def test_missing_machines_of_a_pool_being_deleted_are_attributed_to_scaling_not_
 ) -> None:
     milestones = {m.uid: Milestone(m.name, WORKERS, LifecycleStage.READY, NOON) for m in machines}
     poll = make_poll(*machines, pools=(pool(WORKERS, deleting=deleted),), run_state={"milestones": milestones})
-    assert count_budgets(poll)[-1].uncreated == uncreated
+    assert count_budgets(poll)[-1].uncreated_count == uncreated
 
 
 def test_successor_without_a_host_uses_the_budget_of_a_strictly_protected_pool_that_has_no_surplus() -> None:
     poll = make_poll(W_2, W_3, hostless("w-4"))
-    poll = with_gate(poll, replace(poll.snapshot.gate, held_pools=HeldPools.parse("*")))
-    assert count_budgets(poll)[-1].unexcused_missing == 1
+    poll = with_gate(poll, replace(poll.snapshot.gate, held_pools=ScaleDownGatedPools.parse("*")))
+    assert count_budgets(poll)[-1].unexcused_missing_count == 1
 
 
 def test_control_plane_run_counts_missing_workers_against_the_workers_budget() -> None:
     counts = count_other_scope(make_poll(W_2, W_3, scope="control-plane"))
     assert counts is not None
-    assert (counts.label, counts.missing) == ("workers", 1)
+    assert (counts.label, counts.missing_count) == ("workers", 1)

@@ -34,10 +34,10 @@ def scaled(replicas: int, *machines: Machine) -> Snapshot:
 
 
 def test_scale_up_is_no_budget_violation_even_if_its_machines_are_seen_before_the_new_replica_count() -> None:
-    early = replace(snapshot(*ROLLING, *MORE, at=after(10)), whole=False)
+    early = replace(snapshot(*ROLLING, *MORE, at=after(10)), is_full_read=False)
     verdict = last([snapshot(*ROLLING), early, scaled(5, *ROLLING, *MORE)], parameters(), WORKERS)
     assert rules(verdict) == {"replicas"}
-    assert not verdict.commands
+    assert not verdict.pause_commands
 
 
 @pytest.mark.parametrize(
@@ -78,14 +78,14 @@ def test_missing_machines_violate_the_budget_even_if_another_pool_has_a_surplus_
 def test_preflight_refuses_a_run_if_too_many_machines_are_down_even_when_the_rollout_is_nearly_done(
     third: Machine,
 ) -> None:
-    ending = ask(snapshot(deleting("cp-1", after(-900)), starting("cp-5", after(-1200), node="node-cp-5"), third))
+    ending = ask(snapshot(deleting("cp-1", after(-900)), starting("cp-5", after(-1200), node_name="node-cp-5"), third))
     assert (ending.decision, ending.exit) == (Decision.UNHEALTHY, Exit.REFUSED)
 
 
 def test_preflight_reports_the_cluster_as_unhealthy_if_a_worker_and_an_orphaned_machine_are_not_ready() -> None:
     rest = (starting("w-4"), machine("w-2"), machine("w-3"))
-    assert ask(snapshot(*rest, machine("w-9", pool="", foreign="has no owner"))).decision is Decision.ROLL
-    assert ask(snapshot(*rest, starting("w-9", pool="", foreign="has no owner"))).decision is Decision.UNHEALTHY
+    assert ask(snapshot(*rest, machine("w-9", pool="", orphan_reason="has no owner"))).decision is Decision.ROLL
+    assert ask(snapshot(*rest, starting("w-9", pool="", orphan_reason="has no owner"))).decision is Decision.UNHEALTHY
 
 
 def test_two_starting_workers_violate_the_budget_if_they_are_not_part_of_a_scale_up() -> None:
@@ -93,5 +93,5 @@ def test_two_starting_workers_violate_the_budget_if_they_are_not_part_of_a_scale
 
 
 def test_run_fails_at_once_on_a_budget_violation_that_cannot_be_caused_by_scaling() -> None:
-    seen = replace(snapshot(down("w-1"), down("w-2"), old("w-3")), whole=False)
+    seen = replace(snapshot(down("w-1"), down("w-2"), old("w-3")), is_full_read=False)
     assert last([seen], parameters(), WORKERS).exit is Exit.REFUSED

@@ -32,7 +32,9 @@ def test_run_that_starts_during_an_outage_waits_for_connectivity() -> None:
     names = ("cp-1", "cp-2", "cp-3", "w-1", "w-2", "w-3")
     dark = [snapshot(*(stale(n) for n in names), at=after(second)) for second in range(0, 601, 60)]
     assert [each.exit for each in watch(dark, parameters(), CP)] == [*[None] * 10, Exit.TIMED_OUT]
-    seen = snapshot(machine("w-1", ready=Ready.FALSE), machine("w-2", ready=Ready.FALSE), machine("w-3"), at=after(90))
+    seen = snapshot(
+        machine("w-1", ready_status=Ready.FALSE), machine("w-2", ready_status=Ready.FALSE), machine("w-3"), at=after(90)
+    )
     assert last([*dark[:2], seen], parameters(), CP).exit is Exit.REFUSED, "two are really down"
 
 
@@ -63,7 +65,7 @@ def test_machine_with_stale_status_counts_as_down_at_once_if_it_was_never_seen_r
 
 
 def test_node_that_stopped_reporting_counts_as_down_at_once() -> None:
-    lost = machine("w-2", ready=Ready.UNKNOWN, ready_reason="NodeHealthyUnknown")
+    lost = machine("w-2", ready_status=Ready.UNKNOWN, ready_reason="NodeHealthyUnknown")
     before = snapshot(machine("w-1"), machine("w-2"), old("w-3"))
     verdict = last([before, snapshot(deleting("w-1"), lost, old("w-3"), at=after(5))], parameters(), WORKERS)
     assert verdict.exit is Exit.REFUSED
@@ -71,6 +73,6 @@ def test_node_that_stopped_reporting_counts_as_down_at_once() -> None:
 
 def test_machine_that_was_not_ready_still_counts_as_down_when_its_status_becomes_stale() -> None:
     """The run began during the outage, so there is no earlier poll with connectivity to rely on."""
-    fallen = [snapshot(machine("w-1", ready=Ready.FALSE), machine("w-2"), machine("w-3"), cluster=NO_PROBE)]
+    fallen = [snapshot(machine("w-1", ready_status=Ready.FALSE), machine("w-2"), machine("w-3"), cluster=NO_PROBE)]
     fallen.append(snapshot(stale("w-1"), deleting("w-2"), machine("w-3"), cluster=NO_PROBE, at=after(10)))
     assert "G2" in rules(last(fallen, parameters(), WORKERS))

@@ -27,8 +27,8 @@ from tests.support.core.builders import (
 )
 from workflows.live.progress import Delay, classify_delay
 
-POOLS = pool(CP), pool(WORKERS, min_ready=timedelta(minutes=40))
-SETTLING = machine("w-1", ready_since=NOON, available=Ready.FALSE)
+POOLS = pool(CP), pool(WORKERS, min_ready_duration=timedelta(minutes=40))
+SETTLING = machine("w-1", ready_since=NOON, available_status=Ready.FALSE)
 
 
 def at(minutes: int, *machines: Machine, **asked: str) -> Poll:

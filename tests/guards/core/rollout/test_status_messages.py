@@ -31,7 +31,7 @@ from tests.support.messages import says
 
 
 def test_pause_commands_cover_every_object_in_an_active_rollout() -> None:
-    rolling = snapshot(old("cp-1"), deleting("w-1", outdated=()), machine("w-2"), machine("w-3"))
+    rolling = snapshot(old("cp-1"), deleting("w-1", outdated_reasons=()), machine("w-2"), machine("w-3"))
     pause = "cluster.x-k8s.io/paused=true --field-manager=flux-client-side-apply"
     assert pause_commands(rolling) == (
         f"kubectl -n default annotate taloscontrolplanes.controlplane.cluster.x-k8s.io homelab-cp {pause}",
@@ -43,7 +43,7 @@ def test_pause_commands_cover_every_object_in_an_active_rollout() -> None:
 
 
 def test_paused_pool_does_not_count_as_being_rolled_out() -> None:
-    paused = pool(WORKERS, paused=("MachineDeployment homelab-workers",))
+    paused = pool(WORKERS, paused_object_names=("MachineDeployment homelab-workers",))
     seen = snapshot(old("cp-1"), old("w-1"), pools=(pool(CP), paused))
     assert [each.name for each in unpaused_rolling_pools(seen)] == ["homelab-cp"]
 
@@ -78,11 +78,11 @@ def test_run_for_only_the_control_plane_continues_when_the_control_plane_spec_ch
 
 
 def test_spec_change_during_a_run_makes_the_run_repeat_its_preflight_checks() -> None:
-    new, held = pool(CP, generation=2), replace(CLUSTER, marks={"capi-rollout/hold": "disk swap"})
+    new, held = pool(CP, generation=2), replace(CLUSTER, rollout_annotations={"capi-rollout/hold": "disk swap"})
     assert found(snapshot(cluster=held)) == []
     (said,) = found(snapshot(cluster=held, pools=(new, pool(WORKERS))))
     assert says(said, "[hold]", "disk swap")
-    braked = replace(new, paused=("TalosControlPlane homelab-cp",))
+    braked = replace(new, paused_object_names=("TalosControlPlane homelab-cp",))
     assert found(snapshot(pools=(braked, pool(WORKERS)))) == []
 
 
@@ -96,11 +96,11 @@ def test_failure_message_suggests_pause_commands_only_if_the_rollout_is_unsafe_t
         return spec_change_verdict(list(find_fatal_changes(poll)), poll)
 
     scaled = pool(WORKERS, replicas=4)
-    assert not last_word(replace(rolling, pools=(pool(CP), scaled))).commands
+    assert not last_word(replace(rolling, pools=(pool(CP), scaled))).pause_commands
     both = replace(scaled, strategy=Strategy("RollingUpdate", 0, "34%"))
-    assert last_word(replace(rolling, pools=(pool(CP), both))).commands
+    assert last_word(replace(rolling, pools=(pool(CP), both))).pause_commands
     leaving = replace(rolling, cluster=replace(CLUSTER, deleting=True))
-    assert not last_word(leaving).commands
+    assert not last_word(leaving).pause_commands
 
 
 def test_lifecycle_stages_of_a_machine_are_numbered_in_order_from_creation_to_deletion() -> None:
@@ -109,7 +109,7 @@ def test_lifecycle_stages_of_a_machine_are_numbered_in_order_from_creation_to_de
         starting("w-1", infrastructure_ready=True),
         down("w-1"),
         machine("w-1"),
-        deleting("w-1", ready=Ready.TRUE),
+        deleting("w-1", ready_status=Ready.TRUE),
     )
     assert [lifecycle_stage_of(each) for each in way] == [0, 1, 2, 3, 4]
 
@@ -125,9 +125,12 @@ def test_time_of_last_progress_is_tracked_separately_for_the_control_plane_and_t
     ):
         poll = Poll(replace(snapshot(), machines=seen, taken_at=after(second)), run_state, parameters())
         run_state = note_milestones(poll)
-        run_state = replace(run_state, looked_at=after(second))
+        run_state = replace(run_state, last_polled_at=after(second))
     assert run_state.milestones["uid-w-1"] == Milestone("w-1", WORKERS, LifecycleStage.READY, NOON)
-    assert [(each.at, each.what) for each in (run_state.progress[CP], run_state.progress[WORKERS])] == [
+    assert [
+        (each.at, each.description)
+        for each in (run_state.last_progress_by_scope[CP], run_state.last_progress_by_scope[WORKERS])
+    ] == [
         (after(2), "cp-1 is gone, cp-4 created"),
         (after(1), "w-2 Ready"),
     ]
@@ -138,9 +141,9 @@ def test_restarted_pod_does_not_count_already_ready_machines_as_progress() -> No
     Ready ones.
     """
     known = Progress(after(-600), "w-3 Ready")
-    resumed = RunState(started_at=after(-900), progress={CP: known, WORKERS: known})
+    resumed = RunState(started_at=after(-900), last_progress_by_scope={CP: known, WORKERS: known})
     seen = snapshot(down("w-1"), machine("w-2"), machine("w-3"))
-    found = note_milestones(Poll(seen, resumed, parameters())).progress
+    found = note_milestones(Poll(seen, resumed, parameters())).last_progress_by_scope
     assert found == {CP: known, WORKERS: Progress(NOON, "w-1 has a node")}
-    later = note_milestones(Poll(seen, replace(resumed, looked_at=after(-9)), parameters())).progress
+    later = note_milestones(Poll(seen, replace(resumed, last_polled_at=after(-9)), parameters())).last_progress_by_scope
     assert later[CP] == Progress(NOON, "cp-1 Ready, cp-2 Ready, cp-3 Ready")

@@ -14,7 +14,7 @@ from tests.support.messages import says
 GOES_ON = {
     "open replacement": {"w": "old old hostless", "records": [record("w")]},
     "usable permit": {"w": OLD, "permits": [permit("w-old", 2, revoked=5)]},
-    "running hooks": {"w": OLD, "run_state": in_round("w-1", calls={BEFORE: ("prepare",)})},
+    "running hooks": {"w": OLD, "run_state": in_round("w-1", hook_calls={BEFORE: ("prepare",)})},
     "that was the last machine": {},
 }
 

@@ -12,7 +12,7 @@ from guards.core.poll import Poll
 from guards.core.rollout.advance import build_poll
 from guards.core.rollout.preflight import check_step_start, preflight
 from guards.core.rollout.rules.preflight_waits import wait_before_refusing
-from guards.core.rollout.tracking.pools import create_pin
+from guards.core.rollout.tracking.pools import create_pinned_pool
 from guards.core.run_state import RunState
 from guards.core.verdict import Decision
 from guards.exits import Exit
@@ -48,7 +48,9 @@ def outcome(seen: Snapshot, lease_state: LeaseState = NO_RECORD, newer: str | No
 
 
 def last_run_saw(*pools: Pool) -> LeaseState:
-    return LeaseState(progress=RunState(started_at=after(-3000), pinned={each.uid: create_pin(each) for each in pools}))
+    return LeaseState(
+        run_state=RunState(started_at=after(-3000), pinned_pools={each.uid: create_pinned_pool(each) for each in pools})
+    )
 
 
 def workers(available: int, new: int, name: str = "homelab-workers") -> list[Machine]:
@@ -86,11 +88,11 @@ def test_control_plane_without_a_ready_machine_never_passes_preflight(
         (sized(1, 4), (1, 3), "waits"),
         (sized(3, 2), (1, 5), "waits"),
         (sized(0, 3, generation=9), (1, 0), "waits"),
-        (sized(3, 2, sets=(MachineSet("set", "uid-set", 1, 5, False),)), None, "waits"),
+        (sized(3, 2, machine_sets=(MachineSet("set", "uid-set", 1, 5, False),)), None, "waits"),
         (sized(3, 2), (2, 5), "unhealthy"),
-        (sized(1, 0, replicas=4, sets=(MachineSet("set", "uid-set", 1, 1, False),)), None, "scaling"),
-        (sized(1, 0, replicas=4, sets=(MachineSet("set", "uid-set", 2, 4, False),)), None, "waits"),
-        (replace(sized(3, 2), cluster=replace(CLUSTER, remote_connection=Ready.FALSE)), None, "waits"),
+        (sized(1, 0, replicas=4, machine_sets=(MachineSet("set", "uid-set", 1, 1, False),)), None, "scaling"),
+        (sized(1, 0, replicas=4, machine_sets=(MachineSet("set", "uid-set", 2, 4, False),)), None, "waits"),
+        (replace(sized(3, 2), cluster=replace(CLUSTER, remote_connection_status=Ready.FALSE)), None, "waits"),
     ],
     ids=[
         "most are available", "grown since the last run", "grown from zero", "grown fivefold", "none is available",

@@ -21,7 +21,7 @@ from guards.parameters import SCOPES, Scope
 from tests.support.core.builders import CP, WORKERS, after, deleting, machine, parameters, snapshot
 from tests.support.core.outages import NAMES, Step, cluster, make_poll
 
-FALSE = {"ready": Ready.FALSE, "ready_reason": "NotReady", "stale": False, "connection_down": False}
+FALSE = {"ready_status": Ready.FALSE, "ready_reason": "NotReady", "is_status_stale": False, "is_connection_down": False}
 NEW = {"uid": "uid-new", "created_at": after(35)}
 NEWER = {"uid": "uid-newer", "created_at": after(36)}
 QUICK = settings(max_examples=40, deadline=None, print_blob=True, suppress_health_check=list(HealthCheck))
@@ -46,7 +46,7 @@ def test_run_survives_machines_recovering_from_an_outage_in_any_order(scope: tup
         rest = tuple(name for name in NAMES if name not in scope)
         whole = order + rest if probe_at == 304 else rest + order
         step = one_by_one(whole, probe_at)
-        assert set(step.exits) == {None}, (whole, step.last.sentence)
+        assert set(step.exits) == {None}, (whole, step.last.message)
 
 
 def test_run_tolerates_machine_statuses_that_stay_stale_for_a_minute_after_an_api_outage() -> None:
@@ -62,7 +62,7 @@ def test_machines_count_as_down_if_their_status_is_still_stale_a_minute_after_th
     sight = [make_poll(s, NAMES[4:]) for s in (300, 330, 361)]
     step = Step(scope=WORKERS).see(make_poll(0), make_poll(30, NAMES), *sight)
     assert step.exits == [None, None, None, None, Exit.REFUSED]
-    assert "w-2" in step.last.sentence
+    assert "w-2" in step.last.message
     alone = Step(scope=WORKERS).see(
         make_poll(0), make_poll(30, NAMES), *(make_poll(s, NAMES[5:]) for s in (300, 330, 361))
     )
@@ -162,7 +162,7 @@ def test_step_survives_an_overlong_outage_if_the_workload_api_is_back_by_its_nex
 ) -> None:
     """The management API may be down too, so the next poll during an outage can come minutes later."""
     step = Step().see(make_poll(0), make_poll(30, NAMES), make_poll(300, NAMES), *(make_poll(s) for s in back))
-    assert set(step.exits) == {None}, step.last.sentence
+    assert set(step.exits) == {None}, step.last.message
 
 
 # restarts
@@ -172,7 +172,7 @@ def test_step_survives_an_overlong_outage_if_the_workload_api_is_back_by_its_nex
 def test_pod_restarted_during_an_outage_remembers_which_machines_were_healthy(scope: Scope) -> None:
     step = Step(scope=scope).see(make_poll(0), make_poll(30, NAMES), make_poll(60, NAMES)).restart(70)
     step.see(make_poll(70, NAMES), make_poll(90, NAMES[1:]), make_poll(95, NAMES[3:]), make_poll(100), make_poll(165))
-    assert set(step.exits) == {None}, step.last.sentence
+    assert set(step.exits) == {None}, step.last.message
 
 
 def test_pod_restarted_during_an_outage_remembers_which_machines_were_down() -> None:
@@ -193,9 +193,9 @@ def test_pod_restart_during_an_outage_fails_the_run_if_the_run_state_was_too_lar
     step = Step(scope=WORKERS).see(make_poll(0), make_poll(30, NAMES))
     assert step.run_state is not None
     many = frozenset(str(uuid.UUID(int=n)) for n in range(5000))
-    lease_state = LeaseState(progress=extract_persisted_state(replace(step.run_state, unavailable=many)))
+    lease_state = LeaseState(run_state=extract_persisted_state(replace(step.run_state, unavailable_uids=many)))
     kept = {key: value for key, value in encode_lease_state(lease_state).items() if value is not None}
-    step.run_state = parse_lease_state({"kind": "Lease", "metadata": {"annotations": kept}}).progress
+    step.run_state = parse_lease_state({"kind": "Lease", "metadata": {"annotations": kept}}).run_state
     step.restart(40).see(make_poll(40, NAMES))
     assert step.last.exit is Exit.REFUSED
 
@@ -205,7 +205,7 @@ def test_pod_restart_during_an_outage_fails_the_run_if_the_run_state_was_too_lar
 
 def behind(second: float, names: tuple[str, ...] = NAMES) -> object:
     """Return a snapshot in which these machines stay Ready, but their status lags their spec (in-place propagation)."""
-    return make_poll(second, **{name.replace("-", "_"): {"stale": True} for name in names})  # type: ignore[arg-type]
+    return make_poll(second, **{name.replace("-", "_"): {"is_status_stale": True} for name in names})  # type: ignore[arg-type]
 
 
 @pytest.mark.parametrize("start", [0, 1000])
@@ -247,7 +247,7 @@ def test_random_outages_never_fail_a_healthy_rollout_with_a_budget_violation(dat
             step.see(make_poll(second, order[number:], probe=data.draw(st.booleans(), "probe")))
         if data.draw(st.booleans(), "killed in sight"):
             step.restart(second + 1)
-    assert Exit.REFUSED not in step.exits, step.last.sentence
+    assert Exit.REFUSED not in step.exits, step.last.message
 
 
 # stale status never counts as success
@@ -265,12 +265,15 @@ def test_step_does_not_complete_while_the_status_of_one_of_its_machines_is_out_o
     dark = [rolled(s, NAMES) for s in (30, 60)]
     step = Step(scope=scope).see(rolled(0), *dark, *(rolled(s, (name,)) for s in (70, 80, 90, 100, 110, 120)))  # type: ignore[misc,arg-type]
     assert (Exit.DONE in step.exits) is False or not own
-    stale_true = {name.replace("-", "_"): {"stale": True}}
+    stale_true = {name.replace("-", "_"): {"is_status_stale": True}}
     step = Step(scope=scope).see(*(rolled(s, **stale_true) for s in (0, 10, 20, 30, 40, 50, 59)))  # type: ignore[misc,arg-type]
     assert (Exit.DONE in step.exits) is False or not own
 
 
-@pytest.mark.parametrize("changes", [{"stale": True}, {"ready": Ready.UNKNOWN, "stale": True, "connection_down": True}])
+@pytest.mark.parametrize(
+    "changes",
+    [{"is_status_stale": True}, {"ready_status": Ready.UNKNOWN, "is_status_stale": True, "is_connection_down": True}],
+)
 def test_preflight_never_reports_the_cluster_as_up_to_date_while_a_machines_status_is_stale(
     changes: dict[str, object],
 ) -> None:

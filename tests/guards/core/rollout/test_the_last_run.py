@@ -44,7 +44,7 @@ BREACH = LastRun("uid-1", "run-1", LIVE, 3, "two were down\x1b", NOON - timedelt
 ACT = RemediationRecord(
     Action.REBOOT, "w-1", "uid-w-1", NOON - timedelta(hours=3), "uid-1", "uid-workers", 1, ActionState.PROVEN
 )
-SILENT = replace(BREACH, exit=None, sentence="it did not say how it ended")
+SILENT = replace(BREACH, exit=None, message="it did not say how it ended")
 
 
 def refused(ended: LastRun | None, *acts: RemediationRecord, **changes: object) -> str:
@@ -56,20 +56,20 @@ def refused(ended: LastRun | None, *acts: RemediationRecord, **changes: object) 
 
 
 def test_refusal_after_a_failed_run_lists_its_remediation_actions_and_suggests_the_acknowledge_flag() -> None:
-    said = refused(BREACH, ACT, replace(ACT, run="uid-0", machine="w-0"))
+    said = refused(BREACH, ACT, replace(ACT, run_uid="uid-0", machine_name="w-0"))
     assert says(said, "[last-run]", "run-1", "10:00 UTC", "reboot of w-1", "two were down ;", "--acknowledge")
     assert "w-0" not in said
     assert "10:00 UTC: two were down" in refused(BREACH)
-    assert f"{'x' * 499}…; " in refused(replace(BREACH, sentence="x" * 501))
-    assert refused(replace(BREACH, sentence="down.", commands=("x" * 500,))) == refused(
-        replace(BREACH, sentence="down")
+    assert f"{'x' * 499}…; " in refused(replace(BREACH, message="x" * 501))
+    assert refused(replace(BREACH, message="down.", pause_commands=("x" * 500,))) == refused(
+        replace(BREACH, message="down")
     )
 
 
 def test_run_that_remediated_a_machine_but_recorded_no_result_blocks_the_next_run() -> None:
     assert refused(SILENT) == ""
-    assert refused(SILENT, replace(ACT, run="uid-0")) == ""
-    assert SILENT.sentence in refused(SILENT, ACT)
+    assert refused(SILENT, replace(ACT, run_uid="uid-0")) == ""
+    assert SILENT.message in refused(SILENT, ACT)
 
 
 def test_earlier_failed_run_blocks_a_new_run_unless_the_new_run_sets_the_acknowledge_parameter() -> None:
@@ -81,7 +81,7 @@ def test_earlier_failed_run_blocks_a_new_run_unless_the_new_run_sets_the_acknowl
 
 
 def test_failed_run_stops_blocking_the_next_run_once_the_spec_of_a_pool_in_both_runs_changes() -> None:
-    newer = replace(BREACH, generations={**LIVE, "uid-workers": 0})
+    newer = replace(BREACH, pool_generations={**LIVE, "uid-workers": 0})
     assert refused(newer) == ""
     assert refused(newer, scope="workers") == ""
     assert refused(newer, scope="control-plane") != ""
@@ -89,7 +89,7 @@ def test_failed_run_stops_blocking_the_next_run_once_the_spec_of_a_pool_in_both_
 
 def test_failed_run_for_the_workers_blocks_the_next_run_for_the_workers_or_for_the_whole_cluster() -> None:
     """A run's record lists only the pools in its own scope."""
-    narrow = replace(BREACH, generations={"uid-workers": 1})
+    narrow = replace(BREACH, pool_generations={"uid-workers": 1})
     assert refused(narrow, scope="workers") != ""
     assert refused(narrow, scope="all") != ""
     assert refused(narrow, scope="control-plane") == "", "it never looked at these"
@@ -98,7 +98,7 @@ def test_failed_run_for_the_workers_blocks_the_next_run_for_the_workers_or_for_t
 def test_preflight_reports_both_that_the_last_run_failed_and_that_another_run_holds_the_lease() -> None:
     seen = snapshot(old("w-1"), machine("w-2"), machine("w-3"))
     poll = Poll(seen, RunState(started_at=NOON), parameters())
-    ending = preflight(poll, LeaseState(outcome=BREACH), newer_run=None, holder="held by run-0")
+    ending = preflight(poll, LeaseState(last_run=BREACH), newer_run=None, holder="held by run-0")
     assert ending.decision is Decision.REFUSED
     assert ending.exit is Exit.REFUSED
     assert says(ending.sentence, "run-0 [fence]", "[last-run]")
@@ -132,7 +132,7 @@ def test_preflight_waits_instead_of_refusing_while_machines_from_a_scale_up_are_
     known = {workers.uid: PinnedPool(workers.kind, workers.name, WORKERS, 1, before, workers.strategy)}
     machines = [old("w-1"), machine("w-2"), deleting("w-3"), starting("w-4"), starting("w-5")]
     poll = build_poll(RunState(started_at=NOON), snapshot(*machines, pools=(pool(CP), workers)), parameters())
-    awaited = wait_before_refusing(poll, LeaseState(progress=RunState(started_at=NOON, pinned=known)))
+    awaited = wait_before_refusing(poll, LeaseState(run_state=RunState(started_at=NOON, pinned_pools=known)))
     assert (awaited is not None and "w-4, w-5" in awaited.text) is waits
 
 
@@ -140,8 +140,8 @@ def test_failed_run_does_not_block_the_next_run_once_its_pools_are_up_to_date() 
     """The workers timed out in an earlier run and have since been repaired; the new commit changes only the control
     plane.
     """
-    workers = replace(BREACH, generations={"uid-workers": 1})
-    known = LeaseState(outcome=workers)
+    workers = replace(BREACH, pool_generations={"uid-workers": 1})
+    known = LeaseState(last_run=workers)
     assert not [*check_last_run(Poll(snapshot(old("cp-1")), RunState(started_at=NOON), parameters()), known)]
     assert [*check_last_run(Poll(snapshot(old("cp-1"), old("w-1")), RunState(started_at=NOON), parameters()), known)]
 
@@ -156,7 +156,7 @@ def test_interrupted_run_blocks_the_next_run_only_if_it_rebooted_or_deleted_a_ma
 
 def test_control_plane_budget_violation_still_blocks_new_runs_after_a_workers_only_run() -> None:
     """A control-plane budget violation is followed by a workers-only run."""
-    breach = replace(BREACH, generations={"uid-control-plane": 1})
+    breach = replace(BREACH, pool_generations={"uid-control-plane": 1})
     for code in (0, 4):
         later = LastRun(
             "uid-2",
@@ -177,18 +177,21 @@ def test_control_plane_budget_violation_still_blocks_new_runs_after_a_workers_on
 
 
 def test_lease_remembers_only_the_later_of_two_failed_runs() -> None:
-    assert find_uncovered_failure(replace(BREACH, earlier=BREACH), "uid-2", ["uid-workers"]) == BREACH
+    assert find_uncovered_failure(replace(BREACH, earlier_failed_run=BREACH), "uid-2", ["uid-workers"]) == BREACH
 
 
 def test_metric_of_remediation_actions_excludes_refused_actions_and_those_of_other_runs() -> None:
     lease_state = LeaseState(
         (ACT, replace(ACT, state=ActionState.REFUSED)),
-        progress_run="uid-1",
-        progress=RunState(NOON, replaced=2, most_down=1),
+        saved_by_run_uid="uid-1",
+        run_state=RunState(NOON, replaced_count=2, peak_not_ready_count=1),
     )
     assert collect_run_metrics(lease_state, "uid-1") == {"replaced": 2, "down": 1, "acts": 1}
     assert collect_run_metrics(lease_state, "uid-2") == {"replaced": 0, "down": 0, "acts": 0}
 
 
 def test_failure_of_an_earlier_run_stays_recorded_when_the_current_run_is_retried() -> None:
-    assert find_uncovered_failure(replace(SILENT, run="uid-2", earlier=BREACH), "uid-2", ["uid-workers"]) == BREACH
+    assert (
+        find_uncovered_failure(replace(SILENT, run_uid="uid-2", earlier_failed_run=BREACH), "uid-2", ["uid-workers"])
+        == BREACH
+    )

@@ -13,9 +13,9 @@ LOST = ControlPlaneGeneration(
     name="homelab-control-plane",
     uid="2b1c5f0e-5f0c-4a3e-9a55-3d9d1f6e7a10",
     generation=7,
-    cluster="homelab",
-    deleting=False,
-    changed_at=NOON - timedelta(minutes=20),
+    cluster_name="homelab",
+    is_deleting=False,
+    spec_changed_at=NOON - timedelta(minutes=20),
 )
 WEEK = timedelta(days=7)
 MOMENT = timedelta(microseconds=1)
@@ -25,18 +25,23 @@ def test_periodic_resync_starts_a_run_for_a_control_plane_generation_that_never_
     decision = decide_start(LOST, False, NOON)
 
     assert decision.need is RunNeed.START
-    assert "2026-01-01 11:40:00 UTC" in decision.why
+    assert "2026-01-01 11:40:00 UTC" in decision.reason
     assert LOST.workflow_name == "capi-homelab-control-plane-2b1c5f0e-g7"
 
 
 CASES = {
     "has its run": (LOST, True, RunNeed.NOTHING, "already has run capi-homelab-control-plane-2b1c5f0e-g7"),
-    "deleting": (replace(LOST, deleting=True), False, RunNeed.NOTHING, "is being deleted"),
-    "no label": (replace(LOST, cluster=""), False, RunNeed.NOTHING, "has no label cluster.x-k8s.io/cluster-name"),
-    "almost a week": (replace(LOST, changed_at=NOON - WEEK + MOMENT), False, RunNeed.START, "has had no run since"),
-    "a week": (replace(LOST, changed_at=NOON - WEEK), False, RunNeed.NOTHING, "is older than 7 days"),
-    "age unknown": (replace(LOST, changed_at=None), False, RunNeed.UNKNOWN, "no managedFields"),
-    "age unknown, has its run": (replace(LOST, changed_at=None), True, RunNeed.NOTHING, "already has run"),
+    "deleting": (replace(LOST, is_deleting=True), False, RunNeed.NOTHING, "is being deleted"),
+    "no label": (replace(LOST, cluster_name=""), False, RunNeed.NOTHING, "has no label cluster.x-k8s.io/cluster-name"),
+    "almost a week": (
+        replace(LOST, spec_changed_at=NOON - WEEK + MOMENT),
+        False,
+        RunNeed.START,
+        "has had no run since",
+    ),
+    "a week": (replace(LOST, spec_changed_at=NOON - WEEK), False, RunNeed.NOTHING, "is older than 7 days"),
+    "age unknown": (replace(LOST, spec_changed_at=None), False, RunNeed.UNKNOWN, "no managedFields"),
+    "age unknown, has its run": (replace(LOST, spec_changed_at=None), True, RunNeed.NOTHING, "already has run"),
 }
 
 
@@ -49,4 +54,4 @@ def test_periodic_resync_starts_a_run_only_for_a_recent_change_whose_trigger_eve
     decision = decide_start(watched, has_run, NOON)
 
     assert decision.need is answer
-    assert why in decision.why
+    assert why in decision.reason

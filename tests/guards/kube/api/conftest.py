@@ -14,9 +14,9 @@ from guards.kube.api.transport import Limits
 from tests.support.api import canary
 from tests.support.api.faulty import Faulty
 
-PATIENT = Limits(connect=20, read=20, total=30, body=200_000, tries=5)
+PATIENT = Limits(connect_seconds=20, read_seconds=20, total_seconds=30, max_body_bytes=200_000, max_attempts=5)
 """Limits that neither a busy host nor the pauses between all tries reach."""
-HASTY = Limits(connect=0.2, read=0.1, total=0.2, body=200_000, tries=5)
+HASTY = Limits(connect_seconds=0.2, read_seconds=0.1, total_seconds=0.2, max_body_bytes=200_000, max_attempts=5)
 """Very short limits, only for calls that are expected to fail: a busy host might not answer in time."""
 
 NOON = datetime(2026, 11, 24, 12, tzinfo=UTC)
@@ -76,7 +76,9 @@ def hasty(server: Faulty) -> Iterator[Client]:
 
 def calls_of(connection: Connection, fake_time: FakeTime) -> RequestSender:
     clock = ServerClock(fake_time.monotonic, NOON.timestamp)
-    return RequestSender(connection, Limits(body=200_000, tries=3), fake_time.sleep, clock, threading.Event())
+    return RequestSender(
+        connection, Limits(max_body_bytes=200_000, max_attempts=3), fake_time.sleep, clock, threading.Event()
+    )
 
 
 def connection_to(server: Faulty) -> Connection:

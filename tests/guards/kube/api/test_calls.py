@@ -156,7 +156,7 @@ def test_write_counts_as_done_only_if_the_http_status_is_2xx(calls: RequestSende
 
 
 def test_error_for_unanswered_write_names_the_server(calls: RequestSender, server: Faulty) -> None:
-    calls.stop.set()
+    calls.stop_event.set()
     with pytest.raises(Unreachable) as caught:
         create(calls)
     assert says(caught.value, "create it", "unknown", server.url, "closed")

@@ -86,13 +86,13 @@ def quoted_by_a_cause(secret: str) -> None:
 def sent(secret: str) -> None:
     transport = Transport(Endpoint("http://127.0.0.1:1"), HASTY)
     with suppress(Unreachable):
-        transport.send("POST", "http://127.0.0.1:1/", {"X-Debug": secret}, seconds=HASTY.total)
+        transport.send("POST", "http://127.0.0.1:1/", {"X-Debug": secret}, seconds=HASTY.total_seconds)
 
 
 def asked_for(secret: str) -> None:
     transport = Transport(Endpoint("http://127.0.0.1:1"), HASTY)
     with suppress(Unreachable):
-        transport.send("GET", f"http://127.0.0.1:1/?token={quote(secret)}", {}, seconds=HASTY.total)
+        transport.send("GET", f"http://127.0.0.1:1/?token={quote(secret)}", {}, seconds=HASTY.total_seconds)
 
 
 def sent_to_a_machine(secret: str) -> None:
@@ -122,7 +122,7 @@ def test_leak_detector_finds_a_planted_secret_on_every_output_channel(
 def test_leak_detector_does_not_report_a_token_sent_in_the_authorization_header(ears: Ears) -> None:
     transport = Transport(Endpoint("http://127.0.0.1:1"), HASTY)
     with suppress(Unreachable):
-        transport.send("GET", "http://127.0.0.1:1/", {"Authorization": f"Bearer {TOKEN}"}, seconds=HASTY.total)
+        transport.send("GET", "http://127.0.0.1:1/", {"Authorization": f"Bearer {TOKEN}"}, seconds=HASTY.total_seconds)
     assert ears.leaks() == []
 
 

@@ -30,9 +30,9 @@ def test_client_ignores_proxy_environment_variables_if_its_endpoint_has_no_proxy
 
 
 def test_request_goes_through_the_proxy_configured_for_the_endpoint(server: Faulty) -> None:
-    transport, url = Transport(Endpoint("http://192.0.2.1", proxy=server.url), PATIENT), "http://192.0.2.1/version"
+    transport, url = Transport(Endpoint("http://192.0.2.1", proxy_url=server.url), PATIENT), "http://192.0.2.1/version"
     server.script = [reply(200, {})]
-    assert transport.send("GET", url, {}, seconds=PATIENT.total).status == 200
+    assert transport.send("GET", url, {}, seconds=PATIENT.total_seconds).status == 200
     assert server.seen[0].path == url
     transport.close()
 
@@ -42,7 +42,7 @@ def test_connections_enable_tcp_keepalive(server: Faulty, by_proxy: bool) -> Non
     """Like client-go, the client enables TCP keepalive. Without it, a watch would hang after its server disappears."""
     opened: list[socket.socket] = []
     server.script = [reply(200, {})]
-    endpoint = Endpoint("http://192.0.2.1", proxy=server.url) if by_proxy else Endpoint(server.url)
+    endpoint = Endpoint("http://192.0.2.1", proxy_url=server.url) if by_proxy else Endpoint(server.url)
     made = create_pool_manager(endpoint, opened.append)
     assert made.request("GET", endpoint.url, retries=False).status == 200
     (connection,) = opened
@@ -56,7 +56,7 @@ def test_api_call_times_out_if_getting_the_credentials_takes_too_long(server: Fa
     """A credential plugin may wait for an interactive login."""
 
     def slow() -> str:
-        fake_time.sleep(PATIENT.total)
+        fake_time.sleep(PATIENT.total_seconds)
         return f"Bearer {canary.TOKEN}"
 
     connection = Connection("test", "default", lambda: Endpoint(server.url, slow))

@@ -38,7 +38,7 @@ def test_time_reported_by_the_clock_is_unaffected_by_a_jump_of_the_local_wall_cl
     clocks = Clocks(NOON)
     clocks.wall += jump
     assert clocks.pass_by(10) == NOON + timedelta(seconds=10)
-    clocks.server.observe(date(seconds=10), clocks.steady)
+    clocks.server.update_offset(date(seconds=10), clocks.steady)
     clocks.wall -= 3 * jump
     assert clocks.pass_by(10) == NOON + timedelta(seconds=20)
 
@@ -47,7 +47,7 @@ def test_time_reported_by_the_clock_is_unaffected_by_a_jump_of_the_local_wall_cl
 def test_client_clock_adopts_the_time_of_the_first_date_header_whether_it_was_ahead_or_behind(ours: timedelta) -> None:
     """A clock that started ahead must not stall until the server catches up, or every age would be 0."""
     clocks = Clocks(NOON + ours)
-    clocks.server.observe(date(), clocks.steady)
+    clocks.server.update_offset(date(), clocks.steady)
     assert abs(clocks.server.now() - NOON) <= timedelta(seconds=1)
     assert clocks.pass_by(60) - NOON >= timedelta(seconds=60)
 
@@ -56,7 +56,7 @@ def test_date_header_updates_the_clock_skew_estimate_without_making_the_clients_
     clocks = Clocks(NOON)
     for offset in (0, 25, -3, 3600, 0, -86_400):
         before = clocks.server.now()
-        clocks.server.observe(date(seconds=clocks.steady - 1000 + offset), clocks.steady)
+        clocks.server.update_offset(date(seconds=clocks.steady - 1000 + offset), clocks.steady)
         assert abs(clocks.server.server_ahead() - timedelta(seconds=offset)) <= timedelta(seconds=1)
         assert clocks.pass_by(10) - before == timedelta(seconds=10)
 
@@ -64,20 +64,20 @@ def test_date_header_updates_the_clock_skew_estimate_without_making_the_clients_
 def test_slow_response_is_not_mistaken_for_clock_skew() -> None:
     """The server may have written the Date header at any time between the request and the response's last byte."""
     clocks = Clocks(NOON)
-    clocks.server.observe(date(), clocks.steady)
+    clocks.server.update_offset(date(), clocks.steady)
     sent, clocks.steady = clocks.steady, clocks.steady + 600
     for seconds in (0, 300, 600):
-        clocks.server.observe(date(seconds=seconds), sent)
+        clocks.server.update_offset(date(seconds=seconds), sent)
     assert (clocks.server.now(), clocks.server.server_ahead()) == (NOON + timedelta(seconds=600), timedelta(0))
 
 
 def test_date_header_rounding_is_not_mistaken_for_clock_skew() -> None:
     """The Date header has one-second resolution, so it is up to a second old when written."""
     clocks = Clocks(NOON)
-    clocks.server.observe(date(), clocks.steady)
+    clocks.server.update_offset(date(), clocks.steady)
     for step in range(40):
         clocks.pass_by(0.3)
-        clocks.server.observe(date(seconds=int((step + 1) * 0.3)), clocks.steady)
+        clocks.server.update_offset(date(seconds=int((step + 1) * 0.3)), clocks.steady)
     assert clocks.server.server_ahead() == timedelta(0)
 
 
@@ -88,7 +88,7 @@ def test_date_header_rounding_is_not_mistaken_for_clock_skew() -> None:
 )  # fmt: skip
 def test_invalid_date_header_is_ignored(header: str | None) -> None:
     clocks = Clocks(NOON)
-    clocks.server.observe(header, clocks.steady)
+    clocks.server.update_offset(header, clocks.steady)
     assert (parse_http_date(header), clocks.pass_by(1)) == (None, NOON + timedelta(seconds=1))
 
 
@@ -132,8 +132,8 @@ def test_list_request_succeeds_even_if_the_servers_date_header_goes_back_in_time
 @pytest.mark.skipif(not BOOT_ID_PATH.exists(), reason="needs Linux")
 def test_two_processes_of_one_host_compute_boot_times_that_differ_by_the_step_between_them() -> None:
     before, after = ServerClock(), ServerClock()
-    before.observe(date(), monotonic_seconds())
-    after.observe(date(hours=2), monotonic_seconds())
+    before.update_offset(date(), monotonic_seconds())
+    after.update_offset(date(hours=2), monotonic_seconds())
     first, second = before.boot(), after.boot()
     assert first is not None
     assert second is not None

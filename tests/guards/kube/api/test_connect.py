@@ -47,10 +47,10 @@ def test_first_kubeconfig_file_with_a_current_context_selects_the_context(tmp_pa
     first = kubeconfig(tmp_path / "first", "mgmt", "mgmt", "http://127.0.0.1:11")
     last = kubeconfig(tmp_path / "last", "work", "work", "http://127.0.0.1:22")
     found = connect(None, None, environ(tmp_path / "missing", none, empty, first, last), NOWHERE)
-    assert (found.context, found.server, found.namespace) == ("mgmt", "http://127.0.0.1:11", "ns-mgmt")
-    assert found.authorization() == "Bearer token-of-mgmt"
+    assert (found.context, found.server_url, found.namespace) == ("mgmt", "http://127.0.0.1:11", "ns-mgmt")
+    assert found.get_auth_header() == "Bearer token-of-mgmt"
     assert connect(None, None, environ(last, first), NOWHERE).context == "work"
-    assert connect(None, "mgmt", environ(last, first), NOWHERE).server == "http://127.0.0.1:11"
+    assert connect(None, "mgmt", environ(last, first), NOWHERE).server_url == "http://127.0.0.1:11"
     assert connect(str(last), None, environ(first), NOWHERE).context == "work", "the flag beats the environment"
 
 
@@ -89,7 +89,7 @@ def test_expired_token_from_a_kubeconfig_exec_plugin_is_renewed(tmp_path: Path) 
     credential = f'{{"apiVersion":"client.authentication.k8s.io/v1","kind":"ExecCredential","status":{status}}}'
     file = kubeconfig(tmp_path / "c", "a", "a", **plugin(tmp_path / "plugin", f"cat << END\n{credential}\nEND"))
     found = connect(str(file), None, {}, NOWHERE)
-    assert found.authorization() != found.authorization()
+    assert found.get_auth_header() != found.get_auth_header()
 
 
 def test_a_short_lived_token_is_reused_until_it_expires(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
@@ -99,18 +99,18 @@ def test_a_short_lived_token_is_reused_until_it_expires(tmp_path: Path, monkeypa
     user = plugin(tmp_path / "plugin", f"echo >> {runs}\ncat << END\n{credential}\nEND")
     found = connect(str(kubeconfig(tmp_path / "c", "a", "a", **user)), None, {}, NOWHERE)
     monkeypatch.setattr("guards.kube.api.kubeconfig.time", Mock(time=lambda: expiry - 30))
-    assert {found.authorization() for _ in range(10)} == {"Bearer run-1"}
+    assert {found.get_auth_header() for _ in range(10)} == {"Bearer run-1"}
     monkeypatch.setattr("guards.kube.api.kubeconfig.time", Mock(time=lambda: expiry - 1))
-    assert found.authorization() == "Bearer run-2"
+    assert found.get_auth_header() == "Bearer run-2"
     plugin(tmp_path / "plugin", "echo login first >&2; exit 3")
     with pytest.raises(NotConfigured, match="login first"):
-        found.authorization()
+        found.get_auth_header()
 
 
 def test_a_token_file_may_end_with_a_newline(tmp_path: Path) -> None:
     (tmp_path / "token").write_text("from-a-file\n")
     file = kubeconfig(tmp_path / "c", "a", "a", tokenFile="token")
-    assert connect(str(file), None, {}, NOWHERE).authorization() == "Bearer from-a-file"
+    assert connect(str(file), None, {}, NOWHERE).get_auth_header() == "Bearer from-a-file"
 
 
 def test_pod_uses_kubeconfig_only_if_requested_or_service_account_is_missing(
@@ -155,7 +155,7 @@ def test_proxy_comes_from_proxy_url_and_not_from_official_client_defaults(
     file = kubeconfig(tmp_path / "c", "a", "a", "https://10.0.0.1:6443")
     if named:
         file.write_text(file.read_text().replace("server:", f"proxy-url: {named}\n    server:"))
-    assert connect(str(file), None, {}, NOWHERE).endpoint.proxy == named
+    assert connect(str(file), None, {}, NOWHERE).endpoint.proxy_url == named
 
 
 def test_unsupported_proxy_scheme_is_an_error(tmp_path: Path) -> None:

@@ -52,7 +52,7 @@ def test_impersonation_setting_comes_from_the_first_of_several_kubeconfig_files(
     viewer: dict[str, Any] = {"as": "viewer"}
     limited, real = kubeconfig(tmp_path / "1", "a", "a", **viewer), kubeconfig(tmp_path / "2", "a", "a")
     connection = connect(None, None, environ(limited, real), NOWHERE)
-    connection.renew()
+    connection.reload_credentials()
     assert connection.endpoint.headers == (("Impersonate-User", "viewer"),)
     assert connect(None, None, environ(real, limited), NOWHERE).endpoint.headers == ()
 

@@ -32,14 +32,14 @@ def test_current_context_of_the_first_kubeconfig_file_overrules_those_of_later_f
     An explicitly named context leaves no such ambiguity.
     """
     files = [kubeconfig(tmp_path / name, name, name) for name in ("mgmt", "work", "home")]
-    assert connect(None, None, environ(*files, files[0]), NOWHERE).overruled == ("work", "home")
-    assert connect(None, "mgmt", environ(*files), NOWHERE).overruled == ()
+    assert connect(None, None, environ(*files, files[0]), NOWHERE).overridden_contexts == ("work", "home")
+    assert connect(None, "mgmt", environ(*files), NOWHERE).overridden_contexts == ()
 
 
 def test_kubeconfig_context_without_a_namespace_or_user_loads_as_an_anonymous_connection(tmp_path: Path) -> None:
     (tmp_path / "config").write_text(ANONYMOUS)
     found = connect(str(tmp_path / "config"), "a", {}, NOWHERE)
-    assert (found.context, found.namespace, found.authorization()) == ("a", "", None)
+    assert (found.context, found.namespace, found.get_auth_header()) == ("a", "", None)
 
 
 @pytest.mark.parametrize(
@@ -91,17 +91,17 @@ def test_a_kubeconfig_is_read_and_never_written(tmp_path: Path) -> None:
     user: dict[str, Any] = {"auth-provider": {"name": "gcp", "config": {"cmd-path": command, "cmd-args": "a"}}}
     file = kubeconfig(tmp_path / "c", "a", "a", **user)
     before = file.read_bytes()
-    assert connect(str(file), None, {}, NOWHERE).authorization() == "Bearer fresh"
+    assert connect(str(file), None, {}, NOWHERE).get_auth_header() == "Bearer fresh"
     assert file.read_bytes() == before
 
 
 @pytest.mark.parametrize("name", ["BearerToken", "authorization"])
 def test_token_is_found_whether_the_kubernetes_client_stores_it_as_bearer_token_or_as_authorization(name: str) -> None:
     loaded = Configuration(api_key={name: "Bearer one"})
-    assert _endpoint(loaded, "context a").authorization() == "Bearer one"
+    assert _endpoint(loaded, "context a").get_auth_header() == "Bearer one"
     loaded.api_key[name] = "Bearer one\ntwo"
     with pytest.raises(NotConfigured, match=r"^context a: the token contains invalid characters"):
-        _endpoint(loaded, "context a").authorization()
+        _endpoint(loaded, "context a").get_auth_header()
 
 
 def test_unknown_current_context_error_suggests_closest_name(tmp_path: Path) -> None:

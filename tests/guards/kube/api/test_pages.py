@@ -91,9 +91,9 @@ def versions(fake_time: FakeTime) -> VersionTracker:
 def test_resource_version_zero_is_stored_as_zero_and_not_as_none(
     versions: VersionTracker,
 ) -> None:
-    assert (versions.first_regression, versions.newest_version("machines")) == ("", None)
+    assert (versions.version_regression_message, versions.newest_version("machines")) == ("", None)
     versions.record_list("machines", 0, "list")
-    assert (versions.first_regression, versions.newest_version("machines")) == ("", 0)
+    assert (versions.version_regression_message, versions.newest_version("machines")) == ("", 0)
 
 
 def test_list_response_is_rejected_as_stale_if_its_resource_version_is_older_than_one_seen_before(
@@ -104,7 +104,7 @@ def test_list_response_is_rejected_as_stale_if_its_resource_version_is_older_tha
         with pytest.raises(Unreachable, match=f"^list: stale list: resourceVersion {older}, but 20 was seen before$"):
             versions.record_list("machines", older, "list")
     assert versions.newest_version("machines") == 20
-    assert versions.first_regression == "list: stale list: resourceVersion 19, but 20 was seen before"
+    assert versions.version_regression_message == "list: stale list: resourceVersion 19, but 20 was seen before"
 
 
 def test_list_that_stays_stale_for_five_minutes_raises_an_error_that_suspects_an_etcd_restore(
@@ -133,10 +133,10 @@ def test_decreasing_resource_version_is_detected_separately_for_each_object(
     versions.record_object("u-1", "20", "get a")
     versions.record_object("u-1", "20", "get a")
     versions.record_object("u-2", "5", "get b")
-    assert versions.first_regression == ""
+    assert versions.version_regression_message == ""
     versions.record_object("u-1", "19", "get a")
     versions.record_object("u-1", "18", "get a")
-    assert versions.first_regression == "get a: resourceVersion 19, but 20 was seen before"
+    assert versions.version_regression_message == "get a: resourceVersion 19, but 20 was seen before"
 
 
 @pytest.mark.parametrize(("uid", "version"), [(None, "{}"), ("u-1", None), ("u-1", "x{}"), (5, "{}"), (None, None)])
@@ -145,4 +145,4 @@ def test_detection_of_decreasing_resource_versions_skips_objects_with_a_malforme
 ) -> None:
     for number in (2, 1):
         versions.record_object(uid, version and version.format(number), "get a")
-    assert versions.first_regression == ""
+    assert versions.version_regression_message == ""

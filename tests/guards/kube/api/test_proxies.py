@@ -10,7 +10,7 @@ import pytest
 
 from guards.kube.api.connect import connect
 from guards.kube.api.endpoint import Endpoint
-from guards.kube.api.proxies import from_environment
+from guards.kube.api.proxies import find_proxy_in_environment
 from guards.kube.api.transport import ConnectionFailed, Limits, Transport
 from guards.kube.errors import NotConfigured
 from tests.guards.kube.api.test_connect import NOWHERE, kubeconfig
@@ -52,7 +52,7 @@ PASSWORD = plant("proxy-password-of-this-test")
     ],
 )
 def test_no_proxy_exempts_hosts(server: str, no_proxy: str, proxied: bool) -> None:
-    selected = from_environment(f"https://{server}", {"HTTPS_PROXY": PROXY, "no_proxy": no_proxy})
+    selected = find_proxy_in_environment(f"https://{server}", {"HTTPS_PROXY": PROXY, "no_proxy": no_proxy})
     assert selected == (("HTTPS_PROXY", PROXY) if proxied else None)
 
 
@@ -72,11 +72,13 @@ def test_kubeconfig_proxy_url_takes_precedence_over_proxy_environment_variables(
     file = kubeconfig(tmp_path / "c", "a", "a", "https://192.0.2.1:6443")
     if named:
         file.write_text(file.read_text().replace("server:", f"proxy-url: {named}\n    server:"))
-    assert connect(str(file), None, environ, NOWHERE).endpoint.proxy == expected
+    assert connect(str(file), None, environ, NOWHERE).endpoint.proxy_url == expected
 
 
 def test_in_cluster_connection_to_the_api_server_ignores_the_https_proxy_variable(tmp_path: Path) -> None:
-    assert connect(None, None, POD | {"HTTPS_PROXY": PROXY}, service_account(tmp_path / "sa")).endpoint.proxy is None
+    assert (
+        connect(None, None, POD | {"HTTPS_PROXY": PROXY}, service_account(tmp_path / "sa")).endpoint.proxy_url is None
+    )
 
 
 @pytest.mark.parametrize("proxy", ["socks5://me:%s@127.0.0.1:1", "http://me:%s@127.0.0.1:port", "http://me:%s/@host"])
@@ -93,7 +95,7 @@ def test_rejected_tunnel_error_names_proxy_without_credentials(tmp_path: Path, s
     with closing(Faulty(context(authority.machine(HERE)) if secure else None)) as proxy:
         proxy.script = [reply(407)]
         with_login = proxy.url.replace("://", f"://m%40e:{PASSWORD}@")
-        endpoint = Endpoint(url, ca=str(ca_file(tmp_path, authority)), proxy=with_login)
+        endpoint = Endpoint(url, ca_file=str(ca_file(tmp_path, authority)), proxy_url=with_login)
         with closing(Transport(endpoint, Limits())) as transport, pytest.raises(ConnectionFailed) as caught:
             transport.send("GET", url, {}, seconds=20)
     assert "407" in str(caught.value)
@@ -119,8 +121,8 @@ def test_proxy_and_server_each_get_only_their_own_headers(tmp_path: Path) -> Non
         proxy.script = [tunnel]
         endpoint = Endpoint(
             f"https://{HERE}:1",
-            ca=str(ca_file(tmp_path, authority)),
-            proxy=proxy.url.replace("://", f"://me:{PASSWORD}@"),
+            ca_file=str(ca_file(tmp_path, authority)),
+            proxy_url=proxy.url.replace("://", f"://me:{PASSWORD}@"),
             headers=(("Impersonate-User", "viewer"),),
         )
         with closing(Transport(endpoint, Limits())) as transport:
@@ -133,7 +135,7 @@ def test_proxy_and_server_each_get_only_their_own_headers(tmp_path: Path) -> Non
 def test_proxy_with_untrusted_certificate_receives_no_credentials(tmp_path: Path) -> None:
     with serving(context(Authority().machine(HERE))) as proxy:
         ca, with_login = str(ca_file(tmp_path, Authority())), proxy.url.replace("://", f"://me:{PASSWORD}@")
-        endpoint = Endpoint(f"https://{HERE}:1", ca=ca, proxy=with_login)
+        endpoint = Endpoint(f"https://{HERE}:1", ca_file=ca, proxy_url=with_login)
         with closing(Transport(endpoint, Limits())) as transport, pytest.raises(ConnectionFailed, match="certificate"):
             transport.send("GET", endpoint.url, {}, seconds=20)
     assert proxy.seen == []

@@ -35,7 +35,7 @@ def test_error_after_the_last_retry_quotes_the_server_message_without_control_ch
     server.script = [failure(503, "the storage is \x1b[31mdown")]
     with pytest.raises(Unreachable, match=r"HTTP 503: the storage is  \[31mdown"):
         names(client)
-    assert len(server.seen) == PATIENT.tries
+    assert len(server.seen) == PATIENT.max_attempts
 
 
 # Retry-After
@@ -123,7 +123,7 @@ def test_a_broken_connection_is_tried_again(client: Client, server: Faulty, faul
 @pytest.mark.thorough
 def test_a_read_that_gets_no_answer_is_tried_again(server: Faulty, fake_time: FakeTime) -> None:
     server.script = [server.hold, reply(200, page("a"))]
-    limits = replace(PATIENT, read=1)
+    limits = replace(PATIENT, read_seconds=1)
     with closing(Client(connection_to(server), limits, fake_time.sleep, fake_time.monotonic)) as client:
         assert names(client) == ["a"]
     assert server.hung_up.wait(20)
@@ -135,7 +135,7 @@ def test_refused_connection_is_retried_then_raises_unreachable(
     server.close()
     with pytest.raises(Unreachable, match=r"discover cluster.x-k8s.io: http://127.*refused"):
         client.served_version(MACHINE)
-    assert len(fake_time.slept) == PATIENT.tries - 1
+    assert len(fake_time.slept) == PATIENT.max_attempts - 1
 
 
 @pytest.mark.thorough
@@ -147,7 +147,9 @@ def test_unanswered_connect_times_out(server: Faulty, fake_time: FakeTime) -> No
             each.setblocking(False)
             each.connect_ex(deaf.getsockname())
         server.url = f"http://127.0.0.1:{deaf.getsockname()[1]}"
-        client = Client(connection_to(server), Limits(connect=0.1, tries=2), fake_time.sleep, fake_time.monotonic)
+        client = Client(
+            connection_to(server), Limits(connect_seconds=0.1, max_attempts=2), fake_time.sleep, fake_time.monotonic
+        )
         with pytest.raises(Unreachable, match="timed out"):
             client.served_version(MACHINE)
         assert len(fake_time.slept) == 1
@@ -165,7 +167,7 @@ def test_dns_failure_is_retried_then_raises_unreachable(
     monkeypatch.setattr(socket, "getaddrinfo", unknown)
     with pytest.raises(Unreachable, match="Temporary failure in name resolution"):
         client.served_version(MACHINE)
-    assert len(fake_time.slept) == PATIENT.tries - 1
+    assert len(fake_time.slept) == PATIENT.max_attempts - 1
 
 
 def test_read_deadline_covers_all_attempts(client: Client, server: Faulty, fake_time: FakeTime) -> None:
@@ -206,7 +208,7 @@ def test_endless_body_is_cut_off_at_size_limit(client: Client, server: Faulty) -
         names(client)
     assert server.hung_up.wait(20)
     assert len(server.seen) == 1
-    assert Limits().body == 64 * 1024 * 1024
+    assert Limits().max_body_bytes == 64 * 1024 * 1024
 
 
 @pytest.mark.thorough

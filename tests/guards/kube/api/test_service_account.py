@@ -21,8 +21,10 @@ def service_account(path: Path, token: str = "one") -> Path:
 def test_a_pod_uses_its_service_account(tmp_path: Path) -> None:
     account = service_account(tmp_path / "sa")
     found = connect(None, None, POD, account)
-    assert (found.context, found.server, found.namespace) == ("in-cluster", "https://10.96.0.1:443", "argo")
-    assert connect(None, None, POD | {"KUBERNETES_SERVICE_HOST": "fd00::1"}, account).server == "https://[fd00::1]:443"
+    assert (found.context, found.server_url, found.namespace) == ("in-cluster", "https://10.96.0.1:443", "argo")
+    assert (
+        connect(None, None, POD | {"KUBERNETES_SERVICE_HOST": "fd00::1"}, account).server_url == "https://[fd00::1]:443"
+    )
     with pytest.raises(NotConfigured, match="KUBERNETES_SERVICE_HOST is not set"):
         connect(None, None, {}, account)
 
@@ -31,28 +33,28 @@ def test_in_cluster_connection_defaults_to_port_443_and_an_empty_namespace(tmp_p
     account = service_account(tmp_path / "sa")
     (account / "namespace").unlink()
     found = connect(None, None, {"KUBERNETES_SERVICE_HOST": "10.96.0.1"}, account)
-    assert (found.server, found.namespace) == ("https://10.96.0.1:443", "")
+    assert (found.server_url, found.namespace) == ("https://10.96.0.1:443", "")
     other = POD | {"KUBERNETES_SERVICE_PORT": "6443"}
-    assert connect(None, None, other, account).endpoint.ca == str(account / "ca.crt")
-    assert connect(None, None, other, account).server == "https://10.96.0.1:6443"
+    assert connect(None, None, other, account).endpoint.ca_file == str(account / "ca.crt")
+    assert connect(None, None, other, account).server_url == "https://10.96.0.1:6443"
 
 
 def test_a_rotated_token_is_read_after_a_minute_and_on_401(tmp_path: Path) -> None:
     account, seconds = service_account(tmp_path / "sa"), [0.0]
     found = connect(None, None, POD, account, monotonic=lambda: seconds[0])
-    assert found.authorization() == "Bearer one"
+    assert found.get_auth_header() == "Bearer one"
     service_account(account, "two")
     seconds[0] = 59
-    assert found.authorization() == "Bearer one"
+    assert found.get_auth_header() == "Bearer one"
     seconds[0] = 60
-    assert found.authorization() == "Bearer two"
+    assert found.get_auth_header() == "Bearer two"
     service_account(account, "three")
-    found.renew()
-    assert found.authorization() == "Bearer three"
+    found.reload_credentials()
+    assert found.get_auth_header() == "Bearer three"
     service_account(account, "")
-    found.renew()
+    found.reload_credentials()
     with pytest.raises(NotConfigured, match="token: is empty"):
-        found.authorization()
+        found.get_auth_header()
 
 
 @pytest.mark.parametrize(("file", "expected"), [("token", "a token"), ("ca.crt", "the authority of the API server")])

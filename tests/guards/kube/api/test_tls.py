@@ -37,7 +37,7 @@ def authority() -> Authority:
 @contextmanager
 def client_of(server: Faulty, ca: Path, limits: Limits, fake_time: FakeTime | None = None) -> Iterator[Client]:
     def load() -> Endpoint:
-        return Endpoint(server.url, lambda: f"Bearer {canary.TOKEN}", ca=str(ca))
+        return Endpoint(server.url, lambda: f"Bearer {canary.TOKEN}", ca_file=str(ca))
 
     clocks = {"sleep": fake_time.sleep, "monotonic": fake_time.monotonic} if fake_time else {}
     made = Client(Connection("test", "default", load), limits, **clocks)
@@ -85,7 +85,7 @@ def test_no_read_request_is_sent_to_a_server_with_an_invalid_certificate(
             Unreachable, match=rf"list machines.*https://{HERE}:\d+: its certificate: .*({sentence}).*, expected"
         ):
             names(client)
-        assert (len(server.seen), len(fake_time.slept)) == (0, PATIENT.tries - 1)
+        assert (len(server.seen), len(fake_time.slept)) == (0, PATIENT.max_attempts - 1)
 
 
 @pytest.mark.parametrize("write", WRITES, ids=str)
@@ -117,7 +117,7 @@ def test_plain_http_server_fails_tls_handshake(authority: Authority, tmp_path: P
         server.on_connection = answer_in_plain_text
         with pytest.raises(Unreachable, match="SSLError: WRONG_VERSION_NUMBER"):
             names(client)
-        assert len(fake_time.slept) == PATIENT.tries - 1
+        assert len(fake_time.slept) == PATIENT.max_attempts - 1
 
 
 def drip_a_hello(server: Faulty) -> None:
@@ -144,7 +144,7 @@ def test_pod_trusts_only_service_account_ca(authority: Authority, tmp_path: Path
         for reached, wrong in ((server, False), (evil, True)):
             port = reached.url.rsplit(":", 1)[1]
             pod = {"KUBERNETES_SERVICE_HOST": HERE, "KUBERNETES_SERVICE_PORT": port}
-            client = Client(connect(None, None, pod, account), Limits(tries=1))
+            client = Client(connect(None, None, pod, account), Limits(max_attempts=1))
             if wrong:
                 with pytest.raises(Unreachable, match="its certificate"):
                     names(client)
@@ -159,7 +159,7 @@ def test_replaced_ca_file_is_used_by_next_connection(authority: Authority, tmp_p
     """Check that the CA file is read again, because the kubelet may replace it during a run that lasts hours."""
     with (
         serving(context(authority.machine(HERE))) as server,
-        client_of(server, ca_file(tmp_path, Authority()), Limits(tries=1)) as client,
+        client_of(server, ca_file(tmp_path, Authority()), Limits(max_attempts=1)) as client,
     ):
         with pytest.raises(Unreachable, match="its certificate"):
             names(client)
@@ -199,7 +199,7 @@ def test_ca_without_key_usage_is_accepted_on_python_3_13(
     monkeypatch.setattr("urllib3.util.ssl_.sys", Mock(version_info=(3, 13)))
     with (
         serving(context(authority.machine(HERE))) as server,
-        client_of(server, ca_file(tmp_path, authority), Limits(tries=1)) as client,
+        client_of(server, ca_file(tmp_path, authority), Limits(max_attempts=1)) as client,
     ):
         assert names(client) == ["a"]
 
@@ -208,7 +208,7 @@ def test_ca_without_key_usage_is_accepted_on_python_3_13(
 def test_a_trust_anchor_need_not_be_self_signed(authority: Authority, tmp_path: Path) -> None:
     pair = authority.machine(HERE, name="api")
     (tmp_path / "ca.crt").write_bytes(pair.crt)
-    with serving(context(pair)) as server, client_of(server, tmp_path / "ca.crt", Limits(tries=1)) as client:
+    with serving(context(pair)) as server, client_of(server, tmp_path / "ca.crt", Limits(max_attempts=1)) as client:
         assert names(client) == ["a"]
 
 
@@ -222,7 +222,7 @@ def test_system_cas_are_trusted_only_when_no_ca_is_configured(
         with closing(Transport(Endpoint(server.url), Limits())) as transport:
             assert transport.send("GET", server.url, {}, seconds=20).status == 200
         with (
-            client_of(server, ca_file(tmp_path, Authority()), Limits(tries=1)) as client,
+            client_of(server, ca_file(tmp_path, Authority()), Limits(max_attempts=1)) as client,
             pytest.raises(Unreachable, match="its certificate"),
         ):
             names(client)

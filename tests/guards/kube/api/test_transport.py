@@ -19,7 +19,7 @@ LIMIT = 200_000
 
 @pytest.fixture
 def transport(server: Faulty) -> Iterator[Transport]:
-    made = Transport(Endpoint(server.url), Limits(body=LIMIT))
+    made = Transport(Endpoint(server.url), Limits(max_body_bytes=LIMIT))
     yield made
     made.close()
 
@@ -77,7 +77,7 @@ def test_transport_neither_retries_nor_follows_redirects(transport: Transport, s
 def test_read_timeout_ends_silent_request_before_deadline(server: Faulty) -> None:
     """Check that the read timeout ends a silent request before the overall deadline, leaving time for a retry."""
     server.script = [server.hold]
-    transport = Transport(Endpoint(server.url), Limits(read=0.05))
+    transport = Transport(Endpoint(server.url), Limits(read_seconds=0.05))
     with pytest.raises(ConnectionFailed, match=r"timed out"):
         send(transport)
     transport.close()

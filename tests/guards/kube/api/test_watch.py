@@ -140,7 +140,7 @@ def test_repeatedly_closed_watches_restart_at_most_twice_a_minute(
 
 def test_401_on_watch_reloads_credentials(client: Client, server: Faulty, fake_time: FakeTime) -> None:
     renewed: list[int] = []
-    client.connection.renew = lambda: renewed.append(1)  # type: ignore[method-assign]
+    client.connection.reload_credentials = lambda: renewed.append(1)  # type: ignore[method-assign]
     server.script = [failure(401, "Unauthorized"), stream(server, then=lambda: fake_time.sleep(300))]
     Scripted(client, server, fake_time, rounds=2)
     assert renewed == [1]

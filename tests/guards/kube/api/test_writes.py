@@ -169,7 +169,7 @@ def test_write_that_gets_http_401_is_not_retried_but_the_credential_is_renewed_f
     client: Client, server: Faulty, write: Write, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     renewed: list[int] = []
-    monkeypatch.setattr(client.connection, "renew", lambda: renewed.append(len(server.seen)))
+    monkeypatch.setattr(client.connection, "reload_credentials", lambda: renewed.append(len(server.seen)))
     server.script = [failure(401, "Unauthorized"), reply(200, write.done)]
     with pytest.raises(Forbidden, match="HTTP 401"):
         write.send(client)

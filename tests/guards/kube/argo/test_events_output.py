@@ -58,7 +58,7 @@ def written(events: list[Event], limit: int = MAX_EVENTS_BYTES) -> str:
     log = EventLog(limit)
     for event in events:
         log.add(event)
-    return log.text()
+    return log.to_json()
 
 
 def read(text: str) -> list[Event]:

@@ -6,7 +6,7 @@ from unittest.mock import Mock
 
 import pytest
 
-from guards.core.replacements import Departure, Records
+from guards.core.replacements import Departure, ReplacementRecords
 from guards.core.rounds import HookRun
 from guards.kube.argo.progress import MAX_ATTEMPTS, mark_progress_complete
 from guards.kube.argo.rounds import (
@@ -18,8 +18,8 @@ from guards.kube.argo.rounds import (
     read_rounds_state,
 )
 from guards.kube.errors import Conflict, Malformed, NotFound
-from guards.kube.replacements import parse_records, serialize_records
-from guards.shared.hooks import encode_call
+from guards.kube.replacements import parse_replacement_records, serialize_replacement_records
+from guards.shared.hooks import encode_hook_inputs
 from guards.shared.remedies import safe_remedy
 from tests.support.gate.builders import succeeded
 from tests.support.hooks.nodes import node
@@ -30,7 +30,7 @@ STORED = {"status": {"storedWorkflowTemplateSpec": {"templates": [{"name": "roun
 
 
 def phase_nodes(template: str, phase: str, **fields: object) -> dict:
-    call = inputs(call=encode_call({"a": {}, "b": {}}))
+    call = inputs(call=encode_hook_inputs({"a": {}, "b": {}}))
     own = node(template, phase, name="m[0].hooks", boundaryID="machine", inputs=call, **fields)
     return {"machine": node("machine", inputs=inputs(number="7")), "hooks": own}
 
@@ -60,7 +60,7 @@ def failed_hook() -> dict:
     ids=["running", "not stored yet", "older template", "ended"],
 )
 def test_per_machine_workflow_steps_count_as_active_while_running_or_about_to_start(workflow, nodes, active):
-    assert read_rounds_state(workflow, dict(enumerate(nodes))).active is active
+    assert read_rounds_state(workflow, dict(enumerate(nodes))).is_active is active
 
 
 @pytest.mark.parametrize(
@@ -72,7 +72,7 @@ def test_per_machine_workflow_steps_count_as_active_while_running_or_about_to_st
     ],
 )
 def test_workflow_is_considered_near_argos_size_limit_only_if_its_compressed_status_is_large(key, size, full):
-    assert read_rounds_state({"status": {key: "x" * size}}, {}).full is full
+    assert read_rounds_state({"status": {key: "x" * size}}, {}).is_workflow_full is full
 
 
 def test_latest_shown_round_is_the_highest_one_that_has_a_machine_node():
@@ -107,7 +107,7 @@ def test_no_hook_result_is_read_from_an_argo_node_that_is_pending_running_or_ski
 @pytest.mark.parametrize(("phase", "ended"), [(BEFORE, "Failed"), (BEFORE, "Error"), (END, "Succeeded")])
 def test_hook_failure_message_names_the_hook_and_quotes_its_last_attempt(phase, ended):
     (run,) = read_hook_runs(phase_nodes(phase.template, ended) | failed_hook())
-    assert run.failure == f"{phase} hook b failed (try 1)"
+    assert run.failure_message == f"{phase} hook b failed (try 1)"
 
 
 @pytest.mark.parametrize(
@@ -120,7 +120,7 @@ def test_hook_failure_message_names_the_hook_and_quotes_its_last_attempt(phase, 
 def test_failed_storage_step_passes_its_cause_and_remedies_on_as_data(value, cause, remedies):
     nodes = {key: each | {"outputs": inputs(refusal=value)} for key, each in failed_hook().items()}
     (run,) = read_hook_runs(phase_nodes("before-machine", "Failed") | nodes)
-    assert (run.failure, run.remedies) == (
+    assert (run.failure_message, run.remedies) == (
         f"beforeMachine hook b failed ({cause})",
         (safe_remedy("look", "ls"),) * remedies,
     )
@@ -128,7 +128,7 @@ def test_failed_storage_step_passes_its_cause_and_remedies_on_as_data(value, cau
 
 def test_message_from_argo_is_reported_if_hooks_fail_before_any_pod_is_created():
     (run,) = read_hook_runs(phase_nodes("before-machine", "Error", message="no such template"))
-    assert run.failure == "beforeMachine hooks failed (no such template)"
+    assert run.failure_message == "beforeMachine hooks failed (no such template)"
 
 
 @pytest.mark.parametrize(
@@ -145,10 +145,12 @@ def test_finished_argo_step_sets_its_progress_to_complete_and_tolerates_api_erro
 
 def test_hook_values_round_trip_through_the_rollout_permit_status():
     full = Departure("w-0", "node", "10.0.0.1,fd00::1", "v1.34.0", {"my-hook": "007", "too-long": ""})
-    records = Records((succeeded("w-0", "w-1", permitted=full, pending=(full, Departure("w-9"))),))
-    status = serialize_records(records)
-    assert parse_records({"status": status}) == records
+    records = ReplacementRecords(
+        (succeeded("w-0", "w-1", permitted_departure=full, departures_awaiting_hooks=(full, Departure("w-9"))),)
+    )
+    status = serialize_replacement_records(records)
+    assert parse_replacement_records({"status": status}) == records
     assert status["replacements"]["w-0"]["pending"][1] == {"machine": "w-9"}
     status["replacements"]["w-0"]["pending"][1] = {"node": "node"}
     with pytest.raises(Malformed):
-        parse_records({"status": status})
+        parse_replacement_records({"status": status})

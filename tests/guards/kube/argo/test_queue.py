@@ -24,7 +24,7 @@ def result(workflow: dict[str, Any], **spec: str) -> Any:
 def test_run_is_no_longer_reported_as_queued_once_it_has_the_semaphore_and_runs_a_step() -> None:
     assert in_queue_since(queued()).minute == 1
     working = queued(node("preflight", "Running"))
-    assert [each.until - each.since for each in find_queue_periods(working)] == [timedelta(minutes=20)]
+    assert [each.ended_at - each.started_at for each in find_queue_periods(working)] == [timedelta(minutes=20)]
     assert in_queue_since(working) is None
     assert [(step.name, step.phase) for step in read_steps(working)] == [("preflight", "Running")]
 

@@ -16,7 +16,7 @@ from guards.core.verdict import Result
 from guards.exits import Exit
 from guards.kube.access import WORKFLOW
 from guards.kube.argo.nodes import count_attempts, read_steps
-from guards.kube.argo.run_status import why_not_running
+from guards.kube.argo.run_status import not_running_reason
 from guards.kube.argo.workflow import parse_failure_message, wait_for_run_result
 from guards.kube.errors import KubeError, Malformed, NotFound, Unreachable
 from guards.kube.ports import Clock
@@ -50,7 +50,7 @@ def live(*steps: list[dict[str, Any]], phase: str = "Running", shutdown: str = "
 def test_step_may_change_the_cluster_only_while_it_and_its_workflow_are_running(
     seen: dict[str, Any], why: str | None
 ) -> None:
-    assert why_not_running(seen, ME, "workers") == why
+    assert not_running_reason(seen, ME, "workers") == why
 
 
 def test_number_of_attempts_of_a_step_is_the_number_of_its_pods() -> None:
@@ -65,13 +65,13 @@ def test_step_message_comes_from_latest_attempt_in_any_node_order() -> None:
     over, first, second = step("workers", "Failed", ("Failed", "pod deleted"), ("Failed", "no progress"))
     for nodes in ([over, first, second], [second, first, over]):
         (found,) = read_steps(workflow(nodes))
-        assert found.message == "no progress"
+        assert found.argo_message == "no progress"
 
 
 def test_step_without_pod_attempts_takes_its_message_from_its_argo_retry_node() -> None:
     (found,) = read_steps(workflow(step("workers", "Error")))
     assert (found.name, found.phase, found.summary, found.decision) == ("workers", "Error", "", "")
-    assert found.message == "retryStrategy.expression evaluated to false"
+    assert found.argo_message == "retryStrategy.expression evaluated to false"
 
 
 def test_workflow_with_compressed_argo_nodes_yields_the_same_steps_as_an_uncompressed_one() -> None:

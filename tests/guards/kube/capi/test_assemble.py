@@ -54,8 +54,10 @@ def rows(
         deployments=(parse_deployment(md or deployment(), "v1beta2"),),
         machine_sets=tuple(parse_machine_set(one, "v1beta2") for one in sets),
         machines=tuple(parse_machine(one, "v1beta2") for one in machines),
-        talos_configs=dict([parse_talos_config(config or talos_config("cp-1-config"), "v1alpha3")]),
-        infrastructure=dict([parse_infrastructure_machine(infra or infrastructure_machine("cp-1-metal"), "v1alpha3")]),
+        talos_config_hashes=dict([parse_talos_config(config or talos_config("cp-1-config"), "v1alpha3")]),
+        source_templates=dict(
+            [parse_infrastructure_machine(infra or infrastructure_machine("cp-1-metal"), "v1alpha3")]
+        ),
     )
 
 
@@ -71,27 +73,29 @@ def test_machine_with_control_plane_label_but_no_matching_owner_is_orphaned(owne
     wire["metadata"]["ownerReferences"] = owners
     found = only(rows(wire))
     assert found.pool == ""
-    assert found.foreign
+    assert found.orphan_reason
     assert found.scope == "control-plane"
 
 
 def test_machine_in_set_of_unknown_deployment_is_orphaned() -> None:
     foreign = machine_set()
     foreign["metadata"]["ownerReferences"] = owned_by("MachineDeployment", "other")
-    assert only(rows(machine(), sets=(foreign,))).foreign
+    assert only(rows(machine(), sets=(foreign,))).orphan_reason
 
 
 def test_machine_whose_spec_names_another_cluster_belongs_to_no_pool() -> None:
-    assert "other" in only(rows(cp_machine(clusterName="other"))).foreign
+    assert "other" in only(rows(cp_machine(clusterName="other"))).orphan_reason
 
 
 def test_outdated_reason_names_version_template_or_config_difference() -> None:
-    assert only(rows(cp_machine())).outdated == ()
-    assert only(rows(cp_machine(version="v1.34.0"))).outdated == ("version v1.34.0, wanted v1.35.0",)
+    assert only(rows(cp_machine())).outdated_reasons == ()
+    assert only(rows(cp_machine(version="v1.34.0"))).outdated_reasons == ("version v1.34.0, wanted v1.35.0",)
     older = infrastructure_machine("cp-1-metal", template="metal-0")
-    (why,) = only(rows(cp_machine(), infra=older)).outdated
+    (why,) = only(rows(cp_machine(), infra=older)).outdated_reasons
     assert "metal-0, wanted" in why
-    changed = only(rows(cp_machine(), config=talos_config("cp-1-config", configPatches=[{"op": "remove"}]))).outdated
+    changed = only(
+        rows(cp_machine(), config=talos_config("cp-1-config", configPatches=[{"op": "remove"}]))
+    ).outdated_reasons
     assert len(changed) == 1
     assert changed[0].startswith("controlPlaneConfig.configPatches ")
 
@@ -100,7 +104,7 @@ def test_machine_is_outdated_if_its_template_has_the_same_name_but_another_kind_
     machine_of = infrastructure_machine("cp-1-metal")
     for kind in ("DevMachineTemplate.infrastructure.cluster.x-k8s.io", "MetalMachineTemplate.infrastructure.other"):
         machine_of["metadata"]["annotations"]["cluster.x-k8s.io/cloned-from-groupkind"] = kind
-        (why,) = only(rows(cp_machine(), infra=machine_of)).outdated
+        (why,) = only(rows(cp_machine(), infra=machine_of)).outdated_reasons
         assert why.startswith(f"infrastructure {kind.split('.')[0]}")
         assert why.count("metal-1") == 2
 
@@ -108,7 +112,7 @@ def test_machine_is_outdated_if_its_template_has_the_same_name_but_another_kind_
 def test_machine_counts_as_up_to_date_if_its_infrastructure_machine_does_not_name_its_template_kind() -> None:
     machine_of = infrastructure_machine("cp-1-metal", template="metal-0")
     del machine_of["metadata"]["annotations"]["cluster.x-k8s.io/cloned-from-groupkind"]
-    assert only(rows(cp_machine(), infra=machine_of)).outdated == ()
+    assert only(rows(cp_machine(), infra=machine_of)).outdated_reasons == ()
 
 
 def test_empty_talos_patch_list_makes_it_unknown_whether_the_control_plane_is_up_to_date() -> None:
@@ -122,31 +126,31 @@ def test_empty_talos_patch_list_makes_it_unknown_whether_the_control_plane_is_up
     found = assemble_snapshot(
         replace(rows(cp_machine(), config=config), control_plane=parse_control_plane(wire, "v1alpha3")), NOW
     )
-    assert found.machines[0].outdated == ()
+    assert found.machines[0].outdated_reasons == ()
     (note,) = found.notes
     assert "homelab-cp: controlPlaneConfig.strategicPatches" in note
-    (unknown,) = found.pools[0].unknown
+    (unknown,) = found.pools[0].unknown_state_reasons
     assert "controlPlaneConfig.strategicPatches" in unknown
 
 
 def test_control_plane_state_is_unknown_if_its_infrastructure_machines_cannot_be_read() -> None:
     found = assemble_snapshot(
-        replace(rows(cp_machine(), machine()), unknown_reasons=("devmachines cannot be read",)), NOW
+        replace(rows(cp_machine(), machine()), unknown_template_reasons=("devmachines cannot be read",)), NOW
     )
-    assert [pool.unknown for pool in found.pools] == [("devmachines cannot be read",), ()]
+    assert [pool.unknown_state_reasons for pool in found.pools] == [("devmachines cannot be read",), ()]
 
 
 def test_missing_talos_config_and_infrastructure_machine_do_not_make_a_machine_outdated() -> None:
-    found = replace(rows(cp_machine()), talos_configs={}, infrastructure={})
-    assert only(found).outdated == ()
+    found = replace(rows(cp_machine()), talos_config_hashes={}, source_templates={})
+    assert only(found).outdated_reasons == ()
 
 
 @pytest.mark.parametrize("change", [{"version": "v1.36.0"}, {"config": "workers-2"}])
 def test_worker_is_outdated_when_machine_set_template_differs_from_deployment(change: dict[str, str]) -> None:
     newer = deployment(template=template(**change))
     found = assemble_snapshot(rows(machine(), md=newer), NOW)
-    assert found.machines[0].outdated
-    assert any("no MachineSet" in why for why in found.pools[1].unfinished)
+    assert found.machines[0].outdated_reasons
+    assert any("no MachineSet" in why for why in found.pools[1].unfinished_reasons)
 
 
 @pytest.mark.parametrize("replicas", [0, 1])
@@ -154,7 +158,7 @@ def test_pool_is_unfinished_while_old_machine_set_has_replicas(replicas: int) ->
     older = machine_set(name="set-0", template=template("v1.34.0"), replicas=0)
     older["status"]["replicas"] = replicas
     found = assemble_snapshot(rows(machine(), sets=(machine_set(), older)), NOW).pools[1]
-    assert ["MachineSet set-0" in why for why in found.unfinished] == [True] * replicas
+    assert ["MachineSet set-0" in why for why in found.unfinished_reasons] == [True] * replicas
 
 
 def test_rollout_after_time_is_compared_with_the_api_server_clock() -> None:
@@ -164,10 +168,10 @@ def test_rollout_after_time_is_compared_with_the_api_server_clock() -> None:
     md = deployment()
     md["spec"]["rollout"]["after"] = "2026-01-01T12:30:00Z"
     found = rows(machine(), md=md)
-    assert not assemble_snapshot(found, NOW).machines[0].outdated
+    assert not assemble_snapshot(found, NOW).machines[0].outdated_reasons
     ahead = assemble_snapshot(found, NOW, timedelta(minutes=30))
-    assert ahead.machines[0].outdated
-    assert (ahead.taken_at, ahead.server_ahead) == (NOW, timedelta(minutes=30))
+    assert ahead.machines[0].outdated_reasons
+    assert (ahead.taken_at, ahead.server_clock_offset) == (NOW, timedelta(minutes=30))
 
 
 def test_if_two_machine_sets_have_the_same_template_only_one_counts_as_up_to_date() -> None:
@@ -176,26 +180,26 @@ def test_if_two_machine_sets_have_the_same_template_only_one_counts_as_up_to_dat
     found = assemble_snapshot(
         rows(mine, theirs, sets=(machine_set(replicas=2), machine_set(name="set-2", replicas=1))), NOW
     )
-    assert [bool(each.outdated) for each in found.machines] == [False, True]
+    assert [bool(each.outdated_reasons) for each in found.machines] == [False, True]
 
 
 def test_pool_in_the_snapshot_records_its_min_ready_seconds_and_whether_it_has_readiness_gates() -> None:
     md = deployment()
     md["spec"]["template"]["spec"]["minReadySeconds"] = 600
     plain, waiting = assemble_snapshot(rows(), NOW).pools[1], assemble_snapshot(rows(md=md), NOW).pools[1]
-    assert plain.min_ready == timedelta(0)
-    assert plain.gated is False
-    assert waiting.min_ready == timedelta(minutes=10)
-    assert waiting.gated is True
+    assert plain.min_ready_duration == timedelta(0)
+    assert plain.has_readiness_requirements is False
+    assert waiting.min_ready_duration == timedelta(minutes=10)
+    assert waiting.has_readiness_requirements is True
     md["spec"]["template"]["spec"] |= {"minReadySeconds": 0, "readinessGates": [{"conditionType": "Settled"}]}
-    assert assemble_snapshot(rows(md=md), NOW).pools[1].gated
-    assert assemble_snapshot(rows(), NOW).pools[0].gated is False
+    assert assemble_snapshot(rows(md=md), NOW).pools[1].has_readiness_requirements
+    assert assemble_snapshot(rows(), NOW).pools[0].has_readiness_requirements is False
 
 
 def test_snapshot_records_which_machine_set_of_a_machine_deployment_is_paused() -> None:
     paused = machine_set()
     paused["metadata"]["annotations"] = {"cluster.x-k8s.io/paused": ""}
-    assert assemble_snapshot(rows(machine(), sets=(paused,)), NOW).pools[1].paused == ("MachineSet set-1",)
+    assert assemble_snapshot(rows(machine(), sets=(paused,)), NOW).pools[1].paused_object_names == ("MachineSet set-1",)
 
 
 def test_deployment_of_another_cluster_is_not_a_pool() -> None:
@@ -214,28 +218,28 @@ def fleet(*wires: dict[str, Any], version: str) -> Snapshot:
 def test_legacy_conditions_are_used_when_no_machine_has_v1beta2_conditions() -> None:
     found = fleet(before_the_upgrade(machine("v1beta1")), machine("v1beta1", "w-2", seen={}), version="v1beta1")
     only_old = found.machines[0]
-    assert only_old.ready == "True"
-    assert only_old.available == "True"
-    assert only_old.unread is False
+    assert only_old.ready_status == "True"
+    assert only_old.available_status == "True"
+    assert only_old.has_only_legacy_conditions is False
     assert any("before 1.9" in note for note in found.notes)
 
 
 def test_v1beta1_conditions_are_ignored_once_any_machine_has_v1beta2_conditions() -> None:
     found = fleet(before_the_upgrade(machine("v1beta1")), machine("v1beta1", "w-2"), version="v1beta1")
     only_old, new = found.machines
-    assert only_old.ready == "Unknown"
-    assert only_old.available == "Unknown"
-    assert only_old.unread is True
-    assert not only_old.stale
-    assert new.ready == "True"
-    assert new.unread is False
+    assert only_old.ready_status == "Unknown"
+    assert only_old.available_status == "Unknown"
+    assert only_old.has_only_legacy_conditions is True
+    assert not only_old.is_status_stale
+    assert new.ready_status == "True"
+    assert new.has_only_legacy_conditions is False
     assert found.notes == ()
 
 
 def test_readiness_of_a_v1beta2_machine_is_unknown_if_it_has_only_legacy_conditions() -> None:
     (found,) = fleet(before_the_upgrade(machine("v1beta2")), version="v1beta2").machines
-    assert found.ready == "Unknown"
-    assert found.unread is True
+    assert found.ready_status == "Unknown"
+    assert found.has_only_legacy_conditions is True
 
 
 @BOTH
@@ -249,7 +253,7 @@ def test_machine_without_a_node_or_without_conditions_has_unknown_readiness(
     if version == "v1beta1":
         bare["status"]["conditions"] = []
     found = fleet(no_node, bare, machine(version, "w-3"), version=version).machines
-    assert [(each.ready, each.unread) for each in found[:2]] == [("Unknown", False)] * 2
+    assert [(each.ready_status, each.has_only_legacy_conditions) for each in found[:2]] == [("Unknown", False)] * 2
 
 
 @BOTH
@@ -260,8 +264,12 @@ def test_snapshot_records_a_machines_in_place_update_its_addresses_and_its_unmet
         {"type": "InternalIP", "address": "10.0.0.1"},
     ]
     found = assemble_snapshot(replace(rows(), machines=(parse_machine(wire, version, ("Settled",)),)), NOW).machines[0]
-    assert "update-in-progress" in found.updating
-    assert (found.hostnames, found.addresses, found.unmet) == (("w-1",), ("10.0.0.1",), ("Settled is missing",))
+    assert "update-in-progress" in found.in_place_update_message
+    assert (found.hostnames, found.addresses, found.unmet_condition_messages) == (
+        ("w-1",),
+        ("10.0.0.1",),
+        ("Settled is missing",),
+    )
 
 
 @pytest.mark.parametrize(
@@ -279,8 +287,10 @@ def test_a_set_moves_its_machines_only_if_the_current_set_expects_them(holder: s
     value = "superseded" if holder == "first" else "other,first"
     sets[holder]["metadata"]["annotations"] = {f"in-place-updates.internal.cluster.x-k8s.io/{key}": value}
     found = {
-        each.name: each for pool in assemble_snapshot(rows(sets=tuple(sets.values())), NOW).pools for each in pool.sets
+        each.name: each
+        for pool in assemble_snapshot(rows(sets=tuple(sets.values())), NOW).pools
+        for each in pool.machine_sets
     }
-    assert found["first"].outdated is True
-    assert found["current"].outdated is False
-    assert found["first"].moves == moves
+    assert found["first"].is_outdated is True
+    assert found["current"].is_outdated is False
+    assert found["first"].updates_in_place == moves

@@ -103,9 +103,9 @@ def test_condition_messages_are_truncated_and_stripped_of_control_characters() -
     wire = reporting(machine(), "v1beta2", Ready=("False", "NotReady", nasty), Deleting=("True", "Draining", nasty))
     wire["metadata"]["deletionTimestamp"] = "2026-01-01T11:00:00Z"
     row = parse_machine(wire, "v1beta2")
-    assert (row.cause + row.deletion).isprintable()
-    assert 0 < len(row.cause) <= MAX_CAUSE_CHARS
-    assert 0 < len(row.deletion) <= 2 * MAX_CAUSE_CHARS
+    assert (row.not_ready_message + row.deletion_message).isprintable()
+    assert 0 < len(row.not_ready_message) <= MAX_CAUSE_CHARS
+    assert 0 < len(row.deletion_message) <= 2 * MAX_CAUSE_CHARS
 
 
 @pytest.mark.parametrize(
@@ -131,7 +131,7 @@ def test_configuration_values_are_redacted_from_bootstrap_error_messages(message
     }
     for wire in (unprovisioned("v1beta2", **conditions), reporting(machine(), "v1beta2", **conditions)):
         row = parse_machine(wire, "v1beta2", ("Ready", "BootstrapConfigReady"))
-        assert message[:7] in row.cause
+        assert message[:7] in row.not_ready_message
         assert secret not in repr(assemble_snapshot(rows("v1beta2", machines=(row,)), NOW))
     provider = reporting(
         control_plane(), "v1beta2", MachinesCreated=("False", "BootstrapTemplateCloningFailed", message)

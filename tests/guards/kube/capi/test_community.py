@@ -19,11 +19,11 @@ def observed(**world: str) -> tuple[Simulation, Observer]:
 
 
 def control_plane(snapshot: Snapshot) -> Pool:
-    return snapshot.pools_of(Scope.CONTROL_PLANE)[0]
+    return snapshot.pools_in_scope(Scope.CONTROL_PLANE)[0]
 
 
 def differences(snapshot: Snapshot) -> set[str]:
-    return {why.split()[0] for machine in snapshot.machines for why in machine.outdated}
+    return {why.split()[0] for machine in snapshot.machines for why in machine.outdated_reasons}
 
 
 @pytest.mark.parametrize("provider", ["talos", COMMUNITY])
@@ -46,7 +46,7 @@ def test_machines_become_outdated_when_their_schematic_patches_infrastructure_or
     change: dict[str, str], field: str
 ) -> None:
     world, observer = observed(provider=COMMUNITY)
-    world.change(CP, **change)
+    world.change_pool_spec(CP, **change)
     assert differences(observer.poll()) == {field}
 
 
@@ -54,14 +54,14 @@ def test_first_poll_after_a_provider_upgrade_detects_a_change_to_the_new_image_f
     world, observer = observed()
     observer.poll()
     world.upgrade_provider()
-    world.change(CP, extension="siderolabs/nvme-cli")
+    world.change_pool_spec(CP, extension="siderolabs/nvme-cli")
     assert differences(observer.poll()) == {"controlPlaneConfig.imageFactory"}
 
 
 @pytest.mark.parametrize(
     "poll",
     [
-        pytest.param(lambda world, observer: observer.poll(observer.kinds), id="everything is listed"),
+        pytest.param(lambda world, observer: observer.poll(observer.polled_kinds), id="everything is listed"),
         pytest.param(lambda world, observer: world.advance(5) or observer.poll(), id="the hook appears"),
     ],
 )
@@ -76,9 +76,9 @@ def test_upgrade_to_the_community_provider_is_detected_even_if_the_control_plane
 
 def test_control_plane_is_assumed_outdated_if_its_talos_configs_still_have_the_old_api_version() -> None:
     world, observer = observed()
-    world.at_v1beta1 = {"TalosControlPlane"}
+    world.talos_kinds_at_v1beta1 = {"TalosControlPlane"}
     snapshot = observer.poll()
-    assert control_plane(snapshot).unknown
+    assert control_plane(snapshot).unknown_state_reasons
     assert is_outdated(snapshot, control_plane(snapshot))
 
 
@@ -86,7 +86,7 @@ def test_run_reads_talos_configs_with_the_old_api_version_until_the_control_plan
     world, observer = observed(provider=COMMUNITY)
     for record in (world.control_plane, *world.machines(world.control_plane)):
         record.template = type(record.template)("v1.35.0", "1", "metal-1", extension="hidden at v1alpha3")
-    world.at_v1beta1 = {"TalosConfig"}
+    world.talos_kinds_at_v1beta1 = {"TalosConfig"}
     snapshot = observer.poll()
     assert control_plane(snapshot).provider == "talos"
     assert not is_outdated(snapshot, control_plane(snapshot))

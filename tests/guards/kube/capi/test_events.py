@@ -18,7 +18,7 @@ from guards.output.journal import Journal
 from guards.parameters import Parameters, Scope
 from guards.runner.loop import supervise
 from guards.runner.poller import Poller
-from guards.runner.session import NoLease
+from guards.runner.session import NoOpLeaseSession
 from guards.simulator import Simulation
 from guards.simulator.scenarios import SCENARIOS
 from guards.simulator.stored import StoredObject
@@ -46,7 +46,7 @@ def regarding(kind: str, name: str) -> dict[str, str]:
 
 @pytest.mark.parametrize(("action", "verb"), [(Action.REBOOT, "Reboot"), (Action.DELETE, "Delete")])
 def test_remediation_creates_events_on_machine_and_cluster(action: Action, verb: str) -> None:
-    act = RemediationRecord(action, "w-1", "uid-w-1", AT, "run", "pool", 1, ActionState.SENT, why="silent")
+    act = RemediationRecord(action, "w-1", "uid-w-1", AT, "run", "pool", 1, ActionState.SENT, evidence="silent")
     common = {
         "apiVersion": "events.k8s.io/v1",
         "kind": "Event",
@@ -69,7 +69,9 @@ def test_remediation_creates_events_on_machine_and_cluster(action: Action, verb:
 
 
 def test_overlong_fields_of_a_kubernetes_event_are_truncated() -> None:
-    act = RemediationRecord(Action.REBOOT, "w-1", "0123456789", AT, "run", "pool", 1, ActionState.SENT, why="é" * 2_000)
+    act = RemediationRecord(
+        Action.REBOOT, "w-1", "0123456789", AT, "run", "pool", 1, ActionState.SENT, evidence="é" * 2_000
+    )
     long = PARAMETERS.model_copy(update={"workflow_name": "r" * 200})
     first, second = announced(act, long, **{"create.side_effect": Forbidden("no")})
     assert first["metadata"]["name"] == "capi-rollout-reboot-01234567-machine"
@@ -94,7 +96,7 @@ def test_end_of_run_creates_one_event_with_status_message(result: Result, reason
     own = Parameters(cluster_name="homelab", workflow_name="roll-1", workflow_namespace="argo", workflow_uid="uid-1")
     for _ in range(2):  # the pod was lost, and its replacement reports the end again
         emit_end_event(world, world, own, result)
-    (record,) = world.all("Event")
+    (record,) = world.records_of_kind("Event")
     assert isinstance(record, StoredObject)
     event = record.body
     assert (event["action"], event["reason"], event["type"], event["note"]) == ("Watch", reason, kind, note)
@@ -104,7 +106,7 @@ def test_end_of_run_creates_one_event_with_status_message(result: Result, reason
 def test_missing_cluster_gets_no_event_and_raises_no_error() -> None:
     world = Simulation(cluster="homelab")
     emit_end_event(world, world, Parameters(cluster_name="another"), Result(Exit.BUG, "gone"))
-    assert world.all("Event") == []
+    assert world.records_of_kind("Event") == []
 
 
 @pytest.mark.thorough
@@ -114,8 +116,8 @@ def test_stalled_run_in_an_argo_workflow_creates_one_kubernetes_event(uid: str, 
     SCENARIOS["stuck-drain"].prepare(world)
     own = Parameters(cluster_name="homelab", workflow_name="roll-1", workflow_namespace="argo", workflow_uid=uid)
     poller = Poller(Observer(world, world, own), world, Journal(log))
-    assert supervise(poller, poller.poll(), NoLease(Scope.WORKERS)).exit is Exit.TIMED_OUT
-    told = [record.body for record in world.all("Event") if isinstance(record, StoredObject)]
+    assert supervise(poller, poller.poll(), NoOpLeaseSession(Scope.WORKERS)).exit is Exit.TIMED_OUT
+    told = [record.body for record in world.records_of_kind("Event") if isinstance(record, StoredObject)]
     assert [(event["reason"], event["regarding"]["kind"]) for event in told] == [("RolloutWaits", "Cluster")] * events
     assert all(event["action"] == "Watch" for event in told)
     waited = [line.split(None, 1)[1] for line in log.getvalue().splitlines() if "workers: waiting for" in line]

@@ -5,7 +5,7 @@ from typing import Any
 
 import pytest
 
-from guards.core.model import HealthCheck
+from guards.core.model import MachineHealthCheck
 from guards.kube.capi.health_checks import match_health_checks, parse_health_check, selects_machine
 from guards.kube.errors import Malformed
 from tests.support.kube.wire import metadata
@@ -44,7 +44,7 @@ def test_invalid_node_startup_timeout_raises_malformed(written: str) -> None:
         parse_health_check(check({"nodeStartupTimeout": written}), "v1beta1")
     told = f"nodeStartupTimeout is '{written[:40]}', expected a duration like 10m0s"
     assert str(caught.value) == f"MachineHealthCheck default/boot: {told}"
-    assert caught.value.path == ("spec", "nodeStartupTimeout")
+    assert caught.value.field_path == ("spec", "nodeStartupTimeout")
 
 
 def expression(operator: str, *values: str) -> dict[str, Any]:
@@ -84,6 +84,6 @@ def test_machine_health_checks_of_a_cluster_are_listed_by_name_each_with_the_mac
     ]
     ten = timedelta(minutes=10)
     assert match_health_checks(rows, "homelab", iter([("w-1", {"zone": "a"}), ("w-2", {})])) == (
-        HealthCheck("b", ten, ("w-1",)),
-        HealthCheck("z", ten, ("w-1", "w-2")),
+        MachineHealthCheck("b", ten, ("w-1",)),
+        MachineHealthCheck("z", ten, ("w-1", "w-2")),
     )

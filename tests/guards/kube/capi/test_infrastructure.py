@@ -39,7 +39,7 @@ def eye(cluster: Plain) -> InfrastructureReader:
 
 def why(infrastructure: InfrastructureReader, named: Iterable[Reference] = (metal("a"),)) -> str:
     """Assert that looking up the infrastructure machines' templates finds none, and return the single reason given."""
-    found, (reason,) = infrastructure.find_origins(named)
+    found, (reason,) = infrastructure.find_source_templates(named)
     assert found == {}
     return reason
 
@@ -51,7 +51,7 @@ def test_source_templates_are_found_for_infrastructure_machines_of_different_kin
     """
     cluster = Plain(infrastructure_machine("a"), infrastructure_machine("a", "DevMachine", template="dev-1"))
     named = [metal(), metal("a"), metal("gone"), metal("a", "DevMachine")]
-    found, reasons = eye(cluster).find_origins(named)
+    found, reasons = eye(cluster).find_source_templates(named)
     assert found == {
         metal("a"): metal("metal-1", "MetalMachineTemplate"),
         metal("a", "DevMachine"): metal("dev-1", "DevMachineTemplate"),
@@ -66,7 +66,7 @@ def test_source_templates_are_found_for_infrastructure_machines_of_different_kin
 
 def test_unreadable_infrastructure_machine_kind_does_not_prevent_reading_the_other_kinds() -> None:
     cluster = Plain(infrastructure_machine("a"))
-    found, (reason,) = eye(cluster).find_origins([metal("b", "Secret"), metal("a")])
+    found, (reason,) = eye(cluster).find_source_templates([metal("b", "Secret"), metal("a")])
     assert found.keys() == {metal("a")}
     assert says(reason, f"Secret.{INFRASTRUCTURE} of b", "not read")
 
@@ -74,8 +74,8 @@ def test_unreadable_infrastructure_machine_kind_does_not_prevent_reading_the_oth
 def test_rbac_permissions_for_infrastructure_machines_are_checked_once_and_not_at_every_poll() -> None:
     cluster = Plain()
     mine = eye(cluster)
-    mine.find_origins([metal()])
-    mine.find_origins([metal()])
+    mine.find_source_templates([metal()])
+    mine.find_source_templates([metal()])
     assert cluster.forgotten() == [DISCOVER, *MAY, LIST, DISCOVER]
     denied = Plain()
     denied.fails = {MAY[0]: Forbidden(), MAY[2]: Forbidden()}
@@ -84,8 +84,8 @@ def test_rbac_permissions_for_infrastructure_machines_are_checked_once_and_not_a
     assert why(mine) == why(mine) == expected
     assert denied.forgotten() == [DISCOVER, *MAY, DISCOVER]
     denied.fails = {}
-    mine.forget_denials()
-    assert mine.find_origins([metal()]) == ({}, ())
+    mine.clear_forbidden_errors()
+    assert mine.find_source_templates([metal()]) == ({}, ())
 
 
 def test_forbidden_list_of_infrastructure_machines_makes_the_next_poll_recheck_its_rbac_permissions() -> None:
@@ -114,4 +114,4 @@ def test_api_outage_while_listing_infrastructure_machines_raises_an_unreachable_
     cluster = Plain()
     cluster.fails = {LIST: Unreachable("later")}
     with pytest.raises(Unreachable):
-        eye(cluster).find_origins([metal()])
+        eye(cluster).find_source_templates([metal()])

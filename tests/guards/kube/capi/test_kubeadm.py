@@ -17,7 +17,7 @@ def lab(request: pytest.FixtureRequest) -> Kubeadm:
 
 
 def outdated(lab: Kubeadm) -> list[str]:
-    return [machine.name for machine in lab.poll().machines if machine.outdated]
+    return [machine.name for machine in lab.poll().machines if machine.outdated_reasons]
 
 
 def mark(lab: Kubeadm, name: str) -> None:

@@ -37,14 +37,14 @@ def without_label(item: dict[str, Any]) -> dict[str, Any]:
 def test_list_is_cached_until_kind_is_invalidated() -> None:
     cluster = Plain(machine(name="w-1"), machine_set())
     mine = listings(cluster)
-    assert mine.kinds == set()
+    assert mine.cached_kinds == set()
     assert mine.list_all(MACHINE, name) == mine.list_all(MACHINE, name) == ["w-1"]
     assert mine.list_all(MACHINE_SET, name) == ["set-1"]
-    assert mine.kinds == {MACHINE, MACHINE_SET}
+    assert mine.cached_kinds == {MACHINE, MACHINE_SET}
     assert cluster.forgotten() == [LISTED, f"list machinesets in fleet {LABEL}"]
     mine.invalidate([MACHINE])
     mine.invalidate([MACHINE])
-    assert mine.kinds == {MACHINE_SET}
+    assert mine.cached_kinds == {MACHINE_SET}
     cluster.objects.append(machine(name="w-2"))
     assert mine.list_all(MACHINE, name) == ["w-1", "w-2"]
     assert cluster.forgotten() == [LISTED]

@@ -8,8 +8,8 @@ import pytest
 from hypothesis import given
 from hypothesis import strategies as st
 
-from guards.kube.capi.machine_sets import find_outdated_reasons, why_unfinished
-from guards.kube.capi.rows import PoolRow, parse_deployment, parse_machine_set
+from guards.kube.capi.machine_sets import find_outdated_reasons, find_unfinished_reasons
+from guards.kube.capi.rows import ParsedPool, parse_deployment, parse_machine_set
 from tests.support.kube.wire import deployment, machine_set, template
 from tests.support.messages import says
 
@@ -22,7 +22,7 @@ def stamp(hours: float) -> str:
     return f"{START + timedelta(hours=hours):%Y-%m-%dT%H:%M:%SZ}"
 
 
-def one(name: str, version: str = "v1beta2", made: float = 0, kubernetes: str = "v1.35.0", **spec: Any) -> PoolRow:
+def one(name: str, version: str = "v1beta2", made: float = 0, kubernetes: str = "v1.35.0", **spec: Any) -> ParsedPool:
     """Return a MachineSet row created `made` hours after `START`."""
     wire = machine_set(version, name, template=template(kubernetes, api=version), **spec)
     wire["metadata"]["creationTimestamp"] = stamp(made)
@@ -30,7 +30,7 @@ def one(name: str, version: str = "v1beta2", made: float = 0, kubernetes: str = 
     return parse_machine_set(wire, version)
 
 
-def wanted(version: str = "v1beta2", after: float | None = None) -> PoolRow:
+def wanted(version: str = "v1beta2", after: float | None = None) -> ParsedPool:
     wire = deployment(version)
     if after is not None:
         if version == "v1beta2":
@@ -40,7 +40,7 @@ def wanted(version: str = "v1beta2", after: float | None = None) -> PoolRow:
     return parse_deployment(wire, version)
 
 
-def current(md: PoolRow, *sets: PoolRow, now: datetime = NOW) -> list[str]:
+def current(md: ParsedPool, *sets: ParsedPool, now: datetime = NOW) -> list[str]:
     why = find_outdated_reasons(md, sets, now)
     assert why.keys() == {each.uid for each in sets}
     return [each.name for each in sets if not why[each.uid]]
@@ -60,7 +60,7 @@ def test_machine_set_counts_as_outdated_if_it_duplicates_the_template_of_the_cur
     md = wanted(version)
     why = find_outdated_reasons(md, (twin, taken), NOW)
     assert says(why[twin.uid], "MachineSet a", "same template as b")
-    (left,) = why_unfinished(md, (twin, taken), why)
+    (left,) = find_unfinished_reasons(md, (twin, taken), why)
     assert says(left, *why[twin.uid], "1 replicas")
 
 
@@ -81,7 +81,7 @@ def test_machine_set_outdated_by_rollout_after_reports_that_reason(version: str)
     md, old = wanted(version, 1), one("old", version)
     why = find_outdated_reasons(md, (old,), NOW)
     assert says(why[old.uid], "MachineSet old", f"rollout.after {stamp(1)}")
-    left, missing = why_unfinished(md, (old,), why)
+    left, missing = find_unfinished_reasons(md, (old,), why)
     assert says(left, *why[old.uid], "3 replicas")
     assert says(missing, "no MachineSet", stamp(1))
 
@@ -97,23 +97,23 @@ def test_changed_data_secret_name_outdates_machine_set(version: str) -> None:
 
 
 def test_deployment_without_machine_set_is_unfinished() -> None:
-    assert says(why_unfinished(wanted(), (), {}), "no MachineSet")
+    assert says(find_unfinished_reasons(wanted(), (), {}), "no MachineSet")
 
 
 def test_machine_deployment_rollout_is_finished_when_all_but_its_current_machine_set_are_empty() -> None:
     sets = (one("new"), one("old", kubernetes="v1.34.0", replicas=0), one("twin", replicas=0))
-    assert why_unfinished(wanted(), sets, find_outdated_reasons(wanted(), sets, NOW)) == ()
+    assert find_unfinished_reasons(wanted(), sets, find_outdated_reasons(wanted(), sets, NOW)) == ()
 
 
 # against the rule as the controllers write it
 
 
-def taken_by_cluster_api(md: PoolRow, sets: list[PoolRow], now: datetime) -> PoolRow | None:
+def taken_by_cluster_api(md: ParsedPool, sets: list[ParsedPool], now: datetime) -> ParsedPool | None:
     """Return the MachineSet that Cluster API v1.14.2 would pick, following FindNewAndOldMachineSets
     and its sort order.
     """
 
-    def less(one: PoolRow, other: PoolRow) -> bool:
+    def less(one: ParsedPool, other: ParsedPool) -> bool:
         if one.replicas == other.replicas:
             if one.created_at == other.created_at:
                 return one.name < other.name

@@ -7,8 +7,8 @@ import pytest
 
 from guards.core.model import Ready
 from guards.kube.capi.conditions import Condition
-from guards.kube.capi.machine_health import Health
-from guards.kube.capi.machines import MachineRow, parse_machine
+from guards.kube.capi.machine_health import MachineHealth
+from guards.kube.capi.machines import ParsedMachine, parse_machine
 from guards.kube.fields import Owner
 from guards.shared.values import Reference
 from tests.support.kube.wire import (
@@ -29,35 +29,35 @@ CUT = f"{'x' * 199}…"
 
 @BOTH
 def test_healthy_control_plane_machine_parses_to_expected_row(version: str) -> None:
-    assert parse_machine(control_plane_machine(version), version) == MachineRow(
+    assert parse_machine(control_plane_machine(version), version) == ParsedMachine(
         name="cp-1",
         uid="uid-cp-1",
         resource_version="10",
-        cluster="homelab",
-        control_plane=True,
+        cluster_name="homelab",
+        is_control_plane=True,
         owner=Owner("TalosControlPlane", "uid-homelab-cp"),
         created_at=CREATED,
         deleting_since=None,
-        deletion="",
-        health=Health(Condition(Ready.TRUE, "Ready", "", CREATED, found=True), Ready.TRUE),
+        deletion_message="",
+        health=MachineHealth(Condition(Ready.TRUE, "Ready", "", CREATED, is_present=True), Ready.TRUE),
         legacy_health=None,
-        only_old_conditions=False,
-        node="node-cp-1",
-        node_awaited="",
+        has_only_legacy_conditions=False,
+        node_name="node-cp-1",
+        waiting_for_node_message="",
         infrastructure_ready=True,
         version="v1.35.0",
-        bootstrap="cp-1-config",
-        infrastructure=Reference(INFRASTRUCTURE, "MetalMachine", "cp-1-metal"),
-        updating="",
-        unmet=(),
+        bootstrap_config_name="cp-1-config",
+        infrastructure_ref=Reference(INFRASTRUCTURE, "MetalMachine", "cp-1-metal"),
+        in_place_update_message="",
+        unmet_condition_messages=(),
         paused=False,
         addresses=(),
         hostnames=(),
-        kubelet_silent=False,
-        node_ready=Ready.TRUE,
+        is_kubelet_unresponsive=False,
+        node_ready_status=Ready.TRUE,
         node_ready_since=CREATED,
-        remediation_blocked_by=(),
-        goes_first=False,
+        remediation_blocked_reasons=(),
+        has_delete_annotation=False,
         labels={f"{LABEL}cluster-name": "homelab", f"{LABEL}control-plane": ""},
     )
 
@@ -83,20 +83,20 @@ def test_reason_and_message_of_the_deleting_condition_are_reported_only_for_a_ma
     status: str, reason: str, message: str, deletion: str
 ) -> None:
     wire = with_message("Deleting", status, reason, message)
-    assert parse_machine(wire, "v1beta2").deletion == "", "it is not marked"
+    assert parse_machine(wire, "v1beta2").deletion_message == "", "it is not marked"
     wire["metadata"]["deletionTimestamp"] = "2026-01-01T11:00:00Z"
     row = parse_machine(wire, "v1beta2")
-    assert (row.deletion, row.deleting_since) == (deletion, CREATED + timedelta(hours=1))
+    assert (row.deletion_message, row.deleting_since) == (deletion, CREATED + timedelta(hours=1))
 
 
 def test_condition_message_is_truncated_to_200_characters() -> None:
     unmet = with_message("Settled", "False", "", LONG)
-    assert parse_machine(unmet, "v1beta2", ("Settled",)).unmet == (f"Settled is False: {CUT}",)
+    assert parse_machine(unmet, "v1beta2", ("Settled",)).unmet_condition_messages == (f"Settled is False: {CUT}",)
     awaited = with_message("NodeHealthy", "Unknown", "", LONG)
     del awaited["status"]["nodeRef"]
-    assert parse_machine(awaited, "v1beta2").node_awaited == CUT
+    assert parse_machine(awaited, "v1beta2").waiting_for_node_message == CUT
     awaited["status"]["conditions"] = []
-    assert parse_machine(awaited, "v1beta2").node_awaited == "", "nothing is said of it"
+    assert parse_machine(awaited, "v1beta2").waiting_for_node_message == "", "nothing is said of it"
 
 
 @BOTH
@@ -105,7 +105,9 @@ def test_machine_is_not_remediated_if_its_conditions_show_that_a_machine_health_
     version: str, kind: str
 ) -> None:
     def claims(status: str) -> tuple[str, ...]:
-        return parse_machine(machine(version, seen={**HEALTHY, kind: (status, "")}), version).remediation_blocked_by
+        return parse_machine(
+            machine(version, seen={**HEALTHY, kind: (status, "")}), version
+        ).remediation_blocked_reasons
 
     (why,) = claims("False")
     assert f"{kind} is False" in why
@@ -123,13 +125,13 @@ def test_machine_status_is_stale_if_its_observed_generation_is_behind_the_spec(
     wire["status"]["observedGeneration"] = observed
     row = parse_machine(wire, "v1beta2")
     assert row.health is not None
-    assert row.health.stale is stale
+    assert row.health.is_status_stale is stale
 
 
 def test_status_of_a_machine_without_a_ready_condition_does_not_count_as_stale() -> None:
     """Check that a Machine without a Ready condition is not stale, because it has no earlier state to fall back on."""
     row = parse_machine(machine(generation=2, seen={"NodeHealthy": ("Unknown", "")}), "v1beta2")
-    assert row.health == Health()
+    assert row.health == MachineHealth()
 
 
 @pytest.mark.parametrize(("ready", "healthy"), [("ConnectionDown", ""), ("", "ConnectionDown")])
@@ -140,7 +142,7 @@ def test_connection_down_marks_a_machine_as_unreachable_only_while_its_ready_con
         found = {"Ready": (status, ready), "NodeHealthy": ("Unknown", healthy)}
         health = parse_machine(machine(seen=found), "v1beta2").health
         assert health is not None
-        return health.stale, health.connection_down
+        return health.is_status_stale, health.is_connection_down
 
     assert seen("Unknown") == (True, True)
     assert seen("False") == (False, False)
@@ -150,12 +152,12 @@ def test_readiness_is_read_from_the_node_healthy_condition_on_cluster_api_older_
     wire = before_the_upgrade(machine("v1beta1"))
     wire["status"]["conditions"] = conditions(Ready=("False", "x"), NodeHealthy=("True", "y"))
     row = parse_machine(wire, "v1beta1")
-    assert row.legacy_health == Health(Condition(Ready.TRUE, "y", "", CREATED, found=True), Ready.TRUE)
+    assert row.legacy_health == MachineHealth(Condition(Ready.TRUE, "y", "", CREATED, is_present=True), Ready.TRUE)
     wire["status"]["conditions"] = []
     row = parse_machine(wire, "v1beta1")
     assert row.health is None
     assert row.legacy_health is None
-    assert row.only_old_conditions is False
+    assert row.has_only_legacy_conditions is False
     assert parse_machine(machine("v1beta1"), "v1beta1").legacy_health is None, "the newer ones are there"
 
 
@@ -195,7 +197,7 @@ def test_v1beta2_infrastructure_ready_condition_takes_precedence_over_the_deprec
 @pytest.mark.parametrize(("kind", "status"), [("Paused", "True"), ("Paused", "False"), ("StorageSettled", "True")])
 def test_pause_and_required_conditions_give_their_transition_time(version: str, kind: str, status: str) -> None:
     row = parse_machine(machine(version, seen={**HEALTHY, kind: (status, "Reason")}), version, ("StorageSettled",))
-    assert (row.requirements_since, row.shows_pause) == (CREATED, (kind, status) == ("Paused", "True"))
+    assert (row.conditions_changed_at, row.has_paused_condition) == (CREATED, (kind, status) == ("Paused", "True"))
 
 
 @BOTH
@@ -204,13 +206,13 @@ def test_machine_is_not_remediated_if_its_node_is_ready_but_a_readiness_gate_fai
 
     Storage may take hours to rebuild: a reboot would restart that, and a delete could destroy the last good copy.
     """
-    assert parse_machine(machine(version), version).remediation_blocked_by == ()
+    assert parse_machine(machine(version), version).remediation_blocked_reasons == ()
     gated = {**HEALTHY, "Ready": ("False", "NotReady"), "StorageSettled": ("False", "Rebuilding")}
-    (why,) = parse_machine(machine(version, seen=gated), version).remediation_blocked_by
+    (why,) = parse_machine(machine(version, seen=gated), version).remediation_blocked_reasons
     assert why.startswith("its Node is Ready")
     assert why.rpartition(": ")[2] == "NotReady"
     hung = {**gated, "NodeReady": ("False", "NodeNotReady")}
-    assert parse_machine(machine(version, seen=hung), version).remediation_blocked_by == ()
+    assert parse_machine(machine(version, seen=hung), version).remediation_blocked_reasons == ()
 
 
 @BOTH
@@ -220,12 +222,12 @@ def test_machine_is_not_remediated_if_its_node_is_ready_but_has_a_problem_such_a
     It still serves, although its Machine is not Ready.
     """
     full = {**HEALTHY, "Ready": ("False", "NotReady"), "NodeHealthy": ("False", "NodeNotHealthy")}
-    (why,) = parse_machine(machine(version, seen=full), version).remediation_blocked_by
+    (why,) = parse_machine(machine(version, seen=full), version).remediation_blocked_reasons
     assert why.startswith("its Node is Ready")
     hung = {**full, "NodeReady": ("False", "NodeNotReady")}
-    assert parse_machine(machine(version, seen=hung), version).remediation_blocked_by == ()
+    assert parse_machine(machine(version, seen=hung), version).remediation_blocked_reasons == ()
     untold = {kind: seen for kind, seen in full.items() if kind != "NodeReady"}
-    (why,) = parse_machine(machine(version, seen=untold), version).remediation_blocked_by
+    (why,) = parse_machine(machine(version, seen=untold), version).remediation_blocked_reasons
     assert "no condition" in why
 
 
@@ -247,7 +249,7 @@ def test_kubelet_counts_as_unresponsive_when_node_readiness_is_unknown_or_node_i
 ) -> None:
     others = {kind: each for kind, each in HEALTHY.items() if kind != "NodeReady"}
     told = others if seen is None else {**others, "NodeReady": seen}
-    assert parse_machine(machine(version, seen=told), version).kubelet_silent is silent
+    assert parse_machine(machine(version, seen=told), version).is_kubelet_unresponsive is silent
 
 
 @pytest.mark.parametrize(("status", "silent"), [("Unknown", True), ("False", False)])
@@ -256,7 +258,7 @@ def test_unresponsive_kubelet_is_detected_from_node_healthy_condition_on_older_c
 ) -> None:
     wire = before_the_upgrade(machine("v1beta1"))
     wire["status"]["conditions"] = [{"type": "NodeHealthy", "status": status}]
-    assert parse_machine(wire, "v1beta1").kubelet_silent is silent
+    assert parse_machine(wire, "v1beta1").is_kubelet_unresponsive is silent
 
 
 @BOTH
@@ -267,7 +269,7 @@ def test_remediation_skips_a_talos_control_plane_machine_that_is_being_remediate
 
     def claims(kind: str) -> int:
         seen = {**HEALTHY, kind: ("False", "")}
-        return len(parse_machine(control_plane_machine(version, seen=seen), version).remediation_blocked_by)
+        return len(parse_machine(control_plane_machine(version, seen=seen), version).remediation_blocked_reasons)
 
     assert [claims(kind) for kind in ("OwnerRemediated", "HealthCheckSucceeded", "ExternallyRemediated")] == [0, 0, 1]
 
@@ -278,4 +280,4 @@ def test_skip_remediation_remediate_machine_and_delete_machine_annotations_each_
     version: str, mark: str
 ) -> None:
     found = parse_machine(machine(version, annotations={f"{LABEL}{mark}": ""}), version)
-    assert found.remediation_blocked_by == (f"it carries the annotation {LABEL}{mark}",)
+    assert found.remediation_blocked_reasons == (f"it carries the annotation {LABEL}{mark}",)

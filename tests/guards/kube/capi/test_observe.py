@@ -50,7 +50,7 @@ def clock() -> StandingClock:
 
 
 def outdated(snapshot: Snapshot) -> dict[str, tuple[str, ...]]:
-    return {each.name: each.outdated for each in snapshot.machines if each.outdated}
+    return {each.name: each.outdated_reasons for each in snapshot.machines if each.outdated_reasons}
 
 
 def plane(snapshot: Snapshot) -> Pool:
@@ -69,7 +69,7 @@ def test_cluster_api_v1beta1_and_v1beta2_give_the_same_snapshot(serve: Serve, cl
     assert new == old
     assert len(new.machines) == 6
     assert outdated(new) == {}
-    assert [pool.unknown for pool in new.pools] == [(), ()]
+    assert [pool.unknown_state_reasons for pool in new.pools] == [(), ()]
 
 
 # kinds of infrastructure
@@ -97,10 +97,10 @@ def test_poll_reports_a_pools_state_as_unknown_if_rbac_denies_reading_its_infras
     wants(server)
     server.denied.add((verb, "devmachines"))
     eye = observer(server, clock)
-    (why,) = plane(eye.poll()).unknown
+    (why,) = plane(eye.poll()).unknown_state_reasons
     assert says(why, f"devmachines.{INFRASTRUCTURE}", f"{verb} in default", "v1beta2, machines: DevMachine")
     assert "list devmachines" not in server.asked()
-    assert not any(kind.name == "DevMachine" for kind in eye.kinds), "nobody watches what may not be read"
+    assert not any(kind.name == "DevMachine" for kind in eye.polled_kinds), "nobody watches what may not be read"
 
 
 @pytest.mark.thorough
@@ -110,14 +110,14 @@ def test_list_request_denied_by_rbac_is_not_retried_until_the_next_full_refresh(
     server = serve()
     server.denied.add(("list", "metalmachines"))
     eye = observer(server, clock)
-    assert plane(eye.poll()).unknown
+    assert plane(eye.poll()).unknown_state_reasons
     server.denied.clear()
     reviews = len(server.seen)
-    assert plane(eye.poll()).unknown, "not asked at every look"
+    assert plane(eye.poll()).unknown_state_reasons, "not asked at every look"
     assert not any(request.method == "POST" for request in server.seen[reviews:])
     clock.wait(FULL_RELIST_INTERVAL.total_seconds())
     seen = eye.poll()
-    assert (plane(seen).unknown, outdated(seen)) == ((), {})
+    assert (plane(seen).unknown_state_reasons, outdated(seen)) == ((), {})
 
 
 @pytest.mark.thorough
@@ -126,9 +126,9 @@ def test_pool_state_becomes_unknown_if_the_run_loses_rbac_access_to_its_infrastr
 ) -> None:
     server = serve()
     eye = observer(server, clock)
-    assert not plane(eye.poll()).unknown
+    assert not plane(eye.poll()).unknown_state_reasons
     server.denied.add(("list", "metalmachines"))
-    (why,) = plane(eye.poll(eye.kinds)).unknown
+    (why,) = plane(eye.poll(eye.polled_kinds)).unknown_state_reasons
     assert f"metalmachines.{INFRASTRUCTURE} cannot be read (list metalmachines" in why
 
 
@@ -139,11 +139,11 @@ def test_pool_state_is_unknown_if_its_infrastructure_kind_is_not_installed_and_t
 ) -> None:
     server = serve(version)
     wants(server, "NowhereMachine")
-    (why,) = plane(observer(server, clock).poll()).unknown
+    (why,) = plane(observer(server, clock).poll()).unknown_state_reasons
     assert why.startswith(f"nowheremachines.{INFRASTRUCTURE} cannot be read (NowhereMachine: ")
     assert says(why, "provider of NowhereMachine", "v1beta2, machines: NowhereMachine")
     server.gone(INFRASTRUCTURE)
-    (first, second) = plane(observer(server, clock).poll()).unknown
+    (first, second) = plane(observer(server, clock).poll()).unknown_state_reasons
     assert "no API group" in first
     assert "no API group" in second
 
@@ -161,7 +161,7 @@ def test_poll_does_not_follow_an_infrastructure_ref_that_points_to_another_kind_
     server.objects[f"{CAPI}/v1beta2/machines"][0]["spec"]["infrastructureRef"] = {
         "apiGroup": group, "kind": kind, "name": "cluster-talosconfig"
     }  # fmt: skip
-    (why,) = plane(observer(server, clock).poll()).unknown
+    (why,) = plane(observer(server, clock).poll()).unknown_state_reasons
     assert "cluster-talosconfig is not read: its " in why
     assert {request.path for request in server.seen if "secret" in request.path.lower()} == set()
 
@@ -190,9 +190,9 @@ def test_poll_switches_to_new_api_version_of_infrastructure_kind_when_old_one_is
     del server.objects[METAL]
     server.objects[newer] = items
     server.announce()
-    seen = eye.poll(eye.kinds)
+    seen = eye.poll(eye.polled_kinds)
     assert outdated(seen).keys() == set(NAMES)
-    assert plane(seen).unknown == ()
+    assert plane(seen).unknown_state_reasons == ()
 
 
 # what is not in a list
@@ -227,7 +227,7 @@ def test_missing_bootstrap_config_or_infrastructure_machine_does_not_make_a_mach
 ) -> None:
     server = serve(**{METAL: [infrastructure_machine("other")], CONFIGS: []})
     seen = observer(server, clock).poll()
-    assert (outdated(seen), plane(seen).unknown) == ({}, ())
+    assert (outdated(seen), plane(seen).unknown_state_reasons) == ({}, ())
     assert {f"get metalmachines/{name}-metal" for name in NAMES} < set(server.asked())
 
 
@@ -267,7 +267,7 @@ def test_change_of_served_api_version_is_followed_at_next_poll(
     assert eye.poll().machines == first.machines
     upgraded(server, after, both=False)
     assert eye.poll().machines == first.machines
-    assert eye.poll(eye.kinds).machines == first.machines
+    assert eye.poll(eye.polled_kinds).machines == first.machines
     assert server.seen[-1].path.startswith(f"/apis/{CAPI}/{after}/")
 
 
@@ -275,7 +275,7 @@ def test_change_of_served_api_version_is_followed_at_next_poll(
 
 
 def looks(eye: Observer, *changed: Any) -> bool:
-    return eye.poll(*changed).whole
+    return eye.poll(*changed).is_full_read
 
 
 @pytest.mark.thorough
@@ -288,7 +288,7 @@ def test_snapshot_is_marked_fully_refreshed_only_when_the_poll_listed_every_kind
     assert not looks(eye)
     assert not looks(eye, {MACHINE_SET})
     listed = len(server.asked())
-    assert looks(eye, eye.kinds)
+    assert looks(eye, eye.polled_kinds)
     assert {one.split()[1] for one in server.asked()[listed:] if one.startswith("list")} == {
         "machines", "machinesets", "machinedeployments", "machinehealthchecks", "talosconfigs", "metalmachines",
     }  # fmt: skip
@@ -307,7 +307,7 @@ def test_snapshot_is_not_marked_fully_refreshed_if_it_reuses_lists_from_a_failed
         eye.poll()
     server.denied.clear()
     assert not looks(eye), "the control plane's kinds are of the look before"
-    assert looks(eye, eye.kinds)
+    assert looks(eye, eye.polled_kinds)
 
 
 @pytest.mark.thorough
@@ -316,20 +316,20 @@ def test_polls_keep_reporting_a_restore_from_backup_after_a_resource_version_has
 ) -> None:
     server = serve()
     eye = observer(server, clock)
-    assert eye.poll().restored == ""
+    assert eye.poll().backup_restore_evidence == ""
     server.version = 9
     with pytest.raises(Unreachable, match="stale list"):
         eye.poll()
     server.version = 11
-    assert "resourceVersion 9, but 10 was seen before" in eye.poll().restored
-    assert "resourceVersion 9, but 10 was seen before" in eye.poll().restored
+    assert "resourceVersion 9, but 10 was seen before" in eye.poll().backup_restore_evidence
+    assert "resourceVersion 9, but 10 was seen before" in eye.poll().backup_restore_evidence
 
 
 @pytest.mark.thorough
 def test_every_machine_is_checked_against_the_required_conditions_parameter(serve: Serve, clock: StandingClock) -> None:
     seen = observer(serve(), clock, requiredConditions="Ready, StorageSettled").poll()
-    assert {each.unmet for each in seen.machines} == {("StorageSettled is missing",)}
-    assert {each.unmet for each in observer(serve(), clock).poll().machines} == {()}
+    assert {each.unmet_condition_messages for each in seen.machines} == {("StorageSettled is missing",)}
+    assert {each.unmet_condition_messages for each in observer(serve(), clock).poll().machines} == {()}
 
 
 @pytest.mark.thorough
@@ -337,7 +337,7 @@ def test_worker_is_orphaned_if_the_machine_set_that_owns_it_is_not_found(serve: 
     server = serve()
     server.objects[f"{CAPI}/v1beta2/machines"][5]["metadata"]["ownerReferences"] = owned_by("MachineSet", "set-9")
     seen = observer(server, clock).poll()
-    assert [each.name for each in seen.machines if each.foreign] == ["w-3"]
+    assert [each.name for each in seen.machines if each.orphan_reason] == ["w-3"]
 
 
 @pytest.mark.thorough
@@ -354,9 +354,9 @@ def test_poll_that_sees_a_machine_removal_also_rereads_the_scaled_down_machine_s
     eye.poll()
     server.objects[f"{CAPI}/v1beta2/machinesets"] = [machine_set(replicas=2)]
     server.objects[f"{CAPI}/v1beta2/machinesets"][0]["metadata"]["resourceVersion"] = "9001"
-    assert eye.poll().pools[1].sets[0].replicas == 3
+    assert eye.poll().pools[1].machine_sets[0].replicas == 3
     machines = server.objects[f"{CAPI}/v1beta2/machines"]
     machines[-1]["metadata"] |= {"deletionTimestamp": "2026-01-01T12:00:00Z", "resourceVersion": "9002"}
     if gone:
         machines.pop()
-    assert eye.poll().pools[1].sets[0].replicas == 2
+    assert eye.poll().pools[1].machine_sets[0].replicas == 2

@@ -41,7 +41,7 @@ def test_run_fails_and_suggests_pausing_if_a_control_plane_that_the_gate_does_no
     verdict = decide(poll, Scope.CONTROL_PLANE)
     assert (verdict.exit, permitted(poll)) == (Exit.REFUSED, [])
     assert [
-        "kubeadmcontrolplanes.controlplane.cluster.x-k8s.io homelab-cp" in command for command in verdict.commands
+        "kubeadmcontrolplanes.controlplane.cluster.x-k8s.io homelab-cp" in command for command in verdict.pause_commands
     ] == [True]
 
 

@@ -63,13 +63,13 @@ def test_recordings_in_v1beta1_and_v1beta2_give_the_same_snapshot(lab: str, mome
 def test_objects_recorded_from_the_real_talos_providers_can_all_be_parsed(moment: str) -> None:
     (plane,) = [rows.parse_control_plane(item, "v1alpha3") for item in seen("talos", moment, CONTROL_PLANES)]
     assert (plane.replicas, plane.strategy.max_surge) == (3, 0)
-    assert plane.state.config
+    assert plane.control_plane_state.config
     machines = read("talos", moment, "machines", "v1beta2")
     configs = dict(rows.parse_talos_config(item, "v1alpha3") for item in seen("talos", moment, CONFIGS))
     devices = dict(rows.parse_infrastructure_machine(item, "v1beta2") for item in seen("talos", moment, DEVICES))
     # One moment later another object exists, so the newest machine may still lack them.
-    assert sum(1 for machine in machines if machine.bootstrap in configs) >= len(machines) - 1
-    assert all(origin == plane.state.infrastructure for name, origin in devices.items() if origin)
+    assert sum(1 for machine in machines if machine.bootstrap_config_name in configs) >= len(machines) - 1
+    assert all(origin == plane.control_plane_state.infrastructure for name, origin in devices.items() if origin)
 
 
 def count(lab: str, moment: str, scope: Scope) -> tuple[int, int, int, int, int]:
@@ -77,8 +77,14 @@ def count(lab: str, moment: str, scope: Scope) -> tuple[int, int, int, int, int]
     snapshot = make_poll(lab, moment)
     parameters = Parameters(cluster_name="homelab", scope=scope)
     (counts,) = count_budgets(Poll(snapshot, RunState(started_at=snapshot.taken_at), parameters))
-    machines = snapshot.machines_of(scope)
-    return counts.replicas, len(machines), len(counts.available), len(counts.not_ready), len(counts.deleting)
+    machines = snapshot.machines_in_scope(scope)
+    return (
+        counts.replicas,
+        len(machines),
+        len(counts.available_machines),
+        len(counts.not_ready_machines),
+        len(counts.deleting_machines),
+    )
 
 
 WHOLE = (3, 3, 3, 0, 0)
@@ -113,7 +119,7 @@ def test_machine_counts_match_the_known_state_at_each_recorded_moment_of_a_real_
 @EACH_OF_A_ROLL
 def test_machines_with_old_version_are_outdated(lab: str, moment: str, scope: Scope, shown: str) -> None:
     snapshot = make_poll(lab, moment)
-    (pool,) = snapshot.pools_of(scope)
+    (pool,) = snapshot.pools_in_scope(scope)
     label = "cluster.x-k8s.io/control-plane"
     old = {
         item["metadata"]["name"]
@@ -123,21 +129,28 @@ def test_machines_with_old_version_are_outdated(lab: str, moment: str, scope: Sc
         and "deletionTimestamp" not in item["metadata"]
     }
     assert {machine.name for machine in outdated_machines_in(snapshot, pool)} == old
-    assert (not old and not pool.unfinished) is (shown == "rolled")
+    assert (not old and not pool.unfinished_reasons) is (shown == "rolled")
 
 
 def test_unknown_readiness_of_a_newly_created_machine_does_not_count_as_a_stale_status() -> None:
-    parsed = [machine for machine in make_poll("talos", "created").machines if machine.ready == "Unknown"]
+    parsed = [machine for machine in make_poll("talos", "created").machines if machine.ready_status == "Unknown"]
     assert parsed
-    assert not any(machine.stale or machine.node or machine.foreign for machine in parsed)
+    assert not any(machine.is_status_stale or machine.node_name or machine.orphan_reason for machine in parsed)
 
 
 def test_recorded_talos_cluster_is_parsed_as_healthy_and_up_to_date_after_its_rollout() -> None:
     snapshot = make_poll("talos", "control-plane-rolled")
     assert [pool.kind for pool in snapshot.pools] == ["TalosControlPlane", "MachineDeployment"]
-    assert not any(machine.foreign or machine.outdated or machine.stale for machine in snapshot.machines)
-    assert not any(machine.unread or machine.updating for machine in snapshot.machines)
-    assert {machine.available for machine in snapshot.machines} == {"True"}
-    assert not any(pool.unknown or pool.gated or pool.unfinished for pool in snapshot.pools)
+    assert not any(
+        machine.orphan_reason or machine.outdated_reasons or machine.is_status_stale for machine in snapshot.machines
+    )
+    assert not any(
+        machine.has_only_legacy_conditions or machine.in_place_update_message for machine in snapshot.machines
+    )
+    assert {machine.available_status for machine in snapshot.machines} == {"True"}
+    assert not any(
+        pool.unknown_state_reasons or pool.has_readiness_requirements or pool.unfinished_reasons
+        for pool in snapshot.pools
+    )
     assert snapshot.cluster.control_plane_initialized
-    assert snapshot.cluster.remote_connection == "True"
+    assert snapshot.cluster.remote_connection_status == "True"

@@ -88,17 +88,24 @@ def test_poll_builds_its_snapshot_from_the_fetched_objects_and_the_current_time(
     ]
     eye.clock.ahead, eye.cluster.restored = timedelta(seconds=5), "resourceVersion 9, but 10 was seen before"
     seen = eye.poll()
-    assert [why.split()[0] for why in seen.machines[0].outdated] == ["infrastructure", "controlPlaneConfig.data"]
-    assert {each.unmet for each in seen.machines} == {("Settled is missing",)}
-    assert (seen.taken_at, seen.server_ahead, seen.restored) == (eye.clock.at, eye.clock.ahead, eye.cluster.restored)
-    assert seen.whole is True
-    assert eye.poll().whole is False
+    assert [why.split()[0] for why in seen.machines[0].outdated_reasons] == [
+        "infrastructure",
+        "controlPlaneConfig.data",
+    ]
+    assert {each.unmet_condition_messages for each in seen.machines} == {("Settled is missing",)}
+    assert (seen.taken_at, seen.server_clock_offset, seen.backup_restore_evidence) == (
+        eye.clock.at,
+        eye.clock.ahead,
+        eye.cluster.restored,
+    )
+    assert seen.is_full_read is True
+    assert eye.poll().is_full_read is False
 
 
 def test_control_plane_state_is_unknown_when_rbac_denies_reading_infrastructure_machines() -> None:
     eye = Eye()
     eye.cluster.fails = {"may list metalmachines.infrastructure.cluster.x-k8s.io in fleet": Forbidden()}
-    assert [bool(pool.unknown) for pool in eye.poll().pools] == [True, False]
+    assert [bool(pool.unknown_state_reasons) for pool in eye.poll().pools] == [True, False]
 
 
 def test_machines_talos_config_and_metal_machine_are_fetched_by_name_if_they_lack_the_cluster_label() -> None:
@@ -162,7 +169,7 @@ def test_each_listed_kind_with_cluster_label_is_watched_once() -> None:
     assert eye.cluster.forgotten() == watched
     eye.observer.watch()
     assert eye.cluster.forgotten() == []
-    assert eye.observer.kinds >= {CLUSTER, MACHINE, MACHINE_HEALTH_CHECK}
+    assert eye.observer.polled_kinds >= {CLUSTER, MACHINE, MACHINE_HEALTH_CHECK}
 
 
 def test_watch_is_started_for_a_resource_kind_that_is_first_needed_in_the_middle_of_a_run() -> None:
@@ -183,7 +190,7 @@ def test_machine_health_check_is_found_even_if_it_lacks_the_cluster_name_label()
     eye = Eye()
     check = {"apiVersion": "cluster.x-k8s.io/v1beta2", "kind": "MachineHealthCheck", "spec": {"clusterName": "homelab"}}
     eye.cluster.objects.append(check | {"metadata": {"name": "all", "uid": "1", "resourceVersion": "1"}})
-    assert [(one.name, one.machines) for one in eye.poll().health_checks] == [("all", ("cp-1", "w-1"))]
+    assert [(one.name, one.machine_names) for one in eye.poll().machine_health_checks] == [("all", ("cp-1", "w-1"))]
 
 
 def test_polls_are_rate_limited_after_an_initial_burst_of_25_list_requests() -> None:

@@ -42,7 +42,7 @@ BOTH = pytest.mark.parametrize("version", VERSIONS)
 def test_in_place_update_is_detected_from_update_in_progress_or_pending_hooks_annotation(
     version: str, annotations: dict[str, str], updating: str
 ) -> None:
-    found = parse_machine(machine(version, annotations=annotations), version).updating
+    found = parse_machine(machine(version, annotations=annotations), version).in_place_update_message
     assert found.endswith(updating)
     assert bool(found) is bool(updating)
 
@@ -77,14 +77,18 @@ def test_required_machine_condition_is_unmet_if_it_is_false_unknown_or_missing(v
     new = wire["status"]["conditions"] if version == "v1beta2" else wire["status"]["v1beta2"]["conditions"]
     next(one for one in new if one["type"] == "Quiet")["message"] = "3 volumes\nleft"
     row = parse_machine(wire, version, ("Settled", "Quiet", "Asked", "Absent"))
-    assert row.unmet == ("Quiet is False: Resync: 3 volumes left", "Asked is Unknown", "Absent is missing")
-    assert parse_machine(wire, version).unmet == ()
+    assert row.unmet_condition_messages == (
+        "Quiet is False: Resync: 3 volumes left",
+        "Asked is Unknown",
+        "Absent is missing",
+    )
+    assert parse_machine(wire, version).unmet_condition_messages == ()
 
 
 @BOTH
 def test_legacy_v1beta1_condition_does_not_satisfy_the_required_conditions_parameter(version: str) -> None:
     wire = before_the_upgrade(machine(version))
-    assert parse_machine(wire, version, ("NodeHealthy",)).unmet == ("NodeHealthy is missing",)
+    assert parse_machine(wire, version, ("NodeHealthy",)).unmet_condition_messages == ("NodeHealthy is missing",)
 
 
 @BOTH
@@ -103,7 +107,7 @@ def test_min_ready_seconds_and_readiness_gates_are_parsed(version: str) -> None:
         where = wire["spec"]["template"]["spec"] if version == "v1beta2" else wire["spec"]
         where["minReadySeconds"] = seconds
         found = parse_deployment(wire, version)
-        return found.min_ready, found.has_readiness_gates
+        return found.min_ready_duration, found.has_readiness_gates
 
     assert row([], None) == (timedelta(0), False)
     assert row([{"conditionType": "Settled"}], 90) == (timedelta(seconds=90), True)
@@ -138,12 +142,12 @@ def test_failed_remote_connection_probe_condition_of_a_cluster_is_parsed_as_a_lo
     wire = cluster(version)
     status = wire["status"] if version == "v1beta2" else wire["status"]["v1beta2"]
     status["conditions"] = conditions(RemoteConnectionProbe=("False", "ProbeFailed"))
-    assert parse_cluster(wire, version).remote_connection is Ready.FALSE
+    assert parse_cluster(wire, version).remote_connection_status is Ready.FALSE
 
 
 def test_hold_annotation_on_a_cluster_counts_as_set_even_if_its_value_is_empty() -> None:
     wire = {"kind": "Cluster", "metadata": metadata("Cluster", "homelab", annotations={"capi-rollout/hold": ""})}
-    assert parse_cluster(wire, "v1beta2").hold == ""
+    assert parse_cluster(wire, "v1beta2").hold_annotation == ""
 
 
 def test_waiting_for_node_message_comes_from_node_healthy_condition_or_else_ready_condition() -> None:
@@ -151,8 +155,11 @@ def test_waiting_for_node_message_comes_from_node_healthy_condition_or_else_read
     del wire["status"]["nodeRef"]
     ready, healthy = wire["status"]["conditions"] = conditions(Ready=("False", ""), NodeHealthy=("Unknown", ""))
     ready["message"] = "* InfrastructureReady: ok\n* NodeHealthy: Waiting for a Node with spec.providerID metal://4711"
-    assert parse_machine(wire, "v1beta2").node_awaited == "Waiting for a Node with spec.providerID metal://4711"
+    assert (
+        parse_machine(wire, "v1beta2").waiting_for_node_message
+        == "Waiting for a Node with spec.providerID metal://4711"
+    )
     healthy["message"] = "Waiting for it"
-    assert parse_machine(wire, "v1beta2").node_awaited == "Waiting for it"
+    assert parse_machine(wire, "v1beta2").waiting_for_node_message == "Waiting for it"
     wire["status"]["nodeRef"] = {"name": "w-1"}
-    assert parse_machine(wire, "v1beta2").node_awaited == ""
+    assert parse_machine(wire, "v1beta2").waiting_for_node_message == ""

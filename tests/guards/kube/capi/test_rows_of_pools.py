@@ -12,7 +12,7 @@ from guards.core.model import Strategy
 from guards.kube.capi.control_planes.adapter import ControlPlaneState
 from guards.kube.capi.fingerprints import talos_fingerprints
 from guards.kube.capi.rows import (
-    PoolRow,
+    ParsedPool,
     parse_cluster,
     parse_control_plane,
     parse_deployment,
@@ -37,11 +37,11 @@ from tests.support.kube.wire import (
 
 BOTH = pytest.mark.parametrize("version", ["v1beta2", "v1beta1"])
 CREATED = datetime(2026, 1, 1, 10, 0, tzinfo=UTC)
-SET = PoolRow(
+SET = ParsedPool(
     kind="MachineSet",
     name="set-1",
     uid="uid-set-1",
-    cluster="homelab",
+    cluster_name="homelab",
     owner=Owner("MachineDeployment", "uid-homelab-workers"),
     generation=1,
     replicas=2,
@@ -94,12 +94,12 @@ def test_all_needed_fields_of_a_talos_control_plane_are_parsed() -> None:
         kind="TalosControlPlane",
         name="homelab-cp",
         uid="uid-homelab-cp",
-        cluster="",
+        cluster_name="",
         owner=Owner("", ""),
         replicas=3,
         strategy=Strategy("RollingUpdate", 0, None),
         api_version="v1alpha3",
-        state=ControlPlaneState(
+        control_plane_state=ControlPlaneState(
             version="v1.35.0",
             infrastructure=Reference(INFRASTRUCTURE, "MetalMachineTemplate", "metal-1"),
             config=talos_fingerprints(wire["spec"]["controlPlaneConfig"]["controlplane"]),
@@ -125,14 +125,14 @@ def test_each_failing_control_plane_health_condition_is_reported_with_its_messag
     wire["status"]["conditions"] = found = conditions(**dict.fromkeys(names, ("False", "Unhealthy")))
     found += conditions(Ready=("False", "Other"))
     found[1]["message"], found[2]["message"] = "a member is gone", "x" * 201
-    assert parse_control_plane(wire, "v1alpha3").state.health_problems == (
+    assert parse_control_plane(wire, "v1alpha3").control_plane_state.health_problems == (
         "EtcdClusterHealthy is False: Unhealthy",
         "EtcdClusterHealthyCondition is False: a member is gone",
         f"ControlPlaneComponentsHealthy is False: {'x' * 199}…",
         "ControlPlaneComponentsHealthyCondition is False: Unhealthy",
     )
     wire["status"]["conditions"] = conditions(**dict.fromkeys(names, ("True", "")))
-    assert parse_control_plane(wire, "v1alpha3").state.health_problems == ()
+    assert parse_control_plane(wire, "v1alpha3").control_plane_state.health_problems == ()
 
 
 def test_parsed_talos_config_and_infrastructure_machine_are_identified_by_their_names() -> None:

@@ -6,7 +6,7 @@ from typing import Any
 
 import pytest
 
-from guards.core.model import ClusterFacts, HealthCheck, Machine, MachineSet, Pool, Ready, Reference, Strategy
+from guards.core.model import ClusterFacts, Machine, MachineHealthCheck, MachineSet, Pool, Ready, Reference, Strategy
 from guards.kube.capi.assemble import ParsedObjects, assemble_snapshot
 from guards.kube.capi.health_checks import parse_health_check
 from guards.kube.capi.machines import parse_machine
@@ -40,8 +40,8 @@ def rows(version: str, *machines: dict[str, Any], **more: Any) -> ParsedObjects:
         deployments=(parse_deployment(deployment(version), version),),
         machine_sets=(parse_machine_set(machine_set(version), version),),
         machines=tuple(parse_machine(one, version, ("Settled",)) for one in machines),
-        talos_configs={},
-        infrastructure={},
+        talos_config_hashes={},
+        source_templates={},
     )
     return replace(empty, **more)
 
@@ -68,45 +68,45 @@ def dying(version: str) -> dict[str, Any]:
 @BOTH
 def test_all_fields_of_a_machine_are_parsed_into_the_snapshot(version: str) -> None:
     (parsed,) = assemble_snapshot(rows(version, dying(version)), NOW).machines
-    assert (parsed.teardown.reason, parsed.teardown.infrastructure.name) == ("DrainingNode", "w-1-metal")
+    assert (parsed.teardown.reason, parsed.teardown.infrastructure_ref.name) == ("DrainingNode", "w-1-metal")
     assert (parsed,) == (
         Machine(
             name="w-1",
             uid="uid-w-1",
             scope=Scope.WORKERS,
             pool="homelab-workers",
-            foreign="",
+            orphan_reason="",
             created_at=CREATED,
             deleting_since=datetime(2026, 1, 1, 11, 0, tzinfo=UTC),
-            deletion="DrainingNode",
-            ready=Ready.FALSE,
+            deletion_message="DrainingNode",
+            ready_status=Ready.FALSE,
             ready_reason="NotReady",
             ready_since=CREATED,
-            stale=False,
-            unread=False,
-            connection_down=False,
-            available=Ready.FALSE,
-            node="node-w-1",
+            is_status_stale=False,
+            has_only_legacy_conditions=False,
+            is_connection_down=False,
+            available_status=Ready.FALSE,
+            node_name="node-w-1",
             infrastructure_ready=True,
-            outdated=(),
-            updating="",
-            unmet=("Settled is missing",),
+            outdated_reasons=(),
+            in_place_update_message="",
+            unmet_condition_messages=("Settled is missing",),
             paused=True,
             resource_version="10",
             addresses=("10.0.0.1", "203.0.113.1"),
             hostnames=("w-1",),
-            kubelet_silent=True,
-            never_available=True,
-            node_never_ready=True,
+            is_kubelet_unresponsive=True,
+            was_never_available=True,
+            was_node_never_ready=True,
             teardown=parsed.teardown,
             node_ready_since=CREATED,
-            remediation_blocked_by=(
+            remediation_blocked_reasons=(
                 "it carries the annotation cluster.x-k8s.io/delete-machine",
                 "its condition OwnerRemediated is False: a MachineHealthCheck is remediating it",
             ),
             version="v1.35.0",
-            goes_first=True,
-            machine_set="uid-set-1",
+            has_delete_annotation=True,
+            machine_set_uid="uid-set-1",
         ),
     )
 
@@ -119,8 +119,8 @@ def test_snapshot_keeps_the_condition_message_that_says_which_node_a_machine_is_
     where["conditions"] = conditions(NodeHealthy=("Unknown", "NodeDoesNotExist"))
     where["conditions"][0]["message"] = "waits for 10.0.0.1"
     (found,) = assemble_snapshot(rows(version, wire), NOW).machines
-    assert (found.scope, found.pool, found.foreign) == (Scope.CONTROL_PLANE, "homelab-cp", "")
-    assert (found.node, found.node_awaited) == ("", "waits for 10.0.0.1")
+    assert (found.scope, found.pool, found.orphan_reason) == (Scope.CONTROL_PLANE, "homelab-cp", "")
+    assert (found.node_name, found.waiting_for_node_message) == ("", "waits for 10.0.0.1")
 
 
 @BOTH
@@ -137,8 +137,8 @@ def test_all_fields_of_the_control_plane_and_worker_pools_are_parsed_into_the_sn
     found = rows(
         version, deployments=(parse_deployment(md, version),), control_plane=parse_control_plane(cp, "v1alpha3")
     )
-    common: dict[str, Any] = {"generation": 7, "deleting": True, "unfinished": (), "unknown": ()}
-    common |= {"min_ready": timedelta(0), "gated": False, "version": "v1.35.0"}
+    common: dict[str, Any] = {"generation": 7, "deleting": True, "unfinished_reasons": (), "unknown_state_reasons": ()}
+    common |= {"min_ready_duration": timedelta(0), "has_readiness_requirements": False, "version": "v1.35.0"}
     assert assemble_snapshot(found, NOW).pools == (
         Pool(
             kind="TalosControlPlane",
@@ -147,8 +147,8 @@ def test_all_fields_of_the_control_plane_and_worker_pools_are_parsed_into_the_sn
             scope=Scope.CONTROL_PLANE,
             replicas=5,
             strategy=Strategy("RollingUpdate", 0, None),
-            paused=("TalosControlPlane homelab-cp",),
-            held_up=("EtcdClusterHealthy is False: Unhealthy",),
+            paused_object_names=("TalosControlPlane homelab-cp",),
+            health_problems=("EtcdClusterHealthy is False: Unhealthy",),
             provider="talos",
             **common,
         ),
@@ -159,11 +159,15 @@ def test_all_fields_of_the_control_plane_and_worker_pools_are_parsed_into_the_sn
             scope=Scope.WORKERS,
             replicas=3,
             strategy=Strategy("RollingUpdate", 0, 1),
-            paused=("MachineDeployment homelab-workers",),
+            paused_object_names=("MachineDeployment homelab-workers",),
             deletion_order="Oldest",
-            skipped_checks=("One", "Two"),
-            sets=(MachineSet("set-1", "uid-set-1", generation=1, replicas=3, outdated=False, ready=0),),
-            template=template_fingerprint(parse_deployment(deployment("v1beta2"), "v1beta2").template, None),
+            skipped_preflight_checks=("One", "Two"),
+            machine_sets=(
+                MachineSet("set-1", "uid-set-1", generation=1, replicas=3, is_outdated=False, ready_replicas=0),
+            ),
+            template_fingerprint=template_fingerprint(
+                parse_deployment(deployment("v1beta2"), "v1beta2").template, None
+            ),
             **common,
         ),
     )
@@ -182,21 +186,23 @@ def test_parser_fills_every_cluster_field_from_both_v1beta1_and_v1beta2_objects(
         uid="uid-homelab",
         paused=True,
         deleting=True,
-        marks={"capi-rollout/hold": "x"},
+        rollout_annotations={"capi-rollout/hold": "x"},
         control_plane_ref=Reference("controlplane.cluster.x-k8s.io", "TalosControlPlane", "homelab-cp"),
         control_plane_initialized=True,
-        remote_connection=Ready.TRUE,
+        remote_connection_status=Ready.TRUE,
         remote_connection_message="probed",
         remote_connection_since=CREATED,
         control_plane_replicas=3,
-        control_plane_up_to_date=1,
+        control_plane_updated_count=1,
     )
 
 
 def test_snapshot_lists_health_checks_with_selected_machines() -> None:
     check = {"metadata": {"name": "all"}, "spec": {"clusterName": "homelab", "selector": {}}}
     found = rows("v1beta2", machine(), health_checks=(parse_health_check(check, "v1beta2"),))
-    assert assemble_snapshot(found, NOW).health_checks == (HealthCheck("all", timedelta(minutes=10), ("w-1",)),)
+    assert assemble_snapshot(found, NOW).machine_health_checks == (
+        MachineHealthCheck("all", timedelta(minutes=10), ("w-1",)),
+    )
 
 
 def strange(**changes: Any) -> str:
@@ -205,7 +211,7 @@ def strange(**changes: Any) -> str:
     wire["spec"] |= changes
     (found,) = assemble_snapshot(rows("v1beta2", wire), NOW).machines
     assert found.pool == ""
-    return found.foreign
+    return found.orphan_reason
 
 
 def test_snapshot_states_why_an_orphaned_machine_belongs_to_no_pool() -> None:
@@ -219,7 +225,9 @@ def test_snapshot_states_why_an_orphaned_machine_belongs_to_no_pool() -> None:
 def test_a_control_plane_machine_without_a_version_is_outdated() -> None:
     wire = control_plane_machine()
     del wire["spec"]["version"]
-    assert assemble_snapshot(rows("v1beta2", wire), NOW).machines[0].outdated == ("version absent, wanted v1.35.0",)
+    assert assemble_snapshot(rows("v1beta2", wire), NOW).machines[0].outdated_reasons == (
+        "version absent, wanted v1.35.0",
+    )
 
 
 def test_snapshot_sorts_machines_and_pools_by_name() -> None:
@@ -239,12 +247,12 @@ def test_snapshot_sorts_machines_and_pools_by_name() -> None:
         machine_sets=tuple(parse_machine_set(one, "v1beta2") for one in sets),
     )
     seen = assemble_snapshot(found, NOW)
-    assert [(pool.name, bool(pool.unfinished)) for pool in seen.pools] == [
+    assert [(pool.name, bool(pool.unfinished_reasons)) for pool in seen.pools] == [
         ("homelab-cp", False),
         ("md-a", False),
         ("md-b", True),
     ]
-    assert [(each.name, each.pool, each.outdated) for each in seen.machines] == [
+    assert [(each.name, each.pool, each.outdated_reasons) for each in seen.machines] == [
         ("w-a", "md-a", ()),
         ("w-b", "md-b", ("version v1.34.0, wanted v1.35.0",)),
     ]

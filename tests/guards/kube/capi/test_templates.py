@@ -8,7 +8,7 @@ import pytest
 from hypothesis import example, given
 from hypothesis import strategies as st
 
-from guards.kube.capi.fingerprints import find_empty_field_mismatches, talos_differences, talos_fingerprints
+from guards.kube.capi.fingerprints import find_empty_field_mismatches, talos_config_differences, talos_fingerprints
 from guards.kube.capi.templates import parse_machine_template, read_source_template, template_differences
 from tests.support.kube.wire import BOOTSTRAP, INFRASTRUCTURE, deployment, infrastructure_machine
 from workflows.verify.edits.effect import Effect, predict_consequences
@@ -62,7 +62,7 @@ EMPTY_LISTS = {
 
 
 def differences(have: Any, want: Any) -> list[str]:
-    return talos_differences(talos_fingerprints(have), talos_fingerprints(want))
+    return talos_config_differences(talos_fingerprints(have), talos_fingerprints(want))
 
 
 @pytest.mark.parametrize("case", DEEP_EQUAL)
@@ -76,7 +76,7 @@ def test_talos_configs_are_compared_like_the_talos_provider_compares_them(case: 
 @pytest.mark.parametrize("case", EMPTY_LISTS)
 def test_empty_list_in_a_talos_config_does_not_count_as_a_change_from_a_missing_list(case: str) -> None:
     one, other = (talos_fingerprints(spec) for spec in EMPTY_LISTS[case])
-    assert talos_differences(one, other) == []
+    assert talos_config_differences(one, other) == []
     assert find_empty_field_mismatches(one, other) == find_empty_field_mismatches(other, one) == {case}
     assert find_empty_field_mismatches(one, one) == set()
 
@@ -86,7 +86,7 @@ def test_adding_an_empty_image_factory_field_does_not_count_as_a_talos_config_ch
     empty: dict[str, Any],
 ) -> None:
     one, other = talos_fingerprints({**BASE, **empty}), talos_fingerprints(BASE)
-    assert talos_differences(one, other) == []
+    assert talos_config_differences(one, other) == []
     assert find_empty_field_mismatches(one, other)
 
 
@@ -98,7 +98,7 @@ def test_change_to_image_factory_or_to_an_unknown_config_field_makes_a_machine_o
 
 def test_adding_a_patch_to_an_empty_config_patch_list_counts_as_a_real_change() -> None:
     one, other = talos_fingerprints({**BASE, "configPatches": []}), talos_fingerprints(patch(1))
-    assert len(talos_differences(one, other)) == 1
+    assert len(talos_config_differences(one, other)) == 1
     assert find_empty_field_mismatches(one, other) == set()
 
 
@@ -139,7 +139,7 @@ def test_patch_lists_are_compared_in_order(one: list[Any], other: list[Any]) -> 
 def test_fingerprints_contain_no_configuration_values(spec: dict[str, Any]) -> None:
     found = talos_fingerprints({**spec, "data": "SECRET", "strategicPatches": ["SECRET"]})
     assert "SECRET" not in repr(found)
-    assert all(len(value) == 32 for value in found.values.values())
+    assert all(len(value) == 32 for value in found.hash_by_field.values())
 
 
 # templates of MachineDeployments and MachineSets

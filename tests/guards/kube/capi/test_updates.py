@@ -6,7 +6,7 @@ from typing import Any
 import pytest
 
 from guards.kube.capi.health_checks import parse_health_check
-from guards.kube.capi.machines import MachineRow, parse_machine
+from guards.kube.capi.machines import ParsedMachine, parse_machine
 from guards.kube.capi.rows import parse_machine_set
 from tests.support.kube.wire import CREATED, HEALTHY, machine, machine_set, metadata
 
@@ -16,7 +16,7 @@ HOOK = {"runtime.cluster.x-k8s.io/pending-hooks": "UpdateMachine"}
 RUNNING, LATER = "In-place update in progress", "2026-01-01T11:00:00Z"
 
 
-def read(annotations: dict[str, str], status: str, kubelet: str = "v1.35.0", **fields: str) -> MachineRow:
+def read(annotations: dict[str, str], status: str, kubelet: str = "v1.35.0", **fields: str) -> ParsedMachine:
     item = machine(seen=HEALTHY | {"Deleting": ("False", "NotDeleting")}, annotations=annotations)
     updating = {"type": "Updating", "status": status, "reason": "InPlaceUpdating", "lastTransitionTime": LATER}
     item["status"]["conditions"].append(updating | fields)
@@ -38,7 +38,7 @@ def test_status_of_an_unfinished_in_place_update_names_what_it_is_waiting_for(
     annotations: dict[str, str], message: str, awaited: str
 ) -> None:
     row = read(annotations, "True", message=message)
-    assert awaited in row.updating
+    assert awaited in row.in_place_update_message
     assert row.update_failed is False
     assert row.update_changed_at == datetime(2026, 1, 1, 11, tzinfo=UTC)
 
@@ -46,7 +46,7 @@ def test_status_of_an_unfinished_in_place_update_names_what_it_is_waiting_for(
 def test_status_of_a_failed_in_place_update_includes_the_message_of_the_updating_condition() -> None:
     row = read(MARKED | HOOK, "True", reason="InPlaceUpdateFailed", message="UpdateMachine hook failed")
     assert row.update_failed is True
-    assert row.updating == "InPlaceUpdateFailed: UpdateMachine hook failed"
+    assert row.in_place_update_message == "InPlaceUpdateFailed: UpdateMachine hook failed"
 
 
 @pytest.mark.parametrize(("at", "updated"), [(CREATED, False), ("2026-01-01T10:00:01Z", False), (LATER, True)])
@@ -54,23 +54,23 @@ def test_updating_condition_set_to_false_at_machine_creation_does_not_count_as_a
     at: str, updated: bool
 ) -> None:
     row = read({}, "False", "v1.34.0", lastTransitionTime=at)
-    assert row.updating == ""
+    assert row.in_place_update_message == ""
     assert (row.update_changed_at is not None) == updated
-    assert bool(row.old_kubelet) == updated
+    assert bool(row.outdated_kubelet_version) == updated
 
 
 @pytest.mark.parametrize(("kubelet", "old"), [("v1.9.0", True), ("v1.35.0+rke2r1", False), ("v1.36.0", False)])
 def test_kubelet_counts_as_old_only_if_it_is_older_than_the_version_in_the_machine_spec(
     kubelet: str, old: bool
 ) -> None:
-    assert read({}, "False", kubelet).old_kubelet == (kubelet if old else "")
+    assert read({}, "False", kubelet).outdated_kubelet_version == (kubelet if old else "")
 
 
 def test_annotation_reveals_which_machine_sets_give_up_machines_for_an_in_place_update() -> None:
     item = machine_set()
-    assert parse_machine_set(item, "v1beta2").move_sources == ()
+    assert parse_machine_set(item, "v1beta2").source_machine_set_names == ()
     item["metadata"]["annotations"] = {f"{PREFIX}receive-machines-from-machinesets": "a,b"}
-    assert parse_machine_set(item, "v1beta2").move_sources == ("a", "b")
+    assert parse_machine_set(item, "v1beta2").source_machine_set_names == ("a", "b")
 
 
 def check(kind: str, status: str, **timeout: object) -> dict[str, object]:

@@ -17,7 +17,7 @@ import pytest
 
 from guards.core.checkpoint import extract_persisted_state, is_same_state, restore_run_state
 from guards.core.freed import HostStage
-from guards.core.lease_state import Action, ActionState, LastRun, LeaseState, Pace, RemediationRecord
+from guards.core.lease_state import Action, ActionState, LastRun, LeaseState, RemediationRecord, ReplacementDurations
 from guards.core.model import Snapshot
 from guards.core.poll import Poll
 from guards.core.rollout.advance import build_poll
@@ -102,13 +102,13 @@ def test_run_state_saved_to_the_lease_keeps_only_the_fields_declared_as_persiste
 
 @pytest.mark.parametrize("name", LASTING)
 def test_every_persisted_field_round_trips_through_annotations(name: str) -> None:
-    ledger = LeaseState(progress_run="run-1", progress_step="workers", progress=extract_persisted_state(full()))
+    ledger = LeaseState(saved_by_run_uid="run-1", saved_by_step="workers", run_state=extract_persisted_state(full()))
     again = read(written(ledger))
     assert again == ledger
-    assert again.progress is not None
-    assert getattr(again.progress, name) == getattr(full(), name)
-    alone = LeaseState(progress=replace(RunState(started_at=NOON), **{name: getattr(full(), name)}))
-    assert read(written(alone)).progress == alone.progress
+    assert again.run_state is not None
+    assert getattr(again.run_state, name) == getattr(full(), name)
+    alone = LeaseState(run_state=replace(RunState(started_at=NOON), **{name: getattr(full(), name)}))
+    assert read(written(alone)).run_state == alone.run_state
 
 
 @pytest.mark.parametrize("name", LASTING)
@@ -157,7 +157,9 @@ def acts(count: int) -> tuple[RemediationRecord, ...]:
     one = RemediationRecord(
         Action.REBOOT, "homelab-workers-00000-abcde", "", NOON, uid(1), uid(2), 7, ActionState.PROVEN, 1_767_000_000
     )
-    return tuple(replace(one, uid=uid(n), at=after(-n * 60), why="because " * 40) for n in range(count))
+    return tuple(
+        replace(one, machine_uid=uid(n), recorded_at=after(-n * 60), evidence="because " * 40) for n in range(count)
+    )
 
 
 @pytest.mark.thorough
@@ -169,16 +171,17 @@ def test_lease_state_fits_size_limit_for_any_cluster_size(state: str, count: int
     before = many(count, machine, deployments)
     now = replace(many(count, STATES[state], deployments), taken_at=after(100))
     memory = build_poll(build_poll(RunState(started_at=NOON), before, told).run_state, now, told).run_state
-    sentence = decide(Poll(now, memory, told), WORKERS).sentence[:500]
+    sentence = decide(Poll(now, memory, told), WORKERS).message[:500]
     generations = {each.uid: each.generation for each in now.pools}
     ledger = LeaseState(
-        acts=(*acts(done), replace(acts(1)[0], uid="uid-open", state=ActionState.INTENDED)),
-        outcome=LastRun(uid(3), "capi-homelab-x", generations, 3, sentence, NOON),
-        progress_run=uid(4),
-        progress_step="workers",
-        progress=extract_persisted_state(memory),
-        paces={
-            f"MachineDeployment {'w' * 63}-{n}": Pace(timedelta(hours=1), timedelta(hours=1), 99) for n in range(50)
+        remediations=(*acts(done), replace(acts(1)[0], machine_uid="uid-open", state=ActionState.INTENDED)),
+        last_run=LastRun(uid(3), "capi-homelab-x", generations, 3, sentence, NOON),
+        saved_by_run_uid=uid(4),
+        saved_by_step="workers",
+        run_state=extract_persisted_state(memory),
+        durations_by_pool={
+            f"MachineDeployment {'w' * 63}-{n}": ReplacementDurations(timedelta(hours=1), timedelta(hours=1), 99)
+            for n in range(50)
         },
     )
     kept = written(ledger)
@@ -186,11 +189,13 @@ def test_lease_state_fits_size_limit_for_any_cluster_size(state: str, count: int
         MAX_STATE_BYTES, 64 * 1024
     )
     again = read(kept)
-    facts = [replace(act, why="") for act in ledger.acts]
-    assert sorted(map(str, (replace(act, why="") for act in again.acts))) == sorted(map(str, facts)), "no act is lost"
-    assert again.outcome is not None
-    assert (again.outcome.exit, again.outcome.run) == (3, uid(3))
-    assert again.outcome.generations == generations
+    facts = [replace(act, evidence="") for act in ledger.remediations]
+    assert sorted(map(str, (replace(act, evidence="") for act in again.remediations))) == sorted(map(str, facts)), (
+        "no act is lost"
+    )
+    assert again.last_run is not None
+    assert (again.last_run.exit, again.last_run.run_uid) == (3, uid(3))
+    assert again.last_run.pool_generations == generations
 
 
 @pytest.mark.thorough
@@ -198,14 +203,14 @@ def test_duration_estimates_are_dropped_first_when_the_state_does_not_fit_into_t
     """Check that near the Lease's size limit the estimated replacement durations are omitted, and the rest of the state
     stays intact.
     """
-    paces = {"MachineDeployment w": Pace(timedelta(minutes=9), timedelta(minutes=6), 3)}
+    paces = {"MachineDeployment w": ReplacementDurations(timedelta(minutes=9), timedelta(minutes=6), 3)}
     room = bisect_left(range(2_000), True, key=lambda count: not fits_in_lease(knowing(count)))
-    assert read(written(replace(knowing(room - 1), paces=paces))) == knowing(room - 1)
-    assert read(written(replace(knowing(room - 9), paces=paces))).paces == paces
+    assert read(written(replace(knowing(room - 1), durations_by_pool=paces))) == knowing(room - 1)
+    assert read(written(replace(knowing(room - 9), durations_by_pool=paces))).durations_by_pool == paces
 
 
 def knowing(count: int) -> LeaseState:
-    return LeaseState(progress=RunState(started_at=NOON, unavailable=frozenset(uid(n) for n in range(count))))
+    return LeaseState(run_state=RunState(started_at=NOON, unavailable_uids=frozenset(uid(n) for n in range(count))))
 
 
 def test_run_state_that_is_too_large_for_the_lease_is_stored_without_per_machine_details() -> None:
@@ -213,36 +218,52 @@ def test_run_state_that_is_too_large_for_the_lease_is_stored_without_per_machine
     budget exception for overlapping control-plane machines.
     """
     memory = replace(
-        extract_persisted_state(full()), forgetful=False, unavailable=frozenset(uid(n) for n in range(5_000))
+        extract_persisted_state(full()), has_lost_state=False, unavailable_uids=frozenset(uid(n) for n in range(5_000))
     )
-    again = read(written(LeaseState(progress_run="run-1", progress_step="workers", progress=memory))).progress
+    again = read(written(LeaseState(saved_by_run_uid="run-1", saved_by_step="workers", run_state=memory))).run_state
     assert again is not None
-    assert again.forgetful
-    for name in ("started_at", "progress", "outage_since", "jumping_since", "handover", "was_ready", "restored"):
+    assert again.has_lost_state
+    for name in (
+        "started_at",
+        "last_progress_by_scope",
+        "outage_since",
+        "clock_unstable_since",
+        "handover",
+        "ever_ready_uids",
+        "backup_restore_evidence",
+    ):
         assert getattr(again, name) == getattr(memory, name)
-    for name in ("unavailable", "good_at", "milestones", "down_since", "down_before", "silent_since", "pinned"):
+    for name in (
+        "unavailable_uids",
+        "last_reachable_at",
+        "milestones",
+        "down_since",
+        "initially_down_uids",
+        "talos_unreachable_since",
+        "pinned_pools",
+    ):
         assert getattr(again, name) == default(FIELDS[name]), name
 
 
 @pytest.mark.parametrize(("more", "whole"), [(0, True), (1, False)])
 def test_state_size_limit_is_exactly_64_kib(more: int, whole: bool) -> None:
     ended = LastRun("run-1", "capi-x", {}, 3, "", NOON)
-    ledger = LeaseState(outcome=ended, progress=extract_persisted_state(full()))
+    ledger = LeaseState(last_run=ended, run_state=extract_persisted_state(full()))
     size = sum(len(key) + len(value.encode()) for key, value in written(ledger).items())
-    ledger = replace(ledger, outcome=replace(ended, sentence="x" * (MAX_STATE_BYTES - size + more)))
+    ledger = replace(ledger, last_run=replace(ended, message="x" * (MAX_STATE_BYTES - size + more)))
     assert fits_in_lease(ledger) is whole
-    assert (read(written(ledger)).progress == ledger.progress) is whole
+    assert (read(written(ledger)).run_state == ledger.run_state) is whole
 
 
 def test_default_values_are_not_serialized() -> None:
     assert set(encode_lease_state(LeaseState()).values()) == {None}
-    kept = json.loads(written(LeaseState(progress=RunState(started_at=NOON)))["capi-rollout/progress"])
+    kept = json.loads(written(LeaseState(run_state=RunState(started_at=NOON)))["capi-rollout/progress"])
     assert kept["memory"] == {"started_at": "2026-01-01T12:00:00Z"}
 
 
 def test_lease_stores_the_justification_of_only_the_last_ten_remediation_actions() -> None:
-    ledger = LeaseState(acts=tuple(reversed(acts(12))))
-    assert [bool(act.why) for act in read(written(ledger)).acts] == [False] * 2 + [True] * 10
+    ledger = LeaseState(remediations=tuple(reversed(acts(12))))
+    assert [bool(act.evidence) for act in read(written(ledger)).remediations] == [False] * 2 + [True] * 10
 
 
 @pytest.mark.thorough
@@ -255,7 +276,7 @@ def test_machines_that_the_run_does_not_roll_out_do_not_fill_up_the_lease_annota
     other = WORKERS if scope == "control-plane" else CP
     stem = "w" if other is WORKERS else "cp"
     theirs = [
-        machine(f"{stem}-{n}", uid=uid(n + 1), pool="", foreign="is owned by an unknown MachineSet")
+        machine(f"{stem}-{n}", uid=uid(n + 1), pool="", orphan_reason="is owned by an unknown MachineSet")
         for n in range(5_000)
     ]
     own = pool(CP if scope == "control-plane" else WORKERS)
@@ -263,16 +284,16 @@ def test_machines_that_the_run_does_not_roll_out_do_not_fill_up_the_lease_annota
     told = parameters(scope=scope)
     memory = build_poll(RunState(started_at=NOON), seen, told).run_state
     again = read(
-        written(LeaseState(progress_run="r", progress_step=scope, progress=extract_persisted_state(memory)))
-    ).progress
+        written(LeaseState(saved_by_run_uid="r", saved_by_step=scope, run_state=extract_persisted_state(memory)))
+    ).run_state
     assert again is not None
-    assert not again.forgetful
+    assert not again.has_lost_state
 
 
 @pytest.mark.thorough
 def test_run_state_fits_in_lease_annotations_with_thousands_of_machine_changes_or_notifications() -> None:
     before = build_poll(RunState(started_at=NOON), snapshot(), parameters()).run_state
     many = snapshot(*(down(f"homelab-workers-{number:05}-abcde") for number in range(2000)), at=after(10))
-    told = replace(before, told={f"{number:016}": True for number in range(3000)})
+    told = replace(before, notification_delivery={f"{number:016}": True for number in range(3000)})
     for memory in (build_poll(before, many, parameters()).run_state, told):
-        assert sum(map(len, written(LeaseState(progress=extract_persisted_state(memory))).values())) <= MAX_STATE_BYTES
+        assert sum(map(len, written(LeaseState(run_state=extract_persisted_state(memory))).values())) <= MAX_STATE_BYTES

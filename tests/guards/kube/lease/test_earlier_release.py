@@ -60,14 +60,18 @@ def replaced(bench: Bench, moment: str) -> None:
 )
 def test_previous_release_lease_is_parsed_with_all_remediation_records(moment: str, states: list[ActionState]) -> None:
     ledger = parse_lease_state(RECORDED[moment])
-    assert [act.state for act in ledger.acts] == states
-    assert ledger.acts[0].action is Action.REBOOT
-    assert (ledger.acts[0].machine, ledger.acts[0].run, ledger.progress_run) == (NAME, UID, UID)
-    assert ledger.progress is not None
+    assert [act.state for act in ledger.remediations] == states
+    assert ledger.remediations[0].action is Action.REBOOT
+    assert (ledger.remediations[0].machine_name, ledger.remediations[0].run_uid, ledger.saved_by_run_uid) == (
+        NAME,
+        UID,
+        UID,
+    )
+    assert ledger.run_state is not None
     uid = annotations(RECORDED[moment])["progress"]["memory"]["cluster_uid"]
-    assert ledger.progress.cluster_uid == uid
+    assert ledger.run_state.cluster_uid == uid
     pins = annotations(RECORDED[moment])["progress"]["memory"]["pins"]
-    assert {uid: (pin.name, pin.generation, pin.replicas) for uid, pin in ledger.progress.pinned.items()} == {
+    assert {uid: (pin.name, pin.generation, pin.replicas) for uid, pin in ledger.run_state.pinned_pools.items()} == {
         uid: (pin["name"], pin["generation"], pin["replicas"]) for uid, pin in pins.items()
     }
 
@@ -81,9 +85,9 @@ def test_current_format_is_read_if_the_lease_also_holds_the_same_data_in_the_leg
     pins = {uid: {**pin, "generation": 77} for uid, pin in kept["memory"]["pins"].items()}
     kept["memory"]["pinned"] = pins
     lease = {"metadata": {"annotations": {"capi-rollout/progress": json.dumps(kept)}}}
-    memory = parse_lease_state(lease).progress
+    memory = parse_lease_state(lease).run_state
     assert memory is not None
-    assert {pin.generation for pin in memory.pinned.values()} == {77}
+    assert {pin.generation for pin in memory.pinned_pools.values()} == {77}
 
 
 @pytest.mark.thorough
@@ -158,6 +162,6 @@ def test_lease_still_has_every_key_that_previous_release_requires(moment: str) -
 def test_remediation_states_and_machine_stages_in_the_lease_are_readable_by_the_previous_release() -> None:
     known = {"intended", "sent", "unknown", "proven", "not come back", "unproven", "refused"}
     assert {state.value for state in ActionState} <= known
-    memory = parse_lease_state(RECORDED["act-sent"]).progress
+    memory = parse_lease_state(RECORDED["act-sent"]).run_state
     assert memory is not None
-    assert {milestone.rank for milestone in memory.milestones.values()} <= set(range(4))
+    assert {milestone.stage for milestone in memory.milestones.values()} <= set(range(4))

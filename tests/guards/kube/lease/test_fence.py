@@ -138,7 +138,7 @@ def test_lease_of_running_or_unknown_holder_is_never_taken_over(
     for _ in range(3):
         assert told in mine.acquire(first_pod=True)
         world.advance(600)
-    assert told in mine.peek()[1]
+    assert told in mine.read_without_acquiring()[1]
     assert not mine.lost_reason
 
 
@@ -146,18 +146,20 @@ def test_lease_of_running_or_unknown_holder_is_never_taken_over(
 def test_lease_held_by_a_finished_workflow_does_not_block_a_new_run(
     bench: Bench, world: Simulation, phase: str
 ) -> None:
-    put_lease(world, LeaseState(outcome=outcome(3, "uid-2")), OTHER)
+    put_lease(world, LeaseState(last_run=outcome(3, "uid-2")), OTHER)
     world.put_workflow("other", "uid-2", phase=phase)
-    assert fence(bench).peek() == (LeaseState(outcome=outcome(3, "uid-2")), None)
+    assert fence(bench).read_without_acquiring() == (LeaseState(last_run=outcome(3, "uid-2")), None)
 
 
 @pytest.mark.parametrize(("holder", "told"), [("", "none"), (OTHER, OTHER)])
 @pytest.mark.parametrize(
     "kept",
     [
-        LeaseState(outcome=outcome(None)),
+        LeaseState(last_run=outcome(None)),
         LeaseState(
-            acts=(RemediationRecord(Action.REBOOT, "w", "uid-w", Simulation().now(), UID, "p", 1, ActionState.PROVEN),)
+            remediations=(
+                RemediationRecord(Action.REBOOT, "w", "uid-w", Simulation().now(), UID, "p", 1, ActionState.PROVEN),
+            )
         ),
     ],
     ids=["its outcome", "its act"],
@@ -180,7 +182,7 @@ def test_writing_to_the_lease_without_holding_it_raises_an_error(bench: Bench) -
 def test_writing_an_empty_state_to_the_lease_removes_the_annotations_of_the_previous_state(
     bench: Bench, world: Simulation
 ) -> None:
-    mine = holding(bench, LeaseState(outcome=outcome(3)))
+    mine = holding(bench, LeaseState(last_run=outcome(3)))
     assert set(stored(world)) == {"capi-rollout/outcome"}
     mine.write(LeaseState())
     assert stored(world) == {}
@@ -190,11 +192,11 @@ def test_writing_an_empty_state_to_the_lease_removes_the_annotations_of_the_prev
 def test_two_processes_of_one_run_detect_each_others_writes_to_the_lease(bench: Bench) -> None:
     first, second = holding(bench), holding(bench)
     assert first.confirm_unchanged()
-    second.write(LeaseState(outcome=outcome(None)))
+    second.write(LeaseState(last_run=outcome(None)))
     with pytest.raises(Conflict, match=f"Lease {LEASE_NAME} was modified concurrently"):
         first.write(LeaseState())
-    assert first.lease_state == second.lease_state == LeaseState(outcome=outcome(None))
-    second.write(LeaseState(outcome=outcome(3)))
+    assert first.lease_state == second.lease_state == LeaseState(last_run=outcome(None))
+    second.write(LeaseState(last_run=outcome(3)))
     assert not first.confirm_unchanged(), "it says what this process did not know"
     assert first.confirm_unchanged()
     assert not fence(bench).confirm_unchanged(), "who has never read it has known nothing"
@@ -238,16 +240,16 @@ def test_lost_lease_is_never_reacquired(bench: Bench, world: Simulation) -> None
 def test_reading_the_lease_reports_no_other_holder_if_it_is_free_or_held_by_this_run(
     bench: Bench, world: Simulation
 ) -> None:
-    assert fence(bench).peek() == (LeaseState(), None)
-    holding(bench, LeaseState(outcome=outcome(None)))
-    assert fence(bench).peek() == (LeaseState(outcome=outcome(None)), None), "it is this run's own"
+    assert fence(bench).read_without_acquiring() == (LeaseState(), None)
+    holding(bench, LeaseState(last_run=outcome(None)))
+    assert fence(bench).read_without_acquiring() == (LeaseState(last_run=outcome(None)), None), "it is this run's own"
     fence(bench).release()
-    assert fence(bench).peek() == (LeaseState(outcome=outcome(None)), None), "it is nobody's"
+    assert fence(bench).read_without_acquiring() == (LeaseState(last_run=outcome(None)), None), "it is nobody's"
     record = world.find("Lease", LEASE_NAME)
     assert record is not None
     record.annotations["capi-rollout/budget"] = "[{]"
     with pytest.raises(UnreadableLease, match="annotation capi-rollout/budget cannot be read"):
-        fence(bench).peek()
+        fence(bench).read_without_acquiring()
 
 
 def test_run_treats_its_lease_as_lost_when_a_lease_annotation_cannot_be_parsed(bench: Bench, world: Simulation) -> None:
@@ -276,12 +278,12 @@ def test_run_treats_its_lease_as_lost_when_a_lease_annotation_cannot_be_parsed(b
 def test_releasing_the_lease_stores_the_run_result_unless_a_step_has_already_stored_one(
     bench: Bench, world: Simulation, known: LastRun, stored: tuple[int | None, str, dict[str, int]]
 ) -> None:
-    holding(bench, LeaseState(outcome=known))
+    holding(bench, LeaseState(last_run=known))
     told = LastRun(UID, RUN, {}, 4, "told by the report", world.now())
     fence(bench).release(told)
-    kept = fence(bench).peek()[0].outcome
+    kept = fence(bench).read_without_acquiring()[0].last_run
     assert kept is not None
-    assert (kept.exit, kept.sentence, kept.generations) == stored
+    assert (kept.exit, kept.message, kept.pool_generations) == stored
     assert lease(world)["spec"]["holderIdentity"] == ""
 
 
@@ -294,9 +296,9 @@ def test_only_holder_can_release_lease(bench: Bench, world: Simulation) -> None:
 def test_releasing_the_lease_does_not_erase_an_earlier_runs_stored_failure(bench: Bench, world: Simulation) -> None:
     earlier, held = LastRun("uid-0", "run-0", {"pool": 1}, 3, "two were down", world.now()), fence(bench)
     held.acquire(first_pod=True)
-    held.write(LeaseState(outcome=LastRun(UID, RUN, {}, None, "", world.now(), earlier)))
+    held.write(LeaseState(last_run=LastRun(UID, RUN, {}, None, "", world.now(), earlier)))
     held.release(LastRun(UID, RUN, {}, 0, "done", world.now()))
-    assert held.peek()[0].outcome == LastRun(UID, RUN, {}, 0, "done", world.now(), earlier)
+    assert held.read_without_acquiring()[0].last_run == LastRun(UID, RUN, {}, 0, "done", world.now(), earlier)
 
 
 def record_a_stop(bench: Bench) -> None:
@@ -306,17 +308,17 @@ def record_a_stop(bench: Bench) -> None:
 def test_a_recorded_stop_does_not_fail_the_holders_write(bench: Bench, world: Simulation) -> None:
     mine = holding(bench)
     record_a_stop(bench)
-    mine.write(LeaseState(outcome=outcome(4)))
-    assert fence(bench).peek()[0].outcome == outcome(4)
-    assert read_request_record(world, bench.settings()).ending is Ending.STOPPED
+    mine.write(LeaseState(last_run=outcome(4)))
+    assert fence(bench).read_without_acquiring()[0].last_run == outcome(4)
+    assert read_request_record(world, bench.settings()).run_ending is Ending.STOPPED
 
 
-@pytest.mark.parametrize(("seconds", "written"), [(1, LeaseState()), (0, LeaseState(outcome=outcome(3)))])
+@pytest.mark.parametrize(("seconds", "written"), [(1, LeaseState()), (0, LeaseState(last_run=outcome(3)))])
 def test_a_recorded_stop_hides_no_write_of_another_pod(bench: Bench, seconds: int, written: LeaseState) -> None:
     mine = holding(bench)
     bench.simulation.advance(seconds)
     holding(bench, written)
     record_a_stop(bench)
     with pytest.raises(Conflict):
-        mine.write(LeaseState(outcome=outcome(4)))
-    assert fence(bench).peek()[0] == written
+        mine.write(LeaseState(last_run=outcome(4)))
+    assert fence(bench).read_without_acquiring()[0] == written

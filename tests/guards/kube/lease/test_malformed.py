@@ -117,7 +117,7 @@ def test_lease_timestamp_outside_the_years_2000_to_2999_raises_malformed_error(a
     """
     kept = lease(budget=json.dumps(acts(at=at)))
     if readable:
-        assert f"{parse_lease_state(kept).acts[0].at:%Y-%m-%dT%H:%M:%SZ}" == at
+        assert f"{parse_lease_state(kept).remediations[0].recorded_at:%Y-%m-%dT%H:%M:%SZ}" == at
     else:
         with pytest.raises(Malformed, match="is not a timestamp"):
             parse_lease_state(kept)
@@ -200,7 +200,7 @@ def test_run_is_refused_if_a_lease_annotation_is_malformed_and_does_not_overwrit
     assert record is not None
     record.annotations[f"capi-rollout/{name}"] = json.dumps(content)
     bench.simulation.touch(record)
-    bench.simulation.change(WORKERS, version="v1.35.9")
+    bench.simulation.change_pool_spec(WORKERS, version="v1.35.9")
     again = next_run(bench, "another-run")
     ending = again.run()
     assert ending.exit is Exit.REFUSED

@@ -32,7 +32,7 @@ def test_notification_request_has_time_and_size_limits_and_fails_on_a_redirect(
         == "webhook answered 300"
     )
     limits = transport.call_args.args[1]
-    assert (limits.connect, limits.read, limits.body) == (3, 3, 1024 * 1024)
+    assert (limits.connect_seconds, limits.read_seconds, limits.max_body_bytes) == (3, 3, 1024 * 1024)
 
 
 def test_undelivered_final_notification_is_retried_for_a_minute_and_each_retry_is_marked_as_a_repeat() -> None:

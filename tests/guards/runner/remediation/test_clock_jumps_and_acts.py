@@ -41,7 +41,7 @@ class Clock:
 def jumping(jump: timedelta, minutes_after_its_node: float, **parameters: str) -> Bench:
     bench = Bench(parameters=parameters).roll()
     world, clock = bench.simulation, Clock(bench.simulation)
-    world.once(
+    world.schedule_when(
         node_registered_condition(world, NAME),
         lambda: world.engine.after(minutes_after_its_node * MINUTE, lambda: setattr(clock, "jump", jump)),
     )
@@ -67,7 +67,7 @@ def test_clock_jump_does_not_cause_earlier_reboot(jump: timedelta) -> None:
     bench = jumping(jump, 20)
     hang_at_birth(bench, NAME, heals=True)
     assert bench.run().exit is Exit.DONE, bench.text
-    (instants,) = [found for found in bench.simulation.reboots.values() if found]
+    (instants,) = [found for found in bench.simulation.reboot_times_by_uid.values() if found]
     assert (instants[0] - bench.simulation.engine.start).total_seconds() >= 38 * MINUTE
 
 
@@ -81,7 +81,7 @@ def test_clock_jump_restarts_the_wait_before_a_stuck_machine_is_rebooted(jump: t
     bench = jumping(jump, 30 - 10 / 60, workersTimeout="2h")
     hang_at_birth(bench, NAME, heals=True)
     assert bench.run().exit is Exit.DONE, bench.text
-    (instants,) = [found for found in bench.simulation.reboots.values() if found]
+    (instants,) = [found for found in bench.simulation.reboot_times_by_uid.values() if found]
     assert (instants[0] - bench.simulation.engine.start).total_seconds() >= (38 + 30) * MINUTE - 10
 
 
@@ -134,5 +134,5 @@ def test_api_server_clock_jump_does_not_let_a_new_run_take_over_the_lease_early(
 def test_constant_clock_skew_does_not_make_fresh_data_look_too_old_for_remediation() -> None:
     ahead = timedelta(hours=1)
     assert not is_evidence_too_old(
-        replace(snapshot(), server_ahead=ahead), TalosAnswers(after(0), {}, {}), after(1), ahead
+        replace(snapshot(), server_clock_offset=ahead), TalosAnswers(after(0), {}, {}), after(1), ahead
     )

@@ -60,8 +60,8 @@ def around_the_acts(step: str, *, heals: bool) -> list[int]:
 
 def assert_safe(bench: Bench, ending: Result) -> None:
     world = bench.simulation
-    assert all(len(instants) <= 1 for instants in world.reboots.values()), "once-only: rebooted twice"
-    assert len(set(world.deletes_by_api)) == len(world.deletes_by_api), "once-only: deleted twice"
+    assert all(len(instants) <= 1 for instants in world.reboot_times_by_uid.values()), "once-only: rebooted twice"
+    assert len(set(world.api_deleted_uids)) == len(world.api_deleted_uids), "once-only: deleted twice"
     assert bench.reboots + bench.deletes <= 2, "action-limit: more actions than maxRemediations"
     assert not world.etcd_quorum_lost, "etcd-quorum"
     assert ending.exit in ENDS

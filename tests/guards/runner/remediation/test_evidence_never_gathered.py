@@ -38,7 +38,7 @@ def lists(bench: Bench, name: str, addresses: Callable[[float], Addresses | None
 
     def listed(kind: Any, namespace: str, labels: str, read: Callable[[Any], Any]) -> list[Any]:
         def seen(item: Any) -> Any:
-            shown = addresses(world.engine.seconds / MINUTE)
+            shown = addresses(world.engine.elapsed_seconds / MINUTE)
             if kind.name == "Machine" and item["metadata"]["name"] == name and shown is not None:
                 item = copy.deepcopy(item)
                 item.setdefault("status", {})["addresses"] = shown
@@ -101,8 +101,8 @@ def test_stuck_machine_is_rebooted_once_its_status_lists_ip_addresses_again() ->
 
 
 def unreachable(bench: Bench, name: str) -> None:
-    bench.simulation.once(
-        node_registered_condition(bench.simulation, name), lambda: faults.power_loss(bench.simulation, name)
+    bench.simulation.schedule_when(
+        node_registered_condition(bench.simulation, name), lambda: faults.cut_power(bench.simulation, name)
     )
 
 
@@ -113,7 +113,7 @@ def deleted_at(bench: Bench) -> list[float]:
 
     def delete(*arguments: Any) -> None:
         inner(*arguments)
-        minutes.append(world.engine.seconds / MINUTE)
+        minutes.append(world.engine.elapsed_seconds / MINUTE)
 
     world.delete = delete  # type: ignore[method-assign]
     return minutes
@@ -141,8 +141,8 @@ def test_stuck_machine_is_not_remediated_if_it_loses_its_ip_address_right_after_
 
     def asked(targets: Any) -> TalosAnswers:
         answers = ask(targets)
-        if world.engine.seconds >= 18.5 * MINUTE and not lost:
-            lost.append(world.engine.seconds)
+        if world.engine.elapsed_seconds >= 18.5 * MINUTE and not lost:
+            lost.append(world.engine.elapsed_seconds)
             world.touch(faults.get_machine(world, NEW["workers"]))
         return answers
 

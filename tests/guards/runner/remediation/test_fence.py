@@ -73,7 +73,7 @@ def test_progress_timeout_keeps_counting_across_pod_restart() -> None:
     killed_at(bench, 40)
     ending = bench.run()
     assert ending.exit is Exit.TIMED_OUT
-    elapsed = bench.simulation.engine.seconds / MINUTE
+    elapsed = bench.simulation.engine.elapsed_seconds / MINUTE
     assert 68 <= elapsed <= 70, "60 minutes after the last milestone, at 8 minutes; not after the last start"
 
 
@@ -83,7 +83,7 @@ def test_pod_restart_does_not_reset_the_time_for_which_a_machine_has_been_stuck(
     hang_at_birth(bench, WORKER, heals=True)
     killed_at(bench, 30)
     assert bench.run().exit is Exit.DONE
-    (instants,) = [found for found in bench.simulation.reboots.values() if found]
+    (instants,) = [found for found in bench.simulation.reboot_times_by_uid.values() if found]
     assert 38 <= (instants[0] - bench.simulation.engine.start).total_seconds() / MINUTE <= 40
 
 
@@ -157,7 +157,9 @@ def test_lease_of_dead_holder_is_taken_over_after_full_lease_duration(how: str) 
         world.put_workflow("other", "uid-3")
     put_lease(world, {}, f"{RUN_NAMESPACE}/other/uid-2")
     taken: list[float] = []
-    world.once(lambda: lease(world)["spec"]["holderIdentity"].endswith(UID), lambda: taken.append(world.engine.seconds))
+    world.schedule_when(
+        lambda: lease(world)["spec"]["holderIdentity"].endswith(UID), lambda: taken.append(world.engine.elapsed_seconds)
+    )
     assert bench.run().exit is Exit.DONE
     assert 60 <= taken[0] <= 120
     assert lease(world)["spec"]["leaseTransitions"] == 1

@@ -71,7 +71,7 @@ def test_exhausted_remediation_budget_is_renewed_for_a_new_commit_a_day_later() 
     hang_at_birth(bench, NEW["workers"], heals=True)
     assert bench.run().exit is Exit.DONE
     bench.simulation.advance(25 * 3600)
-    bench.simulation.change(WORKERS, version="v1.35.7")
+    bench.simulation.change_pool_spec(WORKERS, version="v1.35.7")
     hang_at_birth(bench, f"{WORKERS}-7", heals=True)
     again = next_run(bench, "another-run")
     assert again.run().exit is Exit.DONE, again.text
@@ -88,12 +88,12 @@ def test_machine_is_deleted_only_after_being_unreachable_for_the_whole_stuck_aft
     silent: list[float] = []
 
     def fall_silent() -> None:
-        silent.append(world.engine.seconds)
-        faults.power_loss(world, name)
+        silent.append(world.engine.elapsed_seconds)
+        faults.cut_power(world, name)
 
-    world.once(node_registered_condition(world, name), lambda: world.engine.after(25 * MINUTE, fall_silent))
+    world.schedule_when(node_registered_condition(world, name), lambda: world.engine.after(25 * MINUTE, fall_silent))
     deleted: list[float] = []
-    world.once(lambda: bool(world.deletes_by_api), lambda: deleted.append(world.engine.seconds))
+    world.schedule_when(lambda: bool(world.api_deleted_uids), lambda: deleted.append(world.engine.elapsed_seconds))
     assert bench.run().exit is Exit.DONE, bench.text
     assert (bench.reboots, bench.deletes) == (0, 1), bench.text
     assert deleted[0] - silent[0] >= 30 * MINUTE
@@ -114,7 +114,7 @@ def test_reboot_request_is_repeated_only_if_talos_refused_it(
     bench = Bench().roll()
     world = bench.simulation
     hang_at_birth(bench, NEW["workers"], heals=False)
-    world.once(
+    world.schedule_when(
         node_registered_condition(world, NEW["workers"]), lambda: faults.set_reboot_fault(world, NEW["workers"], fault)
     )
     bench.run()
@@ -128,7 +128,7 @@ def fails_as_a_member(bench: Bench, fail: Callable[[Simulation, str], object]) -
     The Talos provider then stalls, because it needs every member.
     """
     world, stuck = bench.simulation, NEW["control-plane"]
-    world.once(votes(world, stuck), lambda: fail(world, stuck))
+    world.schedule_when(votes(world, stuck), lambda: fail(world, stuck))
 
 
 def hangs_and_is_gone_from_etcd(world: Simulation, name: str) -> None:
@@ -154,7 +154,7 @@ def test_stuck_control_plane_machine_is_rebooted_although_etcd_is_reported_unhea
 
 def test_powered_off_control_plane_machine_is_deleted_although_etcd_is_reported_unhealthy() -> None:
     bench = Bench("control-plane").roll()
-    fails_as_a_member(bench, faults.power_loss)
+    fails_as_a_member(bench, faults.cut_power)
     ending = bench.run()
     assert (ending.exit, bench.reboots, bench.deletes) == (Exit.DONE, 0, 1), bench.text
     assert not bench.simulation.etcd_quorum_lost

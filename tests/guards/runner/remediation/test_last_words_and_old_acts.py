@@ -19,7 +19,7 @@ from guards.kube.access import LEASE
 from guards.kube.errors import Unreachable
 from guards.output.journal import Journal
 from guards.parameters import Scope
-from guards.runner.session import LeaseSession, NoLease
+from guards.runner.session import LeaseSession, NoOpLeaseSession
 from guards.simulator import faults
 from guards.simulator.scenarios import WORKERS
 from guards.simulator.simulation import Simulation
@@ -75,7 +75,7 @@ def test_writing_the_runs_result_to_the_lease_is_retried_until_it_succeeds(secon
     assert "[G2]" in ending.sentence
     kept = outcome(bench.simulation)
     assert (kept["exit"], kept["run"]) == (3, UID)
-    assert bench.simulation.engine.seconds <= FAILS_AT + seconds + 60
+    assert bench.simulation.engine.elapsed_seconds <= FAILS_AT + seconds + 60
 
 
 @pytest.mark.thorough
@@ -84,7 +84,7 @@ def test_report_step_writes_the_run_result_to_the_lease_if_the_rollout_step_coul
     world = bench.simulation
     assert ending.exit is Exit.REFUSED, "the verdict stays what it was"
     assert "[G2]" in ending.sentence
-    assert 110 <= world.engine.seconds - FAILS_AT <= 200
+    assert 110 <= world.engine.elapsed_seconds - FAILS_AT <= 200
     assert outcome(world).get("exit") != 3
     assert "Lease" in ending.sentence
     world.advance(700)
@@ -131,7 +131,7 @@ THERE = (machine("w-1"), machine("w-2"), machine("w-3"))
 def kept(act: RemediationRecord, seen: dict[float, bool], *, generation: int = 1) -> bool:
     """Return whether the remediation record survives polls at these seconds, with its machine present or absent."""
     world = Simulation(remediator=True, seed=1)
-    put_lease(world, LeaseState(acts=(act,)))
+    put_lease(world, LeaseState(remediations=(act,)))
     bench = Bench(simulation=world)
     looks = [
         replace(
@@ -148,7 +148,7 @@ def kept(act: RemediationRecord, seen: dict[float, bool], *, generation: int = 1
         run_state = seen_now.run_state
     rows = stored(world)
     in_lease = "uid-w-1" in rows.get("capi-rollout/budget", "") + rows.get("capi-rollout/intent", "")
-    in_ledger = bool(session.build_lease_state(seen_now).acts)
+    in_ledger = bool(session.build_lease_state(seen_now).remediations)
     assert in_lease or not in_ledger
     return in_ledger
 
@@ -185,8 +185,8 @@ def test_record_of_a_reboot_or_delete_is_kept_if_the_machine_disappears_only_bri
 @pytest.mark.parametrize(
     "act",
     [
-        replace(OLD, at=NOON - timedelta(hours=23, minutes=50)),
-        replace(OLD, generation=1),
+        replace(OLD, recorded_at=NOON - timedelta(hours=23, minutes=50)),
+        replace(OLD, pool_generation=1),
         replace(OLD, state=ActionState.UNKNOWN),
         replace(OLD, state=ActionState.INTENDED),
         replace(OLD, state=ActionState.SENT),
@@ -216,8 +216,8 @@ def test_machine_that_was_missing_from_one_poll_is_not_rebooted_a_second_time() 
         return [read(item) for item in found if not (hidden[0] and item["metadata"]["uid"] == uid)]
 
     world.list = listed  # type: ignore[method-assign]
-    old = replace(OLD, machine=name, uid=uid, at=world.now() - timedelta(days=2))
-    put_lease(world, LeaseState(acts=(old,)))
+    old = replace(OLD, machine_name=name, machine_uid=uid, recorded_at=world.now() - timedelta(days=2))
+    put_lease(world, LeaseState(remediations=(old,)))
     for second, value in ((400, True), (402, False)):
         world.at(
             second, lambda value=value: (hidden.__setitem__(0, value), world.touch(faults.get_machine(world, name)))
@@ -225,9 +225,9 @@ def test_machine_that_was_missing_from_one_poll_is_not_rebooted_a_second_time() 
     world.at(420, lambda: extra_faults.hang(world, name))
     bench.run()
     assert uid in stored(world)["capi-rollout/budget"]
-    assert uid not in world.reboots or not world.reboots[uid]
+    assert uid not in world.reboot_times_by_uid or not world.reboot_times_by_uid[uid]
 
 
 def test_run_without_a_lease_adds_no_remediation_summary_or_warning_to_its_status_message() -> None:
-    session, poll = NoLease(Scope.WORKERS), Poll(snapshot(), RunState(started_at=NOON), parameters())
-    assert session.summary_of_acts() == session.finish(poll, Result(Exit.DONE, "done")) == ""
+    session, poll = NoOpLeaseSession(Scope.WORKERS), Poll(snapshot(), RunState(started_at=NOON), parameters())
+    assert session.remediation_summary() == session.finish(poll, Result(Exit.DONE, "done")) == ""

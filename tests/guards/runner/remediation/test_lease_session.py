@@ -65,12 +65,12 @@ class Pod:
         return self.world.get(kind, namespace, name)
 
     def create(self, kind: Kind, namespace: str, body: Any) -> Any:
-        if error := self.error(self.world.engine.seconds):
+        if error := self.error(self.world.engine.elapsed_seconds):
             raise error
         return self.world.create(kind, namespace, body)
 
     def update(self, kind: Kind, namespace: str, body: Any) -> Any:
-        if error := self.error(self.world.engine.seconds):
+        if error := self.error(self.world.engine.elapsed_seconds):
             raise error
         self.writes += 1
         return self.world.update(kind, namespace, body)
@@ -118,9 +118,9 @@ def outcome(pod: Pod, exit: int | None, run: str = UID) -> LastRun:
 
 def test_new_run_starts_with_empty_run_state() -> None:
     pod = Pod()
-    assert pod.session.why_not_held == "the Lease is not held"
+    assert pod.session.not_held_reason == "the Lease is not held"
     assert pod.begin() == RunState(started_at=pod.world.now())
-    assert pod.session.why_not_held is None
+    assert pod.session.not_held_reason is None
 
 
 def test_next_pod_resumes_persisted_run_state() -> None:
@@ -133,11 +133,14 @@ def test_next_step_keeps_the_stored_run_state_but_starts_a_new_progress_timeout(
     pod.world.advance(60)
     taken = Pod(pod.bench, CONTROL_PLANE).begin()
     assert taken.down_since == run_state.down_since
-    assert (taken.progress[CONTROL_PLANE].what, taken.progress[CONTROL_PLANE].at) == (
+    assert (
+        taken.last_progress_by_scope[CONTROL_PLANE].description,
+        taken.last_progress_by_scope[CONTROL_PLANE].at,
+    ) == (
         "waiting for control-plane began",
         pod.world.now(),
     )
-    assert taken.progress[WORKERS] == run_state.progress[WORKERS]
+    assert taken.last_progress_by_scope[WORKERS] == run_state.last_progress_by_scope[WORKERS]
 
 
 @pytest.mark.parametrize(
@@ -151,19 +154,19 @@ def test_run_state_is_reset_when_a_run_that_had_already_ended_is_restarted_with_
     """Check that the run state is reset after `argo retry` of a step that had already ended."""
     pod, _ = first_pod()
     known = outcome(pod, exit, run)
-    pod.session.lock.write(replace(pod.session.lock.lease_state, outcome=known))
+    pod.session.lock.write(replace(pod.session.lock.lease_state, last_run=known))
     assert (Pod(pod.bench).begin() != RunState(started_at=pod.world.now())) is goes_on
 
 
 def test_run_state_of_another_run_is_not_resumed() -> None:
-    pod, _ = first_pod(progress_run="uid-2")
+    pod, _ = first_pod(saved_by_run_uid="uid-2")
     assert Pod(pod.bench).begin() == RunState(started_at=pod.world.now())
 
 
 def test_new_pod_discards_the_run_state_saved_in_the_lease_if_the_lease_has_no_renew_time() -> None:
     pod, _ = first_pod()
     faults.edit_lease(pod.world, LEASE_NAME, renewTime=None)
-    assert Pod(pod.bench).begin() == RunState(started_at=pod.world.now(), forgetful=True)
+    assert Pod(pod.bench).begin() == RunState(started_at=pod.world.now(), has_lost_state=True)
 
 
 def test_later_pod_of_a_run_does_not_recreate_a_deleted_lease() -> None:
@@ -171,17 +174,17 @@ def test_later_pod_of_a_run_does_not_recreate_a_deleted_lease() -> None:
     bench.again()
     later = Pod(bench)
     assert later.begin() == RunState(started_at=later.world.now())
-    assert says(later.session.why_not_held, LEASE_NAME, "deleted")
+    assert says(later.session.not_held_reason, LEASE_NAME, "deleted")
     assert later.world.find("Lease", LEASE_NAME) is None
 
 
 def test_failed_lease_acquisition_is_explained_and_retried() -> None:
     pod = Pod(error=failing(Unreachable("connection reset"), 10, 0))
     run_state = pod.begin()
-    assert says(pod.session.why_not_held, "connection reset", "suspended")
+    assert says(pod.session.not_held_reason, "connection reset", "suspended")
     pod.world.advance(15)
     pod.keep(run_state)
-    assert pod.session.why_not_held is None
+    assert pod.session.not_held_reason is None
 
 
 # keep
@@ -224,28 +227,32 @@ def test_lease_held_by_another_run_is_logged_once() -> None:
         run_state = pod.keep(run_state)
     (line,) = pod.lines
     assert says(line, "argo/other", "running", "suspended")
-    assert "argo/other, which is running" in pod.session.why_not_held
+    assert "argo/other, which is running" in pod.session.not_held_reason
     assert OTHER in pod.world.get(LEASE, "default", LEASE_NAME)["spec"]["holderIdentity"]
 
 
 def test_both_the_current_and_the_next_pod_log_that_the_run_state_was_too_large_for_the_lease() -> None:
     pod = Pod()
-    run_state = replace(pod.begin(), unavailable=frozenset(f"uid-{n:08}" for n in range(9_000)))
+    run_state = replace(pod.begin(), unavailable_uids=frozenset(f"uid-{n:08}" for n in range(9_000)))
     assert pod.session.store(pod.session.build_lease_state(pod.knowing(run_state)))
     assert "too large to persist" in pod.lines[0]
     later = Pod(pod.bench)
-    assert later.begin().forgetful
+    assert later.begin().has_lost_state
     assert "too large" in later.lines[0]
     assert not first_pod()[0].lines, "what fits is not worth a word"
 
 
 def test_summary_lists_only_remediation_actions_of_this_run() -> None:
     pod, _ = first_pod()
-    assert pod.session.summary_of_acts() == ""
+    assert pod.session.remediation_summary() == ""
     mine = RemediationRecord(Action.REBOOT, "w-1", "uid-w-1", pod.world.now(), UID, "p", 1, ActionState.PROVEN)
-    acts = (mine, replace(mine, machine="w-2", uid="uid-w-2", run="uid-2"), replace(mine, action=Action.DELETE))
-    pod.session.lock.write(LeaseState(acts=acts))
-    assert pod.session.summary_of_acts() == f"this run did: {mine}, {acts[2]}"
+    acts = (
+        mine,
+        replace(mine, machine_name="w-2", machine_uid="uid-w-2", run_uid="uid-2"),
+        replace(mine, action=Action.DELETE),
+    )
+    pod.session.lock.write(LeaseState(remediations=acts))
+    assert pod.session.remediation_summary() == f"this run did: {mine}, {acts[2]}"
 
 
 def test_remediation_record_is_dropped_only_after_its_machine_has_been_absent_for_three_polls() -> None:
@@ -255,17 +262,17 @@ def test_remediation_record_is_dropped_only_after_its_machine_has_been_absent_fo
     pod, run_state = first_pod()
     old = pod.world.now() - timedelta(days=2)
     act = RemediationRecord(Action.REBOOT, "w-9", "uid-w-9", old, "run-0", "p", 0, ActionState.PROVEN)
-    pod.session.lock.write(LeaseState(acts=(act,)))
+    pod.session.lock.write(LeaseState(remediations=(act,)))
     pod.world.advance(15)
     for _ in range(2):
         poll = pod.poll()
         for _ in range(3):
             pod.session.renew_and_store(pod.knowing(run_state, poll))
         pod.world.advance(40)
-    assert pod.session.build_lease_state(pod.knowing(run_state, poll)).acts == (act,)
+    assert pod.session.build_lease_state(pod.knowing(run_state, poll)).remediations == (act,)
     poll = pod.poll()
     pod.session.renew_and_store(pod.knowing(run_state, poll))
-    assert pod.session.build_lease_state(pod.knowing(run_state, poll)).acts == ()
+    assert pod.session.build_lease_state(pod.knowing(run_state, poll)).remediations == ()
 
 
 # the end of a step
@@ -276,9 +283,9 @@ def finished(pod: Pod, exit: Exit, *pools: Any) -> tuple[str, int | None, str]:
     run_state, poll = pod.begin(), pod.poll()
     poll = replace(poll, pools=pools or poll.pools)
     added = pod.session.finish(pod.knowing(run_state, poll), Result(exit, "as its step says"))
-    kept = Pod(pod.bench).session.lock.peek()[0].outcome
+    kept = Pod(pod.bench).session.lock.read_without_acquiring()[0].last_run
     assert kept is not None
-    return added, kept.exit, kept.sentence
+    return added, kept.exit, kept.message
 
 
 SILENT = "it did not say how it ended"
@@ -306,18 +313,18 @@ def test_step_tries_again_to_acquire_the_lease_before_it_exits_so_that_it_can_sa
     run_state = pod.begin()
     pod.world.advance(11)
     assert pod.session.finish(pod.knowing(run_state), Result(Exit.REFUSED, "two machines are down")) == ""
-    kept = Pod(pod.bench).session.lock.peek()[0].outcome
+    kept = Pod(pod.bench).session.lock.read_without_acquiring()[0].last_run
     assert kept is not None
     assert kept.exit == 3
 
 
 def test_step_retries_storing_its_result_in_the_lease_for_two_minutes_and_then_reports_the_failure() -> None:
     pod, run_state = first_pod()
-    began = pod.world.engine.seconds
+    began = pod.world.engine.elapsed_seconds
     pod.error = failing(Unreachable("reset"), 600, began)
     added = pod.session.finish(pod.knowing(run_state), Result(Exit.REFUSED, "two machines are down"))
     assert says(added, "Lease", "2m")
-    assert pod.world.engine.seconds - began == 120
+    assert pod.world.engine.elapsed_seconds - began == 120
 
 
 def test_step_that_lost_the_lease_finishes_without_writing_its_result() -> None:
@@ -334,9 +341,9 @@ def test_storing_a_steps_result_keeps_remediation_records_written_by_another_pro
     other = Pod(pod.bench)
     other.begin()
     act = RemediationRecord(Action.REBOOT, "w-1", "uid-w-1", pod.world.now(), UID, "p", 1, ActionState.SENT)
-    other.session.lock.write(LeaseState(acts=(act,)))
+    other.session.lock.write(LeaseState(remediations=(act,)))
     assert pod.session.finish(pod.knowing(run_state), Result(Exit.REFUSED, "x")) == ""
-    assert Pod(pod.bench).session.lock.peek()[0].acts == (act,)
+    assert Pod(pod.bench).session.lock.read_without_acquiring()[0].remediations == (act,)
 
 
 # the end of the run
@@ -354,25 +361,25 @@ def failing(error: KubeError, seconds: float, since: float) -> Callable[[float],
 @pytest.mark.parametrize(("seconds", "stored"), [(0, True), (119, True), (121, False)])
 def test_lease_release_is_retried_for_two_minutes(error: KubeError, seconds: float, stored: bool) -> None:
     pod, _ = first_pod()
-    began = pod.world.engine.seconds
+    began = pod.world.engine.elapsed_seconds
     pod.error = failing(error, seconds, began)
     said = ended(pod)
     assert said == "" if stored else str(error) in said
-    assert pod.world.engine.seconds - began <= 120
+    assert pod.world.engine.elapsed_seconds - began <= 120
     assert (pod.world.get(LEASE, "default", LEASE_NAME)["spec"]["holderIdentity"] == "") is stored
 
 
 def test_lease_release_is_not_retried_on_permanent_error() -> None:
     pod, _ = first_pod()
-    began = pod.world.engine.seconds
+    began = pod.world.engine.elapsed_seconds
     pod.error = failing(Malformed("spec is a list"), 10, began)
     assert says(ended(pod), "Lease", "spec is a list")
-    assert pod.world.engine.seconds == began
+    assert pod.world.engine.elapsed_seconds == began
 
 
 def test_report_step_silently_ignores_a_missing_permission_to_release_the_lease() -> None:
     pod, _ = first_pod()
-    pod.error = failing(Forbidden("may not get leases"), 10, pod.world.engine.seconds)
+    pod.error = failing(Forbidden("may not get leases"), 10, pod.world.engine.elapsed_seconds)
     assert ended(pod) == "", "the Cluster does not exist, say: what the run itself said is enough"
 
 
@@ -380,11 +387,11 @@ def test_report_step_silently_ignores_a_missing_permission_to_release_the_lease(
 def test_report_step_stores_the_runs_outcome_in_the_lease(exit: Exit, kept: int | None) -> None:
     pod, _ = first_pod()
     assert ended(pod, exit, "x" * 5_000) == ""
-    found = Pod(pod.bench).session.lock.peek()[0].outcome
+    found = Pod(pod.bench).session.lock.read_without_acquiring()[0].last_run
     assert found is not None
     assert found.exit == kept
-    assert len(found.sentence.encode()) == (MAX_SENTENCE_BYTES if kept else len(SILENT))
-    assert (found.run, found.workflow) == (UID, RUN)
+    assert len(found.message.encode()) == (MAX_SENTENCE_BYTES if kept else len(SILENT))
+    assert (found.run_uid, found.workflow_name) == (UID, RUN)
 
 
 @pytest.mark.parametrize(("ill", "followed"), [((), {}), (("w-1", "w-2"), {"uid-control-plane": 1, "uid-workers": 2})])
@@ -401,9 +408,9 @@ def test_run_that_failed_only_because_replicas_changed_does_not_block_the_next_r
     machines = [down(name) if name in ill else old(name) for name in ("w-1", "w-2", "w-3")]
     poll = build_poll(run_state, replace(pod.poll(*machines), pools=pools), pod.parameters)
     pod.session.finish(poll, Result(Exit.REFUSED, "replicas changed"))
-    ended = pod.session.lock.lease_state.outcome
+    ended = pod.session.lock.lease_state.last_run
     assert ended is not None
-    assert ended.generations == followed
+    assert ended.pool_generations == followed
 
 
 def test_later_pod_of_a_run_does_not_recreate_the_lease_if_it_was_deleted() -> None:
@@ -416,15 +423,17 @@ def test_later_pod_of_a_run_does_not_recreate_the_lease_if_it_was_deleted() -> N
 
 def test_lease_keeps_an_earlier_runs_failure_if_the_new_run_covers_different_pools() -> None:
     pod, run_state = first_pod()
-    bad = replace(outcome(pod, 3, "uid-2"), generations={"uid-of-another-pool": 1})
-    pod.session.lock.write(LeaseState(outcome=bad))
-    kept = pod.session.build_lease_state(pod.knowing(run_state)).outcome
+    bad = replace(outcome(pod, 3, "uid-2"), pool_generations={"uid-of-another-pool": 1})
+    pod.session.lock.write(LeaseState(last_run=bad))
+    kept = pod.session.build_lease_state(pod.knowing(run_state)).last_run
     assert kept is not None
-    assert kept.earlier == bad
+    assert kept.earlier_failed_run == bad
 
 
 def test_replacement_duration_is_stored_in_lease() -> None:
     pod = Pod()
     new = (machine(f"w-{n}", created_at=pod.world.now() + timedelta(minutes=n)) for n in (1, 2, 3))
     pod.keep(pod.begin(), *new)
-    assert [each.turn for each in pod.session.lock.lease_state.paces.values()] == [timedelta(minutes=1)]
+    assert [each.replacement_duration for each in pod.session.lock.lease_state.durations_by_pool.values()] == [
+        timedelta(minutes=1)
+    ]

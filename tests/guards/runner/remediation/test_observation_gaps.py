@@ -28,14 +28,14 @@ def test_machine_that_recovered_while_no_pod_was_polling_is_not_deleted_for_its_
     world = bench.simulation
 
     def goes_dark() -> None:
-        faults.power_loss(world, NAME)
+        faults.cut_power(world, NAME)
         world.engine.after(27 * MINUTE, kill)
 
-    world.once(node_registered_condition(world, NAME), goes_dark)
+    world.schedule_when(node_registered_condition(world, NAME), goes_dark)
     killed(bench)
     extra_faults.recover(world, NAME)
     world.advance(minutes * MINUTE)
-    faults.power_loss(world, NAME)
+    faults.cut_power(world, NAME)
     world.engine.after(4 * MINUTE, lambda: extra_faults.recover(world, NAME))
     world.advance(50)
     bench.again()
@@ -47,9 +47,9 @@ def test_machine_that_recovered_while_no_pod_was_polling_is_not_deleted_when_it_
     bench = Bench().roll()
     world = bench.simulation
     hang_at_birth(bench, NAME, heals=False)
-    world.once(lambda: bench.reboots == 1, lambda: world.engine.after(27 * MINUTE, kill))
+    world.schedule_when(lambda: bench.reboots == 1, lambda: world.engine.after(27 * MINUTE, kill))
     killed(bench)
-    world.broken.discard(NAME)
+    world.broken_machine_names.discard(NAME)
     world.plan(NAME, ready=20.0, settle=5.0)
     extra_faults.recover(world, NAME)
     world.advance(180 * MINUTE)

@@ -9,7 +9,7 @@ from guards.core.evidence import FailedQuery, NoAnswerReason, TalosAnswer, Talos
 from guards.core.lease_state import Action, ActionState, RemediationRecord
 from guards.core.poll import Poll
 from guards.core.remediation.proof import determine_action_state
-from guards.core.run_state import RunState, Streak
+from guards.core.run_state import PollStreak, RunState
 from guards.simulator import faults
 from guards.simulator.records import RebootFault
 from guards.simulator.scenarios import WORKERS
@@ -37,7 +37,7 @@ def proof(seconds: float, booted: datetime, *, clock: float = 0, done: Remediati
     shown = int((booted + timedelta(seconds=clock)).timestamp())
     told = TalosAnswer("10.0.0.1", "node-w-1", "v1.12.4", shown, at - booted, "running")
     poll = snapshot(STUCK, machine("w-2"), machine("w-3"), at=at)
-    run_state = RunState(started_at=after(-7200), steady=Streak(after(-7200), 99))
+    run_state = RunState(started_at=after(-7200), steady_poll_streak=PollStreak(after(-7200), 99))
     return determine_action_state(
         done or act(), Poll(poll, run_state, parameters()), TalosAnswers(at, {STUCK.uid: told}, {})
     )
@@ -117,7 +117,7 @@ def test_machine_that_ignored_the_reboot_is_not_deleted_even_if_its_reported_boo
     bench = Bench(parameters={"stuckAfter": "10m"}).roll()
     world, name = bench.simulation, f"{WORKERS}-4"
     hang_at_birth(bench, name, heals=False)
-    world.once(
+    world.schedule_when(
         node_registered_condition(world, name), lambda: faults.set_reboot_fault(world, name, RebootFault.IGNORED)
     )
     inner = bench.talos.ask
@@ -146,7 +146,7 @@ def test_clock_jump_during_a_pod_restart_is_not_mistaken_for_a_machine_reboot() 
     """
     later = 4 * 3_600 + 120
     booted = int(after(later - 10_800).timestamp())
-    own = TalosAnswer("10.0.0.1", STUCK.node, "v1.12.4", booted, timedelta(hours=3), "running")
+    own = TalosAnswer("10.0.0.1", STUCK.node_name, "v1.12.4", booted, timedelta(hours=3), "running")
     done = act(boot_time=int(after(-10_800).timestamp()))
     poll = Poll(snapshot(STUCK, at=after(later)), RunState(started_at=after(later)), parameters())
     assert (

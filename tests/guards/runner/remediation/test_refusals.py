@@ -127,7 +127,7 @@ def test_remediation_waits_a_minute_after_management_api_outage() -> None:
     ending = bench.run()
     assert (ending.exit, bench.reboots) == (Exit.DONE, 1), bench.text
     assert "[R-sight]" in bench.text
-    (instants,) = [found for found in world.reboots.values() if found]
+    (instants,) = [found for found in world.reboot_times_by_uid.values() if found]
     assert (instants[0] - world.engine.start).total_seconds() >= 40 * MINUTE
 
 
@@ -145,7 +145,7 @@ def test_run_without_a_talos_credential_reboots_nothing_and_logs_why_it_only_mon
     from guards.talos.ports import NoCredential
 
     bench = Bench().roll()
-    bench.talos.unusable = NoCredential("no key default.homelab in /var/run/capi-rollout/talos")
+    bench.talos.credential_error = NoCredential("no key default.homelab in /var/run/capi-rollout/talos")
     hang_at_birth(bench, WORKER, heals=True)
     ending = bench.run()
     assert (ending.exit, bench.reboots) == (Exit.TIMED_OUT, 0)

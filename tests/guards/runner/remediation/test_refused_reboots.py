@@ -13,8 +13,8 @@ from guards.core.lease_state import (
     ActionState,
     LeaseState,
     RemediationRecord,
-    find_budgeted_actions,
-    prune_actions,
+    find_budgeted_remediations,
+    prune_remediations,
 )
 from guards.kube.lease.annotations import encode_lease_state, parse_lease_state
 from guards.simulator import faults
@@ -35,13 +35,13 @@ def refusing(until: int = 99, **parameters: str) -> tuple[Bench, list[float]]:
     bench = Bench(parameters={**QUICK, **parameters}).roll()
     world, requests = bench.simulation, list[float]()
     hang_at_birth(bench, NAME, heals=True)
-    world.once(
+    world.schedule_when(
         node_registered_condition(world, NAME), lambda: faults.set_reboot_fault(world, NAME, RebootFault.REFUSED)
     )
     inner = bench.talos.reboot
 
     def reboot(address: str, record: object) -> None:
-        requests.append(world.engine.seconds / MINUTE)
+        requests.append(world.engine.elapsed_seconds / MINUTE)
         if len(requests) > until:
             faults.set_reboot_fault(world, NAME, None)
         inner(address, record)  # type: ignore[arg-type]
@@ -130,14 +130,16 @@ LOOK = snapshot(down("w-1"), machine("w-2"), machine("w-3"))
 
 @pytest.mark.parametrize("state", ActionState)
 def test_reboot_attempt_counts_against_the_remediation_budget_unless_talos_refused_it(state: ActionState) -> None:
-    assert bool(find_budgeted_actions(LeaseState(acts=(act(state),)), LOOK)) is (state is not ActionState.REFUSED)
+    assert bool(find_budgeted_remediations(LeaseState(remediations=(act(state),)), LOOK)) is (
+        state is not ActionState.REFUSED
+    )
 
 
 def test_every_reboot_that_talos_refused_for_the_same_machine_is_kept_in_the_lease() -> None:
     lease_state = LeaseState(
-        acts=(act(ActionState.REFUSED), act(ActionState.REFUSED, 600), act(ActionState.REFUSED, 1200))
+        remediations=(act(ActionState.REFUSED), act(ActionState.REFUSED, 600), act(ActionState.REFUSED, 1200))
     )
     kept = {key: value for key, value in encode_lease_state(lease_state).items() if value is not None}
     again = parse_lease_state({"kind": "Lease", "metadata": {"name": "l", "namespace": "default", "annotations": kept}})
-    assert again.acts == lease_state.acts
-    assert prune_actions(again, replace(LOOK, taken_at=NOON), ()).acts == lease_state.acts
+    assert again.remediations == lease_state.remediations
+    assert prune_remediations(again, replace(LOOK, taken_at=NOON), ()).remediations == lease_state.remediations

@@ -21,7 +21,7 @@ def stale_member(world: Simulation, name: str, address: str) -> None:
     """Add a dead etcd voter that belongs to a deleted machine but has another machine's name."""
     dead = copy.copy(faults.get_machine(world, NEW))
     dead.uid, dead.booted_at, dead.node = "uid-of-a-machine-that-is-gone", None, None
-    member = EtcdMember(id=7, machine=dead, name=name, address=address, learner=False)
+    member = EtcdMember(id=7, machine=dead, name=name, address=address, is_learner=False)
     world.etcd.members.append(member)
 
 
@@ -32,7 +32,7 @@ def test_no_remediation_while_etcd_lists_member_without_machine(name: str, heals
     bench = Bench("control-plane", parameters={"stuckAfter": "10m", "controlPlaneTimeout": "20m"}).roll()
     world = bench.simulation
     hang_at_birth(bench, NEW, heals=heals)
-    world.once(
+    world.schedule_when(
         joined_etcd_condition(world, NEW), lambda: world.engine.after(60, lambda: stale_member(world, name, "10.9.9.9"))
     )
     ending = bench.run()
@@ -61,14 +61,14 @@ def test_gradual_recovery_from_workload_outage_does_not_fail_healthy_rollout(kil
     def back() -> None:
         for number, machine in enumerate(sorted(world.machines(), key=lambda m: m.uid)):
             before[machine.name] = copy.deepcopy(world._render(machine))
-            again[machine.name] = world.engine.seconds + 4.0 * number
+            again[machine.name] = world.engine.elapsed_seconds + 4.0 * number
             world.engine.after(4.0 * number + 0.1, lambda machine=machine: world.touch(machine))
         faults.restore_workload_api(world)
 
     def listed(kind: Any, namespace: str, labels: str, read: Callable[[Any], Any]) -> list[Any]:
         def seen(item: Any) -> Any:
             name = item["metadata"]["name"]
-            hidden = kind.name == "Machine" and world.engine.seconds < again.get(name, 0.0)
+            hidden = kind.name == "Machine" and world.engine.elapsed_seconds < again.get(name, 0.0)
             return read(before[name] if hidden else item)
 
         return inner(kind, namespace, labels, seen)

@@ -30,7 +30,7 @@ def test_one_failed_read_at_restart_does_not_lose_run_state(failing: int, monkey
     bench = Bench(parameters={"stuckAfter": "10m", "workersTimeout": "12m"}).roll()
     world, get, reads = bench.simulation, bench.simulation.get, []
     hang_at_birth(bench, f"{WORKERS}-4", heals=True)
-    world.restored = "resourceVersion 9 came after 99"
+    world.simulated_restore_evidence = "resourceVersion 9 came after 99"
     world.at(MINUTE, kill)
     with pytest.raises(Killed):
         bench.run()
@@ -43,7 +43,7 @@ def test_one_failed_read_at_restart_does_not_lose_run_state(failing: int, monkey
         return get(kind, namespace, name)
 
     monkeypatch.setattr(world, "get", flaky)
-    world.restored = ""
+    world.simulated_restore_evidence = ""
     bench.again()
     ending = bench.run()
     assert bench.reboots == 0
@@ -58,7 +58,7 @@ def exits(before: Machine, now: Machine, *seconds: int, forgetful: bool = False)
     first = build_poll(RunState(started_at=NOON), snapshot(before, machine("w-2"), machine("w-3")), parameters())
     run_state, found = restore_run_state(extract_persisted_state(first.run_state), NOON, after(seconds[0])), []
     if forgetful:
-        run_state = replace(run_state, forgetful=True, good_at=None)
+        run_state = replace(run_state, has_lost_state=True, last_reachable_at=None)
     for second in seconds:
         poll = build_poll(run_state, snapshot(now, down("w-2"), machine("w-3"), at=after(second)), parameters())
         run_state = poll.run_state

@@ -32,7 +32,7 @@ def test_rebooting_a_stuck_machine_counts_as_progress_and_resets_the_step_timeou
     bench = bench_of("workers", heals=False)
     bench.parameters["workersTimeout"] = "4m"
     world = bench.simulation
-    world.once(
+    world.schedule_when(
         node_registered_condition(world, STUCK), lambda: faults.set_reboot_fault(world, STUCK, RebootFault.IGNORED)
     )
     acted: list[datetime] = []
@@ -62,7 +62,7 @@ def test_stuck_machine_is_not_deleted_sooner_because_the_step_process_was_frozen
     """
     bench = bench_of("workers", heals=False)
     world = bench.simulation
-    world.once(node_registered_condition(world, STUCK), lambda: faults.power_loss(world, STUCK))
+    world.schedule_when(node_registered_condition(world, STUCK), lambda: faults.cut_power(world, STUCK))
     thawed: list[datetime] = []
 
     class Frozen(Interposed):
@@ -75,6 +75,6 @@ def test_stuck_machine_is_not_deleted_sooner_because_the_step_process_was_frozen
     doors = bench.world()
     talos = Frozen(doors.talos, Counter())
     deleted: list[datetime] = []
-    world.once(lambda: bool(world.deletes_by_api), lambda: deleted.append(world.now()))
+    world.schedule_when(lambda: bool(world.api_deleted_uids), lambda: deleted.append(world.now()))
     run_step("workers", Environment(doors.cluster, doors.clock, doors.journal, talos), bench.settings())
     assert deleted[0] - thawed[0] >= timedelta(minutes=3)

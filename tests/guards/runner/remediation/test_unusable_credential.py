@@ -44,7 +44,7 @@ def test_no_talos_request_is_sent_with_unusable_credential(
     used, ask = [], bench.talos.ask
 
     def recorded(targets: Iterable[TalosTarget]) -> TalosAnswers:
-        used.append(bench.simulation.engine.seconds)
+        used.append(bench.simulation.engine.elapsed_seconds)
         return ask(targets)
 
     monkeypatch.setattr(bench.talos, "ask", recorded)

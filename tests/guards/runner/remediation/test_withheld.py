@@ -10,7 +10,7 @@ from typing import Any
 
 import pytest
 
-from guards.core.remediation.invariants import Violated
+from guards.core.remediation.invariants import InvariantViolated
 from guards.core.rollout.advance import build_poll
 from guards.core.verdict import Result, Verdict
 from guards.exits import Exit
@@ -156,11 +156,11 @@ def test_planned_reboot_is_cancelled_and_the_run_aborts_if_the_final_safety_chec
     monkeypatch: pytest.MonkeyPatch,
 ) -> None:
     def violated(*_: object) -> None:
-        raise Violated("reboot would violate etcd-quorum")
+        raise InvariantViolated("reboot would violate etcd-quorum")
 
     monkeypatch.setattr("guards.runner.remediator.assert_action_is_safe", violated)
     bench = bench_of("workers", heals=True)
-    with pytest.raises(Violated):
+    with pytest.raises(InvariantViolated):
         bench.run()
     assert bench.reboots == 0
     assert not {"capi-rollout/intent", "capi-rollout/budget"} & set(stored(bench.simulation))
@@ -190,7 +190,7 @@ def test_remediation_is_logged_and_emits_events_on_machine_and_cluster() -> None
     assert line.endswith("[act]")
     changes = re.findall(rf"  reboot of {STUCK} at [-0-9]+ [:0-9]+ UTC \((.*)\) \[act\]", bench.text)
     assert changes == ["proven"], "once, when it changed"
-    events = [record.body for record in bench.simulation.all("Event") if isinstance(record, StoredObject)]
+    events = [record.body for record in bench.simulation.records_of_kind("Event") if isinstance(record, StoredObject)]
     assert {event["regarding"]["kind"] for event in events} == {"Machine", "Cluster"}
     for event in events:
         assert event["note"].startswith(f"reboot of {STUCK}")

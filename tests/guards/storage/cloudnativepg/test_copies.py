@@ -20,7 +20,7 @@ from tests.support.storage.cloudnativepg import CLAIMS, KEPT, VOLUMES, WIPED, Wo
 
 
 def copies(world: World) -> StorageReport:
-    return copies_of(KEPT, world.account(profile(KEPT).reads))
+    return copies_of(KEPT, world.account(profile(KEPT).read_access_rules))
 
 
 def nothing(_: World) -> None:
@@ -49,28 +49,28 @@ LAST = {
 def test_an_instance_is_a_last_copy_unless_its_cluster_can_go_on_without_its_node(case: str) -> None:
     nodes, change, expected, text = LAST[case]
     change(world := World().cluster(*nodes.split()))
-    last = [each for each in copies(world).last if each.rule == "last-copy"]
-    assert [f"{each.node}:{each.name.removeprefix('db/')}" for each in last] == expected.split()
+    last = [each for each in copies(world).node_holds if each.rule == "last-copy"]
+    assert [f"{each.node_name}:{each.waiver_name.removeprefix('db/')}" for each in last] == expected.split()
     assert all(text in format_with_remedies(each.text, each.remedies) for each in last)
     assert all(each.remedies[0].command.startswith("kubectl -n db") for each in last)
 
 
 def test_the_instances_of_another_cluster_are_no_copies() -> None:
     world = World().cluster("w1").cluster("w2", "w3", name="other")
-    assert [each.name for each in copies(world).last] == ["db/pg-1"]
+    assert [each.waiver_name for each in copies(world).node_holds] == ["db/pg-1"]
 
 
 def test_the_claims_of_a_deleted_cluster_do_not_hide_a_last_copy() -> None:
     world = World().cluster("w1", name="deleted").cluster("w1")
     del world.objects["clusters", "deleted"]
-    assert [last.name for last in copies(world).last] == ["db/pg-1"]
+    assert [last.waiver_name for last in copies(world).node_holds] == ["db/pg-1"]
 
 
 def test_a_single_instance_on_network_storage_is_no_last_copy() -> None:
     world = World().cluster("w1")
     for claim in ("pg-1", "pg-1-wal"):
         world.claim(claim, {"csi": {}}, world.owned("pg-1"))
-    assert copies(world).last == ()
+    assert copies(world).node_holds == ()
 
 
 @pytest.mark.parametrize(
@@ -86,8 +86,8 @@ def test_a_single_instance_on_network_storage_is_no_last_copy() -> None:
 def test_a_single_instance_holds_its_node_while_its_budget_would_block_the_drain(spec: dict, blocks: bool) -> None:
     world = World().cluster("w1")
     world.objects["clusters", "pg"]["spec"] = {"instances": 1} | spec
-    found = [each for each in copies(world).last if each.rule == "storage-setup"]
-    patches = [(each.node, fix.command.rpartition(" ")[2]) for each in found for fix in each.remedies]
+    found = [each for each in copies(world).node_holds if each.rule == "storage-setup"]
+    patches = [(each.node_name, fix.command.rpartition(" ")[2]) for each in found for fix in each.remedies]
     assert patches == [("w1", """'{"spec":{"instances":2}}'"""), ("w1", """'{"spec":{"enablePDB":false}}'""")] * blocks
 
 
@@ -102,14 +102,14 @@ def test_a_single_instance_on_a_dead_node_does_not_block_the_drain_that_repairs_
     world = World().cluster("w1")
     world.objects["clusters", "pg"]["spec"]["enablePDB"] = True
     world.objects["pods", "pg-1"][part] |= fields
-    assert [each.rule for each in copies(world).last] == ["last-copy"]
+    assert [each.rule for each in copies(world).node_holds] == ["last-copy"]
 
 
 WINDOW = {"nodeMaintenanceWindow": {"inProgress": True, "reusePVC": True}}
 
 
 def undrainable(world: World) -> list[NodeHold]:
-    return [each for each in copies(world).last if each.rule == "storage-setup" and each.only_blocks_drain]
+    return [each for each in copies(world).node_holds if each.rule == "storage-setup" and each.only_blocks_drain]
 
 
 @pytest.mark.parametrize(
@@ -131,7 +131,9 @@ def undrainable(world: World) -> list[NodeHold]:
 def test_instances_that_share_a_nodes_disks_hold_it_while_a_budget_would_block(nodes: str, spec: dict, held: str):
     world = World().cluster(*nodes.split())
     world.objects["clusters", "pg"]["spec"] |= spec
-    assert [(each.node, each.name) for each in undrainable(world)] == [(node, "db/pg") for node in held.split()]
+    assert [(each.node_name, each.waiver_name) for each in undrainable(world)] == [
+        (node, "db/pg") for node in held.split()
+    ]
 
 
 @pytest.mark.parametrize(("nodes", "patch"), [("w1 w1 w2", WINDOW), ("w1 w1 w1", {"enablePDB": False})])
@@ -150,7 +152,7 @@ def test_instances_on_one_node_block_nothing_if_both_can_start_elsewhere(movable
     for instance in movable.split():
         for claim in (instance, f"{instance}-wal"):
             world.claim(claim, {"csi": {}}, world.owned(instance))
-    assert [each.node for each in undrainable(world)] == held
+    assert [each.node_name for each in undrainable(world)] == held
 
 
 def test_instances_of_different_clusters_may_share_a_node() -> None:
@@ -167,11 +169,13 @@ def test_instances_on_a_dead_node_do_not_block_the_drain_that_repairs_it() -> No
 def test_only_the_claims_that_an_existing_cluster_controls_are_covered() -> None:
     world = World().cluster("w1").cluster("w2", name="gone")
     del world.objects[CLAIMS, "pg-1-wal"]["metadata"]["ownerReferences"], world.objects["clusters", "gone"]
-    assert copies(world).covered == {"db/pg-1"}
+    assert copies(world).covered_claim_names == {"db/pg-1"}
 
 
 def test_only_the_budget_of_a_primary_that_can_switch_over_is_lifted() -> None:
-    assert copies(World().cluster("w1", "w2").cluster("w3", name="solo")).lifted == {"db/pg-primary"}
+    assert copies(World().cluster("w1", "w2").cluster("w3", name="solo")).operator_managed_pdb_names == {
+        "db/pg-primary"
+    }
 
 
 def asked_to_hibernate(world: World) -> None:
@@ -226,14 +230,14 @@ def test_a_hold_names_the_instance_that_is_not_ready() -> None:
 )
 def test_copies_are_missing_while_an_instance_is_down_or_does_not_exist(change: Callable, missing: list[str]) -> None:
     change(world := World().cluster("w1", "w2"))
-    assert [each.text.partition("db/pg has ")[2] for each in copies(world).missing] == missing
+    assert [each.text.partition("db/pg has ")[2] for each in copies(world).replica_shortages] == missing
 
 
 def test_a_hibernated_cluster_does_not_hide_the_missing_instance_of_another() -> None:
     world = World().cluster("w1", "w2")
     world.hibernate()
     world.cluster("w1", "w2", name="other").wipe("w2")
-    (shortage,) = copies(world).missing
+    (shortage,) = copies(world).replica_shortages
     assert "db/other" in shortage.text
 
 
@@ -246,20 +250,20 @@ def test_the_check_reads_the_entrys_namespace_in_the_workload_cluster_and_allows
 
 
 def test_only_the_step_after_a_wiped_machine_may_delete() -> None:
-    assert [phase for phase, step in profile(WIPED).steps.items() if step.changes] == [Phase.AFTER_MACHINE]
+    assert [phase for phase, step in profile(WIPED).steps.items() if step.needs_write_access] == [Phase.AFTER_MACHINE]
 
 
 def test_the_read_only_account_only_reads_and_kept_disks_need_no_other() -> None:
-    reads = profile(WIPED).reads
+    reads = profile(WIPED).read_access_rules
     assert {verb for each in reads for verb in each.verbs} == {"list"}
     assert not any("secrets" in each.resources for each in reads)
-    assert profile(KEPT).changes == ()
-    assert not any(step.changes for step in profile(KEPT).steps.values())
+    assert profile(KEPT).write_access_rules == ()
+    assert not any(step.needs_write_access for step in profile(KEPT).steps.values())
 
 
 @pytest.mark.parametrize(("namespace", "asked"), [("", ["persistentvolumeclaims", VOLUMES]), ("db", [VOLUMES])])
 def test_deleting_data_outside_of_one_namespace_needs_consent(namespace: str, asked: list[str]) -> None:
-    grants = profile(replace(WIPED, namespace=namespace)).changes
+    grants = profile(replace(WIPED, namespace=namespace)).write_access_rules
     assert [each.resources[0] for each in grants if each.amounts_to_admin] == asked
     assert [each.resources[0] for each in grants if not each.namespace and "jobs" not in each.resources] == asked
     assert [grant.namespace for grant in grants if "jobs" in grant.resources] == [namespace]
@@ -268,24 +272,24 @@ def test_deleting_data_outside_of_one_namespace_needs_consent(namespace: str, as
 def test_only_the_nodes_of_its_instances_have_data() -> None:
     world = World().cluster("w1", "w2")
     world.claim("cache", {"local": {}} | on("w3"))
-    assert copies(world).data_nodes == {"w1", "w2"}
+    assert copies(world).data_node_names == {"w1", "w2"}
 
 
 @pytest.mark.parametrize("case", ["one instance", "hibernated", "the replica is not Ready"])
 def test_advice(case: str) -> None:
     nodes, change, _, _ = LAST[case]
     change(world := World().cluster(*nodes.split()))
-    assert_golden("cloudnativepg", case, [copies(world).last[0], copies(world).missing])
+    assert_golden("cloudnativepg", case, [copies(world).node_holds[0], copies(world).replica_shortages])
 
 
 def test_a_replica_that_a_scale_down_has_yet_to_remove_blocks_no_drain() -> None:
     world = World().cluster("w1", "w2")
     world.objects["clusters", "pg"]["spec"]["instances"] = 1
-    assert [hold.node for hold in undrainable(world)] == ["w1"]
+    assert [hold.node_name for hold in undrainable(world)] == ["w1"]
 
 
 @pytest.mark.parametrize("owner", [{"kind": "Pooler"}, {"apiVersion": "cluster.x-k8s.io/v1beta2"}])
 def test_a_claim_of_another_kind_of_owner_is_not_covered(owner: dict) -> None:
     world = World().cluster("w1")
     world.objects[CLAIMS, "pg-1-wal"]["metadata"]["ownerReferences"][0] |= owner
-    assert copies(world).covered == {"db/pg-1"}
+    assert copies(world).covered_claim_names == {"db/pg-1"}

@@ -133,14 +133,14 @@ def test_nothing_is_destroyed_without_evidence(doubt: str) -> None:
     with pytest.raises(Refused, match=f"{message}.*(kubectl|yourself)") as refusal:
         discard(world.call(), record)
     assert world.deleted == []
-    assert refusal.value.final is False
+    assert refusal.value.is_final is False
 
 
 def test_an_instance_whose_disk_survived_ends_the_step() -> None:
     world = World().cluster("w1", "w2", "w3")
     with pytest.raises(Refused, match="disks: kept") as refusal:
         steps.discard(world.call(), steps.record(world.call()))
-    assert refusal.value.final
+    assert refusal.value.is_final
 
 
 def test_a_primary_on_the_same_disks_is_no_evidence() -> None:
@@ -275,7 +275,7 @@ def test_a_released_volume_goes_unless_another_claim_has_taken_it(change: Callab
 def test_an_invalid_record_ends_the_step(record: StorageRecord) -> None:
     with pytest.raises(Refused, match="not valid") as refusal:
         steps.discard(World().call(), record)
-    assert refusal.value.final
+    assert refusal.value.is_final
 
 
 def returns(world: World) -> None:
@@ -322,8 +322,8 @@ def test_the_documented_number_of_databases_fits_into_a_stored_record(databases:
     uid = world.objects["nodes", "w2"]["metadata"]["uid"]
     receipt = Receipt(VERSION, *receipt_owner(WIPED, values), uid, uid[::-1], steps.record(world.call()))
     assert len(receipt.record["instances"]) == databases
-    assert receipt.text().startswith("{") is is_json
-    assert read_receipt(WIPED, values | {"prepared": receipt.text()}) == receipt
+    assert receipt.to_json().startswith("{") is is_json
+    assert read_receipt(WIPED, values | {"prepared": receipt.to_json()}) == receipt
 
 
 def test_nothing_is_destroyed_while_a_failover_is_ending() -> None:

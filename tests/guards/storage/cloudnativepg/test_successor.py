@@ -14,7 +14,7 @@ def discarded(world: World | None = None) -> tuple[World, StorageRecord]:
 
 
 def missing(world: World, record: StorageRecord) -> int:
-    return sum(max(0, each.wanted - each.found) for each in steps.capacity(world.call(), record))
+    return sum(max(0, each.expected_count - each.usable_count) for each in steps.capacity(world.call(), record))
 
 
 def test_instance_is_back_once_all_its_claims_are_bound_even_while_it_is_cloned() -> None:
@@ -23,7 +23,7 @@ def test_instance_is_back_once_all_its_claims_are_bound_even_while_it_is_cloned(
     world.claim("pg-4", {}, world.owned("pg-4"))
     world.add(CLAIMS, "pg-4-wal", "db", world.owned("pg-4"))
     assert missing(world, record) == 1
-    assert steps.capacity(world.call(), record)[0].causes[0].command == "kubectl -n db describe pvc pg-4-wal"
+    assert steps.capacity(world.call(), record)[0].shortage_remedies[0].command == "kubectl -n db describe pvc pg-4-wal"
     world.claim("pg-4-wal", {}, world.owned("pg-4"))
     assert missing(world, record) == 0
 
@@ -31,7 +31,7 @@ def test_instance_is_back_once_all_its_claims_are_bound_even_while_it_is_cloned(
 def test_lowering_the_instances_is_the_way_to_want_fewer() -> None:
     world, record = discarded()
     (found,) = steps.capacity(world.call(), record)
-    assert found.lowering.command.endswith("""pg --type=merge -p '{"spec":{"instances":2}}'""")
+    assert found.lower_expected_remedy.command.endswith("""pg --type=merge -p '{"spec":{"instances":2}}'""")
     world.objects["clusters", "pg"]["spec"]["instances"] = 2
     assert missing(world, record) == 0
 
@@ -63,4 +63,4 @@ def test_every_unbound_claim_is_to_be_inspected() -> None:
     world, record = discarded()
     for claim in ("pg-4", "pg-4-wal"):
         world.add(CLAIMS, claim, "db", world.owned("pg-4"))
-    assert steps.capacity(world.call(), record)[0].causes[0].command.endswith("describe pvc pg-4 pg-4-wal")
+    assert steps.capacity(world.call(), record)[0].shortage_remedies[0].command.endswith("describe pvc pg-4 pg-4-wal")

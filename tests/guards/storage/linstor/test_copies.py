@@ -26,10 +26,10 @@ def held(client):
     """Return a function that lists the holds of a rule as `NODE NAME`, apart from those that depend on the Machine."""
 
     def held(rule: str = "last-copy", entry=WIPED) -> set[str]:
-        holds = [hold for hold in copies_of(entry, client).last if hold.rule == rule]
+        holds = [hold for hold in copies_of(entry, client).node_holds if hold.rule == rule]
         assert all(hold.remedies for hold in holds)
-        holds = [hold for hold in holds if not hold.only_if_node_goes_at_once and not hold.unless_annotated]
-        return {f"{hold.node} {hold.name}" for hold in holds}
+        holds = [hold for hold in holds if not hold.only_if_node_deleted_early and not hold.exempting_annotation]
+        return {f"{hold.node_name} {hold.waiver_name}" for hold in holds}
 
     return held
 
@@ -44,8 +44,8 @@ def test_healthy_cluster_holds_nothing(linstor, client, held, policy):
     configure(linstor, policy)
     assert held() == set()
     assert held("storage-setup") == set()
-    assert copies_of(WIPED, client).covered == {"apps/db"}
-    assert copies_of(WIPED, client).missing == ()
+    assert copies_of(WIPED, client).covered_claim_names == {"apps/db"}
+    assert copies_of(WIPED, client).replica_shortages == ()
 
 
 @pytest.mark.parametrize("entry", [WIPED, KEPT])
@@ -58,7 +58,7 @@ def test_only_replica_holds_its_node_but_not_that_of_a_client(linstor, held, ent
 @pytest.mark.parametrize(("wanted", "drbd", "offered"), [(1, True, True), (2, True, False), (1, False, False)])
 def test_second_replica_is_offered_only_if_the_count_is_what_prevents_it(linstor, client, wanted, drbd, offered):
     linstor.volume("single", "c", place_count=wanted, drbd=drbd)
-    (hold,) = copies_of(WIPED, client).last
+    (hold,) = copies_of(WIPED, client).node_holds
     (remedy,) = hold.remedies
     assert ("--place-count 2" in remedy.command) is offered
 
@@ -80,7 +80,7 @@ def test_other_replica_must_be_up_to_date_and_stay(db, held, change):
 def test_other_replica_must_be_on_a_live_node_with_a_working_pool(linstor, client, held, change):
     vars(linstor.nodes["b"]).update(change)
     assert "a apps/db" in held()
-    assert "apps/db has 1 of 2" in copies_of(WIPED, client).missing[0].text
+    assert "apps/db has 1 of 2" in copies_of(WIPED, client).replica_shortages[0].text
 
 
 @pytest.mark.parametrize("state", ["Connecting", None])
@@ -336,7 +336,9 @@ def test_advice_for_a_node_with_every_kind_of_trouble(linstor, db, client, case)
         linstor.volume("unclaimed", "a", phase="", has_class=False)
         linstor.volume("nowhere", place_count=2)
     copies = copies_of(KEPT if "kept" in case else WIPED, client)
-    assert_golden("linstor", case, replace(copies, last=[hold for hold in copies.last if hold.node == "a"]))
+    assert_golden(
+        "linstor", case, replace(copies, node_holds=[hold for hold in copies.node_holds if hold.node_name == "a"])
+    )
 
 
 @pytest.mark.parametrize(("age", "is_held"), [(299, True), (300, False)])
@@ -355,7 +357,7 @@ def test_snapshot_on_a_node_that_is_not_ready_is_no_copy(linstor, db, held):
 
 def test_count_is_not_to_be_raised_while_a_second_replica_synchronises(db, client):
     db.place_count, db.replicas["b"].states = 1, ["Inconsistent"]
-    assert "resource list" in copies_of(WIPED, client).last[0].remedies[0].command
+    assert "resource list" in copies_of(WIPED, client).node_holds[0].remedies[0].command
 
 
 def test_neither_a_node_without_pools_nor_a_delay_of_half_an_hour_warns(linstor, client):

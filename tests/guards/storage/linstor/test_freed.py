@@ -2,7 +2,7 @@
 
 import pytest
 
-from guards.storage.copies import Wipe, find_wipe_losses
+from guards.storage.copies import HostWipe, find_wipe_losses
 from tests.support.storage.linstor import ERROR, Replica, diskless
 from tests.support.storage.linstor_api import WIPED
 from tests.support.storage.wipes import DEPARTED_AT, lost
@@ -82,7 +82,7 @@ def test_thin_replica_of_unknown_age_does_not_count_beside_a_failed_pool(linstor
 def test_thin_replica_from_the_second_of_the_departure_is_new(linstor, client):
     linstor.nodes["b"].pools["data"].kind = "LVM_THIN"
     linstor.volumes["db"].replicas["b"].created = int(DEPARTED_AT.timestamp())
-    (loss,) = find_wipe_losses(Wipe("a", frozenset("a"), DEPARTED_AT), WIPED, client)
+    (loss,) = find_wipe_losses(HostWipe("a", frozenset("a"), DEPARTED_AT), WIPED, client)
     assert loss.remedies[0].command.endswith("resource list -r pvc-db")
 
 

@@ -19,11 +19,11 @@ NO_BALANCING = {"BalanceResourcesEnabled": "false"}
 
 
 def holds(client, rule: str) -> set[str]:
-    return {f"{hold.node} {hold.name}" for hold in copies_of(WIPED, client).last if hold.rule == rule}
+    return {f"{hold.node_name} {hold.waiver_name}" for hold in copies_of(WIPED, client).node_holds if hold.rule == rule}
 
 
 def verdict(client) -> tuple:
-    missing = [shortage.text for shortage in copies_of(WIPED, client).missing]
+    missing = [shortage.text for shortage in copies_of(WIPED, client).replica_shortages]
     return evaluate(read_state(client, NAMESPACE)), holds(client, "last-copy"), holds(client, "storage-setup"), missing
 
 
@@ -79,7 +79,7 @@ def test_healthy_cluster_passes_and_is_told_what_stays_unchecked(linstor, client
     assert "linstor/api-tls" not in dict(copies_of(WIPED, client).warnings)
     linstor.require_tls()
     copies = copies_of(WIPED, client)
-    assert (copies.covered, copies.last) == ({"apps/db"}, ())
+    assert (copies.covered_claim_names, copies.node_holds) == ({"apps/db"}, ())
     assert "linstor/api-tls" in dict(copies.warnings)
     assert evaluate(read_state(client, NAMESPACE)).state is CheckState.PASSING
 
@@ -98,7 +98,11 @@ def test_count_is_read_as_the_csi_driver_reads_it(linstor, client, parameters, w
     linstor.require_tls()
     linstor.volumes["db"].parameters = parameters
     (volume,) = read_state(client, NAMESPACE).volumes
-    assert (volume.desired_copies, volume.count_unknown, volume.group) == (wanted, False, "sc-db")
+    assert (volume.desired_copies, volume.is_replica_count_unknown, volume.resource_group_name) == (
+        wanted,
+        False,
+        "sc-db",
+    )
 
 
 @pytest.mark.parametrize(
@@ -166,7 +170,7 @@ def test_bad_metrics_are_an_error_that_quotes_nothing(linstor, api, client, code
 
 def test_only_api_tls_needs_the_advisory_permissions(linstor, api, client):
     api.grants = [grant for grant in api.grants if not grant.advisory]
-    assert copies_of(WIPED, client).last == ()
+    assert copies_of(WIPED, client).node_holds == ()
     linstor.require_tls()
     with pytest.raises(Forbidden):
         copies_of(WIPED, client)

@@ -11,7 +11,7 @@ from guards.kube.api.endpoint import Connection, Endpoint
 from guards.kube.errors import Forbidden, KubeError
 from guards.shared.check_specs import decode_checks, encode_checks
 from guards.storage.copies import copies_of
-from guards.storage.profile import profile_of
+from guards.storage.profile import load_storage_profile
 from tests.support.checks.sources import TLS, kubeconfig
 from tests.support.storage.linstor import ERROR, SECRET
 from tests.support.storage.linstor_api import KEPT, PROXY, WIPED, LinstorApi
@@ -32,11 +32,11 @@ def failure(client) -> KubeError:
 
 @pytest.mark.parametrize("entry", [WIPED, KEPT])
 def test_entry_may_only_read_and_proxies_to_one_service_after_consent(entry):
-    profile = profile_of(entry)
-    (proxy,) = [grant for grant in profile.reads if "services/proxy" in grant.resources]
-    assert not profile.changes
-    assert not profile.changes_anything
-    assert {verb for grant in profile.reads for verb in grant.verbs} == {"get", "list"}
+    profile = load_storage_profile(entry)
+    (proxy,) = [grant for grant in profile.read_access_rules if "services/proxy" in grant.resources]
+    assert not profile.write_access_rules
+    assert not profile.needs_write_access
+    assert {verb for grant in profile.read_access_rules for verb in grant.verbs} == {"get", "list"}
     assert (proxy.verbs, proxy.namespace, proxy.names) == (("get",), "piraeus-datastore", ("linstor-controller:3370",))
     assert explain_admin_risk(proxy)
 
@@ -45,7 +45,7 @@ def test_result_holds_nothing_but_names_from_the_responses(linstor, api, client)
     linstor.nodes["a"].pools["data"].reports = [ERROR]
     linstor.volumes["db"].replicas["b"].states = [SECRET]
     copies = copies_of(WIPED, client)
-    assert copies.last
+    assert copies.node_holds
     assert SECRET not in repr(copies)
     assert {method for method, _, _ in api.requests} == {"GET"}
 
@@ -93,7 +93,7 @@ def test_name_that_a_shell_would_interpret_reaches_no_command(linstor, client):
 
 
 def test_exported_check_passes_fails_and_is_unknown_through_the_read_only_kubeconfig(linstor):
-    (check,) = decode_checks(encode_checks(profile_of(WIPED).checks))
+    (check,) = decode_checks(encode_checks(load_storage_profile(WIPED).checks))
     with closing(LinstorApi(linstor, TLS)) as api:
         unused = Connection("management", "", lambda: Endpoint(""))
         evaluate = Evaluator(check, "default", "homelab", unused, lambda *_: kubeconfig(api.url))
@@ -121,7 +121,7 @@ def test_only_its_own_waiver_lets_the_check_pass_without_a_volume(linstor, clien
     linstor.require_tls()
     linstor.volume("x", place_count=2)
     waiver = "storage-setup/linstor/missing/apps/x"
-    assert waiver in copies_of(WIPED, client).last[0].remedies[-1].text
+    assert waiver in copies_of(WIPED, client).node_holds[0].remedies[-1].text
     assert state_with(waiver) is CheckState.PASSING
     assert state_with("last-copy", "storage-setup", f"{waiver}2") is CheckState.FAILING
     linstor.leave("a")

@@ -13,7 +13,7 @@ from guards.shared.storage import encode_storage
 from guards.shared.workload_access import KUBECONFIGS_SECRET
 from guards.storage.linstor import steps
 from guards.storage.pod import StepPod
-from guards.storage.profile import profile_of
+from guards.storage.profile import load_storage_profile
 from guards.storage.steps import Refused
 from tests.support.checks.sources import KEY, TLS, kubeconfig
 from tests.support.golden_cases import assert_golden
@@ -127,16 +127,18 @@ def test_invalid_record_is_refused(linstor, client, pools):
             Phase.AFTER_MACHINE,
             MACHINE | GONE | {"successor_node": "b", "prepared": json.dumps(receipt)},
         )
-    assert raised.value.final
+    assert raised.value.is_final
 
 
 def test_check_that_a_dead_machine_fails_lets_it_be_repaired():
-    (check,) = profile_of(WIPED).checks
+    (check,) = load_storage_profile(WIPED).checks
     assert check.skip_for_repair
 
 
 def test_access_to_the_api_needs_consent_because_it_exposes_secrets():
-    assert [grant.resources for grant in profile_of(WIPED).reads if grant.amounts_to_admin] == [("services/proxy",)]
+    assert [grant.resources for grant in load_storage_profile(WIPED).read_access_rules if grant.amounts_to_admin] == [
+        ("services/proxy",)
+    ]
 
 
 def test_pod_needs_only_the_read_only_kubeconfig_and_a_drill_announces_no_destruction(linstor, tmp_path, capsys):

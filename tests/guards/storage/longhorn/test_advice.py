@@ -3,7 +3,7 @@
 import pytest
 
 from guards.shared.storage import Disks
-from guards.storage.copies import Wipe, find_wipe_losses
+from guards.storage.copies import HostWipe, find_wipe_losses
 from guards.storage.longhorn import changes, steps
 from guards.storage.longhorn.objects import parse_replica
 from guards.storage.longhorn.reading import SETTING
@@ -28,7 +28,9 @@ def test_holds(case) -> None:
     if policy:
         world.add(SETTING, "node-drain-policy", value=policy)
     copies = world.copies()
-    assert_golden("longhorn", case, [[hold for hold in copies.last if hold.node == "w1"], copies.missing])
+    assert_golden(
+        "longhorn", case, [[hold for hold in copies.node_holds if hold.node_name == "w1"], copies.replica_shortages]
+    )
 
 
 @pytest.mark.parametrize("robustness", ["unknown", "faulted"])
@@ -38,8 +40,8 @@ def test_volume_without_a_claim_whose_replica_is_down(robustness) -> None:
     world.volume("shards", dataLayout={"type": "sharded"})
     world.volumes["data"]["status"] |= {"robustness": robustness, "kubernetesStatus": {}}
     world.remove("w1")
-    losses = find_wipe_losses(Wipe("w1", frozenset({"w1"}), world.time), world.entry, world.call().reader)
-    assert_golden("longhorn", f"replica down, {robustness}", [losses, world.copies().missing])
+    losses = find_wipe_losses(HostWipe("w1", frozenset({"w1"}), world.time), world.entry, world.call().reader)
+    assert_golden("longhorn", f"replica down, {robustness}", [losses, world.copies().replica_shortages])
 
 
 def disk_status(world: World, node: str) -> dict:

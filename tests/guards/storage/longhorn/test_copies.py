@@ -8,7 +8,7 @@ from guards.shared.sentences import format_with_remedies
 from guards.shared.storage import Disks
 from guards.storage.copies import copies_of
 from guards.storage.longhorn.reading import SETTING
-from guards.storage.profile import profile_of
+from guards.storage.profile import load_storage_profile
 from guards.storage.volumes import NODE
 from tests.guards.storage.longhorn.world import EARLIER, FAST, Account, World
 
@@ -16,11 +16,11 @@ SELECTORS = ("nodeSelector", "diskSelector")
 
 
 def held(world: World, rule: str = "last-copy") -> list[str]:
-    return [f"{each.node} {each.name}" for each in world.copies().last if each.rule == rule]
+    return [f"{each.node_name} {each.waiver_name}" for each in world.copies().node_holds if each.rule == rule]
 
 
 def text(world: World) -> str:
-    last = world.copies().last[0]
+    last = world.copies().node_holds[0]
     return format_with_remedies(last.text, [each for each in last.remedies if each.command])
 
 
@@ -29,7 +29,7 @@ def test_covers_the_claims_that_exist() -> None:
     world.volume("data", "w1", "w2")
     world.volume("released", "w1")
     world.volumes["released"]["status"]["kubernetesStatus"]["lastPVCRefAt"] = EARLIER
-    assert world.copies().covered == {"app/data"}
+    assert world.copies().covered_claim_names == {"app/data"}
     assert held(world) == ["w1 released"]
 
 
@@ -124,7 +124,7 @@ def test_printed_command_lets_longhorn_rebuild_a_detached_volume_that_has_one_re
 def test_loss_of_a_last_replica_is_offered_only_for_a_volume_that_is_meant_to_have_one(wanted, offered) -> None:
     world = World()
     world.volume("data", "w1", numberOfReplicas=wanted)
-    assert any(remedy.loss is Risk.DATA for remedy in world.copies().last[0].remedies) is offered
+    assert any(remedy.loss is Risk.DATA for remedy in world.copies().node_holds[0].remedies) is offered
 
 
 def test_volumes_without_data_hold_nothing() -> None:
@@ -172,7 +172,7 @@ def test_eviction_holds_the_machines_of_a_volume_that_has_nowhere_to_go(disks, n
     assert held(world, "storage-setup") == [f"{node} app/data" for node in nodes.split()] * blocked
     if blocked:
         world.type(text(world))
-    assert world.copies().last == ()
+    assert world.copies().node_holds == ()
 
 
 @pytest.mark.parametrize(
@@ -220,23 +220,35 @@ def test_copies_are_missing_from_the_wipe_until_the_rebuild_but_never_of_a_blank
     world.volume("blank", "w3", state="detached")
     world.replicas["blank-w3"]["spec"]["healthyAt"] = ""
     world.discard(world.replace())
-    assert [each.text for each in world.copies().missing] == ["Longhorn volume app/data has 1 of 2 healthy replicas"]
+    assert [each.text for each in world.copies().replica_shortages] == [
+        "Longhorn volume app/data has 1 of 2 healthy replicas"
+    ]
     world.replica("data", "w1")
-    assert world.copies().missing == ()
+    assert world.copies().replica_shortages == ()
 
 
 def without_the_drain_policy(world: World) -> Account:
-    return Account(world, tuple(each for each in profile_of(world.entry).reads if each.names != ("node-drain-policy",)))
+    return Account(
+        world,
+        tuple(
+            each for each in load_storage_profile(world.entry).read_access_rules if each.names != ("node-drain-policy",)
+        ),
+    )
 
 
 def test_account_of_an_earlier_release_still_finds_last_copies_and_leaves_the_drain_unchecked() -> None:
     world = World()
     world.volume("solo", "w1")
     reader = without_the_drain_policy(world)
-    assert reader.grants == tuple(each for each in profile_of(world.entry).reads if not each.advisory)
+    assert reader.grants == tuple(
+        each for each in load_storage_profile(world.entry).read_access_rules if not each.advisory
+    )
     found = copies_of(world.entry, reader)
-    assert [(each.rule, each.node) for each in found.last] == [("last-copy", "w1")]
-    assert ([name for name, _ in found.unchecked], world.copies().unchecked) == (["storage/node-drain-policy"], ())
+    assert [(each.rule, each.node_name) for each in found.node_holds] == [("last-copy", "w1")]
+    assert ([name for name, _ in found.unreadable_objects], world.copies().unreadable_objects) == (
+        ["storage/node-drain-policy"],
+        (),
+    )
 
 
 def test_kept_disks_still_require_the_drain_policy() -> None:
@@ -251,8 +263,8 @@ def test_eviction_that_cannot_end_matters_only_to_a_drain_without_a_timeout(disk
     world = World(disks)
     world.add(SETTING, "node-drain-policy", value="block-for-eviction")
     world.volume("data", *nodes.split(), dataLocality="strict-local")
-    last = world.copies().last
-    assert [each.node for each in last if each.only_blocks_drain] == nodes.split()
+    last = world.copies().node_holds
+    assert [each.node_name for each in last if each.only_blocks_drain] == nodes.split()
     assert held(world) == ["w1 app/data"] * (disks is Disks.WIPED and nodes == "w1")
     assert all(each.only_blocks_drain == (each.rule == "storage-setup") for each in last)
 
@@ -261,7 +273,7 @@ def test_only_a_node_with_disks_has_data() -> None:
     world = World(Disks.KEPT)
     world.nodes["w1"]["spec"]["disks"] = {}
     world.nodes["w1"]["status"]["diskStatus"] = {}
-    assert world.copies().data_nodes == {"w2", "w3"}
+    assert world.copies().data_node_names == {"w2", "w3"}
 
 
 @pytest.mark.parametrize(("seconds", "expected"), [(89, ["w1 app/data"]), (90, [])])

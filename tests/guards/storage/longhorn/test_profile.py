@@ -9,12 +9,12 @@ from guards.kube.ports import Object
 from guards.shared.check_specs import ObjectCheck
 from guards.shared.storage import Disks
 from guards.shared.workload_access import KUBECONFIGS_SECRET
-from guards.storage.profile import profile_of
+from guards.storage.profile import load_storage_profile
 from tests.guards.storage.longhorn.world import FAST, NAMESPACE, World, disk, ready
 
 
 def source(name: str) -> ObjectCheck:
-    (found,) = (each.source for each in profile_of(World().entry).checks if each.name == name)
+    (found,) = (each.source for each in load_storage_profile(World().entry).checks if each.name == name)
     assert isinstance(found, ObjectCheck)
     return found
 
@@ -39,7 +39,7 @@ def test_volumes(state: str, robustness: str, expected: bool) -> None:
 
 
 def test_checks_that_a_dead_machine_fails_let_it_be_repaired() -> None:
-    assert [each.skip_for_repair for each in profile_of(World().entry).checks] == [True] * 3
+    assert [each.skip_for_repair for each in load_storage_profile(World().entry).checks] == [True] * 3
 
 
 @pytest.mark.parametrize(("name", "kind"), [("volumes", "Volume"), ("disks", "Node"), ("managers", "DaemonSet")])
@@ -89,9 +89,12 @@ def test_managers(up: int, desired: int, expected: bool) -> None:
 
 
 def test_only_wiped_disks_need_an_account_that_changes_anything() -> None:
-    wiped, kept = (profile_of(World(disks).entry) for disks in (Disks.WIPED, Disks.KEPT))
-    assert {verb for grant in (*wiped.reads, *kept.reads) for verb in grant.verbs} == {"get", "list"}
-    assert {(grant.group, grant.namespace) for grant in wiped.changes} == {("longhorn.io", NAMESPACE)}
-    assert (kept.changes, [step.changes for step in kept.steps.values()]) == ((), [False, False])
-    assert [step.changes for step in wiped.steps.values()] == [False, True]
-    assert wiped.waivers == (f"disruption-budget/{NAMESPACE}/instance-manager-*",)
+    wiped, kept = (load_storage_profile(World(disks).entry) for disks in (Disks.WIPED, Disks.KEPT))
+    assert {verb for grant in (*wiped.read_access_rules, *kept.read_access_rules) for verb in grant.verbs} == {
+        "get",
+        "list",
+    }
+    assert {(grant.group, grant.namespace) for grant in wiped.write_access_rules} == {("longhorn.io", NAMESPACE)}
+    assert (kept.write_access_rules, [step.needs_write_access for step in kept.steps.values()]) == ((), [False, False])
+    assert [step.needs_write_access for step in wiped.steps.values()] == [False, True]
+    assert wiped.pdb_waivers == (f"disruption-budget/{NAMESPACE}/instance-manager-*",)

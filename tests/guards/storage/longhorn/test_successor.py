@@ -13,7 +13,7 @@ from tests.guards.storage.longhorn.world import DEFAULT, FAST, World
 
 def counted(world: World, record: StorageRecord) -> tuple[int, int]:
     (found,) = steps.capacity(world.call(), record)
-    return found.found, found.wanted
+    return found.usable_count, found.expected_count
 
 
 LOSSES: dict[str, tuple[Callable[[World], object], int, str]] = {
@@ -35,7 +35,7 @@ def test_only_a_disk_that_takes_replicas_counts_and_the_first_cause_is_the_one_s
     change(world)
     world.reconcile()
     assert counted(world, record) == (left, 2)
-    assert cause in steps.capacity(world.call(), record)[0].causes[0].text
+    assert cause in steps.capacity(world.call(), record)[0].shortage_remedies[0].text
 
 
 @pytest.mark.parametrize("part", ["Node", "disk"])

@@ -141,7 +141,7 @@ def test_disk_without_a_uuid_does_not_match_unscheduled_replicas(world: World) -
 def test_invalid_record_refuses_for_good(world: World, damage: Object) -> None:
     with pytest.raises(Refused, match="record of the Longhorn Node is invalid") as refusal:
         world.actions(world.replace() | damage)
-    assert refusal.value.final
+    assert refusal.value.is_final
 
 
 # -- The data exists elsewhere

@@ -24,7 +24,7 @@ from guards.storage import volumes as core
 from guards.storage.copies import StorageReport, copies_of
 from guards.storage.longhorn import steps
 from guards.storage.longhorn.reading import NODE, REPLICA, SETTING, VOLUME
-from guards.storage.profile import profile_of
+from guards.storage.profile import load_storage_profile
 from guards.storage.steps import Refused, StepContext, StorageAction, StorageRecord
 from tests.support.storage.grants import is_granted
 
@@ -130,8 +130,10 @@ class World:
     # -- what a test runs
 
     def call(self) -> StepContext:
-        profile = profile_of(self.entry)
-        reader, changer = (cast(Client, Account(self, grants)) for grants in (profile.reads, profile.changes))
+        profile = load_storage_profile(self.entry)
+        reader, changer = (
+            cast(Client, Account(self, grants)) for grants in (profile.read_access_rules, profile.write_access_rules)
+        )
         values = {"node": "w1", "successor_node": self.successor}
         return StepContext(self.entry, values, reader, lambda: changer, self.sleep, print)
 

@@ -30,7 +30,7 @@ from guards.shared.hooks import GONE_AT_INPUT, STORAGE_ENTRY_INPUT, Phase
 from guards.shared.storage import Disks, StorageEntry, StorageKind, encode_storage
 from guards.shared.workload_access import KUBECONFIGS_SECRET, AccessRule, storage_secret_name
 from guards.storage.pod import StepPod
-from guards.storage.profile import profile_of
+from guards.storage.profile import load_storage_profile
 from guards.storage.retry import RETRY_PAUSE_SECONDS
 from guards.storage.rook.objects import CEPH_CLUSTER, DEPLOYMENT, OSD_SELECTOR, OsdDeployment, parse_osd_deployment
 from guards.storage.rook.toolbox import Toolbox, open_toolbox
@@ -78,7 +78,7 @@ class Lab:
     def __init__(self, folder: Path, ceph: Ceph, kubeconfig: Path, admin: Client, disks: Disks) -> None:
         self.folder, self.ceph, self.kubeconfig, self.admin = folder, ceph, kubeconfig, admin
         self.entry = StorageEntry(StorageKind.ROOK, disks, NAMESPACE, grace_seconds=0)
-        self.profile = profile_of(self.entry)
+        self.profile = load_storage_profile(self.entry)
 
     # -- the product
 
@@ -165,7 +165,7 @@ class Lab:
 
     def deployments(self, node: str = "") -> list[OsdDeployment]:
         found = self.admin.list(DEPLOYMENT, NAMESPACE, OSD_SELECTOR, parse_osd_deployment)
-        return [each for each in found if not node or each.host == host(node)]
+        return [each for each in found if not node or each.crush_host == host(node)]
 
     def join(self, node: str, port: int = 0) -> None:
         head = {"name": node, "labels": {"kubernetes.io/hostname": hostname(node)}}
@@ -230,8 +230,8 @@ class Lab:
         ready = {"phase": "Running", "conditions": [{"type": "Ready", "status": "True"}]}
         self.admin.update_status(POD, NAMESPACE, pod | {"status": ready})
         budgets = AccessRule("policy", ("poddisruptionbudgets",), ("list",), NAMESPACE)
-        self._account(KUBECONFIGS_SECRET, (*self.profile.reads, budgets))
-        self._account(CHANGER, self.profile.changes)
+        self._account(KUBECONFIGS_SECRET, (*self.profile.read_access_rules, budgets))
+        self._account(CHANGER, self.profile.write_access_rules)
         wait_for("Rook's CRDs", self._create_cluster, 30, 0.5)
 
     def _create_cluster(self) -> Object | None:

@@ -86,7 +86,7 @@ class Scripted:
         return self.changes
 
     def execute(self, _endpoint: object, _container: object, command: Sequence[str], _seconds: float) -> CommandResult:
-        _require(self.rights.changes, "create", "", "pods/exec", NAMESPACE)
+        _require(self.rights.write_access_rules, "create", "", "pods/exec", NAMESPACE)
         if command[0] == "date":
             return CommandResult(0, f"{self.seconds}\n", "")
         words = " ".join(command[command.index("--format=json") + 1 :])
@@ -99,7 +99,7 @@ class Scripted:
         return CommandResult(int(fails), answer if isinstance(answer, str) else json.dumps(answer), "")
 
     def get(self, kind: Kind, namespace: str, name: str) -> Object:
-        _require(self.rights.reads, "get", kind.group, kind.plural, namespace)
+        _require(self.rights.read_access_rules, "get", kind.group, kind.plural, namespace)
         for each in self.objects[kind.name]:
             if each["metadata"]["name"] == name:
                 return each
@@ -109,11 +109,11 @@ class Scripted:
         return datetime(2026, 6, 1, tzinfo=UTC)
 
     def get_raw(self, path: str) -> bytes:
-        _require(self.rights.changes, "get", "", "pods/log", NAMESPACE)
+        _require(self.rights.write_access_rules, "get", "", "pods/log", NAMESPACE)
         return self.answers[path.partition("?")[0]].encode()
 
     def delete(self, kind: Kind, namespace: str, name: str, uid: str, version: str) -> None:
-        _require(self.rights.changes, "delete", kind.group, kind.plural, namespace)
+        _require(self.rights.write_access_rules, "delete", kind.group, kind.plural, namespace)
         self.changes.append(f"delete {name} {uid} {version}")
 
     def list(self, kind: Kind, namespace: str, selector: str, read: Callable[[Object], Any]) -> Any:
@@ -122,6 +122,6 @@ class Scripted:
             terms = filter(None, selector.split(","))
             return all(term[1:] not in labels if term[0] == "!" else term in pairs for term in terms)
 
-        _require(self.rights.reads, "list", kind.group, kind.plural, namespace)
+        _require(self.rights.read_access_rules, "list", kind.group, kind.plural, namespace)
         found = [each for each in self.objects.get(kind.name, ()) if selected(each["metadata"].get("labels", {}))]
         return [read(each | {"metadata": {"uid": "u", "resourceVersion": "7"} | each["metadata"]}) for each in found]

@@ -31,7 +31,7 @@ def test_claim_of_an_osd_is_covered_only_if_it_is_kept(disks: Disks, claims: lis
     monitor = osd_deployment(0, "", "", "mon-a")
     monitor["metadata"]["labels"]["app"] = "rook-ceph-mon"
     deployments = [monitor, osd_deployment(1, "uuid", "a", "set-0")]
-    assert found(disks, Deployment=deployments).covered == {f"{NAMESPACE}/{each}" for each in claims}
+    assert found(disks, Deployment=deployments).covered_claim_names == {f"{NAMESPACE}/{each}" for each in claims}
 
 
 @pytest.mark.parametrize("disks", Disks)
@@ -40,7 +40,7 @@ def test_claim_of_an_osd_is_covered_only_if_it_is_kept(disks: Disks, claims: lis
 )
 def test_node_is_held_if_the_other_monitors_are_no_majority(disks: Disks, nodes: str, held: str) -> None:
     pods = [*(pod("rook-ceph-mon", node) for node in nodes), pod("rook-ceph-mon", "z", "mon_canary")]
-    assert "".join(each.node for each in found(disks, Pod=pods).last) == held
+    assert "".join(each.node_name for each in found(disks, Pod=pods).node_holds) == held
 
 
 ONE, THREE = {"replicated": {"size": 1}}, {"replicated": {"size": 3}}
@@ -65,10 +65,10 @@ CODED = {"replicated": {"size": 0}, "erasureCoded": {"dataChunks": 2, "codingChu
 def test_node_is_held_if_a_wipe_may_take_more_than_a_pool_can_lose(kind: str, spec: Object, held: str) -> None:
     owner = {"metadata": {"name": "data", "namespace": NAMESPACE}, "spec": spec}
     objects = {kind: [owner], "Pod": [TOOLS, *(pod("rook-ceph-osd", node) for node in "aaabbc")]}
-    assert [(each.node, each.name) for each in found(Disks.WIPED, **objects).last] == [
+    assert [(each.node_name, each.waiver_name) for each in found(Disks.WIPED, **objects).node_holds] == [
         (n, "rook-ceph/data") for n in held
     ]
-    assert found(Disks.KEPT, **objects).last == ()
+    assert found(Disks.KEPT, **objects).node_holds == ()
 
 
 @pytest.mark.parametrize("phase", ["Succeeded", "Failed"])
@@ -80,29 +80,29 @@ def test_node_is_held_if_a_wipe_may_take_more_than_a_pool_can_lose(kind: str, sp
 def test_finished_pod_is_a_monitor_only_if_that_runs_nowhere(phase, running: str, finished: str, held: str) -> None:
     pods = [daemon("mon", *each) for each in running.split()]
     pods += [daemon("mon", *each, phase) for each in finished.split()]
-    assert "".join(each.node for each in found(Disks.KEPT, Pod=pods).last) == held
+    assert "".join(each.node_name for each in found(Disks.KEPT, Pod=pods).node_holds) == held
 
 
 def test_only_ready_monitors_count_as_survivors_and_one_without_a_node_counts_as_a_member() -> None:
     pods = [daemon("mon", *each) for each in ("aa", "bb", "cc")]
     pods[2]["status"]["conditions"] = [{"type": "Ready", "status": "False"}]
-    assert [each.node for each in found(Disks.KEPT, Pod=pods).last] == ["a", "b"]
+    assert [each.node_name for each in found(Disks.KEPT, Pod=pods).node_holds] == ["a", "b"]
     five = [{"metadata": {"labels": {"app": "rook-ceph-mon"}}, "spec": {"template": {"spec": {}}}}] * 5
     pods = [daemon("mon", *each) for each in ("aa", "bb", "cc")]
-    assert [each.node for each in found(Disks.KEPT, Pod=pods, Deployment=five).last] == ["a", "b", "c"]
+    assert [each.node_name for each in found(Disks.KEPT, Pod=pods, Deployment=five).node_holds] == ["a", "b", "c"]
 
 
 def test_node_that_was_shut_down_is_held_for_its_pool_and_one_that_rebooted_is_not() -> None:
     pods = [TOOLS, daemon("osd", "0", "a"), *(daemon("osd", *each, "Failed") for each in ("0a", "1b", "2b"))]
     owner = {"metadata": {"name": "data", "namespace": NAMESPACE}, "spec": CODED | {"failureDomain": "osd"}}
-    assert [each.node for each in found(Disks.WIPED, Pod=pods, CephBlockPool=[owner]).last] == ["b"]
+    assert [each.node_name for each in found(Disks.WIPED, Pod=pods, CephBlockPool=[owner]).node_holds] == ["b"]
 
 
 def obstacles(disks: Disks = Disks.WIPED, **objects: list[Object]) -> dict[str, str]:
     """Return the last command for each obstacle, all of which must hold Node `a`."""
-    last = [each for each in found(disks, **{"Pod": [TOOLS, OSD]} | objects).last if each.rule == "storage-setup"]
-    assert all(each.node == "a" for each in last)
-    return {each.name: each.remedies[-1].command for each in last}
+    last = [each for each in found(disks, **{"Pod": [TOOLS, OSD]} | objects).node_holds if each.rule == "storage-setup"]
+    assert all(each.node_name == "a" for each in last)
+    return {each.waiver_name: each.remedies[-1].command for each in last}
 
 
 @pytest.mark.parametrize("disks", Disks)
@@ -162,13 +162,13 @@ def test_monitor_that_has_lost_its_address_is_to_be_stopped(host_network: bool, 
 )
 def test_copies_are_missing_by_cephs_codes_even_if_they_are_muted(code: str, missing: bool) -> None:
     ceph = {"health": "HEALTH_OK", "details": {code: {"message": "why"}}}
-    shortages = found(Disks.KEPT, CephCluster=[{"metadata": {}, "status": {"ceph": ceph}}]).missing
+    shortages = found(Disks.KEPT, CephCluster=[{"metadata": {}, "status": {"ceph": ceph}}]).replica_shortages
     assert [each.text.endswith(f"{code} (why)") for each in shortages] == [True] * missing
 
 
 def test_only_a_pinned_osd_has_its_data_on_a_node() -> None:
-    assert found(Disks.KEPT, Pod=[TOOLS, OSD]).data_nodes == {"a"}
-    assert found(Disks.KEPT, Pod=[TOOLS, PORTABLE]).data_nodes == set()
+    assert found(Disks.KEPT, Pod=[TOOLS, OSD]).data_node_names == {"a"}
+    assert found(Disks.KEPT, Pod=[TOOLS, PORTABLE]).data_node_names == set()
 
 
 @pytest.mark.parametrize("codes", ["OSD_DOWN", "AUTH_INSECURE_A AUTH_INSECURE_B"])

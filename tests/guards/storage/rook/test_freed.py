@@ -4,7 +4,7 @@ from datetime import timedelta
 
 import pytest
 
-from guards.storage.copies import Wipe, find_wipe_losses
+from guards.storage.copies import HostWipe, find_wipe_losses
 from tests.guards.storage.rook.samples import NAMESPACE, osd_deployment, reported
 from tests.guards.storage.rook.scripted import Scripted
 from tests.guards.storage.rook.test_copies import CODED, THREE, daemon
@@ -85,6 +85,6 @@ def test_osds_without_a_crush_host_count_one_by_one():
     for deployment in rook.objects["Deployment"]:
         del deployment["metadata"]["labels"]["topology-location-host"]
     rook.objects |= {"CephCluster": [], "CephBlockPool": [{"metadata": {"name": "data"}, "spec": THREE}]}
-    losses = find_wipe_losses(Wipe("a", frozenset("a"), rook.now()), rook.call().entry, rook)
-    assert [loss.name for loss in losses] == ["rook-ceph/data", "rook-ceph/rook-ceph-osd"]
+    losses = find_wipe_losses(HostWipe("a", frozenset("a"), rook.now()), rook.call().entry, rook)
+    assert [loss.waiver_name for loss in losses] == ["rook-ceph/data", "rook-ceph/rook-ceph-osd"]
     assert_golden("rook", "freed host", losses)

@@ -10,7 +10,7 @@ from websocket import ABNF, WebSocketBadStatusException
 from guards.kube.api.endpoint import Endpoint
 from guards.kube.errors import Unreachable
 from guards.storage.rook import pod_exec
-from guards.storage.rook.pod_exec import CommandResult, Container, execute
+from guards.storage.rook.pod_exec import CommandResult, Container, exec_in_container
 
 TOOLS = Container("ceph", "tools", "main")
 ENDPOINT = Endpoint("https://api.test")
@@ -44,7 +44,7 @@ def network(monkeypatch: pytest.MonkeyPatch) -> Network:
 
 def test_token_goes_only_to_the_verified_server_and_follows_no_redirect(network) -> None:
     endpoint = Endpoint("https://api.test/clusters/X/", lambda: "Bearer token")
-    assert execute(endpoint, TOOLS, ["ceph", "status"], 30) == CommandResult(0, "", "")
+    assert exec_in_container(endpoint, TOOLS, ["ceph", "status"], 30) == CommandResult(0, "", "")
     wrap = network.tls.return_value.wrap_socket
     network.connect.assert_called_once_with(("api.test", 443), 30)
     network.tls.assert_called_once_with(endpoint, ssl.CERT_REQUIRED)
@@ -62,7 +62,7 @@ def test_token_goes_only_to_the_verified_server_and_follows_no_redirect(network)
 
 
 def test_client_certificate_replaces_the_token(network) -> None:
-    execute(Endpoint(ENDPOINT.url, certificate="client.crt", key="client.key"), TOOLS, ["date"], 30)
+    exec_in_container(Endpoint(ENDPOINT.url, cert_file="client.crt", key_file="client.key"), TOOLS, ["date"], 30)
     network.tls.return_value.load_cert_chain.assert_called_once_with("client.crt", "client.key")
     assert network.handshake.call_args.kwargs["header"] == {}
 
@@ -71,17 +71,17 @@ def test_only_binary_frames_of_known_channels_are_output(network) -> None:
     failure = {"status": "Failure", "details": {"causes": [{"reason": "ExitCode", "message": "3"}]}}
     frames = [b"\1a", b"\7b", b"\1\xff", b"\2c", b"\3" + json.dumps(failure).encode()]
     network.frames = [(ABNF.OPCODE_PING, b"\1ping"), *((ABNF.OPCODE_BINARY, frame) for frame in frames)]
-    assert execute(ENDPOINT, TOOLS, ["date"], 30) == CommandResult(3, "a\ufffd", "c")
+    assert exec_in_container(ENDPOINT, TOOLS, ["date"], 30) == CommandResult(3, "a\ufffd", "c")
 
 
 def test_each_read_gets_only_the_time_that_is_left(network) -> None:
     network.frames = [(ABNF.OPCODE_PING, b""), (ABNF.OPCODE_PING, b""), SUCCESS]
     with pytest.raises(Unreachable, match="ceph/tools: no result within 2s"):
-        execute(ENDPOINT, TOOLS, ["date"], 2)
+        exec_in_container(ENDPOINT, TOOLS, ["date"], 2)
     assert network.stream.settimeout.call_args_list == [call(2), call(1)]
 
 
 def test_server_error_is_no_denial(network) -> None:
     network.handshake.side_effect = WebSocketBadStatusException("unavailable", 503)
     with pytest.raises(Unreachable, match="HTTP 503"):
-        execute(ENDPOINT, TOOLS, ["date"], 30)
+        exec_in_container(ENDPOINT, TOOLS, ["date"], 30)

@@ -53,18 +53,18 @@ def test_rooks_blocking_budgets_hold_the_rollout_but_are_waived_as_preconditions
 ) -> None:
     budget = {"metadata": {"name": name}, "status": {"expectedPods": pods}}
     assert (Expression(RECOVERED_CEL).explain_failure(budget, NOW) is None) is passes
-    waivers = map(validate_waiver, profile(StorageEntry(StorageKind.ROOK, Disks.KEPT, "ceph")).waivers)
+    waivers = map(validate_waiver, profile(StorageEntry(StorageKind.ROOK, Disks.KEPT, "ceph")).pdb_waivers)
     assert is_waived(waivers, "disruption-budget", f"ceph/{name}") is (name != "rook-ceph-osd")
 
 
 @pytest.mark.parametrize(("disks", "deletes"), [(Disks.WIPED, True), (Disks.KEPT, False)])
 def test_only_the_changing_account_may_exec_and_only_with_wiped_disks_delete(disks: Disks, deletes: bool) -> None:
     found = profile(StorageEntry(StorageKind.ROOK, disks, "ceph"))
-    assert {verb for each in found.reads for verb in each.verbs} == {"get", "list"}
-    assert not any("/" in resource for each in found.reads for resource in each.resources)
-    assert {each.namespace for each in found.changes} == {"ceph"}
-    assert [each.resources for each in found.changes if each.amounts_to_admin] == [("pods/exec",)]
-    assert any("delete" in each.verbs for each in found.changes) is deletes
+    assert {verb for each in found.read_access_rules for verb in each.verbs} == {"get", "list"}
+    assert not any("/" in resource for each in found.read_access_rules for resource in each.resources)
+    assert {each.namespace for each in found.write_access_rules} == {"ceph"}
+    assert [each.resources for each in found.write_access_rules if each.amounts_to_admin] == [("pods/exec",)]
+    assert any("delete" in each.verbs for each in found.write_access_rules) is deletes
 
 
 @pytest.mark.parametrize(

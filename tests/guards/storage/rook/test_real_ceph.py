@@ -13,7 +13,7 @@ from guards.shared.hooks import Phase
 from guards.shared.storage import Disks
 from guards.shared.workload_access import KUBECONFIGS_SECRET
 from guards.storage.rook.copies import copies
-from guards.storage.rook.pod_exec import Container, execute
+from guards.storage.rook.pod_exec import Container, exec_in_container
 from guards.storage.steps import Refused
 from guards.storage.volumes import NODE
 from tests.guards.storage.rook.lab import Lab, healthy_lab, host
@@ -229,7 +229,9 @@ def test_last_copies_and_running_osds_are_refused_and_the_reader_changes_nothing
         assert len(lab.osds()) == 3
 
         with lab.client(KUBECONFIGS_SECRET) as reader:
-            assert copies(lab.entry, reader).last == ()
+            assert copies(lab.entry, reader).node_holds == ()
             assert not reader.allowed("delete", "apps", "deployments", NAMESPACE)
             with pytest.raises(Forbidden):
-                execute(reader.connection.endpoint, Container(NAMESPACE, "rook-ceph-tools-1", "a"), ["date"], 10)
+                exec_in_container(
+                    reader.connection.endpoint, Container(NAMESPACE, "rook-ceph-tools-1", "a"), ["date"], 10
+                )

@@ -22,7 +22,7 @@ Change = Callable[[Scripted], object]
 @pytest.fixture
 def ceph(monkeypatch: pytest.MonkeyPatch) -> Scripted:
     scripted = Scripted()
-    monkeypatch.setattr(toolbox, "execute", scripted.execute)
+    monkeypatch.setattr(toolbox, "exec_in_container", scripted.execute)
     monkeypatch.setattr(toolbox, "Toolbox", partial(toolbox.Toolbox, monotonic=lambda: scripted.seconds))
     return scripted
 
@@ -131,7 +131,7 @@ def test_running_osd_is_not_purged(ceph: Scripted, change: Change) -> None:
 def test_another_ceph_cluster_is_refused_at_once(ceph: Scripted) -> None:
     with pytest.raises(Refused, match="reaches Ceph cluster") as refusal:
         steps.discard(ceph.call(), RECORD | {"fsid": "earlier"})
-    assert refusal.value.final
+    assert refusal.value.is_final
 
 
 def test_different_shards_count_as_copies(ceph: Scripted) -> None:
@@ -221,7 +221,7 @@ def test_new_osd_with_the_old_number_and_host_is_left_alone(ceph: Scripted) -> N
 def test_malformed_record_is_refused_at_once(ceph: Scripted, record: dict) -> None:
     with pytest.raises(Refused, match="names no OSDs") as refusal:
         steps.discard(ceph.call(), record)
-    assert refusal.value.final
+    assert refusal.value.is_final
 
 
 @pytest.mark.parametrize(("others", "mute"), [((), ["health mute OSD_FLAGS 24h"]), (("host b-lab",), [])])
@@ -305,7 +305,7 @@ def test_operator_is_restarted_after_a_stale_key_is_gone_unless_it_is_preparing_
 ) -> None:
     without_a_new_osd(ceph, phase)
     ceph.answers["auth ls"]["auth_dump"].append({"entity": "osd.0"})
-    assert ceph.applied(steps.prompt(ceph.call(), RECORD)) == ["auth rm osd.0", *restart]
+    assert ceph.applied(steps.plan_disk_rescan(ceph.call(), RECORD)) == ["auth rm osd.0", *restart]
 
 
 def test_shortage_quotes_why_the_prepare_job_made_no_osd(ceph: Scripted) -> None:

@@ -22,7 +22,7 @@ def ceph(monkeypatch: pytest.MonkeyPatch) -> Scripted:
     """Node `a` has been replaced by `d`."""
     scripted = Scripted()
     scripted.objects["Node"] = [{"metadata": {"name": "d", "labels": {"kubernetes.io/hostname": "d.lab"}}}]
-    monkeypatch.setattr(toolbox, "execute", scripted.execute)
+    monkeypatch.setattr(toolbox, "exec_in_container", scripted.execute)
     return scripted
 
 
@@ -54,13 +54,13 @@ def kept_refusal(ceph: Scripted, successor: str = "d") -> str:
 def test_new_osd_counts_if_it_takes_data_on_the_successor(ceph: Scripted, hostname, fields, found) -> None:
     purged(ceph).osds.append(osd(3, **fields))
     ceph.objects["Deployment"].append(osd_deployment(3, "uuid-3", hostname))
-    assert (counted(ceph).found, counted(ceph).wanted) == (found, 1)
+    assert (counted(ceph).usable_count, counted(ceph).expected_count) == (found, 1)
 
 
 @pytest.mark.parametrize(("hostname", "up"), [("a.lab", 0), ("a.lab", 1), ("d.lab", 1)])
 def test_recorded_osd_counts_once_wherever_it_runs(ceph: Scripted, hostname: str, up: int) -> None:
     ceph.osds[0]["up"], ceph.objects["Deployment"][0] = up, osd_deployment(0, "uuid-0", hostname)
-    assert counted(ceph).found == up
+    assert counted(ceph).usable_count == up
 
 
 @pytest.mark.parametrize(
@@ -74,7 +74,7 @@ def test_recorded_osd_counts_once_wherever_it_runs(ceph: Scripted, hostname: str
 )
 def test_node_list_is_the_first_cause_only_if_it_lacks_the_successor(ceph: Scripted, names, more, first) -> None:
     lists(purged(ceph), *names, **more)
-    causes = counted(ceph).causes
+    causes = counted(ceph).shortage_remedies
     assert first in causes[0].command
     assert all(each.command for each in causes)
 
@@ -85,7 +85,7 @@ def test_node_list_is_the_first_cause_only_if_it_lacks_the_successor(ceph: Scrip
 def test_only_a_disk_with_a_purged_osd_of_this_machine_is_to_be_wiped_again(ceph: Scripted, uuid, verb, wipes) -> None:
     """Paths change with a reboot, and a new OSD can get the name. So the advice identifies the disk by its label."""
     purged(ceph).objects["Deployment"].append(osd_deployment(0, uuid, "d.lab"))
-    causes = counted(ceph).causes
+    causes = counted(ceph).shortage_remedies
     assert causes[0].purpose == Purpose.INSPECT
     assert verb in causes[0].command.split()
     advice = [each for each in causes if "delete deployment" in each.command]
@@ -93,7 +93,7 @@ def test_only_a_disk_with_a_purged_osd_of_this_machine_is_to_be_wiped_again(ceph
 
 
 def test_skipped_disks_are_looked_up_only_on_the_successor(ceph: Scripted) -> None:
-    assert "spec.nodeName=d " in counted(purged(ceph)).causes[0].command
+    assert "spec.nodeName=d " in counted(purged(ceph)).shortage_remedies[0].command
 
 
 @pytest.mark.parametrize(("disks", "successor"), [(Disks.KEPT, "new"), (Disks.WIPED, "old")], ids=["kept", "in place"])
@@ -101,9 +101,9 @@ def test_device_path_of_a_deployment_that_may_be_left_over_is_never_to_be_wiped(
     """A person has purged the OSD of a dead disk, whose path now names its neighbour."""
     purged(ceph).objects["Deployment"].append(osd_deployment(0, "uuid-0", "d.lab"))
     call = ceph.call(disks, successor="d")
-    (found,) = steps.capacity(replace(call, values={**call.values, "successor": successor}), RECORD)
-    assert found.causes[0].commands == ("kubectl -n rook-ceph delete deployment rook-ceph-osd-0",)
-    assert "wipe only" not in str(Refused("", remedies=found.causes))
+    (found,) = steps.capacity(replace(call, hook_values={**call.hook_values, "successor": successor}), RECORD)
+    assert found.shortage_remedies[0].commands == ("kubectl -n rook-ceph delete deployment rook-ceph-osd-0",)
+    assert "wipe only" not in str(Refused("", remedies=found.shortage_remedies))
 
 
 def test_longest_advice_fits_into_the_runs_message(ceph: Scripted) -> None:
@@ -159,16 +159,16 @@ def test_prepare_job_is_not_consulted_once_the_osds_are_back(ceph: Scripted) -> 
 
 def test_osds_are_counted_without_a_ceph_cluster(ceph: Scripted) -> None:
     ceph.objects["CephCluster"] = []
-    assert counted(ceph).found == 0
+    assert counted(ceph).usable_count == 0
 
 
 def test_node_without_a_hostname_label_is_to_be_listed_by_its_name(ceph: Scripted) -> None:
     lists(ceph, "a.lab")
     ceph.objects["Node"][0]["metadata"]["labels"] = {}
-    assert counted(ceph).causes[0].text.startswith("add d to ")
+    assert counted(ceph).shortage_remedies[0].text.startswith("add d to ")
 
 
 def test_no_node_is_looked_up_without_a_successor(ceph: Scripted) -> None:
-    call = replace(ceph.call(Disks.KEPT), values={"node": "a"}, say=pytest.fail)
+    call = replace(ceph.call(Disks.KEPT), hook_values={"node": "a"}, log=pytest.fail)
     with pytest.raises(Refused, match="has not returned"):
         steps.await_return(call, RECORD)

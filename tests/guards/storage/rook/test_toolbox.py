@@ -13,7 +13,7 @@ from websocket import ABNF, WebSocketBadStatusException
 from ci.cluster.settings import HERE
 from guards.kube.api.endpoint import Endpoint
 from guards.kube.errors import Unreachable
-from guards.storage.rook.pod_exec import CommandResult, Container, execute
+from guards.storage.rook.pod_exec import CommandResult, Container, exec_in_container
 from guards.storage.rook.toolbox import DEADLINE_SCRIPT, Toolbox
 from guards.storage.steps import Refused
 from tests.guards.storage.rook.kubelet import Answer, frame, kubelet, process
@@ -55,7 +55,7 @@ def test_step_waits_for_a_command_until_after_its_deadline() -> None:
 )
 def test_failed_command_is_refused(ended: CommandResult, cause: str) -> None:
     with pytest.raises(Refused, match=cause):
-        toolbox(lambda _: ended).read("status")
+        toolbox(lambda _: ended).read_json("status")
 
 
 @pytest.mark.thorough
@@ -84,8 +84,8 @@ def pki(tmp_path_factory: pytest.TempPathFactory) -> Path:
 
 def run(pki: Path, answer: Answer, *command: str, seconds: float = 30, name: str = "node") -> CommandResult:
     with kubelet(pki / "kubelet-server.crt", pki / "kubelet-server.key", answer) as port:
-        endpoint = Endpoint(f"https://127.0.0.1:{port}", ca=str(pki / "ca.crt"), server_name=name)
-        return execute(endpoint, Container("ceph", "tools", "main"), command, seconds)
+        endpoint = Endpoint(f"https://127.0.0.1:{port}", ca_file=str(pki / "ca.crt"), server_name=name)
+        return exec_in_container(endpoint, Container("ceph", "tools", "main"), command, seconds)
 
 
 def pings(_: Sequence[str]) -> Iterator[bytes]:
@@ -95,7 +95,7 @@ def pings(_: Sequence[str]) -> Iterator[bytes]:
 
 @pytest.mark.thorough
 def test_exec_of_a_command_that_succeeds_returns_zero_even_if_its_output_is_not_utf8(pki: Path) -> None:
-    assert run(pki, process, "printf", r"\377").code == 0
+    assert run(pki, process, "printf", r"\377").exit_code == 0
 
 
 @pytest.mark.thorough
@@ -132,7 +132,7 @@ def test_denied_exec_advises_connect_once(status, monkeypatch):
 
     monkeypatch.setattr("guards.storage.rook.pod_exec._open", deny)
     world = World()
-    world.record = lambda _: execute(None, Container("rook-ceph", "tools", "ceph"), ["date"], 1)
+    world.record = lambda _: exec_in_container(None, Container("rook-ceph", "tools", "ceph"), ["date"], 1)
     with pytest.raises(Refused, match=f"HTTP {status}") as raised:
         world.before()
     assert str(raised.value).count("capi-rollout connect") == 1

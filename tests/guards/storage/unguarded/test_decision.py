@@ -20,7 +20,7 @@ from tests.support.storage.cloudnativepg import KEPT, World, on
 LONGHORN = "driver.longhorn.io"
 LOCAL = {"local": {}, "storageClassName": "fast"} | on("w1")
 CHECK = Check("copies", 60, PrometheusCheck("https://prometheus.test", "up"))
-POLICY = VolumePolicy(local_volumes=True, all_volumes=True, checks=(CHECK,))
+POLICY = VolumePolicy(guards_local_volumes=True, guards_all_volumes=True, user_checks=(CHECK,))
 CHECKED = {"declarations": (VolumeDeclaration(LONGHORN, check="copies"),)}
 DISPOSABLE = {"declarations": (VolumeDeclaration(storage_class="fast", data=Data.DISPOSABLE),)}
 
@@ -41,8 +41,8 @@ VOLUMES = {
     "one replica": ([csi(LONGHORN, numberOfReplicas="1")], CHECKED),
     "pinned by Longhorn": ([csi(LONGHORN) | on("w1")], CHECKED),
     "Rook in another namespace": ([csi("ceph.rbd.csi.ceph.com")], {}),
-    "many of an unknown driver": ([csi("any")] * 21, {"checks": ()}),
-    "pinned by an unknown driver": ([csi("any") | on("w1")], CHECKED | {"entries": (KEPT,)}),
+    "many of an unknown driver": ([csi("any")] * 21, {"user_checks": ()}),
+    "pinned by an unknown driver": ([csi("any") | on("w1")], CHECKED | {"storage_entries": (KEPT,)}),
     "local": ([LOCAL], {}),
     "path without a pod": ([{"hostPath": {}}], {}),
     "system without volumes": ([], {}),
@@ -59,8 +59,11 @@ def test_advice(case) -> None:
     result = read(specs, policy, world)
     lines = []
     for question in result.questions:
-        lines += [f"{question.name}: {advice.describe_question(question)}", advice.question_remedies(question, policy)]
-    for bound in result.local:
+        lines += [
+            f"{question.waiver_name}: {advice.describe_question(question)}",
+            advice.question_remedies(question, policy),
+        ]
+    for bound in result.local_volumes:
         lines += [advice.describe_local_volume(bound, "w1"), advice.local_volume_remedies(bound, policy)]
     assert_golden("unguarded-volumes", case, lines)
 
@@ -83,7 +86,7 @@ def test_advice(case) -> None:
     ],
 )
 def test_volume_may_be_lost_only_if_the_config_says_so(changes, expected) -> None:
-    (bound,) = read([LOCAL], POLICY).local
+    (bound,) = read([LOCAL], POLICY).local_volumes
     assert may_be_lost(bound, replace(POLICY, **changes)) is expected
 
 
@@ -91,23 +94,23 @@ def test_volume_may_be_lost_only_if_the_config_says_so(changes, expected) -> Non
 def test_disposable_local_volumes_are_listed_for_the_workloads(preconditions, expected) -> None:
     policy = replace(VolumePolicy.from_parameters(parameters(enforce=True, preconditions=preconditions)), **DISPOSABLE)
     specs = [LOCAL, LOCAL | {"storageClassName": "other"}, csi("any") | {"storageClassName": "fast"}]
-    assert [bound.volume.claim for bound in read(specs, policy).disposable] == expected
+    assert [bound.volume.claim_key for bound in read(specs, policy).disposable_volumes] == expected
 
 
 def test_volume_whose_node_is_gone_is_unplaced() -> None:
-    assert [question.name for question in read([csi("any") | on("w9")], POLICY).questions] == ["any/unplaced"]
+    assert [question.waiver_name for question in read([csi("any") | on("w9")], POLICY).questions] == ["any/unplaced"]
 
 
 def test_one_export_on_a_node_places_the_whole_question_on_the_machines() -> None:
     servers = ["files.nfs.svc", "w1"]
     (question,) = read([{"nfs": {"server": server}} for server in servers], POLICY).questions
-    assert question.backend.place is DataLocation.MACHINES
+    assert question.backend.data_location is DataLocation.MACHINES
 
 
 @pytest.mark.parametrize("spec", [csi("rbd.csi.ceph.com"), {"nfs": {"server": "w1X"}}])
 def test_volume_that_only_resembles_one_on_the_machines_has_no_system(spec) -> None:
     (question,) = read([spec], POLICY).questions
-    assert (question.backend.system, question.backend.place) == ("", DataLocation.UNKNOWN)
+    assert (question.backend.system_name, question.backend.data_location) == ("", DataLocation.UNKNOWN)
 
 
 def test_pinned_volume_does_not_rule_out_that_the_others_of_its_driver_are_external() -> None:
@@ -121,18 +124,20 @@ def test_covered_volume_holds_nothing_and_costs_no_further_request() -> None:
     world = World()
     world.claim("covered", LOCAL)
     reader = Mock(wraps=world.account(LOCAL_VOLUME_ACCESS))
-    policy = VolumePolicy(local_volumes=True)
+    policy = VolumePolicy(guards_local_volumes=True)
     assert read_unguarded(reader, policy, {"db/covered"}) == UnguardedVolumes()
     assert {request.args[0].plural for request in reader.list.call_args_list} == {"nodes", "persistentvolumes"}
     world.claim("other", LOCAL)
-    assert [bound.volume.claim for bound in read_unguarded(reader, policy, {"db/covered"}).local] == ["db/other"]
+    assert [bound.volume.claim_key for bound in read_unguarded(reader, policy, {"db/covered"}).local_volumes] == [
+        "db/other"
+    ]
 
 
 def test_entry_for_one_system_hides_no_other() -> None:
     world = World()
     world.add("linstorsatellites", "w1")
-    policy = replace(POLICY, entries=(StorageEntry(StorageKind.LONGHORN, Disks.WIPED),))
-    assert [question.name for question in read([], policy, world).questions] == ["system/linstor"]
+    policy = replace(POLICY, storage_entries=(StorageEntry(StorageKind.LONGHORN, Disks.WIPED),))
+    assert [question.waiver_name for question in read([], policy, world).questions] == ["system/linstor"]
 
 
 def test_line_for_a_class_hides_no_answer_for_a_system() -> None:

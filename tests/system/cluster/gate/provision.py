@@ -154,7 +154,7 @@ def _remove(management: Management, namespace: str) -> None:
     """
     for cluster in management.list("clusters", namespace):  # for `protect: strict`
         head = cluster["metadata"]
-        management.run("sh", "-c", deletion.allow_command(namespace, head["name"], head["uid"]), check=False)
+        management.run("sh", "-c", deletion.allow_deletion_command(namespace, head["name"], head["uid"]), check=False)
     management.kubectl("-n", namespace, "delete", "workflows,clusters", "--all", "--wait=false")
     wait_for(f"the Cluster in {namespace} to be deleted", lambda: not management.list("clusters", namespace), 150, 2)
     policy = f"capi-rollout-gate.{namespace}"

@@ -13,7 +13,7 @@ import workflows
 from ci.cluster import images, pods
 from ci.cluster.settings import node_ip, pins
 from guards.shared.workload_access import KUBECONFIGS_SECRET, storage_secret_name
-from guards.storage.profile import STEP_READ_GRANTS, profile_of
+from guards.storage.profile import STEP_READ_GRANTS, load_storage_profile
 from tests.system.cluster.gate.drilled import OPTED_IN, hook
 from tests.system.cluster.gate.lab import CLUSTER, CP, ENDED, WEB, Lab, NewLab
 from tests.system.cluster.gate.provision import apply_export
@@ -202,7 +202,7 @@ def test_storage_steps_are_tried_with_only_the_read_only_kubeconfig(new_lab: New
     assert row["next"].startswith("capi-rollout connect"), row
 
     steps = Steps(lab.management, workflows.Site.load(lab.site))
-    steps.store(KUBECONFIGS_SECRET, (*profile_of(steps.entry).reads, *STEP_READ_GRANTS))
+    steps.store(KUBECONFIGS_SECRET, (*load_storage_profile(steps.entry).read_access_rules, *STEP_READ_GRANTS))
     row = drill(lab, 3)["afterMachine storage-rook"]  # the checks fail, as there is no Ceph
     assert row["result"] == "good", row
     assert "keeps nothing on the 2 Nodes" in row["seen"], row

@@ -6,7 +6,7 @@ import time
 import pytest
 
 from ci.cluster.settings import API_PORT, NODE_IP
-from guards.shared.workload_access import KUBECONFIGS_SECRET, connected_key
+from guards.shared.workload_access import KUBECONFIGS_SECRET, connected_marker_key
 from tests.system.cluster.gate.lab import CLUSTER, CP, WEB, Lab, NewLab
 
 pytestmark = pytest.mark.cluster("capi")
@@ -25,7 +25,7 @@ def connect(lab: Lab) -> None:
     own = json.loads(lab.kubectl("config", "view", "--flatten", "--minify", "-o", "json"))
     own["clusters"][0]["cluster"]["server"] = f"https://{NODE_IP}:{API_PORT}"
     own["users"][0]["user"] = {"token": lab.kubectl("create", "token", "reader").strip()}
-    data = {f"{lab.namespace}.{CLUSTER}": json.dumps(own), connected_key(lab.namespace, CLUSTER): "true"}
+    data = {f"{lab.namespace}.{CLUSTER}": json.dumps(own), connected_marker_key(lab.namespace, CLUSTER): "true"}
     head = {"name": KUBECONFIGS_SECRET, "namespace": lab.namespace}
     lab.management.apply(json.dumps({"apiVersion": "v1", "kind": "Secret", "metadata": head, "stringData": data}))
 

@@ -84,4 +84,6 @@ def test_controller_backs_off_after_rejected_deletes(twins: Twins) -> None:
     twins.simulated.advance(75)
     Event().wait(75)
     events = [each for each in lab.management.list("events", lab.namespace) if each["reason"] == "FailedScaleDown"]
-    assert sum(each["count"] for each in events) == pytest.approx(twins.simulated.control_plane.failures, abs=1)
+    assert sum(each["count"] for each in events) == pytest.approx(
+        twins.simulated.control_plane.failed_reconcile_count, abs=1
+    )

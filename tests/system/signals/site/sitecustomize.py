@@ -16,7 +16,7 @@ naming.TALOS_FOLDER = naming.NOTIFY_FOLDER = os.environ["FOLDER_OF_THE_TEST"]
 watch.COALESCE_SECONDS = 0.01
 rate_limit.READ_RATE = rate_limit.LIST_RATE = rate_limit.WATCH_RATE = (1_000_000, 1)
 
-_observe = ServerClock.observe
+_observe = ServerClock.update_offset
 
 
 def _keep_up(self: ServerClock, date: str | None, sent: float) -> None:
@@ -26,4 +26,4 @@ def _keep_up(self: ServerClock, date: str | None, sent: float) -> None:
         self._server_offset = min(self._server_offset, timedelta(0))
 
 
-ServerClock.observe = _keep_up  # type: ignore[method-assign]
+ServerClock.update_offset = _keep_up  # type: ignore[method-assign]

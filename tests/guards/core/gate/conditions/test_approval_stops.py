@@ -5,7 +5,7 @@ from datetime import timedelta
 
 import pytest
 
-from guards.core.gate.conditions.canary import approval_waits, is_canary_for, spec_id
+from guards.core.gate.conditions.canary import approval_waits, hash_pool_specs, is_canary_for
 from guards.core.gate.machines.removals import predict_removals
 from guards.core.model import Strategy
 from guards.core.run_state import PinnedPool, WorkflowState
@@ -29,8 +29,8 @@ def waits(**state):
 
 
 def pinned(*, idle):
-    pin = PinnedPool("TalosControlPlane", "cp", CP, 1, 1, Strategy("RollingUpdate", 0, None), idle=idle)
-    return {"run_state": {"pinned": {"uid-cp": pin}}}
+    pin = PinnedPool("TalosControlPlane", "cp", CP, 1, 1, Strategy("RollingUpdate", 0, None), is_idle=idle)
+    return {"run_state": {"pinned_pools": {"uid-cp": pin}}}
 
 
 STOPS = {
@@ -73,7 +73,7 @@ def test_single_machine_counts_as_replaced_if_it_is_clearly_younger_than_the_out
 @pytest.mark.parametrize(("version", "named"), [("v1.35.1", "w (v1.35.1)"), ("", "w")])
 def test_stop_before_the_workers_names_only_the_outdated_worker_pools(version, named):
     (wait,) = waits(canary=BEFORE_WORKERS, w_pool={"version": version}, x=NEW)
-    assert wait.seen == f"the workers are next: {named}"
+    assert wait.detail == f"the workers are next: {named}"
 
 
 def test_wait_gives_the_command_that_approves_exactly_this_spec():
@@ -85,20 +85,20 @@ def test_wait_gives_the_command_that_approves_exactly_this_spec():
 
 @pytest.mark.parametrize(("spec", "held"), [(SPEC, False), ("another", True)])
 def test_only_an_approval_of_the_current_spec_ends_the_wait(spec, held):
-    workflow = WorkflowState(approved=frozenset({f"{spec}:workers"}))
+    workflow = WorkflowState(granted_approval_ids=frozenset({f"{spec}:workers"}))
     assert bool(waits(canary=BEFORE_WORKERS, run_state={"workflow": workflow})) is held
 
 
 CHANGES = {
     "workers-scaled": ({"w_pool": {"generation": 2, "replicas": 4}}, True),
-    "worker-template": ({"w_pool": {"generation": 2, "template": "c"}}, False),
+    "worker-template": ({"w_pool": {"generation": 2, "template_fingerprint": "c"}}, False),
     "control-plane": ({"cp_pool": {"generation": 2}}, False),
 }
 
 
 @pytest.mark.parametrize(("change", "same"), **cases(CHANGES))
 def test_spec_id_survives_the_scaling_of_workers_but_no_new_spec(change, same):
-    assert (spec_id(make_poll(**change).snapshot) == SPEC) is same
+    assert (hash_pool_specs(make_poll(**change).snapshot) == SPEC) is same
 
 
 def test_one_approval_lists_every_stop_that_it_covers():

@@ -31,20 +31,20 @@ from tests.support.hooks.polls import AFTER, BEFORE, hooks, in_round, ran
 W_1, UPDATED = ready("w-1", 600), ready("w-1", 100, update_changed_at=ago(200))
 HOOKS = "beforeMachine (prepare)"
 FAILING_CHECK = Wait("check", "check ceph does not pass", "0", key="ceph MachineDeployment homelab-workers w-1")
-EXHAUSTED = {"held": timedelta(minutes=11), "repeats": 2, "needs_a_person": True}
+EXHAUSTED = {"held_duration": timedelta(minutes=11), "repeat_count": 2, "needs_operator": True}
 
 
 def prepared(machine=W_1, *, stage=Stage.PREPARE, blamed=(), **preparation):
     """Return a poll at which the `beforeMachine` hook of w-1 has succeeded."""
     run_state = in_round("w-1", ran(BEFORE, prepare=""), stage=stage)
     run_state["preparations"] = {"w-1": Preparation(7, HOOKS, ago(900), ago(0), **preparation)}
-    run_state["blamed"] = dict(blamed)
+    run_state["suspected_hooks_by_wait"] = dict(blamed)
     return make_poll(machine, W_2, W_3, run_state=run_state, **hooks(**{BEFORE: ["prepare"]}))
 
 
 REPEATS = {
-    "held for ten minutes": ({"held": timedelta(seconds=600)}, False),
-    "held for longer": ({"held": timedelta(seconds=601)}, True),
+    "held for ten minutes": ({"held_duration": timedelta(seconds=600)}, False),
+    "held for longer": ({"held_duration": timedelta(seconds=601)}, True),
     "updated in place since": ({"machine": UPDATED}, True),
     "its round is past the replacement": ({"stage": Stage.FINISH}, True),
 }
@@ -75,14 +75,14 @@ def test_page_offers_no_override_while_another_successor_is_unproven():
 @pytest.mark.parametrize("wait", [FAILING_CHECK, Wait("heartbeat", "a Node is silent", "0")])
 def test_hold_names_the_hooks_only_if_it_begins_within_three_minutes_of_them(wait):
     assert with_suspected_hooks(prepared(ended_at=ago(180)), wait, [W_1]) == replace(
-        wait, seen=f"{describe_suspected_hooks(HOOKS)}; 0"
+        wait, detail=f"{describe_suspected_hooks(HOOKS)}; 0"
     )
     assert with_suspected_hooks(prepared(ended_at=ago(181)), wait, [W_1]) == wait
 
 
 def test_only_the_check_that_began_to_fail_with_the_hooks_keeps_naming_them():
     poll, other = prepared(ended_at=ago(600), blamed={"check ceph": HOOKS}), replace(FAILING_CHECK, key="etcd w-1")
-    assert HOOKS in with_suspected_hooks(poll, FAILING_CHECK, [W_1]).seen
+    assert HOOKS in with_suspected_hooks(poll, FAILING_CHECK, [W_1]).detail
     assert with_suspected_hooks(poll, other, [W_1]) == other
 
 
@@ -90,14 +90,14 @@ def test_only_the_check_that_began_to_fail_with_the_hooks_keeps_naming_them():
     "rule", ["hook", "soak", "downtime", "recovery", "approval", "suspended", "paused", "hold", "override"]
 )
 def test_hooks_are_not_blamed_for_a_wait_that_they_cannot_cause(rule):
-    assert with_suspected_hooks(prepared(ended_at=ago(10)), Wait(rule, "a reason"), [W_1]).seen == ""
+    assert with_suspected_hooks(prepared(ended_at=ago(10)), Wait(rule, "a reason"), [W_1]).detail == ""
 
 
 def test_hooks_are_not_blamed_for_a_check_that_passes():
     assert (
         with_suspected_hooks(
             prepared(ended_at=ago(10)), Wait("check", "check ceph passes", key=ROUTINE_WAIT_KEY), [W_1]
-        ).seen
+        ).detail
         == ""
     )
 
@@ -115,8 +115,8 @@ CALLS = {
 
 @pytest.mark.parametrize(("machine", "run_state", "again"), **cases(CALLS))
 def test_after_machine_hooks_need_a_new_round_if_another_update_has_followed_their_call(machine, run_state, again):
-    record = succeeded("w-1", "w-1", in_place=True, pending=(Departure("w-1"),))
+    record = succeeded("w-1", "w-1", is_in_place=True, departures_awaiting_hooks=(Departure("w-1"),))
     poll = make_poll(machine, W_2, W_3, run_state=run_state, **hooks())
     (current,) = poll.run_state.rounds
     assert needs_new_hook_round(poll, record, current) is again
-    assert not needs_new_hook_round(poll, replace(record, pending=()), current)
+    assert not needs_new_hook_round(poll, replace(record, departures_awaiting_hooks=()), current)

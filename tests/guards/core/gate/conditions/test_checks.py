@@ -96,8 +96,8 @@ def test_waiting_for_a_soak_is_never_treated_as_a_failing_health_check() -> None
     [
         ((2000, 915), {}, []),
         ((2000, 916), {}, [NOT_SEEN]),
-        ((2000, 990), {"node_ready": Ready.UNKNOWN}, []),
-        ((2000, 991), {"node_ready": Ready.UNKNOWN}, [NOT_SEEN]),
+        ((2000, 990), {"node_ready_status": Ready.UNKNOWN}, []),
+        ((2000, 991), {"node_ready_status": Ready.UNKNOWN}, [NOT_SEEN]),
         ((900, 800), {}, []),
         ((899, 800), {}, [NOT_SEEN]),
         ((2000, 800), {"node_ready_since": None}, [NOT_SEEN]),
@@ -108,7 +108,9 @@ def test_broken_machine_may_skip_a_failing_health_check_only_if_the_check_passed
     passed: tuple[int, ...], node: dict[str, Any], reasons: list[str]
 ) -> None:
     broken = failed("w-1", 900, **node)
-    poll = make_poll(broken, W_2, W_3, run_state={"passed": {"ceph": tuple(map(ago, passed))} if passed else {}})
+    poll = make_poll(
+        broken, W_2, W_3, run_state={"check_passing_periods": {"ceph": tuple(map(ago, passed))} if passed else {}}
+    )
     assert list(reasons_not_to_skip(poll, SKIPPABLE, broken)) == reasons
 
 
@@ -125,7 +127,7 @@ def test_repair_of_a_broken_machine_may_skip_a_health_check_only_if_all_other_ma
     skips: bool, others: list[Machine], reasons: list[str]
 ) -> None:
     broken = failed("w-1", 900)
-    poll = make_poll(broken, *others, run_state={"passed": {"ceph": (ago(2000), ago(900))}})
+    poll = make_poll(broken, *others, run_state={"check_passing_periods": {"ceph": (ago(2000), ago(900))}})
     assert list(reasons_not_to_skip(poll, check(skip_for_repair=skips), broken)) == reasons
 
 
@@ -135,7 +137,9 @@ def test_repair_of_a_broken_machine_may_skip_a_health_check_only_if_all_other_ma
 )
 def test_broken_successor_may_skip_a_check_only_if_it_still_passed_stable_for_after_the_wipe(gone, reasons) -> None:
     broken, record = failed("w-1", 900), succeeded("w-0", "w-1", gone_at=ago(gone))
-    poll = make_poll(broken, W_2, W_3, records=[record], run_state={"passed": {"ceph": (ago(2000), ago(900))}})
+    poll = make_poll(
+        broken, W_2, W_3, records=[record], run_state={"check_passing_periods": {"ceph": (ago(2000), ago(900))}}
+    )
     assert list(reasons_not_to_skip(poll, SKIPPABLE, broken)) == reasons
 
 
@@ -153,9 +157,9 @@ def test_slow_evaluation_that_began_before_stable_for_had_ended_does_not_let_a_b
 def test_run_records_when_a_health_check_last_passed_only_if_the_check_has_skip_for_repair() -> None:
     passed, earlier = replace(FAILING, passed=(ago(50) - AHEAD, ago(20) - AHEAD)), (ago(900), ago(800))
     checks = {SKIPPABLE: passed, check("strict"): passed, check("restarted", skip_for_repair=True): FAILING}
-    poll = make_poll(checks=checks, run_state={"passed": {"ceph": earlier, "restarted": earlier}})
+    poll = make_poll(checks=checks, run_state={"check_passing_periods": {"ceph": earlier, "restarted": earlier}})
     assert record_check_passes(poll) == replace(
-        poll.run_state, passed={"ceph": (ago(50), ago(20)), "restarted": earlier}
+        poll.run_state, check_passing_periods={"ceph": (ago(50), ago(20)), "restarted": earlier}
     )
 
 
@@ -163,4 +167,4 @@ def test_run_records_when_a_health_check_last_passed_only_if_the_check_has_skip_
 def test_every_wait_for_a_health_check_says_which_check_is_awaited(reading: CheckReading | None) -> None:
     wait = find_check_wait(make_poll(checks={CEPH: reading}), CEPH, None, "w-1")
     assert wait is not None
-    assert wait.about == "check ceph"
+    assert wait.awaited_description == "check ceph"

@@ -18,7 +18,7 @@ from guards.core.gate.conditions.upgrade_cycle import count_blocked_replicas, co
 from guards.core.gate.machines.removals import Loss
 from guards.core.model import Machine, Ready
 from guards.core.replacements import Departure, Replacement
-from guards.core.rollout.tracking.pools import create_pin
+from guards.core.rollout.tracking.pools import create_pinned_pool
 from guards.core.verdict import Wait
 from tests.support.core.builders import NOON, after, deleting, machine, starting
 from tests.support.gate.builders import (
@@ -52,7 +52,10 @@ from tests.support.gate.builders import (
 from tests.support.hooks.polls import BEFORE, hooks, in_round, ran
 
 OVERRIDE = "capi-rollout gate open --cluster homelab --cluster-namespace default --machine {} --reason REASON"
-SKIPPABLE = {"checks": {check(skip_for_repair=True): FAILING}, "run_state": {"passed": {"ceph": (ago(2000), ago(900))}}}
+SKIPPABLE = {
+    "checks": {check(skip_for_repair=True): FAILING},
+    "run_state": {"check_passing_periods": {"ceph": (ago(2000), ago(900))}},
+}
 OUTDATED = ("version",)
 
 
@@ -110,7 +113,7 @@ def test_soak_time_does_not_delay_the_next_removal_if_the_budget_allows_another_
 def test_soak_time_starts_when_the_node_became_ready_if_the_new_machine_itself_is_still_unavailable(
     node: Ready, until: list[Any]
 ) -> None:
-    successor = failed("w-1", 100, node_ready=node)
+    successor = failed("w-1", 100, node_ready_status=node)
     poll = make_poll(successor, W_2, W_3, records=[succeeded("w-0", "w-1")], soak={"": "10m"})
     assert [each.until for each in soak_waits(poll, WORKER_POOL, removal(successor, loss=Loss.DEGRADED))] == until
 
@@ -138,12 +141,12 @@ def test_control_plane_health_check_also_blocks_workers_during_a_control_plane_r
     ("machines", "stored", "left"),
     [
         ([W_2], [], None),
-        ([deleting("w-0")], [vacant(departed_at=ago(10))], 50),
+        ([deleting("w-0")], [vacant(removal_started_at=ago(10))], 50),
         ([W_2], [vacant(gone_at=ago(20))], 40),
         ([W_2], [succeeded("w-0", "w-2", available_at=ago(30))], 30),
         ([ready("w-1", 15)], [], 45),
         ([ready("cp-1", 15, created_at=ago(100))], [], 45),
-        ([failed("w-1", 15, node=""), failed("cp-1", 15, node="")], [], None),
+        ([failed("w-1", 15, node_name=""), failed("cp-1", 15, node_name="")], [], None),
         ([machine("w-1", ready_since=None), machine("cp-1", ready_since=None)], [], None),
     ],
 )
@@ -164,7 +167,7 @@ def test_scale_up_of_another_pool_does_not_restart_the_period_that_a_health_chec
 ) -> None:
     run_state = {
         "started_at": ago(run_age) - AHEAD,
-        "pinned": {WORKER_POOL.uid: replace(create_pin(WORKER_POOL), idle=idle)},
+        "pinned_pools": {WORKER_POOL.uid: replace(create_pinned_pool(WORKER_POOL), is_idle=idle)},
     }
     poll = make_poll(ready("w-1", 15, created_at=ago(age)), checks={CEPH: passing(900)}, run_state=run_state)
     assert any(health_check_waits(poll, CP_POOL, removal(CP_2))) is restarts
@@ -224,7 +227,7 @@ def test_ordinary_failing_health_check_during_an_upgrade_is_not_reported_as_a_de
     going: Machine, workers: list[Machine], reading: Any
 ) -> None:
     poll = make_poll(*BEHIND, *workers, pools=UPGRADING, checks={CEPH: reading})
-    (held,) = poll.snapshot.pools_of(going.scope)
+    (held,) = poll.snapshot.pools_in_scope(going.scope)
     assert [each.rule for each in health_check_waits(poll, held, removal(going))] == ["check"]
 
 
@@ -232,15 +235,15 @@ def test_ordinary_failing_health_check_during_an_upgrade_is_not_reported_as_a_de
     ("workers", "blocked", "stranded"),
     [
         ([W_2, W_3], 1, 1),
-        ([failed("w-1", 600, outdated=OUTDATED, node_ready=Ready.TRUE), W_2, W_3], 0, 1),
-        ([failed("w-1", 599, outdated=OUTDATED, node_ready=Ready.TRUE), W_2, W_3], 0, 0),
+        ([failed("w-1", 600, outdated_reasons=OUTDATED, node_ready_status=Ready.TRUE), W_2, W_3], 0, 1),
+        ([failed("w-1", 599, outdated_reasons=OUTDATED, node_ready_status=Ready.TRUE), W_2, W_3], 0, 0),
         ([W_2, W_3, machine("w-4"), machine("w-5")], 0, 0),
-        ([failed("w-1", 900, outdated=OUTDATED), hostless("w-2", outdated=OUTDATED)], 1, 3),
+        ([failed("w-1", 900, outdated_reasons=OUTDATED), hostless("w-2", outdated_reasons=OUTDATED)], 1, 3),
         (
             [
                 failed("w-1", 900),
-                failed("w-2", 60, outdated=OUTDATED),
-                failed("w-3", 900, outdated=OUTDATED, deleting_since=NOON),
+                failed("w-2", 60, outdated_reasons=OUTDATED),
+                failed("w-3", 900, outdated_reasons=OUTDATED, deleting_since=NOON),
             ],
             0,
             0,
@@ -260,7 +263,9 @@ def test_missing_or_failed_workers_cannot_be_replaced_while_the_control_plane_is
 
 def test_pending_after_machine_hooks_block_the_next_removal_even_with_budget_left() -> None:
     poll = make_poll(
-        records=[succeeded("w-0", "w-1", pending=(Departure("w-0"),))], max_concurrent_unavailable=2, **hooks()
+        records=[succeeded("w-0", "w-1", departures_awaiting_hooks=(Departure("w-0"),))],
+        max_concurrent_unavailable=2,
+        **hooks(),
     )
     found = earlier_hook_waits(poll, CP_POOL, removal(CP_2))
     assert [each.reason for each in found] == ["waiting for the hooks afterMachine (purge)"]
@@ -275,7 +280,10 @@ def test_before_machine_hooks_of_one_machine_do_not_count_for_another() -> None:
 def test_new_machine_whose_node_is_not_ready_may_be_removed_before_its_after_machine_hooks_have_run(
     node: Ready, count: int
 ) -> None:
-    successor, stored = failed("w-1", 10, node_ready=node), [succeeded("w-0", "w-1", pending=(Departure("w-0"),))]
+    successor, stored = (
+        failed("w-1", 10, node_ready_status=node),
+        [succeeded("w-0", "w-1", departures_awaiting_hooks=(Departure("w-0"),))],
+    )
     poll = make_poll(successor, W_2, W_3, records=stored, **hooks())
     assert [len(list(earlier_hook_waits(poll, WORKER_POOL, removal(each)))) for each in (successor, W_2)] == [count, 1]
 
@@ -296,9 +304,9 @@ def test_broken_machine_is_offered_no_override_if_it_can_be_retried(successor: s
 
 @pytest.mark.parametrize(("named", "awaited"), [("w-1", ["check slow"]), ("", ["check ceph", "check slow"])])
 def test_retry_defers_only_the_checks_that_fail(named: str, awaited: list[str]) -> None:
-    successor, checks = ready("w-1", 900, outdated=OUTDATED), {CEPH: FAILING, check("slow"): passing(10)}
+    successor, checks = ready("w-1", 900, outdated_reasons=OUTDATED), {CEPH: FAILING, check("slow"): passing(10)}
     poll = make_poll(successor, W_2, W_3, records=[succeeded("w-0", "w-1")], checks=checks, repairMachines=named)
-    assert [each.about for each in health_check_waits(poll, WORKER_POOL, removal(successor))] == awaited
+    assert [each.awaited_description for each in health_check_waits(poll, WORKER_POOL, removal(successor))] == awaited
 
 
 def test_deferred_check_does_not_hide_another_failing_check() -> None:
@@ -308,8 +316,8 @@ def test_deferred_check_does_not_hide_another_failing_check() -> None:
 
 
 def test_scale_up_restarts_no_check_period_while_another_worker_pool_rolls() -> None:
-    rolling = replace(create_pin(WORKER_POOL), name="other-workers", idle=False)
-    run_state = {"started_at": ago(900) - AHEAD, "pinned": {"uid-other-workers": rolling}}
+    rolling = replace(create_pinned_pool(WORKER_POOL), name="other-workers", is_idle=False)
+    run_state = {"started_at": ago(900) - AHEAD, "pinned_pools": {"uid-other-workers": rolling}}
     poll = make_poll(ready("w-1", 15, created_at=ago(60)), checks={CEPH: passing(900)}, run_state=run_state)
     assert list(health_check_waits(poll, CP_POOL, removal(CP_2))) == []
 

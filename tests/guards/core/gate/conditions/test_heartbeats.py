@@ -30,8 +30,8 @@ def connected(*machines: Machine, stale: str = "", missing: str = "", awaited: s
     """Return a poll at which every Node is fresh, except those of the named Machines."""
     poll = make_poll(*machines or (W_1, W_2, W_3), **RUN)
     beats = {
-        m.node: LeaseRenewal(
-            NodeLease(m.node, "", timedelta(seconds=40)),
+        m.node_name: LeaseRenewal(
+            NodeLease(m.node_name, "", timedelta(seconds=40)),
             poll.now - timedelta(seconds=60 * (m.name in stale.split())),
             witnessed=m.name != awaited,
         )
@@ -57,7 +57,7 @@ def test_fresh_heartbeats_and_an_unconnected_cluster_hold_nothing(poll: Poll) ->
         (connected(stale="w-3"), "Node node-w-3 of Machine w-3 has stopped renewing its Lease", True),
         (connected(stale="cp-2", awaited="w-2"), "Node node-cp-2 of Machine cp-2 has stopped", True),
         (connected(missing="w-3"), "Node node-w-3 of Machine w-3 has no Lease", True),
-        (connected(W_1, W_2, W_3, machine("w-4", foreign="has no owner"), stale="w-4"), "node-w-4", True),
+        (connected(W_1, W_2, W_3, machine("w-4", orphan_reason="has no owner"), stale="w-4"), "node-w-4", True),
         (connected(error="401"), "the Node Leases cannot be read (401)", True),
         (connected(read_at=connected().now - timedelta(seconds=14)), "cannot be read (no current result)", True),
         (connected(awaited="w-3"), "waiting for a heartbeat", False),
@@ -84,11 +84,11 @@ def test_a_silent_machine_may_go_alone_but_takes_no_other_with_it() -> None:
     "other",
     [
         failed("w-3", 5),
-        deleting("w-3", ready=W_3.ready),
-        machine("w-3", leaving=True),
-        machine("w-3", updating="rebooting"),
+        deleting("w-3", ready_status=W_3.ready_status),
+        machine("w-3", is_leaving_etcd=True),
+        machine("w-3", in_place_update_message="rebooting"),
         machine("w-3", update_changed_at=ago(10)),
-        machine("w-3", node=""),
+        machine("w-3", node_name=""),
     ],
 )
 def test_a_machine_that_the_budget_counts_already_does_not_hold_twice(other: Machine) -> None:
@@ -100,7 +100,7 @@ def test_a_machine_that_the_budget_counts_already_does_not_hold_twice(other: Mac
     [
         (W_1, Loss.NOTHING, False),
         (failed("w-1", 900), Loss.BROKEN, True),
-        (machine("w-1", node=""), Loss.DEGRADED, True),
+        (machine("w-1", node_name=""), Loss.DEGRADED, True),
         (W_1, Loss.DEGRADED, True),
         (W_1, Loss.SURPLUS, True),
         (failed("w-1", 5), Loss.HEALTHY, True),
@@ -113,7 +113,7 @@ def test_only_an_empty_machine_goes_without_heartbeats(poll: Poll, going: Machin
 
 def test_a_run_remembers_the_connection_through_a_suspension_and_a_new_pod() -> None:
     poll = make_poll(**RUN)
-    assert not record_connection(poll).connected
+    assert not record_connection(poll).was_cluster_connected
     run_state = extract_persisted_state(
         state_for_suspension(record_connection(connected()), Wait("soak", ""), poll.now)
     )
@@ -125,12 +125,12 @@ def test_a_run_remembers_the_connection_through_a_suspension_and_a_new_pod() -> 
 
 
 def test_the_cli_reports_the_closing_wait_that_the_run_has_stored() -> None:
-    stored = Wait("heartbeat", "closing"), Wait("heartbeat", "next", before="w-1"), Wait("soak", "")
-    assert final_heartbeat_waits(make_poll(run_state={"observes": True, "waits": stored})) == stored[:1]
+    stored = Wait("heartbeat", "closing"), Wait("heartbeat", "next", delayed_machines_text="w-1"), Wait("soak", "")
+    assert final_heartbeat_waits(make_poll(run_state={"is_read_only": True, "waits": stored})) == stored[:1]
 
 
 def test_each_cause_has_a_notification_key_of_its_own() -> None:
-    disconnected = make_poll(run_state={"connected": True}, **RUN)
+    disconnected = make_poll(run_state={"was_cluster_connected": True}, **RUN)
     polls = disconnected, connected(error="401"), connected(stale="w-2"), connected(stale="w-3")
     keys = {wait.key for poll in polls for wait in held(poll)}
     assert len(keys) == len(polls)
@@ -138,7 +138,7 @@ def test_each_cause_has_a_notification_key_of_its_own() -> None:
 
 
 def test_rolling_on_without_the_connection_is_marked_as_a_loss_of_safeguards() -> None:
-    (wait,) = held(make_poll(run_state={"connected": True}, **RUN))
+    (wait,) = held(make_poll(run_state={"was_cluster_connected": True}, **RUN))
     assert [each.loss for each in wait.remedies] == [Risk.NOTHING, Risk.SAFEGUARDS]
 
 

@@ -8,7 +8,7 @@ from guards.core.gate.machines.removals import predict_removals
 from guards.core.gate.plan import plan
 from tests.support.gate.polls import OLD, machine_of, make_poll, pool_of, record, with_machine
 
-MARKED, PAUSED, RESUMED = {"skips_remediation": True}, {"paused": True}, {"shows_pause": True}
+MARKED, PAUSED, RESUMED = {"skips_remediation": True}, {"paused": True}, {"has_paused_condition": True}
 BROKEN = "old+broken old old"
 MEMBERS_ONLY = {"cp": OLD, "scope": "control-plane"}
 CASES = {
@@ -29,7 +29,7 @@ CASES = {
 @pytest.mark.parametrize(("cluster", "name", "changes", "rule"), CASES.values(), ids=CASES)
 def test_first_hold(cluster, name, changes, rule):
     (turn,) = plan(with_machine(make_poll(**cluster), name, **changes))
-    assert (turn.hold and turn.hold.rule) == rule
+    assert (turn.blocking_finding and turn.blocking_finding.rule) == rule
 
 
 def holds_of(poll, pool="w"):
@@ -43,9 +43,14 @@ BYSTANDERS = {
     "marked member": ({}, "cp-1", MARKED, False),
     "paused member": ({}, "cp-1", PAUSED, True),
     "paused in another pool": ({"x": OLD}, "x-1", PAUSED, True),
-    "paused with its pool": ({"x": OLD, "x_pool": {"paused": ("MachineDeployment x",)}}, "x-1", PAUSED, False),
+    "paused with its pool": (
+        {"x": OLD, "x_pool": {"paused_object_names": ("MachineDeployment x",)}},
+        "x-1",
+        PAUSED,
+        False,
+    ),
     "another pool is paused": (
-        {"w": "old old new", "x": OLD, "x_pool": {"paused": ("MachineDeployment x",)}},
+        {"w": "old old new", "x": OLD, "x_pool": {"paused_object_names": ("MachineDeployment x",)}},
         "w-3",
         PAUSED,
         True,
@@ -63,7 +68,7 @@ def test_which_machines_hold_a_worker(cluster, name, changes, holds):
 def test_only_the_end_of_the_maintenance_is_offered(name, changes):
     poll = with_machine(make_poll(cp=OLD, w=OLD), name, **changes)
     (hold,) = holds_of(poll, machine_of(poll, name).pool)
-    assert hold.remedies == (commands.end_maintenance(poll, machine_of(poll, name)),)
+    assert hold.remedies == (commands.end_maintenance_remedy(poll, machine_of(poll, name)),)
 
 
 @pytest.mark.parametrize(

@@ -31,7 +31,7 @@ HOUR = 3600
 
 
 def workers(windows, checks="", **run_state):
-    measured = {"replacement_times": {"MachineDeployment w": (timedelta(seconds=560),)}}
+    measured = {"replacement_durations": {"MachineDeployment w": (timedelta(seconds=560),)}}
     poll = make_poll(w=OLD, windows=windows, checks=checks, run_state=measured | run_state)
     return poll, pool_of(poll, "w")
 
@@ -67,8 +67,8 @@ def test_time_for_checks_is_mentioned_only_if_there_are_checks():
 
 @pytest.mark.parametrize(("jumped", "last"), [(-1, 3000), (0, 2700), (HOUR - 1, 2700), (HOUR, 3000)])
 def test_setting_the_clock_back_moves_the_end_of_only_the_window_that_was_open(jumped, last):
-    clock = ClockRecord(jumped_at=after(jumped), set_back=timedelta(seconds=300))
-    assert next_permit_period(*workers("12:00 1h", clock=clock)) == (NOON, after(last))
+    clock = ClockRecord(jumped_at=after(jumped), set_back_duration=timedelta(seconds=300))
+    assert next_permit_period(*workers("12:00 1h", clock_record=clock)) == (NOON, after(last))
 
 
 @pytest.fixture
@@ -83,12 +83,14 @@ def host_in_tokyo():
 @pytest.mark.usefixtures("host_in_tokyo")
 @pytest.mark.parametrize("jumped_at", [None, NOON])
 def test_usable_period_is_in_utc_whatever_the_zones_of_the_window_and_the_host(jumped_at):
-    period = next_permit_period(*workers("13:00 1h Europe/Berlin", clock=ClockRecord(jumped_at=jumped_at)))
+    period = next_permit_period(*workers("13:00 1h Europe/Berlin", clock_record=ClockRecord(jumped_at=jumped_at)))
     assert [f"{each:%R}" for each in period] == ["12:00", "12:50"]
 
 
 def hooks(took, ended=0, repeats=0):
-    call = Preparation(1, "beforeMachine (drain)", after(ended - took), NOON, repeats=repeats, ended_at=after(ended))
+    call = Preparation(
+        1, "beforeMachine (drain)", after(ended - took), NOON, repeat_count=repeats, ended_at=after(ended)
+    )
     return {"preparations": {"w-1": call}}
 
 
@@ -99,7 +101,10 @@ SLOW_HOOKS = {
     "too-slow-for-any-window": (hooks(ROOM), True),
     "second-try": (hooks(60, repeats=1), True),
     "ended-long-before-the-window": (hooks(ROOM, ended=-HOUR), False),
-    "blamed-earlier": (hooks(ROOM, ended=-HOUR) | {"blamed": {"window": "beforeMachine (drain)"}}, True),
+    "blamed-earlier": (
+        hooks(ROOM, ended=-HOUR) | {"suspected_hooks_by_wait": {"window": "beforeMachine (drain)"}},
+        True,
+    ),
 }
 
 
@@ -141,5 +146,5 @@ def test_window_that_is_too_short_is_named_with_its_length():
 
 def test_wait_names_the_windows_and_the_time_that_a_replacement_needs():
     (wait,) = waits("13:00 1h", CHECKS)
-    assert "13:00 1h" in wait.seen
-    assert "a replacement needs 10m" in wait.seen
+    assert "13:00 1h" in wait.detail
+    assert "a replacement needs 10m" in wait.detail

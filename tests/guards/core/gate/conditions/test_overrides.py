@@ -2,7 +2,7 @@
 
 import pytest
 
-from guards.core.gate.conditions.overrides import last_copy_warning, unless_last_copy
+from guards.core.gate.conditions.overrides import last_copy_warning, overrides_unless_last_copy
 from guards.shared.remedies import Remedy
 from tests.support.gate.builders import soaking
 from tests.support.gate.polls import machine_of
@@ -12,5 +12,5 @@ from tests.support.gate.polls import machine_of
 def test_only_the_unproven_successor_itself_may_be_overridden(name, is_offered):
     poll = soaking()
     going = [machine_of(poll, name)]
-    assert bool(unless_last_copy(poll, going, Remedy("open the gate"))) is is_offered
+    assert bool(overrides_unless_last_copy(poll, going, Remedy("open the gate"))) is is_offered
     assert ("w-1" in last_copy_warning(poll, going)) is not is_offered

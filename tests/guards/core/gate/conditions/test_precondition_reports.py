@@ -13,7 +13,7 @@ from guards.core.gate.conditions.preconditions import (
     waiver_remedy,
 )
 from guards.core.gate.machines.removals import predict_removals
-from guards.core.outcomes import Outcome, ProbeResults, Status
+from guards.core.outcomes import PreconditionOutcome, ProbeResults, Status
 from guards.core.verdict import Wait
 from guards.shared.preconditions import Probe
 from guards.shared.remedies import Risk
@@ -22,7 +22,7 @@ from tests.support.gate.preconditions import with_results
 
 
 def outcome(rule, status=Status.FAILED, pool="w", machine=""):
-    return Outcome(rule, status, f"MachineDeployment {pool}", "thing", "the cause", machine)
+    return PreconditionOutcome(rule, status, f"MachineDeployment {pool}", "thing", "the cause", machine)
 
 
 def probed(*results, probe=Probe.REFERENCES, **state):
@@ -44,7 +44,7 @@ def test_pool_is_still_to_be_replaced_while_its_old_machine_set_has_an_unfilled_
 def test_volume_on_an_outdated_machine_is_reported_unless_its_pool_is_paused(paused, reported):
     volume = outcome("local-volume", machine="w-3")
     assert (
-        precondition_outcomes(probed(volume, probe=Probe.LOCAL_VOLUMES, w_pool={"paused": paused}))
+        precondition_outcomes(probed(volume, probe=Probe.LOCAL_VOLUMES, w_pool={"paused_object_names": paused}))
         == (volume,) * reported
     )
 

@@ -17,10 +17,10 @@ from guards.core.gate.conditions.preconditions import (
 )
 from guards.core.gate.plan import plan
 from guards.core.lease_state import Action, LeaseState
-from guards.core.outcomes import Outcome, ProbeResults, Status
+from guards.core.outcomes import PreconditionOutcome, ProbeResults, Status
 from guards.core.poll import Poll
 from guards.core.rollout.preflight import preflight
-from guards.core.rollout.rules.dead_ends import find_dead_end
+from guards.core.rollout.rules.dead_ends import find_permanent_blocker
 from guards.parameters import Scope
 from guards.shared.preconditions import Probe
 from tests.support.gate.objections import against
@@ -30,14 +30,14 @@ from tests.support.gate.preconditions import permitted, with_results
 POOLS = {"cp": "TalosControlPlane cp", "w": "MachineDeployment w", "x": "MachineDeployment x"}
 WAITING = ["missing-template", "missing-secret", "host-match", "host-power", "host-contention"]
 WAITING += ["missing-image", "disruption-budget"]
-PAUSED = {"paused": ("MachineDeployment x",)}
+PAUSED = {"paused_object_names": ("MachineDeployment x",)}
 
 
-def failed(pool, rule="missing-template", name="thing", machine="", status=Status.FAILED) -> Outcome:
-    return Outcome(rule, status, POOLS[pool], name, f"the cause of {name}", machine)
+def failed(pool, rule="missing-template", name="thing", machine="", status=Status.FAILED) -> PreconditionOutcome:
+    return PreconditionOutcome(rule, status, POOLS[pool], name, f"the cause of {name}", machine)
 
 
-def probed(*outcomes: Outcome, **state) -> Poll:
+def probed(*outcomes: PreconditionOutcome, **state) -> Poll:
     """Return a poll in which `references`, the only enabled precondition, has these outcomes."""
     poll = make_poll(**{"preconditions": "references"} | state)
     return with_results(poll, ProbeResults(poll.now, {Probe.REFERENCES: outcomes}))
@@ -73,7 +73,7 @@ def reasons(poll: Poll) -> list[str]:
 
 
 def hold_of(poll: Poll, pool: str):
-    return next(turn.hold for turn in plan(poll) if turn.pool.name == pool)
+    return next(turn.blocking_finding for turn in plan(poll) if turn.pool.name == pool)
 
 
 # Versions
@@ -126,7 +126,7 @@ def test_downgrade_or_skipped_minor_version_fails_the_run_with_a_message_on_how_
 ):
     poll = versioned(versions, "34")
     result = preflight(poll, LeaseState(), None, None)
-    assert (result.exit, find_dead_end(poll).rule) == (3, rule)
+    assert (result.exit, find_permanent_blocker(poll).rule) == (3, rule)
     assert [each for each in (*words, POOLS["cp"], f"[{rule}]", "waive", f"{rule}/cp") if each not in result.text] == []
 
 
@@ -140,16 +140,16 @@ UNDO = {
 
 @pytest.mark.parametrize(("states", "expected"), **cases(UNDO))
 def test_reverting_a_control_plane_upgrade_is_a_downgrade_once_every_machine_has_joined_the_cluster(states, expected):
-    poll = versioned("36 > 35", "35", states={"cp": states}, records=[record("cp", "cp-3", was_ready=False)])
+    poll = versioned("36 > 35", "35", states={"cp": states}, records=[record("cp", "cp-3", successor_was_ready=False)])
     assert reasons(poll) == expected
 
 
 @pytest.mark.parametrize(("joined", "expected"), [(False, []), (True, ["downgrade"])])
 def test_reverting_the_version_counts_as_a_downgrade_once_all_upgraded_control_plane_machines_joined(joined, expected):
     poll = versioned("36 36 36 > 35")
-    *others, last = poll.snapshot.machines_of(Scope.CONTROL_PLANE)
-    machines = (*others, last if joined else replace(last, node=""))
-    snapshot = replace(poll.snapshot, machines=machines, pools=poll.snapshot.pools_of(Scope.CONTROL_PLANE))
+    *others, last = poll.snapshot.machines_in_scope(Scope.CONTROL_PLANE)
+    machines = (*others, last if joined else replace(last, node_name=""))
+    snapshot = replace(poll.snapshot, machines=machines, pools=poll.snapshot.pools_in_scope(Scope.CONTROL_PLANE))
     assert reasons(replace(poll, snapshot=snapshot)) == expected
 
 
@@ -184,7 +184,7 @@ def test_no_permit_is_granted_if_workers_would_be_over_three_minor_versions_behi
     poll = versioned(cp, w)
     assert reasons(poll) == expected
     assert bool(permitted(poll)) == (not expected)
-    assert (find_dead_end(poll) is not None) == bool(expected)
+    assert (find_permanent_blocker(poll) is not None) == bool(expected)
 
 
 def test_kubelet_version_skew_message_names_the_worker_pool_and_both_kubernetes_versions():
@@ -192,7 +192,7 @@ def test_kubelet_version_skew_message_names_the_worker_pool_and_both_kubernetes_
     assert [each for each in (POOLS["x"], "v1.32", "v1.36", "waive") if each not in str(only)] == [], str(only)
 
 
-@pytest.mark.parametrize("pool", [PAUSED, {"wrong_strategy": "maxSurge is 1"}], ids=["paused", "surging"])
+@pytest.mark.parametrize("pool", [PAUSED, {"unsupported_strategy_reason": "maxSurge is 1"}], ids=["paused", "surging"])
 def test_too_old_kubelets_block_a_control_plane_upgrade_even_if_the_run_cannot_roll_out_their_pool(pool):
     poll = versioned("35 > 36", "35", "32", x_pool=pool)
     assert (reasons(poll), permitted(poll)) == (["kubelet-skew"], [])
@@ -212,7 +212,7 @@ def test_old_version_of_an_empty_pool_does_not_count_as_kubelet_skew():
 
 def test_control_plane_gets_no_permit_if_the_workers_would_end_up_on_a_newer_kubernetes_version():
     poll = versioned("35.0 > 35.1", "35 > 36")
-    assert (permitted(poll), find_dead_end(poll).rule) == ([], "version-skew")
+    assert (permitted(poll), find_permanent_blocker(poll).rule) == ([], "version-skew")
 
 
 def test_preflight_refusal_lists_every_violated_kubernetes_version_rule():
@@ -231,7 +231,7 @@ def test_watch_mode_preflight_refuses_a_skipped_minor_version_or_downgrade_and_p
 
 
 def test_control_plane_that_is_exempt_from_the_gate_may_skip_a_minor_version():
-    assert reasons(versioned("35 > 37", "35", cp_pool={"exempt": True})) == []
+    assert reasons(versioned("35 > 37", "35", cp_pool={"is_exempt": True})) == []
 
 
 def test_control_plane_downgrade_does_not_block_replacing_a_broken_worker():
@@ -288,29 +288,35 @@ def test_failed_worker_precondition_does_not_block_replacing_a_broken_control_pl
 def test_run_waits_when_a_failed_precondition_can_be_fixed_without_a_new_commit(rule):
     poll = probed(failed("w", rule), w=OLD)
     (turn,) = plan(poll)
-    assert (find_dead_end(poll), preflight(poll, LeaseState(), None, None).exit) == (None, 0)
+    assert (find_permanent_blocker(poll), preflight(poll, LeaseState(), None, None).exit) == (None, 0)
     assert [(each.rule, each.until, each.suspends) for each in turn.waits] == [(rule, None, False)]
 
 
 def test_run_fails_with_code_3_if_the_talos_config_precondition_fails():
     poll = probed(failed("w", "talos-config"), w=OLD)
-    assert (find_dead_end(poll).rule, preflight(poll, LeaseState(), None, None).exit) == ("talos-config", 3)
+    assert (find_permanent_blocker(poll).rule, preflight(poll, LeaseState(), None, None).exit) == ("talos-config", 3)
 
 
 def test_run_ends_if_one_of_two_failed_preconditions_can_only_be_fixed_by_a_new_commit():
     poll = probed(failed("w"), failed("w", "talos-config"), w=OLD)
-    assert (find_dead_end(poll).rule, sorted(reasons(poll))) == ("talos-config", ["missing-template", "talos-config"])
+    assert (find_permanent_blocker(poll).rule, sorted(reasons(poll))) == (
+        "talos-config",
+        ["missing-template", "talos-config"],
+    )
 
 
 def test_failed_precondition_does_not_end_the_run_while_a_replacement_is_in_progress():
     poll = probed(failed("w", "talos-config"), w="old old new+rebooting")
-    assert (permitted(poll), find_dead_end(poll)) == ([], None)
+    assert (permitted(poll), find_permanent_blocker(poll)) == ([], None)
 
 
 def test_run_blames_a_missing_template_when_a_pool_has_no_new_machine_set():
-    poll = probed(failed("w"), w=OLD, w_pool={"sets": (machine_set("w-old", 3),)})
+    poll = probed(failed("w"), w=OLD, w_pool={"machine_sets": (machine_set("w-old", 3),)})
     (turn,) = plan(poll)
-    assert (turn.hold.rule, [each.rule for each in turn.waits]) == ("missing-template", ["missing-template"])
+    assert (turn.blocking_finding.rule, [each.rule for each in turn.waits]) == (
+        "missing-template",
+        ["missing-template"],
+    )
 
 
 @pytest.mark.parametrize("rule", ["missing-template", "talos-config"])
@@ -338,7 +344,7 @@ def test_failed_precondition_is_ignored_for_a_pool_that_the_run_does_not_roll_ou
 
 
 def test_failed_precondition_of_an_exempt_control_plane_does_not_block_the_run():
-    assert reasons(probed(failed("cp"), cp=OLD, cp_pool={"exempt": True}, w=OLD)) == []
+    assert reasons(probed(failed("cp"), cp=OLD, cp_pool={"is_exempt": True}, w=OLD)) == []
 
 
 def test_failed_precondition_of_one_worker_pool_blocks_permits_for_all_worker_pools():
@@ -408,7 +414,7 @@ def test_failed_version_precondition_can_be_waived_with_the_waiver_that_its_mess
 def test_run_waits_on_unknown_precondition_result_and_reports_it_as_not_checked(rule):
     poll = probed(failed("w", rule, status=Status.UNKNOWN), w=OLD)
     hold = hold_of(poll, "w")
-    assert (permitted(poll), find_dead_end(poll), hold.rule) == ([], None, rule)
+    assert (permitted(poll), find_permanent_blocker(poll), hold.rule) == ([], None, rule)
     assert "not checked" in hold.text
     assert "the cause of thing" in hold.text
 
@@ -478,11 +484,13 @@ def test_provider_that_is_down_does_not_hold_the_repair_of_a_broken_machine():
 
 
 def test_failure_that_needs_a_commit_ends_the_run_although_the_controllers_are_awaited():
-    (turn,) = plan(probed(failed("w", "removed-flag"), w=OLD, w_pool={"unknown": ("its status is out of date",)}))
-    assert (turn.hold.rule, turn.ends_run) == ("removed-flag", True)
+    (turn,) = plan(
+        probed(failed("w", "removed-flag"), w=OLD, w_pool={"unknown_state_reasons": ("its status is out of date",)})
+    )
+    assert (turn.blocking_finding.rule, turn.ends_run) == ("removed-flag", True)
 
 
 @pytest.mark.parametrize("observes", [False, True])
 def test_probe_without_a_result_is_unmet_only_for_a_run(observes):
-    poll = make_poll(w=OLD, preconditions="references", run_state={"observes": observes})
+    poll = make_poll(w=OLD, preconditions="references", run_state={"is_read_only": observes})
     assert bool(unmet_preconditions(poll)) is not observes

@@ -9,8 +9,8 @@ from guards.core.gate.conditions.last_copy_rules import last_copy_holds, recover
 from guards.core.gate.conditions.repairs import (
     choose_machines_to_repair,
     find_scale_down_blockers,
+    name_required_reason,
     repair_holds,
-    why_name_is_required,
 )
 from guards.core.gate.machines.removals import predict_removals
 from guards.core.heartbeats import Heartbeats
@@ -54,11 +54,11 @@ def assert_findings(found, expected) -> None:
 
 
 def found_down(*machines: str) -> dict:
-    return {"run_state": {"damage": frozenset(f"uid-{name}" for name in machines)}}
+    return {"run_state": {"repair_target_uids": frozenset(f"uid-{name}" for name in machines)}}
 
 
 def recorded(*machines: str) -> dict:
-    return {"run_state": {"last_copies": frozenset(machines)}}
+    return {"run_state": {"last_copy_names": frozenset(machines)}}
 
 
 WORKERS = {
@@ -151,9 +151,9 @@ def test_empty_worker_needs_a_name_only_if_it_is_doubted_or_recorded():
     kept = encode_storage([StorageEntry(StorageKind.ROOK, Disks.KEPT)])
     for state in ({"w": f"{EMPTY} old", "storage": kept}, {"w": EMPTY, **recorded("w-1")}):
         poll = repairing(**state)
-        assert "w-1" in why_name_is_required(poll, machine_of(poll, "w-1"))
+        assert "w-1" in name_required_reason(poll, machine_of(poll, "w-1"))
     poll = repairing(w=EMPTY, x=TWO_BROKEN)
-    assert why_name_is_required(poll, machine_of(poll, "w-1")) == ""
+    assert name_required_reason(poll, machine_of(poll, "w-1")) == ""
 
 
 ORDINARY = {
@@ -187,7 +187,7 @@ def test_last_copy_that_has_come_back_waits_for_five_minutes():
     assert wait.rule == "recovery"
     assert "w-1" in wait.reason
     assert wait.until == after(298)
-    assert "last copy" in wait.seen
+    assert "last copy" in wait.detail
 
 
 @pytest.mark.parametrize("workers", [OLD, BROKEN, "old+marked old+just-ready old"])
@@ -210,9 +210,12 @@ def test_broken_successor_does_not_stall_the_controller_of_a_pool_with_a_surplus
 
 
 def test_stall_is_attributed_to_the_broken_successor_rather_than_to_another_old_machine_set():
-    pool = {"replicas": 4, "sets": (machine_set("w-old", 2), machine_set("w-old-2", 1), machine_set("w-new", 1))}
+    pool = {
+        "replicas": 4,
+        "machine_sets": (machine_set("w-old", 2), machine_set("w-old-2", 1), machine_set("w-new", 1)),
+    }
     poll = repairing(w=f"{STALLED} old+broken+unavailable new+broken+unavailable", w_pool=pool)
-    poll = with_machine(poll, "w-3", machine_set="uid-w-old-2")
+    poll = with_machine(poll, "w-3", machine_set_uid="uid-w-old-2")
     assert [each.name for each in findings(find_scale_down_blockers, poll)] == ["w-4"]
 
 

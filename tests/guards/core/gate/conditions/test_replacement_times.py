@@ -20,17 +20,17 @@ def durations(*seconds):
 
 
 def test_estimate_is_the_slowest_measured_replacement():
-    poll = make_poll(run_state={"replacement_times": {POOL: durations(100, 300, 200)}})
+    poll = make_poll(run_state={"replacement_durations": {POOL: durations(100, 300, 200)}})
     found = estimate_replacement_time(poll, pool_of(poll, "w"))
-    assert found.time == timedelta(seconds=300)
-    assert found.measured is True
+    assert found.duration == timedelta(seconds=300)
+    assert found.is_measured is True
 
 
 def test_estimate_without_a_measurement_is_twice_the_time_from_creation_to_ready():
     poll = with_machine(make_poll(w="new"), "w-1", created_at=after(-500), ready_since=after(-300))
     found = estimate_replacement_time(poll, pool_of(poll, "w"))
-    assert found.time == timedelta(seconds=400)
-    assert found.measured is False
+    assert found.duration == timedelta(seconds=400)
+    assert found.is_measured is False
 
 
 @pytest.mark.parametrize(("seconds", "expected"), [((1, 20, 10799), 20), ((0,), None), ((10800,), None)])
@@ -57,14 +57,14 @@ def test_replacement_is_not_timed_if_it_is_ungated_or_waits_for_another_pool(sta
 
 def finished(departed=-600, created=-500, ready=-200, earlier=(), **state):
     """Return the run state once the workers are complete again. The times are seconds from now."""
-    run_state = {"replacing_since": {"uid-w": after(departed)}, "replacement_times": {POOL: durations(*earlier)}}
+    run_state = {"replacing_since": {"uid-w": after(departed)}, "replacement_durations": {POOL: durations(*earlier)}}
     poll = make_poll(run_state=run_state, **state)
     return record_replacement_times(with_machine(poll, "w-1", created_at=after(created), ready_since=after(ready)))
 
 
 MEASURED = {
     "ready": ({}, [400]),
-    "min-ready-seconds": ({"w_pool": {"min_ready": timedelta(seconds=30)}}, [430]),
+    "min-ready-seconds": ({"w_pool": {"min_ready_duration": timedelta(seconds=30)}}, [430]),
     "required-conditions": ({"requiredConditions": "StorageSettled"}, [600]),
     "created-in-the-same-second": ({"departed": -599.9, "created": -600}, [400]),
     "no-successor": ({"created": -601}, []),
@@ -75,11 +75,11 @@ MEASURED = {
 @pytest.mark.parametrize(("state", "seconds"), **cases(MEASURED))
 def test_replacement_lasts_from_the_departure_until_a_successor_is_available(state, seconds):
     run_state = finished(**state)
-    assert (run_state.replacement_times, run_state.replacing_since) == ({POOL: durations(*seconds)}, {})
+    assert (run_state.replacement_durations, run_state.replacing_since) == ({POOL: durations(*seconds)}, {})
 
 
 def test_only_the_last_three_replacements_are_kept():
-    assert finished(earlier=(900, 100, 200)).replacement_times == {POOL: durations(100, 200, 400)}
+    assert finished(earlier=(900, 100, 200)).replacement_durations == {POOL: durations(100, 200, 400)}
 
 
 def test_pools_are_timed_side_by_side():

@@ -62,7 +62,7 @@ HOLDS = {
     "a machine that is down": ("w", {"cp": "new+rebooting new new"}, ["cp-1", "permit"]),
     "an earlier permit": ("w", {"cp": OLD, "permits": [permit("cp-1", revoked=1)]}, ["permit"]),
     "hooks that are running": ("w", rounds(Stage.FINISH), ["w-0"]),
-    "no hooks that were abandoned": ("w", rounds(Stage.FINISH, abandoned="a reason"), []),
+    "no hooks that were abandoned": ("w", rounds(Stage.FINISH, abandoned_reason="a reason"), []),
     "no round at another stage": ("w", rounds(Stage.REPLACE), []),
     "another machine waits for the retry": ("x", {"x": OLD}, ["w-1"]),
     "an empty machine does not wait for it": ("x", {"x": "old+hostless old old"}, []),
@@ -93,7 +93,7 @@ def test_retry_of_a_member_does_not_wait_for_its_own_permit():
 
 @pytest.mark.parametrize(("state", "is_held"), [("old+marked", True), ("old+marked+broken", False)])
 def test_retry_defers_no_check_that_has_passed_with_an_available_successor(state, is_held):
-    checked = {"records": [record("w", "w-1", checked=True)], "checks": encode_checks([check()])}
+    checked = {"records": [record("w", "w-1", has_passed_checks=True)], "checks": encode_checks([check()])}
     poll = make_poll(**RETRY | checked | {"w": f"{state} old old"})
-    poll = with_snapshot(poll, readings={check(): CheckReading(poll.now, "0")})
+    poll = with_snapshot(poll, check_readings={check(): CheckReading(poll.now, "0")})
     assert any(health_check_waits(poll, *next_removal(poll, "w"))) is is_held

@@ -34,9 +34,12 @@ NO_SUCCESSOR = {
     "deleting-is-no-surplus": (AHEAD | {"w": "old new new deleting"}, [REFUSED]),
     "unfilled": ({"w": "old old", "w_pool": AHEAD["w_pool"] | sets(3, 0)}, []),
     "control-plane-upgrade": ({"cp": "v1.34 new new"}, [("order", "until the control plane has its new version")]),
-    "pending-topology": ({"w_pool": {"pending": "upgrade is pending", "version": "v1.34.0"}}, [("order", "pending")]),
+    "pending-topology": (
+        {"w_pool": {"pending_upgrade_message": "upgrade is pending", "version": "v1.34.0"}},
+        [("order", "pending")],
+    ),
     "no-new-set": (
-        {"w_pool": {"sets": (machine_set("w-old", 3),)}},
+        {"w_pool": {"machine_sets": (machine_set("w-old", 3),)}},
         [("order", "--overwrite; then check it: kubectl -n default describe machinedeployments.cluster.x-k8s.io w")],
     ),
     "unsupported": (UNSUPPORTED, []),
@@ -67,7 +70,7 @@ def test_control_plane_removal_is_not_blocked_by_the_check_that_a_replacement_ca
 
 
 def reported(replicas, up_to_date=None):
-    return {"cluster": {"control_plane_replicas": replicas, "control_plane_up_to_date": up_to_date}}
+    return {"cluster": {"control_plane_replicas": replicas, "control_plane_updated_count": up_to_date}}
 
 
 UNFINISHED = {
@@ -95,7 +98,7 @@ def test_remedy_for_a_version_skew_is_a_commit():
 
 
 def test_remedy_for_a_missing_machine_set_nudges_the_controller_before_checking_it():
-    poll = make_poll(w=OLD, w_pool={"sets": (machine_set("w-old", 3),)})
+    poll = make_poll(w=OLD, w_pool={"machine_sets": (machine_set("w-old", 3),)})
     pool = pool_of(poll, "w")
     (finding,) = successor_holds(poll, pool, predict_removals(poll, pool)[0])
     nudge, _ = finding.remedies[0].commands

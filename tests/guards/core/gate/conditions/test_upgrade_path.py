@@ -47,10 +47,10 @@ def test_old_kubelet_counts_only_if_it_keeps_running_through_a_minor_upgrade(cp,
 
 def test_old_kubelet_of_an_orphaned_worker_is_reported_without_a_pool():
     (only,) = failures("cp", cp=UPGRADING, w="v1.9+orphaned")
-    assert "w-1 (v1.9.0, without a pool)" in only.text
+    assert "w-1 (v1.9.0, without a pool)" in only.message
 
 
 @pytest.mark.parametrize(("pending", "expected"), [("", ["version-skew"]), ("upgrade is pending", [])])
 def test_workers_may_lag_while_the_topology_controller_has_yet_to_upgrade_them(pending, expected):
-    pool = {"version": "v1.34.0", "from_topology": True, "pending": pending}
+    pool = {"version": "v1.34.0", "is_topology_managed": True, "pending_upgrade_message": pending}
     assert [each.rule for each in failures("w", w_pool=pool)] == expected

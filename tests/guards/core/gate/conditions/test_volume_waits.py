@@ -6,7 +6,7 @@ import pytest
 
 from guards.core.gate.conditions.volumes import MAX_LISTED_VOLUMES, data_loss_outcomes, volume_waits
 from guards.core.gate.machines.removals import predict_removals
-from guards.core.outcomes import Outcome, ProbeResults, Status
+from guards.core.outcomes import PreconditionOutcome, ProbeResults, Status
 from guards.shared.preconditions import Probe
 from guards.shared.remedies import Purpose, Risk, Step
 from tests.support.gate.polls import OBSERVED, OLD, cases, machine_of, make_poll, pool_of
@@ -14,7 +14,7 @@ from tests.support.gate.preconditions import with_results
 
 
 def volume(machine="w-1", status=Status.FAILED, name="data"):
-    return Outcome("local-volume", status, "MachineDeployment w", name, "the cause", machine)
+    return PreconditionOutcome("local-volume", status, "MachineDeployment w", name, "the cause", machine)
 
 
 def with_volumes(*volumes, **state):

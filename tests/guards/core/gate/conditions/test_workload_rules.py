@@ -16,19 +16,19 @@ from guards.core.gate.conditions.records import (
 )
 from guards.core.gate.conditions.workloads import baseline_waits, is_baseline_unreadable, needs_baseline, workload_waits
 from guards.core.gate.machines.removals import Loss
-from guards.core.gate.plan import Turn
+from guards.core.gate.plan import PoolGatePlan
 from guards.core.gate.queries import workload_queries
 from guards.core.poll import Poll
 from guards.core.replacements import Departure
 from guards.core.run_state import Preparation
 from guards.core.verdict import Wait
 from guards.core.workloads import (
-    Baseline,
+    BaselineComparison,
     BaselineReading,
-    Comparison,
     ComparisonReading,
     Regression,
     Workload,
+    WorkloadBaseline,
     WorkloadReadings,
 )
 from guards.shared.remedies import Risk, safe_remedy
@@ -48,15 +48,17 @@ from tests.support.gate.polls import (
 )
 from tests.support.hooks.polls import hooks
 
-BASELINE = Baseline(node="node-w-0", read_at=NOON, workloads=(Workload(kind="Deployment", namespace="a", name="web"),))
+BASELINE = WorkloadBaseline(
+    node_name="node-w-0", read_at=NOON, workloads=(Workload(kind="Deployment", namespace="a", name="web"),)
+)
 LATER = replace(BASELINE, read_at=after(1))
-RECORD = record("w", "w-3", baseline=BASELINE, available_at=after(-900))
-UNUSED = opened("w-1", pool="workers/w", baseline=BASELINE)
+RECORD = record("w", "w-3", workload_baseline=BASELINE, available_at=after(-900))
+UNUSED = opened("w-1", pool_key="workers/w", workload_baseline=BASELINE)
 WEB = Regression("a/web", "web is down", "node-w-1", (safe_remedy("inspect web"), safe_remedy("free its claim")))
 
 
 def reading(age: float = 0, lasted: float = 30, **changes) -> ComparisonReading:
-    return ComparisonReading(read_at=after(-age), since=after(-age - lasted), **changes)
+    return ComparisonReading(read_at=after(-age), same_result_since=after(-age - lasted), **changes)
 
 
 FAILING = reading(regressions=(WEB,))
@@ -65,14 +67,14 @@ FAILING = reading(regressions=(WEB,))
 def compared(answer: ComparisonReading | None = None, **facts) -> Poll:
     """Return a poll at which w-3 has replaced w-0, with this answer to their comparison."""
     poll = make_poll(**{"w": "old old new", "records": [RECORD], "preconditions": "workloads"} | facts)
-    answers = {Comparison(BASELINE, "node-w-3", RECORD.available_at): answer} if answer else {}
-    return with_snapshot(poll, workloads=WorkloadReadings(comparisons=answers))
+    answers = {BaselineComparison(BASELINE, "node-w-3", RECORD.available_at): answer} if answer else {}
+    return with_snapshot(poll, workload_readings=WorkloadReadings(comparisons=answers))
 
 
 def with_read(poll: Poll, age: float = 0, **changes) -> Poll:
     """Return the poll with a read of the baseline of w-1."""
     baselines = {"node-w-1": BaselineReading(read_at=after(-age), **changes or {"baseline": LATER})}
-    return with_snapshot(poll, workloads=replace(poll.snapshot.workloads, baselines=baselines))
+    return with_snapshot(poll, workload_readings=replace(poll.snapshot.workload_readings, baselines=baselines))
 
 
 def waits_before(poll: Poll, name: str, loss: Loss = Loss.HEALTHY) -> list[Wait]:
@@ -91,7 +93,9 @@ STREAKS = {
 
 @pytest.mark.parametrize(("before", "latest", "continues"), **cases(STREAKS))
 def test_reading_continues_the_one_before(before, latest, continues):
-    assert latest.merge_with_previous(before) == (replace(latest, since=before.since) if continues else latest)
+    assert latest.merge_with_previous(before) == (
+        replace(latest, same_result_since=before.same_result_since) if continues else latest
+    )
 
 
 ANSWERS = {
@@ -107,14 +111,14 @@ ANSWERS = {
 def test_next_machine_waits_for_the_comparison(answer, key, urgent):
     (wait,) = waits_before(compared(answer), "w-1")
     assert (wait.rule, wait.key, wait.urgent) == ("workload", key, urgent)
-    assert "node-w-0" in wait.about
+    assert "node-w-0" in wait.awaited_description
 
 
 COMPLETE = {
     "stable": (reading(50), {}),
     "turned off": (FAILING, {"preconditions": ""}),
-    "nothing ran there": (None, {"records": [replace(RECORD, baseline=replace(BASELINE, workloads=()))]}),
-    "no baseline": (None, {"records": [replace(RECORD, baseline=None)]}),
+    "nothing ran there": (None, {"records": [replace(RECORD, workload_baseline=replace(BASELINE, workloads=()))]}),
+    "no baseline": (None, {"records": [replace(RECORD, workload_baseline=None)]}),
 }
 
 
@@ -127,18 +131,28 @@ def test_replacement_closes(answer, facts):
 def test_replacement_is_marked_once_only_its_workloads_are_missing(facts, checked):
     poll = compared(FAILING, **facts)
     (replacement,) = open_replacements(poll)
-    assert (replacement.checked, replacement.available_at) == (checked, RECORD.available_at)
+    assert (replacement.has_passed_checks, replacement.available_at) == (checked, RECORD.available_at)
     assert needs_run_to_complete(poll, replacement)
 
 
 def test_replacement_counts_again_once_its_successor_has_a_permit():
     (replacement,) = open_replacements(compared(FAILING, w="new new old", permits=[permit("w-old", 0)]))
-    assert (replacement.checked, replacement.available_at, replacement.baseline) == (True, None, BASELINE)
-    assert "removing w-3" in replacement.waiting_for
+    assert (replacement.has_passed_checks, replacement.available_at, replacement.workload_baseline) == (
+        True,
+        None,
+        BASELINE,
+    )
+    assert "removing w-3" in replacement.wait_message
 
 
 @pytest.mark.parametrize(
-    "changes", [{"scale_down": True}, {"pending": (Departure("w-0"),)}, {"successor": ""}, {"available_at": None}]
+    "changes",
+    [
+        {"is_scale_down": True},
+        {"departures_awaiting_hooks": (Departure("w-0"),)},
+        {"successor_name": ""},
+        {"available_at": None},
+    ],
 )
 def test_comparison_needs_an_available_successor_and_its_hooks(changes):
     assert build_comparison(compared(), replace(RECORD, **changes)) is None
@@ -161,7 +175,7 @@ def test_failed_comparison_shows_its_error_and_offers_to_connect():
     poll = compared(reading(error="401"))
     (wait,) = comparison_waits(poll, RECORD)
     assert "cannot be compared" in wait.reason
-    assert (wait.seen, wait.remedies[0].command) == ("401", commands.cli(poll, "connect"))
+    assert (wait.detail, wait.remedies[0].command) == ("401", commands.cli(poll, "connect"))
 
 
 def test_neither_a_repair_nor_the_successor_itself_is_held():
@@ -185,15 +199,15 @@ def test_reverted_machine_with_the_broken_pod_may_go(workers, name, is_held):
 
 EARLIER = {
     "not compared yet": ({}, {}, ["w-0", ROUTINE_WAIT_KEY]),
-    "without a successor": ({"cp": "new new"}, {"successor": ""}, ["w-0"]),
+    "without a successor": ({"cp": "new new"}, {"successor_name": ""}, ["w-0"]),
     "unavailable": ({"cp": "new new rebooting"}, {}, ["w-0"]),
-    "in its hooks": (hooks("control-plane"), {"pending": (Departure("cp-0"),)}, ["w-0"]),
+    "in its hooks": (hooks("control-plane"), {"departures_awaiting_hooks": (Departure("cp-0"),)}, ["w-0"]),
 }
 
 
 @pytest.mark.parametrize(("facts", "changes", "keys"), **cases(EARLIER))
 def test_earlier_replacement_does_not_hide_a_failing_one(facts, changes, keys):
-    earlier = replace(record("cp", "cp-3", baseline=LATER, available_at=after(-900)), **changes)
+    earlier = replace(record("cp", "cp-3", workload_baseline=LATER, available_at=after(-900)), **changes)
     assert [wait.key for wait in waits_before(compared(FAILING, records=[earlier, RECORD], **facts), "w-1")] == keys
 
 
@@ -212,17 +226,19 @@ def test_only_a_fresh_read_of_its_own_node_is_a_baseline(name, age, expected):
 
 def test_baseline_from_before_the_permit_or_the_hooks_outranks_a_later_read():
     permitted = compared(records=[UNUSED], permits=[permit("w-old", 1)])
-    prepared = compared(run_state={"preparations": {"w-1": Preparation(1, "drain", NOON, NOON, baseline=BASELINE)}})
+    prepared = compared(
+        run_state={"preparations": {"w-1": Preparation(1, "drain", NOON, NOON, workload_baseline=BASELINE)}}
+    )
     assert find_baseline(with_read(permitted), "w-1") == find_baseline(with_read(prepared), "w-1") == BASELINE
     assert find_stored_baseline(compared(), "w-0") is None
 
 
 RECORDS = {
-    "permitted": ({"departed_at": None}, True, LATER),
-    "has one": ({"departed_at": None, "baseline": BASELINE}, False, BASELINE),
-    "picked in place of another": ({"departed": "w-1"}, False, LATER),
-    "left earlier": ({"departed": "w-1"}, True, None),
-    "named after its successor": ({"departed": ""}, False, None),
+    "permitted": ({"removal_started_at": None}, True, LATER),
+    "has one": ({"removal_started_at": None, "workload_baseline": BASELINE}, False, BASELINE),
+    "picked in place of another": ({"removed_machine_name": "w-1"}, False, LATER),
+    "left earlier": ({"removed_machine_name": "w-1"}, True, None),
+    "named after its successor": ({"removed_machine_name": ""}, False, None),
 }
 
 
@@ -230,7 +246,7 @@ RECORDS = {
 def test_record_gets_only_the_baseline_of_its_first_machine(changes, is_stored, expected):
     replacement = replace(record("w", **changes), name="w-1")
     poll = with_read(compared(records=[replacement] if is_stored else []))
-    assert with_baseline(poll, replacement).baseline == expected
+    assert with_baseline(poll, replacement).workload_baseline == expected
 
 
 @pytest.mark.parametrize(("name", "expected"), [("w-1", True), ("w-2", False), ("w-3", False)])
@@ -243,7 +259,7 @@ def test_each_machine_waits_for_its_baseline():
     poll = with_read(compared(), error="401")
     both = removal(machine_of(poll, "w-1"), machine_of(poll, "w-2"))
     failed, pending = baseline_waits(poll, both)
-    assert (failed.key, failed.seen, failed.remedies[0].command) == ("w-1", "401", commands.cli(poll, "connect"))
+    assert (failed.key, failed.detail, failed.remedies[0].command) == ("w-1", "401", commands.cli(poll, "connect"))
     assert (is_baseline_unreadable(failed), is_baseline_unreadable(pending)) == (True, False)
     assert list(baseline_waits(with_read(poll), both)) == [pending]
 
@@ -261,18 +277,18 @@ QUERIES = {
 @pytest.mark.parametrize(("answer", "facts", "is_read"), **cases(QUERIES))
 def test_baseline_is_read_only_shortly_before_the_permit(answer, facts, is_read):
     queries = workload_queries(with_read(compared(answer, **facts)))
-    assert ("node-w-1" in queries.nodes) is is_read
-    assert queries.comparisons == (Comparison(BASELINE, "node-w-3", RECORD.available_at),)
+    assert ("node-w-1" in queries.baseline_node_names) is is_read
+    assert queries.comparisons == (BaselineComparison(BASELINE, "node-w-3", RECORD.available_at),)
 
 
 def test_baselines_of_two_rivals_are_read_and_a_kept_one_is_not():
-    run_state = {"preparations": {"w-1": Preparation(1, "drain", NOON, NOON, baseline=BASELINE)}}
+    run_state = {"preparations": {"w-1": Preparation(1, "drain", NOON, NOON, workload_baseline=BASELINE)}}
     poll = compared(
         w="old old old old", w_pool={"replicas": 4, "deletion_order": "Oldest"}, records=[], run_state=run_state
     )
     for number in range(1, 5):
         poll = with_machine(poll, f"w-{number}", created_at=after(number - 300 * 86400))
-    assert workload_queries(poll).nodes == ("node-w-2", "node-w-3")
+    assert workload_queries(poll).baseline_node_names == ("node-w-2", "node-w-3")
 
 
 def test_baseline_of_a_permit_that_has_lapsed_is_not_kept():
@@ -281,14 +297,14 @@ def test_baseline_of_a_permit_that_has_lapsed_is_not_kept():
 
 @pytest.mark.parametrize(("stuck_after", "urgent"), [("11m", True), ("12m", False)])
 def test_successor_that_went_down_after_its_checks_holds_the_next_machine(stuck_after, urgent):
-    poll = compared(w="old old broken", records=[replace(RECORD, checked=True)], stuck_after=stuck_after)
+    poll = compared(w="old old broken", records=[replace(RECORD, has_passed_checks=True)], stuck_after=stuck_after)
     (wait,) = waits_before(poll, "w-1")
-    assert (wait.key, wait.urgent, wait.about) == ("w-0", urgent, "the workloads of w-0")
+    assert (wait.key, wait.urgent, wait.awaited_description) == ("w-0", urgent, "the workloads of w-0")
     assert wait.remedies[-1].command.endswith("--workloads")
 
 
 def test_reverted_machine_still_waits_for_a_replacement_that_it_cannot_cure():
-    later = replace(record("cp", "cp-3", baseline=LATER, available_at=after(-900)), opened_at=after(-1000))
+    later = replace(record("cp", "cp-3", workload_baseline=LATER, available_at=after(-900)), opened_at=after(-1000))
     poll = with_machine(compared(FAILING, records=[RECORD, later]), "w-1", created_at=after(-7200))
     assert [wait.key for wait in waits_before(poll, "w-1")] == [ROUTINE_WAIT_KEY]
 
@@ -304,12 +320,12 @@ def test_workloads_are_not_awaited_before_the_successor_is_available():
 
 def test_record_keeps_its_baseline_when_its_machine_leaves():
     (replacement,) = open_replacements(with_machine(compared(records=[UNUSED]), "w-1", deleting_since=NOON))
-    assert (replacement.departed, replacement.baseline) == ("w-1", BASELINE)
+    assert (replacement.removed_machine_name, replacement.workload_baseline) == ("w-1", BASELINE)
 
 
 def test_held_removal_does_not_keep_the_baseline_of_an_allowed_one_from_being_read(monkeypatch):
     poll = compared(records=[])
     held, allowed = removal(machine_of(poll, "w-1")), removal(machine_of(poll, "w-2"))
-    turn = Turn(pool_of(poll, "w"), (held, allowed), (allowed,), None)
+    turn = PoolGatePlan(pool_of(poll, "w"), (held, allowed), (allowed,), None)
     monkeypatch.setattr("guards.core.gate.queries.plan", lambda _: (turn,))
-    assert workload_queries(poll).nodes == ("node-w-2",)
+    assert workload_queries(poll).baseline_node_names == ("node-w-2",)

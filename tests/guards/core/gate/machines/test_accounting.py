@@ -7,7 +7,7 @@ import pytest
 from guards.core.gate.machines import accounting, attribution
 from guards.core.gate.machines.accounting import is_pool_held
 from guards.core.permits import Gate
-from guards.shared.strict import HeldPools
+from guards.shared.strict import ScaleDownGatedPools
 from tests.support.core.builders import after
 from tests.support.gate import polls
 from tests.support.gate.polls import (
@@ -58,7 +58,7 @@ def test_permit_becomes_unusable_once_its_machine_or_machine_set_is_changed_or_r
 
 def test_revoked_permit_still_counts_against_the_budget_for_40_seconds():
     recent, expired, spent = permit("cp-2", revoked=79), permit("cp-3", revoked=80), permit("cp-9")
-    by_hand = override("MachineSet", "w-old", generation=1, floor=2)
+    by_hand = override("MachineSet", "w-old", generation=1, min_replicas=2)
     poll = make_poll(w=OLD, permits=[CP1, recent, expired, spent], overrides=[by_hand])
     assert accounting.outstanding_permits(poll.snapshot) == (CP1,)
     assert accounting.usable_permits(poll) == (CP1, recent, by_hand.as_permit)
@@ -70,7 +70,7 @@ OPEN = {
     "other-cluster": ({"overrides": [override("Cluster", "other")]}, []),
     "pool": ({"overrides": [override("MachineDeployment", "w")]}, ["w"]),
     "machine": ({"overrides": [override("Machine", "cp-1")]}, []),
-    "exempt": ({"cp_pool": {"exempt": True}}, ["cp"]),
+    "exempt": ({"cp_pool": {"is_exempt": True}}, ["cp"]),
 }
 
 
@@ -86,8 +86,12 @@ OVERRIDDEN = {
     "other-uid": (permit("cp-1", uid="other"), override("Machine", "cp-1", uid="uid-cp-1"), False),
     "other-machine": (CP1, override("Machine", "cp-2"), False),
     "spent": (permit("cp-3"), override("Machine", "cp-3"), False),
-    "same-floor": (permit("w-old", 2, ready=3), override("MachineSet", "w-old", generation=1, floor=2), True),
-    "other-floor": (W2, override("MachineSet", "w-old", generation=1, floor=1), False),
+    "same-floor": (
+        permit("w-old", 2, required_ready_replicas=3),
+        override("MachineSet", "w-old", generation=1, min_replicas=2),
+        True,
+    ),
+    "other-floor": (W2, override("MachineSet", "w-old", generation=1, min_replicas=1), False),
 }
 
 
@@ -139,22 +143,22 @@ GOING = {
     "written-in-both-sets": ({"w": "old old new new", "w_pool": sets(1, 1)}, ["w-1", "w-3"]),
     "unfilled": ({"w": "old old", "w_pool": sets(3, 0)}, []),
     "departed": (SHRUNK, []),
-    "override": ({"w": OLD, "overrides": [override("MachineSet", "w-old", generation=1, floor=2)]}, ["w-1"]),
+    "override": ({"w": OLD, "overrides": [override("MachineSet", "w-old", generation=1, min_replicas=2)]}, ["w-1"]),
     "reverted, but the write may have been admitted": ({"permits": [permit("w-new", 2)]}, ["w-1"]),
-    "reverted after an override": ({"overrides": [override("MachineSet", "w-new", generation=1, floor=2)]}, []),
+    "reverted after an override": ({"overrides": [override("MachineSet", "w-new", generation=1, min_replicas=2)]}, []),
 }
 
 
 @pytest.mark.parametrize(("state", "names"), **cases(GOING))
 def test_upcoming_machine_removals_are_predicted_from_permits_and_machine_set_replicas(state, names):
     poll = make_poll(**state)
-    assert [m.name for pool in poll.pools for m in accounting.machines_about_to_go(poll, pool)] == names
+    assert [m.name for pool in poll.pools for m in accounting.machines_pending_removal(poll, pool)] == names
 
 
 def test_override_for_the_current_machine_set_counts_if_a_scale_down_needs_a_permit():
-    poll = make_poll(w_pool={"replicas": 2}, overrides=[override("MachineSet", "w-new", generation=1, floor=2)])
-    poll = with_gate(poll, replace(poll.snapshot.gate, held_pools=HeldPools(("w",))))
-    assert [m.name for m in accounting.machines_about_to_go(poll, pool_of(poll, "w"))] == ["w-1"]
+    poll = make_poll(w_pool={"replicas": 2}, overrides=[override("MachineSet", "w-new", generation=1, min_replicas=2)])
+    poll = with_gate(poll, replace(poll.snapshot.gate, held_pools=ScaleDownGatedPools(("w",))))
+    assert [m.name for m in accounting.machines_pending_removal(poll, pool_of(poll, "w"))] == ["w-1"]
 
 
 ACCOUNTS = {
@@ -166,7 +170,7 @@ ACCOUNTS = {
     "second-set": (
         W2,
         "w-1",
-        SHRUNK | {"w_pool": {"sets": (machine_set("w-older", 0), machine_set("w-old", 2, generation=2))}},
+        SHRUNK | {"w_pool": {"machine_sets": (machine_set("w-older", 0), machine_set("w-old", 2, generation=2))}},
         True,
     ),
     "updated-worker": (W2, "w-1", SHRUNK | {"w": "old+updated+deleting old old"}, True),
@@ -206,11 +210,14 @@ UNPERMITTED = {
     "deleting": ({"cp": "new deleting new", "w": "deleting new new", "permits": [CP1]}, ["cp-2", "w-1"]),
     "permitted": (SHRUNK | {"cp": "leaving new new", "permits": [CP1, W2]}, []),
     "overridden": ({"cp": "leaving new new", "overrides": [override("Machine", "cp-1")]}, []),
-    "open": ({"cp": "leaving new new", "cp_pool": {"exempt": True}}, []),
-    "beside-an-open-pool": ({"w": "deleting new new", "cp_pool": {"exempt": True}}, ["w-1"]),
+    "open": ({"cp": "leaving new new", "cp_pool": {"is_exempt": True}}, []),
+    "beside-an-open-pool": ({"w": "deleting new new", "cp_pool": {"is_exempt": True}}, ["w-1"]),
     "pool-deleted": ({"w": "deleting new new", "w_pool": {"deleting": True}}, []),
-    "remediated": ({"cp": "deleting new new", "cp_pool": {"remediating": ("cp-1",)}}, []),
-    "beside-a-remediated-one": ({"cp": "deleting deleting new", "cp_pool": {"remediating": ("cp-1",)}}, ["cp-2"]),
+    "remediated": ({"cp": "deleting new new", "cp_pool": {"remediating_machine_names": ("cp-1",)}}, []),
+    "beside-a-remediated-one": (
+        {"cp": "deleting deleting new", "cp_pool": {"remediating_machine_names": ("cp-1",)}},
+        ["cp-2"],
+    ),
     "worker-scale-down": ({"w": "deleting new new new"}, []),
     "control-plane-scale-down": ({"cp": "deleting new new new"}, ["cp-1"]),
 }
@@ -230,7 +237,7 @@ def test_in_place_update_of_a_control_plane_machine_is_reported_if_it_has_no_per
     assert [m.name for m in attribution.find_unpermitted_updates(poll.snapshot)] == names
 
 
-@pytest.mark.parametrize("gap", [{"missing": "no policy"}, {"w_pool": {"ungated": "no label"}}])
+@pytest.mark.parametrize("gap", [{"missing": "no policy"}, {"w_pool": {"ungated_reason": "no label"}}])
 def test_pool_is_not_held_if_any_part_of_the_gate_is_missing(gap):
     poll = polls.make_poll(**gap)
     assert not is_pool_held(poll.snapshot, polls.pool_of(poll, "w"))

@@ -10,10 +10,10 @@ from guards.core.gate.machines.damage import (
     down_machines_with_data,
     last_copy_names,
     machines_in_transition,
+    may_hold_data_reason,
     record_damage,
     recorded_last_copies,
     repair_candidates,
-    why_possibly_not_empty,
 )
 from guards.core.gate.machines.removals import Loss, Removal, predict_removals
 from guards.shared.storage import Disks, StorageEntry, StorageKind, encode_storage
@@ -44,11 +44,11 @@ def names(machines) -> list[str]:
 
 def found_down(*machines: str) -> dict:
     """Return the arguments for a repair run that found these machines down when it began."""
-    return REPAIR | {"run_state": {"damage": frozenset(f"uid-{name}" for name in machines)}}
+    return REPAIR | {"run_state": {"repair_target_uids": frozenset(f"uid-{name}" for name in machines)}}
 
 
 def recorded(*entries: str) -> dict:
-    return {"run_state": {"last_copies": frozenset(entries)}}
+    return {"run_state": {"last_copy_names": frozenset(entries)}}
 
 
 def storage(disks: Disks) -> dict:
@@ -105,7 +105,7 @@ def test_successor_that_became_ready_before_the_run_holds_no_last_copy():
 
 def test_start_of_the_run_is_compared_on_the_clock_of_the_api_server():
     poll = came_back("w-1", node_ready_since=after(-50))
-    assert last_copy_names(with_snapshot(poll, server_ahead=timedelta(seconds=20))) == {"w-1"}
+    assert last_copy_names(with_snapshot(poll, server_clock_offset=timedelta(seconds=20))) == {"w-1"}
 
 
 def test_recorded_last_copies_are_the_listed_machines():
@@ -123,7 +123,7 @@ REMEMBERED = {
 
 @pytest.mark.parametrize(("state", "expected"), **cases(REMEMBERED))
 def test_run_remembers_as_last_copies(state, expected):
-    assert record_damage(make_poll(**state)).last_copies == expected
+    assert record_damage(make_poll(**state)).last_copy_names == expected
 
 
 DAMAGE = {
@@ -139,7 +139,7 @@ DAMAGE = {
 
 @pytest.mark.parametrize(("state", "expected"), **cases(DAMAGE))
 def test_run_remembers_as_damage(state, expected):
-    assert record_damage(make_poll(**state)).damage == expected
+    assert record_damage(make_poll(**state)).repair_target_uids == expected
 
 
 def test_damage_is_what_a_repair_run_found_or_would_find():
@@ -165,16 +165,16 @@ NODES = {
     "has only known Nodes": (heartbeats("node-w-2"), {}, ""),
     "has a Node without a Machine": (heartbeats("node-w-2", "stray-b", "stray-a"), {}, "stray-a"),
     "cannot be read": (heartbeats(error="timeout"), {}, "Leases"),
-    "has a stray Node, but the worker has its own": (heartbeats("stray"), {"node": "node-w-1"}, ""),
+    "has a stray Node, but the worker has its own": (heartbeats("stray"), {"node_name": "node-w-1"}, ""),
     "has a stray Node, but the worker has no host": (heartbeats("stray"), {"has_host": False}, ""),
-    "has a stray Node, but the worker is not known as empty": (heartbeats("stray"), {"never_available": False}, ""),
+    "has a stray Node, but the worker is not known as empty": (heartbeats("stray"), {"was_never_available": False}, ""),
 }
 
 
 @pytest.mark.parametrize(("beats", "facts", "named"), **cases(NODES))
 def test_empty_worker_without_a_node_is_doubted_if_a_node_may_run_on_its_host(beats, facts, named):
-    poll = with_machine(make_poll(w="old+unbooted old old", **REPAIR), "w-1", **{"node": ""} | facts)
-    found = why_possibly_not_empty(with_snapshot(poll, heartbeats=beats), machine_of(poll, "w-1"))
+    poll = with_machine(make_poll(w="old+unbooted old old", **REPAIR), "w-1", **{"node_name": ""} | facts)
+    found = may_hold_data_reason(with_snapshot(poll, heartbeats=beats), machine_of(poll, "w-1"))
     assert named in found if named else found == ""
 
 
@@ -183,20 +183,34 @@ SILENT = {
     "only since then": (0, 0, {}, True),
     "since then, on an API server whose clock is ahead": (-5, 5, {}, True),
     "since before, on an API server whose clock is behind": (1, -5, {}, False),
-    "but the run found the Machine when it began": (-1, 0, {"damage": frozenset({"uid-w-1"})}, True),
-    "but the clock was stepped during the run": (-1, 0, {"started_at": after(-60), "ages_since": after(-59)}, True),
-    "and the clock was stepped before the run": (-1, 0, {"started_at": after(-60), "ages_since": after(-60)}, False),
+    "but the run found the Machine when it began": (-1, 0, {"repair_target_uids": frozenset({"uid-w-1"})}, True),
+    "but the clock was stepped during the run": (
+        -1,
+        0,
+        {"started_at": after(-60), "last_clock_jump_at": after(-59)},
+        True,
+    ),
+    "and the clock was stepped before the run": (
+        -1,
+        0,
+        {"started_at": after(-60), "last_clock_jump_at": after(-60)},
+        False,
+    ),
 }
 
 
 @pytest.mark.parametrize(("seen", "ahead", "run_state", "doubted"), **cases(SILENT))
 def test_whether_a_stray_node_casts_doubt_if_it_has_been_silent(seen, ahead, run_state, doubted):
     """`seen` is its last heartbeat, in seconds after the Machine's creation."""
-    poll = with_machine(make_poll(w="old+unbooted old old", **found_down()), "w-1", node="").with_run_state(**run_state)
+    poll = with_machine(make_poll(w="old+unbooted old old", **found_down()), "w-1", node_name="").with_run_state(
+        **run_state
+    )
     found = heartbeats("stray")
     beat = replace(found.beats["stray"], seen_at=machine_of(poll, "w-1").created_at + timedelta(seconds=seen))
-    poll = with_snapshot(poll, heartbeats=replace(found, beats={"stray": beat}), server_ahead=timedelta(seconds=ahead))
-    assert bool(why_possibly_not_empty(poll, machine_of(poll, "w-1"))) == doubted
+    poll = with_snapshot(
+        poll, heartbeats=replace(found, beats={"stray": beat}), server_clock_offset=timedelta(seconds=ahead)
+    )
+    assert bool(may_hold_data_reason(poll, machine_of(poll, "w-1"))) == doubted
 
 
 CANDIDATES = {

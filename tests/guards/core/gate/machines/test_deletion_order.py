@@ -10,7 +10,7 @@ from guards.core.gate.machines.order import may_precede_a_new_machine, may_swap_
 from tests.support.core.builders import NOON, after
 from tests.support.gate.polls import OLD, cases, machine_of, machine_set, make_poll, pool_of, sets, with_machine
 
-IN_PLACE = sets(3, 0, moves=True)
+IN_PLACE = sets(3, 0, updates_in_place=True)
 SECOND = 1 / 86_400
 
 
@@ -49,7 +49,7 @@ def test_worker_that_is_updating_or_has_no_node_is_deleted_first_but_updated_in_
 
 
 def test_worker_without_a_node_is_not_expected_to_go_first_until_the_new_machine_set_exists():
-    poll = make_poll(w="old old+nodeless old", w_pool={"sets": (machine_set("w-old", 3),)})
+    poll = make_poll(w="old old+nodeless old", w_pool={"machine_sets": (machine_set("w-old", 3),)})
     assert order_of(poll) == "w-1 w-3 w-2"
 
 
@@ -92,7 +92,7 @@ def test_tie_is_uncertain_even_without_the_tolerance_for_floats(monkeypatch) -> 
     monkeypatch.setattr(order, "PRIORITY_MARGIN", 0)
     snapshot = make_poll(w="old+broken old+broken").snapshot
     pool = snapshot.pools[1]
-    one, other = snapshot.machines_in(pool)
+    one, other = snapshot.machines_in_pool(pool)
     assert order.count_deleted_first(snapshot, pool, [one, other], {one.uid}) == 0
     assert order.may_precede_a_new_machine(snapshot, pool, one)
 
@@ -102,6 +102,6 @@ def test_only_rounding_lets_two_workers_of_different_ages_swap(rounding, expecte
     monkeypatch.setattr(order, "ROUNDING_ERROR", rounding)
     snapshot = make_poll(w="old old", w_pool={"deletion_order": "Oldest"}).snapshot
     pool, year = snapshot.pools[1], 365 * 86_400
-    one, other = snapshot.machines_in(pool)
+    one, other = snapshot.machines_in_pool(pool)
     one, other = replace(one, created_at=after(-year)), replace(other, created_at=after(-year - 1))
     assert order.may_swap_order(snapshot, pool, one, other) is expected

@@ -24,7 +24,9 @@ def test_control_plane_machine_never_counts():
 
 
 @pytest.mark.parametrize(
-    "facts", [{"never_available": False}, {"node_never_ready": False}, {"paused": True}, {"was_paused": True}], ids=str
+    "facts",
+    [{"was_never_available": False}, {"was_node_never_ready": False}, {"paused": True}, {"was_paused": True}],
+    ids=str,
 )
 def test_worker_may_have_served_if_its_conditions_leave_a_doubt(facts):
     assert never_ready_workers(with_machine(make_poll(w=UNBOOTED, **OBSERVED), "w-1", **facts)) == set()
@@ -34,7 +36,7 @@ CLUSTERS = {
     "connected when it was created": ({"remote_connection_since": CREATED}, {"w-1"}),
     "connected later": ({"remote_connection_since": after(-699)}, set()),
     "connected since an unknown time": ({}, set()),
-    "disconnected": ({"remote_connection": Ready.FALSE, "remote_connection_since": LONG_AGO}, set()),
+    "disconnected": ({"remote_connection_status": Ready.FALSE, "remote_connection_since": LONG_AGO}, set()),
     "paused": ({"paused": True, "remote_connection_since": LONG_AGO}, set()),
 }
 
@@ -49,7 +51,7 @@ def test_cluster_api_must_have_seen_the_node_all_along(cluster, expected):
     **cases({
         "Ready 31 s earlier": ({"ready_since": after(-731)}, {"w-1"}),
         "Ready 30 s earlier": ({"ready_since": after(-730)}, set()),
-        "not Ready": ({"ready": Ready.FALSE}, set()),
+        "not Ready": ({"ready_status": Ready.FALSE}, set()),
     }),
 )  # fmt: skip
 def test_a_machine_that_was_ready_before_must_rule_out_a_restore(elder, expected):
@@ -59,7 +61,7 @@ def test_a_machine_that_was_ready_before_must_rule_out_a_restore(elder, expected
 
 @pytest.mark.parametrize(("was_ready", "expected"), [(True, set()), (False, {"w-1"})])
 def test_successor_that_a_run_saw_ready_has_served(was_ready, expected):
-    poll = make_poll(w=UNBOOTED, records=[record("w", "w-1", was_ready=was_ready)], **OBSERVED)
+    poll = make_poll(w=UNBOOTED, records=[record("w", "w-1", successor_was_ready=was_ready)], **OBSERVED)
     assert never_ready_workers(poll) == expected
 
 
@@ -67,7 +69,7 @@ def test_successor_that_a_run_saw_ready_has_served(was_ready, expected):
 def test_worker_in_deletion_has_served_if_it_is_on_the_roster(entry, expected):
     poll = make_poll(w="old+unbooted+deleting old old", **OBSERVED)
     gate = poll.snapshot.gate
-    stored = replace(gate.records, roster={"workers/w": frozenset({entry})})
+    stored = replace(gate.records, machine_names_by_pool={"workers/w": frozenset({entry})})
     assert never_ready_workers(with_gate(poll, replace(gate, records=stored))) == expected
 
 

@@ -23,31 +23,31 @@ STATES = {
     [
         (ready("w-1", 5), {}, "stable"),
         (ready("w-1", 4), {}, ""),
-        (ready("w-1", 60, available=Ready.FALSE), {}, ""),
-        (ready("w-1", 60, leaving=True), {}, ""),
+        (ready("w-1", 60, available_status=Ready.FALSE), {}, ""),
+        (ready("w-1", 60, is_leaving_etcd=True), {}, ""),
         (ready("w-1", 900, update_changed_at=ago(89)), {}, ""),
         (ready("w-1", 900, update_changed_at=ago(90)), {}, "stable"),
-        (machine("w-1", update_changed_at=ago(86399), old_kubelet="v1.35.0"), {}, ""),
-        (machine("w-1", update_changed_at=ago(86400), old_kubelet="v1.35.0"), {}, "stable"),
+        (machine("w-1", update_changed_at=ago(86399), outdated_kubelet_version="v1.35.0"), {}, ""),
+        (machine("w-1", update_changed_at=ago(86400), outdated_kubelet_version="v1.35.0"), {}, "stable"),
         (ready("w-1", 10, update_changed_at=ago(3609)), {}, ""),
         (ready("w-1", 10, update_changed_at=ago(3610)), {}, "stable"),
         (failed("w-1", 29), {}, ""),
         (failed("w-1", 30), {}, "down"),
         (failed("w-1", 599), {}, "down"),
         (failed("w-1", 600), {}, "down broken"),
-        (failed("w-1", 600, node_ready=Ready.UNKNOWN), {}, "down broken"),
+        (failed("w-1", 600, node_ready_status=Ready.UNKNOWN), {}, "down broken"),
         (failed("w-1", 600, node_ready_since=ago(60)), {}, "down"),
         (failed("w-1", 600, node_ready_since=None), {}, "down"),
-        (failed("w-1", 600, stale=True), {}, ""),
-        (failed("w-1", 600, updating="running"), {}, ""),
+        (failed("w-1", 600, is_status_stale=True), {}, ""),
+        (failed("w-1", 600, in_place_update_message="running"), {}, ""),
         (failed("w-1", 600, update_changed_at=ago(89)), {}, ""),
         (failed("w-1", 600, update_changed_at=ago(90)), {}, "down broken"),
-        (failed("w-1", 900), {"remote_connection": Ready.FALSE}, "down"),
+        (failed("w-1", 900), {"remote_connection_status": Ready.FALSE}, "down"),
         (failed("w-1", 900), {"remote_connection_since": ago(599)}, "down"),
         (failed("w-1", 900), {"remote_connection_since": ago(600)}, "down broken"),
-        (failed("w-1", 29, node_ready=Ready.TRUE), {}, ""),
-        (failed("w-1", 900, node_ready=Ready.TRUE), {}, "down degraded"),
-        (machine("w-1", unmet=("Settled is False",)), {}, "down degraded"),
+        (failed("w-1", 29, node_ready_status=Ready.TRUE), {}, ""),
+        (failed("w-1", 900, node_ready_status=Ready.TRUE), {}, "down degraded"),
+        (machine("w-1", unmet_condition_messages=("Settled is False",)), {}, "down degraded"),
         (starting("w-1", ago(599)), {}, "down"),
         (starting("w-1", ago(600), node_ready_since=ago(600)), {}, "down degraded"),
     ],
@@ -87,12 +87,14 @@ def test_worker_without_a_node_and_without_a_host_counts_as_never_having_joined_
 def test_ready_machine_becomes_available_once_min_ready_seconds_and_any_post_update_delay_have_passed(
     one: Machine, min_ready: int | None, since: datetime
 ) -> None:
-    workers = None if min_ready is None else pool(WORKERS, min_ready=timedelta(seconds=min_ready))
+    workers = None if min_ready is None else pool(WORKERS, min_ready_duration=timedelta(seconds=min_ready))
     assert health.available_since(one, workers) == since
 
 
 def test_machine_counts_as_last_changed_when_it_was_created_or_finished_an_in_place_update() -> None:
-    assert health.spec_applied_at(machine("w-1", updating="running", update_changed_at=ago(5))) == LONG_AGO
+    assert (
+        health.spec_applied_at(machine("w-1", in_place_update_message="running", update_changed_at=ago(5))) == LONG_AGO
+    )
     assert health.spec_applied_at(machine("w-1", update_changed_at=ago(5))) == ago(5)
 
 

@@ -15,11 +15,11 @@ LEFT = {
     "Ready for 100 s": ({}, {"ready_since": after(-100)}, 200),
     "Cluster is paused": ({"paused": True}, {}, 300),
     "Machine is paused": ({}, {"paused": True}, 300),
-    "resumed, but not reconciled": ({}, {"shows_pause": True}, 300),
-    "resumed 100 s ago": ({}, {"requirements_since": after(-100)}, 200),
-    "unreachable": ({"remote_connection": Ready.FALSE, "remote_connection_since": after(-900)}, {}, 300),
+    "resumed, but not reconciled": ({}, {"has_paused_condition": True}, 300),
+    "resumed 100 s ago": ({}, {"conditions_changed_at": after(-100)}, 200),
+    "unreachable": ({"remote_connection_status": Ready.FALSE, "remote_connection_since": after(-900)}, {}, 300),
     "reachable for 100 s": ({"remote_connection_since": after(-100)}, {}, 200),
-    "Cluster API has no connection probe": ({"remote_connection": Ready.UNKNOWN}, {}, 0),
+    "Cluster API has no connection probe": ({"remote_connection_status": Ready.UNKNOWN}, {}, 0),
 }
 
 
@@ -56,5 +56,5 @@ FORGOTTEN = {
 
 @pytest.mark.parametrize(("state", "beats", "connected", "expected"), **cases(FORGOTTEN))
 def test_recovered_machine_is_forgotten_on_a_connected_cluster_only_with_a_heartbeat(state, beats, connected, expected):
-    poll = with_snapshot(make_poll(w=state, run_state={"connected": connected}), heartbeats=beats)
+    poll = with_snapshot(make_poll(w=state, run_state={"was_cluster_connected": connected}), heartbeats=beats)
     assert is_recovery_confirmed(poll, machine_of(poll, "w-1")) is expected

@@ -7,7 +7,7 @@ from dataclasses import replace
 import pytest
 
 from guards.core.gate.machines.removals import Loss, Removal, classify_loss, predict_removals, removal_candidates
-from guards.shared.strict import HeldPools
+from guards.shared.strict import ScaleDownGatedPools
 from tests.support.gate.polls import (
     OLD,
     cases,
@@ -31,7 +31,7 @@ LOSSES = {
     "no-host": ("w", "old+hostless", {}, Loss.NOTHING),
     "no-host-but-stale": ("w", "old+hostless+stale", {}, Loss.HEALTHY),
     "member-without-a-node": ("cp", "old+hostless", {}, Loss.HEALTHY),
-    "never-ready": ("w", "old+nodeless", {"records": [record("w", "w-1", was_ready=False)]}, Loss.NOTHING),
+    "never-ready": ("w", "old+nodeless", {"records": [record("w", "w-1", successor_was_ready=False)]}, Loss.NOTHING),
     "was-ready": ("w", "old+broken", {"records": [record("w", "w-1")]}, Loss.BROKEN),
 }
 
@@ -118,21 +118,21 @@ def test_next_worker_removal_is_predicted_as_a_scale_down_of_the_old_machine_set
 def test_healthy_worker_is_removed_only_from_the_oldest_machine_set():
     old, newer = machine_set("w-old", 3), machine_set("w-older-template", 1)
     healthy, unfilled = (permit("w-old", 2), "w-1", Loss.HEALTHY), (permit(newer.name, 0), "", Loss.NOTHING)
-    assert found("w", w=OLD, w_pool={"sets": (old, newer)}) == [healthy, unfilled]
-    second = machine_set("w-new", 1, outdated=True)
+    assert found("w", w=OLD, w_pool={"machine_sets": (old, newer)}) == [healthy, unfilled]
+    second = machine_set("w-new", 1, is_outdated=True)
     for states in ("old old new", "old old rebooting"):
-        both = {"sets": (machine_set("w-old", 2), second)}
+        both = {"machine_sets": (machine_set("w-old", 2), second)}
         assert found("w", w=states, w_pool=both) == [(permit("w-old", 1), "w-1", Loss.HEALTHY)]
 
 
 @pytest.mark.parametrize(("reported", "expected"), [(None, None), (0, 0), (1, 1), (3, 2)])
 def test_permit_uses_the_lower_ready_count_if_the_machine_set_status_and_its_machines_disagree(reported, expected):
-    ((entry, *_),) = found("w", w="old+broken old old", w_pool=sets(3, 0, ready=reported))
-    assert entry.ready == expected
+    ((entry, *_),) = found("w", w="old+broken old old", w_pool=sets(3, 0, ready_replicas=reported))
+    assert entry.required_ready_replicas == expected
 
 
 def on_delete(old, new):
-    return {"sets": (machine_set("w-old", old, outdated=False), machine_set("w-new", new))}
+    return {"machine_sets": (machine_set("w-old", old, is_outdated=False), machine_set("w-new", new))}
 
 
 HELD = {
@@ -146,7 +146,7 @@ HELD = {
     "behind-an-empty-set": (
         "old old old+broken",
         2,
-        {"sets": (machine_set("w-older", 0), *sets(3, 0)["sets"])},
+        {"machine_sets": (machine_set("w-older", 0), *sets(3, 0)["machine_sets"])},
         [("w-old", 2, "w-3", Loss.BROKEN)],
     ),
     "with-the-rollout": (OLD, 2, {}, [("w-old", 1, "w-1 w-2", Loss.HEALTHY)]),
@@ -159,16 +159,18 @@ HELD = {
 @pytest.mark.parametrize(("states", "replicas", "changes", "expected"), **cases(HELD))
 def test_held_scale_down_is_predicted_as_the_controllers_first_write(states, replicas, changes, expected):
     poll = make_poll(w=states, w_pool={"replicas": replicas} | changes)
-    poll = with_gate(poll, replace(poll.snapshot.gate, held_pools=HeldPools(("w",))))
+    poll = with_gate(poll, replace(poll.snapshot.gate, held_pools=ScaleDownGatedPools(("w",))))
     seen = predict_removals(poll, pool_of(poll, "w"))
-    assert [(r.permit.name, r.permit.floor, " ".join(m.name for m in r.machines), r.loss) for r in seen] == expected
+    assert [
+        (r.permit.name, r.permit.min_replicas, " ".join(m.name for m in r.machines), r.loss) for r in seen
+    ] == expected
 
 
 def test_held_scale_down_that_has_been_written_is_not_predicted_again():
     poll = make_poll(w="old old old+broken old+broken", w_pool={"replicas": 2} | sets(3, 0))
-    poll = with_gate(poll, replace(poll.snapshot.gate, held_pools=HeldPools(("w",))))
+    poll = with_gate(poll, replace(poll.snapshot.gate, held_pools=ScaleDownGatedPools(("w",))))
     (removal,) = predict_removals(poll, pool_of(poll, "w"))
-    assert removal.permit.floor < 3
+    assert removal.permit.min_replicas < 3
 
 
 def test_keys_of_a_removal_and_its_pool_are_those_that_earlier_releases_stored_in_a_wait():
@@ -182,15 +184,21 @@ DOWN = "broken+unavailable"
 
 
 def test_repair_run_expects_the_write_that_the_controller_asks_for_although_an_older_set_is_degraded():
-    pool = {"sets": (machine_set("w-old", 2), machine_set("w-new", 1, outdated=True), machine_set("w-next", 0))}
+    pool = {
+        "machine_sets": (machine_set("w-old", 2), machine_set("w-new", 1, is_outdated=True), machine_set("w-next", 0))
+    }
     assert found("w", w=f"old+{DOWN} old {DOWN}", w_pool=pool, repair=True) == [
         (permit("w-new", 0), "w-3", Loss.BROKEN)
     ]
 
 
 def test_repair_run_expects_the_old_machine_that_is_down_while_the_controller_asks_for_nothing():
-    pool = {"sets": (machine_set("w-old", 1), machine_set("w-new", 1, outdated=True), machine_set("w-next", 1))}
-    poll = with_machine(make_poll(w=f"old {DOWN} {DOWN}", w_pool=pool, repair=True), "w-3", machine_set="uid-w-next")
+    pool = {
+        "machine_sets": (machine_set("w-old", 1), machine_set("w-new", 1, is_outdated=True), machine_set("w-next", 1))
+    }
+    poll = with_machine(
+        make_poll(w=f"old {DOWN} {DOWN}", w_pool=pool, repair=True), "w-3", machine_set_uid="uid-w-next"
+    )
     assert [each.key for each in predict_removals(poll, pool_of(poll, "w"))] == ["w-2"]
 
 

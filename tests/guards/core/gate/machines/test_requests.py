@@ -11,13 +11,13 @@ from tests.support.gate.polls import cases, machine_set
 def requests(replicas: int, **sets: str) -> dict[str, int]:
     """Each MachineSet has one character per replica: `+` is available, `-` is not, and `.` has no Machine."""
     machines = [
-        builders.machine(f"{name}-{number}", machine_set=f"uid-{name}", available=Ready(str(state == "+")))
+        builders.machine(f"{name}-{number}", machine_set_uid=f"uid-{name}", available_status=Ready(str(state == "+")))
         for name, states in sets.items()
         for number, state in enumerate(states)
         if state != "."
     ]
     own = tuple(machine_set(name, len(states)) for name, states in sets.items())
-    pool = builders.pool(builders.WORKERS, replicas=replicas, sets=own)
+    pool = builders.pool(builders.WORKERS, replicas=replicas, machine_sets=own)
     found = predict_scale_downs(builders.snapshot(*machines, pools=(pool,)), pool)
     return {uid.removeprefix("uid-"): count for uid, count in found.items()}
 

@@ -48,16 +48,16 @@ from tests.support.gate.builders import (
 )
 
 OLD_2, OLD_3 = old("w-2", created_at=ago(1000)), old("w-3", created_at=ago(500))
-UNCONFIRMED = {"run_state": {"unconfirmed": frozenset({WORKER_POOL.uid})}}
+UNCONFIRMED = {"run_state": {"unconfirmed_pool_uids": frozenset({WORKER_POOL.uid})}}
 
 
 @pytest.mark.parametrize(
     ("one", "entry"),
     [
         (machine("w-1"), "w-1"),
-        (deleting("w-1", updating="running"), "w-1@departing"),
-        (machine("cp-1", leaving=True), "cp-1@departing"),
-        (machine("w-1", updating="running", update_changed_at=NOON), "w-1@updating"),
+        (deleting("w-1", in_place_update_message="running"), "w-1@departing"),
+        (machine("cp-1", is_leaving_etcd=True), "cp-1@departing"),
+        (machine("w-1", in_place_update_message="running", update_changed_at=NOON), "w-1@updating"),
         (machine("w-1", update_changed_at=NOON), "w-1@20260101T120000"),
     ],
 )
@@ -84,12 +84,12 @@ def test_comparing_the_machine_lists_of_two_polls_finds_only_newly_removed_or_up
 
 def test_stored_list_of_a_pools_machines_omits_a_machine_that_has_no_host() -> None:
     group = PoolMachines(WORKERS_KEY, machines=(hostless("w-0"), deleting("w-1"), W_2))
-    assert (group.roster, group.staying_machines) == ({"w-1@departing", "w-2"}, [hostless("w-0"), W_2])
+    assert (group.roster_entries, group.staying_machines) == ({"w-1@departing", "w-2"}, [hostless("w-0"), W_2])
 
 
 def test_deleted_pool_is_still_tracked_while_the_rollout_permit_has_records_of_its_machines() -> None:
     workers = replace(WORKER_POOL, deleting=True)
-    stored = {"roster": {"workers/b": "x", "workers/exempt": "y"}, "records": [vacant(pool="workers/a")]}
+    stored = {"roster": {"workers/b": "x", "workers/exempt": "y"}, "records": [vacant(pool_key="workers/a")]}
     assert list(group_machines_by_pool(make_poll(pools=(CP_POOL, workers), exempt="workers/exempt", **stored))) == [
         PoolMachines(CP_KEY, CP_POOL, HEALTHY_CP, 3),
         PoolMachines(WORKERS_KEY, workers, HEALTHY_WORKERS, 0),
@@ -111,9 +111,9 @@ def test_size_of_an_unsupported_control_plane_is_taken_from_the_cluster_status_i
     [
         (ready("w-1", 5), True),
         (ready("w-1", 4), False),
-        (ready("cp-1", 0, foreign="unsupported"), True),
-        (failed("cp-1", 60, foreign="unsupported"), False),
-        (ready("cp-1", 60, foreign="unsupported", updating="running"), False),
+        (ready("cp-1", 0, orphan_reason="unsupported"), True),
+        (failed("cp-1", 60, orphan_reason="unsupported"), False),
+        (ready("cp-1", 60, orphan_reason="unsupported", in_place_update_message="running"), False),
     ],
 )
 def test_new_machine_counts_as_available_once_it_has_been_ready_for_five_seconds(
@@ -123,15 +123,17 @@ def test_new_machine_counts_as_available_once_it_has_been_ready_for_five_seconds
 
 
 def inferred_in(poll: Poll, key: str = WORKERS_KEY) -> list[Replacement]:
-    return list(infer_replacements(poll, next(group for group in group_machines_by_pool(poll) if group.key == key)))
+    return list(
+        infer_replacements(poll, next(group for group in group_machines_by_pool(poll) if group.pool_key == key))
+    )
 
 
 def record(name: str, **changes: Any) -> Replacement:
-    return opened(name, cause=Cause.INFERRED, opened_at=NOON, departed_at=NOON, **changes)
+    return opened(name, cause=Cause.INFERRED, opened_at=NOON, removal_started_at=NOON, **changes)
 
 
 def successor(name: str = "w-1", **changes: Any) -> Replacement:
-    return record(name, **{"successor": name, "was_ready": True, **changes})
+    return record(name, **{"successor_name": name, "successor_was_ready": True, **changes})
 
 
 def vacancies(count: int) -> list[Replacement]:
@@ -147,7 +149,9 @@ def created(name: str, seconds: float) -> Machine:
     [
         pytest.param([created("w-1", 10), W_2], {}, [], id="scale-up"),
         pytest.param([OLD_2, OLD_3, old("w-1")], {}, [], id="not started"),
-        pytest.param([deleting("w-1"), OLD_2], {}, [record("w-1", departed="w-1"), *vacancies(1)], id="departing"),
+        pytest.param(
+            [deleting("w-1"), OLD_2], {}, [record("w-1", removed_machine_name="w-1"), *vacancies(1)], id="departing"
+        ),
         pytest.param([hostless("w-1", deleting_since=NOON), OLD_2], {}, vacancies(2), id="departing without a host"),
         pytest.param([hostless("w-1"), OLD_2, OLD_3], {}, vacancies(1), id="successor without a host"),
         pytest.param([created("w-1", 969), OLD_2, OLD_3], {}, [successor()], id="successor"),
@@ -159,21 +163,26 @@ def created(name: str, seconds: float) -> Machine:
             [successor("w-3"), successor()],
             id="and unavailable ones",
         ),
-        pytest.param([machine("w-1", updating="running"), W_2, W_3], {}, [successor(in_place=True)], id="in place"),
+        pytest.param(
+            [machine("w-1", in_place_update_message="running"), W_2, W_3],
+            {},
+            [successor(is_in_place=True)],
+            id="in place",
+        ),
         pytest.param(
             [machine("w-1", update_changed_at=ago(30)), W_2, W_3],
             {"permits": [permit("w-1")]},
-            [successor(in_place=True)],
+            [successor(is_in_place=True)],
             id="in place after a permit",
         ),
         pytest.param(
-            [machine("w-1", update_changed_at=ago(30)), W_2, W_3], {}, [successor(in_place=True)], id="settling"
+            [machine("w-1", update_changed_at=ago(30)), W_2, W_3], {}, [successor(is_in_place=True)], id="settling"
         ),
         pytest.param([created("w-1", 10), W_2], UNCONFIRMED, [successor(), *vacancies(1)], id="left by an old release"),
         pytest.param(
             [created("w-1", 60), W_2, W_3],
             {"permits": [permit("w-0")]},
-            [successor(was_ready=False)],
+            [successor(successor_was_ready=False)],
             id="after a permit",
         ),
         pytest.param(
@@ -220,12 +229,12 @@ def test_machine_created_over_30_s_after_another_pools_outdated_machine_counts_a
 
 @pytest.mark.parametrize(("repair", "names"), [(False, {"w-1", "w-2", "w-3"}), (True, {"w-2", "w-3"})])
 def test_only_a_repair_run_leaves_a_worker_that_never_booted_off_the_roster(repair: bool, names: set[str]) -> None:
-    unbooted = failed("w-1", 660, never_available=True, node_never_ready=True, created_at=ago(700))
+    unbooted = failed("w-1", 660, was_never_available=True, was_node_never_ready=True, created_at=ago(700))
     poll = make_poll(unbooted, W_2, W_3, cluster={"remote_connection_since": LONG_AGO}, repair=repair)
-    assert {group.key: group.roster for group in group_machines_by_pool(poll)}[WORKERS_KEY] == names
+    assert {group.pool_key: group.roster_entries for group in group_machines_by_pool(poll)}[WORKERS_KEY] == names
 
 
 def test_last_pool_that_is_up_to_date_hides_no_outdated_one_before_it() -> None:
     pools = (CP_POOL, WORKER_POOL, pool(WORKERS, name="other", uid="other"))
     poll = make_poll(created("cp-1", 10), CP_2, CP_3, old("w-2"), pools=pools)
-    assert [record.successor for record in inferred_in(poll, CP_KEY)] == ["cp-1"]
+    assert [record.successor_name for record in inferred_in(poll, CP_KEY)] == ["cp-1"]

@@ -28,14 +28,16 @@ def test_workers_newer_than_the_control_plane_or_over_three_minors_older_are_rep
     found = find_blocking_skew(workers, control_plane)
     assert found is None if expected is None else expected in str(found)
     for check in ("All", "KubernetesVersionSkew"):
-        assert find_blocking_skew(pool(WORKERS, version=wanted, skipped_checks=(check,)), control_plane) is None
+        assert (
+            find_blocking_skew(pool(WORKERS, version=wanted, skipped_preflight_checks=(check,)), control_plane) is None
+        )
 
 
 @pytest.mark.parametrize(
     ("fact", "accepted", "refused", "check"),
     [
         ("joins_with_kubeadm", "v1.36.0", "v1.35.1", "KubeadmVersionSkew"),
-        ("from_topology", "v1.36.1", "v1.36.0", "ControlPlaneVersionSkew"),
+        ("is_topology_managed", "v1.36.1", "v1.36.0", "ControlPlaneVersionSkew"),
     ],
 )
 def test_kubeadm_needs_the_same_minor_and_a_cluster_class_the_same_version_unless_that_check_is_skipped(
@@ -44,12 +46,12 @@ def test_kubeadm_needs_the_same_minor_and_a_cluster_class_the_same_version_unles
     workers, control_plane = pool(WORKERS, version=refused, **{fact: True}), pool(CP, version="v1.36.1")
     assert f"version is {refused}" in str(find_blocking_skew(workers, control_plane))
     assert find_blocking_skew(replace(workers, version=accepted), control_plane) is None
-    assert find_blocking_skew(replace(workers, skipped_checks=(check,)), control_plane) is None
+    assert find_blocking_skew(replace(workers, skipped_preflight_checks=(check,)), control_plane) is None
 
 
 def test_only_workers_that_do_not_skip_the_check_wait_for_a_stable_control_plane() -> None:
     assert needs_stable_control_plane(pool(WORKERS))
-    assert not needs_stable_control_plane(pool(WORKERS, skipped_checks=("ControlPlaneIsStable",)))
+    assert not needs_stable_control_plane(pool(WORKERS, skipped_preflight_checks=("ControlPlaneIsStable",)))
     assert not needs_stable_control_plane(pool(CP))
 
 
