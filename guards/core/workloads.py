@@ -1,8 +1,8 @@
 """The data types of `preconditions.workloads`: what worked on a Node, and what does not work after its replacement.
 
-Before a machine goes, the run reads a `WorkloadBaseline` of its Node. Once the successor is available, the run asks for a
-`BaselineComparison` with that baseline, and gets a `Regression` for everything that no longer works. The reads happen in the
-background: the gate hands `WorkloadQueries` to a `WorkloadSource`, and finds the readings in a later snapshot.
+Before a machine goes, the run reads a `WorkloadBaseline` of its Node. Once the successor is available, the run asks for
+a `BaselineComparison`, and gets a `Regression` for everything that no longer works. The reads happen in the background:
+the gate hands `WorkloadQueries` to a `WorkloadSource`, and finds the readings in a later snapshot.
 """
 
 from collections.abc import Mapping
@@ -28,7 +28,7 @@ class Workload:
     namespace: str
     name: str
     required_ready_count: Annotated[int, stored_as("ready")] = 0
-    """How many Ready pods it must have again. With 0, as for a Job, only `labels` and `resources` are compared."""
+    """How many Ready pods it must have again. With 0, as for a Job, only labels and resources are compared."""
     previously_broken_count: Annotated[int, stored_as("broken")] = 0
     """How many of its pods did not work before."""
     required_node_labels: Annotated[tuple[str, ...], stored_as("labels")] = ()
@@ -63,7 +63,6 @@ class BaselineComparison:
 
     baseline: WorkloadBaseline
     successor_node_name: str
-    """The successor's Node."""
     available_at: datetime
     """When the successor became available.
 
@@ -101,13 +100,13 @@ class ComparisonReading:
     def is_stable(self) -> bool:
         return self.is_passing and self.read_at - self.same_result_since >= COMPARISON_STABLE_FOR
 
-    def merge_with_previous(self, before: "ComparisonReading | None") -> "ComparisonReading":
-        """Return this reading with the `since` of the previous reading, if both passed or both failed."""
-        if before is None or before.is_passing != self.is_passing:
+    def merge_with_previous(self, previous: "ComparisonReading | None") -> "ComparisonReading":
+        """Return this reading with the previous `same_result_since`, if both passed or both failed."""
+        if previous is None or previous.is_passing != self.is_passing:
             return self
-        if self.is_passing and self.read_at - before.read_at > MAX_READING_AGE:
+        if self.is_passing and self.read_at - previous.read_at > MAX_READING_AGE:
             return self  # nothing shows that it passed in between
-        return replace(self, same_result_since=before.same_result_since)
+        return replace(self, same_result_since=previous.same_result_since)
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)

@@ -18,7 +18,7 @@ from dataclasses import dataclass, replace
 from datetime import datetime
 from typing import NamedTuple
 
-from guards.core.explain.findings import summarize_gate
+from guards.core.explain.gate_summary import summarize_gate
 from guards.core.gate.conditions.records import current_records
 from guards.core.gate.machines.accounting import gate_of
 from guards.core.history import PermitChanged

@@ -2,7 +2,8 @@
 
 from datetime import datetime
 
-from guards.core.gate.plan import PoolGatePlan, plan
+from guards.core.gate.plan import plan
+from guards.core.gate.pool_plan import PoolGatePlan
 from guards.core.poll import Poll
 from workflows.holding.gaps import GateGap
 from workflows.live.base_document import Document

@@ -16,7 +16,8 @@ from collections.abc import Iterable, Iterator
 from guards.core.explain.remedies import suggest_remedies
 from guards.core.gate.conditions.hooks import find_successor
 from guards.core.gate.conditions.records import needs_run_to_complete
-from guards.core.gate.plan import PoolGatePlan, plan
+from guards.core.gate.plan import plan
+from guards.core.gate.pool_plan import PoolGatePlan
 from guards.core.poll import Poll, is_available
 from guards.core.rollout.rules.budget import find_budget_violations
 from guards.core.rollout.rules.deadlock import STEP_IS_IDLE

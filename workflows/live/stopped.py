@@ -12,7 +12,7 @@ outcome but no request record, so the two can be about different runs.
 from collections.abc import Iterator
 from datetime import datetime
 
-from guards.core.explain.remedies import offered_repair_runs
+from guards.core.explain.assessment import offered_repair_runs
 from guards.core.gate.conditions.records import awaits_control_plane
 from guards.core.gate.machines.roster import is_departing
 from guards.core.replacements import Replacement

@@ -13,7 +13,7 @@ A machine is *in transition* if it is neither done nor merely outdated, for exam
 from collections.abc import Iterator, Sequence
 from datetime import datetime, timedelta
 
-from guards.core.explain.other_runs import may_come_up
+from guards.core.explain.new_machines import may_come_up
 from guards.core.explain.overdue import remedies_for_wait, undo_hook_remedies
 from guards.core.gate.commands import describe_machines
 from guards.core.gate.conditions.checks import is_failing_check

@@ -1,50 +1,23 @@
 """Report a Machine deletion that does not end: its stage, what blocks it, and what an operator can do.
 
-A run never carries out these remedies. None of them removes an etcd hook or the Machine's own finalizer.
-
-Cluster API deletes a Machine in stages, and names the current stage in the Deleting condition. `_STAGES` has a function
-for each. A "hook" here is one of Cluster API's deletion hooks: an annotation with which a controller holds the
-deletion.
-
-A deletion can have two descriptions. The Machine's own is its `Teardown`: the stage, its start, and the objects that
-can block it. Some control-plane providers give a second, for example that they keep their hook to protect etcd's
-quorum. The provider's finding is preferred if it has remedies. Otherwise only its rule is used, with the text and the
-remedies of the Machine's stage.
+The Machine's Deleting condition names the stage. Some control-plane providers know more, for example that they hold
+the deletion to protect etcd's quorum. Their finding is preferred if it has remedies.
 """
 
-from collections.abc import Callable, Iterator, Mapping
+from collections.abc import Iterator
 from dataclasses import replace
 from datetime import datetime, timedelta
 from operator import itemgetter
-from typing import NamedTuple
 
+from guards.core.explain.deletion_stages import explain_stage
 from guards.core.explain.etcd_hook import provider_deletion_findings
-from guards.core.explain.lost_host import abandon_host_remedies, investigation_remedy
-from guards.core.gate import commands
 from guards.core.model import Machine, Teardown
 from guards.core.poll import Poll, find_unavailable_machines, timestamp_age
 from guards.core.verdict import Finding
-from guards.core.wording import join_truncated
-from guards.parameters import Scope
-from guards.shared.naming import SKIP_DRAIN, SKIP_VOLUMES
-from guards.shared.remedies import Remedy, Risk, inspection_remedy, safe_remedy
-from guards.shared.resources import MACHINES
+from guards.shared.remedies import Risk
 
 MAX_REPORTED_DELETIONS = 3
 """How many stuck deletions are reported at a time, the oldest first."""
-_ETCD_HOOKS = ("kcp-cleanup", "tcp-cleanup", "rke2-cleanup", "etcd")
-"""Parts of the names of the pre-terminate hooks in which control-plane providers remove an etcd member."""
-
-
-class _StageAdvice(NamedTuple):
-    """The explanation of one stage of a deletion."""
-
-    awaited: str
-    """What the deletion waits for, such as "the drain of Node w-1"."""
-    remedies: list[Remedy]
-
-
-StageExplainer = Callable[[Poll, Machine, Teardown], _StageAdvice]
 
 
 def find_stuck_deletions(poll: Poll) -> Iterator[Finding]:
@@ -79,9 +52,6 @@ def deletion_findings(poll: Poll) -> Iterator[Finding]:
 def _describe_stuck_deletion(poll: Poll, machine: Machine, since: datetime) -> Finding:
     """Describe a deletion by the stage that its Machine reports."""
     teardown = machine.teardown or Teardown()
-    explain_stage = _STAGES.get(teardown.reason, _explain_unknown_stage)
-    if machine.paused or poll.snapshot.cluster.paused:  # no stage can end during a pause
-        explain_stage = _explain_pause
     awaited, remedies = explain_stage(poll, machine, teardown)
 
     # If an earlier stage took most of the time, this one may still end by itself, so it is too soon to skip it.
@@ -96,112 +66,3 @@ def _describe_stuck_deletion(poll: Poll, machine: Machine, since: datetime) -> F
 def _stuck_threshold(poll: Poll, machine: Machine) -> timedelta:
     """Return `stuckAfter`, or the timeout if that is shorter, so that a run which times out has the remedies."""
     return min(poll.parameters.stuck_after, poll.progress_timeout(machine.scope))
-
-
-def _annotate_command(poll: Poll, machine: Machine, change: str) -> str:
-    return commands.kubectl(poll, f"annotate {MACHINES} {machine.name} {change}")
-
-
-def _explain_drain(poll: Poll, machine: Machine, _teardown: Teardown) -> _StageAdvice:
-    unblock = f"let the pods of {machine.name} be evicted, which storage may prevent until it has another copy"
-    skip = f"if the data of {machine.name} exists elsewhere, skip its drain, which kills its pods and can lose data"
-    remedies = [
-        inspection_remedy(unblock, commands.describe_machines(poll, machine)),
-        Remedy(skip, _annotate_command(poll, machine, f"{SKIP_DRAIN}=true"), Risk.DATA),
-    ]
-    return _StageAdvice(f"the drain of Node {machine.node_name}", remedies)
-
-
-def _explain_volume_detach(poll: Poll, machine: Machine, _teardown: Teardown) -> _StageAdvice:
-    unblock = f"find out why the CSI driver does not detach the volumes of {machine.name}"
-    skip = f"stop waiting for the volumes of {machine.name}, which can lose data that it has not written yet"
-    remedies = [
-        inspection_remedy(unblock, commands.describe_machines(poll, machine)),
-        Remedy(skip, _annotate_command(poll, machine, f"{SKIP_VOLUMES}=true"), Risk.DATA),
-    ]
-    return _StageAdvice(f"the volumes of Node {machine.node_name} to detach", remedies)
-
-
-def _explain_hooks(poll: Poll, machine: Machine, teardown: Teardown) -> _StageAdvice:
-    """Describe a wait for deletion hooks, and offer to remove each hook that does not protect etcd."""
-    awaited = f"the hook {join_truncated(teardown.hook_annotations)}" if teardown.hook_annotations else "a hook"
-    removable = [hook for hook in teardown.hook_annotations if not _may_be_etcd_hook(poll, machine, hook)]
-    if teardown.hook_annotations and not removable:
-        text = f"do not remove the hook of {machine.name}, which may guard etcd, but check the control-plane provider"
-        return _StageAdvice(awaited, [inspection_remedy(text, commands.GET_PROVIDERS)])
-
-    repair = f"repair the controller that owns the hook of {machine.name}"
-    remedies = [inspection_remedy(repair, commands.describe_machines(poll, machine))]
-    for hook in removable:
-        _, _, hook_name = hook.partition("/")
-        text = f"if you have done its work, remove the hook {hook_name}, which may protect data"
-        remove_annotation = _annotate_command(poll, machine, f"{hook}-")
-        remedies.append(Remedy(text, remove_annotation, commands.removal_risk(machine)))
-    return _StageAdvice(awaited, remedies)
-
-
-def _may_be_etcd_hook(poll: Poll, machine: Machine, hook: str) -> bool:
-    """Return whether the provider may remove the machine's etcd member in this hook."""
-    if machine.scope is not Scope.CONTROL_PLANE:
-        return False
-    if not any(pool.name == machine.pool for pool in poll.snapshot.pools_in_scope(machine.scope)):
-        return True  # the hook names of an unsupported control plane are unknown
-    return any(part in hook for part in _ETCD_HOOKS)
-
-
-def _explain_infrastructure(poll: Poll, machine: Machine, teardown: Teardown) -> _StageAdvice:
-    awaited = f"its infrastructure: {teardown.infrastructure_ref} keeps a finalizer"
-    remedies = [investigation_remedy(poll, machine, teardown)]
-    remedies += abandon_host_remedies(poll, machine, teardown)
-    return _StageAdvice(awaited, remedies)
-
-
-def _explain_bootstrap(poll: Poll, _machine: Machine, teardown: Teardown) -> _StageAdvice:
-    config = teardown.bootstrap_ref
-    skip = f"remove the finalizers of {config}, which skips the bootstrap provider's cleanup"
-    remedies = [
-        inspection_remedy(f"check the provider of {config}", commands.GET_PROVIDERS),
-        Remedy(skip, commands.drop_finalizers(poll, config), Risk.SAFEGUARDS),
-    ]
-    return _StageAdvice(f"its bootstrap configuration: {config} keeps a finalizer", remedies)
-
-
-def _explain_node_deletion(poll: Poll, machine: Machine, _teardown: Teardown) -> _StageAdvice:
-    # A printed `kubectl delete node` would reach the management cluster, which may have a Node of that name.
-    remedies = [
-        inspection_remedy("read why Cluster API's controller cannot delete the Node", commands.GET_CORE_CONTROLLER),
-        safe_remedy(f"delete Node {machine.node_name} in the workload cluster, since its host is already released"),
-    ]
-    return _StageAdvice(f"the deletion of Node {machine.node_name}", remedies)
-
-
-def _explain_pause(poll: Poll, machine: Machine, _teardown: Teardown) -> _StageAdvice:
-    if machine.paused:
-        subject = f"Machine {machine.name}"
-        command = commands.end_maintenance_remedy(poll, machine).command
-    else:
-        subject = f"Cluster {poll.snapshot.cluster.name}"
-        command = ""
-    resume = safe_remedy(f"resume {subject} once the reason for its pause is gone", command)
-    return _StageAdvice(f"the paused {subject}", [resume])
-
-
-def _explain_unknown_stage(poll: Poll, machine: Machine, _teardown: Teardown) -> _StageAdvice:
-    describe = commands.describe_machines(poll, machine)
-    remedies = [
-        inspection_remedy("check Cluster API's controller and its log", commands.GET_CORE_CONTROLLER),
-        inspection_remedy(f"check who owns the finalizers of {machine.name}", describe),
-    ]
-    return _StageAdvice("Cluster API's controller, or for another controller's finalizer", remedies)
-
-
-_STAGES: Mapping[str, StageExplainer] = {
-    "WaitingForPreDrainHook": _explain_hooks,
-    "DrainingNode": _explain_drain,
-    "WaitingForVolumeDetach": _explain_volume_detach,
-    "WaitingForPreTerminateHook": _explain_hooks,
-    "WaitingForInfrastructureDeletion": _explain_infrastructure,
-    "WaitingForBootstrapDeletion": _explain_bootstrap,
-    "DeletingNode": _explain_node_deletion,
-}
-"""The stages of a deletion, by the reason of the Machine's Deleting condition."""

@@ -34,9 +34,8 @@ def _describe_stage(deletion: MachineDeletion, pool: Pool, poll: Poll) -> tuple[
         case "drain":
             return "is being drained", ()
         case "quorum-hold":
-            peers = [
-                machine for machine in poll.snapshot.machines_in_pool(pool) if machine.name != deletion.machine_name
-            ]
+            members = poll.snapshot.machines_in_pool(pool)
+            peers = [machine for machine in members if machine.name != deletion.machine_name]
             text = f"do not remove the hook of {deletion.machine_name}, but repair the other members"
             repair = inspection_remedy(text, commands.talosctl(peers, "service etcd"))
             return f"is held by the provider to keep etcd's quorum{detail}", (repair,)

@@ -8,8 +8,9 @@ or decide to wipe it.
 from collections.abc import Iterator
 from dataclasses import dataclass
 
-from guards.core.explain.manual_repairs import manual_delete_remedy, sibling_machines
-from guards.core.explain.other_runs import is_starting
+from guards.core.explain.manual_delete import manual_delete_remedy
+from guards.core.explain.manual_repairs import sibling_machines
+from guards.core.explain.new_machines import is_starting
 from guards.core.gate import commands
 from guards.core.gate.conditions.records import open_replacements
 from guards.core.gate.machines.damage import hosts_keep_disks, recorded_last_copies
@@ -110,6 +111,7 @@ def _scale_down_steps(poll: Poll, pool: Pool, hostless: Machine) -> list[Step]:
         return [Step(f"{condition}, {scale}")]
 
     text = f"{condition}, mark it, or a scale-down may take a worker with data ({join_machine_names(at_risk)})"
+    # The steps share their text, because they are one instruction with several commands.
     marks = [Step(text, commands.mark_for_deletion(poll, hostless.name))]
     for worker in at_risk:
         if worker.has_delete_annotation:

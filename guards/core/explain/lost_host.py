@@ -53,8 +53,8 @@ def abandon_host_remedies(poll: Poll, machine: Machine, teardown: Teardown) -> I
     steps.append(_provider_advice(poll, machine, teardown).retire)
     steps.append(Step("power the host off and disconnect its power, so that it cannot rejoin with its old data"))
     text = (
-        f"remove the finalizers of {teardown.infrastructure_ref}, which gives up the host and its data without a wipe, so "
-        "that its successor needs another host"
+        f"remove the finalizers of {teardown.infrastructure_ref}, which gives up the host and its data "
+        "without a wipe, so that its successor needs another host"
     )
     drop_finalizers = commands.drop_finalizers(poll, teardown.infrastructure_ref)
     yield Remedy(text, drop_finalizers, commands.removal_risk(machine), tuple(steps))
@@ -62,8 +62,8 @@ def abandon_host_remedies(poll: Poll, machine: Machine, teardown: Teardown) -> I
 
 def _etcd_removal_step(poll: Poll, machine: Machine, other_members: list[Machine]) -> Step:
     text = (
-        f"check that the other etcd members are healthy and do not list {machine.node_name or machine.name}, and remove "
-        "that member if they do"
+        f"check that the other etcd members are healthy and do not list {machine.node_name or machine.name}, "
+        "and remove that member if they do"
     )
     if any(pool.provider.startswith("talos") for pool in poll.snapshot.pools_in_scope(Scope.CONTROL_PLANE)):
         return Step(text, commands.talosctl(other_members, "etcd members"))

@@ -81,7 +81,7 @@ def undo_hook_remedies(poll: Poll, wait: Wait) -> tuple[Remedy, ...]:
 
 def _skip_remedies(poll: Poll, wait: Wait, started_records: list[Replacement]) -> Iterator[Remedy]:
     """Yield the remedies that skip what an open replacement still waits for."""
-    delays_completion = not wait.delayed_machines_text  # otherwise it delays the removal that `before` names
+    delays_completion = not wait.delayed_machines_text  # otherwise it delays a removal
     for record in started_records:
         if delays_completion and pool_reference(poll, record) == wait.pool:
             yield from skip_or_close_remedies(poll, record)
@@ -91,20 +91,20 @@ def _skip_remedies(poll: Poll, wait: Wait, started_records: list[Replacement]) -
 
 def _override_remedies(poll: Poll, wait: Wait, started_records: list[Replacement]) -> Iterator[Remedy]:
     """Yield the override that lets the delayed removal through the gate."""
-    if held_machines := _held_machines(poll, wait):
-        text = (
-            f"override the gate, which may destroy data: it skips the checks and hooks of {wait.delayed_machines_text}"
-        )
-        for record in started_records[:_MAX_RECORDS_IN_WARNING]:
-            text += f", and {record.skip_warning_message}"
-        override = commands.override_remedy(poll, held_machines[0], text)
-        yield from overrides_unless_last_copy(poll, held_machines, override)
+    held_machines = _held_machines(poll, wait)
+    if not held_machines:
+        return
+    text = f"override the gate, which may destroy data: it skips the checks and hooks of {wait.delayed_machines_text}"
+    for record in started_records[:_MAX_RECORDS_IN_WARNING]:
+        text += f", and {record.skip_warning_message}"
+    override = commands.override_remedy(poll, held_machines[0], text)
+    yield from overrides_unless_last_copy(poll, held_machines, override)
 
 
 def _held_machines(poll: Poll, wait: Wait) -> tuple[Machine, ...]:
     """Return the machines whose removal the wait precedes."""
-    for turn in plan(poll):
-        for removal in turn.removals:
+    for pool_plan in plan(poll):
+        for removal in pool_plan.removals:
             if removal.key == wait.delayed_machines_text:
                 return removal.machines
     return ()

@@ -7,9 +7,7 @@ and that the command must therefore name with `--machine`.
 """
 
 from collections.abc import Iterator, Sequence
-from dataclasses import replace
 
-from guards.core.explain.other_runs import is_only_data_safeguard
 from guards.core.explain.repair_attempts import (
     RepairAttempt,
     count_surplus,
@@ -17,6 +15,7 @@ from guards.core.explain.repair_attempts import (
     machines_awaiting_host,
     simulate_attempt,
 )
+from guards.core.explain.skipping import is_only_data_safeguard
 from guards.core.gate import commands
 from guards.core.gate.conditions.checks import checks_for_pools
 from guards.core.gate.machines.accounting import scale_down_needs_permit
@@ -36,21 +35,18 @@ def attempt_as_remedy(poll: Poll, attempt: RepairAttempt) -> Remedy:
     last_copies = run_poll.parameters.repair_machines
     gets_successor = count_surplus(poll, scaled_pool) <= 0
     goal = _describe_goal(poll, attempt, last_copies, gets_successor=gets_successor)
-    submit = Step(f"start a repair run to {goal}", commands.submit_named_machines(run_poll))
-    instructions = [*_instructions_before_the_run(poll, attempt, last_copies), [submit]]
+    submit = commands.submit_named_machines(run_poll)
+    instructions = list(_instructions_before_the_run(poll, attempt, last_copies))
     condition = _describe_condition(poll, attempt, last_copies)
-    *earlier_steps, submit_step = _steps_with_condition(condition, instructions)
     risk = _assess_risk(poll, attempt, last_copies)
-    return new_run_remedy(submit_step.command, *earlier_steps, text=submit_step.text, loss=risk)
+    if not instructions:
+        return new_run_remedy(submit, text=f"{condition}start a repair run to {goal}", loss=risk)
 
-
-def _steps_with_condition(condition: str, instructions: Sequence[list[Step]]) -> Iterator[Step]:
-    """Yield the steps of all instructions, with the condition in front of the first instruction's text."""
-    first, *others = instructions
-    for step in first:
-        yield replace(step, text=condition + step.text)
-    for instruction in others:
-        yield from instruction
+    first_instruction, *later_instructions = instructions
+    steps = [Step(condition + step.text, step.command) for step in first_instruction]
+    for instruction in later_instructions:
+        steps += instruction
+    return new_run_remedy(submit, *steps, text=f"start a repair run to {goal}", loss=risk)
 
 
 def _instructions_before_the_run(
@@ -70,9 +66,7 @@ def _instructions_before_the_run(
         commit = f"change the template of {pool} in git, or set its rollout.after"
         yield [Step(f"{commit}, so that all its machines are outdated")]
     if attempt.replica_delta:
-        replicas = pool.replicas + attempt.replica_delta
-        note = _scaling_note(poll, attempt, last_copies)
-        yield [Step(f"set replicas of {pool} to {replicas} in git{note}")]
+        yield [Step(_describe_scaling(poll, attempt, last_copies))]
     for record in attempt.records_to_close:
         yield [Step(commands.describe_closing(record), commands.close_replacement(poll, record))]
 
@@ -87,18 +81,19 @@ def _marking_commands(poll: Poll, attempt: RepairAttempt) -> Iterator[str]:
             yield commands.unmark_for_deletion(poll, machine.name)
 
 
-def _scaling_note(poll: Poll, attempt: RepairAttempt, last_copies: Sequence[str]) -> str:
-    """Return the reason for the change of replicas, or a warning about it, as the end of a sentence."""
+def _describe_scaling(poll: Poll, attempt: RepairAttempt, last_copies: Sequence[str]) -> str:
+    """Return the instruction to change `replicas`, with its reason or a warning."""
+    scale = f"set replicas of {attempt.pool} to {attempt.pool.replicas + attempt.replica_delta} in git"
     if not attempt.scales_down:
-        return " for now, so that Cluster API removes only one machine"
+        return f"{scale} for now, so that Cluster API removes only one machine"
 
     also_down = [machine for machine in down_machines_with_data(poll) if machine not in attempt.targets]
     if last_copies and also_down and not scale_down_needs_permit(poll.snapshot, attempt.pool):
         names = join_machine_names(also_down)
-        return f", which may need no permit, and then only your checks protect a last copy on {names}"
+        return f"{scale}, which may need no permit, and then only your checks protect a last copy on {names}"
     if has_reusable_host(poll, attempt.targets[0]):
-        return f", so that Cluster API removes a machine, and back to {attempt.pool.replicas} after the repair"
-    return ""
+        return f"{scale}, so that Cluster API removes a machine, and back to {attempt.pool.replicas} after the repair"
+    return scale
 
 
 def _describe_goal(poll: Poll, attempt: RepairAttempt, last_copies: Sequence[str], *, gets_successor: bool) -> str:

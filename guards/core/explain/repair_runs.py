@@ -1,39 +1,26 @@
-"""Search for the repair runs that would get a permit, by asking the gate's own holds about each attempt.
+"""Search for the repair runs that would get a permit, by simulating each against the gate's own rules.
 
 A `RepairAttempt` is a repair run together with the steps that the operator takes before it. For example, if the host
 of worker w-1 is dead, an attempt may be: mark w-1 for deletion, lower `replicas` by one, and start a repair run.
 
-In each pool, the search starts with the least effort and stops at the first level that works:
-
-1. `_commit_variants` tries no commit, then a new template, then undoing a pending scale-down.
-2. For each of those, `_target_variants` chooses the failed machines to remove, with or without a scale-down.
-3. `_attempts_with_a_permit` simulates each attempt, first without and then with `delete-machine` annotations.
-
-`named_machines` lists the machines that the operator has already named with `--machine`. They are preferred as targets.
-
-A pool's *surplus* is its number of machines minus its `replicas`. A positive surplus means that a scale-down is
-*pending*: `replicas` was lowered, but the machine has not left yet. An attempt's `replica_delta` is what the operator
-would add to `replicas`, so -1 is a new scale-down, and the surplus undoes a pending one.
-
-Nothing here changes the cluster. `suggest_repair_runs`, the entry point, builds the poll that a repair run would see,
-and all other functions work on that simulated poll.
+In each pool, the search starts with the attempts that need the least effort, and stops as soon as some of them work.
 """
 
 from collections.abc import Iterator, Sequence
 from dataclasses import replace
 
-from guards.core.explain.other_runs import is_starting, simulate_next_run, would_get_permit
+from guards.core.explain.new_machines import is_starting
+from guards.core.explain.other_runs import simulate_next_run, would_get_permit
 from guards.core.explain.repair_attempts import (
     RepairAttempt,
     count_surplus,
     has_reusable_host,
-    machines_awaiting_host,
     simulate_attempt,
 )
 from guards.core.explain.repair_offers import attempt_as_remedy
-from guards.core.gate.conditions.data_safety import max_open_replacements
+from guards.core.explain.repair_targets import MAX_OFFERS, target_variants
 from guards.core.gate.conditions.records import open_replacements
-from guards.core.gate.machines.accounting import gate_of, scale_down_needs_permit
+from guards.core.gate.machines.accounting import gate_of
 from guards.core.gate.machines.health import DOWN_AFTER, is_down
 from guards.core.gate.machines.order import exclude_deleting, pools_in_order
 from guards.core.gate.machines.removals import holds_no_data
@@ -42,12 +29,6 @@ from guards.core.poll import Poll
 from guards.core.replacements import Replacement
 from guards.parameters import Scope
 from guards.shared.remedies import Remedy
-
-MAX_OFFERS = 3
-"""How many alternative repair runs the operator is shown at most."""
-
-_Targets = tuple[Machine, ...]
-"""The failed machines that one attempt is to remove. Either all of them may have data, or all are *empty*."""
 
 
 def suggest_repair_runs(poll: Poll) -> Iterator[Remedy]:
@@ -91,11 +72,11 @@ def _search_pools(poll: Poll, named_machines: Sequence[str], to_close: tuple[Rep
     return attempts[:MAX_OFFERS]
 
 
-def _search_pool(poll: Poll, base: RepairAttempt, named_machines: Sequence[str]) -> list[RepairAttempt]:
+def _search_pool(poll: Poll, attempt: RepairAttempt, named_machines: Sequence[str]) -> list[RepairAttempt]:
     """Return the attempts that work in one pool with the least preparation."""
-    down = _repairable_machines(poll, base.pool)
-    for variant in _commit_variants(poll, base, down):
-        for candidates in _target_variants(poll, variant, down, named_machines):
+    down = _repairable_machines(poll, attempt.pool)
+    for variant in _commit_variants(poll, attempt, down):
+        for candidates in target_variants(poll, variant, down, named_machines):
             if viable_attempts := _attempts_with_a_permit(poll, candidates):
                 return _without_needless_scaling(poll, viable_attempts)
     return []
@@ -112,110 +93,20 @@ def _repairable_machines(poll: Poll, pool: Pool) -> list[Machine]:
     return machines
 
 
-def _commit_variants(poll: Poll, base: RepairAttempt, down: list[Machine]) -> Iterator[RepairAttempt]:
-    """Yield `base`, and then the variants that need a commit: a new template, an undone scale-down, or both."""
-    pool = base.pool
+def _commit_variants(poll: Poll, attempt: RepairAttempt, down: list[Machine]) -> Iterator[RepairAttempt]:
+    """Yield `attempt`, and then the variants that need a commit: a new template, an undone scale-down, or both."""
+    pool = attempt.pool
     is_rolling_out = any(machine_set.is_outdated and machine_set.replicas for machine_set in pool.machine_sets)
     # While an up-to-date machine is down, Cluster API replaces no other. A new template outdates that machine too.
     new_template_may_help = is_rolling_out and not all(machine.outdated_reasons for machine in down)
-    yield base
+    yield attempt
     if new_template_may_help:
-        yield replace(base, changes_template=True)
+        yield replace(attempt, changes_template=True)
     surplus = count_surplus(poll, pool)
-    if pool.scope is Scope.WORKERS and surplus > 0:
-        yield replace(base, replica_delta=surplus)
+    if pool.scope is Scope.WORKERS and surplus > 0:  # `replicas` was lowered, but the machines have not left yet
+        yield replace(attempt, replica_delta=surplus)
         if new_template_may_help:
-            yield replace(base, replica_delta=surplus, changes_template=True)
-
-
-def _target_variants(
-    poll: Poll, base: RepairAttempt, down: list[Machine], named_machines: Sequence[str]
-) -> Iterator[list[RepairAttempt]]:
-    """Yield lists of attempts that differ from `base` in their targets, the preferred list first.
-
-    Suppose that w-1 and w-2 are down, and both have data. If a scale-down is pending, a machine has to go anyway, so
-    the attempts are "remove w-1" and "remove w-2". Scaling down further is a last resort, tried only if a machine is
-    waiting for a host. If none is pending, one attempt replaces both machines, and the new scale-downs are offered
-    alongside it.
-    """
-    empty = tuple(machine for machine in down if holds_no_data(poll, machine))
-    with_data = [machine for machine in down if machine not in empty]
-    with_data.sort(key=lambda machine: _operator_preference(machine, named_machines))
-    scale_downs = _new_scale_downs(poll, base, empty, with_data)
-
-    remaining_surplus = count_surplus(poll, base.pool) - base.replica_delta
-    if remaining_surplus > 0:  # a scale-down is pending
-        yield _attempts_for_targets(base, [empty, *_scale_down_targets(with_data, named_machines)])
-        if machines_awaiting_host(poll, base.pool):
-            yield scale_downs
-    else:
-        empty_and_outdated = tuple(machine for machine in empty if machine.outdated_reasons)
-        replaceable = _replacement_targets(base, with_data, named_machines)
-        yield _attempts_for_targets(base, [empty_and_outdated, replaceable]) + scale_downs
-
-
-def _new_scale_downs(poll: Poll, base: RepairAttempt, empty: _Targets, with_data: list[Machine]) -> list[RepairAttempt]:
-    """Return the attempts that lower `replicas` by one: for the empty machines together, and for others one by one."""
-    if base.replica_delta or not _may_shrink(poll, base.pool):
-        return []
-
-    # A scale-down makes sense if a host seems dead, or if another machine is waiting for a free host.
-    lacks_a_host = bool(machines_awaiting_host(poll, base.pool))
-    groups = [empty]
-    for machine in with_data[:MAX_OFFERS]:
-        if machine.is_kubelet_unresponsive or lacks_a_host:
-            groups.append((machine,))
-    return _attempts_for_targets(replace(base, replica_delta=-1), groups)
-
-
-def _operator_preference(machine: Machine, named_machines: Sequence[str]) -> tuple[bool, bool]:
-    """Return a sort key that puts named machines first, and then those with the `delete-machine` annotation."""
-    return machine.name not in named_machines, not machine.has_delete_annotation
-
-
-def _attempts_for_targets(base: RepairAttempt, groups: Sequence[_Targets]) -> list[RepairAttempt]:
-    """Return a copy of `base` for each group that has any targets."""
-    return [replace(base, targets=group) for group in groups if group]
-
-
-def _scale_down_targets(with_data: list[Machine], named_machines: Sequence[str]) -> list[_Targets]:
-    """Return the alternatives for a scale-down. It gives up a host, so the operator must choose which."""
-    chosen = tuple(machine for machine in with_data if machine.name in named_machines)
-    if not chosen:
-        chosen = tuple(machine for machine in with_data if machine.has_delete_annotation)
-
-    alternatives = [chosen]
-    for machine in with_data[:MAX_OFFERS]:
-        single_target = (machine,)
-        if single_target != chosen:
-            alternatives.append(single_target)
-    return alternatives
-
-
-def _replacement_targets(base: RepairAttempt, with_data: list[Machine], named_machines: Sequence[str]) -> _Targets:
-    """Return the machines with data that one run could replace, or the named ones among them if there are any."""
-    replaceable = tuple(with_data)
-    if base.pool.scope is not Scope.CONTROL_PLANE and not base.changes_template:
-        # Cluster API does not ask to replace a worker that is up to date.
-        replaceable = tuple(machine for machine in with_data if machine.outdated_reasons)
-    chosen = tuple(machine for machine in replaceable if machine.name in named_machines)
-    return chosen or replaceable
-
-
-def _may_shrink(poll: Poll, pool: Pool) -> bool:
-    """Return whether the operator can safely lower the worker pool's `replicas` by one.
-
-    The API server must admit the change, and the resulting removal must need a permit.
-    """
-    if pool.scope is not Scope.WORKERS or not pool.replicas:
-        return False
-    surplus = count_surplus(poll, pool)
-    if surplus < 0:
-        return False
-    if scale_down_needs_permit(poll.snapshot, pool):
-        return surplus < max_open_replacements(simulate_next_run(poll), Scope.WORKERS)
-    # An up-to-date MachineSet that has all the pool's replicas would scale down without a permit.
-    return all(machine_set.is_outdated or machine_set.replicas < pool.replicas for machine_set in pool.machine_sets)
+            yield replace(attempt, replica_delta=surplus, changes_template=True)
 
 
 def _attempts_with_a_permit(poll: Poll, candidates: list[RepairAttempt]) -> list[RepairAttempt]:
@@ -232,6 +123,7 @@ def _attempts_with_a_permit(poll: Poll, candidates: list[RepairAttempt]) -> list
 
 def _without_needless_scaling(poll: Poll, attempts: list[RepairAttempt]) -> list[RepairAttempt]:
     """Leave out a scale-down that is only a means to remove an empty worker, if another attempt does that directly."""
+    # Machines with and without data are never targeted together, so an attempt's first target stands for all.
     direct_attempts = [attempt for attempt in attempts if not attempt.scales_down]
     if not any(holds_no_data(poll, attempt.targets[0]) for attempt in direct_attempts):
         return attempts

@@ -6,14 +6,17 @@ operator can drop only its pending hooks, drop only its wait for the workloads, 
 
 from collections.abc import Iterator
 
-from guards.core.explain.other_runs import is_only_data_safeguard, may_come_up
+from guards.core.explain.new_machines import may_come_up
 from guards.core.gate import commands
+from guards.core.gate.conditions.checks import checks_for_pools
 from guards.core.gate.conditions.comparisons import needs_workload_comparison, skip_workloads_remedy
 from guards.core.gate.conditions.hooks import find_open_round, find_successor
+from guards.core.gate.conditions.records import has_data_safeguards
 from guards.core.gate.machines.accounting import gate_of
 from guards.core.gate.machines.damage import down_machines_with_data
 from guards.core.gate.machines.emptiness import never_ready_workers
 from guards.core.gate.machines.health import is_down
+from guards.core.gate.machines.order import exclude_deleting
 from guards.core.model import Machine
 from guards.core.poll import Poll
 from guards.core.replacements import Replacement
@@ -24,10 +27,9 @@ from guards.shared.remedies import Remedy, Risk
 def find_stored_record(poll: Poll, record: Replacement) -> Replacement | None:
     """Return the record as the RolloutPermit has it, or None if it has none for the same removed machine."""
     for stored_record in gate_of(poll.snapshot).records.replacements:
-        is_same_removal = (
-            stored_record.name == record.name and stored_record.removed_machine_name == record.removed_machine_name
-        )
-        if is_same_removal and stored_record.removal_started_at:
+        if stored_record.name != record.name:
+            continue
+        if stored_record.removed_machine_name == record.removed_machine_name and stored_record.removal_started_at:
             return stored_record
     return None
 
@@ -118,3 +120,15 @@ def _remedy_with_risk(poll: Poll, record: Replacement, text: str, command: str) 
     if is_only_data_safeguard(poll, record):
         return Remedy(f"{text}, after which no check protects the next machine's data", command, Risk.DATA)
     return Remedy(text, command, Risk.SAFEGUARDS)
+
+
+def is_only_data_safeguard(poll: Poll, record: Replacement) -> bool:
+    """Return whether only this record keeps a run from wiping another machine before the copies are rebuilt."""
+    if checks_for_pools(poll, [record.pool_key]):
+        return False  # the checks hold the next machine with or without the record
+    if not has_data_safeguards(poll, record.pool_key):
+        return False  # the record does not wait for any copies
+    for machine in exclude_deleting(poll.snapshot.machines):
+        if machine.outdated_reasons and machine.node_name and machine.name != record.successor_name:
+            return True
+    return False

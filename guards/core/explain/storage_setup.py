@@ -10,7 +10,8 @@ from guards.core.gate.conditions.records import open_replacements
 from guards.core.gate.conditions.volumes import find_wipe_blockers, machines_to_wipe
 from guards.core.gate.machines.accounting import gate_of
 from guards.core.gate.machines.removals import removal_candidates
-from guards.core.gate.plan import PoolGatePlan, plan
+from guards.core.gate.plan import plan
+from guards.core.gate.pool_plan import PoolGatePlan
 from guards.core.outcomes import PreconditionOutcome, Status
 from guards.core.poll import Poll
 from guards.core.verdict import Finding
@@ -24,32 +25,36 @@ def upcoming_storage_failures(poll: Poll) -> list[Finding]:
     if not poll.snapshot.probe_results.outcomes_by_probe.get(Probe.STORAGE):
         return []
 
-    turns = [turn for turn in plan(poll) if turn.pool in poll.pools]
+    pool_plans = [pool_plan for pool_plan in plan(poll) if pool_plan.pool in poll.pools]
     # A failure that already delays a removal is reported as a wait, and needs no advance warning.
-    wait_keys = {wait.key for turn in turns for wait in turn.waits}
+    wait_keys = {wait.key for pool_plan in pool_plans for wait in pool_plan.waits}
 
     findings: dict[str, Finding] = {}
-    for outcome in _upcoming_blockers(poll, turns):
+    for outcome in _upcoming_blockers(poll, pool_plans):
         key = f"{outcome.rule}/{outcome.object_name}"
         is_setup_failure = outcome.rule == "storage-setup" and outcome.status is Status.FAILED
         if is_setup_failure and key not in wait_keys and key not in findings:
             text = f"will be held when its turn comes: {outcome.message}"
             findings[key] = Finding(
-                outcome.rule, text, subject=outcome.pool_reference, remedies=outcome.remedies, key=key
+                outcome.rule,
+                text,
+                subject=outcome.pool_reference,
+                remedies=outcome.remedies,
+                key=key,
             )
     return list(findings.values())[:MAX_WARNINGS]
 
 
-def _upcoming_blockers(poll: Poll, turns: list[PoolGatePlan]) -> Iterator[PreconditionOutcome]:
-    """Yield what would block the wipe of a later machine. A turn is the gate's plan for one pool."""
-    if not turns:
+def _upcoming_blockers(poll: Poll, pool_plans: list[PoolGatePlan]) -> Iterator[PreconditionOutcome]:
+    """Yield what would block the wipe of a later machine."""
+    if not pool_plans:
         return
-    current_turn, *later_turns = turns
+    current_plan, *later_plans = pool_plans
     # While a machine is being replaced, the storage is rebuilding its copies, and the failures may be temporary.
     if not _is_replacing_a_machine(poll):
-        yield from _blockers_after_next_removal(poll, current_turn)
-    for turn in later_turns:
-        yield from find_wipe_blockers(poll, turn.pool, machines_to_wipe(poll, turn.pool))
+        yield from _blockers_after_next_removal(poll, current_plan)
+    for pool_plan in later_plans:
+        yield from find_wipe_blockers(poll, pool_plan.pool, machines_to_wipe(poll, pool_plan.pool))
 
 
 def _is_replacing_a_machine(poll: Poll) -> bool:
@@ -57,11 +62,10 @@ def _is_replacing_a_machine(poll: Poll) -> bool:
     return any(record.removal_started_at for record in records)
 
 
-def _blockers_after_next_removal(poll: Poll, turn: PoolGatePlan) -> list[PreconditionOutcome]:
+def _blockers_after_next_removal(poll: Poll, pool_plan: PoolGatePlan) -> list[PreconditionOutcome]:
     """Return the pool's blockers, without those that its next removal reports as waits."""
-    outcomes = find_wipe_blockers(poll, turn.pool, machines_to_wipe(poll, turn.pool))
-    next_machines = removal_candidates(poll, turn.pool, turn.removals[0]) if turn.removals else []
-    current_failures = {
-        (outcome.rule, outcome.object_name) for outcome in find_wipe_blockers(poll, turn.pool, next_machines)
-    }
+    outcomes = find_wipe_blockers(poll, pool_plan.pool, machines_to_wipe(poll, pool_plan.pool))
+    next_machines = removal_candidates(poll, pool_plan.pool, pool_plan.removals[0]) if pool_plan.removals else []
+    current_blockers = find_wipe_blockers(poll, pool_plan.pool, next_machines)
+    current_failures = {(outcome.rule, outcome.object_name) for outcome in current_blockers}
     return [outcome for outcome in outcomes if (outcome.rule, outcome.object_name) not in current_failures]

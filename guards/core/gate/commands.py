@@ -236,6 +236,5 @@ def describe_closing(record: Replacement) -> str:
 
 def skip_hooks(poll: Poll, record: Replacement, machine: str) -> str:
     """Return the command that drops one machine's pending hooks. It has no effect if it is run late or twice."""
-    return cli(
-        poll, "gate skip", f"--replacement {record.name} --hooks-of {machine} --since {record.started_at_rfc3339}"
-    )
+    flags = f"--replacement {record.name} --hooks-of {machine} --since {record.started_at_rfc3339}"
+    return cli(poll, "gate skip", flags)

@@ -14,7 +14,8 @@ from guards.core.gate.conditions.departures import with_pending_hooks
 from guards.core.gate.conditions.workloads import needs_baseline
 from guards.core.gate.machines.removals import Removal, removal_candidates
 from guards.core.gate.machines.tracking import tracked_records
-from guards.core.gate.plan import PoolGatePlan, plan
+from guards.core.gate.plan import plan
+from guards.core.gate.pool_plan import PoolGatePlan
 from guards.core.poll import Poll
 from guards.core.workloads import WorkloadQueries
 

@@ -29,7 +29,8 @@ from guards.core.gate.conditions.records import awaits_control_plane, open_repla
 from guards.core.gate.conditions.soak import replacement_soak_waits
 from guards.core.gate.machines.removals import Removal
 from guards.core.gate.machines.roster import pool_key_of
-from guards.core.gate.plan import PoolGatePlan, is_in_step, plan
+from guards.core.gate.plan import is_in_step, plan
+from guards.core.gate.pool_plan import PoolGatePlan
 from guards.core.poll import Poll
 from guards.core.replacements import Replacement
 from guards.core.rollout.hook_calls import encode_after_call, encode_before_calls

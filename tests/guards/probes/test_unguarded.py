@@ -4,7 +4,7 @@ from dataclasses import replace
 
 import pytest
 
-from guards.core.explain.findings import unchecked_preconditions
+from guards.core.explain.unchecked import unchecked_preconditions
 from guards.shared.check_specs import Check, PrometheusCheck, encode_checks
 from guards.shared.storage import Disks, StorageEntry, StorageKind, encode_storage
 from guards.shared.volumes import Data, VolumeDeclaration, encode_volumes

@@ -5,7 +5,7 @@ from datetime import timedelta
 
 import pytest
 
-from guards.core.explain.findings import unchecked_preconditions
+from guards.core.explain.unchecked import unchecked_preconditions
 from guards.core.gate.conditions.preconditions import reasons_not_to_start
 from guards.core.gate.plan import plan
 from guards.core.gate.waits import find_waits

@@ -6,7 +6,7 @@ or time out. A waiting run only reports them, because no machine can be removed 
 
 from collections.abc import Iterator
 
-from guards.core.explain.findings import outline_gate
+from guards.core.explain.gate_summary import outline_gate
 from guards.core.explain.remedies import suggest_remedies
 from guards.core.gate import commands
 from guards.core.gate.machines.health import is_down

@@ -28,7 +28,8 @@ from guards.core.gate.holds.order import control_plane_run_holds
 from guards.core.gate.machines.removals import Removal
 from guards.core.gate.machines.retried import is_named_retry
 from guards.core.gate.machines.versions import waits_for_control_plane
-from guards.core.gate.plan import PoolGatePlan, is_any_unavailable, permits_to_grant, plan
+from guards.core.gate.plan import permits_to_grant, plan
+from guards.core.gate.pool_plan import PoolGatePlan, is_any_unavailable
 from guards.core.poll import Poll
 from guards.core.rollout.rules.repair import operator_needed_finding
 from guards.core.rollout.rules.stopping import completed_stop_finding

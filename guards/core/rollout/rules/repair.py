@@ -18,7 +18,8 @@ from collections.abc import Iterator
 from dataclasses import replace
 
 from guards.core.explain.deletions import find_stuck_deletions
-from guards.core.explain.other_runs import is_over_budget, simulate_next_run
+from guards.core.explain.other_runs import simulate_next_run
+from guards.core.explain.over_budget import is_over_budget
 from guards.core.explain.remedies import suggest_remedies
 from guards.core.gate import commands
 from guards.core.gate.conditions.checks import is_failing_check
@@ -31,7 +32,8 @@ from guards.core.gate.machines.damage import damaged_uids, down_machines_with_da
 from guards.core.gate.machines.health import is_down
 from guards.core.gate.machines.order import exclude_deleting
 from guards.core.gate.machines.removals import Loss, holds_no_data
-from guards.core.gate.plan import PoolGatePlan, is_in_step, permits_to_grant, plan
+from guards.core.gate.plan import is_in_step, permits_to_grant, plan
+from guards.core.gate.pool_plan import PoolGatePlan
 from guards.core.model import Machine
 from guards.core.poll import Poll, find_unavailable_machines, is_ready, may_be_starting, timestamp_age
 from guards.core.rollout.rules.counts import count_scope

@@ -2,8 +2,9 @@
 
 import pytest
 
-from guards.core.explain.findings import summarize_gate
-from guards.core.explain.manual_repairs import find_blocked_repairs, manual_delete_remedy
+from guards.core.explain.gate_summary import summarize_gate
+from guards.core.explain.manual_delete import manual_delete_remedy
+from guards.core.explain.manual_repairs import find_blocked_repairs
 from guards.core.explain.other_runs import stop_run_step
 from guards.core.explain.remedies import suggest_remedies
 from guards.core.explain.repair_attempts import RepairAttempt

@@ -8,7 +8,8 @@ from datetime import timedelta
 import pytest
 
 from guards.core.explain.retries import expected_back_off
-from guards.core.explain.unused import controller_may_retry, unused_permit_findings
+from guards.core.explain.unused import controller_may_retry
+from guards.core.explain.unused_causes import unused_permit_findings
 from guards.kube.capi.control_planes import registry
 from tests.support.core.builders import after
 from tests.support.gate.polls import OLD, cases, machine_set, make_poll, override, permit, pool_of

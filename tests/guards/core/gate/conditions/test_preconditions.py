@@ -9,7 +9,7 @@ from datetime import timedelta
 
 import pytest
 
-from guards.core.explain.findings import disabled_probes, unchecked_preconditions
+from guards.core.explain.unchecked import disabled_probes, unchecked_preconditions
 from guards.core.gate.conditions.preconditions import (
     are_preconditions_current,
     reasons_not_to_start,

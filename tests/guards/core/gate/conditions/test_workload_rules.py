@@ -16,7 +16,7 @@ from guards.core.gate.conditions.records import (
 )
 from guards.core.gate.conditions.workloads import baseline_waits, is_baseline_unreadable, needs_baseline, workload_waits
 from guards.core.gate.machines.removals import Loss
-from guards.core.gate.plan import PoolGatePlan
+from guards.core.gate.pool_plan import PoolGatePlan
 from guards.core.gate.queries import workload_queries
 from guards.core.poll import Poll
 from guards.core.replacements import Departure
