@@ -115,7 +115,8 @@ def _run_verb(command: Command, client: Client, journal: Journal, stop: threadin
 
         return int(run_verdict(client, client, journal, parameters).exit)
     if command.subcommand == DRILL_STEP:
-        from guards.drill.examine import Drill, build_evaluators
+        from guards.drill.evaluators import build_evaluators
+        from guards.drill.examine import Drill
 
         tools = _probe_tools(parameters, client, stop)
         checks = build_evaluators(parameters, client.connection, tools.secrets)

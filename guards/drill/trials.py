@@ -6,9 +6,9 @@ supports `dry_run` is really called, while for other hooks the pod only starts (
 `parameters.call` names the trials that Argo was asked to start. Each of them becomes one row of the result table.
 """
 
-import re
 from datetime import datetime, timedelta
 
+from guards.drill.diagnosis import EXPORT_COMMAND, diagnose_failure
 from guards.drill.rows import DrillRow
 from guards.kube.argo.event_output import get_input, get_output
 from guards.kube.argo.nodes import FAILED_PHASES, sort_by_start_time
@@ -16,16 +16,11 @@ from guards.kube.argo.unstarted import CANNOT_START_PREFIX, pending_duration
 from guards.kube.fields import get_str
 from guards.kube.ports import Object
 from guards.parameters import VerdictParameters
-from guards.shared.cli_hints import cli_hint
-from guards.shared.hooks import CALL_PARAMETER, HOOK_TEMPLATE_PREFIX, hook_names_in_call
-from guards.shared.log_tail import flatten_hook_message
-from guards.shared.text import printable
-from guards.shared.trials import TRIAL_LABEL, TRY_TEMPLATE, Trial, TrialMethod, parse_trials
+from guards.shared.hooks import CALL_PARAMETER, hook_names_in_call
+from guards.shared.trials import TRY_TEMPLATE, Trial, TrialMethod, parse_trials
 
 STUCK_POD_GRACE = timedelta(seconds=30)
 """How long a drill waits for a pod that is known to be unable to start. A run waits for the whole timeout."""
-EXPORT_COMMAND = "capi-rollout export"
-_MAX_MESSAGE_CHARS = 1_200
 
 _SUCCESS_TEXTS = {
     TrialMethod.CALLED: "called with dry_run",
@@ -39,8 +34,6 @@ _SKIP_REASONS = {
     TrialMethod.REFERENCE: "not tried: a templateRef is never started",
     TrialMethod.OPAQUE: "not tried: it has no command that can be replaced for certain, or uses a variable of the run",
 }
-_EXIT_MESSAGE = re.compile(r"^[\w-]+: \w+ \(exit code \d+\): (.+)", re.DOTALL)
-"""Matches Argo's message for a failed container, as in `main: Error (exit code 1): TEXT`, and captures the text."""
 
 
 def build_trial_rows(nodes: list[Object], parameters: VerdictParameters, now: datetime) -> list[DrillRow] | None:
@@ -50,29 +43,29 @@ def build_trial_rows(nodes: list[Object], parameters: VerdictParameters, now: da
     known_trials = [trials_by_name[name] for name in names if name in trials_by_name]
     trials_with_pods = [trial for trial in known_trials if trial.method.has_pod]
 
-    rows, is_decided = _read_results(trials_with_pods, nodes, parameters, now)
-    if not is_decided and not _have_trials_ended(nodes, parameters.call):
+    pods = _latest_pod_by_template(nodes)
+    rows = {}
+    for trial in trials_with_pods:
+        if trial.template not in pods:
+            continue
+        if row := _row_from_pod(trial, pods[trial.template], parameters, now):
+            rows[trial.name] = row
+
+    if _expects_more_results(trials_with_pods, pods, rows) and not _have_trials_ended(nodes, parameters.call):
         return None
     return [rows.get(name) or _row_without_result(name, trials_by_name.get(name), parameters) for name in names]
 
 
-def _read_results(
-    trials: list[Trial], nodes: list[Object], parameters: VerdictParameters, now: datetime
-) -> tuple[dict[str, DrillRow], bool]:
-    """Return the rows of the trials that have a result, by name, and whether no further result is expected."""
-    pods = _latest_pod_by_template(nodes)
+def _expects_more_results(trials: list[Trial], pods: dict[str, Object], rows: dict[str, DrillRow]) -> bool:
+    """Return whether a trial that has no row yet may still get one."""
     started = [trial for trial in trials if trial.template in pods]
-    rows = {}
-    for trial in started:
-        if row := _row_from_pod(trial, pods[trial.template], parameters, now):
-            rows[trial.name] = row
     if any(trial.name not in rows for trial in started):
-        return rows, False
-
+        return True
     # A trial can count as failed while its pod is still Pending. Argo keeps waiting for that pod, so the pods of
     # later trials may never be created.
-    is_blocked = any(get_str(pods[trial.template], "phase") == "Pending" for trial in started)
-    return rows, is_blocked or len(rows) == len(trials)
+    if any(get_str(pods[trial.template], "phase") == "Pending" for trial in started):
+        return False
+    return len(rows) < len(trials)
 
 
 def _latest_pod_by_template(nodes: list[Object]) -> dict[str, Object]:
@@ -104,67 +97,9 @@ def _row_from_pod(trial: Trial, node: Object, parameters: VerdictParameters, now
     has_failed = get_str(node, "phase") in FAILED_PHASES
     has_timed_out = waited.total_seconds() > trial.seconds
     if has_failed or will_never_start or has_timed_out:
-        cause, next_command = _diagnose_failure(trial, node, parameters)
+        cause, next_command = diagnose_failure(trial, node, parameters)
         return DrillRow(trial.title, "bad", cause, next=next_command)
     return None
-
-
-def _diagnose_failure(trial: Trial, node: Object, parameters: VerdictParameters) -> tuple[str, str]:
-    """Return the cause of a failed trial, and the next command."""
-    message = printable(flatten_hook_message(get_str(node, "message")), _MAX_MESSAGE_CHARS)
-    kubectl = f"kubectl -n {parameters.workflow_namespace}"
-    pod_selector = f"-l workflows.argoproj.io/workflow={parameters.workflow_name},{TRIAL_LABEL}={trial.name}"
-    logs_command = f"{kubectl} logs {pod_selector} -c main --tail=-1"
-
-    # The container ran, and exited with a message. Check this first, because the hook's own output may contain
-    # phrases such as "is forbidden", which would be mistaken below for a problem with its pod.
-    if exit_message := _EXIT_MESSAGE.match(message):
-        error_text = exit_message[1]
-        if trial.method is TrialMethod.IMPORTS:
-            return f"{error_text}; give the hook an image that has it", EXPORT_COMMAND
-        if trial.method is TrialMethod.STORAGE:
-            suggested_command = get_output(node, "result")
-            return error_text, suggested_command or logs_command
-        if trial.method is TrialMethod.CALLED:
-            return f"called with dry_run, and failed: {message}", logs_command
-
-    if diagnosis := _diagnose_setup(trial, message, kubectl, parameters):
-        return diagnosis
-
-    # The pod has not started for another reason.
-    if message.startswith(CANNOT_START_PREFIX):
-        return message, f"{kubectl} describe pod {pod_selector}"
-    if get_str(node, "phase") == "Pending":
-        return f"its pod has not started within {trial.seconds}s", f"{kubectl} describe pod {pod_selector}"
-
-    attempt = "called with dry_run" if trial.method is TrialMethod.CALLED else "its pod started"
-    return f"{attempt}, and failed: {message}", logs_command
-
-
-def _diagnose_setup(trial: Trial, message: str, kubectl: str, parameters: VerdictParameters) -> tuple[str, str] | None:
-    """Return the cause and the next command if the pod was refused or lacks a Secret."""
-    # The API server refused to create the pod.
-    if "is forbidden" in message:
-        cause = CANNOT_START_PREFIX + message.partition("is forbidden: ")[2]
-        command = f"{kubectl} get serviceaccounts" if "service account" in cause else EXPORT_COMMAND
-        return cause, command
-
-    # The pod lacks a Secret: either a kubeconfig that `connect` creates, or one of the user's own.
-    hook_kubeconfig = f"capi-rollout-{HOOK_TEMPLATE_PREFIX}{trial.name}"
-    if hook_kubeconfig in message or '"workload-kubeconfig"' in message:
-        return message, cli_hint("connect", parameters.cluster_name, parameters.cluster_namespace)
-    if missing_secret := re.search(r'secret "([-.\w]+)" not found', message):
-        return message, _create_secret_command(kubectl, trial, secret=missing_secret[1])
-    return None
-
-
-def _create_secret_command(kubectl: str, trial: Trial, secret: str) -> str:
-    """Return the command that creates a Secret with the keys that the hook reads."""
-    keys = [key for name, key in trial.secret_keys if name == secret]
-    if not keys:
-        keys = ["KEY"]  # a placeholder for the operator to fill in
-    files = " ".join(f"--from-file={key}=FILE" for key in keys)
-    return f"{kubectl} create secret generic {secret} {files}"
 
 
 def _row_without_result(name: str, trial: Trial | None, parameters: VerdictParameters) -> DrillRow:

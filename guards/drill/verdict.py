@@ -9,26 +9,22 @@ hooks without replacing a machine. Each test becomes a *row* of the result table
 Workflow's status, not a Kubernetes Node.
 """
 
-import shlex
 from collections.abc import Iterator
 
-from guards.core.verdict import Finding, Result
-from guards.drill.rows import DrillRow, encode_rows, format_table_lines, parse_rows, summarize_rows
-from guards.drill.trials import EXPORT_COMMAND, build_trial_rows
-from guards.exits import Exit
+from guards.core.verdict import Result
+from guards.drill.result import build_result, is_sidecar_trial
+from guards.drill.rows import DrillRow, encode_rows, format_table_lines, parse_rows
+from guards.drill.trials import build_trial_rows
 from guards.kube.access import WORKFLOW
 from guards.kube.argo.event_output import get_output
 from guards.kube.argo.nodes import list_argo_nodes
 from guards.kube.argo.unstarted import CANNOT_START_PREFIX, explain_unstarted_pods, pending_duration
 from guards.kube.errors import KubeError, Unreachable
-from guards.kube.fields import get_list, get_str
+from guards.kube.fields import get_str
 from guards.kube.ports import Clock, ManagementCluster, Object
 from guards.output.journal import Journal
-from guards.parameters import SCOPES, VerdictParameters
-from guards.shared.cli_hints import cli_hint
-from guards.shared.hooks import hook_names_in_call
-from guards.shared.remedies import Remedy, Risk, inspection_remedy, safe_remedy, suggest_rerun
-from guards.shared.trials import DRILL_STEP, ROWS_OUTPUT, SIDECAR_TRIAL, TRY_TEMPLATE
+from guards.parameters import VerdictParameters
+from guards.shared.trials import DRILL_STEP, ROWS_OUTPUT, TRY_TEMPLATE
 
 POLL_INTERVAL_SECONDS = 2.0
 USUAL_START_SECONDS = 10.0
@@ -44,14 +40,14 @@ def run_verdict(cluster: ManagementCluster, clock: Clock, journal: Journal, para
 
     journal.write_outputs({ROWS_OUTPUT: encode_rows(rows)})
     journal.print_table(line for line, _ in format_table_lines(rows))
-    return journal.finish(clock.now(), _build_result(workflow, rows, parameters))
+    return journal.finish(clock.now(), build_result(workflow, rows, parameters))
 
 
 def _wait_for_rows(
     cluster: ManagementCluster, clock: Clock, journal: Journal, parameters: VerdictParameters
 ) -> tuple[Object, list[DrillRow]]:
     """Poll the Workflow until every trial is decided, and return the Workflow with the rows of the result table."""
-    expects_drill_rows = parameters.drill and not _is_sidecar_trial(parameters)
+    expects_drill_rows = parameters.drill and not is_sidecar_trial(parameters)
 
     def may_need_explanation(node: Object) -> bool:
         """Select the trials whose pod may need an explanation: all except those that have only just been created."""
@@ -76,11 +72,6 @@ def _wait_for_rows(
         clock.wait(POLL_INTERVAL_SECONDS)
 
 
-def _is_sidecar_trial(parameters: VerdictParameters) -> bool:
-    """Return whether this pod waits for the trial of the talosctl sidecar, which precedes the `drill` step."""
-    return SIDECAR_TRIAL in hook_names_in_call(parameters.call)
-
-
 def _rows_of_drill_step(nodes: list[Object]) -> list[DrillRow]:
     """Return the rows that the `drill` step has written. Empty until Argo has recorded that step's success."""
     outputs = []
@@ -95,58 +86,3 @@ def _describe_stuck_pods(nodes: list[Object]) -> Iterator[str]:
     for node in nodes:
         if get_str(node, "type") == "Pod" and get_str(node, "message").startswith(CANNOT_START_PREFIX):
             yield f"{get_str(node, 'displayName')}: {get_str(node, 'message')}"
-
-
-def _submit_flags(workflow: Object) -> tuple[str, ...]:
-    """Return the flags with which `submit` repeats this run."""
-    entries = get_list(workflow, "spec", "arguments", "parameters")
-    arguments = {get_str(entry, "name"): get_str(entry, "value") for entry in entries}
-
-    scope = arguments.get("scope")
-    flags = [f"--scope {scope}"] if scope in SCOPES else []
-    flags += [f"--{switch}" for switch in ("acknowledge", "repair") if arguments.get(switch) == "true"]
-
-    machines = arguments.get("repairMachines", "").replace(",", " ").split()
-    flags += [f"--machine {shlex.quote(name)}" for name in machines]
-    return tuple(flags)
-
-
-def _build_result(workflow: Object, rows: list[DrillRow], parameters: VerdictParameters) -> Result:
-    """Return the step's result. If any rows have failed, the message describes the first of them."""
-    if not rows:
-        export = safe_remedy("export and sync", EXPORT_COMMAND)
-        finding = Finding(rule="", text="preflight has not named the hooks to try", remedies=(export,))
-        return Result.failed(Exit.CONTRACT, finding)
-
-    failed_rows = [row for row in rows if row.result == "bad"]
-    if not failed_rows:
-        return Result(Exit.DONE, summarize_rows(rows))
-
-    first_failure = failed_rows[0]
-    summary = f"{first_failure.item}: {first_failure.seen}"
-    fix = safe_remedy("fix the cause", first_failure.next)
-    if parameters.drill:
-        finding = Finding(rule="", text=f"{summarize_rows(rows)}; {summary}", remedies=(fix,))
-        return Result.failed(Exit.REFUSED, finding)
-    return Result.failed(
-        Exit.REFUSED, _refused_run_finding(workflow, parameters, summary, fix, other_failures=len(failed_rows) - 1)
-    )
-
-
-def _refused_run_finding(
-    workflow: Object, parameters: VerdictParameters, summary: str, fix: Remedy, *, other_failures: int
-) -> Finding:
-    """Return the finding that ends a real run, which also tells the operator how to start it again."""
-    name = parameters.cluster_name
-    namespace = parameters.cluster_namespace
-    submit_command = cli_hint("submit", name, namespace, *_submit_flags(workflow))
-    remedies = [fix, suggest_rerun(submit_command)]
-    if other_failures:
-        summary += f" ({other_failures} more failed)"
-        remedies.append(inspection_remedy("list all failures", cli_hint(DRILL_STEP, name, namespace)))
-
-    text = f"{summary}; this run granted no permit"
-    if _is_sidecar_trial(parameters):
-        return Finding(rule="", text=text, remedies=tuple(remedies), gist=summary)
-    skip_trials = Remedy("to roll out without trials, remove tryHooks", loss=Risk.SAFEGUARDS)
-    return Finding(rule="hook", text=text, remedies=(*remedies, skip_trials), gist=summary)

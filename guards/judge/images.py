@@ -1,46 +1,21 @@
-"""The rules that check that every image which a new machine needs exists.
+"""The rules that check that a new machine's OS image, Talos installer and Kubernetes images exist.
 
-`os_images` and `talos_images` find the images, and the caller supplies the function that looks them up. An offline
-command has no such function, so it reports only the addresses that cannot be valid.
-
-There are three independent rules: `os_image`, `installer_image` and `kubernetes_image`. Each gets a `Successor`, which
-describes the machine that a pool would create next. Its `capabilities` say what the calling command can do, and whether
-the objects are `live`, that is, applied to a cluster, so that no placeholder in them will be replaced any more.
-
-Each rule passes a `RequiredImage` per image to `_check_images`. Its `part` is the object that names the image, and its
-`node` is the YAML value in that object, which gives a finding its file and line.
+Each rule gets a `Successor`, which describes the machine that a pool would create next.
 """
 
-from collections.abc import Iterable, Iterator
-from dataclasses import replace
-from typing import NamedTuple
+from collections.abc import Iterator
 
-from guards.core.outcomes import Status
-from guards.core.preconditions.images import Image, ImageProblem, image_from_reference, merge_problems
+from guards.core.preconditions.images import image_from_reference
 from guards.judge.findings import RuleFinding, RuleLevel
-from guards.judge.os_images import RequiredImage, find_os_images
+from guards.judge.image_lookup import check_images, unchecked_finding
+from guards.judge.os_images import find_os_images
+from guards.judge.required_image import RequiredImage
 from guards.judge.successor import ConfigObject, Successor
 from guards.judge.talos_images import component_images, find_installer_image, require_images
 from guards.shared.located import YamlNode
 from guards.talos.versions import parse_minor_version
 
-OFFLINE_MESSAGE = "whether the images exist; a run looks them up if preconditions.images is on"
 _TEMPLATES_WITH_A_TALOS_IMAGE = ("Metal3MachineTemplate", "MetalMachineTemplate")
-
-
-class _Wording(NamedTuple):
-    """How a finding reports one result of a lookup."""
-
-    level: RuleLevel
-    state: str
-    fix: str = ""
-
-
-_WORDING_BY_STATUS = {
-    Status.FAILED: _Wording(RuleLevel.ERROR, "does not exist", "publish it, or correct the address in git"),
-    Status.UNKNOWN: _Wording(RuleLevel.UNKNOWN, "may be missing", "make it reachable from the step pods"),
-    Status.SKIPPED: _Wording(RuleLevel.NOT_CHECKED, "cannot be looked up"),
-}
 
 
 def os_image(successor: Successor) -> Iterator[RuleFinding]:
@@ -48,9 +23,9 @@ def os_image(successor: Successor) -> Iterator[RuleFinding]:
     template = successor.infrastructure
     images: list[RequiredImage] = []
     if template:
-        images += find_os_images(template, successor.version.text(), live=successor.capabilities.has_live_objects)
+        images += find_os_images(template, successor.version.text(), is_live=successor.capabilities.has_live_objects)
     if images:
-        yield from _check_images(successor, images)
+        yield from check_images(successor, images)
         return
 
     if successor.environment_name:
@@ -58,7 +33,7 @@ def os_image(successor: Successor) -> Iterator[RuleFinding]:
     if successor.uses_talos and successor.infrastructure_kind not in _TEMPLATES_WITH_A_TALOS_IMAGE:
         return  # the pool may have only an installer
     text = f"{template or successor.infrastructure_kind} names no image or ServerClass that can be checked"
-    yield _unchecked_finding(successor, text)
+    yield unchecked_finding(successor, text)
 
 
 def installer_image(successor: Successor) -> Iterator[RuleFinding]:
@@ -76,17 +51,17 @@ def installer_image(successor: Successor) -> Iterator[RuleFinding]:
         return
 
     if installer := find_installer_image(successor):
-        yield from _check_images(successor, [installer])
+        yield from check_images(successor, [installer])
     elif config.spec.entries("imageFactory"):
         text = "the installer of imageFactory, which only the provider resolves, for a new Machine"
-        yield _unchecked_finding(successor, text)
+        yield unchecked_finding(successor, text)
     else:
-        yield _unchecked_finding(successor, "no Talos patch names an installer image")
+        yield unchecked_finding(successor, "no Talos patch names an installer image")
 
 
 def kubernetes_image(successor: Successor) -> Iterator[RuleFinding]:
     """Check that the kubelet and the other components are published in this version."""
-    yield from _check_images(successor, (*component_images(successor), *_kubeadm_images(successor)))
+    yield from check_images(successor, (*component_images(successor), *_kubeadm_images(successor)))
 
 
 def _kubeadm_images(successor: Successor) -> Iterator[RequiredImage]:
@@ -125,71 +100,4 @@ def _kubeadm_image(config: ConfigObject, registry: YamlNode | None, name: str, t
         image=image,
         is_explicit=is_explicit,
         is_certain=False,
-    )
-
-
-def _check_images(successor: Successor, required_images: Iterable[RequiredImage]) -> Iterator[RuleFinding]:
-    """Yield a finding for each image that is missing, or whose existence could not be confirmed."""
-    look_up = successor.capabilities.look_up_image
-    for required in required_images:
-        if look_up:
-            image = required.image
-            if not required.must_be_reachable:
-                image = replace(image, is_access_optional=True)  # the run's pods need no access to its server
-            if problem := look_up(image):
-                yield _make_finding(required, problem)
-        elif problem := _offline_failure(required.image):
-            yield _make_finding(required, problem)
-        else:
-            yield _unchecked_finding(successor, OFFLINE_MESSAGE)
-
-
-def _offline_failure(image: Image) -> ImageProblem | None:
-    """Return the problem of an image whose addresses alone show that it cannot be pulled."""
-    problems = [source for source in image.sources if isinstance(source, ImageProblem)]
-    has_usable_source = len(problems) < len(image.sources)
-    if has_usable_source or not problems:
-        return None
-    problem = merge_problems(problems)
-    return problem if problem.status is Status.FAILED else None
-
-
-def _choose_wording(required: RequiredImage, problem: ImageProblem) -> _Wording:
-    default = _WORDING_BY_STATUS[problem.status]
-    if default.level is not RuleLevel.ERROR:
-        return _Wording(default.level, default.state, problem.fix or default.fix)
-    if problem.fix:
-        return _Wording(RuleLevel.ERROR, "cannot be used", problem.fix)
-    if required.is_explicit:
-        return default
-    return _Wording(RuleLevel.ERROR, default.state, "correct the version in git, or wait until it is published")
-
-
-def _make_finding(required: RequiredImage, problem: ImageProblem) -> RuleFinding:
-    """Turn the failed lookup of an image into a finding with a cause and a fix."""
-    level, state, fix = _choose_wording(required, problem)
-
-    # An image that the machine may never pull must not hold a run.
-    # `required.certain` is false if the machine may work without the image. `part.certain` is false if the machine may
-    # not get the object as it is written, as with a template that a ClusterClass may patch.
-    is_surely_pulled = required.is_certain and required.config_object.is_certain
-    if not is_surely_pulled and level in (RuleLevel.ERROR, RuleLevel.UNKNOWN):
-        level = RuleLevel.WARNING
-        fix = f"if a new machine pulls it, {fix}"
-
-    text = f"{required.role} {required.image.display_name} {state}: {problem.cause}"
-    if fix:
-        text += f"; {fix}"
-    return RuleFinding(
-        level, required.config_object, required.yaml_node, text, explicit_waiver_name=required.image.waiver_name
-    )
-
-
-def _unchecked_finding(successor: Successor, text: str) -> RuleFinding:
-    pool = successor.pool
-    if successor.capabilities.look_up_image:
-        return RuleFinding(RuleLevel.NOT_CHECKED, pool, pool.spec, text)
-    # Offline no image is checked, so one message stands for all of them.
-    return RuleFinding(
-        RuleLevel.NOT_CHECKED, pool, pool.spec, OFFLINE_MESSAGE, unchecked_summary="whether the images exist"
     )

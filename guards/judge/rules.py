@@ -6,7 +6,7 @@ Each entry has the rule's function, the precondition under which a run reports i
 
 from collections.abc import Iterable, Iterator
 
-from guards.judge import images, kubeadm, talos_versions, versions
+from guards.judge import images, kubeadm, talos_support, talos_versions, upgrade_path, versions
 from guards.judge.findings import Rule, RuleFinding
 from guards.judge.flags.rules import removed_flag
 from guards.judge.servers import on_each_server
@@ -14,11 +14,11 @@ from guards.judge.successor import Successor
 from guards.judge.talos import rules as talos_rules
 
 VERSION_STEP_RULES = (
-    Rule(versions.minor_skip, precondition_id="minor-skip"),
-    Rule(versions.downgrade, precondition_id="downgrade"),
+    Rule(upgrade_path.minor_skip, precondition_id="minor-skip"),
+    Rule(upgrade_path.downgrade, precondition_id="downgrade"),
 )
 """The rules that compare a pool's new Kubernetes version with its previous one."""
-SKEW_RULE = Rule(versions.worker_skew, precondition_id="version-skew")
+SKEW_RULE = Rule(upgrade_path.worker_skew, precondition_id="version-skew")
 
 GATE_VERSION_RULES = (*VERSION_STEP_RULES, SKEW_RULE)
 """The rules that a run's gate evaluates at each poll, with the same functions and the versions of the machines."""
@@ -37,8 +37,8 @@ RULES: tuple[Rule, ...] = (
     Rule(on_each_server(removed_flag), precondition_id="removed-flag"),
     Rule(on_each_server(versions.pinned_component), precondition_id="talos-config", verify_id="talos-version"),
     Rule(talos_versions.talos_version_format, precondition_id="talos-config", verify_id="talos-version"),
-    Rule(on_each_server(talos_versions.kubernetes_too_old), precondition_id="talos-config", verify_id="talos-version"),
-    Rule(on_each_server(talos_versions.kubernetes_too_new), precondition_id="talos-config", verify_id="talos-version"),
+    Rule(on_each_server(talos_support.kubernetes_too_old), precondition_id="talos-config", verify_id="talos-version"),
+    Rule(on_each_server(talos_support.kubernetes_too_new), precondition_id="talos-config", verify_id="talos-version"),
     Rule(
         on_each_server(talos_versions.talos_older_than_its_configuration),
         precondition_id="talos-config",

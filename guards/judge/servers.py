@@ -28,10 +28,10 @@ def on_each_server(find: RuleFunction) -> RuleFunction:
 
         for machine in successor.cached(_customized_successors):
             for finding in find(machine):
-                identity = finding.deduplication_key  # without the prefix, so that only the first Server is named
-                if identity not in pool_findings and finding.config_object is not machine.assumed_server:
+                key = finding.deduplication_key  # without the prefix, so that only the first Server is named
+                if key not in pool_findings and finding.config_object is not machine.assumed_server:
                     finding = replace(finding, text=f"on {machine.assumed_server}, {finding.text}")
-                findings.setdefault(identity, finding)
+                findings.setdefault(key, finding)
         return iter(findings.values())
 
     return rule
@@ -44,11 +44,8 @@ def _may_get_a_plain_server(successor: Successor) -> bool:
 
 
 def _customized_successors(successor: Successor) -> list[Successor]:
-    return [
-        replace(successor, assumed_server=server)
-        for server in successor.candidate_servers or ()
-        if _is_customized(server)
-    ]
+    servers = successor.candidate_servers or ()
+    return [replace(successor, assumed_server=server) for server in servers if _is_customized(server)]
 
 
 def _is_customized(server: ConfigObject) -> bool:

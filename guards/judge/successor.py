@@ -99,7 +99,7 @@ class InvalidPatchYaml(ValueError):
 
 
 def parse_patch_text(text: YamlNode) -> list[YamlNode]:
-    """Return the YAML documents in a string. Raises NotYaml."""
+    """Return the YAML documents in a string. Raises InvalidPatchYaml."""
     try:
         return list(yaml_reading.parse_documents(text.value, text.place.path, text.place.line))
     except (yaml_reading.InvalidYaml, yaml_reading.YamlLimitExceeded, RecursionError, ValueError):
@@ -148,7 +148,7 @@ class Successor:
     candidate_servers: tuple[ConfigObject, ...] | None = None
     """The Sidero Servers that the pool may be given."""
     assumed_server: ConfigObject | None = None
-    """The Server that the machine is assumed to get. servers.py sets it to each of `servers` in turn."""
+    """The Server that the machine is assumed to get. servers.py sets it to each candidate in turn."""
     environments: Mapping[str, ConfigObject] = field(default_factory=dict)
     """The Sidero Environments that are at hand, by name."""
     cluster_network: YamlNode | None = None

@@ -1,4 +1,4 @@
-"""Find the Talos versions of a pool's next machine (`Successor`), for the rules in `talos_versions`.
+"""Find the Talos versions of a pool's next machine (`Successor`).
 
 Up to four Talos versions matter for a new machine:
 
@@ -10,16 +10,16 @@ Up to four Talos versions matter for a new machine:
 They can all differ. With `talosVersion: v1.12` and a provider built on Talos 1.11, the target is 1.11. The host may
 still boot a 1.10 initrd, and then run a 1.12 installer that a patch names.
 
-A version is *certain* only if its source can be trusted. A custom image may have version numbers of its own. And the
-object that names the image (its `part`) is not `certain` itself if it is a Server that the pool may not be given, or
-a template that a ClusterClass may patch. A function returns None if the objects do not reveal the version.
+A version is uncertain if it comes from a custom image, which may have numbers of its own, or from an object that the
+machine may not get as it is written. A function returns None if the objects do not reveal the version.
 """
 
 import re
 from dataclasses import dataclass
 
 from guards.core.preconditions.images import redact_url
-from guards.judge.os_images import RequiredImage, find_image_versions
+from guards.judge.image_names import find_image_versions
+from guards.judge.required_image import RequiredImage
 from guards.judge.successor import ConfigObject, Successor
 from guards.judge.talos.releases import format_minor_version
 from guards.judge.talos.rendering import is_generated
@@ -84,9 +84,8 @@ def find_declared_talos(successor: Successor) -> TalosVersion | None:
     version = parse_minor_version(node.text())
     if version is None:
         return None
-    return TalosVersion(
-        version, f"talosVersion {format_minor_version(version)}{_format_location(node)}", is_certain=True
-    )
+    description = f"talosVersion {format_minor_version(version)}{_format_location(node)}"
+    return TalosVersion(version, description, is_certain=True)
 
 
 def find_target_talos(successor: Successor) -> TalosVersion | None:
@@ -101,9 +100,8 @@ def find_target_talos(successor: Successor) -> TalosVersion | None:
     is_unset = find_talos_version_node(successor) is None
     is_too_new = declared is not None and declared.version > provider
     if is_unset or is_too_new:
-        return TalosVersion(
-            provider, f"the bootstrap provider's Talos {format_minor_version(provider)}", is_certain=True
-        )
+        description = f"the bootstrap provider's Talos {format_minor_version(provider)}"
+        return TalosVersion(provider, description, is_certain=True)
     return declared
 
 
@@ -119,8 +117,8 @@ def find_running_talos(successor: Successor) -> TalosVersion | None:
     installer = find_installer_image(successor)
     declared = find_declared_talos(successor)
     if config.spec.entries("imageFactory") and declared:
-        source = f"the installer that imageFactory builds for {declared.description}"
-        return TalosVersion(declared.version, source, is_certain=config.is_certain and installer is None)
+        description = f"the installer that imageFactory builds for {declared.description}"
+        return TalosVersion(declared.version, description, is_certain=config.is_certain and installer is None)
 
     # The machines of other providers usually boot an installed Talos, and then never run the installer.
     runs_installer = is_metal_mode(successor) or not successor.infrastructure_kind
@@ -139,8 +137,10 @@ def _talos_of_os_image(template: ConfigObject) -> TalosVersion | None:
         for numbers in name.versions:
             if min(KUBERNETES_RANGE_BY_TALOS) <= numbers < MIN_KUBERNETES_IN_NAMES:
                 version = (numbers[0], numbers[1])
-                source = f"Talos {format_minor_version(version)}, after which {name.field_path} of {template} is named"
-                return TalosVersion(version, source, is_certain=False)
+                description = (
+                    f"Talos {format_minor_version(version)}, after which {name.field_path} of {template} is named"
+                )
+                return TalosVersion(version, description, is_certain=False)
     return None
 
 
@@ -151,8 +151,8 @@ def _talos_of_installer(installer: RequiredImage, *, runs_installer: bool) -> Ta
     if version is None or not _TALOS_RELEASE_TAG.match(tag):
         return None
     is_official = bool(_OFFICIAL_INSTALLER.search(installer.image.display_name))
-    certain = runs_installer and installer.config_object.is_certain and is_official
-    return TalosVersion(version, f"the installer of Talos {tag}{_format_location(installer.yaml_node)}", certain)
+    is_certain = runs_installer and installer.config_object.is_certain and is_official
+    return TalosVersion(version, f"the installer of Talos {tag}{_format_location(installer.yaml_node)}", is_certain)
 
 
 def find_boot_talos(successor: Successor) -> TalosVersion | None:
@@ -173,8 +173,8 @@ def find_boot_talos(successor: Successor) -> TalosVersion | None:
         is_server_known = successor.assumed_server.is_certain
     else:
         is_server_known = any(server.is_certain for server in successor.candidate_servers or ())
-    source = f"Talos {format_minor_version(version)} of {environment}"
-    return TalosVersion(version, source, is_certain=is_server_known and bool(official_path))
+    description = f"Talos {format_minor_version(version)} of {environment}"
+    return TalosVersion(version, description, is_certain=is_server_known and bool(official_path))
 
 
 def _format_location(node: YamlNode) -> str:

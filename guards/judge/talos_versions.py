@@ -1,41 +1,23 @@
-"""The rules for the Talos version: it supports the Kubernetes version, and can read the generated configuration.
+"""The rules that check that a pool's next machine gets a configuration which its Talos can read.
 
-Up to four Talos versions matter for a new machine:
-
-- The *declared* version is `talosVersion` in the TalosConfig.
-- The *target* version is the one for which the bootstrap provider generates the configuration.
-- The *boot* version is the one that Sidero starts from the network, and that reads the configuration first.
-- The *running* version is the one that ends up on the disk.
-
-Some are only inferred from the name of an image. A mismatch is an error if the version is certain, and otherwise a
-warning.
-
-Each public function is an independent rule, which `rules` lists. Its input, a `Successor`, has the objects from which
-a pool's next machine is made. A finding points at one of those objects (`part`) and at a YAML value in it (`node`).
+The bootstrap provider generates the configuration for a target version, normally `talosVersion`. It is read first by
+the Talos that Sidero boots from the network, and then by the running Talos, which is installed on the disk.
 """
 
 import re
 from collections.abc import Iterator
-from dataclasses import replace
-from typing import NamedTuple
 
 from guards.judge.findings import RuleFinding, RuleLevel
-from guards.judge.successor import ConfigObject, Successor
-from guards.judge.talos.releases import format_minor_version
+from guards.judge.successor import Successor
 from guards.judge.talos.rendering import is_generated
-from guards.judge.talos_images import find_installer_image, image_tag, kubernetes_images
+from guards.judge.talos_images import find_installer_image
 from guards.judge.talos_version_sources import (
-    KUBERNETES_RANGE_BY_TALOS,
-    TalosVersion,
     find_boot_talos,
-    find_declared_talos,
     find_running_talos,
     find_talos_version_node,
     find_target_talos,
 )
-from guards.judge.versions import MAX_QUOTED_VERSION_CHARS, version_waiver_name
-from guards.shared.located import YamlNode
-from guards.talos.versions import MinorVersion, parse_minor_version
+from guards.judge.versions import version_waiver_name
 
 _VERSIONS_WITH_NEW_DOCUMENTS = ((1, 12), (1, 14))
 """The values of talosVersion from which a generated configuration has documents that no older Talos knows.
@@ -45,72 +27,18 @@ Source: talos/pkg/machinery/config/contract.go.
 _TALOS_VERSION_FORMAT = re.compile(r"v?\d{1,9}\.\d{1,9}($|\.)")
 
 
-class _KubernetesVersion(NamedTuple):
-    """A Kubernetes version that a new machine runs, and where it is set."""
-
-    version: MinorVersion
-    description: str
-    part: ConfigObject
-    node: YamlNode
-
-
 def talos_version_format(successor: Successor) -> Iterator[RuleFinding]:
     """Report a `talosVersion` that the bootstrap provider cannot parse."""
     config = successor.talos_config
-    node = find_talos_version_node(successor)
-    if config is None or node is None:
+    yaml_node = find_talos_version_node(successor)
+    if config is None or yaml_node is None:
         return
     is_already_applied = successor.capabilities.has_live_objects
-    if "${" in node.text() and config.is_substituted and not is_already_applied:
+    if "${" in yaml_node.text() and config.is_substituted and not is_already_applied:
         return  # a variable in git, such as ${TALOS_VERSION}, may be replaced when the object is applied
-    if not (isinstance(node.value, str) and _TALOS_VERSION_FORMAT.match(node.value)):
+    if not (isinstance(yaml_node.value, str) and _TALOS_VERSION_FORMAT.match(yaml_node.value)):
         text = "talosVersion is not a version such as v1.12, so a new machine gets no configuration; correct it in git"
-        yield RuleFinding(RuleLevel.ERROR, config, node, text)
-
-
-def kubernetes_too_old(successor: Successor) -> Iterator[RuleFinding]:
-    """Report a Kubernetes version that is older than the running or the declared Talos supports."""
-    running = find_running_talos(successor)
-    declared = find_declared_talos(successor)
-    if running and declared and running.version < declared.version:
-        # The machine runs an older Talos than declared, which may still support this Kubernetes.
-        declared = replace(declared, is_certain=False)
-    candidates = [talos for talos in (running, declared) if talos]
-    candidates.sort(key=lambda talos: not talos.is_certain)  # only one is reported, so an error goes before a warning
-
-    for kubernetes in _kubernetes_versions(successor):
-        for talos in candidates:
-            oldest = _oldest_kubernetes(talos.version)
-            if oldest and kubernetes.version < oldest:
-                text = (
-                    f"{kubernetes.description}, must be {format_minor_version(oldest)} or newer for {talos.description}"
-                )
-                text += "; correct either in git"
-                yield _make_finding(successor, talos, kubernetes.part, kubernetes.node, text)
-                break
-
-
-def kubernetes_too_new(successor: Successor) -> Iterator[RuleFinding]:
-    """Report a Kubernetes version that is newer than Talos supports.
-
-    talosctl does not check this. The new machine does, but by then the old one has been wiped.
-    """
-    talos = find_running_talos(successor)
-    declared = find_declared_talos(successor)
-    if talos is None and declared:
-        talos = replace(declared, is_certain=False)  # the machine may run a newer one
-    if talos is None or talos.version not in KUBERNETES_RANGE_BY_TALOS:
-        return
-
-    _, newest = KUBERNETES_RANGE_BY_TALOS[talos.version]
-    advice = "upgrade Talos too, in git"
-    if not talos.is_certain:
-        advice = "fine where the machines run a newer Talos than that"
-
-    for kubernetes in _kubernetes_versions(successor):
-        if kubernetes.version > newest:
-            text = f"{kubernetes.description}, at most {format_minor_version(newest)} is supported by {talos.description}; {advice}"
-            yield _make_finding(successor, talos, kubernetes.part, kubernetes.node, text)
+        yield RuleFinding(RuleLevel.ERROR, config, yaml_node, text)
 
 
 def talos_older_than_its_configuration(successor: Successor) -> Iterator[RuleFinding]:
@@ -122,7 +50,7 @@ def talos_older_than_its_configuration(successor: Successor) -> Iterator[RuleFin
     if target is None:
         return
 
-    node = find_talos_version_node(successor) or config.spec
+    yaml_node = find_talos_version_node(successor) or config.spec
     running = find_running_talos(successor)
     boot = find_boot_talos(successor)
     candidates = [running]
@@ -141,7 +69,7 @@ def talos_older_than_its_configuration(successor: Successor) -> Iterator[RuleFin
             f"{target.description} is newer than {talos.description}, which {verb} read the "
             "generated configuration; upgrade Talos, or lower talosVersion, in git"
         )
-        yield RuleFinding(level, config, node, text, explicit_waiver_name=version_waiver_name(successor))
+        yield RuleFinding(level, config, yaml_node, text, explicit_waiver_name=version_waiver_name(successor))
 
 
 def installer_beside_the_factory(successor: Successor) -> Iterator[RuleFinding]:
@@ -151,45 +79,3 @@ def installer_beside_the_factory(successor: Successor) -> Iterator[RuleFinding]:
     if installer := find_installer_image(successor):
         text = "imageFactory and a patch both set the installer, and only one can apply; remove it from the patch"
         yield RuleFinding(RuleLevel.WARNING, installer.config_object, installer.yaml_node, text)
-
-
-def _make_finding(
-    successor: Successor, talos: TalosVersion, part: ConfigObject, node: YamlNode, text: str
-) -> RuleFinding:
-    level = RuleLevel.ERROR if talos.is_certain else RuleLevel.WARNING
-    return RuleFinding(level, part, node, text, explicit_waiver_name=version_waiver_name(successor))
-
-
-def _oldest_kubernetes(talos: MinorVersion) -> MinorVersion | None:
-    """Return the oldest Kubernetes that a Talos supports, or None if that Talos predates the table."""
-    # The minimum of the newest known Talos also applies to all later ones.
-    newest_known_talos = max(KUBERNETES_RANGE_BY_TALOS)
-    talos = min(talos, newest_known_talos)
-    if talos not in KUBERNETES_RANGE_BY_TALOS:
-        return None
-    oldest, _ = KUBERNETES_RANGE_BY_TALOS[talos]
-    return oldest
-
-
-def _kubernetes_versions(successor: Successor) -> Iterator[_KubernetesVersion]:
-    """Yield the Kubernetes versions that Talos compares with its own: those in the tags of the component images."""
-    images = kubernetes_images(successor)
-    pinned = [image for image in images if image.is_explicit]
-    all_pinned = bool(images) and len(pinned) == len(images)
-    version = parse_minor_version(successor.version.text())
-    if version and not all_pinned:
-        yield _KubernetesVersion(
-            version=version,
-            description=f"version is {successor.version.text()[:MAX_QUOTED_VERSION_CHARS]}",
-            part=successor.pool,
-            node=successor.version,
-        )
-    for required in pinned:
-        tag = image_tag(required.image)
-        if version := parse_minor_version(tag):
-            yield _KubernetesVersion(
-                version=version,
-                description=f"the {required.role} has the tag {tag}",
-                part=required.config_object,
-                node=required.yaml_node,
-            )

@@ -20,7 +20,7 @@ from guards.core.lease_state import LeaseState, is_run_under_way, with_history
 from guards.core.model import Pool, Snapshot
 from guards.core.poll import is_ready
 from guards.core.rollout.advance import build_poll
-from guards.core.rollout.tracking.pools import create_pinned_pool
+from guards.core.rollout.tracking.pinning import create_pinned_pool
 from guards.core.run_state import RunState
 from guards.flags import BadInput, read_parameters
 from guards.parameters import USER_PARAMETER_SPECS, Parameters

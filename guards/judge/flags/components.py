@@ -83,15 +83,13 @@ def _kubeadm_components(successor: Successor, config: ConfigObject, version: Min
 
 def _kubeadm_flags(config: ConfigObject, *path: str) -> Iterator[Setting]:
     """Yield the flags at `path`, where v1beta1 has a map and v1beta2 a list."""
-    field = ".".join(path)
+    field_path = ".".join(path)
     for name, value in config.spec.entries(*path).items():
         if value.value is not None:
-            yield Setting(name=_normalize_flag_name(name), value=value, config_object=config, field_path=field)
+            yield Setting(_normalize_flag_name(name), value, config_object=config, field_path=field_path)
     for entry in config.spec.items(*path):
         value = YamlNode(entry.text("value"), entry.place)
-        yield Setting(
-            name=_normalize_flag_name(entry.text("name")), value=value, config_object=config, field_path=field
-        )
+        yield Setting(_normalize_flag_name(entry.text("name")), value, config_object=config, field_path=field_path)
 
 
 def _talos_components(successor: Successor, version: MinorVersion) -> Iterator[Component]:
@@ -131,19 +129,17 @@ def _talos_settings(rendering: RenderedConfig, kind: str, *path: str) -> Iterato
     if document is None:
         return
 
-    field = ".".join(path)
+    field_path = ".".join(path)
     if kind != _MAIN_KIND:
-        field = f"{kind}.{field}"
+        field_path = f"{kind}.{field_path}"
 
     for name, node in document.entries(*path).items():
         values = node.items() if isinstance(node.value, list) else [node]  # a list repeats the flag
         for value in values:
             patch = rendering.find_source_patch(value)
             if patch and value.value is not None:
-                location = f"{field} of {patch.name}"
-                yield Setting(
-                    name=_normalize_flag_name(name), value=value, config_object=patch.config_object, field_path=location
-                )
+                location = f"{field_path} of {patch.name}"
+                yield Setting(_normalize_flag_name(name), value, config_object=patch.config_object, field_path=location)
 
 
 def _image_version(successor: Successor, name: str) -> MinorVersion | None:

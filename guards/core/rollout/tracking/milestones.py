@@ -1,15 +1,15 @@
 """Track how far each machine has come, and when the control plane and the workers each last made progress.
 
-A machine passes through lifecycle stages, such as "has a Node". Its `Milestone` records the furthest stage so far (in
-the field `rank`) and when it got there. Reaching a later stage is progress, and restarts the step's timeout. A
-milestone never goes back, so a flapping machine cannot keep a run alive.
+A machine passes through lifecycle stages, such as "has a Node". Its `Milestone` records the furthest stage so far and
+when it got there. Reaching a later stage is progress, and restarts the step's timeout. A milestone never goes back, so
+a flapping machine cannot keep a run alive.
 """
 
-from collections.abc import Callable, Mapping
+from collections.abc import Iterator, Mapping, Sequence
 from dataclasses import replace
 from datetime import datetime
 
-from guards.core.model import Machine, Ready
+from guards.core.model import Machine, Pool, Ready
 from guards.core.poll import Poll
 from guards.core.rollout.tracking.pools import is_replacing
 from guards.core.rollout.tracking.retries import count_backlog, count_lost_machines, is_replacement_loop
@@ -63,53 +63,50 @@ def _furthest_milestone(before: Milestone | None, machine: Machine, now: datetim
     )
 
 
-def _progress_filter(poll: Poll, scope: Scope) -> Callable[[Milestone], bool]:
-    """Return a function that tests whether an event, such as a machine getting its Node, counts as rollout progress.
+def _describe_progress(poll: Poll, milestones: Mapping[str, Milestone], scope: Scope) -> str:
+    """Describe the progress that the machines of `scope` have made since the last poll. Empty if there is none.
 
     Replacing the same replica over and over is not progress. Neither is adding a machine to another pool, as an
     autoscaler does. Counting such events would keep a stalled rollout from ever timing out.
     """
-    pools = poll.snapshot.pools_in_scope(scope)
-    failed_successor_counts = {pool.name: count_lost_machines(poll, pool) for pool in pools}
-    rolling = [pool for pool in pools if is_replacing(poll, pool)]
-    # While a rolling pool has a backlog (outdated machines, or too few Ready ones), only the rolling pools count.
-    uninvolved_pools = set()
-    if any(count_backlog(poll, pool) for pool in rolling):
-        uninvolved_pools = {pool.name for pool in pools if pool not in rolling}
-
-    def is_progress(milestone: Milestone) -> bool:
-        if milestone.pool_name in uninvolved_pools:
-            return False
-        return not is_replacement_loop(milestone, failed_successor_counts.get(milestone.pool_name, 0))
-
-    return is_progress
-
-
-def _describe_progress(poll: Poll, after: Mapping[str, Milestone], scope: Scope) -> str:
-    """Describe the stages that the machines of `scope` have reached since the last poll. Empty if there are none.
-
-    Each stage is reported once, even if the machine flaps. The first poll after a pod restart skips Ready machines that
-    have no saved stage, because they may have been Ready all along.
-    """
-    before = poll.run_state.milestones
-    if after == before:
+    if milestones == poll.run_state.milestones:
         return ""
 
-    is_first_poll = poll.run_state.last_polled_at is None
-    is_progress = _progress_filter(poll, scope)
-    events = []
-    for uid, milestone in before.items():
-        is_gone = milestone.scope is scope and uid not in after
-        # A machine can vanish between two polls. Judge that as a deletion, whatever stage it was last seen in.
-        if is_gone and is_progress(replace(milestone, stage=LifecycleStage.DELETING)):
-            events.append(f"{milestone.machine_name} is gone")
+    pools = poll.snapshot.pools_in_scope(scope)
+    lost_machines_by_pool = {pool.name: count_lost_machines(poll, pool) for pool in pools}
+    uninvolved_pools = _uninvolved_pool_names(poll, pools)
+    descriptions = []
+    for milestone, description in _events_since_last_poll(poll, milestones):
+        if milestone.scope is not scope or milestone.pool_name in uninvolved_pools:
+            continue
+        if not is_replacement_loop(milestone, lost_machines_by_pool.get(milestone.pool_name, 0)):
+            descriptions.append(description)
+    return join_truncated(descriptions, MAX_NAMED_EVENTS)
 
-    for uid, milestone in after.items():
-        if uid in before:
-            has_advanced = milestone.stage > before[uid].stage
-        else:
-            may_have_been_ready = is_first_poll and milestone.stage == LifecycleStage.READY
-            has_advanced = not may_have_been_ready
-        if milestone.scope is scope and has_advanced and is_progress(milestone):
-            events.append(f"{milestone.machine_name} {milestone.stage}")
-    return join_truncated(events, MAX_NAMED_EVENTS)
+
+def _uninvolved_pool_names(poll: Poll, pools: Sequence[Pool]) -> set[str]:
+    """Return the pools that replace no machines, as long as another pool has replacements left to finish."""
+    replacing_pools = [pool for pool in pools if is_replacing(poll, pool)]
+    if any(count_backlog(poll, pool) for pool in replacing_pools):
+        return {pool.name for pool in pools if pool not in replacing_pools}
+    return set()
+
+
+def _events_since_last_poll(poll: Poll, milestones: Mapping[str, Milestone]) -> Iterator[tuple[Milestone, str]]:
+    """Yield a milestone and its description for each machine that has vanished or reached a later stage."""
+    previous = poll.run_state.milestones
+    for uid, milestone in previous.items():
+        if uid not in milestones:  # a deletion, whatever stage the machine was last seen in
+            yield replace(milestone, stage=LifecycleStage.DELETING), f"{milestone.machine_name} is gone"
+    for uid, milestone in milestones.items():
+        if _has_advanced(poll, previous.get(uid), milestone):
+            yield milestone, f"{milestone.machine_name} {milestone.stage}"
+
+
+def _has_advanced(poll: Poll, before: Milestone | None, after: Milestone) -> bool:
+    if before is not None:
+        return after.stage > before.stage
+    if poll.run_state.last_polled_at is None:
+        # This is the pod's first poll. A Ready machine without a saved stage may have been Ready all along.
+        return after.stage != LifecycleStage.READY
+    return True

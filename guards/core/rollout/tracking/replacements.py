@@ -13,23 +13,25 @@ def note_replacements(poll: Poll) -> RunState:
     At the first poll, also record each pool's size and the machines that are already starting.
     """
     if not poll.run_state.initial_replicas_by_pool:
-        sizes = {pool.uid: pool.replicas for pool in poll.pools}
-        not_ready = [machine for machine in poll.machines if machine.ready_status is not Ready.TRUE]
-        arriving = frozenset(machine.uid for machine in not_ready if _is_starting(machine, poll))
-        poll = replace(
-            poll, run_state=replace(poll.run_state, initial_replicas_by_pool=sizes, initially_starting_uids=arriving)
-        )
+        poll = replace(poll, run_state=_note_initial_state(poll))
 
     replaced = sum(_count_replaced(pool, poll) for pool in poll.pools)
     return replace(poll.run_state, replaced_count=max(poll.run_state.replaced_count, replaced))
 
 
+def _note_initial_state(poll: Poll) -> RunState:
+    replicas_by_pool = {pool.uid: pool.replicas for pool in poll.pools}
+    not_ready = [machine for machine in poll.machines if machine.ready_status is not Ready.TRUE]
+    starting_uids = frozenset(machine.uid for machine in not_ready if _is_starting(machine, poll))
+    return replace(poll.run_state, initial_replicas_by_pool=replicas_by_pool, initially_starting_uids=starting_uids)
+
+
 def is_new_in_run(machine: Machine, poll: Poll) -> bool:
     """Return whether the machine was created during the run, or was still starting when the run began."""
     began_at = poll.run_state.started_at + poll.snapshot.server_clock_offset
-    return not machine.orphan_reason and (
-        machine.created_at >= began_at or machine.uid in poll.run_state.initially_starting_uids
-    )
+    if machine.orphan_reason:
+        return False
+    return machine.created_at >= began_at or machine.uid in poll.run_state.initially_starting_uids
 
 
 def _is_starting(machine: Machine, poll: Poll) -> bool:

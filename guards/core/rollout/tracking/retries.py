@@ -4,8 +4,7 @@ For example, a broken image never boots, so a MachineHealthCheck deletes each ne
 another. If each of those machines counted as progress, the run would never time out.
 
 `note_attempts` counts each pool's new machines, `count_lost_machines` derives how many of them have failed, and
-`is_replacement_loop` judges that number. A *milestone* is the highest lifecycle stage (`rank`) that a machine has
-reached.
+`is_replacement_loop` judges that number. A *milestone* is the highest lifecycle stage that a machine has reached.
 """
 
 from dataclasses import replace
