@@ -8,14 +8,9 @@ from collections.abc import Iterator, Sequence
 from dataclasses import replace
 
 from guards.core.gate.conditions.data_safety import find_blocking_replacements
-from guards.core.gate.machines.accounting import (
-    count_stable_machines,
-    count_worst_case_down,
-    is_gate_open,
-    outstanding_permits,
-    usable_permits,
-)
+from guards.core.gate.machines.accounting import is_gate_open, outstanding_permits, usable_permits
 from guards.core.gate.machines.removals import Loss, Removal
+from guards.core.gate.machines.worst_case import count_stable_machines, count_worst_case_down
 from guards.core.gate.plan import all_holds, plan
 from guards.core.model import Pool, Ready
 from guards.core.permits import Permit

@@ -11,7 +11,8 @@ from dataclasses import replace
 from guards.core.gate.conditions.checks import ROUTINE_WAIT_KEY
 from guards.core.gate.conditions.preconditions import RULES_BY_PROBE
 from guards.core.gate.machines.accounting import outstanding_permits
-from guards.core.gate.machines.removals import Removal, predict_removals
+from guards.core.gate.machines.prediction import predict_removals
+from guards.core.gate.machines.removals import Removal
 from guards.core.gate.waits import find_waits
 from guards.core.lease_state import LeaseState, is_run_under_way
 from guards.core.model import Pool

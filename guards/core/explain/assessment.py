@@ -10,7 +10,8 @@ from guards.core.explain.failed_machines import FailedMachine, find_failed_machi
 from guards.core.explain.other_runs import simulate_next_run
 from guards.core.explain.over_budget import is_over_budget, suggest_control_plane_run
 from guards.core.explain.repair_runs import suggest_repair_runs
-from guards.core.gate.machines.damage import down_machines_with_data, recorded_last_copies
+from guards.core.gate.machines.damage import recorded_last_copies
+from guards.core.gate.machines.data_holders import down_machines_with_data
 from guards.core.gate.machines.health import is_down
 from guards.core.gate.machines.order import pools_in_order
 from guards.core.gate.machines.removals import holds_no_data

@@ -13,7 +13,8 @@ from guards.core.explain.manual_repairs import sibling_machines
 from guards.core.explain.new_machines import is_starting
 from guards.core.gate import commands
 from guards.core.gate.conditions.records import open_replacements
-from guards.core.gate.machines.damage import hosts_keep_disks, recorded_last_copies
+from guards.core.gate.machines.damage import recorded_last_copies
+from guards.core.gate.machines.data_holders import hosts_keep_disks
 from guards.core.gate.machines.health import is_down, never_had_a_node
 from guards.core.gate.machines.order import count_deleted_first, exclude_deleting
 from guards.core.gate.machines.removals import holds_no_data

@@ -8,8 +8,8 @@ from collections.abc import Iterator, Sequence
 
 from guards.core.explain.other_runs import simulate_next_run, would_get_permit
 from guards.core.gate import commands
-from guards.core.gate.machines.accounting import count_worst_case_down
 from guards.core.gate.machines.health import never_had_a_node
+from guards.core.gate.machines.worst_case import count_worst_case_down
 from guards.core.model import Pool
 from guards.core.poll import Poll, is_available, is_state_unknown, max_unavailable_in
 from guards.parameters import SCOPES, BudgetScope, Scope

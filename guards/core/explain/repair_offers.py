@@ -19,7 +19,7 @@ from guards.core.explain.skipping import is_only_data_safeguard
 from guards.core.gate import commands
 from guards.core.gate.conditions.checks import checks_for_pools
 from guards.core.gate.machines.accounting import scale_down_needs_permit
-from guards.core.gate.machines.damage import down_machines_with_data
+from guards.core.gate.machines.data_holders import down_machines_with_data
 from guards.core.gate.machines.order import exclude_deleting
 from guards.core.gate.machines.removals import holds_no_data
 from guards.core.gate.machines.roster import pool_key_of

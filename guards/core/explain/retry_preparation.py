@@ -19,7 +19,7 @@ from guards.core.gate import commands
 from guards.core.gate.machines.accounting import machines_in_set
 from guards.core.gate.machines.health import is_down
 from guards.core.gate.machines.order import exclude_deleting, sort_by_deletion_order
-from guards.core.gate.machines.removals import predict_removals
+from guards.core.gate.machines.prediction import predict_removals
 from guards.core.gate.machines.versions import could_join_now, find_blocking_skew, waits_for_control_plane
 from guards.core.model import Machine, MachineSet, Pool
 from guards.core.poll import Poll

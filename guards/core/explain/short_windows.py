@@ -6,14 +6,13 @@ Between windows, the gate rejects the controller's removals, so it may still be 
 from collections.abc import Iterator
 
 from guards.core.explain.retries import expected_back_off
-from guards.core.gate.conditions.windows import (
-    LENGTHEN_WINDOWS_REMEDY,
-    describe_required_time,
+from guards.core.gate.conditions.permit_periods import (
     health_check_warm_up,
     longest_window,
     next_permit_period,
     required_window_time,
 )
+from guards.core.gate.conditions.windows import LENGTHEN_WINDOWS_REMEDY, describe_required_time
 from guards.core.model import Pool
 from guards.core.poll import Poll
 from guards.core.verdict import Finding

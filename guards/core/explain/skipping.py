@@ -13,7 +13,7 @@ from guards.core.gate.conditions.comparisons import needs_workload_comparison, s
 from guards.core.gate.conditions.hooks import find_open_round, find_successor
 from guards.core.gate.conditions.records import has_data_safeguards
 from guards.core.gate.machines.accounting import gate_of
-from guards.core.gate.machines.damage import down_machines_with_data
+from guards.core.gate.machines.data_holders import down_machines_with_data
 from guards.core.gate.machines.emptiness import never_ready_workers
 from guards.core.gate.machines.health import is_down
 from guards.core.gate.machines.order import exclude_deleting

@@ -6,8 +6,8 @@ the rollout, so the run reports the failure in advance, and the operator can cor
 
 from collections.abc import Iterator
 
+from guards.core.gate.conditions.data_loss import find_wipe_blockers, machines_to_wipe
 from guards.core.gate.conditions.records import open_replacements
-from guards.core.gate.conditions.volumes import find_wipe_blockers, machines_to_wipe
 from guards.core.gate.machines.accounting import gate_of
 from guards.core.gate.machines.removals import removal_candidates
 from guards.core.gate.plan import plan

@@ -1,6 +1,6 @@
 """Enforce mode: may this machine go now? Pure decisions, which an auditor can read in this order.
 
-1. `machines.removals`: which write each controller will try next, and what it would cost (`Loss`).
+1. `machines.prediction`: which write each controller will try next, and what it would cost (`Loss`).
 2. `conditions.priority`: one queue for the whole cluster. A removal never waits for one that is behind it.
 3. `plan`: takes the queue in order. A removal is allowed if it has no hold and no wait.
 4. `holds`: the vetoes, such as quorum and budget. The table in its `__init__.py` says which apply to each `Loss`.

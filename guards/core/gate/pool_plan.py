@@ -10,10 +10,10 @@ from guards.core.gate.conditions.preconditions import precondition_holds, precon
 from guards.core.gate.conditions.upgrade_cycle import count_blocked_replicas
 from guards.core.gate.holds import find_holds
 from guards.core.gate.holds.request import PermitRequest
-from guards.core.gate.machines.accounting import count_worst_case_down
 from guards.core.gate.machines.removals import Removal
 from guards.core.gate.machines.requests import predict_scale_downs
 from guards.core.gate.machines.versions import awaits_topology_version
+from guards.core.gate.machines.worst_case import count_worst_case_down
 from guards.core.gate.waits import find_waits
 from guards.core.model import Pool
 from guards.core.poll import Poll

@@ -7,8 +7,8 @@ withholds the reboot. A user can accept a risk that has a name with the waiver `
 A host is *freed* when its Machine is deleted, and Sidero wipes it at its next network boot. Its *peers* are the
 cluster's other Machines. Risks have three sources:
 
-- The peers are compared with their state at the permit, when the run noted which were Ready (`host.serving`) and which
-  were down (`host.already_down_peer_names`). `data_risks` reports those that have failed or disappeared since.
+- The peers are compared with their state at the permit, when the run noted which were Ready and which
+  were down. `data_risks` reports those that have failed or disappeared since.
 - The configured storage systems are asked for their copies. `data_risks` adds their last answer, `host.storage_risks`.
 - A peer may have died so recently that its Node is still Ready. `heartbeat_risks` goes by the kubelets' heartbeats.
 """
@@ -60,25 +60,25 @@ def _lost_peer_risks(poll: Poll, host: FreedHost) -> list[DataRisk]:
     if not host.left_with_permit:
         return []  # there is no earlier state to compare with, and no run reboots it
 
-    risks = []
     failed = [name for name in down_machine_names(poll) if name not in host.already_down_peer_names]
-    if failed:
-        fix = safe_remedy(f"bring {join_truncated(failed)} back with its disks; deleting a Machine restores no data")
-        text = f"{join_truncated(failed)} has failed or was paused since the permit"
-        risks.append(DataRisk(waiver_name=_NOT_WAIVABLE, message=text, remedies=(fix,)))
-    if host.ready_peer_names is None:
-        if host.installation_id:  # a run could reboot this host, but cannot tell whether a peer has disappeared
-            cause = "the Lease had no room for the names of the Machines that served at the permit"
-            risks.append(DataRisk(waiver_name=waiver_name_for_host(poll, host), message=cause))
-        return risks
-
-    accounted_for = {host.machine_name, *failed, *serving_machine_names(poll)}
-    for name in host.ready_peer_names:
-        if name not in accounted_for:
-            risks.append(
-                DataRisk(waiver_name=name, message=f"{name} was deleted or has lost its Node since the permit")
-            )
+    risks = [_failed_peers_risk(failed)] if failed else []
+    if host.ready_peer_names is not None:
+        accounted_for = {host.machine_name, *failed, *serving_machine_names(poll)}
+        risks += [_missing_peer_risk(name) for name in host.ready_peer_names if name not in accounted_for]
+    elif host.installation_id:  # a run could reboot this host, but cannot tell whether a peer has disappeared
+        cause = "the Lease had no room for the names of the Machines that served at the permit"
+        risks.append(DataRisk(waiver_name=waiver_name_for_host(poll, host), message=cause))
     return risks
+
+
+def _failed_peers_risk(names: list[str]) -> DataRisk:
+    fix = safe_remedy(f"bring {join_truncated(names)} back with its disks; deleting a Machine restores no data")
+    message = f"{join_truncated(names)} has failed or was paused since the permit"
+    return DataRisk(waiver_name=_NOT_WAIVABLE, message=message, remedies=(fix,))
+
+
+def _missing_peer_risk(name: str) -> DataRisk:
+    return DataRisk(waiver_name=name, message=f"{name} was deleted or has lost its Node since the permit")
 
 
 def missing_heartbeat_message(poll: Poll, host: FreedHost) -> str:

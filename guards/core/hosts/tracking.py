@@ -29,16 +29,11 @@ from dataclasses import replace
 
 from guards.core.freed import FreedHost, HostStage, ServerState
 from guards.core.gate.conditions.records import open_replacements
-from guards.core.gate.machines.accounting import (
-    REVOCATION_GRACE,
-    find_pool_able_to_use,
-    gate_of,
-    is_permit_for,
-    machines_pending_removal,
-)
+from guards.core.gate.machines.accounting import REVOCATION_GRACE, find_pool_able_to_use, gate_of, is_permit_for
 from guards.core.gate.machines.attribution import has_permit
 from guards.core.gate.machines.order import exclude_deleting
 from guards.core.gate.machines.roster import find_record_pool, is_departing
+from guards.core.gate.machines.worst_case import machines_pending_removal
 from guards.core.gate.plan import plan
 from guards.core.hosts.peers import with_peers, without_permitted_peers
 from guards.core.model import Machine, Snapshot

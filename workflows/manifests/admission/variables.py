@@ -6,7 +6,7 @@ the cluster's RolloutPermit. `oldObject` and `object` are the written object bef
 In CEL, `a.?b.orValue(x)` is the field `b`, or `x` if that field is missing. CEL has no local variables, so
 `[value].exists(name, ...)` serves to give a value a name.
 
-`guards.core.gate.machines.removals` names the functions of Cluster API's controllers that make these writes.
+`guards.core.gate.machines.prediction` names the functions of Cluster API's controllers that make these writes.
 """
 
 from guards.shared.naming import ETCD_LEAVING, permit_name

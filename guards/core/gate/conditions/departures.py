@@ -23,8 +23,9 @@ from guards.core.gate.conditions.hooks import (
     has_finished_after_hooks,
     has_succeeded_for,
 )
-from guards.core.gate.machines.accounting import gate_of, machines_pending_removal
+from guards.core.gate.machines.accounting import gate_of
 from guards.core.gate.machines.roster import pool_key_of
+from guards.core.gate.machines.worst_case import machines_pending_removal
 from guards.core.model import Machine, Pool
 from guards.core.poll import Poll, is_ready
 from guards.core.replacements import Departure, Replacement

@@ -28,13 +28,12 @@ from guards.core.gate.conditions.priority import removal_queue
 from guards.core.gate.machines.accounting import find_permitted_set
 from guards.core.gate.machines.damage import (
     damaged_uids,
-    down_machines_with_data,
-    last_copy_names,
     machines_in_transition,
-    may_hold_data_reason,
     recorded_last_copies,
     repair_candidates,
 )
+from guards.core.gate.machines.data_holders import down_machines_with_data, may_hold_data_reason
+from guards.core.gate.machines.last_copies import last_copy_names
 from guards.core.gate.machines.order import count_deleted_first, exclude_deleting
 from guards.core.gate.machines.removals import Loss, Removal, classify_loss, holds_no_data, removal_candidates
 from guards.core.gate.machines.requests import predict_scale_downs

@@ -39,14 +39,8 @@ def workload_waits(poll: Poll, pool: Pool, removal: Removal) -> Iterator[Wait]:
     waits: list[Wait] = []
     for record in unverified:
         successor = find_successor(poll, record)
-        if successor is None:
+        if successor is None or not _is_comparison_due(record, successor):
             continue
-        # A `checked` record has passed its hooks, soak time and checks, so its successor has been available before.
-        if not is_available(successor) and not record.has_passed_checks:
-            continue  # a successor that is still starting counts against the budget instead
-        if record.departures_awaiting_hooks:
-            continue  # the removal already waits for this record's `afterMachine` hooks
-
         possible_machines = removal_candidates(poll, pool, removal)
         if all(_may_fix_workloads(poll, pool, machine, record, unverified) for machine in possible_machines):
             continue
@@ -56,14 +50,24 @@ def workload_waits(poll: Poll, pool: Pool, removal: Removal) -> Iterator[Wait]:
         else:
             waits.append(_unavailable_successor_wait(poll, record, successor))
 
-    # The workload may need a lost worker, which Cluster API replaces only after the control plane's upgrade.
     if any(wait.urgent for wait in waits):
-        deadlock = describe_upgrade_cycle(poll, pool, cause="a workload does not work")
-        if deadlock:
-            remedies = upgrade_cycle_remedies(poll, removal)
-            yield Wait("cycle", deadlock, key=removal.key, remedies=remedies, urgent=True)
+        yield from _deadlock_waits(poll, pool, removal)
+    yield from sorted(waits, key=is_failing_check, reverse=True)
 
-    yield from sorted(waits, key=lambda wait: not is_failing_check(wait))  # failures first
+
+def _is_comparison_due(record: Replacement, successor: Machine) -> bool:
+    if record.departures_awaiting_hooks:
+        return False  # the removal already waits for this record's `afterMachine` hooks
+    # A successor that is still starting counts against the budget instead. One that has passed its checks has started.
+    return is_available(successor) or record.has_passed_checks
+
+
+def _deadlock_waits(poll: Poll, pool: Pool, removal: Removal) -> Iterator[Wait]:
+    """Yield a wait if the workload may need a lost worker that is replaced only after the control plane's upgrade."""
+    deadlock = describe_upgrade_cycle(poll, pool, cause="a workload does not work")
+    if deadlock:
+        remedies = upgrade_cycle_remedies(poll, removal)
+        yield Wait("cycle", deadlock, key=removal.key, remedies=remedies, urgent=True)
 
 
 def _unavailable_successor_wait(poll: Poll, record: Replacement, successor: Machine) -> Wait:
@@ -88,10 +92,8 @@ def _may_fix_workloads(
 
     # Suppose that a bad commit replaced machine A, which did not run the affected workload. Draining machine B then
     # moves the pod to A's successor, where it fails. After a revert, replacing A's successor is what fixes the pod.
-    has_the_broken_pod = any(
-        regression.node_name == machine.node_name for regression in latest_regressions(poll, record)
-    )
-    return has_the_broken_pod and _is_reverted(poll, pool, machine)
+    failing_nodes = [regression.node_name for regression in latest_regressions(poll, record)]
+    return machine.node_name in failing_nodes and _is_reverted(poll, pool, machine)
 
 
 def _is_reverted(poll: Poll, pool: Pool, machine: Machine) -> bool:

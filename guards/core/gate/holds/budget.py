@@ -1,10 +1,10 @@
 """The holds that keep the number of unavailable machines within `maxConcurrentUnavailable`.
 
-They count the worst case, in which every permit that can still be used has been used (`machines.accounting`).
+They count the worst case, in which every permit that can still be used has been used (`machines.worst_case`).
 
 Each hold gets a `PermitRequest` for one removal from one pool, and yields its objections, the most important first:
 
-- `budget` looks across pools. The pool's *peers* are the other pools that share its budget: those of its scope, or all
+- `budget_holds` looks across pools. A pool's *peers* share its budget: those of its scope, or all
   of them with `budgetScope: cluster`.
 - `one_machine_per_pool_holds` looks inside the pool. Even with a budget of 2, two healthy workers of a pool go in turn.
 - `availability_loss_holds` covers a removal that should need no budget, such as that of a surplus machine.
@@ -18,16 +18,18 @@ from guards.core.gate import commands
 from guards.core.gate.conditions.priority import queued_repairs
 from guards.core.gate.conditions.upgrade_cycle import count_stranded_replicas, upgrade_cycle_holds
 from guards.core.gate.holds.request import PermitRequest
-from guards.core.gate.machines.accounting import count_stable_machines, count_worst_case_down, is_gate_open
+from guards.core.gate.machines.accounting import is_gate_open
 from guards.core.gate.machines.health import is_down, is_stable
 from guards.core.gate.machines.order import exclude_deleting
-from guards.core.gate.machines.removals import Loss, Removal, predict_removals
-from guards.core.model import Pool
+from guards.core.gate.machines.prediction import predict_removals
+from guards.core.gate.machines.removals import Loss, Removal
+from guards.core.gate.machines.worst_case import count_stable_machines, count_worst_case_down
+from guards.core.model import Machine, Pool
 from guards.core.poll import Poll, is_available, is_in_update, is_ready, max_unavailable_in
 from guards.core.verdict import Finding
 from guards.core.wording import join_machine_names, join_truncated
 from guards.parameters import SCOPES, BudgetScope, Scope
-from guards.shared.remedies import multi_command_remedy, new_run_remedy
+from guards.shared.remedies import Remedy, multi_command_remedy, new_run_remedy
 
 
 def budget_holds(request: PermitRequest) -> Iterator[Finding]:
@@ -70,7 +72,7 @@ def _count_budget_usage(request: PermitRequest, scopes: Collection[Scope], peers
             usage[machine.name] = 1
 
     # Assume that one of this pool's unavailable machines is the machine to remove, so that it does not count twice.
-    # If that is not so, `one_machine_per_pool_holds` or `quorum` withholds the permit.
+    # If that is not so, `one_machine_per_pool_holds` or `quorum_holds` withholds the permit.
     others_in_the_pool = count_worst_case_down(poll, pool) - 1
     if others_in_the_pool > 0:
         usage[pool.reference] = others_in_the_pool
@@ -85,7 +87,7 @@ def _is_about_to_remove(request: PermitRequest, peer: Pool) -> bool:
 
 
 def one_machine_per_pool_holds(request: PermitRequest) -> Iterator[Finding]:
-    """Let a worker go only while the rest of its pool is complete. For the control plane, `quorum` does that."""
+    """Let a worker go only while the rest of its pool is complete. The control plane has `quorum_holds`."""
     poll = request.poll
     pool = request.pool
     removal = request.removal
@@ -120,35 +122,35 @@ def availability_loss_holds(request: PermitRequest) -> Iterator[Finding]:
     poll = request.poll
     pool = request.pool
     removal = request.removal
-    if not removal.keeps_availability:
-        return
+    if removal.keeps_availability and _would_cost_availability(poll, pool, removal):
+        kept = _find_down_machine_kept(poll, pool, removal)
+        if kept and removal.loss is Loss.SURPLUS:
+            remedy = _go_first_remedy(poll, kept, removal)
+            yield Finding("delete-machine", f"it would go instead of {kept.name}, which is down", remedies=(remedy,))
+        yield Finding("budget", "an earlier permit of this pool may still be used, or a machine is not stable yet")
 
+
+def _would_cost_availability(poll: Poll, pool: Pool, removal: Removal) -> bool:
     # A machine that has only just become Ready is not relied on, but its removal is a loss all the same.
     available = [machine for machine in poll.snapshot.machines_in_pool(pool) if is_available(machine)]
     staying = [machine for machine in available if machine not in removal.machines]
-    loses_replica = len(staying) < min(len(available), pool.replicas)
-    if not loses_replica:
-        down_with_permit = count_worst_case_down(poll, pool, [removal.permit])
-        if down_with_permit <= count_worst_case_down(poll, pool):
-            return
-
-    yield from _check_down_machine_goes_first(poll, pool, removal)
-    yield Finding("budget", "an earlier permit of this pool may still be used, or a machine is not stable yet")
+    if len(staying) < min(len(available), pool.replicas):
+        return True
+    return count_worst_case_down(poll, pool, [removal.permit]) > count_worst_case_down(poll, pool)
 
 
-def _check_down_machine_goes_first(poll: Poll, pool: Pool, removal: Removal) -> Iterator[Finding]:
-    """Yield a hold if a scale-down would take a surplus machine, and keep one that is down."""
-    kept_down = []
+def _find_down_machine_kept(poll: Poll, pool: Pool, removal: Removal) -> Machine | None:
+    """Return a machine that is down, and that the shrinking MachineSet would keep."""
     for machine in exclude_deleting(poll.snapshot.machines_in_pool(pool)):
         stays_in_set = machine.machine_set_uid == removal.permit.uid and machine not in removal.machines
         if stays_in_set and is_down(machine, poll):
-            kept_down.append(machine)
+            return machine
+    return None
 
-    if kept_down and removal.loss is Loss.SURPLUS:
-        down_name = kept_down[0].name
-        steps = [commands.mark_for_deletion(poll, down_name)]
-        for machine in removal.machines:
-            if machine.has_delete_annotation and is_stable(machine, poll):
-                steps.append(commands.unmark_for_deletion(poll, machine.name))
-        mark = multi_command_remedy(f"make {down_name} go first", steps)
-        yield Finding("delete-machine", f"it would go instead of {down_name}, which is down", remedies=(mark,))
+
+def _go_first_remedy(poll: Poll, down_machine: Machine, removal: Removal) -> Remedy:
+    steps = [commands.mark_for_deletion(poll, down_machine.name)]
+    for machine in removal.machines:
+        if machine.has_delete_annotation and is_stable(machine, poll):
+            steps.append(commands.unmark_for_deletion(poll, machine.name))
+    return multi_command_remedy(f"make {down_machine.name} go first", steps)

@@ -1,7 +1,6 @@
 """The holds that keep the order: unavailable machines first, then the control plane, then the workers.
 
-A `PermitRequest` asks whether one removal may get its permit now. A hold objects by yielding a finding. The removals are
-judged in the order of a queue, and `request.allowed_removals_ahead` lists the earlier ones that get a permit at this poll.
+A `PermitRequest` asks whether one removal may get its permit now. A hold objects by yielding a finding.
 
 A finding of the rule `order` means that something else must finish first. One of the rule `new-run` means that waiting
 does not help, because the work belongs to another run.
@@ -14,10 +13,11 @@ from guards.core.gate.conditions.data_safety import machines_with_data
 from guards.core.gate.conditions.priority import precedes_control_plane, skips_the_queue
 from guards.core.gate.conditions.successors import unfinished_control_plane_holds
 from guards.core.gate.holds.request import PermitRequest
-from guards.core.gate.machines.accounting import count_worst_case_down, is_gate_open
+from guards.core.gate.machines.accounting import is_gate_open
 from guards.core.gate.machines.order import exclude_deleting
-from guards.core.gate.machines.removals import predict_removals
+from guards.core.gate.machines.prediction import predict_removals
 from guards.core.gate.machines.roster import is_departing
+from guards.core.gate.machines.worst_case import count_worst_case_down
 from guards.core.model import Pool
 from guards.core.poll import Poll, is_in_update, is_ready
 from guards.core.verdict import Finding
@@ -54,17 +54,17 @@ def _control_plane_goes_first(request: PermitRequest) -> Iterator[Finding]:
     if pool.scope is not Scope.WORKERS or skips_the_queue(poll, removal):
         return
 
-    # A worker that may be what holds the control plane goes before it, but never while the control plane changes.
-    follows_the_control_plane = not precedes_control_plane(poll, pool, removal)
-    if follows_the_control_plane:
-        yield from control_plane_run_holds(poll)
-        if any(
-            _has_work_left(poll, control_plane) for control_plane in poll.snapshot.pools_in_scope(Scope.CONTROL_PLANE)
-        ):
-            yield Finding("order", "the control plane goes first")
+    if precedes_control_plane(poll, pool, removal):
+        # The control plane may be waiting for this worker. So the worker goes first, once the control plane is at rest.
+        yield from _control_plane_unsettled(poll)
+        return
+
+    yield from control_plane_run_holds(poll)
+    control_planes = poll.snapshot.pools_in_scope(Scope.CONTROL_PLANE)
+    if any(_has_work_left(poll, control_plane) for control_plane in control_planes):
+        yield Finding("order", "the control plane goes first")
     yield from _control_plane_unsettled(poll)
-    if follows_the_control_plane:
-        yield from unfinished_control_plane_holds(poll)
+    yield from unfinished_control_plane_holds(poll)
 
 
 def _has_work_left(poll: Poll, pool: Pool) -> bool:

@@ -1,4 +1,4 @@
-"""The hold that limits how many replacements are open, where a soak time, a check or a hook guards the data.
+"""The hold that limits the open (unfinished) replacements, where a soak time, a check or a hook guards the data.
 
 It holds a machine until the earlier successors are available. From then on, their soak times, checks and hooks hold it
 (`waits`).
@@ -6,10 +6,6 @@ It holds a machine until the earlier successors are available. From then on, the
 For example, a check waits for Ceph to recover after each machine. Wiping w-2 before that check has passed for w-1 could
 destroy a second copy of the same data. A pool with such a *data safeguard* is called *guarded*. The limit is the
 budget, or one if there are per-machine hooks or this is a repair run.
-
-A `PermitRequest` is one removal that asks for a permit. Its `allowed_removals_ahead` lists the removals that get theirs earlier in the
-same poll. `open_replacement_holds` checks three ways to exceed the limit, in this order: by this removal alone, together with
-the replacements that have a record, and together with those that have none yet.
 """
 
 from collections.abc import Iterator
@@ -27,7 +23,8 @@ from guards.core.gate.conditions.upgrade_cycle import count_blocked_replicas, fi
 from guards.core.gate.holds.request import PermitRequest
 from guards.core.gate.machines.accounting import is_gate_open
 from guards.core.gate.machines.order import exclude_deleting
-from guards.core.gate.machines.removals import Loss, predict_removals
+from guards.core.gate.machines.prediction import predict_removals
+from guards.core.gate.machines.removals import Loss
 from guards.core.gate.machines.roster import find_record_pool, pool_key_of
 from guards.core.model import Machine, Pool
 from guards.core.verdict import Finding
@@ -38,12 +35,12 @@ from guards.shared.remedies import safe_remedy
 
 def open_replacement_holds(request: PermitRequest) -> Iterator[Finding]:
     """Withhold the permit if too many replacements would then be open at once."""
-    yield from _too_many_in_one_write(request)
-    yield from _already_open(request)
-    yield from _about_to_open(request)
+    yield from _large_scale_down_holds(request)
+    yield from _recorded_replacement_holds(request)
+    yield from _imminent_replacement_holds(request)
 
 
-def _too_many_in_one_write(request: PermitRequest) -> Iterator[Finding]:
+def _large_scale_down_holds(request: PermitRequest) -> Iterator[Finding]:
     """Withhold the permit for a scale-down that would wipe more machines at once than the limit allows."""
     poll = request.poll
     pool = request.pool
@@ -64,7 +61,7 @@ def _too_many_in_one_write(request: PermitRequest) -> Iterator[Finding]:
     yield Finding("scale-down", text, remedies=tuple(remedies))
 
 
-def _already_open(request: PermitRequest) -> Iterator[Finding]:
+def _recorded_replacement_holds(request: PermitRequest) -> Iterator[Finding]:
     """Withhold the permit while the open replacements leave no room, and their successors are not available."""
     poll = request.poll
     for record in find_blocking_replacements(poll, request.pool, request.removal):
@@ -76,43 +73,41 @@ def _already_open(request: PermitRequest) -> Iterator[Finding]:
             yield Finding("replacement", f"{record} is open, and waits for {record.wait_message}")
 
 
-def _about_to_open(request: PermitRequest) -> Iterator[Finding]:
+def _imminent_replacement_holds(request: PermitRequest) -> Iterator[Finding]:
     """Count the removals that have no record yet: those that get a permit at this poll, and those that need none."""
     poll = request.poll
     removal = request.removal
     limit = max_open_replacements(poll, *SCOPES)
     is_guarded_ahead = _is_guarded_removal_ahead(request)
     recorded = _counted_record_names(request, is_guarded_ahead=is_guarded_ahead)
-    opening = _unrecorded_machines_ahead(request, recorded, is_guarded_ahead=is_guarded_ahead)
+    machines_ahead = _unrecorded_machines_ahead(request, recorded, is_guarded_ahead=is_guarded_ahead)
 
-    count = len(recorded) + len(opening) + len(machines_with_data(removal))
-    if opening and count > limit:
-        yield Finding("replacement", f"the replacement of {join_machine_names(opening)} comes first")
+    count = len(recorded) + len(machines_ahead) + len(machines_with_data(removal))
+    if machines_ahead and count > limit:
+        yield Finding("replacement", f"the replacement of {join_machine_names(machines_ahead)} comes first")
 
-    rolling = [pool for pool in _rolling_without_permits(request) if _either_is_guarded(request, pool)]
-    if rolling and count + len(rolling) > limit:
-        yield Finding("replacement", f"{join_truncated(map(str, rolling))} is open and rolls without permits")
+    overridden = [pool for pool in _overridden_pools(request) if _either_is_guarded(request, pool)]
+    if overridden and count + len(overridden) > limit:
+        yield Finding("replacement", f"{join_truncated(map(str, overridden))} is open and rolls without permits")
 
 
 def _counted_record_names(request: PermitRequest, *, is_guarded_ahead: bool) -> set[str]:
-    """Return the other open replacements that count towards the limit: normally, those where either pool is guarded."""
+    """Return the other open replacements that count: normally, those where either pool is guarded."""
     poll = request.poll
     removal = request.removal
-    recorded = {record.name for record in find_competing_replacements(poll, request.pool, removal)}
-
     # If a pool with data safeguards gets a permit at this poll, all replacements count, even those of unguarded pools.
     if is_guarded_ahead and not has_data_safeguards(poll, pool_key_of(request.pool)):
-        recorded = {record.name for record in other_replacements(poll, removal.machines)}
-    return recorded
+        return {record.name for record in other_replacements(poll, removal.machines)}
+    return {record.name for record in find_competing_replacements(poll, request.pool, removal)}
 
 
 def _unrecorded_machines_ahead(request: PermitRequest, recorded: set[str], *, is_guarded_ahead: bool) -> list[Machine]:
     """Return the machines that get a permit earlier in this poll, and whose new records will count too."""
-    opening = []
+    machines_ahead = []
     for pool, earlier in request.allowed_removals_ahead:
         if is_guarded_ahead or _either_is_guarded(request, pool):
-            opening += [machine for machine in machines_with_data(earlier) if machine.name not in recorded]
-    return opening
+            machines_ahead += [machine for machine in machines_with_data(earlier) if machine.name not in recorded]
+    return machines_ahead
 
 
 def _is_guarded_removal_ahead(request: PermitRequest) -> bool:
@@ -131,8 +126,8 @@ def _either_is_guarded(request: PermitRequest, other: Pool) -> bool:
     return any(has_data_safeguards(request.poll, pool_key_of(pool)) for pool in (request.pool, other))
 
 
-def _rolling_without_permits(request: PermitRequest) -> list[Pool]:
-    """Return the pools that an override has opened, and that may remove a machine at any moment."""
+def _overridden_pools(request: PermitRequest) -> list[Pool]:
+    """Return the pools that an override lets roll without permits, so that they may remove a machine at any moment."""
     poll = request.poll
     if request.removal.loss is Loss.BROKEN and request.pool.scope is Scope.CONTROL_PLANE:
         return []  # etcd does not wait for workers

@@ -1,8 +1,8 @@
 """Work out which permit a removal has used, and which removals have had none. This module grants nothing.
 
 A control-plane permit names its Machine. A worker's permit names only a MachineSet and the lowest replica count that it
-allows (`floor`). It explains a worker's removal if the MachineSet has since been lowered within that limit, and still
-has more Machines than replicas.
+allows (`min_replicas`). It explains a worker's removal if the MachineSet has since been lowered within that limit, and
+still has more Machines than replicas.
 """
 
 from guards.core.gate.machines.accounting import (
@@ -15,6 +15,7 @@ from guards.core.gate.machines.accounting import (
     usable_permits,
 )
 from guards.core.gate.machines.order import exclude_deleting
+from guards.core.gate.machines.roster import is_departing
 from guards.core.model import Machine, Pool, Snapshot
 from guards.core.permits import Gate, Permit
 from guards.core.poll import Poll
@@ -23,11 +24,8 @@ from guards.parameters import Scope
 
 def explains_removal(permit: Permit, machine: Machine, snapshot: Snapshot) -> bool:
     """Return whether the permit explains the machine's removal."""
-    if (
-        machine.scope is Scope.CONTROL_PLANE
-        and is_spent_by_update(permit, machine)
-        and not machine.in_place_update_message
-    ):
+    has_finished_update = is_spent_by_update(permit, machine) and not machine.in_place_update_message
+    if machine.scope is Scope.CONTROL_PLANE and has_finished_update:
         return False  # it explains only the update, which has ended
     if is_permit_for(permit, machine):
         return True
@@ -58,16 +56,18 @@ def find_unpermitted_removals(snapshot: Snapshot) -> list[Machine]:
     """Return the machines that are being removed although no permit or override allowed it."""
     machines = []
     for pool in snapshot.pools:
-        if not _needs_permits(snapshot, pool):
-            continue
-        for machine in snapshot.machines_in_pool(pool):
-            if not machine.is_leaving_etcd and machine.deleting_since is None:
-                continue
-            if machine.name in pool.remediating_machine_names:
-                continue  # the gate admits a provider's own remediation
-            if not any(explains_removal(permit, machine, snapshot) for permit in _permits_and_overrides(snapshot)):
-                machines.append(machine)
+        if _needs_permits(snapshot, pool):
+            in_pool = snapshot.machines_in_pool(pool)
+            machines += [machine for machine in in_pool if _lacks_permit(snapshot, pool, machine)]
     return machines
+
+
+def _lacks_permit(snapshot: Snapshot, pool: Pool, machine: Machine) -> bool:
+    if not is_departing(machine):
+        return False
+    if machine.name in pool.remediating_machine_names:
+        return False  # the gate admits a provider's own remediation
+    return not any(explains_removal(permit, machine, snapshot) for permit in _permits_and_overrides(snapshot))
 
 
 def _needs_permits(snapshot: Snapshot, pool: Pool) -> bool:
@@ -76,9 +76,8 @@ def _needs_permits(snapshot: Snapshot, pool: Pool) -> bool:
         return False
     if pool.scope is Scope.CONTROL_PLANE or scale_down_needs_permit(snapshot, pool):
         return True
-    return (
-        len(exclude_deleting(snapshot.machines_in_pool(pool))) < pool.replicas
-    )  # otherwise this is a plain scale-down
+    remaining = exclude_deleting(snapshot.machines_in_pool(pool))
+    return len(remaining) < pool.replicas  # otherwise this is a plain scale-down
 
 
 def find_unpermitted_updates(snapshot: Snapshot) -> list[Machine]:

@@ -33,11 +33,15 @@ def _compute_never_ready(poll: Poll) -> frozenset[str]:
     for worker in poll.snapshot.machines_in_scope(Scope.WORKERS):
         if not worker.was_never_available or worker.name in once_ready_names:
             continue
-        # A deletion overwrites the Node's conditions, so for a deleting worker rely on what the run has recorded.
-        node_never_ran = worker.name not in on_roster if worker.deleting_since else worker.was_node_never_ready
-        if node_never_ran and _has_reliable_conditions(poll, worker):
+        if _looks_unused(worker, on_roster) and _has_reliable_conditions(poll, worker):
             names.add(worker.name)
     return frozenset(names)
+
+
+def _looks_unused(worker: Machine, on_roster: set[str]) -> bool:
+    if worker.deleting_since:  # a deletion overwrites the Node's conditions, so rely on what the run has recorded
+        return worker.name not in on_roster
+    return worker.was_node_never_ready
 
 
 def _has_reliable_conditions(poll: Poll, machine: Machine) -> bool:

@@ -21,7 +21,7 @@ from datetime import datetime
 from guards.core.gate.machines.accounting import gate_of
 from guards.core.gate.machines.health import SAME_AGE_TOLERANCE, never_had_a_node, spec_applied_at
 from guards.core.gate.machines.order import pools_in_order
-from guards.core.gate.machines.roster import PoolMachines, is_departing, is_in_service, roster_entry
+from guards.core.gate.machines.roster import PoolMachines, is_departing, is_in_service, update_marker
 from guards.core.model import Machine, Pool
 from guards.core.poll import Poll, is_in_update
 from guards.core.replacements import Cause, Replacement
@@ -37,19 +37,19 @@ def infer_replacements(poll: Poll, group: PoolMachines) -> Iterator[Replacement]
     for machine in departing:
         yield replace(_inferred_record(poll, group, machine.name), removed_machine_name=machine.name)
 
-    joined = [machine for machine in group.staying_machines if not never_had_a_node(machine)]
-    yield from _successor_records(poll, group, joined)
+    provisioned = [machine for machine in group.staying_machines if not never_had_a_node(machine)]
+    yield from _successor_records(poll, group, provisioned)
 
     if _is_rolling_out(poll, group):
         pool_name = group.pool_key.rpartition("/")[2]
-        unfilled = group.replicas - len(joined) - len(departing)
+        unfilled = group.replicas - len(provisioned) - len(departing)
         for number in range(1, unfilled + 1):
             yield _inferred_record(poll, group, f"{pool_name}-replica-{number}")
 
 
-def _successor_records(poll: Poll, group: PoolMachines, joined: list[Machine]) -> Iterator[Replacement]:
+def _successor_records(poll: Poll, group: PoolMachines, provisioned: list[Machine]) -> Iterator[Replacement]:
     """Yield a record for each likely successor whose replacement may be unfinished."""
-    successors = _likely_successors(poll, group, joined)
+    successors = _likely_successors(poll, group, provisioned)
     for machine in successors:
         # The newest one may still need its soak time and checks, even if it is stable.
         if machine is successors[-1] or not is_in_service(machine, poll):
@@ -63,12 +63,12 @@ def _is_rolling_out(poll: Poll, group: PoolMachines) -> bool:
     return any(machine.outdated_reasons for machine in group.machines)
 
 
-def _likely_successors(poll: Poll, group: PoolMachines, joined: list[Machine]) -> list[Machine]:
+def _likely_successors(poll: Poll, group: PoolMachines, provisioned: list[Machine]) -> list[Machine]:
     """Return the machines that the current rollout seems to have created or updated, oldest first."""
     is_rolling_out = _is_rolling_out(poll, group)
     oldest_outdated = _oldest_outdated_time(poll, group.pool)
     successors = []
-    for machine in sorted(joined, key=spec_applied_at):
+    for machine in sorted(provisioned, key=spec_applied_at):
         is_newer = _is_clearly_newer(machine, oldest_outdated)
         # In a pool that has outdated machines, age is no evidence: `clusterctl move` gives all Machines the same age.
         is_result_of_rollout = not machine.outdated_reasons and (is_rolling_out or is_newer)
@@ -88,16 +88,12 @@ def _inferred_record(poll: Poll, group: PoolMachines, name: str) -> Replacement:
 
 def _record_for_successor(poll: Poll, group: PoolMachines, successor: Machine) -> Replacement:
     """Return a record for a machine that seems to have replaced an unknown machine."""
-    in_place = _was_updated_in_place(successor)
+    is_in_place = bool(update_marker(successor))
     # Earlier releases kept their last permit, which proves that a newer machine is a successor.
     # Any other machine may have served, and so counts as having been Ready.
-    is_proven_new = not in_place and _is_newer_than_last_permit(poll, successor)
+    was_ready = is_in_place or not _is_newer_than_last_permit(poll, successor)
     record = _inferred_record(poll, group, successor.name)
-    return replace(record, successor_name=successor.name, is_in_place=in_place, successor_was_ready=not is_proven_new)
-
-
-def _was_updated_in_place(machine: Machine) -> bool:
-    return roster_entry(machine) != machine.name  # an update adds a suffix to the entry
+    return replace(record, successor_name=successor.name, is_in_place=is_in_place, successor_was_ready=was_ready)
 
 
 def _is_newer_than_last_permit(poll: Poll, machine: Machine) -> bool:
@@ -121,9 +117,6 @@ def _oldest_outdated_time(poll: Poll, pool: Pool | None) -> datetime | None:
         pools = pools[pools.index(pool) :]
     times = []
     for later_pool in pools:
-        times += [
-            spec_applied_at(machine)
-            for machine in poll.snapshot.machines_in_pool(later_pool)
-            if machine.outdated_reasons
-        ]
+        machines = poll.snapshot.machines_in_pool(later_pool)
+        times += [spec_applied_at(machine) for machine in machines if machine.outdated_reasons]
     return min(times, default=None)

@@ -6,9 +6,6 @@ in Cluster API.
 `sort_by_deletion_order` has three cases. If a control plane's adapter has predicted the order (`pool.removal_order`),
 that applies. Any other control plane follows the Talos provider. Workers are sorted by a priority, which among healthy
 ones depends on the pool's policy (`pool.deletion_order`, such as `Oldest`).
-
-A machine `has_delete_annotation` if an operator has marked it for deletion. A MachineSet `moves` if its Machines are updated in
-place instead of being deleted.
 """
 
 import math
@@ -115,9 +112,8 @@ def is_skipped_by_update(pool: Pool, machine: Machine) -> bool:
     """
     if machine.node_name and not machine.in_place_update_message:
         return False
-    return any(
-        machine_set.updates_in_place for machine_set in pool.machine_sets if machine_set.uid == machine.machine_set_uid
-    )
+    in_place_set_uids = [machine_set.uid for machine_set in pool.machine_sets if machine_set.updates_in_place]
+    return machine.machine_set_uid in in_place_set_uids
 
 
 def _awaits_new_set(pool: Pool) -> bool:

@@ -1,7 +1,7 @@
 """Decide when a machine that was down no longer counts as holding a last copy.
 
-Such a machine is removed only if an operator names it (see `damage`). Becoming Ready does not end this protection at
-once, because a failing host can come back briefly. The machine must stay available for `RECOVERY_PERIOD`.
+Such a machine is removed only if an operator names it (see `last_copies`). Becoming Ready does not end this protection
+at once, because a failing host can come back briefly. The machine must stay available for `RECOVERY_PERIOD`.
 """
 
 from datetime import timedelta
@@ -26,9 +26,8 @@ def is_recovery_confirmed(poll: Poll, machine: Machine) -> bool:
 
     heartbeats = poll.snapshot.heartbeats
     if heartbeats is None:
-        return (
-            not poll.run_state.was_cluster_connected
-        )  # a run that has lost its connection cannot confirm the recovery
+        # A run that has lost its connection cannot confirm the recovery.
+        return not poll.run_state.was_cluster_connected
     if heartbeats.error or heartbeats.is_outdated(poll.now):
         return False
     return heartbeats.status_of(machine.node_name) is HeartbeatStatus.FRESH

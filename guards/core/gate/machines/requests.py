@@ -28,8 +28,20 @@ class _SetCounts:
     """The number of replicas by which the controller lowers this MachineSet."""
 
     @property
+    def remaining_replicas(self) -> int:
+        return self.replicas - self.scale_down
+
+    @property
     def is_degraded(self) -> bool:
         return self.available < self.machines
+
+
+@dataclass(slots=True)
+class _Spares:
+    """What the pool has left beyond the replicas and available machines that it must keep."""
+
+    replicas: int
+    available: int
 
 
 def predict_scale_downs(snapshot: Snapshot, pool: Pool) -> dict[str, int]:
@@ -63,26 +75,31 @@ def _count_machines(snapshot: Snapshot, pool: Pool, machine_set: MachineSet) -> 
 
 def _plan_scale_downs(old_sets: list[_SetCounts], current_sets: list[_SetCounts], min_available: int) -> None:
     """Set `scale_down` of the old MachineSets in two passes: their unavailable replicas first, and then any."""
-    spare_replicas, spare_available = _count_spares(old_sets, current_sets, min_available)
-    for only_unavailable in (True, False):
-        for old in old_sets:
-            replicas = old.replicas - old.scale_down
-            removable = replicas - old.available if only_unavailable else replicas
-            count = max(0, min(spare_replicas, removable))
-            if old.available:  # the controller cannot choose the machine, so it assumes that an available one goes
-                unfilled = max(0, replicas - old.machines)  # dropping a replica without a Machine costs nothing
-                affordable = max(spare_available, 0) + unfilled
-                count = min(count, affordable)
-                deleted_machines = max(count - unfilled, 0)
-                spare_available -= min(old.available, deleted_machines)
-            spare_replicas -= count
-            old.scale_down += count
+    spares = _count_spares(old_sets, current_sets, min_available)
+    for old in old_sets:
+        _lower_set(old, spares, at_most=old.replicas - old.available)
+    for old in old_sets:
+        _lower_set(old, spares, at_most=old.remaining_replicas)
 
 
-def _count_spares(old_sets: list[_SetCounts], current_sets: list[_SetCounts], min_available: int) -> tuple[int, int]:
-    """Return how many replicas and how many available machines the pool has beyond those that it must keep."""
+def _lower_set(old: _SetCounts, spares: _Spares, at_most: int) -> None:
+    """Lower the MachineSet as far as the spares allow, and deduct the cost from them."""
+    count = min(at_most, spares.replicas)
+    if count <= 0:
+        return
+
+    if old.available:  # the controller cannot choose the machine, so it assumes that an available one goes
+        unfilled = max(0, old.remaining_replicas - old.machines)  # dropping a replica without a Machine costs nothing
+        count = min(count, unfilled + spares.available)
+        if count > unfilled:
+            spares.available -= min(count - unfilled, old.available)
+    spares.replicas -= count
+    old.scale_down += count
+
+
+def _count_spares(old_sets: list[_SetCounts], current_sets: list[_SetCounts], min_available: int) -> _Spares:
     old_replicas = sum(old.replicas for old in old_sets)
     current_available = sum(min(current.replicas, current.available) for current in current_sets)
     spare_replicas = old_replicas + current_available - min_available
     spare_available = sum(counts.available for counts in old_sets + current_sets) - min_available
-    return spare_replicas, spare_available
+    return _Spares(replicas=spare_replicas, available=max(0, spare_available))

@@ -18,10 +18,8 @@ def is_retried(poll: Poll, record: Replacement) -> bool:
     """Return whether this run is to replace the record's successor."""
     if poll.parameters.repair or record.successor_name not in poll.parameters.repair_machines:
         return False
-    is_outdated = any(
-        machine.name == record.successor_name and machine.outdated_reasons for machine in poll.snapshot.machines
-    )
-    return is_outdated and record.gone_at is not None
+    outdated_names = [machine.name for machine in poll.snapshot.machines if machine.outdated_reasons]
+    return record.successor_name in outdated_names and record.gone_at is not None
 
 
 def is_named_retry(poll: Poll, pool: Pool, removal: Removal) -> bool:

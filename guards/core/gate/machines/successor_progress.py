@@ -1,7 +1,8 @@
 """Note in a replacement's record how far its successor has come. `tracking` does this for each record at each poll.
 
-`successor_was_ready` says whether the successor's Node has ever been Ready. If not, it holds no data, and can be removed without
-hooks or checks. A wrong "never" could lose data, so whenever the run may have missed a Ready period, it assumes one.
+`successor_was_ready` says whether the successor's Node has ever been Ready. If not, it holds no data, and can be
+removed without hooks or checks. A wrong "never" could lose data, so whenever the run may have missed a Ready period, it
+assumes one.
 
 `available_at` is when the soak time and the checks start to count. It is None while the old Machine still exists (the
 record has no `gone_at`), and whenever the successor is not in service, so a successor that fails must soak again.
@@ -11,10 +12,7 @@ from dataclasses import replace
 from datetime import datetime, timedelta
 
 from guards.core.gate.machines.health import available_since
-from guards.core.gate.machines.roster import (
-    PoolMachines,
-    is_in_service,
-)
+from guards.core.gate.machines.roster import PoolMachines, is_in_service
 from guards.core.model import Machine, Ready
 from guards.core.poll import Poll, is_ready, is_state_unknown
 from guards.core.replacements import Replacement
@@ -41,14 +39,18 @@ def with_successor_progress(
         available_at = record.available_at or record.gone_at
         return replace(record, available_at=max(record.gone_at, available_at))
 
-    if record.successor_was_ready or _may_have_been_ready(poll, record, successor):
-        record = replace(record, successor_was_ready=True, node_ready_transition_at=None)
-    elif successor.node_name and not is_state_unknown(successor):
-        record = replace(record, node_ready_transition_at=successor.node_ready_since)
+    is_replaced = record.gone_at is not None and is_in_service(successor, poll)
+    counts_from = _availability_time(poll, group, record, successor) if is_replaced else None
+    return replace(_with_readiness(poll, record, successor), available_at=counts_from)
 
-    if record.gone_at is None or not is_in_service(successor, poll):
-        return replace(record, available_at=None)
-    return replace(record, available_at=_availability_time(poll, group, record, successor))
+
+def _with_readiness(poll: Poll, record: Replacement, successor: Machine) -> Replacement:
+    if record.successor_was_ready or _may_have_been_ready(poll, record, successor):
+        return replace(record, successor_was_ready=True, node_ready_transition_at=None)
+    if successor.node_name and not is_state_unknown(successor):
+        # If the next poll finds the same transition time, the Node cannot have been Ready in between.
+        return replace(record, node_ready_transition_at=successor.node_ready_since)
+    return record
 
 
 def _availability_time(poll: Poll, group: PoolMachines, record: Replacement, successor: Machine) -> datetime:
@@ -74,7 +76,7 @@ def _may_have_been_ready(poll: Poll, record: Replacement, successor: Machine) ->
     1. The Node's Ready condition has not changed since the last poll, or since just after the Machine was created.
     2. The run saw the Node not Ready at most `MAX_POLL_GAP` ago, and has missed no poll since.
 
-    For a hidden successor the answer is False for now. The question is asked again when its state is known.
+    While the successor's state is unknown, the answer is False. The question is asked again at the next poll.
     """
     if is_ready(successor) or successor.node_ready_status is Ready.TRUE:
         return True

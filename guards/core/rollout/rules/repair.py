@@ -28,7 +28,8 @@ from guards.core.gate.conditions.records import completion_waits, open_replaceme
 from guards.core.gate.conditions.upgrade_cycle import count_blocked_replicas
 from guards.core.gate.machines.accounting import usable_permits
 from guards.core.gate.machines.attribution import find_unpermitted_removals
-from guards.core.gate.machines.damage import damaged_uids, down_machines_with_data, machines_in_transition
+from guards.core.gate.machines.damage import damaged_uids, machines_in_transition
+from guards.core.gate.machines.data_holders import down_machines_with_data
 from guards.core.gate.machines.health import is_down
 from guards.core.gate.machines.order import exclude_deleting
 from guards.core.gate.machines.removals import Loss, holds_no_data

@@ -11,7 +11,7 @@ from guards.core.gate.holds import find_holds
 from guards.core.gate.holds.budget import availability_loss_holds
 from guards.core.gate.holds.order import template_change_holds
 from guards.core.gate.holds.request import PermitRequest
-from guards.core.gate.machines.removals import predict_removals
+from guards.core.gate.machines.prediction import predict_removals
 from guards.core.model import Ready
 from guards.core.run_state import PinnedPool
 from guards.shared.strict import ScaleDownGatedPools

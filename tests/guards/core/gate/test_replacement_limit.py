@@ -4,7 +4,7 @@ import pytest
 
 from guards.core.gate.holds.replacements import open_replacement_holds
 from guards.core.gate.holds.request import PermitRequest
-from guards.core.gate.machines.removals import predict_removals
+from guards.core.gate.machines.prediction import predict_removals
 from tests.support.gate.polls import OLD, SOAK, cases, make_poll, override, pool_of, record
 
 OPEN_W, OPEN_X = override("MachineDeployment", "w"), override("MachineDeployment", "x")

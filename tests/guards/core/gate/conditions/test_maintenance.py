@@ -4,7 +4,7 @@ import pytest
 
 from guards.core.gate import commands
 from guards.core.gate.conditions.maintenance import maintenance_holds
-from guards.core.gate.machines.removals import predict_removals
+from guards.core.gate.machines.prediction import predict_removals
 from guards.core.gate.plan import plan
 from tests.support.gate.polls import OLD, machine_of, make_poll, pool_of, record, with_machine
 

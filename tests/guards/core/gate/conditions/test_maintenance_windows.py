@@ -9,15 +9,14 @@ from datetime import timedelta
 
 import pytest
 
+from guards.core.gate.conditions.permit_periods import earliest_start, next_permit_period
 from guards.core.gate.conditions.windows import (
     LENGTHEN_WINDOWS_REMEDY,
     describe_required_time,
-    earliest_start,
-    next_permit_period,
     window_holds,
     window_waits,
 )
-from guards.core.gate.machines.removals import predict_removals
+from guards.core.gate.machines.prediction import predict_removals
 from guards.core.rounds import Preparation
 from guards.core.run_state import ClockRecord
 from guards.shared.check_specs import encode_checks

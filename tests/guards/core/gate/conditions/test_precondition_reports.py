@@ -12,7 +12,7 @@ from guards.core.gate.conditions.preconditions import (
     unmet_preconditions,
     waiver_remedy,
 )
-from guards.core.gate.machines.removals import predict_removals
+from guards.core.gate.machines.prediction import predict_removals
 from guards.core.outcomes import PreconditionOutcome, ProbeResults, Status
 from guards.core.verdict import Wait
 from guards.shared.preconditions import Probe

@@ -3,7 +3,7 @@
 import pytest
 
 from guards.core.gate.conditions.priority import queued_repairs, removal_queue, skips_the_queue
-from guards.core.gate.machines.removals import predict_removals
+from guards.core.gate.machines.prediction import predict_removals
 from tests.support.gate.polls import OLD, cases, make_poll, pool_of, record, sets
 
 BROKEN = "old+broken old old"

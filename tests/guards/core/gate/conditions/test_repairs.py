@@ -12,7 +12,7 @@ from guards.core.gate.conditions.repairs import (
     name_required_reason,
     repair_holds,
 )
-from guards.core.gate.machines.removals import predict_removals
+from guards.core.gate.machines.prediction import predict_removals
 from guards.core.heartbeats import Heartbeats
 from guards.shared.storage import Disks, StorageEntry, StorageKind, encode_storage
 from tests.support.core.builders import after

@@ -8,7 +8,8 @@ from guards.core.gate.conditions.successors import (
     unfilled_replica_holds,
     unfinished_control_plane_holds,
 )
-from guards.core.gate.machines.removals import Loss, Removal, predict_removals
+from guards.core.gate.machines.prediction import predict_removals
+from guards.core.gate.machines.removals import Loss, Removal
 from tests.support.core.builders import after
 from tests.support.gate.polls import OLD, cases, machine_set, make_poll, permit, pool_of, record, sets
 

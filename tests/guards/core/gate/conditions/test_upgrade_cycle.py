@@ -3,7 +3,7 @@
 import pytest
 
 from guards.core.gate.conditions.upgrade_cycle import upgrade_cycle_remedies
-from guards.core.gate.machines.removals import predict_removals
+from guards.core.gate.machines.prediction import predict_removals
 from tests.support.gate.polls import SOAK, cases, make_poll, pool_of, record
 
 BROKEN, CAN_JOIN = "old+broken old old", {"version": "v1.34.0"}

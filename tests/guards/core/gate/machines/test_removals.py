@@ -6,7 +6,8 @@ from dataclasses import replace
 
 import pytest
 
-from guards.core.gate.machines.removals import Loss, Removal, classify_loss, predict_removals, removal_candidates
+from guards.core.gate.machines.prediction import predict_removals
+from guards.core.gate.machines.removals import Loss, Removal, classify_loss, removal_candidates
 from guards.shared.strict import ScaleDownGatedPools
 from tests.support.gate.polls import (
     OLD,
