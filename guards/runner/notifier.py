@@ -23,7 +23,8 @@ from pathlib import Path
 from guards.core.checkpoint import extract_persisted_state
 from guards.core.lease_state import LeaseState, has_run_ended
 from guards.core.poll import Poll
-from guards.core.rollout.messages.notifications import Message, current_notifications, result_message
+from guards.core.rollout.messages.active_run import current_notifications
+from guards.core.rollout.messages.notifications import Message, result_message
 from guards.core.verdict import Result, Verdict
 from guards.exits import Exit
 from guards.kube.ports import Clock

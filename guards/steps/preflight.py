@@ -15,7 +15,8 @@ from guards.core.lease_state import LeaseState
 from guards.core.model import Snapshot
 from guards.core.poll import Poll
 from guards.core.rollout.advance import build_poll
-from guards.core.rollout.preflight import preflight, refuse_without_gate
+from guards.core.rollout.preflight import preflight
+from guards.core.rollout.preflight_results import refuse_without_gate
 from guards.core.rollout.rules.preflight_waits import wait_before_refusing
 from guards.core.rollout.visibility import lost_visibility_failure
 from guards.core.run_state import RunState

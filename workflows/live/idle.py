@@ -20,7 +20,7 @@ from guards.core.gate.plan import plan
 from guards.core.gate.pool_plan import PoolGatePlan
 from guards.core.poll import Poll, is_available
 from guards.core.rollout.rules.budget import find_budget_violations
-from guards.core.rollout.rules.deadlock import STEP_IS_IDLE
+from guards.core.rollout.rules.idle import STEP_IS_IDLE
 from guards.core.rollout.rules.outlook import has_work_left, scope_for_next_run
 from guards.core.rollout.rules.requirements import check_configuration
 from guards.core.rollout.rules.waiting import maintenance_waits

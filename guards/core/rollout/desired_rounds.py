@@ -1,15 +1,13 @@
 """Work out the round that each machine should have at this poll. `agenda` moves the actual rounds towards these.
 
-A machine that has not left yet gets its round from the gate's plan (`rounds_for_removals`). The plan has a `PoolGatePlan` for
-each pool, which lists the pool's next removals, those that are allowed now, and their waits. The stage is:
+A machine that has not left yet gets its round from the gate's plan (`rounds_for_removals`). Its stage is:
 
     PREPARE    if the removal waits only for its before hooks
     REPLACE    if the removal is allowed
 
-A machine that has left gets its round from its replacement's record (`rounds_for_replacements`). `record.pending` lists
-the departures whose `afterMachine` hooks have yet to succeed. The stage is:
+A machine that has left gets its round from its replacement's record (`rounds_for_replacements`). Its stage is:
 
-    REPLACE    until these hooks are due or, without hooks, until the successor is available
+    REPLACE    until its `afterMachine` hooks are due or, without hooks, until the successor is available
     FINISH     while the hooks are due
     AVAILABLE  after the hooks, if the successor is not available yet
     SOAK       during the soak time
@@ -76,13 +74,13 @@ def _machines_to_follow(poll: Poll, record: Replacement, machines_with_rounds: l
 
 def _round_after_departure(poll: Poll, record: Replacement, machine: str) -> Round:
     """Return the desired round of a machine that has left. It calls the `afterMachine` hooks once they are due."""
-    pending = {departure.machine_name: departure for departure in record.departures_awaiting_hooks}
+    awaiting_hooks = {departure.machine_name: departure for departure in record.departures_awaiting_hooks}
     calls = {}
-    if machine not in pending:
+    if machine not in awaiting_hooks:
         stage = _stage_without_hooks(poll, record, machine)
     elif are_after_hooks_due(poll, record):
         stage = Stage.FINISH
-        calls[Phase.AFTER_MACHINE] = encode_after_call(poll, record, pending[machine])
+        calls[Phase.AFTER_MACHINE] = encode_after_call(poll, record, awaiting_hooks[machine])
     else:
         stage = Stage.REPLACE
     return Round(
@@ -117,24 +115,24 @@ def rounds_for_removals(poll: Poll, step: Scope) -> Iterator[Round]:
     finished. They do not start if the machine can already be removed, or if they have been repeated too often.
     """
     may_prepare = not any(are_after_hooks_due(poll, record) for record in open_replacements(poll))
-    for turn, removal in _removals_of_step(poll, step):
-        pool_key = pool_key_of(turn.pool)
+    for pool_plan, removal in _removals_of_step(poll, step):
+        pool_key = pool_key_of(pool_plan.pool)
         for machine in machines_with_data(removal):
-            if removal in turn.allowed_removals:
+            if removal in pool_plan.allowed_removals:
                 yield Round(UNNUMBERED, machine_name=machine.name, pool_key=pool_key, stage=Stage.REPLACE)
                 continue
 
-            is_next = may_prepare and _awaits_only_hooks(turn, removal)
+            is_next = may_prepare and _awaits_only_hooks(pool_plan, removal)
             if is_next and (calls := encode_before_calls(poll, pool_key, machine.name)):
-                may_prepare = False  # this machine keeps its turn even if its hooks do not start
+                may_prepare = False  # this machine stays next even if its hooks do not start
                 if _should_start_hooks(poll, machine.name):
                     yield Round(
                         UNNUMBERED, machine_name=machine.name, pool_key=pool_key, stage=Stage.PREPARE, hook_calls=calls
                     )
 
 
-def _awaits_only_hooks(turn: PoolGatePlan, removal: Removal) -> bool:
-    return {wait.rule for wait in turn.waits if wait.delayed_machines_text == removal.key} == {"hook"}
+def _awaits_only_hooks(pool_plan: PoolGatePlan, removal: Removal) -> bool:
+    return {wait.rule for wait in pool_plan.waits if wait.delayed_machines_text == removal.key} == {"hook"}
 
 
 def _should_start_hooks(poll: Poll, machine: str) -> bool:
@@ -148,12 +146,12 @@ def _removals_of_step(poll: Poll, step: Scope) -> list[tuple[PoolGatePlan, Remov
     """Return the removals for which this step runs the hooks, those of unavailable machines first."""
     repairs = []
     other_removals = []
-    for turn in plan(poll):
-        for removal in turn.removals:
-            if not is_in_step(poll, step, turn.pool, removal):
+    for pool_plan in plan(poll):
+        for removal in pool_plan.removals:
+            if not is_in_step(poll, step, pool_plan.pool, removal):
                 continue
             if removal.takes_only_unavailable:
-                repairs.append((turn, removal))
+                repairs.append((pool_plan, removal))
             else:
-                other_removals.append((turn, removal))
+                other_removals.append((pool_plan, removal))
     return repairs + other_removals

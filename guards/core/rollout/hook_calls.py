@@ -36,7 +36,7 @@ def encode_before_calls(poll: Poll, pool_key: str, machine: str) -> dict[Phase, 
         if record.successor_name == machine:
             earlier_departures += record.departures_awaiting_hooks
 
-    storage_inputs = _storage_inputs(poll, shared_inputs={}, machine=machine, pending=earlier_departures)
+    storage_inputs = _storage_inputs(poll, shared_inputs={}, machine=machine, departures=earlier_departures)
     calls = {}
     for phase, hook_names in find_missing_hooks(poll, pool_key, machine).items():
         inputs_by_hook = dict.fromkeys(hook_names, inputs)
@@ -87,15 +87,15 @@ def _prepared_results(
 
 
 def _storage_inputs(
-    poll: Poll, shared_inputs: dict[str, str], machine: str, pending: Sequence[Departure]
+    poll: Poll, shared_inputs: dict[str, str], machine: str, departures: Sequence[Departure]
 ) -> dict[str, dict[str, str]]:
     """Return the inputs of each storage step, by the step's name.
 
     After a retry, one replacement has removed several machines. Each step then also gets the results of its
-    `beforeMachine` calls for the other machines in `pending`.
+    `beforeMachine` calls for the other machines in `departures`.
     """
     storage_inputs = storage_step_inputs(poll.parameters.storage, shared_inputs)
-    other_departures = [departure for departure in pending if departure.machine_name != machine]
+    other_departures = [departure for departure in departures if departure.machine_name != machine]
     for name, inputs in storage_inputs.items():
         results = [other.before_hook_results[name] for other in other_departures if other.before_hook_results.get(name)]
         if results:

@@ -4,8 +4,8 @@ A run tolerates some states for a while, such as a stale status, because later p
 functions have no earlier or later poll, so they report a failure wherever a run would wait.
 
 There are three questions: would a run start (`preflight_now`), is the budget met (`check_budget_now`), and is the
-cluster *settled*, with nothing left to roll out or wait for (`unsettled_findings`)? Rule IDs such as G4 are explained in
-docs/rules.md.
+cluster *settled*, with nothing left to roll out or wait for (`unsettled_findings`)? Rule IDs such as G4 are
+explained in docs/rules.md.
 """
 
 from dataclasses import replace
@@ -15,7 +15,9 @@ from guards.core.gate import commands
 from guards.core.gate.machines.accounting import gate_of, usable_permits
 from guards.core.lease_state import LeaseState, with_history
 from guards.core.poll import Poll, is_state_unknown
-from guards.core.rollout.preflight import SETTLE_PERIOD, preflight, refuse_without_gate
+from guards.core.rollout.preflight import preflight
+from guards.core.rollout.preflight_at_rest import SETTLE_PERIOD
+from guards.core.rollout.preflight_results import refuse_without_gate
 from guards.core.rollout.rules.budget import find_budget_violations, missing_replicas_finding
 from guards.core.rollout.rules.counts import BudgetCounts, count_budgets, count_other_scope
 from guards.core.rollout.rules.preflight_waits import wait_before_refusing
@@ -31,12 +33,12 @@ from guards.shared.durations import format_duration
 from guards.shared.remedies import new_run_remedy, safe_remedy
 
 
-def preflight_now(poll: Poll, lease_state: LeaseState, holder: str | None) -> Result:
+def preflight_now(poll: Poll, lease_state: LeaseState, why_locked: str | None) -> Result:
     """Return preflight's result. If a run would wait before it refuses, the first finding says for what.
 
-    `holder` is the refusal message to use if another run holds the Lease, else None.
+    `why_locked` is the refusal message to use if another run holds the Lease, else None.
     """
-    result = preflight(poll, lease_state, newer_run=None, holder=holder)
+    result = preflight(poll, lease_state, newer_run=None, holder=why_locked)
     if poll.parameters.enforce:
         why_gate_is_missing = gate_of(poll.snapshot).not_found_message
         if why_gate_is_missing and result.decision in (Decision.ROLL, Decision.REFUSED):

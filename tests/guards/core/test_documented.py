@@ -5,7 +5,7 @@ from importlib import import_module
 from typing import get_args
 
 from guards import core
-from guards.core.rollout.decide import SUSTAINED_CONDITIONS
+from guards.core.rollout.poll_delay import SUSTAINED_CONDITIONS
 from guards.core.rollout.tracking.debounce import SustainedCondition
 from guards.shared.rules import RULES, RuleId, RuleTraits, look_up_rule
 

@@ -6,7 +6,6 @@ from tests.meta.seeded.bug import Bug
 
 DECIDE = "guards/core/rollout/decide.py"
 DONE = "guards/core/rollout/tracking/completion.py"
-PREFLIGHT = "guards/core/rollout/preflight.py"
 PROOF = "guards/core/remediation/proof.py"
 SILENCE = "guards/core/remediation/silence.py"
 OUT = "tests/guards/core/rollout/test_the_end_of_an_outage.py::"
@@ -27,7 +26,7 @@ BUGS = (
         N + "test_run_waits_ninety_seconds_after_an_in_place_update_before_completing"),
     Bug("n-min-ready-is-a-stall", "guards/core/rollout/tracking/stall.py", "poll.progress_timeout(scope) + settle_time", "poll.progress_timeout(scope)",
         N + "test_waiting_for_min_ready_seconds_does_not_time_out"),
-    Bug("n-last-machine-unhealthy", PREFLIGHT, "<= counts.max_unavailable and counts.unexcused_missing_count", "< 0 and counts.unexcused_missing_count",
+    Bug("n-last-machine-unhealthy", "guards/core/rollout/preflight_at_rest.py", "<= counts.max_unavailable\n        and counts.unexcused_missing_count", "< 0\n        and counts.unexcused_missing_count",
         N + "test_preflight_does_not_treat_a_rollout_as_complete_while_its_last_machine_is_being_replaced"),
     Bug("n-unknown-is-done", DONE, "    if pool.unknown_state_reasons:\n        reasons", "    if False:\n        reasons",
         N + "test_rollout_is_never_reported_as_complete_while_a_machine_or_pool_state_is_uncertain"),

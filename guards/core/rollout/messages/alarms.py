@@ -13,10 +13,11 @@ from guards.core.gate.machines.health import is_down
 from guards.core.gate.machines.order import exclude_deleting
 from guards.core.model import Machine
 from guards.core.poll import Poll, may_be_starting
-from guards.core.rollout.messages.notifications import Message, describe_held_since, urgent_message
+from guards.core.rollout.messages.needs_attention import describe_held_since
+from guards.core.rollout.messages.notifications import Message, urgent_message
 from guards.core.rollout.rules.budget import find_budget_violations
-from guards.core.rollout.rules.counts import spare_worker_uids
 from guards.core.rollout.rules.down_machines import check_budget_left
+from guards.core.rollout.rules.spare_workers import spare_worker_uids
 from guards.core.rollout.tracking.attention import REMINDER_INTERVAL, held_duration
 from guards.core.verdict import Finding, prepend_remedies
 from guards.core.wording import with_causes

@@ -20,9 +20,11 @@ def clock_findings(poll: Poll) -> Iterator[Finding]:
     """Yield the evidence that a clock is wrong, and its effect on timers and overrides."""
     run_state = poll.run_state
     if run_state.clock_unstable_since is not None and run_state.last_clock_jump_at is not None:
+        jumped_at = run_state.last_clock_jump_at
+        fails_at = run_state.clock_unstable_since + MAX_JUMPING_TIME
         text = (
-            f"the API server's clock has jumped: object ages are measured from {run_state.last_clock_jump_at:%H:%M:%S} UTC, "
-            f"and the run fails if it is still jumping at {run_state.clock_unstable_since + MAX_JUMPING_TIME:%H:%M:%S} UTC"
+            f"the API server's clock has jumped: object ages are measured from {jumped_at:%H:%M:%S} UTC, "
+            f"and the run fails if it is still jumping at {fails_at:%H:%M:%S} UTC"
         )
         yield Finding("clock", text, remedies=(COMPARE_CLOCKS,))
 
@@ -46,12 +48,10 @@ def _prolonged_overrides(poll: Poll) -> Iterator[Finding]:
         return
 
     close_gate = Remedy("close the gate", commands.cli(poll, "gate close"), Risk.NOTHING, purpose=Purpose.BRAKE)
+    time_before_jump = clock.jumped_at + clock.set_back_duration
     for override in gate_of(poll.snapshot).overrides:
-        may_predate_jump = (
-            override.created_at is None or override.created_at <= clock.jumped_at + clock.set_back_duration
-        )
+        may_predate_jump = override.created_at is None or override.created_at <= time_before_jump
         if override.expires_at and may_predate_jump:
-            text = (
-                f"its override may end {format_duration(clock.set_back_duration)} late, because the clock was set back"
-            )
+            delay = format_duration(clock.set_back_duration)
+            text = f"its override may end {delay} late, because the clock was set back"
             yield Finding("clock", text, subject=f"{override.kind} {override.name}", remedies=(close_gate,))

@@ -25,23 +25,23 @@ _DEADLINE_MARGIN = 1.5
 
 
 def deadline_warnings(
-    poll: Poll, deadline: timedelta, used: timedelta, left: timedelta | None = None
+    poll: Poll, deadline: timedelta, time_used: timedelta, time_left: timedelta | None = None
 ) -> Iterator[Finding]:
     """Warn if the rollout will outlast the deadline. A deadline of 0 means that there is no limit.
 
-    `used` is the run's time so far, and `left` the caller's own estimate of the rest.
+    `time_used` is the run's time so far, and `time_left` the caller's own estimate of the rest.
     """
     is_assumed = False
-    if left is None:
+    if time_left is None:
         is_assumed = not any(poll.run_state.replacement_durations.values())
-        left = _estimate_time_left(poll)
+        time_left = _estimate_time_left(poll)
 
     if poll.parameters.repair or not deadline:
         return
-    if not left or used + left <= deadline:
+    if not time_left or time_used + time_left <= deadline:
         return
 
-    total = used + left
+    total = time_used + time_left
     estimate = format_duration(_round_up(total, timedelta(minutes=1)))
     basis = f" at an assumed {format_duration(DEFAULT_REPLACEMENT_TIME)} per machine" if is_assumed else ""
     effect = "stops until you submit another run" if poll.parameters.enforce else "continues unsupervised"
@@ -52,10 +52,10 @@ def deadline_warnings(
     yield Finding("run-limit", f"{text}, and the rollout then {effect}", remedies=(fix,), key="deadline")
 
 
-def workflow_size_warnings(poll: Poll, done: int) -> Iterator[Finding]:
+def workflow_size_warnings(poll: Poll, replaced_count: int) -> Iterator[Finding]:
     """Warn if the Workflow object will reach its size limit before all hooks have run.
 
-    Argo records every hook's pod in the Workflow. `done` is the number of machines that the run has already replaced.
+    Argo records every hook's pod in the Workflow.
     """
     pending = {pool: count for pool, count in _pending_counts(poll).items() if not pool.is_exempt}
     if poll.parameters.repair or not poll.parameters.enforce or not pending:
@@ -63,7 +63,7 @@ def workflow_size_warnings(poll: Poll, done: int) -> Iterator[Finding]:
 
     machine_bytes = {pool: bytes_per_machine(poll.parameters, pool_key_of(pool)) for pool in pending}
     # The pools of the replaced machines are not known here, so assume the largest size for each.
-    used_bytes = done * max(machine_bytes.values())
+    used_bytes = replaced_count * max(machine_bytes.values())
     free_bytes = MAX_ROUNDS_BYTES - used_bytes
 
     fitting_count = 0

@@ -26,7 +26,7 @@ class MachineObservation:
     created_at: datetime | None = None
     """The Machine's creation time.
 
-    This field and `ready` are set only for a new Machine that is Ready. Otherwise both are None.
+    This field and `ready_at` are set only for a new Machine that is Ready. Otherwise both are None.
     """
     ready_at: datetime | None = None
 

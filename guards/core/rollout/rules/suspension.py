@@ -25,8 +25,8 @@ from guards.core.gate.conditions.workloads import is_baseline_unreadable
 from guards.core.gate.machines.accounting import usable_permits
 from guards.core.gate.plan import is_in_step, plan
 from guards.core.poll import Poll, is_available
-from guards.core.rollout.rules.counts import spare_worker_uids
 from guards.core.rollout.rules.hooks import machines_with_due_hooks
+from guards.core.rollout.rules.spare_workers import spare_worker_uids
 from guards.core.rollout.rules.waiting import replacements_to_await, sole_pending_waits
 from guards.core.rollout.tracking.attention import held_duration, restarted_waits
 from guards.core.rollout.tracking.completion import describe_work_left

@@ -6,7 +6,8 @@ from datetime import timedelta
 import pytest
 
 from guards.core.lease_state import ActionState
-from guards.core.rollout.messages.notifications import NotificationEvent, current_notifications, result_message
+from guards.core.rollout.messages.active_run import current_notifications
+from guards.core.rollout.messages.notifications import NotificationEvent, result_message
 from guards.core.rollout.rules.pause_commands import pause_commands
 from guards.core.verdict import Finding, Result, Verdict
 from guards.exits import Exit

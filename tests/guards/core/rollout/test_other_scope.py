@@ -7,7 +7,7 @@ from dataclasses import replace
 import pytest
 
 from guards.core.poll import Poll
-from guards.core.rollout.messages.notifications import attention_messages
+from guards.core.rollout.messages.needs_attention import attention_messages
 from guards.exits import Exit
 from tests.support.core.builders import CP, WORKERS, after, deleting, down, machine, old, parameters, snapshot
 from tests.support.core.looks import last, rules

@@ -8,7 +8,7 @@ import pytest
 from guards.core.model import Machine, Ready
 from guards.core.poll import Poll
 from guards.core.rollout.advance import build_poll
-from guards.core.rollout.messages.notifications import attention_messages
+from guards.core.rollout.messages.needs_attention import attention_messages
 from guards.core.run_state import RunState, record_action_as_progress
 from guards.core.verdict import Verdict
 from guards.parameters import Scope
