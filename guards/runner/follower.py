@@ -47,6 +47,31 @@ class UnfinishedResult(Result):
 
 
 @dataclass
+class _WaitReporter:
+    """Remembers the waits that it has reported, so that each is reported once."""
+
+    _last_suspension: suspensions.Suspension | None = None
+    _was_suspended_by_user: bool = False
+    _queued_since: datetime | None = None
+
+    def report_new(self, name: str, workflow: Object, notify: Callable[[str], object]) -> None:
+        """Call `notify` if the run has been suspended or queued since the last poll."""
+        suspension = suspensions.find_active_suspension(workflow)
+        if suspension and suspension != self._last_suspension:
+            self._last_suspension = suspension
+            notify(f"{name} is suspended: {printable(suspension.reason, _MAX_REASON_LENGTH)}")
+
+        if is_suspended(workflow) and not self._was_suspended_by_user:
+            notify(f"{name} is suspended in Argo. Next: capi-rollout explain")
+        self._was_suspended_by_user = is_suspended(workflow)
+
+        queued_since = in_queue_since(workflow)
+        if queued_since and queued_since != self._queued_since:
+            self._queued_since = queued_since
+            notify(f"{name} {QueuePeriod(queued_since, None)}")
+
+
+@dataclass
 class WorkflowFollower:
     """Polls one Workflow, identified by name and UID."""
 
@@ -59,9 +84,7 @@ class WorkflowFollower:
     """A callback that receives a message when the run is suspended or queued."""
     workflow: Object = field(default_factory=dict, init=False)
     """The Workflow as last read."""
-    _last_suspension: suspensions.Suspension | None = None
-    _was_suspended: bool = False
-    _queued_since: datetime | None = None
+    _waits: _WaitReporter = field(default_factory=_WaitReporter)
     _unreachable_since: datetime | None = None
 
     def wait_for_result(self, timeout: timedelta | None) -> Result:
@@ -101,24 +124,8 @@ class WorkflowFollower:
             return unknown_outcome(f"Workflow {self.namespace}/{self.name} is another one of the same name")
         self.workflow = workflow
         if self.on_wait:
-            self._report_new_waits(workflow, self.on_wait)
+            self._waits.report_new(self.name, workflow, self.on_wait)
         return read_run_result(workflow)
-
-    def _report_new_waits(self, workflow: Object, notify: Callable[[str], object]) -> None:
-        """Call `notify` if the run has been suspended or queued since the last poll."""
-        suspension = suspensions.find_active_suspension(workflow)
-        if suspension and suspension != self._last_suspension:
-            self._last_suspension = suspension
-            notify(f"{self.name} is suspended: {printable(suspension.reason, _MAX_REASON_LENGTH)}")
-
-        if is_suspended(workflow) and not self._was_suspended:
-            notify(f"{self.name} is suspended in Argo. Next: capi-rollout explain")
-        self._was_suspended = is_suspended(workflow)
-
-        queued_since = in_queue_since(workflow)
-        if queued_since and queued_since != self._queued_since:
-            self._queued_since = queued_since
-            notify(f"{self.name} {QueuePeriod(queued_since, None)}")
 
     def _note_outage(self, error: Unreachable) -> Result | None:
         """Return None to keep retrying, or a result once the API has been unreachable for too long."""

@@ -2,39 +2,19 @@
 
 A host is *freed* when its Machine is gone. Sidero wipes it at its next network boot, but cannot power-cycle a host
 without a BMC, which keeps running the old Talos *installation*. The run then sends the reboot through the Talos API.
-That reboot destroys the host's data, so it must never reach a host that is in use again.
 
-The order of a reboot is what makes it safe. The connection to the old installation is opened first, then the Server is
-read, and the request goes over that same connection. A connection cannot outlive a boot, so the request cannot reach an
-installation that has started since. The risk of data loss is checked before the request is recorded, and again before
-it is sent.
-
-At each poll, the step's loop calls two methods. Both return a copy of the poll with `RunState.freed_hosts` updated.
-
-1. `track_hosts` records the hosts of the Machines that may get a permit next (`with_next_hosts`), while it is still
-   certain which installation is theirs. For the hosts whose Machine is gone (`vacated_hosts`), it reads Sidero's Server
-   objects, and advances each host's stage to match (`with_servers`).
-2. `reboot_due_hosts` follows once the rules have given their verdict. For each host that is due, `_try_reboot` looks
-   for the old installation, and `_reboot` sends the request.
+A host is recorded before its Machine gets a permit, while it is still certain which installation is its own.
 
 A host normally passes the stages IN_USE, LEFT (its Machine is gone), RELEASED (by Sidero), REBOOTED and WIPING, and is
 forgotten when its Server is clean. If it boots its old installation again, its stage is RETURNED.
-
-Each `why_` function returns a reason not to reboot, if there is one, and `_withhold_if` raises it as `PermitWithheld`. This
-ends only the current attempt: the reason is logged, and kept as the host's *obstacle*.
 """
 
-from collections.abc import Callable
-from contextlib import closing
-from dataclasses import dataclass, field, replace
+from dataclasses import dataclass, replace
 from datetime import datetime, timedelta
 
 from guards.core.freed import FreedHost, HostStage
 from guards.core.hosts import reboots
 from guards.core.hosts.last_copies import (
-    awaits_first_heartbeats,
-    data_risks,
-    missing_heartbeat_message,
     needs_storage_read,
 )
 from guards.core.hosts.tracking import (
@@ -45,32 +25,18 @@ from guards.core.hosts.tracking import (
     with_next_hosts,
     with_servers,
 )
-from guards.core.model import Snapshot
 from guards.core.poll import Poll
-from guards.core.remediation.credential import unusable_credential_reason
-from guards.core.verdict import Finding, Verdict
-from guards.kube.access import CLUSTER
-from guards.kube.capi.rows import parse_cluster
+from guards.core.verdict import Verdict
 from guards.kube.errors import KubeError
-from guards.kube.lease.lock import LeaseLost
 from guards.kube.ports import Clock, ManagementCluster
-from guards.output.journal import Journal
-from guards.parameters import RebootMode, Scope
-from guards.probes.prober import Prober
-from guards.probes.sidero_servers import boot_service_nodes, read_servers
-from guards.runner.own_workflow import OwnWorkflowReader
-from guards.runner.renewal import MAX_SNAPSHOT_AGE
-from guards.runner.revocation import PermitWithheld
+from guards.probes.sidero_servers import read_servers
+from guards.runner.host_rebooter import HostRebooter
 from guards.runner.session import LeaseSession
-from guards.shared.text import printable
-from guards.shared.values import TalosInstallation
-from guards.talos.ports import Channel, OutcomeUnknown, TalosError, TalosHosts
 
 SERVER_POLL_INTERVAL = timedelta(seconds=10)
 """How often the Servers are read while a host is on its way back. A run may list them, but not watch them."""
 RISK_CHANGE_POLL_DELAY = timedelta(seconds=1)
 """The delay until the next poll after a host's storage risks have changed, so that the operator is told promptly."""
-_MAX_OBSTACLE_LENGTH = 400
 
 
 @dataclass
@@ -79,14 +45,10 @@ class FreedHostTracker:
 
     cluster: ManagementCluster
     clock: Clock
-    journal: Journal
     session: LeaseSession
-    prober: Prober | None
-    read_snapshot: Callable[[], Snapshot]
-    """Reads the Machines and the heartbeats anew. Raises KubeError."""
+    rebooter: HostRebooter
     _servers_read_at: datetime | None = None
     _reboots_tried_at: datetime | None = None
-    _logged_lines: set[str] = field(default_factory=set)
 
     def track_hosts(self, poll: Poll) -> Poll:
         """Return the poll with the next hosts recorded, and with the freed ones at their current stage."""
@@ -100,7 +62,7 @@ class FreedHostTracker:
         try:
             servers = read_servers(self.cluster, [host.server_name for host in vacated_hosts(poll)])
         except KubeError as error:
-            self._log_once(poll, f"the Servers cannot be read: {type(error).__name__}")
+            self.rebooter.log_once(poll, f"the Servers cannot be read: {type(error).__name__}")
             return poll
         return with_servers(poll, servers)
 
@@ -111,175 +73,22 @@ class FreedHostTracker:
 
         hosts_with_storage = [host for host in vacated_hosts(poll) if needs_storage_read(poll, host)]
         has_work = bool(hosts_with_storage or reboots.hosts_to_contact(poll))
-        next_poll_in = verdict.max_poll_interval
-        if has_work or is_any_host_awaited(poll):
-            next_poll_in = SERVER_POLL_INTERVAL
-
         if has_work and _is_due(self._reboots_tried_at, poll):
             poll = self._read_storage_and_reboot(poll, hosts_with_storage)
             if any(_have_risks_changed(poll, host) for host in hosts_with_storage):
-                next_poll_in = RISK_CHANGE_POLL_DELAY
-        return poll, replace(verdict, max_poll_interval=min(verdict.max_poll_interval, next_poll_in))
+                return poll, _with_poll_within(verdict, RISK_CHANGE_POLL_DELAY)
+        if has_work or is_any_host_awaited(poll):
+            return poll, _with_poll_within(verdict, SERVER_POLL_INTERVAL)
+        return poll, verdict
 
     def _read_storage_and_reboot(self, poll: Poll, hosts_with_storage: list[FreedHost]) -> Poll:
         for host in hosts_with_storage:
             self.session.renew_and_store(poll)  # the read can take most of the Lease's duration
-            poll = with_host(poll, self._with_storage_risks(poll, host))
+            poll = with_host(poll, self.rebooter.with_storage_risks(poll, host))
         for host in reboots.hosts_to_contact(poll):
-            poll = self._try_reboot(poll, host)
+            poll = self.rebooter.try_reboot(poll, host)
         self._reboots_tried_at = self.clock.now()
         return poll
-
-    def _try_reboot(self, poll: Poll, host: FreedHost) -> Poll:
-        """Reboot the host if that is safe. Return the poll with the host's new stage, or with the obstacle."""
-        # A new pod needs a few seconds to see a heartbeat of each kubelet, which is not worth reporting.
-        if awaits_first_heartbeats(poll):
-            return poll
-        try:
-            talos = self._usable_client(poll)
-            identities = talos.identify({host.server_name: host.addresses})
-            answer = reboots.find_old_installation(host, identities[host.server_name])
-            if isinstance(answer, str):  # the reason why the old installation was not found
-                # After a reboot request, getting no answer is expected: the host is booting Sidero's agent.
-                obstacle = "" if host.reboot_count else answer
-                return with_host(poll, replace(host, reboot_blocked_reason=obstacle))
-            if reboots.has_booted_again(host, answer):
-                returned = replace(
-                    host, stage=HostStage.RETURNED, stage_since=poll.snapshot.server_time, reboot_blocked_reason=""
-                )
-                return with_host(poll, returned)
-
-            _withhold_if(reboots.reboots_exhausted_reason(host))
-            _withhold_if(reboots.manual_reboot_reason(poll, host))
-            _withhold_if(_why_wipe_risks_data(poll, host))
-            return self._reboot(poll, host, talos, answer)
-        except (PermitWithheld, TalosError, KubeError, LeaseLost) as error:
-            return self._note_obstacle(poll, host, str(error))
-
-    def _note_obstacle(self, poll: Poll, host: FreedHost, reason: str) -> Poll:
-        """Log why the host is not rebooted, and return the poll with that reason recorded."""
-        obstacle = printable(reason, _MAX_OBSTACLE_LENGTH)
-        self._log_once(poll, f"{host} is not rebooted: {obstacle}")
-        if host.stage is HostStage.RELEASED and data_risks(poll, host):
-            # The operator is already notified of the risks. A stored obstacle would notify again when they end.
-            obstacle = ""
-        return with_host(poll, replace(host, reboot_blocked_reason=obstacle))
-
-    def _with_storage_risks(self, poll: Poll, host: FreedHost) -> FreedHost:
-        if not poll.parameters.storage or not host.node_name:
-            return host
-        from guards.probes.freed_data import find_storage_risks
-
-        assert self.prober is not None, "a run follows hosts only with preconditions.hosts"
-        context = self.prober.new_context(poll.snapshot)
-        return replace(host, storage_risks=find_storage_risks(context, poll, host))
-
-    def _log_once(self, poll: Poll, text: str) -> None:
-        if text not in self._logged_lines:
-            self._logged_lines.add(text)
-            self.journal.log_line(poll.now, Finding("freed-host", text))
-
-    def _usable_client(self, poll: Poll) -> TalosHosts:
-        talos = self.prober.tools.hosts if self.prober else None
-        if talos is None:
-            raise PermitWithheld("this pod has no Talos client")
-        _withhold_if(unusable_credential_reason(talos.credential(), self.clock.now(), poll.parameters))
-        return talos
-
-    def _reboot(self, poll: Poll, host: FreedHost, talos: TalosHosts, installation: TalosInstallation) -> Poll:
-        """Check, record and send one reboot, in the order that the module's docstring explains.
-
-        A failure after the request is recorded has one of two effects. If a risk of data loss has appeared or the run
-        has lost its authority, the poll keeps the host as it was, without the request. From the last read of the Server
-        on, the request counts in `host.reboots` even if it was never sent.
-        """
-        if host.scope is Scope.CONTROL_PLANE:
-            peer_answers = talos.ask(reboots.etcd_peers(poll, host))
-            _withhold_if(reboots.etcd_needs_host_reason(peer_answers))
-
-        with closing(talos.connect_to(installation)) as channel:
-            began_at = self.clock.now()
-            _withhold_if(reboots.host_must_stay_up_reason(poll, host, boot_service_nodes(self.cluster)))
-            self._require_authority(poll)
-            self._require_released(host)
-            recorded_host = self._record_request(poll, host, installation)
-
-            # Everything is read again, because connecting and the Lease's write may have taken long.
-            storage_read_at = self.clock.now()
-            host = self._with_storage_risks(poll, host)
-            # Exclude the storage read from `MAX_SNAPSHOT_AGE`. It can be slow, and has a time limit of its own.
-            began_at += self.clock.now() - storage_read_at
-            fresh_poll = replace(poll, snapshot=self.read_snapshot())
-            if obstacle := _why_wipe_risks_data(fresh_poll, host):
-                # Unlike `recorded_host`, `host` has no record of the request, so this takes the record back.
-                return self._note_obstacle(poll, host, obstacle)
-            self._require_authority(poll)
-
-            host, result = self._send_request(channel, recorded_host, began_at)
-        self.journal.log_line(self.clock.now(), Finding("freed-host", result))
-        return with_host(poll, host)
-
-    def _send_request(self, channel: Channel, host: FreedHost, began_at: datetime) -> tuple[FreedHost, str]:
-        """Send the recorded request, unless the checks since `began_at` are stale. Return the host and a log line."""
-        try:
-            self._require_released(host)
-            if self.clock.now() - began_at > MAX_SNAPSHOT_AGE:
-                raise PermitWithheld("the API server answers too slowly for current checks")
-            channel.reboot(RebootMode.FORCE)  # the default mode bypasses the firmware, and so the network boot
-        except OutcomeUnknown:
-            return host, f"{host} may be rebooting: it did not answer the request"
-        except (PermitWithheld, TalosError, KubeError) as error:
-            host = replace(host, reboot_blocked_reason=printable(str(error), _MAX_OBSTACLE_LENGTH))
-            return host, f"{host} is not rebooted: {host.reboot_blocked_reason}"
-        else:
-            return host, f"rebooted {host}, which {host.machine_name} has left, so that Sidero wipes it"
-
-    def _require_authority(self, poll: Poll) -> None:
-        """Raise Withheld unless this run holds the Lease, its step still runs, and nothing on the Cluster stops it."""
-        parameters = poll.parameters
-        _withhold_if(self.session.not_held_reason)
-        OwnWorkflowReader(self.cluster, self.session).require_running()
-        cluster_object = self.cluster.get(CLUSTER, parameters.cluster_namespace, parameters.cluster_name)
-        cluster = parse_cluster(cluster_object, self.cluster.served_version(CLUSTER))
-        _withhold_if(reboots.cluster_stopped_reason(cluster))
-
-    def _require_released(self, host: FreedHost) -> None:
-        servers = read_servers(self.cluster, [host.server_name])
-        _withhold_if(reboots.not_released_reason(servers.get(host.server_name)))
-
-    def _record_request(self, poll: Poll, host: FreedHost, installation: TalosInstallation) -> FreedHost:
-        """Record the request before it is sent. The write is a compare-and-swap, so it fails without the Lease."""
-        now = poll.snapshot.server_time
-        if host.reboot_count:
-            first_request_at = host.stage_since
-            obstacle = "it has not acted on an earlier reboot request"
-        else:
-            first_request_at = now
-            obstacle = ""
-
-        recorded_host = replace(
-            host,
-            stage=HostStage.REBOOTED,
-            stage_since=first_request_at,
-            reboot_count=host.reboot_count + 1,
-            reboot_requested_at=now,
-            boot_time=installation.boot_time,
-            reboot_blocked_reason=obstacle,
-        )
-        lease_state = self.session.build_lease_state(with_host(poll, recorded_host))
-        if not self.session.store(lease_state):
-            raise PermitWithheld("the request could not be recorded in the Lease")
-        return recorded_host
-
-
-def _why_wipe_risks_data(poll: Poll, host: FreedHost) -> str:
-    """Return why wiping the host now could lose data, or "" if it is safe.
-
-    The other machines (its peers) may have the remaining copies of the data. So even without a known risk, a missing
-    kubelet heartbeat is a reason: a dead machine's Node stays Ready for most of a minute.
-    """
-    risks = data_risks(poll, host)
-    return risks[0].message if risks else missing_heartbeat_message(poll, host)
 
 
 def _have_risks_changed(poll: Poll, earlier: FreedHost) -> bool:
@@ -300,6 +109,5 @@ def _is_due(last_attempt_at: datetime | None, poll: Poll) -> bool:
     return last_attempt_at is None or poll.now - last_attempt_at >= SERVER_POLL_INTERVAL
 
 
-def _withhold_if(reason: str | None) -> None:
-    if reason:
-        raise PermitWithheld(reason)
+def _with_poll_within(verdict: Verdict, interval: timedelta) -> Verdict:
+    return replace(verdict, max_poll_interval=min(verdict.max_poll_interval, interval))

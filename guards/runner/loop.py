@@ -2,8 +2,8 @@
 
 `decide` only computes a *verdict*, which says what to do at this poll and has an `exit` code if the step is over. The
 effects belong to other objects: the `Poller` reads the cluster, the `Session` keeps the run state, the `Gatekeeper`
-writes permits, the `FreedHostTracker` reboots freed hosts, and the `Remediator` acts on stuck machines. Watch mode has no
-gatekeeper and no host keeper, so the phases skip their parts.
+writes permits, the `FreedHostTracker` reboots freed hosts, and the `Remediator` acts on stuck machines. Watch mode has
+no gatekeeper and no host tracker, so the phases skip their parts.
 """
 
 from collections.abc import Callable
@@ -27,6 +27,7 @@ from guards.runner.announcer import Announcer
 from guards.runner.forecaster import Forecaster
 from guards.runner.gatekeeper import Gatekeeper
 from guards.runner.host_keeper import FreedHostTracker
+from guards.runner.host_rebooter import HostRebooter
 from guards.runner.notifier import Notifier
 from guards.runner.poller import Poller
 from guards.runner.session import LeaseSession, Session
@@ -50,7 +51,7 @@ def supervise(
         poll = phases.update_state(run_state, snapshot)
         if phases.needs_fresh_preconditions(poll):
             run_state = poll.run_state
-            snapshot = poller.poll(whole=True)
+            snapshot = poller.poll(full_read=True)
             continue
         poll = phases.schedule_hooks_and_waits(poll)
         phases.log_machine_changes(poll)
@@ -84,13 +85,14 @@ class _Phases:
         self._announcer = Announcer(poller)
         # Only a run in a Workflow and in enforce mode manages permits and hosts.
         self._gatekeeper: Gatekeeper | None = None
-        self._host_keeper: FreedHostTracker | None = None
+        self._host_tracker: FreedHostTracker | None = None
         if isinstance(session, LeaseSession) and session.parameters.enforce:
             cluster = poller.observer.cluster
             self._gatekeeper = Gatekeeper(cluster, poller.clock, poller.journal, session)
-            self._host_keeper = FreedHostTracker(
+            rebooter = HostRebooter(
                 cluster, poller.clock, poller.journal, session, poller.prober, poller.read_without_probes
             )
+            self._host_tracker = FreedHostTracker(cluster, poller.clock, session, rebooter)
 
     def update_state(self, run_state: RunState, snapshot: Snapshot) -> Poll:
         """Update the run state from the snapshot, the Lease and the run's Workflow."""
@@ -114,8 +116,8 @@ class _Phases:
         """Record which hooks are due, how far the freed hosts have come, and what the run waits for."""
         if self._gatekeeper is not None:
             poll = with_rounds(poll, self._session.scope)
-        if self._host_keeper is not None:
-            poll = self._host_keeper.track_hosts(poll)
+        if self._host_tracker is not None:
+            poll = self._host_tracker.track_hosts(poll)
         return with_waits(poll, self._session.scope)
 
     def log_machine_changes(self, poll: Poll) -> None:
@@ -129,8 +131,8 @@ class _Phases:
 
     def reboot_or_remediate(self, poll: Poll, verdict: Verdict) -> tuple[Poll, Verdict]:
         """Reboot the freed hosts that are due, and reboot or delete a stuck machine."""
-        if self._host_keeper is not None:
-            poll, verdict = self._host_keeper.reboot_due_hosts(poll, verdict)
+        if self._host_tracker is not None:
+            poll, verdict = self._host_tracker.reboot_due_hosts(poll, verdict)
         if self._remediator is not None:
             poll, verdict = self._remediator.after_poll(poll, verdict)
         return poll, verdict
@@ -160,7 +162,7 @@ class _Phases:
         """Sleep until the next poll is due or an object changes, and return the next snapshot."""
         sleep_until_next_poll(self._poller, self._session, poll, verdict.max_poll_interval)
         kinds_for_renewal = self._gatekeeper.renewal.kinds_to_relist() if self._gatekeeper else frozenset()
-        return self._poller.poll(whole=verdict.needs_relist, also=kinds_for_renewal)
+        return self._poller.poll(full_read=verdict.needs_relist, extra_kinds=kinds_for_renewal)
 
 
 def end_step(verdict: Verdict, session: Session, poll: Poll, notifier: Notifier | None) -> Result:

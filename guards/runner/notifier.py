@@ -6,30 +6,27 @@ Alertmanager accepts them, because it keeps them only in memory.
 An unresponsive receiver costs the step only a few seconds each minute. Errors are never logged in full, because the
 receiver's URL is a secret.
 
-The records are in `RunState.told`, which maps the ID of each attempted message to whether its delivery was confirmed.
 If a pod dies between the two records, the next pod finds an unconfirmed ID, and sends the message again as a repeat.
 
 A step calls `Notifier.send_for_poll` as it polls. When it ends, it calls `flush_before_suspension` if the Workflow is
-about to be suspended, or `send_result` if the run is over. The exit handler, `report`, has no Notifier. It calls
-`send_final_notification`, which covers a result that the step did not deliver.
+about to be suspended, or `send_result` if the run is over.
 """
 
-from collections.abc import Iterable, Mapping
+from collections.abc import Iterable
 from dataclasses import dataclass, replace
 from datetime import datetime, timedelta
 from functools import partial
 from pathlib import Path
 
 from guards.core.checkpoint import extract_persisted_state
-from guards.core.lease_state import LeaseState, has_run_ended
+from guards.core.lease_state import has_run_ended
 from guards.core.poll import Poll
 from guards.core.rollout.messages.active_run import current_notifications
 from guards.core.rollout.messages.notifications import Message, result_message
 from guards.core.verdict import Result, Verdict
-from guards.exits import Exit
 from guards.kube.ports import Clock
 from guards.output.journal import Journal
-from guards.parameters import Notify, Parameters
+from guards.parameters import Notify
 from guards.runner.receivers import build_request
 from guards.runner.secret_url import SecretUrl
 from guards.runner.session import LeaseSession
@@ -66,7 +63,7 @@ class Receiver:
         return url.send("POST", partial(build_request, self.form, message=message))
 
 
-def _loses_messages(receiver: Receiver) -> bool:
+def loses_messages(receiver: Receiver) -> bool:
     """Return whether the receiver loses accepted messages when it restarts, as Alertmanager does.
 
     False for a custom receiver that has only a `send` method and no `form` attribute.
@@ -137,9 +134,9 @@ class Notifier:
             self._refresh_alert(poll.now, message)
             return poll
 
+        was_attempted = message.id in confirmed_by_id
         self._sent_at[message.id] = poll.now
         poll = self._record_delivery(poll, message, is_confirmed=False)
-        was_attempted = message.id in confirmed_by_id
         error = self._receiver.send(replace(message, repeat=was_attempted))
         if error and error != self._last_error:
             self._journal.log_line(self._clock.now(), f"notification “{message.title}” was not sent: {error}")
@@ -152,7 +149,7 @@ class Notifier:
 
     def _refresh_alert(self, now: datetime, message: Message) -> None:
         """Resend a still active alert to Alertmanager once a minute, without recording that in the Lease."""
-        if not _loses_messages(self._receiver):
+        if not loses_messages(self._receiver):
             return
         last_sent_at = self._sent_at.get(message.id)
         if last_sent_at is not None and now - last_sent_at < RESEND_INTERVAL:
@@ -175,52 +172,3 @@ class Notifier:
             lease_state = replace(lock.lease_state, run_state=extract_persisted_state(run_state))
             self._session.store(lease_state)
         return replace(poll, run_state=run_state)
-
-
-def send_final_notification(
-    clock: Clock, receiver: Receiver, parameters: Parameters, result: Result, lease_state: LeaseState | None
-) -> str:
-    """Send the run's final notification, with its result. The `report` step calls this.
-
-    Nothing is sent if the run had nothing to do, or if `lease_state` shows that an earlier step delivered it.
-    `lease_state` is the state stored in the Lease, or None if it is unreadable.
-
-    If the delivery fails, return a warning for the run's status message. Otherwise return an empty string.
-    """
-    message = result_message(parameters, result, clock.now())
-    had_nothing_to_do = result.exit is Exit.DONE and result.decision is not None
-    if had_nothing_to_do:
-        return ""
-
-    confirmed_by_id = _stored_deliveries(lease_state, parameters)
-    was_attempted = message.id in confirmed_by_id
-    is_confirmed = confirmed_by_id.get(message.id, False)
-
-    # Alertmanager holds a new alert back for `group_wait`, and loses it if it restarts meanwhile. No later step could
-    # repeat the alert, so keep sending it until the deadline, even after it has been accepted.
-    keep_sending = _loses_messages(receiver) and message.urgent
-    if is_confirmed and not keep_sending:
-        return ""
-
-    deadline = clock.now() + DELIVERY_TIMEOUT
-    while True:
-        may_be_duplicate = was_attempted and not is_confirmed
-        error = receiver.send(replace(message, repeat=may_be_duplicate))
-        was_attempted = True
-        if error is None:
-            is_confirmed = True
-
-        if is_confirmed and not keep_sending:
-            return ""
-        if clock.now() >= deadline:
-            return "" if is_confirmed else f"notification not sent: {error}"
-        clock.wait(FINAL_RETRY_SECONDS)
-
-
-def _stored_deliveries(lease_state: LeaseState | None, parameters: Parameters) -> Mapping[str, bool]:
-    """Return whether each message that this run's earlier steps attempted was confirmed, by message ID."""
-    if lease_state is None or lease_state.run_state is None:
-        return {}
-    if lease_state.saved_by_run_uid != parameters.workflow_uid:
-        return {}  # the state is that of another run
-    return lease_state.run_state.notification_delivery

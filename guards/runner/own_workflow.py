@@ -25,7 +25,7 @@ class OwnWorkflowReader:
     cluster: ManagementCluster
     session: LeaseSession
     is_unreadable: bool = False
-    """Whether the last `with_workflow_state` failed, so that the Workflow may be suspended without this run knowing it."""
+    """Whether the last `with_workflow_state` failed, so that the Workflow may be suspended unnoticed."""
     has_step_ended: bool = False
     """Whether the last successful `with_workflow_state` found that Argo no longer runs this step."""
 
@@ -51,13 +51,13 @@ class OwnWorkflowReader:
         return replace(poll, run_state=replace(poll.run_state, workflow=state))
 
     def require_running(self) -> None:
-        """Raise Withheld unless Argo still runs this step. A pod can outlive its step."""
+        """Raise PermitWithheld unless Argo still runs this step. A pod can outlive its step."""
         reason = not_running_reason(self._fetch_workflow(), self.session.parameters, str(self.session.scope))
         if reason:
             raise PermitWithheld(reason)
 
     def require_rolling(self) -> None:
-        """Raise Withheld unless the step may start on another machine. A suspended or stopping run may not."""
+        """Raise PermitWithheld unless the step may start on another machine. A suspended or stopping run may not."""
         reason = not_rolling_reason(self._fetch_workflow(), self.session.parameters, str(self.session.scope))
         if reason:
             raise PermitWithheld(reason)

@@ -1,6 +1,6 @@
 """Write new and renewed permits to the RolloutPermit, after the last safety checks.
 
-`gatekeeper` decides which permits there should be. Cluster API may remove a machine as soon as its permit is stored, so
+`PermitReconciler` chooses the permits. Cluster API may remove a machine as soon as its permit is stored, so
 a new permit is written only if all of this is true immediately beforehand:
 
 1. This run holds the Lease, and no other pod of the run has written to it since this pod last saw it.
@@ -60,22 +60,26 @@ class PermitWriter:
     renewal: PermitRenewal
 
     def write(
-        self, poll: Poll, permits: tuple[Permit, ...], sets: Mapping[str, str], *, awaiting_grant: bool = False
+        self, poll: Poll, permits: tuple[Permit, ...], set_names: Mapping[str, str], *, awaiting_grant: bool = False
     ) -> None:
         """Store the permits, the current MachineSets and the records of the replacements in one compare-and-swap.
 
-        `sets` names the up-to-date MachineSet of each MachineDeployment that has or is about to get a permit.
-        `awaiting_grant` says that a later write will add a permit, so `sets` must not expire before then.
+        `set_names` has the up-to-date MachineSet of each MachineDeployment that has or is about to get a permit.
+        `awaiting_grant` says that a later write will add a permit, so `set_names` must not expire before then.
 
-        Raises Withheld, UnsafePermit, LeaseLost if another run has the Lease, and KubeError.
+        Raises PermitWithheld, UnsafePermit, LeaseLost if another run has the Lease, and KubeError.
         """
         old_gate = gate_of(poll.snapshot)
-        new_gate = self._build_gate(poll, permits, sets, awaiting_grant=awaiting_grant)
+        new_gate = self._build_gate(poll, permits, set_names, awaiting_grant=awaiting_grant)
         if matches_stored_status(new_gate):
             return
         added_grants, revoked_grants = _compare_grants(old_gate, new_gate)
 
-        self._require_the_lease(old_gate, new_gate)
+        # Revoking this run's own permits is always safe, and must not be delayed by a slow read of the Lease.
+        is_same_writer = old_gate.last_writer_workflow == new_gate.last_writer_workflow
+        only_revokes_own_permits = is_same_writer and revoked_grants and not added_grants
+        if not only_revokes_own_permits:
+            self._require_the_lease(grants_or_renews=bool(added_grants) or _has_new_expiry(old_gate, new_gate))
         for grant in added_grants:
             self._require_safe(poll, new_gate, grant.permit)
         new_gate = self._with_revocation_times(new_gate, revoked_grants)
@@ -92,7 +96,7 @@ class PermitWriter:
                 self.log_permit(poll, permit, granted=False)
 
     def _build_gate(
-        self, poll: Poll, permits: tuple[Permit, ...], sets: Mapping[str, str], *, awaiting_grant: bool
+        self, poll: Poll, permits: tuple[Permit, ...], set_names: Mapping[str, str], *, awaiting_grant: bool
     ) -> Gate:
         """Return the RolloutPermit as it should be after this write."""
         old_gate = gate_of(poll.snapshot)
@@ -100,7 +104,7 @@ class PermitWriter:
         new_gate = replace(
             old_gate,
             permits=permits,
-            current_set_names=sets,
+            current_set_names=set_names,
             last_writer_workflow=qualified_run_name(poll.parameters),
             message=message,
         )
@@ -122,19 +126,14 @@ class PermitWriter:
         with_new_permits = replace(poll, snapshot=replace(poll.snapshot, gate=new_gate))
         return current_records(with_new_permits)
 
-    def _require_the_lease(self, old_gate: Gate, new_gate: Gate) -> None:
-        """Raise Withheld if the write grants or renews a permit while another pod of this run is writing the Lease."""
-        added_grants, revoked_grants = _compare_grants(old_gate, new_gate)
-        # Revoking this run's own permits is always safe, and must not be delayed by a slow read of the Lease.
-        if revoked_grants and not added_grants and old_gate.last_writer_workflow == new_gate.last_writer_workflow:
-            return
-        if self.session.lock.confirm_unchanged():  # raises LeaseLost if this run no longer holds it
-            return
-        if added_grants or _has_new_expiry(old_gate, new_gate):
+    def _require_the_lease(self, *, grants_or_renews: bool) -> None:
+        """Raise LeaseLost without the Lease. Withhold a grant or renewal if another pod of this run has written it."""
+        is_unchanged = self.session.lock.confirm_unchanged()
+        if grants_or_renews and not is_unchanged:
             raise PermitWithheld("another process of this run has just written the Lease")
 
     def _require_safe(self, poll: Poll, new_gate: Gate, permit: Permit) -> None:
-        """Raise Withheld if a new permit must wait, or UnsafePermit if it violates an invariant."""
+        """Raise PermitWithheld if a new permit must wait, or UnsafePermit if it violates an invariant."""
         if not self.lease_has_last_copies(poll):
             raise PermitWithheld("the Lease does not record yet which machines may hold a last copy")
         if not self._lease_has_installations(poll):

@@ -61,13 +61,13 @@ class Poller:
     _outage_exit_codes: set[Exit] = field(default_factory=set)
     """Exit codes of the errors seen during the current outage."""
 
-    def poll(self, *, whole: bool = False, also: frozenset[Kind] = frozenset()) -> Snapshot:
+    def poll(self, *, full_read: bool = False, extra_kinds: frozenset[Kind] = frozenset()) -> Snapshot:
         """Read the cluster and return a snapshot, retrying during API outages.
 
-        With `whole`, list all Kubernetes kinds again, not only `also` and those that a watch reported as changed.
+        With `full_read`, list all kinds again, not only `extra_kinds` and those that a watch reported as changed.
         """
-        self._changed_kinds |= also
-        if whole:
+        self._changed_kinds |= extra_kinds
+        if full_read:
             snapshot = self.call_with_retries(self.relist)
         else:
             snapshot = self.call_with_retries(lambda: self._read(self._changed_kinds))

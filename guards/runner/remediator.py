@@ -1,79 +1,32 @@
-"""Carry out the decision to reboot or delete a stuck machine.
+"""Look for stuck machines at each poll, and have one rebooted or deleted if the rules allow it.
 
-First recheck the evidence, confirm that this run holds the Lease, and record the intended action. Then send the request
-once, and verify its effect.
-
-A `RemediationOrder` is the decision for one machine, and its `step` says whether to reboot or to delete it. An `act` is
-the `RemediationRecord` of that action in the Lease.
-
-The step's loop calls `after_poll` with each verdict. If `decide_remediation` returns an order, `_attempt` carries it
-out:
-
-1. `_open_channel` connects to the machine, if it is to be rebooted.
-2. `_fresh_evidence` reads the *evidence* again: the snapshot, and the machines' answers through the Talos API.
-3. `_confirm_order` repeats the decision on that evidence.
-4. `_require_authority` checks that this run may still act.
-5. `_record_intent` stores the act as INTENDED. If the pod dies now, the next one knows that a request may be out.
-6. `_require_still_safe` checks the invariants, and that steps 3 to 5 have not left the evidence too old.
-7. `_send` sends the request. The act becomes SENT, REFUSED or UNKNOWN.
-
-If a step raises `ActionWithheld`, nothing is sent, and the next poll decides afresh. After a request, later polls look
-for its effect, such as a new boot time (`_update_pending_action`). No other action starts meanwhile.
+`decide_remediation` chooses the action, and `RemediationExecutor` sends it. Later polls look for its effect, such as a
+new boot time. No other action starts meanwhile.
 """
 
-from collections.abc import Callable, Collection, Iterable, Iterator
-from contextlib import contextmanager
-from dataclasses import dataclass, replace
-from datetime import datetime, timedelta
+from collections.abc import Callable, Collection
+from dataclasses import dataclass, field, replace
 
-from guards.core.evidence import TalosAnswer, TalosAnswers
+from guards.core.evidence import TalosAnswers
 from guards.core.lease_state import (
-    Action,
-    ActionState,
-    RemediationRecord,
     find_unconfirmed_remediation,
-    with_remediation,
     with_remediation_state,
-    without_remediation,
 )
-from guards.core.model import Machine, Pool, Snapshot
+from guards.core.model import Machine, Snapshot
 from guards.core.poll import Poll
-from guards.core.remediation.advice import RemediationOrder, decide_remediation, find_down_machines, list_talos_targets
-from guards.core.remediation.credential import unusable_credential_reason
-from guards.core.remediation.invariants import InvariantViolated, assert_action_is_safe, is_evidence_too_old
+from guards.core.remediation.advice import decide_remediation, find_down_machines
 from guards.core.remediation.proof import determine_action_state
 from guards.core.remediation.silence import record_unreachable_machines
-from guards.core.rollout.advance import build_poll
-from guards.core.run_state import RunState, record_action_as_progress
 from guards.core.verdict import Finding, Verdict
 from guards.exits import Exit
-from guards.kube.access import MACHINE, WORKFLOW
-from guards.kube.argo.run_status import not_rolling_reason
-from guards.kube.capi.events import emit_remediation_event
-from guards.kube.capi.marks import recheck_before_remediation
-from guards.kube.errors import Conflict, Forbidden, Invalid, KubeError
-from guards.kube.lease.lock import LeaseLost
 from guards.kube.ports import Clock, ManagementCluster
 from guards.output.journal import Journal
-from guards.parameters import Parameters, Scope
-from guards.probes.prober import SLOW_EVALUATION
+from guards.runner.remediation_evidence import EvidenceReader, credential_problem
+from guards.runner.remediation_executor import RemediationExecutor
 from guards.runner.session import LeaseSession
 from guards.talos.ports import (
-    BadCredential,
-    Channel,
-    NoCredential,
-    OutcomeUnknown,
-    RequestRejected,
-    TalosError,
     TalosMachines,
 )
-
-TALOS_QUERY_INTERVAL = timedelta(seconds=10)
-"""The minimum interval between Talos API queries while a machine is down, however often the cluster changes."""
-
-
-class ActionWithheld(Exception):
-    """Raised when a remediation action is withheld, before anything was done. The message is the reason."""
 
 
 @dataclass
@@ -87,49 +40,44 @@ class Remediator:
     session: LeaseSession
     relist: Callable[[], Snapshot]
     """A function that relists all kinds in a single attempt. Raises KubeError."""
-    _talos_answers: TalosAnswers | None = None
-    """The machines' latest answers through the Talos API, which are reused for `TALOS_QUERY_INTERVAL`."""
+    _evidence: EvidenceReader = field(init=False)
+    _executor: RemediationExecutor = field(init=False)
     _blocking_findings: tuple[Finding, ...] = ()
     """The findings that forbade an action at the last poll, for the status message of a run that times out."""
 
-    @property
-    def parameters(self) -> Parameters:
-        return self.session.parameters
-
-    @property
-    def scope(self) -> Scope:
-        """The scope that this pod supervises. It is unrelated to `RemediationOrder.step`."""
-        return self.session.scope
+    def __post_init__(self) -> None:
+        self._evidence = EvidenceReader(self.clock, self.talos, self.session.scope, self.relist)
+        self._executor = RemediationExecutor(self.cluster, self.clock, self.talos, self.session, self._evidence)
 
     def after_poll(self, poll: Poll, verdict: Verdict) -> tuple[Poll, Verdict]:
         """Remediate a stuck machine if that is allowed, and return the updated poll and verdict.
 
         The verdict reports the action or the reasons against it, and fails the run if no action is left.
         """
-        if reason := credential_problem(self.talos, self.clock.now(), self.parameters):
+        if reason := credential_problem(self.talos, self.clock.now(), self.session.parameters):
             return self._report_disabled(poll, verdict, reason)
         if verdict.exit is Exit.TIMED_OUT and self._blocking_findings:
             return poll, verdict.with_findings(*self._blocking_findings)
-        down_machines = find_down_machines(poll.snapshot, self.scope)
+        down_machines = find_down_machines(poll.snapshot, self.session.scope)
         if verdict.exit is not None or not self._has_work(down_machines):
             self._blocking_findings = ()
             return poll, verdict
         return self._decide_and_act(poll, verdict, down_machines)
 
     def _decide_and_act(self, poll: Poll, verdict: Verdict, down_machines: tuple[Machine, ...]) -> tuple[Poll, Verdict]:
-        answers = self._query_machines(poll)
+        answers = self._evidence.recent_answers(poll)
         run_state = record_unreachable_machines(poll.run_state, answers, down_machines, poll.now)
         poll = replace(poll, run_state=run_state)
         self._update_pending_action(poll, answers)
-        advice = decide_remediation(poll, self.session.lock.lease_state, self.scope, answers)
+        advice = decide_remediation(poll, self.session.lock.lease_state, self.session.scope, answers)
         findings = advice.findings
         if advice.order is not None:
-            poll, finding = self._attempt(advice.order, poll)
+            poll, finding = self._executor.attempt(advice.order, poll)
             findings = (finding,)
 
         self._blocking_findings = findings
         if advice.is_exhausted:
-            main_cause = replace(findings[0], subject=str(self.scope))
+            main_cause = replace(findings[0], subject=str(self.session.scope))
             return poll, verdict.with_failure(Exit.REFUSED, main_cause, *findings[1:])
         return poll, replace(verdict, findings=(*verdict.findings, *findings))
 
@@ -144,7 +92,7 @@ class Remediator:
 
         No machine is contacted. The note does not affect the step's exit code.
         """
-        self._talos_answers = None
+        self._evidence.last_answers = None
         self._blocking_findings = ()
         no_answers = TalosAnswers(poll.now, {}, {})
         poll = replace(poll, run_state=record_unreachable_machines(poll.run_state, no_answers, (), poll.now))
@@ -154,209 +102,18 @@ class Remediator:
         self._update_pending_action(poll, no_answers)
         return poll, replace(verdict, findings=(*verdict.findings, finding))
 
-    def _query_machines(self, poll: Poll) -> TalosAnswers:
-        if self._talos_answers is None or poll.now - self._talos_answers.begun_at >= TALOS_QUERY_INTERVAL:
-            self._talos_answers = self.talos.ask(list_talos_targets(poll, self.scope))
-        return self._talos_answers
-
     def _update_pending_action(self, poll: Poll, answers: TalosAnswers) -> None:
         """Check whether the pending reboot or delete has taken effect, and store its new state in the Lease.
 
         An earlier pod may have sent the action.
         """
         lease_state = self.session.lock.lease_state
-        act = find_unconfirmed_remediation(lease_state)
-        if act is None or not self.session.lock.is_held:
+        record = find_unconfirmed_remediation(lease_state)
+        if record is None or not self.session.lock.is_held:
             return
-        state = determine_action_state(act, poll, answers)
-        if state is act.state:
+        state = determine_action_state(record, poll, answers)
+        if state is record.state:
             return
-        is_stored = self.session.store(with_remediation_state(lease_state, act, state))
+        is_stored = self.session.store(with_remediation_state(lease_state, record, state))
         if is_stored:
-            self.journal.log_line(poll.now, Finding("act", str(replace(act, state=state))))
-
-    def _attempt(self, order: RemediationOrder, poll: Poll) -> tuple[Poll, Finding]:
-        """Attempt one reboot or delete, and return a finding with its result or with the reason why it was not sent.
-
-        If an error occurs before the request is sent, nothing is changed.
-        """
-        try:
-            with self._open_channel(order) as channel:
-                snapshot, answers = self._fresh_evidence(poll)
-                order, snapshot = self._confirm_order(order, poll.run_state, snapshot, answers)
-                fresh_poll = replace(poll, snapshot=snapshot)
-                pool = _pool_of(order.machine, snapshot)
-
-                self._require_authority(order, pool)
-                act = self._record_intent(order, fresh_poll, pool)
-                self._require_still_safe(order, act, fresh_poll, answers)
-                state = self._send(order, act, channel)
-        except Forbidden:
-            raise  # a revoked permission ends the run
-        except (ActionWithheld, KubeError, LeaseLost, TalosError) as error:
-            return poll, Finding("R-withheld", f"Machine {order.machine.name} is stuck, remediation deferred: {error}")
-
-        description = f"our {act.action} of {act.machine_name}"
-        run_state = record_action_as_progress(poll.run_state, order.machine.scope, self.clock.now(), description)
-        lease_state = self.session.build_lease_state(replace(fresh_poll, run_state=run_state))
-        self.session.store(with_remediation_state(lease_state, act, state))
-
-        updated_act = replace(act, state=state)
-        emit_remediation_event(self.cluster, self.clock, self.parameters, fresh_poll.snapshot, updated_act)
-        return replace(poll, run_state=run_state), Finding("act", f"{updated_act}: {order.evidence}")
-
-    @contextmanager
-    def _open_channel(self, order: RemediationOrder) -> Iterator[Channel | None]:
-        """Yield a Talos connection to the machine if the action is a reboot, or else None.
-
-        Call this before the final safety checks. Connecting to a stuck machine is slow, and connecting after the checks
-        would leave their results outdated.
-        """
-        if reason := credential_problem(self.talos, self.clock.now(), self.parameters):
-            raise ActionWithheld(reason)
-        if order.step.action is not Action.REBOOT:
-            yield None
-            return
-
-        answer = self._talos_answers.machines.get(order.machine.uid) if self._talos_answers else None
-        if not isinstance(answer, TalosAnswer):
-            raise ActionWithheld("it has just stopped answering")
-        channel = self.talos.connect(answer)
-        try:
-            yield channel
-        finally:
-            channel.close()
-
-    def _fresh_evidence(self, poll: Poll) -> tuple[Snapshot, TalosAnswers]:
-        """Ask the machines, and reread the cluster."""
-        self._talos_answers = self.talos.ask(list_talos_targets(poll, self.scope))
-        began_at = self.clock.now()
-        snapshot = self.relist()
-        if snapshot.taken_at - began_at > SLOW_EVALUATION:
-            # Reading the cluster was slow. Query Talos again, or its answers would be too old to act on.
-            self._talos_answers = self.talos.ask(list_talos_targets(poll, self.scope))
-        return snapshot, self._talos_answers
-
-    def _confirm_order(
-        self, order: RemediationOrder, run_state: RunState, snapshot: Snapshot, answers: TalosAnswers
-    ) -> tuple[RemediationOrder, Snapshot]:
-        """Confirm on fresh evidence that a planned reboot or delete is still the right action.
-
-        Raise ActionWithheld if the decision has changed, or if the machine has rebooted meanwhile.
-        """
-        poll = build_poll(run_state, snapshot, self.parameters)
-        poll = replace(poll, run_state=record_unreachable_machines(poll.run_state, answers, (order.machine,), poll.now))
-        advice = decide_remediation(poll, self.session.lock.lease_state, self.scope, answers)
-
-        new_order = advice.order
-        if new_order is None or not _is_same_action(new_order, order):
-            raise ActionWithheld(_join_findings(advice.findings) or "it has just made progress")
-        if new_order.step.boot_time != order.step.boot_time:
-            raise ActionWithheld("it has just booted by itself")
-        return new_order, poll.snapshot
-
-    def _require_authority(self, order: RemediationOrder, pool: Pool) -> None:
-        """Raise ActionWithheld if the planned reboot or delete is no longer allowed.
-
-        This run must still hold the Lease, and its Workflow must still be running (`lease-held`, `running-workflow`).
-        The action is also cancelled by any of these changes since the last poll: a paused Cluster or pool, a
-        `capi-rollout/hold` annotation, or a change to the Machine.
-        """
-        if self.session.not_held_reason or not self.session.lock.confirm_unchanged():
-            problem = self.session.not_held_reason or "the Lease has just been written by another process of this run"
-            raise ActionWithheld(problem)
-        workflow = self.cluster.get(WORKFLOW, self.parameters.workflow_namespace, self.parameters.workflow_name)
-        if reason := not_rolling_reason(workflow, self.parameters, str(self.scope)):
-            raise ActionWithheld(reason)
-        if recent_change := recheck_before_remediation(self.cluster, self.parameters, order.machine, pool):
-            raise ActionWithheld(recent_change)
-
-    def _record_intent(self, order: RemediationOrder, poll: Poll, pool: Pool) -> RemediationRecord:
-        """Record a planned reboot or delete in the Lease, and return the record.
-
-        A reboot or delete must never be sent before it is recorded. If the record cannot be stored, raise
-        ActionWithheld, so that the request is not sent.
-        """
-        act = RemediationRecord(
-            action=order.step.action,
-            machine_name=order.machine.name,
-            machine_uid=order.machine.uid,
-            recorded_at=self.clock.now(),
-            run_uid=self.parameters.workflow_uid,
-            pool_uid=pool.uid,
-            pool_generation=pool.generation,
-            state=ActionState.INTENDED,
-            boot_time=order.step.boot_time,
-            evidence=order.evidence,
-        )
-        if not self.session.store(with_remediation(self.session.build_lease_state(poll), act)):
-            raise ActionWithheld("the action could not be recorded in the Lease")
-        return act
-
-    def _require_still_safe(
-        self, order: RemediationOrder, act: RemediationRecord, poll: Poll, answers: TalosAnswers
-    ) -> None:
-        """Just before a reboot or delete, check that the observed state is recent and the safety invariants hold.
-
-        If the check fails, remove the action's advance record from the Lease, and raise. This cannot be left to a later
-        pod, which would not know that the request was never sent.
-        """
-        if is_evidence_too_old(poll.snapshot, answers, self.clock.now(), self.clock.server_ahead()):
-            self._withdraw(act)
-            raise ActionWithheld("the safety checks expired before the call")
-        try:
-            assert_action_is_safe(order, poll, answers, self.session.lock.lease_state)
-        except InvariantViolated:
-            self._withdraw(act)
-            raise
-
-    def _withdraw(self, act: RemediationRecord) -> None:
-        """Delete the Lease's record of a reboot or delete that was never sent.
-
-        The write is a compare-and-swap. If it fails, the record stays and counts against the remediation budget.
-        """
-        self.session.store(without_remediation(self.session.lock.lease_state, act))
-
-    def _send(self, order: RemediationOrder, act: RemediationRecord, channel: Channel | None) -> ActionState:
-        """Send the reboot or delete request, and return whether it was sent, was refused or has an unknown outcome.
-
-        `channel` is None for a delete. The action's record stays in the Lease, even if the outcome is unknown.
-        """
-        try:
-            if channel is not None:
-                channel.reboot(self.parameters.reboot_mode)
-            else:
-                machine = order.machine
-                namespace = self.parameters.cluster_namespace
-                self.cluster.delete(MACHINE, namespace, machine.name, machine.uid, machine.resource_version)
-        except Forbidden:
-            self.session.store(with_remediation_state(self.session.lock.lease_state, act, ActionState.REFUSED))
-            raise
-        except (RequestRejected, Conflict, Invalid):
-            return ActionState.REFUSED
-        except (OutcomeUnknown, KubeError):  # also NotFound: the Machine is gone, and who deleted it is not known
-            return ActionState.UNKNOWN
-        return ActionState.SENT
-
-
-def credential_problem(talos: TalosMachines, now: datetime, parameters: Parameters) -> str | None:
-    """Return why the Talos credential must not be used now, or None if it is usable.
-
-    It is read each time, because the Secret can change.
-    """
-    try:
-        return unusable_credential_reason(talos.credential(), now, parameters)
-    except (NoCredential, BadCredential) as error:
-        return str(error)
-
-
-def _pool_of(machine: Machine, snapshot: Snapshot) -> Pool:
-    return next(pool for pool in snapshot.pools_in_scope(machine.scope) if pool.name == machine.pool)
-
-
-def _is_same_action(order: RemediationOrder, other: RemediationOrder) -> bool:
-    return order.machine.uid == other.machine.uid and order.step.action == other.step.action
-
-
-def _join_findings(findings: Iterable[Finding]) -> str:
-    return "; ".join(str(finding) for finding in findings)
+            self.journal.log_line(poll.now, Finding("act", str(replace(record, state=state))))

@@ -94,12 +94,12 @@ class PermitRenewal:
         new_expiries = [permit.expires_at for permit in updated_permits]
         return stored_permits if new_expiries == old_expiries else updated_permits
 
-    def are_current_sets_stored(self, poll: Poll, sets: Mapping[str, str]) -> bool:
-        """Return whether the pools were tied to `sets` before this poll, and stay so until a grant is stored."""
+    def are_current_sets_stored(self, poll: Poll, set_names: Mapping[str, str]) -> bool:
+        """Return whether the pools were tied to `set_names` before this poll, and stay so until a grant is stored."""
         gate = gate_of(poll.snapshot)
-        if sets != gate.current_set_names:
+        if set_names != gate.current_set_names:
             return False
-        if not sets or gate.current_sets_expire_at is None:
+        if not set_names or gate.current_sets_expire_at is None:
             return True  # there is no tie that could expire
         needed_until = poll.snapshot.server_time + MAX_SNAPSHOT_AGE + WRITE_GRACE
         return gate.current_sets_expire_at > needed_until

@@ -10,6 +10,8 @@ from guards.kube.api.transport import Limits, Transport, describe_failure_kind
 from guards.kube.errors import KubeError
 from guards.runner.receivers import HttpRequest, build_ping_request
 
+_MAX_RESPONSE_BYTES = 1024 * 1024
+
 
 @dataclass(frozen=True)
 class SecretUrl:
@@ -30,34 +32,31 @@ class SecretUrl:
     def send(self, method: str, build: Callable[[str, str], HttpRequest]) -> str | None:
         """Send the request that `build(url, signing_key)` returns. Return None after a 2xx, or else the error."""
         try:
-            url = self._read_key("url")
-            key = self._read_key("key")
-            proxy = self._read_key("proxy")
+            url = self._read_file("url")
+            signing_key = self._read_file("key")
+            proxy_url = self._read_file("proxy")
             if not url:
                 return f"Secret {self.secret_name} has no key url"
-            if proxy and not is_supported_proxy(proxy):
+            if proxy_url and not is_supported_proxy(proxy_url):
                 return f"key proxy of Secret {self.secret_name} is not a URL like http://HOST:PORT"
-            return self._exchange(method, build(url, key), proxy)
+            return self._exchange(method, build(url, signing_key), proxy_url)
         except (OSError, ValueError) as error:  # some of these errors quote the URL
             return f"Secret {self.secret_name} holds no URL, or an invalid key ({type(error).__name__})"
 
-    def _exchange(self, method: str, request: HttpRequest, proxy: str) -> str | None:
-        endpoint = Endpoint(request.url, proxy_url=proxy or None)
-        transport = Transport(
-            endpoint,
-            Limits(connect_seconds=self.timeout_seconds, read_seconds=self.timeout_seconds, max_body_bytes=1 << 20),
-        )
+    def _exchange(self, method: str, request: HttpRequest, proxy_url: str) -> str | None:
+        endpoint = Endpoint(request.url, proxy_url=proxy_url or None)
+        timeout = self.timeout_seconds
+        limits = Limits(connect_seconds=timeout, read_seconds=timeout, max_body_bytes=_MAX_RESPONSE_BYTES)
+        transport = Transport(endpoint, limits)
         try:
-            response = transport.send(
-                method, request.url, request.headers, request.body or None, seconds=self.timeout_seconds
-            )
+            response = transport.send(method, request.url, request.headers, request.body or None, seconds=timeout)
         except KubeError as error:
-            route = " through its proxy" if proxy else ""
+            route = " through its proxy" if proxy_url else ""
             return f"{self.service_name} cannot be reached{route} ({describe_failure_kind(error)})"
         finally:
             transport.close()
         return None if 200 <= response.status < 300 else f"{self.service_name} answered {response.status}"
 
-    def _read_key(self, name: str) -> str:
+    def _read_file(self, name: str) -> str:
         path = self.mount_path / name
         return path.read_text(encoding="utf-8").strip() if path.exists() else ""

@@ -1,19 +1,13 @@
 """Persist a step's state in the Cluster's Lease, so that a restarted pod continues where the previous one stopped.
 
 The Lease is also the lock that lets only one run act on a Cluster, and `LeaseSession.lock` is that lock. A step calls
-`inherit`, then `reacquire` if the run is already under way, and `begin`. It calls `renew_and_store` at every poll, and
-ends with `finish` or `suspend`.
-
-In a `LeaseState`, `progress` is the stored run state, and `acts` are the reboots and deletes of stuck machines. G4,
-which two log lines mention, is an exception to the budget (see docs/rules.md).
-
-Its `outcome` tells the next run how this one ended, and `paces` are the durations of each pool's last replacements.
+`inherit_lease_state`, then `reacquire` if the run is already under way, and `begin`. It calls `renew_and_store` at
+every poll, and ends with `finish` or `suspend`.
 
 A session never gives up the Lease, because the run's next step needs it. The Workflow's exit handler does that, with
 `release_lease`.
 """
 
-from collections.abc import Mapping
 from dataclasses import replace
 from datetime import datetime, timedelta
 
@@ -21,7 +15,6 @@ from guards.core.checkpoint import extract_persisted_state, is_same_state, resto
 from guards.core.lease_state import (
     LastRun,
     LeaseState,
-    find_uncovered_failure,
     is_run_under_way,
     prune_remediations,
     with_history,
@@ -29,52 +22,21 @@ from guards.core.lease_state import (
 )
 from guards.core.model import Snapshot
 from guards.core.poll import Poll
-from guards.core.rollout.rules.spec_changes import supervised_generations
 from guards.core.rollout.tracking.timings import updated_paces
-from guards.core.run_state import PollStreak, RunState, WorkflowState, extend_streak, record_action_as_progress
+from guards.core.run_state import RunState, WorkflowState, record_action_as_progress
 from guards.core.verdict import Result, Wait
-from guards.exits import Exit
 from guards.kube.access import WORKFLOW
 from guards.kube.argo.nodes import count_attempts
 from guards.kube.argo.run_status import read_active_deadline
-from guards.kube.errors import Conflict, Forbidden, KubeError, Unreachable
+from guards.kube.errors import KubeError
 from guards.kube.lease.annotations import fits_in_lease
 from guards.kube.lease.lock import RENEW_INTERVAL, LeaseLock, LeaseLost
 from guards.kube.ports import Clock, ManagementCluster, Object
 from guards.output.journal import Journal
 from guards.parameters import SCOPES, Parameters, Scope
+from guards.runner.absences import MachineAbsences
+from guards.runner.run_outcome import OUTCOME_RETRY_SECONDS, OUTCOME_TIMEOUT, build_last_run, ends_run
 from guards.shared.durations import format_duration
-
-GONE_POLLS = 3
-GONE_PERIOD = timedelta(seconds=30)
-"""How long a Machine must be missing before it counts as gone, over at least `GONE_POLLS` consecutive polls.
-
-A brief absence proves nothing: a Machine also disappears from the list while someone edits its label and then restores
-it.
-"""
-OUTCOME_TIMEOUT = timedelta(minutes=2)
-"""The time for which storing the run's result is retried, because the next run depends on it."""
-OUTCOME_RETRY_SECONDS = 5.0
-"""The seconds between attempts to store the run's result."""
-
-
-class _Absences:
-    """Tracks for how long each Machine that was rebooted or deleted has been missing, so that its record can go."""
-
-    def __init__(self) -> None:
-        self._by_uid: Mapping[str, PollStreak] = {}
-        self._counted_at: datetime | None = None
-
-    def count(self, snapshot: Snapshot, lease_state: LeaseState) -> None:
-        if snapshot.taken_at == self._counted_at:
-            return
-        self._counted_at = snapshot.taken_at
-        present = {machine.uid for machine in snapshot.machines}
-        absent = {act.machine_uid for act in lease_state.remediations} - present
-        self._by_uid = {uid: extend_streak(self._by_uid.get(uid), snapshot.taken_at) for uid in absent}
-
-    def gone_uids(self, poll: Poll) -> list[str]:
-        return [uid for uid, absence in self._by_uid.items() if absence.has_lasted(poll.now, GONE_POLLS, GONE_PERIOD)]
 
 
 class LeaseSession:
@@ -99,8 +61,8 @@ class LeaseSession:
         self.workflow_state = WorkflowState()
         self._renewal_tried_at: datetime | None = None
         self._stored_state: RunState | None = None
-        self._absences = _Absences()
-        self._last_logged_reason = ""
+        self._absences = MachineAbsences()
+        self._last_problem = ""
         self._inherited_last_copies: frozenset[str] = frozenset()
         """The machines that the Lease listed as holding a last copy, until they are added to the run state."""
 
@@ -109,12 +71,13 @@ class LeaseSession:
         """Return why this run may not act now, or None if it holds the Lease."""
         if self.lock.is_held:
             return None
-        return self.lock.lost_reason or self._last_logged_reason or "the Lease is not held"
+        return self.lock.lost_reason or self._last_problem or "the Lease is not held"
 
     def remediation_summary(self) -> str:
         """Return a note for the status message that lists this run's reboots and deletes. Empty if there were none."""
-        acts = [str(act) for act in self.lock.lease_state.remediations if act.run_uid == self.parameters.workflow_uid]
-        return f"this run did: {', '.join(acts)}" if acts else ""
+        records = self.lock.lease_state.remediations
+        actions = [str(record) for record in records if record.run_uid == self.parameters.workflow_uid]
+        return f"this run did: {', '.join(actions)}" if actions else ""
 
     def inherit_lease_state(self, stored: LeaseState) -> None:
         """Remember what the step has already read from the Lease. This must be called before `begin`.
@@ -144,10 +107,7 @@ class LeaseSession:
         return replace(run_state, last_copy_names=run_state.last_copy_names | inherited)
 
     def _initial_state(self, first_snapshot: Snapshot) -> RunState:
-        """Acquire the Lease, and resume the run state in it if it is this run's. Otherwise start a new one.
-
-        The state is "forgetful" if an earlier pod's observations were lost.
-        """
+        """Acquire the Lease, and resume the run state in it if it is this run's. Otherwise start a new one."""
         self._acquire()
         lease_state = self.lock.lease_state
         new_state = RunState(started_at=first_snapshot.taken_at)
@@ -162,8 +122,8 @@ class LeaseSession:
             return RunState(started_at=first_snapshot.taken_at, has_lost_state=True)
 
         run_state = restore_run_state(lease_state.run_state, self.lock.renewed_at, first_snapshot.taken_at)
-        if run_state.has_lost_state:
-            self._log_once(
+        if run_state.has_lost_state:  # G4 is an exception to the budget, see docs/rules.md
+            self._note_problem(
                 "an earlier pod's state was too large for the Lease: G4 cannot use it, and remediation is disabled"
             )
 
@@ -199,7 +159,7 @@ class LeaseSession:
         Return a note for the status message if that failed, otherwise an empty string.
         """
         self._acquire()
-        final_state = replace(self.build_lease_state(poll), last_run=self._outcome(poll, result))
+        final_state = replace(self.build_lease_state(poll), last_run=self._last_run(poll, result))
         return self._store_with_retries(final_state)
 
     def suspend(self, poll: Poll, wait: Wait) -> None:
@@ -227,11 +187,11 @@ class LeaseSession:
         try:
             self.lock.write(lease_state)
         except (KubeError, LeaseLost) as error:
-            self._log_once(f"{error}; remediation is suspended until it is acquired")
+            self._note_problem(f"{error}; remediation is suspended until it is acquired")
             return False
         self._stored_state = lease_state.run_state
         if not fits_in_lease(lease_state):
-            self._log_once(
+            self._note_problem(
                 "the state is too large to persist: after a pod restart, G4 cannot use it and remediation is disabled"
             )
         return True
@@ -244,34 +204,16 @@ class LeaseSession:
             saved_by_run_uid=self.parameters.workflow_uid,
             saved_by_step=str(self.scope),
             run_state=extract_persisted_state(poll.run_state),
-            last_run=self._outcome(poll, result=None),
+            last_run=self._last_run(poll, result=None),
             durations_by_pool=updated_paces(self.lock.lease_state.durations_by_pool, poll),
             last_copy_names=poll.run_state.last_copy_names | self._inherited_last_copies,
         )
 
-    def _outcome(self, poll: Poll, result: Result | None) -> LastRun:
-        """Return the run's result for storing in the Lease.
-
-        Its exit code is None until a step fails or the last step finishes.
-        """
-        pool_uids = [pool.uid for pool in poll.pools]
-        outcome = LastRun(
-            run_uid=self.parameters.workflow_uid,
-            workflow_name=self.parameters.workflow_name,
-            pool_generations=supervised_generations(poll, ended_by_hook=_is_hook_failure(result)),
-            exit=None,
-            message="it did not say how it ended",
-            recorded_at=self._clock.now(),
-            earlier_failed_run=find_uncovered_failure(
-                self.lock.lease_state.last_run, self.parameters.workflow_uid, pool_uids
-            ),
-        )
-
-        scopes = poll.scopes_with_pools
-        is_last_step = bool(scopes) and scopes[-1] == self.scope
-        if result and (result.exit is not Exit.DONE or is_last_step):
-            return with_run_result(outcome, result)
-        return outcome
+    def _last_run(self, poll: Poll, result: Result | None) -> LastRun:
+        last_run = build_last_run(self.parameters, poll, result, self.lock.lease_state.last_run, self._clock.now())
+        if result and ends_run(result, poll, self.scope):
+            return with_run_result(last_run, result)
+        return last_run
 
     def _acquire(self) -> None:
         """Try to acquire the Lease, unless it is held or lost for good. A failure is only logged."""
@@ -290,7 +232,7 @@ class LeaseSession:
 
     def _after_acquire(self, problem: str | None) -> None:
         if problem:
-            self._log_once(f"{problem}; remediation is suspended until it is acquired")
+            self._note_problem(f"{problem}; remediation is suspended until it is acquired")
         else:
             self._inherited_last_copies = self.lock.lease_state.last_copy_names
 
@@ -298,18 +240,11 @@ class LeaseSession:
         parameters = self.parameters
         return self._cluster.get(WORKFLOW, parameters.workflow_namespace, parameters.workflow_name)
 
-    def _log_once(self, reason: str) -> None:
-        if reason != self._last_logged_reason:
-            self._last_logged_reason = reason
+    def _note_problem(self, reason: str) -> None:
+        """Keep the reason for `not_held_reason`, and log it unless it repeats the last one."""
+        if reason != self._last_problem:
+            self._last_problem = reason
             self._journal.log_line(self._clock.now(), f"the Lease: {reason}")
-
-
-def _is_hook_failure(result: Result | None) -> bool:
-    """Return whether the step has ended with a failed hook as its main cause."""
-    if result is None or result.exit is not Exit.REFUSED:
-        return False
-    causes = result.findings
-    return bool(causes) and causes[0].rule == "hook"
 
 
 class NoOpLeaseSession:
@@ -341,36 +276,3 @@ class NoOpLeaseSession:
 
 
 Session = LeaseSession | NoOpLeaseSession
-
-
-def release_lease(cluster: ManagementCluster, clock: Clock, parameters: Parameters, result: Result) -> str:
-    """Release the Lease when the Workflow exits, and store the run's result in it if no step could.
-
-    Transient errors are retried for OUTCOME_TIMEOUT. Return "" on success, or else an error text to append to the run's
-    status message.
-    """
-    outcome = None
-    if result.exit is not Exit.BUG:  # otherwise the run's outcome is unknown
-        this_run = LastRun(
-            run_uid=parameters.workflow_uid,
-            workflow_name=parameters.workflow_name,
-            pool_generations={},
-            exit=None,
-            message="",
-            recorded_at=clock.now(),
-        )
-        outcome = with_run_result(this_run, result)
-
-    deadline = clock.now() + OUTCOME_TIMEOUT
-    while True:
-        try:
-            LeaseLock(cluster, clock, parameters).release(outcome)
-        except Forbidden:  # no step held it, or one already failed with this error; the next run takes it over
-            return ""
-        except KubeError as error:
-            is_transient = isinstance(error, Unreachable | Conflict)
-            if clock.now() >= deadline or not is_transient:
-                return f"the Lease could not be released: {error}"
-        else:
-            return ""
-        clock.wait(OUTCOME_RETRY_SECONDS)

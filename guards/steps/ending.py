@@ -27,11 +27,11 @@ from guards.kube.lease.lock import LeaseLock, UnreadableLease
 from guards.kube.permits import read_gate
 from guards.kube.ports import Object
 from guards.parameters import Parameters
+from guards.runner.final_notification import send_final_notification
 from guards.runner.last_departures import record_last_departures
-from guards.runner.notifier import send_final_notification
 from guards.runner.requests import record_ending, record_failure_notified
 from guards.runner.revocation import revoke_all
-from guards.runner.session import release_lease
+from guards.runner.run_outcome import release_lease
 from guards.shared.cli_hints import cli_hint
 from guards.shared.hooks import CALL_PARAMETER, Phase, encode_hook_inputs, select_hook_names
 from guards.shared.remedies import inspection_remedy, new_run_remedy, safe_remedy

@@ -28,7 +28,7 @@ from guards.kube.errors import NotFound
 from guards.kube.fields import get_str
 from guards.kube.lease.holder import FINISHED_PHASES
 from guards.parameters import Parameters, Scope
-from guards.runner.gatekeeper import gate_inactive_reason
+from guards.runner.gate_probe import gate_inactive_reason
 from guards.runner.requests import admit_run
 from guards.shared.hooks import CALL_PARAMETER
 from guards.shared.naming import triggered_workflow_name

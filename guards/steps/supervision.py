@@ -258,7 +258,7 @@ def _why_no_remediation(environment: Environment, parameters: Parameters) -> str
 
 def _credential_problem(environment: Environment, parameters: Parameters) -> str | None:
     # Imported here, so that steps without remediation never load the module.
-    from guards.runner.remediator import credential_problem
+    from guards.runner.remediation_evidence import credential_problem
 
     assert environment.talos is not None
     return credential_problem(environment.talos, environment.clock.now(), parameters)

@@ -101,7 +101,7 @@ def test_poller_ignores_a_watch_event_and_sleeps_the_full_period_while_it_is_rat
 
 def test_poller_lists_every_kubernetes_kind_again_when_asked_for_a_full_refresh() -> None:
     world = Counting()
-    poller(world)[0].poll(whole=True)
+    poller(world)[0].poll(full_read=True)
     assert world.looks == [world.polled_kinds]
 
 

@@ -10,7 +10,8 @@ from guards.core.rollout.messages.notifications import result_message
 from guards.core.verdict import Decision, Result
 from guards.exits import Exit
 from guards.parameters import Notify
-from guards.runner import notifier as notify
+from guards.runner.final_notification import send_final_notification
+from guards.runner.notifier import Receiver
 from tests.guards.runner.notify.inbox import Inbox
 from tests.guards.runner.notify.inbox import receiver as receiver_with
 from tests.support.core.builders import NOON, after
@@ -25,32 +26,27 @@ def test_notification_request_has_time_and_size_limits_and_fails_on_a_redirect(
 ) -> None:
     transport = Mock(**{"return_value.send.return_value.status": 300})
     monkeypatch.setattr("guards.runner.secret_url.Transport", transport)
-    monkeypatch.setattr(notify, "SEND_TIMEOUT_SECONDS", 3)
+    monkeypatch.setattr("guards.runner.notifier.SEND_TIMEOUT_SECONDS", 3)
     (tmp_path / "url").write_text("http://127.0.0.1/hook")
-    assert (
-        notify.Receiver(Notify.WEBHOOK, "argo/x", tmp_path).send(result_message(ASKED, END, NOON))
-        == "webhook answered 300"
-    )
+    assert Receiver(Notify.WEBHOOK, "argo/x", tmp_path).send(result_message(ASKED, END, NOON)) == "webhook answered 300"
     limits = transport.call_args.args[1]
     assert (limits.connect_seconds, limits.read_seconds, limits.max_body_bytes) == (3, 3, 1024 * 1024)
 
 
 def test_undelivered_final_notification_is_retried_for_a_minute_and_each_retry_is_marked_as_a_repeat() -> None:
     clock, receiver = StandingClock(NOON), Mock(**{"send.return_value": "it is away"})
-    assert notify.send_final_notification(clock, receiver, ASKED, END, None) == "notification not sent: it is away"
+    assert send_final_notification(clock, receiver, ASKED, END, None) == "notification not sent: it is away"
     assert [call.args[0].repeat for call in receiver.send.call_args_list] == [False, *[True] * 6]
     assert clock.now() == after(60)
 
 
 def test_no_warning_is_appended_to_the_status_message_if_the_final_notification_was_delivered() -> None:
-    assert (
-        notify.send_final_notification(StandingClock(NOON), Mock(**{"send.return_value": None}), ASKED, END, None) == ""
-    )
+    assert send_final_notification(StandingClock(NOON), Mock(**{"send.return_value": None}), ASKED, END, None) == ""
 
 
 def test_run_with_nothing_to_roll_out_does_not_warn_about_an_undelivered_final_notification() -> None:
     nothing = Result(Exit.DONE, "converged", Decision.CONVERGED)
-    assert notify.send_final_notification(StandingClock(NOON), Mock(), ASKED, nothing, None) == ""
+    assert send_final_notification(StandingClock(NOON), Mock(), ASKED, nothing, None) == ""
 
 
 @pytest.mark.parametrize(
@@ -61,13 +57,13 @@ def test_notification_of_a_failed_run_is_sent_to_alertmanager_repeatedly_for_a_m
     answers: list[str | None], suffix: str
 ) -> None:
     clock, receiver = StandingClock(NOON), Mock(form=Notify.ALERTMANAGER, **{"send.side_effect": answers})
-    assert notify.send_final_notification(clock, receiver, ASKED, END, None) == suffix
+    assert send_final_notification(clock, receiver, ASKED, END, None) == suffix
     assert (receiver.send.call_count, clock.now()) == (7, after(60))
 
 
 def test_success_notification_is_sent_to_alertmanager_once_without_waiting() -> None:
     clock, receiver = StandingClock(NOON), Mock(form=Notify.ALERTMANAGER, **{"send.return_value": None})
-    assert notify.send_final_notification(clock, receiver, ASKED, Result(Exit.DONE, "done"), None) == ""
+    assert send_final_notification(clock, receiver, ASKED, Result(Exit.DONE, "done"), None) == ""
     assert (receiver.send.call_count, clock.now()) == (1, NOON)
 
 

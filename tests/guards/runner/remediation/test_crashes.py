@@ -21,7 +21,16 @@ from tests.support.remediation.bench import Bench, hang_at_birth
 
 NEW = {"workers": f"{WORKERS}-4", "control-plane": f"{CONTROL_PLANE}-4"}
 ACTING = frozenset(
-    Path(guards.__file__).parent / name for name in ("runner/remediator.py", "runner/session.py", "kube/lease/lock.py")
+    Path(guards.__file__).parent / name
+    for name in (
+        "runner/remediator.py",
+        "runner/remediation_evidence.py",
+        "runner/remediation_executor.py",
+        "runner/absences.py",
+        "runner/run_outcome.py",
+        "runner/session.py",
+        "kube/lease/lock.py",
+    )
 )
 ENDS = (Exit.DONE, Exit.REFUSED, Exit.TIMED_OUT)
 

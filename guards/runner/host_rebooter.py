@@ -1,0 +1,218 @@
+"""Reboot a freed host through the Talos API, so that Sidero wipes it at its network boot.
+
+The reboot destroys the host's data, so it must never reach a host that is in use again.
+
+The order of a reboot is what makes it safe. The connection to the old installation is opened first, then the Server is
+read, and the request goes over that same connection. A connection cannot outlive a boot, so the request cannot reach an
+installation that has started since. The risk of data loss is checked before the request is recorded, and again before
+it is sent.
+
+A failed check raises `PermitWithheld`, which ends only the current attempt.
+"""
+
+from collections.abc import Callable
+from contextlib import closing
+from dataclasses import dataclass, field, replace
+from datetime import datetime
+
+from guards.core.freed import FreedHost, HostStage
+from guards.core.hosts import reboots
+from guards.core.hosts.last_copies import (
+    awaits_first_heartbeats,
+    data_risks,
+    missing_heartbeat_message,
+)
+from guards.core.hosts.tracking import (
+    with_host,
+)
+from guards.core.model import Snapshot
+from guards.core.poll import Poll
+from guards.core.remediation.credential import unusable_credential_reason
+from guards.core.verdict import Finding
+from guards.kube.access import CLUSTER
+from guards.kube.capi.rows import parse_cluster
+from guards.kube.errors import KubeError
+from guards.kube.lease.lock import LeaseLost
+from guards.kube.ports import Clock, ManagementCluster
+from guards.output.journal import Journal
+from guards.parameters import RebootMode, Scope
+from guards.probes.prober import Prober
+from guards.probes.sidero_servers import boot_service_nodes, read_servers
+from guards.runner.own_workflow import OwnWorkflowReader
+from guards.runner.renewal import MAX_SNAPSHOT_AGE
+from guards.runner.revocation import PermitWithheld
+from guards.runner.session import LeaseSession
+from guards.shared.text import printable
+from guards.shared.values import TalosInstallation
+from guards.talos.ports import Channel, OutcomeUnknown, TalosError, TalosHosts
+
+_MAX_REASON_LENGTH = 400
+
+
+@dataclass
+class HostRebooter:
+    """Checks, records and sends the reboots of one step. Not thread-safe."""
+
+    cluster: ManagementCluster
+    clock: Clock
+    journal: Journal
+    session: LeaseSession
+    prober: Prober | None
+    read_snapshot: Callable[[], Snapshot]
+    """Reads the Machines and the heartbeats anew. Raises KubeError."""
+    _logged_lines: set[str] = field(default_factory=set)
+
+    def try_reboot(self, poll: Poll, host: FreedHost) -> Poll:
+        """Reboot the host if that is safe. Return the poll with the host's new stage, or with why it is blocked."""
+        # A new pod needs a few seconds to see a heartbeat of each kubelet, which is not worth reporting.
+        if awaits_first_heartbeats(poll):
+            return poll
+        try:
+            talos = self._usable_client(poll)
+            identities = talos.identify({host.server_name: host.addresses})
+            answer = reboots.find_old_installation(host, identities[host.server_name])
+            if isinstance(answer, str):  # the reason why the old installation was not found
+                # After a reboot request, getting no answer is expected: the host is booting Sidero's agent.
+                blocked_reason = "" if host.reboot_count else answer
+                return with_host(poll, replace(host, reboot_blocked_reason=blocked_reason))
+            if reboots.has_booted_again(host, answer):
+                returned = replace(
+                    host, stage=HostStage.RETURNED, stage_since=poll.snapshot.server_time, reboot_blocked_reason=""
+                )
+                return with_host(poll, returned)
+
+            _withhold_if(reboots.reboots_exhausted_reason(host))
+            _withhold_if(reboots.manual_reboot_reason(poll, host))
+            _withhold_if(_data_risk_reason(poll, host))
+            return self._reboot(poll, host, talos, answer)
+        except (PermitWithheld, TalosError, KubeError, LeaseLost) as error:
+            return self._note_blocked(poll, host, str(error))
+
+    def _note_blocked(self, poll: Poll, host: FreedHost, reason: str) -> Poll:
+        """Log why the host is not rebooted, and return the poll with that reason recorded."""
+        blocked_reason = printable(reason, _MAX_REASON_LENGTH)
+        self.log_once(poll, f"{host} is not rebooted: {blocked_reason}")
+        if host.stage is HostStage.RELEASED and data_risks(poll, host):
+            # The operator is already notified of the risks. A stored reason would notify again when they end.
+            blocked_reason = ""
+        return with_host(poll, replace(host, reboot_blocked_reason=blocked_reason))
+
+    def with_storage_risks(self, poll: Poll, host: FreedHost) -> FreedHost:
+        if not poll.parameters.storage or not host.node_name:
+            return host
+        from guards.probes.freed_data import find_storage_risks
+
+        assert self.prober is not None, "a run follows hosts only with preconditions.hosts"
+        context = self.prober.new_context(poll.snapshot)
+        return replace(host, storage_risks=find_storage_risks(context, poll, host))
+
+    def log_once(self, poll: Poll, text: str) -> None:
+        if text not in self._logged_lines:
+            self._logged_lines.add(text)
+            self.journal.log_line(poll.now, Finding("freed-host", text))
+
+    def _usable_client(self, poll: Poll) -> TalosHosts:
+        talos = self.prober.tools.hosts if self.prober else None
+        if talos is None:
+            raise PermitWithheld("this pod has no Talos client")
+        _withhold_if(unusable_credential_reason(talos.credential(), self.clock.now(), poll.parameters))
+        return talos
+
+    def _reboot(self, poll: Poll, host: FreedHost, talos: TalosHosts, installation: TalosInstallation) -> Poll:
+        """Check, record and send one reboot, in the order that the module's docstring explains.
+
+        A failure after the request is recorded has one of two effects. If a risk of data loss has appeared or the run
+        has lost its authority, the poll keeps the host as it was, without the request. From the last read of the Server
+        on, the request counts in `host.reboot_count` even if it was never sent.
+        """
+        if host.scope is Scope.CONTROL_PLANE:
+            peer_answers = talos.ask(reboots.etcd_peers(poll, host))
+            _withhold_if(reboots.etcd_needs_host_reason(peer_answers))
+
+        with closing(talos.connect_to(installation)) as channel:
+            began_at = self.clock.now()
+            _withhold_if(reboots.host_must_stay_up_reason(poll, host, boot_service_nodes(self.cluster)))
+            self._require_authority(poll)
+            self._require_released(host)
+            recorded_host = self._record_request(poll, host, installation)
+
+            # Everything is read again, because connecting and the Lease's write may have taken long.
+            storage_read_at = self.clock.now()
+            unrecorded_host = self.with_storage_risks(poll, host)
+            # Exclude the storage read from `MAX_SNAPSHOT_AGE`. It can be slow, and has a time limit of its own.
+            storage_read_time = self.clock.now() - storage_read_at
+            fresh_poll = replace(poll, snapshot=self.read_snapshot())
+            if blocked_reason := _data_risk_reason(fresh_poll, unrecorded_host):
+                return self._note_blocked(poll, unrecorded_host, blocked_reason)  # takes the record back
+            self._require_authority(poll)
+
+            updated_host, log_text = self._send_request(channel, recorded_host, began_at + storage_read_time)
+        self.journal.log_line(self.clock.now(), Finding("freed-host", log_text))
+        return with_host(poll, updated_host)
+
+    def _send_request(self, channel: Channel, host: FreedHost, began_at: datetime) -> tuple[FreedHost, str]:
+        """Send the recorded request, unless the checks since `began_at` are stale. Return the host and a log line."""
+        try:
+            self._require_released(host)
+            if self.clock.now() - began_at > MAX_SNAPSHOT_AGE:
+                raise PermitWithheld("the API server answers too slowly for current checks")
+            channel.reboot(RebootMode.FORCE)  # the default mode bypasses the firmware, and so the network boot
+        except OutcomeUnknown:
+            return host, f"{host} may be rebooting: it did not answer the request"
+        except (PermitWithheld, TalosError, KubeError) as error:
+            host = replace(host, reboot_blocked_reason=printable(str(error), _MAX_REASON_LENGTH))
+            return host, f"{host} is not rebooted: {host.reboot_blocked_reason}"
+        else:
+            return host, f"rebooted {host}, which {host.machine_name} has left, so that Sidero wipes it"
+
+    def _require_authority(self, poll: Poll) -> None:
+        """Raise PermitWithheld unless the Lease is held, the step still runs, and nothing on the Cluster stops it."""
+        parameters = poll.parameters
+        _withhold_if(self.session.not_held_reason)
+        OwnWorkflowReader(self.cluster, self.session).require_running()
+        cluster_object = self.cluster.get(CLUSTER, parameters.cluster_namespace, parameters.cluster_name)
+        cluster = parse_cluster(cluster_object, self.cluster.served_version(CLUSTER))
+        _withhold_if(reboots.cluster_stopped_reason(cluster))
+
+    def _require_released(self, host: FreedHost) -> None:
+        servers = read_servers(self.cluster, [host.server_name])
+        _withhold_if(reboots.not_released_reason(servers.get(host.server_name)))
+
+    def _record_request(self, poll: Poll, host: FreedHost, installation: TalosInstallation) -> FreedHost:
+        """Record the request before it is sent. The write is a compare-and-swap, so it fails without the Lease."""
+        now = poll.snapshot.server_time
+        if host.reboot_count:
+            first_request_at = host.stage_since
+            blocked_reason = "it has not acted on an earlier reboot request"
+        else:
+            first_request_at = now
+            blocked_reason = ""
+
+        recorded_host = replace(
+            host,
+            stage=HostStage.REBOOTED,
+            stage_since=first_request_at,
+            reboot_count=host.reboot_count + 1,
+            reboot_requested_at=now,
+            boot_time=installation.boot_time,
+            reboot_blocked_reason=blocked_reason,
+        )
+        lease_state = self.session.build_lease_state(with_host(poll, recorded_host))
+        if not self.session.store(lease_state):
+            raise PermitWithheld("the request could not be recorded in the Lease")
+        return recorded_host
+
+
+def _data_risk_reason(poll: Poll, host: FreedHost) -> str:
+    """Return why wiping the host now could lose data, or "" if it is safe.
+
+    The other machines (its peers) may have the remaining copies of the data. So even without a known risk, a missing
+    kubelet heartbeat is a reason: a dead machine's Node stays Ready for most of a minute.
+    """
+    risks = data_risks(poll, host)
+    return risks[0].message if risks else missing_heartbeat_message(poll, host)
+
+
+def _withhold_if(reason: str | None) -> None:
+    if reason:
+        raise PermitWithheld(reason)
