@@ -14,6 +14,7 @@ from guards.core.model import Machine, Pool
 from guards.core.outcomes import PreconditionOutcome, Status
 from guards.core.poll import Poll
 from guards.shared.preconditions import PER_MACHINE_PROBES, is_waived, parse_probes
+from guards.shared.rules import RuleId
 
 
 def find_wipe_blockers(poll: Poll, pool: Pool, machines: Collection[Machine]) -> list[PreconditionOutcome]:
@@ -40,7 +41,7 @@ def data_loss_outcomes(poll: Poll, pool: Pool, machines: Collection[Machine]) ->
     return outcomes
 
 
-def _not_evaluated(pool: Pool, rule: str) -> PreconditionOutcome:
+def _not_evaluated(pool: Pool, rule: RuleId) -> PreconditionOutcome:
     text = f"{rule} has not been evaluated"
     return PreconditionOutcome(rule, Status.UNKNOWN, pool_reference=pool.reference, object_name=pool.name, message=text)
 
