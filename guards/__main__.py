@@ -49,7 +49,7 @@ def main(argv: list[str] | None = None) -> int:
         stop.set()
         if journal is None:  # the signal arrived before the journal was created
             journal = _journal()
-        code = _report_signal(journal, number=interrupted.args[0])
+        code = _begin_shutdown(journal, number=interrupted.args[0])
         from guards.start import revoke_after_signal
 
         revoke_after_signal(argv)
@@ -77,11 +77,10 @@ def _run(argv: list[str], journal: "Journal", stop: threading.Event) -> int:
     return start(argv, journal, stop)
 
 
-def _report_signal(journal: "Journal", number: int) -> int:
-    """Report that signal `number` interrupted the step, and return the exit code.
+def _begin_shutdown(journal: "Journal", number: int) -> int:
+    """Start the shutdown timer, report the signal as the step's result, and return the exit code.
 
-    Nothing is reported if the step has already printed its status message. If reporting takes too long, the process
-    exits anyway.
+    If the step has already reported a result, that one stands.
     """
     from guards.core.verdict import Result
     from guards.exits import Exit

@@ -1,79 +1,28 @@
-"""Read the parameters from the command line, a file and the environment.
+"""Validate parameters that arrive as text, from flags or from a Workflow, and report mistakes by name and flag.
 
-Precedence: flag, file, environment, default.
-
-A *verb* is the subcommand that selects a step. A parameter that a run leaves empty gets the cluster's setting from
-`rollout.yaml`, which arrives in the parameter `siteValues` (see `guards.shared.site_values`).
-
-`read_command` is the entry point. It merges the sources into `texts`, the unparsed values by parameter name, and
-validates them with the verb's pydantic model. A `ParameterSpec` gives the spellings of one parameter: its `name` is
-`clusterName`, its `field` is `cluster_name`, its `flag` is `--cluster-name`, and its `env` is
-`CAPI_ROLLOUT_CLUSTER_NAME`.
-
-The WorkflowTemplate and this image can come from different releases. The template therefore sends a *contract*: the
-version of the verbs, parameters and outputs that it expects. A template with rounds sends `ENFORCING_CONTRACT`, so that
-an image too old to run them refuses the run. This image accepts both versions.
+Throughout, `texts` holds the unparsed values by name, such as `{"clusterName": "homelab", "pollInterval": "30s"}`.
 """
 
-import argparse
-import json
 from collections.abc import Mapping, Sequence
-from dataclasses import dataclass
-from pathlib import Path
-from typing import Any, NoReturn, TypeVar
+from typing import Any, TypeVar
 
 from pydantic import BaseModel, ValidationError
 
 from guards.exits import Exit
-from guards.parameters import (
-    BACKSTOP_SPECS,
-    CONTRACT,
-    ENFORCING_CONTRACT,
-    KNOBS,
-    ROUND_SPECS,
-    SUBMIT_SPECS,
-    USER_PARAMETER_SPECS,
-    VERDICT_SPECS,
-    BackstopParameters,
-    Parameters,
-    ParameterSpec,
-    RoundParameters,
-    SubmitParameters,
-    VerdictParameters,
-)
+from guards.parameters import CONTRACT, ENFORCING_CONTRACT, KNOBS, USER_PARAMETER_SPECS, Parameters
+from guards.shared.parameter_specs import ParameterSpec
 from guards.shared.site_values import read_site_values
 from guards.shared.text import did_you_mean, short_repr
-
-VERBS = {
-    "preflight": "check whether the cluster can be rolled out safely",
-    "control-plane": "supervise the control plane until every machine is up to date and stable",
-    "workers": "supervise the MachineDeployments until every machine is up to date and stable",
-    "wait": "watch the cluster while a run waits for a window, a check or an approval",
-    "round": "stand for one stage of a replacement in Argo's graph (takes only a parameter file)",
-    "conclude": "close the gate, and output the call of the afterRollout hooks",
-    "drill": "evaluate the preconditions and checks once, and send a test notification",
-    "verdict": "wait for the trials of the hooks, and print their result (takes only a parameter file)",
-    "submit": "start a run from another Workflow, and wait for it (takes only a parameter file)",
-    "report": "print the result of a Workflow and exit with its code",
-    "backstop": "start the runs of lost events, continue rollouts, and announce what waits (takes no flag of a run)",
-}
+from guards.subcommand_parameters import BACKSTOP_SPECS, SUBMIT_SPECS, SubmitParameters
 
 _ALL_CLUSTERS = ""
 """The key under which `read_site_values` returns the defaults of all clusters."""
 _BACKSTOP_ONLY_FLAGS = [spec for spec in BACKSTOP_SPECS if spec.field_name not in Parameters.model_fields]
-_FLAGS = (*KNOBS, *_BACKSTOP_ONLY_FLAGS)
+FLAG_SPECS = (*KNOBS, *_BACKSTOP_ONLY_FLAGS)
 """Every flag: the parameters of a run (`KNOBS`), and those that only the verb `backstop` has."""
-_FLAG_BY_NAME = {spec.name: spec for spec in _FLAGS}
+_FLAG_BY_NAME = {spec.name: spec for spec in FLAG_SPECS}
 
 Model = TypeVar("Model", bound=BaseModel)
-StepParameters = Parameters | BackstopParameters | RoundParameters | SubmitParameters | VerdictParameters
-
-EXAMPLES = """examples:
-  python -m guards preflight --cluster-name homelab
-  python -m guards workers --cluster-name homelab --scope workers --poll-interval 10s
-  CAPI_ROLLOUT_CLUSTER_NAME=homelab python -m guards control-plane --context mgmt
-  python -m guards backstop --namespaces default,lab --workflow-namespace argo
-"""
 
 
 class BadInput(Exception):
@@ -88,85 +37,32 @@ class BadInput(Exception):
         self.exit = code
 
 
-@dataclass(frozen=True, slots=True)
-class Command:
-    """A parsed command line: the verb, its parameters, and the kubeconfig and context (None for kubectl's defaults)."""
-
-    subcommand: str
-    parameters: StepParameters
-    """The parameters of the subcommand (`verb`). `backstop`, `round`, `submit` and `verdict` have their own classes."""
-    kubeconfig: str | None
-    context: str | None
-
-
-class _Parser(argparse.ArgumentParser):
-    def error(self, message: str) -> NoReturn:
-        raise BadInput(f"{message}; python -m guards --help lists verbs and flags")
-
-
-def read_command(argv: list[str], environment: Mapping[str, str]) -> Command:
-    """Parse the command line, parameter file and environment. Raise BadInput, or SystemExit(0) for --help."""
-    arguments = vars(_parser().parse_args(argv))
-    verb = arguments["verb"]
-    parameters: StepParameters
-    if verb == "submit":
-        parameters = read_submit_parameters(_file_values(arguments))
-    elif verb == "verdict":
-        parameters = _validate(_file_values(arguments), VerdictParameters, VERDICT_SPECS)
-    elif verb == "round":
-        parameters = _validate(_file_values(arguments), RoundParameters, ROUND_SPECS)
-    elif verb == "backstop":
-        parameters = _validate(_all_values(arguments, environment, BACKSTOP_SPECS), BackstopParameters, BACKSTOP_SPECS)
-    else:
-        parameters = read_parameters(_all_values(arguments, environment, KNOBS))
-    return Command(verb, parameters, arguments["kubeconfig"], arguments["context"])
-
-
-def _file_values(arguments: Mapping[str, Any]) -> dict[str, str]:
-    return read_parameter_file(Path(arguments["file"])) if arguments["file"] else {}
-
-
-def _all_values(
-    arguments: Mapping[str, Any], environment: Mapping[str, str], specs: tuple[ParameterSpec, ...]
-) -> dict[str, str]:
-    """Merge the environment, the file and the flags. Raise BadInput for a flag of another verb."""
-    allowed = {spec.field_name for spec in specs}
-    passed = [spec for spec in _FLAGS if arguments[spec.field_name] is not None]
-    foreign = ", ".join(spec.flag for spec in passed if spec.field_name not in allowed)
-    if foreign:
-        raise BadInput(f"{foreign}: not a flag of {arguments['verb']}; python -m guards --help lists verbs and flags")
-
-    from_environment = {spec.name: environment[spec.env] for spec in specs if spec.env in environment}
-    from_flags = {spec.name: arguments[spec.field_name] for spec in passed}
-    return from_environment | _file_values(arguments) | from_flags
-
-
 def read_parameters(texts: Mapping[str, str]) -> Parameters:
     """Build Parameters from workflow parameter names and values.
 
     Raise BadInput that lists each invalid parameter with its actual and expected value.
     """
-    return _validate(with_site_defaults(texts), Parameters, KNOBS)
+    return validate_parameters(with_site_defaults(texts), Parameters, KNOBS)
 
 
 def read_submit_parameters(texts: Mapping[str, str]) -> SubmitParameters:
-    """Parse the inputs of a rollout step, in which Argo has evaluated any expressions. Raise BadInput.
+    """Parse the inputs of the `submit` step, with which a user's own Workflow starts a run. Raise BadInput."""
+    run_arguments = _read_run_arguments(texts)
+    run_input_names = {"cluster", "clusters", *(spec.name for spec in USER_PARAMETER_SPECS)}
+    step_inputs = {name: value for name, value in texts.items() if name not in run_input_names}
+    return validate_parameters({**step_inputs, "arguments": run_arguments}, SubmitParameters, SUBMIT_SPECS)
 
-    `cluster` is NAME or NAMESPACE/NAME, and must be one of `clusters`. An empty run parameter keeps its default.
 
-    This serves the verb `submit`, with which a user's own Workflow starts a run. The run's parameters are gathered
-    under `arguments`, and the remaining inputs configure the submitting step itself.
-    """
-    inputs = dict(texts)
-    requested_cluster = inputs.pop("cluster", "")
-    known_clusters = inputs.pop("clusters", "").split(",")
-    namespace, name = find_cluster(requested_cluster, known_clusters)
+def _read_run_arguments(texts: Mapping[str, str]) -> dict[str, str]:
+    """Return the arguments of the run to submit. Empty inputs are left out, so that they keep their defaults."""
+    known_clusters = texts.get("clusters", "").split(",")
+    namespace, name = find_cluster(texts.get("cluster", ""), known_clusters)
     arguments = {"clusterName": name, "clusterNamespace": namespace}
     for spec in USER_PARAMETER_SPECS:
-        if value := inputs.pop(spec.name, ""):
+        if value := texts.get(spec.name):
             arguments.setdefault(spec.name, value)
     read_parameters(arguments)  # called only to validate them
-    return _validate({**inputs, "arguments": arguments}, SubmitParameters, SUBMIT_SPECS)
+    return arguments
 
 
 def find_cluster(requested: str, known_clusters: Sequence[str]) -> tuple[str, str]:
@@ -211,8 +107,11 @@ def with_site_defaults(texts: Mapping[str, str]) -> Mapping[str, str]:
     return {**texts, **defaults}
 
 
-def _validate(texts: Mapping[str, Any], model: type[Model], specs: tuple[ParameterSpec, ...]) -> Model:
-    """Build the model from the values. Raise BadInput if one is invalid, or the template is of another release."""
+def validate_parameters(texts: Mapping[str, Any], model: type[Model], specs: tuple[ParameterSpec, ...]) -> Model:
+    """Build the model from the values. Raise BadInput if one is invalid, or the template is of another release.
+
+    The parameter `contract` is the version of the interface that the WorkflowTemplate expects of this image.
+    """
     contract = texts.get("contract", CONTRACT)
     if contract not in (CONTRACT, ENFORCING_CONTRACT):
         raise BadInput(
@@ -234,27 +133,6 @@ def _validate(texts: Mapping[str, Any], model: type[Model], specs: tuple[Paramet
         raise BadInput("; ".join(_error_message(detail) for detail in error.errors())) from error
 
 
-def read_parameter_file(path: Path) -> dict[str, str]:
-    """Read the parameter file of an Argo script step: `[{"name": "clusterName", "value": "homelab"}, …]`."""
-    try:
-        rows = json.loads(path.read_text(encoding="utf-8"))
-    except OSError as error:
-        raise BadInput(f"parameter file {path}: {error.strerror}") from error
-    except ValueError as error:
-        raise BadInput(f"parameter file {path}: is not JSON ({error})") from error
-
-    if not isinstance(rows, list) or not all(_is_parameter(row) for row in rows):
-        raise BadInput(f'parameter file {path}: expected [{{"name": "clusterName", "value": "homelab"}}, …]')
-    texts = {row["name"]: row["value"] for row in rows}
-    if len(texts) != len(rows):
-        raise BadInput(f"parameter file {path}: a name occurs twice")
-    return texts
-
-
-def _is_parameter(row: object) -> bool:
-    return isinstance(row, dict) and isinstance(row.get("name"), str) and isinstance(row.get("value"), str)
-
-
 def _error_message(detail: Mapping[str, object]) -> str:
     """Format one pydantic error, as in `clusterName (--cluster-name): is required`."""
     location = detail["loc"]
@@ -273,27 +151,3 @@ def _error_message(detail: Mapping[str, object]) -> str:
     if actual in message:  # the validator has quoted the value itself
         return f"{label}: {expected}"
     return f"{label}: {expected}, not {actual}"
-
-
-def _parser() -> argparse.ArgumentParser:
-    verbs = "".join(f"  {verb:<14} {summary}\n" for verb, summary in VERBS.items())
-    parser = _Parser(
-        prog="python -m guards",
-        description="Run one step of the rollout workflow. Outside a Workflow, only `backstop` writes to the cluster.",
-        epilog=f"verbs:\n{verbs}\n{EXAMPLES}",
-        formatter_class=argparse.RawDescriptionHelpFormatter,
-        allow_abbrev=False,
-    )
-    parser.add_argument("verb", choices=list(VERBS), metavar="VERB")
-    parser.add_argument("file", nargs="?", metavar="PARAMETERS.json", help="parameter file in Argo's format")
-    parser.add_argument("--kubeconfig", help="management cluster (default: in-cluster, $KUBECONFIG, ~/.kube/config)")
-    parser.add_argument("--context", help="kubeconfig context")
-
-    for spec in _FLAGS:
-        default = "required" if spec.default is None else f"default {spec.default or 'empty'}"
-        # --help shows `--scope {all,control-plane,workers}`, or the flag's last word: `--poll-interval INTERVAL`.
-        metavar = f"{{{','.join(spec.choices)}}}" if spec.choices else spec.field_name.rsplit("_", 1)[-1].upper()
-        parser.add_argument(
-            spec.flag, dest=spec.field_name, metavar=metavar, help=f"{spec.help} ({default}; {spec.env})"
-        )
-    return parser

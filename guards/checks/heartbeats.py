@@ -84,7 +84,7 @@ class HeartbeatMonitor:
         return self.latest
 
     def refresh(self) -> None:
-        """Read the Leases once, store the result or the error in `latest`, and call `wake` if something changed."""
+        """Read the Leases once, store the result or the error in `latest`, and call `on_change` after a change."""
         started_at = self.clock.now()
         before = self.latest
         try:

@@ -45,7 +45,7 @@ class CheckMonitor:
         return self.readings()
 
     def evaluate(self, check: Check) -> None:
-        """Evaluate one check, store the reading, and call `wake` if the check started or stopped passing."""
+        """Evaluate one check, store the reading, and call `on_change` if the check started or stopped passing."""
         started_at = self.clock.now()
         previous = self._latest.get(check)
         try:

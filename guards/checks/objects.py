@@ -36,27 +36,17 @@ def evaluate(check: ObjectCheck, expression: Expression, client: ObjectReader, n
 
     Raise KubeError if they cannot be read.
     """
+    kind = kind_of(check)
 
     def evaluate_object(manifest: Object) -> CheckOutcome:
-        metadata = manifest["metadata"]
-        metadata.pop("managedFields", None)  # often half of the object, and all of it is converted for CEL
-        failure = expression.explain_failure(manifest, client.now())
-
-        name = metadata["name"]
-        if metadata.get("namespace") and namespace == CLUSTER_WIDE:
-            name = f"{metadata['namespace']}/{name}"
-        message = f"{check.kind} {name}"
-        details = failure or expression.format_values(manifest)
-        if details:
-            message += f" ({details})"
-        state = CheckState.PASSING if failure is None else CheckState.FAILING
-        return CheckOutcome(state, message)
+        label = f"{check.kind} {_display_name(manifest, namespace)}"
+        return _evaluate_object(manifest, label, expression, client.now())
 
     try:
         if check.name:
-            outcomes = [evaluate_object(client.get(kind_of(check), namespace, check.name))]
+            outcomes = [evaluate_object(client.get(kind, namespace, check.name))]
         else:
-            outcomes = client.list(kind_of(check), namespace, check.selector, evaluate_object)
+            outcomes = client.list(kind, namespace, check.selector, evaluate_object)
     except (Invalid, NotFound, NotServed) as error:
         return CheckOutcome(CheckState.FAILING, str(error))
     except ResponseTooLarge as error:
@@ -70,6 +60,24 @@ def evaluate(check: ObjectCheck, expression: Expression, client: ObjectReader, n
     if len(outcomes) == 1:
         return outcomes[0]
     return CheckOutcome(CheckState.PASSING, f"all {len(outcomes)} {check.kind} objects")
+
+
+def _evaluate_object(manifest: Object, label: str, expression: Expression, now: datetime) -> CheckOutcome:
+    """Return the outcome for one object, with a message such as `Volume data (status.phase="Degraded")`."""
+    manifest["metadata"].pop("managedFields", None)  # often half of the object, and all of it is converted for CEL
+    failure = expression.explain_failure(manifest, now)
+    if failure is not None:
+        return CheckOutcome(CheckState.FAILING, f"{label} ({failure})")
+    values = expression.format_values(manifest)
+    return CheckOutcome(CheckState.PASSING, f"{label} ({values})" if values else label)
+
+
+def _display_name(manifest: Object, searched_namespace: str) -> str:
+    """Return the object's name, with its namespace if the check searches all namespaces."""
+    metadata = manifest["metadata"]
+    if metadata.get("namespace") and searched_namespace == CLUSTER_WIDE:
+        return f"{metadata['namespace']}/{metadata['name']}"
+    return str(metadata["name"])
 
 
 def _outcome_without_objects(check: ObjectCheck, client: ObjectReader, namespace: str) -> CheckOutcome:

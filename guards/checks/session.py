@@ -7,7 +7,8 @@ from dataclasses import dataclass, field, replace
 from pathlib import Path
 from tempfile import TemporaryDirectory
 
-from guards.checks.credentials import SecretReader, endpoint_from_kubeconfig
+from guards.checks.credentials import SecretReader
+from guards.checks.kubeconfig import endpoint_from_kubeconfig
 from guards.checks.outcome import CHECK_LIMITS, UnusableCredential
 from guards.kube.access import CLUSTER_WIDE
 from guards.kube.api.client import Client

@@ -38,6 +38,9 @@ Such a suspension has no end time, so this length is assumed.
 
 
 _PERSISTED_FIELDS = [field for field in fields(RunState) if field.metadata["persisted"]]
+_WHOLE_RUN_FIELD_NAMES = [field.name for field in _PERSISTED_FIELDS if field.metadata["whole_run"]]
+_STABLE_FIELD_NAMES = [field.name for field in _PERSISTED_FIELDS if not field.metadata["volatile"]]
+_POD_CLOCK_FIELD_NAMES = [field.name for field in _PERSISTED_FIELDS if not field.metadata["server_time"]]
 
 
 def state_for_suspension(run_state: RunState, wait: Wait, now: datetime) -> RunState:
@@ -66,8 +69,7 @@ def state_after_wait_step(run_state: RunState, now: datetime) -> RunState:
 
 def _keep_whole_run_fields(run_state: RunState) -> RunState:
     """Return a run state in which only the fields that outlast a suspension have kept their values."""
-    names = [field.name for field in _PERSISTED_FIELDS if field.metadata["whole_run"]]
-    return RunState(**{name: getattr(run_state, name) for name in names})
+    return RunState(**{name: getattr(run_state, name) for name in _WHOLE_RUN_FIELD_NAMES})
 
 
 def extract_persisted_state(run_state: RunState) -> RunState:
@@ -86,8 +88,7 @@ def extract_persisted_state(run_state: RunState) -> RunState:
 
 def is_same_state(one: RunState, other: RunState) -> bool:
     """Return whether two persisted run states are equal, ignoring the fields that change at every poll."""
-    names = [field.name for field in _PERSISTED_FIELDS if not field.metadata["volatile"]]
-    return all(getattr(one, name) == getattr(other, name) for name in names)
+    return all(getattr(one, name) == getattr(other, name) for name in _STABLE_FIELD_NAMES)
 
 
 def restore_run_state(run_state: RunState, renewed_at: datetime, now: datetime) -> RunState:
@@ -116,8 +117,7 @@ def restore_run_state(run_state: RunState, renewed_at: datetime, now: datetime) 
 
 def _shift_pod_times(run_state: RunState, offset: timedelta) -> RunState:
     """Add `offset` to the saved timestamps that use the pod's clock. Those of the API server stay as they are."""
-    names = [field.name for field in _PERSISTED_FIELDS if not field.metadata["server_time"]]
-    shifted = {name: _shift_timestamps(getattr(run_state, name), offset) for name in names}
+    shifted = {name: _shift_timestamps(getattr(run_state, name), offset) for name in _POD_CLOCK_FIELD_NAMES}
     return replace(run_state, **shifted)
 
 

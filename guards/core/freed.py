@@ -99,7 +99,6 @@ class ServerState:
     accepted: bool
     has_power_management: bool
     has_server_binding: bool
-    """Whether it has a ServerBinding."""
     in_use: bool
     is_clean: bool
     is_wiping: bool

@@ -10,12 +10,12 @@ from guards.kube.argo.event_output import get_output
 from guards.kube.argo.unstarted import CANNOT_START_PREFIX
 from guards.kube.fields import get_str
 from guards.kube.ports import Object
-from guards.parameters import VerdictParameters
 from guards.shared.cli_hints import cli_hint
 from guards.shared.hooks import HOOK_TEMPLATE_PREFIX
 from guards.shared.log_tail import flatten_hook_message
 from guards.shared.text import printable
 from guards.shared.trials import TRIAL_LABEL, Trial, TrialMethod
+from guards.subcommand_parameters import VerdictParameters
 
 EXPORT_COMMAND = "capi-rollout export"
 _MAX_MESSAGE_CHARS = 1_200

@@ -12,11 +12,12 @@ from guards.drill.rows import DrillRow, summarize_rows
 from guards.exits import Exit
 from guards.kube.fields import get_list, get_str
 from guards.kube.ports import Object
-from guards.parameters import SCOPES, VerdictParameters
+from guards.parameters import SCOPES
 from guards.shared.cli_hints import cli_hint
 from guards.shared.hooks import hook_names_in_call
 from guards.shared.remedies import Remedy, Risk, inspection_remedy, safe_remedy, suggest_rerun
 from guards.shared.trials import DRILL_STEP, SIDECAR_TRIAL
+from guards.subcommand_parameters import VerdictParameters
 
 
 def build_result(workflow: Object, rows: list[DrillRow], parameters: VerdictParameters) -> Result:

@@ -15,9 +15,9 @@ from guards.kube.argo.nodes import FAILED_PHASES, sort_by_start_time
 from guards.kube.argo.unstarted import CANNOT_START_PREFIX, pending_duration
 from guards.kube.fields import get_str
 from guards.kube.ports import Object
-from guards.parameters import VerdictParameters
 from guards.shared.hooks import CALL_PARAMETER, hook_names_in_call
 from guards.shared.trials import TRY_TEMPLATE, Trial, TrialMethod, parse_trials
+from guards.subcommand_parameters import VerdictParameters
 
 STUCK_POD_GRACE = timedelta(seconds=30)
 """How long a drill waits for a pod that is known to be unable to start. A run waits for the whole timeout."""

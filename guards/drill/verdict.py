@@ -23,8 +23,8 @@ from guards.kube.errors import KubeError, Unreachable
 from guards.kube.fields import get_str
 from guards.kube.ports import Clock, ManagementCluster, Object
 from guards.output.journal import Journal
-from guards.parameters import VerdictParameters
 from guards.shared.trials import DRILL_STEP, ROWS_OUTPUT, TRY_TEMPLATE
+from guards.subcommand_parameters import VerdictParameters
 
 POLL_INTERVAL_SECONDS = 2.0
 USUAL_START_SECONDS = 10.0

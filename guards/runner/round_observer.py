@@ -21,8 +21,8 @@ from guards.kube.lease.annotations import parse_lease_state
 from guards.kube.lease.holder import FINISHED_PHASES
 from guards.kube.ports import Clock, ManagementCluster, Object
 from guards.output.journal import Journal
-from guards.parameters import RoundParameters
 from guards.shared.naming import lease_name
+from guards.subcommand_parameters import RoundParameters
 
 MIN_POLL_INTERVAL = timedelta(seconds=1)
 MAX_POLL_INTERVAL = timedelta(seconds=5)

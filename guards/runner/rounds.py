@@ -26,7 +26,6 @@ from guards.kube.argo.rounds import latest_round_number
 from guards.kube.errors import KubeError
 from guards.kube.ports import Clock, ManagementCluster
 from guards.output.journal import Journal
-from guards.parameters import RoundParameters
 from guards.runner.round_observer import RoundsObservation, observe_rounds, read_workflow_nodes
 from guards.shared.stages import (
     MACHINE_TEMPLATE,
@@ -40,6 +39,7 @@ from guards.shared.stages import (
     Stage,
     display_name,
 )
+from guards.subcommand_parameters import RoundParameters
 
 
 def run_round(cluster: ManagementCluster, clock: Clock, journal: Journal, parameters: RoundParameters) -> Result:

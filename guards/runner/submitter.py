@@ -15,7 +15,6 @@ from guards.kube.errors import Conflict, Forbidden, KubeError, NotFound
 from guards.kube.fields import get_label, get_str
 from guards.kube.ports import Clock, ManagementCluster, Object
 from guards.output.journal import Journal
-from guards.parameters import SubmitParameters
 from guards.runner.follower import UnfinishedResult, WorkflowFollower
 from guards.shared.cli_hints import cli_hint
 from guards.shared.naming import (
@@ -28,6 +27,7 @@ from guards.shared.naming import (
 )
 from guards.shared.remedies import inspection_remedy, remedy_to_json, safe_remedy, sort_by_risk
 from guards.shared.submit_step import EXIT_CODE_OUTPUT, FINDINGS_OUTPUT, RUN_OUTPUT
+from guards.subcommand_parameters import SubmitParameters
 
 MAX_FINDINGS_BYTES = 16_000
 """The most bytes of findings in the step's output. Argo stores outputs in the Workflow."""

@@ -9,7 +9,8 @@ from dataclasses import dataclass
 from itertools import product
 from pathlib import Path
 
-from guards.checks.credentials import SecretReader, endpoint_from_kubeconfig
+from guards.checks.credentials import SecretReader
+from guards.checks.kubeconfig import endpoint_from_kubeconfig
 from guards.checks.outcome import UnusableCredential
 from guards.kube.api.client import Client
 from guards.kube.api.endpoint import Connection

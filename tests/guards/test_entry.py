@@ -154,7 +154,7 @@ def environment_of(verb: str, stop: threading.Event, monkeypatch: pytest.MonkeyP
     monkeypatch.setattr("guards.start.run_step", run_step)
     command: Any = SimpleNamespace(subcommand=verb, parameters=parameters(**given))
     client: Any = SimpleNamespace(now=None)
-    assert start._run_verb(command, client, Journal(), stop) == 0
+    assert start._run_subcommand(command, client, Journal(), stop) == 0
     return found[0]
 
 

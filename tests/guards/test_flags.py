@@ -7,9 +7,11 @@ from pathlib import Path
 
 import pytest
 
+from guards.command_line import read_command
 from guards.exits import Exit
-from guards.flags import BadInput, read_command, read_parameters
-from guards.parameters import KNOBS, BackstopParameters
+from guards.flags import BadInput, read_parameters
+from guards.parameters import KNOBS
+from guards.subcommand_parameters import BackstopParameters
 
 
 def file(path: Path, **values: str) -> str:

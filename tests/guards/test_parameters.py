@@ -5,7 +5,9 @@ from datetime import timedelta
 import pytest
 from pydantic import BaseModel, Field, ValidationError
 
-from guards.parameters import BackstopParameters, Parameters, ParameterSpec, Scope, _parameter_specs
+from guards.parameters import Parameters, Scope
+from guards.shared.parameter_specs import ParameterSpec, parameter_specs
+from guards.subcommand_parameters import BackstopParameters
 
 
 class Fields(BaseModel):
@@ -20,7 +22,7 @@ def test_run_parameter_takes_its_name_default_choices_and_description_from_its_p
     """The WorkflowTemplate's arguments, the flags, the environment variables and the reference docs are all generated
     from the `ParameterSpec`s.
     """
-    assert _parameter_specs(Fields) == (
+    assert parameter_specs(Fields) == (
         ParameterSpec("clusterName", "cluster_name", None, (), "Of the Cluster.", is_set_by_template=False),
         ParameterSpec("scope", "scope", "all", ("all", "control-plane", "workers"), "", is_set_by_template=False),
         ParameterSpec("pollInterval", "poll_interval", "30s", (), "Between two looks.", is_set_by_template=False),

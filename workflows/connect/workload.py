@@ -12,7 +12,7 @@ from pathlib import Path
 from tempfile import TemporaryDirectory
 from typing import NamedTuple
 
-from guards.checks.credentials import endpoint_from_kubeconfig
+from guards.checks.kubeconfig import endpoint_from_kubeconfig
 from guards.checks.outcome import UnusableCredential
 from guards.exits import Exit
 from guards.kube.access import ANY_LABELS, CLUSTER, CLUSTER_WIDE, MACHINE, SECRET

@@ -5,7 +5,8 @@ from typing import Any
 from hera.workflows import models
 from hera.workflows.parameter import Parameter
 
-from guards.parameters import USER_PARAMETER_SPECS, ParameterSpec
+from guards.parameters import USER_PARAMETER_SPECS
+from guards.shared.parameter_specs import ParameterSpec
 from workflows.manifests.run_defaults import parameter_default, varies_by_cluster
 from workflows.site import Site
 

@@ -16,10 +16,11 @@ from hera.workflows import models
 from hera.workflows.parameter import Parameter
 
 from guards.kube.access import TALOS_CONTROL_PLANE
-from guards.parameters import CONTRACT, MAY_PING_OUTPUT, NO_CONTROL_PLANES, BackstopStarts
+from guards.parameters import CONTRACT
 from guards.shared.check_specs import ObjectCheck
 from guards.shared.naming import instance_labels
 from guards.shared.workload_access import KUBECONFIGS_SECRET
+from guards.subcommand_parameters import MAY_PING_OUTPUT, NO_CONTROL_PLANES, BackstopStarts
 from workflows.manifests.isolated import CronWorkflow, Script, Step, Steps, WorkflowTemplate, isolate_hera_context
 from workflows.manifests.key_order import move_name_keys_first, sort_for_reading
 from workflows.manifests.metadata import BACKSTOP_NAME, PART_OF_LABELS, Manifest

@@ -4,7 +4,8 @@ A value in the cluster's entry in rollout.yaml comes first, then a value at the 
 built-in default.
 """
 
-from guards.parameters import DEFAULT_REMEDIATIONS, USER_PARAMETER_SPECS, ParameterSpec
+from guards.parameters import DEFAULT_REMEDIATIONS, USER_PARAMETER_SPECS
+from guards.shared.parameter_specs import ParameterSpec
 from workflows.manifests.settings_text import format_settings
 from workflows.site import Notification, Site
 

@@ -19,8 +19,9 @@ from hera.workflows.script import Script as HeraScript
 from hera.workflows.script import ScriptConstructor
 
 from guards.exits import RETRIED_IN_A_FAILED_POD
-from guards.parameters import CONTRACT, ENFORCING_CONTRACT, ENV_PREFIX, KNOBS, USER_PARAMETER_SPECS
+from guards.parameters import CONTRACT, ENFORCING_CONTRACT, KNOBS, USER_PARAMETER_SPECS
 from guards.shared.naming import settings_configmap_name
+from guards.shared.parameter_specs import ENV_PREFIX
 from guards.shared.stages import MACHINE_WEIGHT
 from workflows.manifests import settings
 from workflows.manifests.isolated import Script, display_name_annotation

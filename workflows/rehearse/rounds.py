@@ -31,7 +31,7 @@ from guards.kube.access import Kind
 from guards.kube.errors import NotFound
 from guards.kube.lease.annotations import PROGRESS_KEY
 from guards.kube.ports import Clock, ManagementCluster, Object
-from guards.parameters import Parameters, RoundParameters
+from guards.parameters import Parameters
 from guards.runner.rounds import run_round
 from guards.shared.hooks import Phase, decode_hook_inputs
 from guards.shared.naming import lease_name
@@ -49,6 +49,7 @@ from guards.shared.stages import (
 )
 from guards.simulator.simulation import Simulation
 from guards.simulator.stored import StoredObject
+from guards.subcommand_parameters import RoundParameters
 from workflows.rehearse.journals import OutputJournal
 
 T = TypeVar("T")

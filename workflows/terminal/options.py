@@ -13,8 +13,9 @@ import typer
 
 from guards.exits import Exit
 from guards.kube.errors import NotConfigured, Unauthenticated, Unreachable
-from guards.parameters import DEFAULT_REMEDIATIONS, USER_PARAMETER_SPECS, ParameterSpec
+from guards.parameters import DEFAULT_REMEDIATIONS, USER_PARAMETER_SPECS
 from guards.shared.durations import parse_duration
+from guards.shared.parameter_specs import ParameterSpec
 from workflows.terminal.console import print_message
 from workflows.terminal.problem import CommandError
 from workflows.terminal.target import ARGO_NAMESPACE as ARGO_NAMESPACE

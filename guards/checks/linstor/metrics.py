@@ -8,21 +8,19 @@ are explained in the HELP lines of the response. The label names are those of LI
 """
 
 import math
-import re
 from collections import defaultdict
 from collections.abc import Mapping
+from dataclasses import dataclass
 
 from guards.checks.linstor import controller, declared
 from guards.checks.linstor.controller import DefinitionRow, GroupRow, Listing, NodeRow, PoolRow, ResourceRow
 from guards.checks.linstor.declared import StorageClass
+from guards.checks.linstor.samples import Samples, parse_samples, values_by_labels
 from guards.kube.api.client import Client
 from guards.kube.errors import Malformed
 
 _METRICS_PATH = "/metrics?error_reports=false"
 """Counting the error reports would wait up to ten seconds for a satellite."""
-_SAMPLE = re.compile(r"(\w+)(?:\{(.*)\})? (\S+)")
-"""A line of Prometheus's text format, such as `linstor_node_state{node="w-1"} 2.0`."""
-_LABEL = re.compile(r'(\w+)="([^"]*)"')
 _NODE_STATE_ONLINE = 2
 _DISKLESS_BY_DESIGN = 4
 _DISK_STATES: Mapping[float, str] = {1: "UpToDate", 4: "Diskless", 5: "Inconsistent", 90: "Diskless"}
@@ -31,8 +29,16 @@ _DISK_STATES: Mapping[float, str] = {1: "UpToDate", 4: "Diskless", 5: "Inconsist
 4 is a replica that is meant to have no disk, and 90 is one that has lost its disk. LINSTOR reports Outdated as unknown.
 """
 
-_Samples = Mapping[str, list[tuple[dict[str, str], float]]]
-"""The labels and the value of each sample, by metric."""
+
+@dataclass(frozen=True, slots=True)
+class _VolumeMetrics:
+    """The metrics of one DRBD volume of a replica."""
+
+    number: int
+    pool_name: str
+    state: float
+    allocated_kib: int | None
+    has_disk: bool
 
 
 def read_listing(client: Client, namespace: str, class_names: Mapping[str, str]) -> Listing:
@@ -44,11 +50,11 @@ def read_listing(client: Client, namespace: str, class_names: Mapping[str, str])
     class_by_resource: dict[str, StorageClass] = defaultdict(StorageClass)
     for resource, name in class_names.items():
         class_by_resource[resource] = classes.get(name, StorageClass())
-    defaults = declared.read_controller_properties(client)
+    controller_properties = declared.read_controller_properties(client)
 
     body = controller.fetch(client, namespace, _METRICS_PATH)
     try:
-        samples = _parse_samples(body.decode())
+        samples = parse_samples(body.decode())
         pools = _build_pool_rows(samples)
         resources = _build_resource_rows(samples, pools, class_by_resource)
         groups = _build_group_rows(samples, resources, class_by_resource)
@@ -58,55 +64,27 @@ def read_listing(client: Client, namespace: str, class_names: Mapping[str, str])
             resources=resources,
             definitions=[DefinitionRow(name=name, resource_group_name=group.name) for name, group in groups.items()],
             group_by_definition=groups,
-            controller_properties=defaults,
+            controller_properties=controller_properties,
         )
     except (KeyError, ValueError):  # the error would quote the response
         request = controller.describe_request(namespace, _METRICS_PATH)
         raise Malformed(request, "the response does not match LINSTOR's metrics") from None
 
 
-def _parse_samples(body: str) -> _Samples:
-    samples: _Samples = defaultdict(list)
-    for line in body.splitlines():
-        if not line.startswith("linstor_"):  # a comment, or a metric of the JVM
-            continue
-        match = _SAMPLE.fullmatch(line)
-        if match is None:
-            raise ValueError("not a sample")
-        metric, labels, value = match.groups("")
-        samples[metric].append((dict(_LABEL.findall(labels)), float(value)))
-    return samples
-
-
-def _values_by_labels(samples: _Samples, metric: str, *label_names: str) -> dict[tuple[str, ...], float]:
-    """Return a metric's values. Each is keyed by the values of the labels in `label_names`."""
-    values = {}
-    for labels, value in samples[metric]:
-        key = tuple(labels[name] for name in label_names)
-        values[key] = value
-    return values
-
-
-def _bytes_to_kib(size: float | None) -> int | None:
-    if size is None or not math.isfinite(size):  # an unknown size is NaN
-        return None
-    return int(size) // 1024
-
-
-def _build_node_rows(samples: _Samples) -> list[NodeRow]:
+def _build_node_rows(samples: Samples) -> list[NodeRow]:
     rows = []
-    states = _values_by_labels(samples, "linstor_node_state", "node")
+    states = values_by_labels(samples, "linstor_node_state", "node")
     for (name,), state in states.items():
         status = "ONLINE" if state == _NODE_STATE_ONLINE else ""
         rows.append(NodeRow.model_validate({"name": name, "connection_status": status}))
     return rows
 
 
-def _build_pool_rows(samples: _Samples) -> list[PoolRow]:
+def _build_pool_rows(samples: Samples) -> list[PoolRow]:
     label_names = "node", "storage_pool", "driver"
-    free = _values_by_labels(samples, "linstor_storage_pool_capacity_free_bytes", *label_names)
-    errors = _values_by_labels(samples, "linstor_storage_pool_error_count", *label_names)
-    totals = _values_by_labels(samples, "linstor_storage_pool_capacity_total_bytes", *label_names)
+    free = values_by_labels(samples, "linstor_storage_pool_capacity_free_bytes", *label_names)
+    errors = values_by_labels(samples, "linstor_storage_pool_error_count", *label_names)
+    totals = values_by_labels(samples, "linstor_storage_pool_capacity_total_bytes", *label_names)
 
     rows = []
     for key, total in totals.items():
@@ -123,44 +101,57 @@ def _build_pool_rows(samples: _Samples) -> list[PoolRow]:
 
 
 def _build_resource_rows(
-    samples: _Samples, pools: list[PoolRow], class_by_resource: Mapping[str, StorageClass]
+    samples: Samples, pools: list[PoolRow], class_by_resource: Mapping[str, StorageClass]
 ) -> list[ResourceRow]:
     """Return a row for each replica, by grouping the volume samples by resource and node."""
     label_names = "resource", "node", "volume", "storage_pool"
-    allocated = _values_by_labels(samples, "linstor_volume_allocated_size_bytes", *label_names)
+    allocated = values_by_labels(samples, "linstor_volume_allocated_size_bytes", *label_names)
     diskless_pools = {(pool.node_name, pool.storage_pool_name) for pool in pools if pool.provider_kind == "DISKLESS"}
 
     volumes_by_replica = defaultdict(list)
-    replicas_with_disk = set()
-    for key, state in _values_by_labels(samples, "linstor_volume_state", *label_names).items():
+    for key, state in values_by_labels(samples, "linstor_volume_state", *label_names).items():
         resource, node, number, pool = key
-        volume = {
-            "volume_number": int(number),
-            "storage_pool_name": pool,
-            "allocated_size_kib": _bytes_to_kib(allocated.get(key)),
-            "state": {"disk_state": _DISK_STATES.get(state)},
-        }
+        volume = _VolumeMetrics(
+            number=int(number),
+            pool_name=pool,
+            state=state,
+            allocated_kib=_bytes_to_kib(allocated.get(key)),
+            # A node that is offline reports no state, so only the pool shows that its replica has no disk.
+            has_disk=state != _DISKLESS_BY_DESIGN and (node, pool) not in diskless_pools,
+        )
         volumes_by_replica[resource, node].append(volume)
 
-        # A node that is offline reports no state, so only the pool shows that it has a client or a tie-breaker.
-        if state != _DISKLESS_BY_DESIGN and (node, pool) not in diskless_pools:
-            replicas_with_disk.add((resource, node))
+    return [
+        _build_resource_row(resource, node, volumes, class_by_resource[resource])
+        for (resource, node), volumes in volumes_by_replica.items()
+    ]
 
-    rows = []
-    for (resource, node), volumes in volumes_by_replica.items():
-        row = {
-            "name": resource,
-            "node_name": node,
-            "flags": [] if (resource, node) in replicas_with_disk else ["DISKLESS"],
-            "volumes": volumes,
-            "layer_object": {"type": "DRBD" if class_by_resource[resource].uses_drbd else "STORAGE"},
+
+def _build_resource_row(
+    name: str, node: str, volumes: list[_VolumeMetrics], storage_class: StorageClass
+) -> ResourceRow:
+    """Return one replica, from the JSON that `/v1/view/resources` would have for it."""
+    volume_rows = [
+        {
+            "volume_number": volume.number,
+            "storage_pool_name": volume.pool_name,
+            "allocated_size_kib": volume.allocated_kib,
+            "state": {"disk_state": _DISK_STATES.get(volume.state)},
         }
-        rows.append(ResourceRow.model_validate(row))
-    return rows
+        for volume in volumes
+    ]
+    row = {
+        "name": name,
+        "node_name": node,
+        "flags": [] if any(volume.has_disk for volume in volumes) else ["DISKLESS"],
+        "volumes": volume_rows,
+        "layer_object": {"type": "DRBD" if storage_class.uses_drbd else "STORAGE"},
+    }
+    return ResourceRow.model_validate(row)
 
 
 def _build_group_rows(
-    samples: _Samples, resources: list[ResourceRow], class_by_resource: Mapping[str, StorageClass]
+    samples: Samples, resources: list[ResourceRow], class_by_resource: Mapping[str, StorageClass]
 ) -> dict[str, GroupRow]:
     """Return the group of each resource, with the settings of its StorageClass."""
     group_names = {}
@@ -180,3 +171,9 @@ def _build_group_rows(
         }
         groups[resource.name] = GroupRow.model_validate(row)
     return groups
+
+
+def _bytes_to_kib(size: float | None) -> int | None:
+    if size is None or not math.isfinite(size):  # an unknown size is NaN
+        return None
+    return int(size) // 1024

@@ -19,7 +19,7 @@ class StoragePool:
 
     name: str
     provider_kind: str
-    """Its `provider_kind`, such as `LVM_THIN`."""
+    """The storage backend, such as `LVM_THIN`."""
     usable: bool
     free_kib: int
 
@@ -54,7 +54,6 @@ class Node:
     online: bool
     """Whether LINSTOR's controller is connected to the node's satellite."""
     accepts_new_replicas: bool
-    """Whether LINSTOR may place new replicas here."""
     pools: Mapping[str, StoragePool]
     satellite: Satellite | None
     has_kubernetes_node: bool
@@ -109,9 +108,7 @@ class Volume:
     """`NAMESPACE/NAME` of the claim that has or had it. Empty if there is none."""
     resource_group_name: str
     desired_copies: int
-    """The number of copies that the volume should have."""
     uses_drbd: bool
-    """Whether it uses DRBD."""
     replicas: tuple[Replica, ...]
     allowed_pool_names: frozenset[str]
     """The pools in which its group places replicas. Empty for any."""

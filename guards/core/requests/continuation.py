@@ -35,8 +35,9 @@ from guards.core.request_record import (
 )
 from guards.core.rollout.rules.outlook import has_work_left, scope_for_next_run, scopes_with_work
 from guards.core.rollout.tracking.completion import describe_unfinished
-from guards.parameters import BackstopStarts, Scope
+from guards.parameters import Scope
 from guards.shared.naming import run_name_prefix
+from guards.subcommand_parameters import BackstopStarts
 
 SPEC_QUIET_PERIOD = timedelta(minutes=10)
 """How long the specs must be unchanged before a commit counts as fully applied.

@@ -10,10 +10,10 @@ from guards.core.verdict import Result
 from guards.exits import Exit
 from guards.kube.ports import Clock, ManagementCluster
 from guards.output.journal import Journal
-from guards.parameters import MAY_PING_OUTPUT, BackstopParameters
 from guards.runner.backstop.clusters import BackstopServices, ClusterPass
 from guards.runner.backstop.lost_events import start_missed_runs
 from guards.runner.backstop.reports import BackstopReport
+from guards.subcommand_parameters import MAY_PING_OUTPUT, BackstopParameters
 
 __all__ = ["BackstopServices", "run_backstop"]
 

@@ -45,12 +45,13 @@ from guards.kube.errors import Conflict, KubeError, NotFound
 from guards.kube.lease.lock import LeaseLock, UnreadableLease
 from guards.kube.lease.requests import read_request_record, update_request_record
 from guards.kube.ports import Clock, ManagementCluster, Object
-from guards.parameters import KNOBS, BackstopParameters, Parameters
+from guards.parameters import KNOBS, Parameters
 from guards.runner.backstop.reports import BackstopReport, error_report
 from guards.runner.notifier import Receiver
 from guards.runner.requests import with_missed_ending
 from guards.shared import sentences
 from guards.shared.naming import BACKSTOP_SUBMITTER, SUBMITTED_BY, WORKFLOW_TEMPLATE
+from guards.subcommand_parameters import BackstopParameters
 
 
 @dataclass(frozen=True)

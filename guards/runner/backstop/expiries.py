@@ -8,7 +8,7 @@ from contextlib import suppress
 from datetime import datetime
 from pathlib import Path
 
-from guards.checks.credentials import embedded_certificates
+from guards.checks.kubeconfig import embedded_certificates
 from guards.checks.outcome import UnusableCredential
 from guards.core.poll import Poll
 from guards.core.requests.expiries import ExpiryDates, expiry_findings

@@ -23,10 +23,11 @@ from guards.kube.fields import get_int, get_label, get_list, get_str, is_deletin
 from guards.kube.lease.lock import UnreadableLease
 from guards.kube.lease.requests import read_request_record
 from guards.kube.ports import Clock, ManagementCluster, Object
-from guards.parameters import NO_CONTROL_PLANES, BackstopParameters, Parameters
+from guards.parameters import Parameters
 from guards.runner.backstop.reports import BackstopReport, error_report
 from guards.shared.cli_hints import cli_hint
 from guards.shared.naming import CLUSTER_LABEL
+from guards.subcommand_parameters import NO_CONTROL_PLANES, BackstopParameters
 
 _NO_SELECTOR = ""
 

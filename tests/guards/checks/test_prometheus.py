@@ -6,8 +6,8 @@ from urllib.parse import parse_qs, urlsplit
 
 import pytest
 
-from guards.checks import prometheus
 from guards.checks.outcome import CheckState
+from guards.checks.prometheus_response import evaluate_response
 from guards.kube.api.transport import Response
 from guards.shared.check_specs import PrometheusCheck, decode_checks
 from tests.support.api.faulty import reply
@@ -24,9 +24,7 @@ def result(kind: str, value: object) -> dict:
 
 
 def judged(body: object, status: int = 200) -> CheckState:
-    return prometheus.evaluate_response(
-        Response(status, {}, reply(status, body).partition(b"\r\n\r\n")[2]), "url"
-    ).state
+    return evaluate_response(Response(status, {}, reply(status, body).partition(b"\r\n\r\n")[2]), "url").state
 
 
 @pytest.mark.parametrize("body", [vector("1"), vector("1", "1"), result("scalar", [1.5, "1"])])
@@ -92,7 +90,7 @@ def test_health_check_fails_if_the_prometheus_response_is_marked_as_partial(
 )
 def test_check_passes_if_the_prometheus_response_is_not_flagged_as_partial(fields: dict, headers: dict) -> None:
     answer = Response(200, headers, json.dumps(vector("1") | fields).encode())
-    assert prometheus.evaluate_response(answer, "url").state is CheckState.PASSING
+    assert evaluate_response(answer, "url").state is CheckState.PASSING
 
 
 @pytest.fixture

@@ -14,9 +14,10 @@ from guards.kube.argo.unstarted import CANNOT_START_PREFIX, describe_unscheduled
 from guards.kube.argo.workflow import derive_run_result
 from guards.kube.errors import Forbidden
 from guards.output.journal import Journal
-from guards.parameters import Parameters, VerdictParameters
+from guards.parameters import Parameters
 from guards.shared.hooks import encode_hook_inputs
 from guards.shared.trials import Trial, TrialMethod, encode_trials
+from guards.subcommand_parameters import VerdictParameters
 from workflows.drills.workflow import read_drill_rows
 
 NOON = datetime(2026, 1, 1, 12, tzinfo=UTC)

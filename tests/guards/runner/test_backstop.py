@@ -17,9 +17,9 @@ from guards.kube.api.client import Client
 from guards.kube.api.connect import connect
 from guards.kube.api.transport import Limits
 from guards.output.journal import Journal
-from guards.parameters import BackstopParameters
 from guards.runner.backstop import run_backstop
 from guards.shared.naming import run_metadata
+from guards.subcommand_parameters import BackstopParameters
 from tests.support.cli.fakeapi import WORKFLOWS, FakeApi, kubeconfig, not_found, status
 from tests.support.messages import says
 

@@ -17,10 +17,10 @@ from guards.core.verdict import Decision, Result
 from guards.exits import Exit
 from guards.kube.errors import Forbidden, NotFound, Unreachable
 from guards.kube.lease.annotations import encode_lease_state
-from guards.parameters import RoundParameters
 from guards.runner.round_observer import MAX_LEASE_SILENCE
 from guards.runner.rounds import run_round
 from guards.shared.stages import Stage
+from guards.subcommand_parameters import RoundParameters
 from tests.support.core.builders import NOON, parameters
 from tests.support.hooks.nodes import node
 from tests.support.hooks.polls import AFTER, BEFORE, END, hooks

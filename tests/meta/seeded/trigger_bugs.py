@@ -10,7 +10,7 @@ RBAC, ACCESS, SITE = "workflows/manifests/rbac.py", "guards/kube/access.py", "wo
 UNATTENDED, LOOK, FLAGS = (
     "guards/core/requests/lost_events.py",
     "guards/runner/backstop/lost_events.py",
-    "guards/flags.py",
+    "guards/command_line.py",
 )
 T, U, L = (
     "tests/workflows/manifests/test_trigger.py::",

@@ -12,9 +12,9 @@ from functools import partial
 from random import Random
 from types import SimpleNamespace
 
-from guards.checks import prometheus
 from guards.checks.monitor import CheckMonitor
 from guards.checks.outcome import CheckOutcome
+from guards.checks.prometheus_response import evaluate_response
 from guards.core.verdict import Result
 from guards.kube.api.transport import Response
 from guards.shared.check_specs import Check, PrometheusCheck, encode_checks
@@ -306,7 +306,7 @@ class Rollout(Cluster):
             raise ConnectionError
         samples = [] if fault == "check is empty" else [{"metric": {}, "value": [0, "0" if fault else "1"]}]
         body = {"status": "success", "data": {"resultType": "vector", "result": samples}}
-        return prometheus.evaluate_response(Response(200, {}, json.dumps(body).encode()), "url")
+        return evaluate_response(Response(200, {}, json.dumps(body).encode()), "url")
 
     def _tick(self) -> None:
         if self.pod_since < math.inf:

@@ -8,7 +8,7 @@ import pytest
 
 from guards import __main__ as entry
 from guards import start
-from guards.flags import Command
+from guards.command_line import Command
 from guards.kube.errors import Conflict, Forbidden, Unreachable
 from guards.simulator import faults
 from tests.support.hooks.argo import AFTER, Hooked
@@ -183,7 +183,7 @@ def send_sigterm(lab, step, parameters, monkeypatch):
         stop.wait()
 
     monkeypatch.setattr(entry, "_run", evicted)
-    monkeypatch.setattr(entry, "_report_signal", lambda *_, **__: 75)
+    monkeypatch.setattr(entry, "_begin_shutdown", lambda *_, **__: 75)
     monkeypatch.setattr(start, "read_command", lambda *_: Command(step, parameters, None, None))
     monkeypatch.setattr(start, "_client", lambda *_: lab)
     handlers = {number: signal.getsignal(number) for number in entry.STOP_SIGNALS}

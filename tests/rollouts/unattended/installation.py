@@ -13,10 +13,10 @@ from guards.core.requests.expiries import ExpiryDates, expiry_findings
 from guards.kube.argo.triggered import build_run_workflow, build_triggered_run
 from guards.kube.errors import Conflict, Unreachable
 from guards.output.journal import Journal
-from guards.parameters import BackstopParameters
 from guards.runner.backstop import BackstopServices, run_backstop
 from guards.shared import naming
 from guards.simulator.timing import NEVER
+from guards.subcommand_parameters import BackstopParameters
 from tests.rollouts.replicated.terminal import Client, Terminal
 from tests.rollouts.unattended.argo import Argo, Workflow
 from tests.rollouts.unattended.judge import RequestJudge

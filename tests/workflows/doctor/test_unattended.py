@@ -11,7 +11,7 @@ from io import StringIO
 import pytest
 import yaml
 
-from guards import start
+from guards import services, start
 from guards.output.journal import Journal
 from tests.support.cli.doctor import doctor as doctor
 from tests.support.cli.doctor import problems
@@ -64,7 +64,7 @@ def outside(cluster):
 def make_pass(cluster, outside, folder, monkeypatch):
     """Run an exported step with its own inputs and mounts. Return its exit code and log."""
     for name in ("TALOS_FOLDER", "SECRETS_FOLDER", "NOTIFY_FOLDER"):
-        monkeypatch.setattr(start, name, f"{folder}{getattr(start, name)}")
+        monkeypatch.setattr(services, name, f"{folder}{getattr(services, name)}")
 
     def run(name="backstop"):
         templates = cluster.the("WorkflowTemplate", "capi-rollout-backstop")["spec"]["templates"]

@@ -7,7 +7,8 @@ from typing import Any
 
 import pytest
 
-from guards.parameters import BACKSTOP_SPECS, CONTRACT
+from guards.parameters import CONTRACT
+from guards.subcommand_parameters import BACKSTOP_SPECS
 from tests.support.export.fleets import fleet
 from tests.workflows.manifests.reading import part
 from tests.workflows.manifests.test_control_planes import site as site_with

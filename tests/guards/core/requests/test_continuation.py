@@ -11,7 +11,8 @@ from guards.core.requests.continuation import (
     record_backstop_pass,
 )
 from guards.core.run_state import RunState
-from guards.parameters import BackstopStarts, Scope
+from guards.parameters import Scope
+from guards.subcommand_parameters import BackstopStarts
 from tests.support.core.builders import CP, NOON, WORKERS, after
 from tests.support.core.requests import polled, recorded, seen
 from tests.support.gate.polls import NEW, OLD, make_poll
