@@ -134,12 +134,7 @@ class Cluster:
             recording = Recording(recorded.flatten_objects(objects), recorded_at)
 
         with as_guard_errors(), recording.open():  # so that an error names the malformed object
-            namespace, name = recorded.find_cluster(recording, cluster)
-            recorded.require_complete_recording(recording, namespace, name)
-            run_parameters = settings.infer_parameters(recording, namespace, name)
-            for template in recording.objects_of_kind(WORKFLOW_TEMPLATE_KIND):
-                if get_str(template, "metadata", "name") == WORKFLOW_TEMPLATE:
-                    run_parameters = settings.read_template_parameters(recording, template, namespace, name)
+            run_parameters = _read_recorded_settings(recording, cluster)
         return cls(recording.open, run_parameters)
 
     def machines(self) -> tuple[Machine, ...]:
@@ -165,6 +160,17 @@ def _read_live_settings(api: ManagementCluster, cluster: str, workflow_namespace
 
     run_parameters = settings.infer_parameters(api, namespace, name)
     settings.require_not_installed(api, workflow_namespace, run_parameters)
+    return run_parameters
+
+
+def _read_recorded_settings(recording: Recording, cluster: str | None) -> dict[str, str]:
+    """Return a recorded cluster's run parameters: those of its WorkflowTemplate, or else inferred defaults."""
+    namespace, name = recorded.find_cluster(recording, cluster)
+    recorded.require_complete_recording(recording, namespace, name)
+    run_parameters = settings.infer_parameters(recording, namespace, name)
+    for template in recording.objects_of_kind(WORKFLOW_TEMPLATE_KIND):
+        if get_str(template, "metadata", "name") == WORKFLOW_TEMPLATE:
+            run_parameters = settings.read_template_parameters(recording, template, namespace, name)
     return run_parameters
 
 

@@ -76,12 +76,14 @@ def require_complete_recording(recording: Recording, namespace: str, name: str) 
 def _require_owner_kinds(recording: Recording, resource: Object) -> None:
     """Raise GuardError if the owners of a Machine or MachineSet imply a kind that was not recorded."""
     known_kinds = {MACHINE_SET.name: MACHINE_SET, MACHINE_DEPLOYMENT.name: MACHINE_DEPLOYMENT, **registry.KINDS}
-    not_recorded = f"but none was recorded. Next: `{RECORD_COMMAND}`"
-
     for owner in get_list(resource, "metadata", "ownerReferences"):
         kind_name = get_str(owner, "kind")
         kind = known_kinds.get(kind_name)
         if kind and not recording.objects_of_kind(kind):
-            raise GuardError(f"{describe_object(resource)} belongs to a {kind}, {not_recorded}")
+            raise GuardError(
+                f"{describe_object(resource)} belongs to a {kind}, but none was recorded. Next: `{RECORD_COMMAND}`"
+            )
         if kind_name == TALOS_CONTROL_PLANE.name and not recording.objects_of_kind(TALOS_CONFIG):
-            raise GuardError(f"{describe_object(resource)} has a {TALOS_CONFIG}, {not_recorded}")
+            raise GuardError(
+                f"{describe_object(resource)} has a {TALOS_CONFIG}, but none was recorded. Next: `{RECORD_COMMAND}`"
+            )

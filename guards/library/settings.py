@@ -12,7 +12,7 @@ from guards.exits import Exit
 from guards.flags import read_parameters
 from guards.kube.access import ANY_LABELS, CLUSTER, LEASE, ROLLOUT_PERMIT, WORKFLOW_TEMPLATE_KIND, Kind
 from guards.kube.argo.applied import config_map_reader, find_site_values_input, read_installed_parameters
-from guards.kube.capi import rows
+from guards.kube.capi.clusters import parse_cluster
 from guards.kube.capi.control_planes import registry
 from guards.kube.capi.listings import read_api_version
 from guards.kube.errors import NotFound, NotServed
@@ -90,7 +90,7 @@ def require_not_installed(api: ManagementCluster, workflow_namespace: str, value
 def _detect_provider(api: ManagementCluster, namespace: str, name: str) -> str:
     """Return the `controlPlaneProvider` that matches the Cluster's control plane."""
     cluster = api.get(CLUSTER, namespace, name)
-    reference = rows.parse_cluster(cluster, read_api_version(cluster, CLUSTER)).control_plane_ref
+    reference = parse_cluster(cluster, read_api_version(cluster, CLUSTER)).control_plane_ref
     if reference is None:
         return registry.OTHER_PROVIDER
 

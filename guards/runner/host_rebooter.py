@@ -30,7 +30,7 @@ from guards.core.poll import Poll
 from guards.core.remediation.credential import unusable_credential_reason
 from guards.core.verdict import Finding
 from guards.kube.access import CLUSTER
-from guards.kube.capi.rows import parse_cluster
+from guards.kube.capi.clusters import parse_cluster
 from guards.kube.errors import KubeError
 from guards.kube.lease.lock import LeaseLost
 from guards.kube.ports import Clock, ManagementCluster

@@ -17,8 +17,8 @@ from guards.kube.argo.nodes import nodes_by_id, read_retried_step
 from guards.kube.argo.rounds import find_supervisor_node
 from guards.kube.errors import Malformed, NotFound, Unreachable
 from guards.kube.fields import get_str
-from guards.kube.lease.annotations import parse_lease_state
 from guards.kube.lease.holder import FINISHED_PHASES
+from guards.kube.lease.parsing import parse_lease_state
 from guards.kube.ports import Clock, ManagementCluster, Object
 from guards.output.journal import Journal
 from guards.shared.naming import lease_name

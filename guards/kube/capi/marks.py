@@ -7,7 +7,7 @@ more.
 
 from guards.core.model import Machine, Pool
 from guards.kube.access import CLUSTER, MACHINE, MACHINE_DEPLOYMENT
-from guards.kube.capi import rows
+from guards.kube.capi.clusters import parse_cluster
 from guards.kube.capi.control_planes import registry
 from guards.kube.capi.control_planes.served import request_first_served
 from guards.kube.fields import get_annotation, get_bool, get_str
@@ -32,7 +32,7 @@ def recheck_before_remediation(
     """
     namespace = parameters.cluster_namespace
     cluster_item = cluster.get(CLUSTER, namespace, parameters.cluster_name)
-    cluster_facts = rows.parse_cluster(cluster_item, cluster.served_version(CLUSTER))
+    cluster_facts = parse_cluster(cluster_item, cluster.served_version(CLUSTER))
     pool_item = get_pool(cluster, namespace, pool)
     machine_item = cluster.get(MACHINE, namespace, machine.name)
 

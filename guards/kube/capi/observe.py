@@ -32,6 +32,7 @@ from guards.kube.access import (
 )
 from guards.kube.capi import rows
 from guards.kube.capi.assemble import ParsedObjects, assemble_snapshot
+from guards.kube.capi.clusters import parse_cluster
 from guards.kube.capi.control_planes import registry
 from guards.kube.capi.control_planes.adapter import Adapter, DeleteGate
 from guards.kube.capi.control_planes.served import request_first_served
@@ -289,7 +290,7 @@ class Observer:
 
     def _get_cluster(self) -> ClusterFacts:
         try:
-            return self._cache.fetch_one(CLUSTER, self.parameters.cluster_name, rows.parse_cluster)
+            return self._cache.fetch_one(CLUSTER, self.parameters.cluster_name, parse_cluster)
         except NotFound as error:
             remedy = inspection_remedy("list the Clusters", f"kubectl get {CLUSTERS} -A")
             raise NotFound(str(error)).advising(remedy) from error

@@ -26,11 +26,7 @@ def add_provider_limits(snapshot: Snapshot, parameters: Parameters) -> Snapshot:
 
     adapters = registry.adapters_for_kind(reference.kind)
     if not adapters:
-        reason = registry.unsupported_kind_message(reference.kind)
-        notes = list(snapshot.notes)
-        if parameters.enforce:
-            notes.append(f"{reason}: its rollouts are not gated")
-        return replace(snapshot, control_plane_kind_error=reason, notes=tuple(notes))
+        return _mark_unsupported(snapshot, reference.kind, parameters)
 
     mismatch = _describe_provider_mismatch(snapshot, reference, parameters)
     pools = []
@@ -39,15 +35,23 @@ def add_provider_limits(snapshot: Snapshot, parameters: Parameters) -> Snapshot:
             pool = replace(pool, ungated_reason=_why_ungated(pool, mismatch, parameters))
         pools.append(pool)
 
-    why_no_remediation = ""
+    no_remediation_reason = ""
     if not any(adapter.remediable for adapter in adapters):
-        why_no_remediation = f"runs do not remediate the machines of a {reference.kind} cluster"
+        no_remediation_reason = f"runs do not remediate the machines of a {reference.kind} cluster"
     return replace(
         snapshot,
         pools=tuple(pools),
         provider_mismatch_error=mismatch,
-        no_remediation_reason=why_no_remediation,
+        no_remediation_reason=no_remediation_reason,
     )
+
+
+def _mark_unsupported(snapshot: Snapshot, kind: str, parameters: Parameters) -> Snapshot:
+    error = registry.unsupported_kind_message(kind)
+    notes = list(snapshot.notes)
+    if parameters.enforce:
+        notes.append(f"{error}: its rollouts are not gated")
+    return replace(snapshot, control_plane_kind_error=error, notes=tuple(notes))
 
 
 def _describe_provider_mismatch(snapshot: Snapshot, reference: Reference, parameters: Parameters) -> str:

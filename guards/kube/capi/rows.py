@@ -1,21 +1,26 @@
-"""Parse Cluster API objects into rows: small records with only the fields that the rules need.
+"""Parse the objects that make up a pool of machines into rows: small records with only the fields that rules need.
 
-The field paths of each API version are defined here. Each row represents one object, and `assemble_snapshot` joins the
-rows. All functions raise Malformed. Machines are parsed in a separate module.
+Each row represents one object, and `assemble_snapshot` joins the rows. A parser takes the object and its API version,
+and raises Malformed if a field is invalid.
 """
 
 from dataclasses import dataclass, replace
 from datetime import datetime, timedelta
 
-from guards.core.model import ClusterFacts, Ready, Strategy
-from guards.kube.capi.causes import flatten_message, scaling_blocked_reason
-from guards.kube.capi.conditions import CONDITIONS_PATH, LEGACY_CONDITIONS_PATH, get_condition
+from guards.core.model import Strategy
+from guards.kube.capi.causes import scaling_blocked_reason
 from guards.kube.capi.control_planes import registry
 from guards.kube.capi.control_planes.adapter import ControlPlaneState
 from guards.kube.capi.fingerprints import Fingerprints, talos_fingerprints
-from guards.kube.capi.references import parse_reference
+from guards.kube.capi.paths import (
+    deletion_order_path,
+    deployment_strategy_path,
+    min_ready_path,
+    rollout_after_path,
+    status_path,
+)
 from guards.kube.capi.templates import MachineTemplate, parse_machine_template, read_source_template
-from guards.kube.capi.topology import read_topology, topology_name
+from guards.kube.capi.topology import topology_name
 from guards.kube.capi.updates import read_source_machine_set_names
 from guards.kube.errors import Malformed
 from guards.kube.fields import (
@@ -29,7 +34,6 @@ from guards.kube.fields import (
     get_int,
     get_int_or_str,
     get_list,
-    get_metadata_map,
     get_owner,
     get_replicas,
     get_str,
@@ -39,7 +43,7 @@ from guards.kube.fields import (
     spec_changed_at,
 )
 from guards.kube.ports import Object
-from guards.shared.naming import KEY_PREFIX, PAUSED_ANNOTATION, SKIP_CHECKS
+from guards.shared.naming import PAUSED_ANNOTATION, SKIP_CHECKS
 from guards.shared.values import Reference
 
 NO_REFERENCE = Reference(group="", kind="", name="")
@@ -95,62 +99,6 @@ class ParsedPool:
     """For a control plane, its API version. The version and `kind` determine which provider adapter reads it."""
 
 
-def parse_cluster(cluster: Object, version: str) -> ClusterFacts:
-    """Parse the fields of a Cluster object that the rollout rules use."""
-    connection = get_condition(cluster, CONDITIONS_PATH[version], "RemoteConnectionProbe")
-    # At v1beta1, ControlPlaneInitialized may appear only among the legacy conditions.
-    has_initialized_condition = any(
-        get_condition(cluster, path, "ControlPlaneInitialized").status is Ready.TRUE
-        for path in (CONDITIONS_PATH[version], LEGACY_CONDITIONS_PATH[version])
-    )
-    control_plane = parse_reference(cluster, "spec", "controlPlaneRef")
-    has_control_plane = bool(control_plane.kind or control_plane.name)
-    counters_path = (*_status_path(version), "controlPlane")
-
-    return ClusterFacts(
-        name=require_str(cluster, "metadata", "name"),
-        namespace=require_str(cluster, "metadata", "namespace"),
-        uid=require_str(cluster, "metadata", "uid"),
-        paused=get_bool(cluster, "spec", "paused") or _has_paused_annotation(cluster),
-        deleting=is_deleting(cluster),
-        rollout_annotations=_rollout_annotations(cluster),
-        control_plane_ref=control_plane if has_control_plane else None,
-        control_plane_initialized=_has_initialized_flag(cluster) or has_initialized_condition,
-        remote_connection_status=connection.status,
-        remote_connection_message=flatten_message(connection.message),
-        failure_domains=_control_plane_domains(cluster, version),
-        topology=read_topology(cluster, version),
-        remote_connection_since=connection.last_transition_at,
-        control_plane_replicas=get_int(cluster, *counters_path, "desiredReplicas"),
-        control_plane_updated_count=get_int(cluster, *counters_path, "upToDateReplicas"),
-    )
-
-
-def _has_initialized_flag(cluster: Object) -> bool:
-    return get_bool(cluster, "status", "initialization", "controlPlaneInitialized")
-
-
-def _rollout_annotations(cluster: Object) -> dict[str, str]:
-    """Return the annotations with which operators control a run, such as `capi-rollout/hold`."""
-    annotations = get_metadata_map(cluster, "annotations")
-    return {key: value for key, value in annotations.items() if key.startswith(KEY_PREFIX)}
-
-
-def _status_path(version: str) -> tuple[str, ...]:
-    """Return the path of the v1beta2-style status fields, which v1beta1 nests under `status.v1beta2`."""
-    return CONDITIONS_PATH[version][:-1]
-
-
-def _control_plane_domains(cluster: Object, version: str) -> tuple[str, ...]:
-    """Return the failure domains that may host control-plane machines. v1beta2 has a list, and v1beta1 a map."""
-    path = ("status", "failureDomains")
-    if version == "v1beta2":
-        domains = get_list(cluster, *path)
-        return tuple(get_str(domain, "name") for domain in domains if get_bool(domain, "controlPlane"))
-    names = sorted(get_dict(cluster, *path))
-    return tuple(name for name in names if get_bool(cluster, *path, name, "controlPlane"))
-
-
 def parse_deployment(deployment: Object, version: str) -> ParsedPool:
     row = _parse_common_fields(deployment, parse_strategy(deployment, *deployment_strategy_path(version)))
     return replace(
@@ -173,26 +121,6 @@ def parse_skipped_checks(item: Object) -> tuple[str, ...]:
     return tuple(name.strip() for name in names if name)
 
 
-def deployment_strategy_path(version: str) -> tuple[str, ...]:
-    return ("spec", "rollout", "strategy") if version == "v1beta2" else ("spec", "strategy")
-
-
-def rollout_after_path(version: str) -> tuple[str, ...]:
-    return ("spec", "rollout", "after") if version == "v1beta2" else ("spec", "rolloutAfter")
-
-
-def deletion_order_path(version: str) -> tuple[str, ...]:
-    if version == "v1beta2":
-        return ("spec", "deletion", "order")
-    return ("spec", "strategy", "rollingUpdate", "deletePolicy")
-
-
-def min_ready_path(version: str) -> tuple[str, ...]:
-    if version == "v1beta2":
-        return ("spec", "template", "spec", "minReadySeconds")
-    return ("spec", "minReadySeconds")
-
-
 def parse_machine_set(machine_set: Object, version: str) -> ParsedPool:
     row = _parse_common_fields(machine_set, _NO_STRATEGY)
     return replace(
@@ -200,7 +128,7 @@ def parse_machine_set(machine_set: Object, version: str) -> ParsedPool:
         template=parse_machine_template(machine_set),
         blocked_reason=scaling_blocked_reason(machine_set, version),
         source_machine_set_names=read_source_machine_set_names(machine_set),
-        ready_replicas=get_int(machine_set, *_status_path(version), "readyReplicas") or 0,
+        ready_replicas=get_int(machine_set, *status_path(version), "readyReplicas") or 0,
     )
 
 
@@ -231,7 +159,7 @@ def _parse_common_fields(item: Object, strategy: Strategy) -> ParsedPool:
         generation=get_int(item, "metadata", "generation") or 0,
         replicas=get_replicas(item, "spec", "replicas"),
         strategy=strategy,
-        paused=_has_paused_annotation(item),
+        paused=has_paused_annotation(item),
         deleting=is_deleting(item),
         created_at=creation_time(item),
         status_replicas=get_int(item, "status", "replicas") or 0,
@@ -261,5 +189,5 @@ def parse_strategy(item: Object, *root: str) -> Strategy:
     )
 
 
-def _has_paused_annotation(item: Object) -> bool:
+def has_paused_annotation(item: Object) -> bool:
     return get_annotation(item, PAUSED_ANNOTATION) is not None

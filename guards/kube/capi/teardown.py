@@ -6,6 +6,7 @@ are Cluster API's own: annotations that hold the deletion until their owner remo
 """
 
 import re
+from datetime import datetime
 
 from guards.core.model import Teardown
 from guards.kube.capi.conditions import Condition
@@ -25,20 +26,28 @@ _PROVIDER_ID = re.compile(r"[a-z0-9]+://[a-z0-9][a-z0-9.-]*(/[a-z0-9][a-z0-9.-]*
 """A providerID that consists only of object names, and so is safe in a command that an operator will copy."""
 
 
-def read_teardown(item: Object, deleting: Condition) -> Teardown:
-    """Return the state of the deletion of the Machine `item`, whose Deleting condition is `deleting`."""
+def read_teardown(machine: Object, deleting: Condition) -> Teardown:
+    """Return the state of the deletion of a Machine whose Deleting condition is `deleting`."""
     reason = deleting.reason if deleting.status is Ready.TRUE else ""
-    hook_prefix = _HOOK_PREFIXES.get(reason)
-    provider_id = get_str(item, "spec", "providerID")
-    start_times = (get_time(item, "status", "deletion", f"{stage}StartTime") for stage in _STAGES)
-    since = max(filter(None, start_times), default=None)
-    hooks = [key for key in get_metadata_map(item, "annotations") if hook_prefix and key.startswith(hook_prefix)]
-
+    provider_id = get_str(machine, "spec", "providerID")
     return Teardown(
         reason=reason,
-        stage_since=since,
-        hook_annotations=tuple(sorted(hooks)),
-        infrastructure_ref=parse_reference(item, "spec", "infrastructureRef"),
-        bootstrap_ref=parse_reference(item, "spec", "bootstrap", "configRef"),
+        stage_since=_latest_stage_start(machine),
+        hook_annotations=_blocking_hooks(machine, reason),
+        infrastructure_ref=parse_reference(machine, "spec", "infrastructureRef"),
+        bootstrap_ref=parse_reference(machine, "spec", "bootstrap", "configRef"),
         provider_id=provider_id if _PROVIDER_ID.fullmatch(provider_id) else "",
     )
+
+
+def _latest_stage_start(machine: Object) -> datetime | None:
+    start_times = [get_time(machine, "status", "deletion", f"{stage}StartTime") for stage in _STAGES]
+    return max(filter(None, start_times), default=None)
+
+
+def _blocking_hooks(machine: Object, reason: str) -> tuple[str, ...]:
+    """Return the keys of the annotations that hold the deletion at the stage that `reason` names."""
+    annotations = get_metadata_map(machine, "annotations")
+    if reason not in _HOOK_PREFIXES:
+        return ()
+    return tuple(sorted(key for key in annotations if key.startswith(_HOOK_PREFIXES[reason])))

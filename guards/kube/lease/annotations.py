@@ -1,42 +1,25 @@
-"""Serialize the LeaseState to Lease annotations and back.
+"""The annotations in which a Cluster's Lease stores the state of its runs, and the validation of their JSON.
 
-A cluster's Lease is both the lock of its runs and their memory, which outlasts any pod. Unreadable data raises
-Malformed, and does not count as empty: a run that had forgotten a reboot could repeat it. The exception is `pace`.
-
-Each annotation holds JSON:
-
-    budget         the finished reboots and deletes, which count against `maxRemediations`
-    intent         those that are recorded, but not finished yet
-    outcome        the result of the last run
-    progress       the RunState, from which a restarted pod continues
-    pace           how long replacements have taken, for estimates
-    last-copies    the machines that may have the last copy of some data
-    request        what the last run was asked to do
-
-`encode_lease_state` and `parse_lease_state` handle the first six. `budget` and `intent` together make up
-`LeaseState.acts`. In `progress`, the RunState is under the key `memory`, beside the run and the step that saved it.
-`request` is no part of the LeaseState, and has its own pair: `request_annotation` and `parse_request_record`.
-
-The run state grows with the cluster, but annotations are limited in size. If the state does not fit, the run state
-loses its per-machine details. `pace` is added last, and only if there is still room.
+budget         the finished reboots and deletes, which count against `maxRemediations`
+intent         those that are recorded, but not finished yet
+outcome        the result of the last run
+progress       the RunState, from which a restarted pod continues
+pace           how long replacements have taken, for estimates
+last-copies    the machines that may have the last copy of some data
+request        what the last run was asked to do
 """
 
 import json
 from collections.abc import Iterator, Mapping
-from dataclasses import fields, is_dataclass, replace
+from dataclasses import fields, is_dataclass
 from datetime import datetime
 from functools import cache
 from typing import Any
 
 from pydantic import TypeAdapter, ValidationError
 
-from guards.core.lease_state import LastRun, LeaseState, RemediationRecord, ReplacementDurations
-from guards.core.request_record import RequestRecord
-from guards.core.run_state import RunState
-from guards.exits import Exit
-from guards.kube import legacy
 from guards.kube.errors import Malformed
-from guards.kube.fields import describe_object, get_annotation, get_dict
+from guards.kube.fields import describe_object, get_annotation
 from guards.kube.ports import Object
 from guards.shared.stored import stored_key
 
@@ -52,222 +35,30 @@ REQUEST_KEY = f"{PREFIX}request"
 _PLAUSIBLE_YEARS = range(2000, 3000)
 """A stored timestamp outside these years counts as corrupt."""
 
-MAX_STATE_BYTES = 64 * 1024
-"""The size limit in bytes of all state annotations together.
-
-The API server rejects more than 256 KiB of annotations.
-"""
-MAX_ACTIONS_WITH_EVIDENCE = 10
-"""The number of most recent remediation actions that are stored with their evidence.
-
-Older ones are stored without it.
-"""
-MAX_NOTIFICATION_IDS = 100
-"""How many IDs of sent notifications are kept when the run state must be shrunk to fit into the Lease.
-
-A notification whose ID was dropped may be sent again.
-"""
-
 
 @cache
-def _adapter(schema: Any) -> TypeAdapter[Any]:
+def type_adapter(schema: Any) -> TypeAdapter[Any]:
     return TypeAdapter(schema)
 
 
-def encode_lease_state(lease_state: LeaseState) -> dict[str, str | None]:
-    """Return the Lease annotations that store this state, within `MAX_STATE_BYTES` however large the cluster is.
-
-    A value of None means that the annotation must be removed.
-    """
-    annotations = _essential_annotations(lease_state)
-    if _size(annotations) > MAX_STATE_BYTES and lease_state.run_state is not None:
-        reduced_progress = drop_machine_details(lease_state.run_state)
-        annotations = _essential_annotations(replace(lease_state, run_state=reduced_progress))
-
-    annotations[PACE_KEY] = _dump_unless_empty(dict[str, ReplacementDurations], lease_state.durations_by_pool)
-    if _size(annotations) > MAX_STATE_BYTES:
-        annotations[PACE_KEY] = None  # the estimates never displace other state
-    return annotations
-
-
-def fits_in_lease(lease_state: LeaseState) -> bool:
-    """Return whether the whole state fits within the size limit for the Lease's annotations.
-
-    If it does not, the run's progress is stored without the details of each machine.
-    """
-    return _size(_essential_annotations(lease_state)) <= MAX_STATE_BYTES
-
-
-def drop_machine_details(run_state: RunState) -> RunState:
-    """Return the run state without its per-machine details, so that it fits into the Lease.
-
-    A pod that resumes from this reduced state cannot reboot or delete stuck machines. It also does not know which
-    machines were healthy before an outage, so unreachable machines count against the unavailability budget.
-    """
-    freed_hosts = {server: replace(host, ready_peer_names=None) for server, host in run_state.freed_hosts.items()}
-    latest_notifications = list(run_state.notification_delivery.items())[-MAX_NOTIFICATION_IDS:]
-    return replace(
-        run_state,
-        has_lost_state=True,  # tells the next pod that details are missing
-        # Drop the history of each machine, and the time of the last poll that found no outage.
-        unavailable_uids=frozenset(),
-        last_reachable_at=None,
-        milestones={},
-        down_since={},
-        downtimes={},
-        initially_down_uids=frozenset(),
-        talos_unreachable_since={},
-        initially_starting_uids=frozenset(),
-        # Drop the history of each pool.
-        pinned_pools={},
-        attempts_by_pool={},
-        initial_replicas_by_pool={},
-        # Shorten the rest.
-        freed_hosts=freed_hosts,
-        waits=run_state.waits[:1],  # one is enough to show that the run is waiting
-        notification_delivery=dict(latest_notifications),
-    )
-
-
-def _essential_annotations(lease_state: LeaseState) -> dict[str, str | None]:
-    """Serialize all state except the replacement durations, which are stored only if there is room."""
-    finished = tuple(record for record in lease_state.remediations if not record.is_unconfirmed)
-    unfinished = tuple(record for record in lease_state.remediations if record.is_unconfirmed)
-
-    # A record's `why` holds the evidence for the action. To save space, only the latest records keep it.
-    without_evidence = tuple(replace(record, evidence="") for record in finished[:-MAX_ACTIONS_WITH_EVIDENCE])
-    finished = without_evidence + finished[-MAX_ACTIONS_WITH_EVIDENCE:]
-
-    return {
-        BUDGET_KEY: _dump_unless_empty(tuple[RemediationRecord, ...], finished),
-        INTENT_KEY: _dump_unless_empty(tuple[RemediationRecord, ...], unfinished),
-        OUTCOME_KEY: _dump_unless_empty(LastRun, lease_state.last_run),
-        PROGRESS_KEY: _dump_progress(lease_state),
-        LAST_COPIES_KEY: _dump_unless_empty(list[str], sorted(lease_state.last_copy_names)),
-    }
-
-
-def _size(annotations: Mapping[str, str | None]) -> int:
-    return sum(len(key) + len(value.encode()) for key, value in annotations.items() if value is not None)
-
-
-def _dump_progress(lease_state: LeaseState) -> str | None:
-    if lease_state.run_state is None:
-        return None
-    run_state_json = _adapter(RunState).dump_json(lease_state.run_state, by_alias=True, exclude_defaults=True)
-    progress = {
-        "run": lease_state.saved_by_run_uid,
-        "step": lease_state.saved_by_step,
-        "memory": json.loads(run_state_json),
-    }
-    return json.dumps(progress)
-
-
-def _dump_unless_empty(schema: Any, value: Any) -> str | None:
-    if not value:
-        return None
-    return str(_adapter(schema).dump_json(value, by_alias=True).decode())
-
-
-def parse_lease_state(lease: Object) -> LeaseState:
-    """Parse the state from a Lease's annotations. Raise Malformed with the invalid annotation and how to fix it."""
-    unfinished: tuple[RemediationRecord, ...] = _load_remediations(lease, INTENT_KEY)
-    records = (*_load_remediations(lease, BUDGET_KEY), *unfinished)
-    _require_unique(lease, INTENT_KEY, unfinished)
-    _require_unique(lease, BUDGET_KEY, records)
-
-    progress: dict[str, Any] = _load(lease, PROGRESS_KEY, dict[str, Any]) or {}
-    return LeaseState(
-        remediations=tuple(sorted(records, key=lambda record: record.recorded_at)),
-        last_run=_load_last_run(lease),
-        saved_by_run_uid=_progress_field(lease, progress, "run"),
-        saved_by_step=_progress_field(lease, progress, "step"),
-        run_state=_parse_run_state(lease, progress.get("memory")) if progress else None,
-        durations_by_pool=_load_paces(lease),
-        last_copy_names=frozenset(_load(lease, LAST_COPIES_KEY, list[str]) or ()),
-    )
-
-
-def parse_request_record(lease: Object) -> RequestRecord:
-    """Parse the record of what the last run was asked to do. Raises Malformed."""
-    return _load(lease, REQUEST_KEY, RequestRecord) or RequestRecord()
-
-
-def differs_only_in_request(before: Object, after: Object) -> bool:
-    """Return whether the request annotation is the only difference in the spec and annotations of two Leases."""
-    old = get_dict(before, "metadata", "annotations")
-    new = get_dict(after, "metadata", "annotations")
-    changed = {key for key in old | new if old.get(key) != new.get(key)}
-    return changed == {REQUEST_KEY} and get_dict(before, "spec") == get_dict(after, "spec")
-
-
-def request_annotation(record: RequestRecord) -> dict[str, str]:
-    return {REQUEST_KEY: _adapter(RequestRecord).dump_json(record, by_alias=True, exclude_defaults=True).decode()}
-
-
-def _load_paces(lease: Object) -> dict[str, ReplacementDurations]:
-    """Return the stored replacement durations. Empty if they are unreadable: a lost estimate must not fail a run."""
-    try:
-        return _load(lease, PACE_KEY, dict[str, ReplacementDurations]) or {}
-    except Malformed:
-        return {}
-
-
-def _load_remediations(lease: Object, key: str) -> tuple[RemediationRecord, ...]:
-    return _load(lease, key, tuple[RemediationRecord, ...]) or ()
-
-
-def _load_last_run(lease: Object) -> LastRun | None:
-    """Parse the result of the last run, converting the formats of earlier releases. None if there is none."""
-    last_run: LastRun | None = _load(lease, OUTCOME_KEY, LastRun)
-    if last_run is None:
-        return None
-    if last_run.exit is not None and last_run.exit not in set(Exit):
-        raise _annotation_error(lease, OUTCOME_KEY, f"exit: {last_run.exit} is not an exit code of a run")
-    return legacy.convert_last_run(last_run, json.loads(get_annotation(lease, OUTCOME_KEY) or ""))
-
-
-def _require_unique(lease: Object, key: str, records: tuple[RemediationRecord, ...]) -> None:
-    """Raise Malformed if the Lease records two reboots, or two deletes, of the same Machine.
-
-    Remediation never repeats an action on a Machine (invariant `once-only`), so such data is invalid.
-    """
-    actions = [(record.machine_uid, record.action) for record in records if not record.is_refused_reboot]
-    for record in records:
-        if actions.count((record.machine_uid, record.action)) > 1:
-            raise _annotation_error(lease, key, f"two {record.action} actions on Machine {record.machine_name}")
-
-
-def _parse_run_state(lease: Object, stored: Any) -> RunState:
-    run_state: RunState = _parse(lease, PROGRESS_KEY, RunState, json.dumps(legacy.convert_run_state(stored)))
-    return run_state
-
-
-def _progress_field(lease: Object, progress: Mapping[str, Any], key: str) -> str:
-    value = progress.get(key, "")
-    if not isinstance(value, str):
-        raise _annotation_error(lease, PROGRESS_KEY, f"{key}: is {value!r:.40}, expected text")
-    return value
-
-
-def _load(lease: Object, key: str, schema: Any) -> Any:
+def load_annotation(lease: Object, key: str, schema: Any) -> Any:
     """Parse an annotation as the type `schema`, or return None if the Lease does not have it."""
     text = get_annotation(lease, key)
-    return None if text is None else _parse(lease, key, schema, text)
+    return None if text is None else validate_json(lease, key, schema, text)
 
 
-def _parse(lease: Object, key: str, schema: Any, text: str) -> Any:
+def validate_json(lease: Object, key: str, schema: Any, text: str) -> Any:
     """Strictly validate JSON text from the annotation `key`. Raise Malformed with the first error."""
     try:
-        value = _adapter(schema).validate_json(text, strict=True)
+        value = type_adapter(schema).validate_json(text, strict=True)
     except ValidationError as error:
         problem = error.errors()[0]
         location = ".".join(str(part) for part in problem["loc"]) or "all of it"
-        raise _annotation_error(lease, key, f"{location}: {problem['msg']}") from error
+        raise annotation_error(lease, key, f"{location}: {problem['msg']}") from error
 
     timestamp_error = next(_timestamp_errors(value, json.loads(text)), None)
     if timestamp_error:
-        raise _annotation_error(lease, key, timestamp_error)
+        raise annotation_error(lease, key, timestamp_error)
     return value
 
 
@@ -293,7 +84,7 @@ def _timestamp_errors(value: Any, raw: Any) -> Iterator[str]:
                 yield from _timestamp_errors(getattr(value, field.name), raw[stored_key(field)])
 
 
-def _annotation_error(lease: Object, key: str, problem: str) -> Malformed:
+def annotation_error(lease: Object, key: str, problem: str) -> Malformed:
     """Return the error for an unreadable annotation, with advice on whether it may be removed or must be restored."""
     name = lease["metadata"]["name"]
     kubectl = f"kubectl -n {lease['metadata']['namespace']}"

@@ -9,7 +9,7 @@ from dataclasses import dataclass
 from guards.kube.access import WORKFLOW
 from guards.kube.errors import Forbidden, NotFound
 from guards.kube.fields import get_str
-from guards.kube.ports import ManagementCluster
+from guards.kube.ports import ManagementCluster, Object
 
 FINISHED_PHASES = ("Succeeded", "Failed", "Error")
 
@@ -34,6 +34,11 @@ class HolderIdentity:
         """Parse a holderIdentity, or return None if it is not in the `namespace/workflow/uid` format."""
         parts = identity.split("/")
         return cls(*parts) if len(parts) == 3 and all(parts) else None
+
+
+def read_holder(lease: Object) -> str:
+    """Return the identity of the run that holds the Lease. Empty if it is free."""
+    return get_str(lease, "spec", "holderIdentity")
 
 
 def still_held_reason(cluster: ManagementCluster, holder: str, *, namespace: str, name: str) -> str | None:

@@ -11,7 +11,9 @@ from guards.core.rollout.messages.notifications import result_message
 from guards.core.verdict import Finding, Result, collect_remedies
 from guards.exits import Exit
 from guards.kube.argo.workflow import parse_failure_message
-from guards.kube.lease.annotations import OUTCOME_KEY, encode_lease_state, parse_lease_state
+from guards.kube.lease.annotations import OUTCOME_KEY
+from guards.kube.lease.encoding import encode_lease_state
+from guards.kube.lease.parsing import parse_lease_state
 from guards.output.event_log import encode_event
 from guards.parameters import Notify
 from guards.runner.receivers import build_request

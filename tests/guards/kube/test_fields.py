@@ -8,10 +8,10 @@ from hypothesis import given
 from hypothesis import strategies as st
 
 from guards.kube import fields
+from guards.kube.capi.clusters import parse_cluster
 from guards.kube.capi.health_checks import parse_health_check
 from guards.kube.capi.machines import parse_machine
 from guards.kube.capi.rows import (
-    parse_cluster,
     parse_control_plane,
     parse_deployment,
     parse_infrastructure_machine,

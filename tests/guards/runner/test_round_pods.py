@@ -16,7 +16,7 @@ from guards.core.run_state import RunState
 from guards.core.verdict import Decision, Result
 from guards.exits import Exit
 from guards.kube.errors import Forbidden, NotFound, Unreachable
-from guards.kube.lease.annotations import encode_lease_state
+from guards.kube.lease.encoding import encode_lease_state
 from guards.runner.round_observer import MAX_LEASE_SILENCE
 from guards.runner.rounds import run_round
 from guards.shared.stages import Stage

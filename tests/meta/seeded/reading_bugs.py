@@ -9,7 +9,7 @@ TEMPLATES, REFERENCES, SETS = (
     "guards/kube/capi/references.py",
     "guards/kube/capi/machine_sets.py",
 )
-ASSEMBLE, MACHINES, ROWS = "guards/kube/capi/assemble.py", "guards/kube/capi/machines.py", "guards/kube/capi/rows.py"
+ASSEMBLE, MACHINES = "guards/kube/capi/assemble.py", "guards/kube/capi/machines.py"
 UPDATES = "guards/kube/capi/updates.py"
 FINGERPRINTS = "guards/kube/capi/fingerprints.py"
 LISTINGS, KINDS, OBSERVE = (
@@ -100,7 +100,7 @@ BUGS = (
         "tests/guards/kube/capi/test_assemble.py::test_v1beta1_conditions_are_ignored_once_any_machine_has_v1beta2_conditions"),
     Bug("available-is-ready", "guards/kube/capi/machine_health.py", 'healthy, available.status)', "healthy, ready_condition.status)",
         "tests/guards/kube/capi/test_machine_readiness.py::test_machine_is_ready_but_not_available_while_it_waits_for_min_ready_seconds"),
-    Bug("min-ready-elsewhere", ROWS, 'return ("spec", "minReadySeconds")', 'return ("spec", "template", "spec", "minReadySeconds")',
+    Bug("min-ready-elsewhere", "guards/kube/capi/paths.py", 'return ("spec", "minReadySeconds")', 'return ("spec", "template", "spec", "minReadySeconds")',
         "tests/guards/kube/capi/test_rows.py::test_min_ready_seconds_and_readiness_gates_are_parsed"),
     Bug("gates-unseen", ASSEMBLE, "has_readiness_requirements=row.has_readiness_gates or ", "has_readiness_requirements=",
         "tests/guards/kube/capi/test_assemble.py::test_pool_in_the_snapshot_records_its_min_ready_seconds_and_whether_it_has_readiness_gates"),

@@ -9,12 +9,13 @@ from typing import Any
 from guards.core.model import Snapshot
 from guards.kube.capi import rows
 from guards.kube.capi.assemble import ParsedObjects, assemble_snapshot
+from guards.kube.capi.clusters import parse_cluster
 from guards.kube.capi.machines import parse_machine
 
 FOLDER = Path(__file__).parents[2] / "guards/kube/recorded"
 RECORDINGS = {lab: json.loads((FOLDER / f"{lab}.json").read_text()) for lab in ("talos", "kubeadm")}
 READERS: dict[str, Callable[[Any, str], Any]] = {
-    "clusters": rows.parse_cluster,
+    "clusters": parse_cluster,
     "machinedeployments": rows.parse_deployment,
     "machinesets": rows.parse_machine_set,
     "machines": parse_machine,

@@ -9,7 +9,9 @@ from guards.core.model import Machine, Ready, Snapshot
 from guards.core.poll import Poll
 from guards.core.rollout.tracking.timings import MAX_STORED_POOLS, measure_pace, updated_paces
 from guards.core.run_state import LifecycleStage, Milestone, RunState
-from guards.kube.lease.annotations import PACE_KEY, encode_lease_state, parse_lease_state
+from guards.kube.lease.annotations import PACE_KEY
+from guards.kube.lease.encoding import encode_lease_state
+from guards.kube.lease.parsing import parse_lease_state
 from tests.support.core.builders import (
     CP,
     LONG_AGO,

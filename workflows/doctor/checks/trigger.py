@@ -11,7 +11,7 @@ from guards.core.requests.lost_events import ControlPlaneGeneration, RunNeed, de
 from guards.kube.access import LEASE, WORKFLOW, Kind
 from guards.kube.errors import KubeError, Malformed
 from guards.kube.fields import get_label, get_list, get_str, get_time
-from guards.kube.lease.annotations import parse_request_record
+from guards.kube.lease.parsing import parse_request_record
 from guards.kube.ports import Object
 from guards.parameters import Scope
 from guards.runner.backstop.lost_events import read_generation

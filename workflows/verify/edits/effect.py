@@ -20,7 +20,7 @@ from time import time
 from typing import Any
 
 from guards.kube.capi.control_planes.adapter import Adapter
-from guards.kube.capi.rows import deployment_strategy_path, rollout_after_path
+from guards.kube.capi.paths import deployment_strategy_path, rollout_after_path
 from guards.shared.naming import PAUSED_ANNOTATION, REMEDIATE_MACHINE
 from workflows.verify.edits import kubeadm
 from workflows.verify.edits.schema import parse_timestamp

@@ -11,7 +11,7 @@ from dataclasses import dataclass, field
 from datetime import datetime, timedelta
 
 from guards.kube.access import TALOS_CONFIG, Kind, pluralize_kind
-from guards.kube.capi.conditions import Condition
+from guards.kube.capi.conditions import MISSING_CONDITION, Condition
 from guards.kube.capi.fingerprints import Fingerprints
 from guards.kube.ports import Object
 from guards.shared.values import MachineDeletion, Reference
@@ -105,6 +105,10 @@ class ControlPlaneMachine:
     has_drain_timeout: bool = False
     """Whether the Machine has a drain timeout."""
 
+    def condition(self, condition_type: str) -> Condition:
+        """Return the condition of this type. A missing one has the status Unknown."""
+        return self.conditions.get(condition_type, MISSING_CONDITION)
+
 
 @dataclass(frozen=True, slots=True)
 class MachineEvent:
@@ -167,8 +171,8 @@ class Adapter(ABC):
     compares_origins: bool
     """Whether the adapter finds outdated machines by comparing their template and bootstrap config with the spec.
 
-    If true, `assess` needs each Machine's `origin` and `config`, and the workflow's Role includes read access to the
-    bootstrap kinds.
+    If true, `assess` needs each Machine's `source_template` and `config_hashes`, and the workflow's Role includes read
+    access to the bootstrap kinds.
     """
     strategy_path: Path
     infrastructure_path: Path
@@ -236,7 +240,7 @@ class Adapter(ABC):
             return (*self.kinds, self.bootstrap_template)
         return self.kinds
 
-    def explaining_event(self, member: ControlPlaneMachine) -> str:
+    def explaining_event(self, machine: ControlPlaneMachine) -> str:
         """Return the `reason` of the Kubernetes Event that `assess` needs to explain this Machine's state.
 
         Empty if it needs no Event.

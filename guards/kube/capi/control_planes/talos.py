@@ -48,7 +48,8 @@ class TalosAdapter(Adapter):
         )
 
     def assess(self, control_plane: ControlPlane) -> Assessment:
-        outdated = {member.name: tuple(_why_outdated(member, control_plane.state)) for member in control_plane.machines}
+        desired = control_plane.state
+        outdated = {machine.name: tuple(_why_outdated(machine, desired)) for machine in control_plane.machines}
         empty_fields = _describe_empty_field_mismatches(control_plane)
         if not empty_fields:
             return Assessment(outdated)
@@ -85,17 +86,17 @@ def _health_problems(control_plane: Object) -> Iterator[str]:
                 yield f"{name} is False: {printable(health.message or health.reason, MAX_REASON_CHARS)}"
 
 
-def _why_outdated(member: ControlPlaneMachine, desired: ControlPlaneState) -> Iterator[str]:
+def _why_outdated(machine: ControlPlaneMachine, desired: ControlPlaneState) -> Iterator[str]:
     """Yield how the Machine differs from the control plane's spec.
 
     As in the provider, a missing TalosConfig or infrastructure machine counts as equal.
     """
-    if member.version != desired.version:
-        yield f"version {member.version or 'absent'}, wanted {desired.version}"
-    if member.source_template is not None and member.source_template != desired.infrastructure:
-        yield f"infrastructure {describe_mismatch(member.source_template, desired.infrastructure)}"
-    if member.config_hashes is not None and desired.config is not None:
-        yield from talos_config_differences(member.config_hashes, desired.config)
+    if machine.version != desired.version:
+        yield f"version {machine.version or 'absent'}, wanted {desired.version}"
+    if machine.source_template is not None and machine.source_template != desired.infrastructure:
+        yield f"infrastructure {describe_mismatch(machine.source_template, desired.infrastructure)}"
+    if machine.config_hashes is not None and desired.config is not None:
+        yield from talos_config_differences(machine.config_hashes, desired.config)
 
 
 def _describe_empty_field_mismatches(control_plane: ControlPlane) -> str:
@@ -109,9 +110,9 @@ def _describe_empty_field_mismatches(control_plane: ControlPlane) -> str:
         return ""
 
     paths: set[str] = set()
-    for member in control_plane.machines:
-        if not member.deleting and member.config_hashes is not None:
-            paths |= find_empty_field_mismatches(member.config_hashes, desired)
+    for machine in control_plane.machines:
+        if not machine.deleting and machine.config_hashes is not None:
+            paths |= find_empty_field_mismatches(machine.config_hashes, desired)
     return ", ".join(f"controlPlaneConfig.{path}" for path in sorted(paths))
 
 

@@ -5,8 +5,9 @@ from datetime import timedelta
 import pytest
 
 from guards.core.model import Ready, Strategy
+from guards.kube.capi.clusters import parse_cluster
 from guards.kube.capi.machines import parse_machine
-from guards.kube.capi.rows import parse_cluster, parse_control_plane, parse_deployment, parse_talos_config
+from guards.kube.capi.rows import parse_control_plane, parse_deployment, parse_talos_config
 from guards.kube.errors import Malformed
 from tests.support.kube.wire import (
     HEALTHY,

@@ -9,11 +9,11 @@ from typing import Any
 import pytest
 
 from guards.core.model import Strategy
+from guards.kube.capi.clusters import parse_cluster
 from guards.kube.capi.control_planes.adapter import ControlPlaneState
 from guards.kube.capi.fingerprints import talos_fingerprints
 from guards.kube.capi.rows import (
     ParsedPool,
-    parse_cluster,
     parse_control_plane,
     parse_deployment,
     parse_infrastructure_machine,

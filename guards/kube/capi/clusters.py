@@ -1,0 +1,74 @@
+"""Parse a Cluster object of either API version, v1beta1 or v1beta2. An invalid field raises Malformed."""
+
+from guards.core.model import ClusterFacts, Ready
+from guards.kube.capi.causes import flatten_message
+from guards.kube.capi.conditions import CONDITIONS_PATH, LEGACY_CONDITIONS_PATH, get_condition
+from guards.kube.capi.paths import status_path
+from guards.kube.capi.references import parse_reference
+from guards.kube.capi.rows import has_paused_annotation
+from guards.kube.capi.topology import read_topology
+from guards.kube.fields import (
+    get_bool,
+    get_dict,
+    get_int,
+    get_list,
+    get_metadata_map,
+    get_str,
+    is_deleting,
+    require_str,
+)
+from guards.kube.ports import Object
+from guards.shared.naming import KEY_PREFIX
+
+
+def parse_cluster(cluster: Object, version: str) -> ClusterFacts:
+    """Parse the fields of a Cluster object that the rollout rules use."""
+    connection = get_condition(cluster, CONDITIONS_PATH[version], "RemoteConnectionProbe")
+    has_initialized_condition = _has_initialized_condition(cluster, version)
+    control_plane = parse_reference(cluster, "spec", "controlPlaneRef")
+    has_control_plane = bool(control_plane.kind or control_plane.name)
+    counters_path = (*status_path(version), "controlPlane")
+
+    return ClusterFacts(
+        name=require_str(cluster, "metadata", "name"),
+        namespace=require_str(cluster, "metadata", "namespace"),
+        uid=require_str(cluster, "metadata", "uid"),
+        paused=get_bool(cluster, "spec", "paused") or has_paused_annotation(cluster),
+        deleting=is_deleting(cluster),
+        rollout_annotations=_rollout_annotations(cluster),
+        control_plane_ref=control_plane if has_control_plane else None,
+        control_plane_initialized=_has_initialized_flag(cluster) or has_initialized_condition,
+        remote_connection_status=connection.status,
+        remote_connection_message=flatten_message(connection.message),
+        failure_domains=_control_plane_domains(cluster, version),
+        topology=read_topology(cluster, version),
+        remote_connection_since=connection.last_transition_at,
+        control_plane_replicas=get_int(cluster, *counters_path, "desiredReplicas"),
+        control_plane_updated_count=get_int(cluster, *counters_path, "upToDateReplicas"),
+    )
+
+
+def _has_initialized_condition(cluster: Object, version: str) -> bool:
+    # At v1beta1, ControlPlaneInitialized may appear only among the legacy conditions.
+    paths = (CONDITIONS_PATH[version], LEGACY_CONDITIONS_PATH[version])
+    return any(get_condition(cluster, path, "ControlPlaneInitialized").status is Ready.TRUE for path in paths)
+
+
+def _has_initialized_flag(cluster: Object) -> bool:
+    return get_bool(cluster, "status", "initialization", "controlPlaneInitialized")
+
+
+def _rollout_annotations(cluster: Object) -> dict[str, str]:
+    """Return the annotations with which operators control a run, such as `capi-rollout/hold`."""
+    annotations = get_metadata_map(cluster, "annotations")
+    return {key: value for key, value in annotations.items() if key.startswith(KEY_PREFIX)}
+
+
+def _control_plane_domains(cluster: Object, version: str) -> tuple[str, ...]:
+    """Return the failure domains that may host control-plane machines. v1beta2 has a list, and v1beta1 a map."""
+    path = ("status", "failureDomains")
+    if version == "v1beta2":
+        domains = get_list(cluster, *path)
+        return tuple(get_str(domain, "name") for domain in domains if get_bool(domain, "controlPlane"))
+    names = sorted(get_dict(cluster, *path))
+    return tuple(name for name in names if get_bool(cluster, *path, name, "controlPlane"))
