@@ -13,8 +13,9 @@ from guards.core.rounds import Round
 from guards.core.run_state import RunState
 from guards.kube.access import LEASE, WORKFLOW
 from guards.kube.argo.attempts import has_failed_permanently, wake_argo
-from guards.kube.argo.nodes import nodes_by_id, read_retried_step
+from guards.kube.argo.nodes import nodes_by_id
 from guards.kube.argo.rounds import find_supervisor_node
+from guards.kube.argo.step_results import read_retried_step
 from guards.kube.errors import Malformed, NotFound, Unreachable
 from guards.kube.fields import get_str
 from guards.kube.lease.holder import FINISHED_PHASES

@@ -12,7 +12,8 @@ from typing import Any
 
 from guards.core.verdict import Result
 from guards.exits import Exit
-from guards.kube.argo.nodes import list_argo_nodes, read_steps, sort_by_start_time
+from guards.kube.argo.nodes import list_argo_nodes, sort_by_start_time
+from guards.kube.argo.step_results import read_steps
 from guards.kube.argo.stops import reword_if_stopped
 from guards.kube.argo.workflow import find_queue_failure, parse_failure_message, result_from_finished_steps
 from guards.kube.fields import get_str

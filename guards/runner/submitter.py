@@ -9,7 +9,7 @@ from guards.core.verdict import Decision, Finding, Result, shrink_findings
 from guards.exits import RETRIED_EXIT_CODES, Exit
 from guards.kube.access import WORKFLOW, WORKFLOW_TEMPLATE_KIND
 from guards.kube.argo import mutex
-from guards.kube.argo.nodes import read_steps
+from guards.kube.argo.step_results import read_steps
 from guards.kube.argo.triggered import build_run_workflow, find_undeclared_arguments
 from guards.kube.errors import Conflict, Forbidden, KubeError, NotFound
 from guards.kube.fields import get_label, get_str

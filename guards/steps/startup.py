@@ -27,9 +27,10 @@ from guards.kube.api.permissions import (
     used_kinds,
 )
 from guards.kube.argo import suspensions
-from guards.kube.argo.nodes import find_queue_nodes, nodes_by_id, was_retried
+from guards.kube.argo.nodes import find_queue_nodes, nodes_by_id
 from guards.kube.argo.rounds import read_rounds_state
 from guards.kube.argo.run_status import stops_after_machine
+from guards.kube.argo.step_results import was_retried
 from guards.kube.capi.control_planes import registry
 from guards.kube.capi.observe import Observer
 from guards.kube.errors import Forbidden, NotFound

@@ -22,10 +22,11 @@ from guards.kube.argo import suspensions
 from guards.kube.argo.attempts import awaits_retry, has_failed_permanently
 from guards.kube.argo.history import count_replaced_machines, count_updated_machines
 from guards.kube.argo.mutex import find_blocking_workflow
-from guards.kube.argo.nodes import STEP_NAMES, StepResult, list_argo_nodes, nodes_by_id, read_steps
+from guards.kube.argo.nodes import STEP_NAMES, list_argo_nodes, nodes_by_id
 from guards.kube.argo.queue import in_queue_since
 from guards.kube.argo.rounds import PHASES_BY_TEMPLATE, first_failed_hook
 from guards.kube.argo.run_status import is_suspended, stops_after_machine
+from guards.kube.argo.step_results import StepResult, read_steps
 from guards.kube.argo.submissions import read_origin
 from guards.kube.fields import creation_time, get_annotation, get_label, get_list, get_str, get_time, require_str
 from guards.kube.ports import Object

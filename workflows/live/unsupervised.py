@@ -6,7 +6,7 @@ about to end, or the pod was lost, for example with its Node, and Argo is waitin
 
 from collections.abc import Iterator
 
-from guards.kube.argo.nodes import StepResult
+from guards.kube.argo.step_results import StepResult
 from guards.kube.fields import get_time
 from guards.shared.remedies import Remedy, inspection_remedy
 from guards.shared.text import printable

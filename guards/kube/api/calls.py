@@ -12,6 +12,7 @@ from collections.abc import Callable, Iterator
 from contextlib import contextmanager
 from dataclasses import replace
 from datetime import timedelta
+from itertools import count
 from typing import TypeVar
 
 from guards.kube.api import answers
@@ -38,7 +39,7 @@ _USER_AGENT = "capi-rollout"
 class RequestSender:
     """Sends requests to one API server.
 
-    Each calling thread has its own connection. Once `stop` is set, nothing is sent.
+    Each calling thread has its own connection. Once `stop_event` is set, nothing is sent.
     """
 
     def __init__(
@@ -47,11 +48,11 @@ class RequestSender:
         limits: Limits,
         sleep: Callable[[float], object],
         clock: ServerClock,
-        stop: threading.Event,
+        stop_event: threading.Event,
     ) -> None:
         self.connection = connection
         self.clock = clock
-        self.stop_event = stop
+        self.stop_event = stop_event
         self._limits = limits
         self._sleep = sleep
         self._per_thread = threading.local()
@@ -79,36 +80,26 @@ class RequestSender:
         """
         deadline = deadline or self.new_deadline()
         renewed = False
-
-        for attempt in range(
-            self._limits.max_attempts + 1
-        ):  # one more, in case the last attempt renews the credentials
-            requested_delay: float | None = None
+        attempts = count()
+        while True:
+            attempt = next(attempts)
             self._back_off(action, deadline.seconds_left())
             try:
                 response = self._read_once(path, action, body, deadline)
-            except ConnectionFailed as failure:  # the only exception after which the read is retried
-                error: KubeError = ConnectionFailed(
-                    f"{action}: {self.connection.server_url}: {failure}", failure.failure_kind
-                )
-            else:
-                if response.status == 401 and not renewed:  # the credentials may have expired
-                    renewed = True
-                    self.connection.reload_credentials()
-                    continue
-                if response.status not in answers.TRANSIENT_STATUSES:
-                    if response.status in allowed_statuses:
-                        return response
-                    return answers.require_success(response, action)
-                requested_delay = parse_retry_after(response.headers)
-                error = answers.error_from_status(response, action)
+            except ConnectionFailed as error:
+                self._pause_or_raise(error, attempt, deadline)
+                continue
 
-            delay = backoff_seconds(attempt) if requested_delay is None else requested_delay
-            is_last_attempt = attempt >= self._limits.max_attempts - 1
-            if is_last_attempt or delay >= deadline.seconds_left():
-                break
-            self._sleep(delay)
-        raise error
+            if response.status == 401 and not renewed:  # the credentials may have expired
+                renewed = True
+                self.connection.reload_credentials()
+            elif response.status in answers.TRANSIENT_STATUSES:
+                retry_after = parse_retry_after(response.headers)
+                self._pause_or_raise(answers.error_from_status(response, action), attempt, deadline, retry_after)
+            elif response.status in allowed_statuses:
+                return response
+            else:
+                return answers.require_success(response, action)
 
     def write(self, method: str, path: str, body: Body, action: str, parse_response: Callable[[Response, str], T]) -> T:
         """Send a write request exactly once, without retries.
@@ -147,6 +138,16 @@ class RequestSender:
         for transport in tuple(self._transports):
             transport.close()
 
+    def _pause_or_raise(
+        self, error: KubeError, attempt: int, deadline: Deadline, retry_after: float | None = None
+    ) -> None:
+        """Sleep before the next attempt of a read. Raise `error` if no attempt or no time is left."""
+        delay = backoff_seconds(attempt) if retry_after is None else retry_after
+        is_last_attempt = attempt >= self._limits.max_attempts - 1
+        if is_last_attempt or delay >= deadline.seconds_left():
+            raise error
+        self._sleep(delay)
+
     def _back_off(self, action: str, max_seconds: float) -> None:
         """Sleep until the Retry-After period from any earlier response ends.
 
@@ -175,8 +176,8 @@ class RequestSender:
         sent_at = self.clock.monotonic()
         try:
             response = self._exchange(method, path, body, deadline)
-        except ConnectionFailed:
-            raise  # `read` retries this kind of Unreachable
+        except ConnectionFailed as failure:
+            raise ConnectionFailed(f"{action}: {self.connection.server_url}: {failure}", failure.failure_kind) from None
         except ResponseTooLarge as failure:
             raise ResponseTooLarge(f"{action}: {self.connection.server_url}: {failure}") from failure
         except Unreachable as failure:

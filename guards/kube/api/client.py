@@ -1,43 +1,32 @@
 """The HTTP implementation of `guards.kube.ports.ManagementCluster` and `Clock` for a real API server.
 
-This module defines the requests and their expected responses. `guards.kube.api.calls` sends, limits and retries each
-call.
-
 The methods without a docstring are described in `guards.kube.ports`. A step uses them in a loop: it reads with `get`
-and `list`, and then sleeps in `wait`. Watches supply no objects; their events only end that sleep early. The client
-delegates to these helpers:
-
-- `Discovery` finds the API version at which the server serves a kind.
-- `VersionTracker` notices a response that is older than an earlier one, as from a lagging API server or after a restore
-  from a backup. `went_back` reports that.
-- `ChangedKinds` collects the watch events for `wait`.
-- `read_limiter` counts the reads without delaying them. `wait` takes the pause, between two polls.
+and `list`, and then sleeps in `wait`. Watches supply no objects; their events only end that sleep early.
 
 An `action` describes a request at the start of an error message, as in `get machines default/cp-1`.
 """
 
-import builtins
 import threading
 from collections.abc import Callable, Iterable, Iterator
 from contextlib import AbstractContextManager
 from datetime import datetime, timedelta
-from functools import partial
-from http import HTTPStatus
-from typing import NoReturn, TypeVar
-from urllib.parse import quote, urlencode
+from typing import TypeVar
+from urllib.parse import urlencode
 
 from guards.kube.access import ROLLOUT_PERMIT, Kind
 from guards.kube.api import answers
 from guards.kube.api.calls import Body, RequestSender
+from guards.kube.api.changes import ChangedKinds
 from guards.kube.api.clock import ServerClock, monotonic_seconds
 from guards.kube.api.discovery import Discovery
 from guards.kube.api.endpoint import Connection
-from guards.kube.api.lists import ContinueTokenExpired, Pager, read_pages
+from guards.kube.api.objects import api_path, api_version, collection_key, object_parser, qualified_name
+from guards.kube.api.reader import ObjectReader
 from guards.kube.api.resource_versions import VersionTracker
 from guards.kube.api.reviews import AccessReviewer
 from guards.kube.api.transport import Limits, Response
-from guards.kube.api.watch import ChangedKinds, Watcher, WatchTarget, start_watchers
-from guards.kube.errors import NotServed, Unreachable
+from guards.kube.api.watch import Watcher, WatchTarget, start_watchers
+from guards.kube.errors import NotServed
 from guards.kube.ports import Object
 from guards.kube.rate_limit import READ_RATE, WATCH_RATE, RateLimiter
 from guards.shared.values import Boot
@@ -48,8 +37,6 @@ _STRICT = {"fieldValidation": "Strict"}
 _STRICT_DRY_RUN = {**_STRICT, "dryRun": "All"}
 _WATCH_GRACE_SECONDS = 10
 """The seconds that a watch may outlast its requested timeout, so that the API server ends it and not the client."""
-_escape_segment = partial(quote, safe="")
-"""A function that escapes any name as a single URL path segment."""
 
 
 class Client:
@@ -71,11 +58,13 @@ class Client:
         self._calls = RequestSender(connection, self._limits, self._sleep, self._clock, self._stop)
 
         self.read_limiter = RateLimiter(*READ_RATE, monotonic)
+        """Counts the reads without delaying them. `wait` takes the pause, between two polls."""
         self._watch_limiter = RateLimiter(*WATCH_RATE, monotonic)
 
         self._changed_kinds = ChangedKinds(self._sleep)
         self._versions = VersionTracker(monotonic)
         self._discovery = Discovery(self._calls)
+        self._reader = ObjectReader(self._calls, self._limits, self._discovery, self._versions)
         self._watched: set[tuple[Kind, str, str]] = set()
         """The kind, namespace and label selector of each watch that has been started."""
 
@@ -89,26 +78,12 @@ class Client:
 
     def get(self, kind: Kind, namespace: str, name: str) -> Object:
         self.read_limiter.record_request()
-        return self._at_the_served_version(kind, lambda version: self._get(kind, version, namespace, name))
-
-    def _get(self, kind: Kind, version: str, namespace: str, name: str) -> Object:
-        action = f"get {kind.resource} {_qualified_name(namespace, name)}"
-        path = _path(kind, version, namespace, name)
-        response = self._calls.read(path, action, allowed_statuses=frozenset({HTTPStatus.NOT_FOUND}))
-        # A 404 proves that the object is gone only if it names the object. Any other 404 is about the kind.
-        if response.status == HTTPStatus.NOT_FOUND and answers.missing_object_name(response) != name:
-            self._raise_not_served(kind, action)
-
-        parse = _object_parser(kind, version, namespace, name)
-        obj = parse(answers.require_success(response, action), action)
-        metadata = obj["metadata"]
-        self._versions.record_object(metadata.get("uid"), metadata.get("resourceVersion"), action)
-        return obj
+        return self._at_the_served_version(kind, lambda version: self._reader.get(kind, version, namespace, name))
 
     def list(self, kind: Kind, namespace: str, labels: str, read: Callable[[Object], T]) -> "list[T]":
         self.read_limiter.record_request()
         return self._at_the_served_version(
-            kind, lambda version: self._list_pages(kind, version, namespace, labels, read)
+            kind, lambda version: self._reader.list(kind, version, namespace, labels, read)
         )
 
     def _at_the_served_version(self, kind: Kind, request: Callable[[str], T]) -> T:
@@ -122,45 +97,6 @@ class Client:
             if new_version == version:
                 raise
             return request(new_version)
-
-    def _list_pages(
-        self, kind: Kind, version: str, namespace: str, labels: str, read: Callable[[Object], T]
-    ) -> "builtins.list[T]":
-        """Request all pages of a list at one API version, and return its objects as parsed by `read`."""
-        action = f"list {kind.resource} in {namespace or 'all namespaces'}"
-        deadline = self._calls.new_deadline()
-        pager = Pager(self._limits)
-
-        def request_page(continue_token: str, limit: int) -> Response:
-            query = {"limit": str(limit)}
-            query |= _non_empty(labelSelector=labels, fieldSelector=kind.field_selector)
-            if continue_token:
-                query["continue"] = continue_token
-            path = f"{_path(kind, version, namespace)}?{urlencode(query)}"
-            handled_statuses = frozenset({HTTPStatus.NOT_FOUND, HTTPStatus.GONE})
-            return self._calls.read(path, action, deadline=deadline, allowed_statuses=handled_statuses)
-
-        def fetch_page(continue_token: str) -> Object:
-            response = pager.fetch(partial(request_page, continue_token))
-            if response.status == HTTPStatus.GONE and continue_token:
-                raise ContinueTokenExpired
-            if response.status == HTTPStatus.NOT_FOUND:
-                self._raise_not_served(kind, action)
-            answers.require_success(response, action)
-            return answers.parse_document(response, action, _api_version(kind, version), f"{kind.name}List")
-
-        def record_version(resource_version: int) -> None:
-            self._versions.record_list(_collection_key(kind, namespace), resource_version, action)
-
-        return read_pages(fetch_page, record_version, read, action, namespace)
-
-    def _raise_not_served(self, kind: Kind, action: str) -> NoReturn:
-        """Raise NotServed for a 404 response that is about the resource type, not about a particular object.
-
-        Such a 404 means that the kind was removed or moved. It never means that the list is empty.
-        """
-        self._discovery.invalidate(kind.group)
-        raise NotServed(f"{action}: this kind is not served (HTTP 404): is its controller installed?")
 
     def get_raw(self, path: str) -> bytes:
         """Return the body of a GET of any path, such as a Service's proxy. The caller escapes the path."""
@@ -193,10 +129,10 @@ class Client:
         name = str(body["metadata"].get("name") or "")  # empty with `generateName`
         return self._calls.write(
             "POST",
-            f"{_path(kind, version, namespace)}?{urlencode(query)}",
+            f"{api_path(kind, version, namespace)}?{urlencode(query)}",
             body,
             action,
-            _object_parser(kind, version, namespace, name),
+            object_parser(kind, version, namespace, name),
         )
 
     def update(self, kind: Kind, namespace: str, body: Object) -> Object:
@@ -220,10 +156,10 @@ class Client:
         version = self.served_version(kind)
         return self._calls.write(
             "PUT",
-            f"{_path(kind, version, namespace, name)}{subresource}?{urlencode(query)}",
+            f"{api_path(kind, version, namespace, name)}{subresource}?{urlencode(query)}",
             body,
             action,
-            _object_parser(kind, version, namespace, name),
+            object_parser(kind, version, namespace, name),
         )
 
     def patch(self, kind: Kind, namespace: str, name: str, patch: Body) -> Object:
@@ -234,10 +170,10 @@ class Client:
         version = self.served_version(kind)
         return self._calls.write(
             "PATCH",
-            f"{_path(kind, version, namespace, name)}?{urlencode(_STRICT)}",
+            f"{api_path(kind, version, namespace, name)}?{urlencode(_STRICT)}",
             patch,
-            f"patch {kind.resource} {_qualified_name(namespace, name)}",
-            _object_parser(kind, version, namespace, name),
+            f"patch {kind.resource} {qualified_name(namespace, name)}",
+            object_parser(kind, version, namespace, name),
         )
 
     def delete(self, kind: Kind, namespace: str, name: str, uid: str, resource_version: str) -> None:
@@ -253,9 +189,9 @@ class Client:
         }
 
         def verify(response: Response, unknown_outcome: str) -> None:
-            answers.verify_deletion(response, unknown_outcome, _api_version(kind, version), kind.name, uid)
+            answers.verify_deletion(response, unknown_outcome, api_version(kind, version), kind.name, uid)
 
-        self._calls.write("DELETE", _path(kind, version, namespace, name), options, action, verify)
+        self._calls.write("DELETE", api_path(kind, version, namespace, name), options, action, verify)
 
     # -- Clock
 
@@ -295,67 +231,24 @@ class Client:
             resource_version: int | None, seconds: int
         ) -> AbstractContextManager[tuple[Response, Iterator[bytes]]]:
             query = {"watch": "true", "allowWatchBookmarks": "true", "timeoutSeconds": str(seconds)}
-            query |= _non_empty(labelSelector=labels)
+            if labels:
+                query["labelSelector"] = labels
             if resource_version:
                 query["resourceVersion"] = str(resource_version)
-            path = f"{_path(kind, self.served_version(kind), namespace)}?{urlencode(query)}"
+            path = f"{api_path(kind, self.served_version(kind), namespace)}?{urlencode(query)}"
             return self._calls.stream(path, seconds=seconds + _WATCH_GRACE_SECONDS)
 
         def wait_for_rate_limits() -> None:
             self._sleep(max(self.read_limiter.record_request(), self._watch_limiter.record_request()))
 
-        collection = _collection_key(kind, namespace)
+        collection = collection_key(kind, namespace)
         return Watcher(
             WatchTarget(kind, open_watch, lambda: self._versions.newest_version(collection)),
             throttle=wait_for_rate_limits,
-            mark=self._changed_kinds.mark,
+            mark_changed=self._changed_kinds.mark,
             monotonic=self._clock.monotonic,
             stop=self._stop,
         )
-
-
-def _path(kind: Kind, version: str, namespace: str, name: str = "") -> str:
-    """Return the API path of a collection or object. An empty namespace means cluster-scoped, or all namespaces."""
-    path = f"/apis/{kind.group}/{version}" if kind.group else f"/api/{version}"
-    if namespace:
-        path += f"/namespaces/{_escape_segment(namespace)}"
-    path += f"/{kind.plural}"
-    if name:
-        path += f"/{_escape_segment(name)}"
-    return path
-
-
-def _collection_key(kind: Kind, namespace: str) -> str:
-    """Return the key under which a list's resourceVersion is tracked. It is the same for all API versions."""
-    return _path(kind, version="", namespace=namespace)
-
-
-def _api_version(kind: Kind, version: str) -> str:
-    return f"{kind.group}/{version}" if kind.group else version
-
-
-def _qualified_name(namespace: str, name: str) -> str:
-    return f"{namespace}/{name}" if namespace else name
-
-
-def _non_empty(**values: str | None) -> dict[str, str]:
-    return {name: value for name, value in values.items() if value}
-
-
-def _object_parser(kind: Kind, version: str, namespace: str, name: str) -> Callable[[Response, str], Object]:
-    """Return a function that parses a successful response and checks that it holds the requested object.
-
-    The kind and namespace must match. So must the name, unless `name` is empty.
-    """
-
-    def read(response: Response, action: str) -> Object:
-        obj = answers.parse_document(response, action, _api_version(kind, version), kind.name)
-        actual_name = answers.require_metadata(obj, action, namespace)["name"]
-        if name and actual_name != name:
-            raise Unreachable(f"{action}: the answer is {actual_name}")
-        return obj
-
-    return read
 
 
 def _require_preconditions(action: str, uid: object, resource_version: object) -> None:

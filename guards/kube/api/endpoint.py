@@ -37,12 +37,12 @@ class Connection:
     """
 
     def __init__(
-        self, context: str, namespace: str, load: Callable[[], Endpoint], overruled: tuple[str, ...] = ()
+        self, context: str, namespace: str, load: Callable[[], Endpoint], overridden_contexts: tuple[str, ...] = ()
     ) -> None:
         self.context = context
         self.namespace = namespace
         self._load = load
-        self.overridden_contexts = overruled
+        self.overridden_contexts = overridden_contexts
         """The `current-context` values of later kubeconfig files that differ from the selected context.
 
         Other programs may pick one of these, and so use a different cluster.

@@ -1,21 +1,18 @@
-"""Read paginated lists: the result is complete and consistent, or an error. Partial lists are never merged.
+"""Join the pages of a Kubernetes list: the result is complete and consistent, or an error.
 
 A run counts the machines that are down, so a list that is incomplete or out of date could make a removal look safe.
-`read_pages` verifies that all pages belong to one state of the cluster, and `resource_versions` that this state is
-not older than one seen before. `Pager` keeps the pages small enough for the pod's memory.
+All pages must therefore have the same resourceVersion, and no object may appear twice.
 """
 
 from collections.abc import Callable
 from typing import Any, Generic, TypeVar
 
 from guards.kube.api.answers import require_metadata
-from guards.kube.api.transport import Limits, Response, ResponseTooLarge
 from guards.kube.errors import Unreachable
 from guards.kube.ports import Object
 
 T = TypeVar("T")
 
-DEFAULT_PAGE_SIZE = 500
 MAX_PAGES = 400
 """The page count at which a list fails, so that a server which keeps sending continue tokens cannot hang a run."""
 MAX_LIST_ATTEMPTS = 3
@@ -26,56 +23,14 @@ class ContinueTokenExpired(Exception):
     """Raised when a continue token has expired (HTTP 410), which invalidates the pages read so far."""
 
 
-class Pager:
-    """Chooses how many objects to request in each page of a list, so that no response gets too large.
-
-    Kubernetes can limit a page only by its number of objects, not by its size in bytes.
-    """
-
-    def __init__(self, limits: Limits) -> None:
-        self._limits = limits
-        self._objects_per_page = limits.objects_per_page or DEFAULT_PAGE_SIZE
-        self._max_objects_per_page = max(self._objects_per_page, DEFAULT_PAGE_SIZE)
-
-    def fetch(self, request: Callable[[int], Response]) -> Response:
-        """Call `request(limit)` until its response fits `Limits.page_bytes` or `limit` is 1. Raises TooLarge."""
-        page_bytes = self._limits.max_page_bytes
-        if page_bytes is None:
-            return request(self._objects_per_page)
-
-        while True:
-            count = self._objects_per_page
-            try:
-                response = request(count)
-            except ResponseTooLarge:
-                if count == 1:
-                    raise
-                self._resize(page_bytes, self._limits.max_body_bytes)  # the response was at least this large
-                continue
-
-            self._resize(page_bytes, len(response.body))
-            if count == 1 or len(response.body) <= page_bytes:
-                return response
-            del response  # free it before the next one is read
-
-    def _resize(self, page_bytes: int, last_page_bytes: int) -> None:
-        """Choose how many objects to request next, so that a page is about half of `page_bytes` in size.
-
-        The count at most doubles, because the next objects may be much larger.
-        """
-        ideal_count = self._objects_per_page * page_bytes // (2 * max(last_page_bytes, 1))
-        upper_bound = min(2 * self._objects_per_page, self._max_objects_per_page)
-        self._objects_per_page = max(1, min(ideal_count, upper_bound))
-
-
 def read_pages(
     fetch: Callable[[str], Object],
     check_version: Callable[[int], None],
-    read: Callable[[Object], T],
+    parse: Callable[[Object], T],
     action: str,
     namespace: str,
 ) -> list[T]:
-    """Return the items of all pages of a Kubernetes list, each parsed by `read`.
+    """Return the items of all pages of a Kubernetes list, each parsed by `parse`.
 
     `fetch(token)` returns the page for a continue token, or the first page if the token is empty.
     If it raises `ContinueTokenExpired`, the list starts over.
@@ -85,7 +40,7 @@ def read_pages(
     """
     for _ in range(MAX_LIST_ATTEMPTS):
         try:
-            return _ListAttempt(read, action, namespace).read_all(fetch, check_version)
+            return _ListAttempt(parse, action, namespace).read_all(fetch, check_version)
         except ContinueTokenExpired:
             continue
     raise Unreachable(f"{action}: the continue token expired {MAX_LIST_ATTEMPTS} times in a row")
@@ -99,7 +54,7 @@ class _ListAttempt(Generic[T]):
         self._action = action
         self._namespace = namespace
         self._version: int | None = None
-        self._rows: list[T] = []
+        self._items: list[T] = []
         self._seen_keys: set[tuple[str, str]] = set()
 
     def read_all(self, fetch: Callable[[str], Object], check_version: Callable[[int], None]) -> list[T]:
@@ -111,7 +66,7 @@ class _ListAttempt(Generic[T]):
             if not token:
                 assert self._version is not None
                 check_version(self._version)
-                return self._rows
+                return self._items
             if token in used_tokens:
                 raise Unreachable(f"{self._action}: the continue token repeats, so pagination would never end")
             used_tokens.add(token)
@@ -119,7 +74,11 @@ class _ListAttempt(Generic[T]):
 
     def _add_page(self, page: Object) -> str:
         """Add the page's items, and return its continue token."""
-        self._version = _require_same_version(page, self._version, self._action)
+        version = _require_version(page, self._action)
+        if self._version is not None and self._version != int(version):
+            raise Unreachable(f"{self._action}: a page of resourceVersion {version} follows one of {self._version}")
+        self._version = int(version)
+
         for item in _require_items(page, self._action):
             self._add_item(item)
         token = page["metadata"].get("continue") or ""
@@ -133,18 +92,15 @@ class _ListAttempt(Generic[T]):
         if key in self._seen_keys:
             raise Unreachable(f"{self._action}: {metadata['name']} is listed twice")
         self._seen_keys.add(key)
-        self._rows.append(self._parse(item))
+        self._items.append(self._parse(item))
 
 
-def _require_same_version(page: Object, version: int | None, action: str) -> int:
-    """Return a page's resourceVersion, which must equal `version`, that of the earlier pages, if there were any."""
+def _require_version(page: Object, action: str) -> str:
     list_metadata = page.get("metadata")
     text = list_metadata.get("resourceVersion") if isinstance(list_metadata, dict) else None
     if not isinstance(text, str) or not text.isdecimal():
         raise Unreachable(f"{action}: the list has resourceVersion {text!r}, expected a number")
-    if version is not None and version != int(text):
-        raise Unreachable(f"{action}: a page of resourceVersion {text} follows one of {version}")
-    return int(text)
+    return text
 
 
 def _require_items(page: Object, action: str) -> list[Any]:

@@ -5,8 +5,39 @@ from contextlib import suppress
 from ipaddress import ip_address, ip_network
 from urllib.parse import urlsplit
 
+from guards.kube.api.endpoint import Endpoint
+from guards.kube.errors import NotConfigured
+
 _DEFAULT_PORTS = {"http": 80, "https": 443}
 _LOOPBACK = ("127.0.0.0/8", "::1")
+
+
+def select_proxy(endpoint: Endpoint, environ: Mapping[str, str], context_label: str) -> str | None:
+    """Return the kubeconfig's proxy-url, or else the environment's proxy, or None to connect directly.
+
+    Errors omit the URL, which may hold a password.
+    """
+    if endpoint.proxy_url:
+        return _require_supported(
+            str(endpoint.proxy_url), f"{context_label}: its proxy-url", fix="kubectl config view --minify"
+        )
+
+    try:
+        selected = find_proxy_in_environment(endpoint.url, environ)
+    except ValueError:
+        raise NotConfigured(f"{context_label}: its server is not a URL. Next: kubectl config view --minify") from None
+    if selected is None:
+        return None
+    variable, proxy_url = selected
+    return _require_supported(
+        proxy_url, f"{context_label}: {variable}", fix=f"correct {variable}, or add the API server to NO_PROXY"
+    )
+
+
+def _require_supported(proxy_url: str, source: str, fix: str) -> str:
+    if not is_supported_proxy(proxy_url):
+        raise NotConfigured(f"{source} is neither http:// nor https:// with a valid host. Next: {fix}")
+    return proxy_url
 
 
 def find_proxy_in_environment(url: str, environ: Mapping[str, str]) -> tuple[str, str] | None:

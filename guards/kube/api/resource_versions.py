@@ -38,7 +38,7 @@ class VersionTracker:
 
     @property
     def version_regression_message(self) -> str:
-        """Describe the first time that a list's resourceVersion went backwards. Empty if that has never happened.
+        """Describe the first time that a resourceVersion went backwards. Empty if that has never happened.
 
         The description is kept even if later lists are current again.
         """

@@ -17,9 +17,9 @@ The delay is capped far earlier, so this only avoids overflow.
 class Deadline:
     """The time limit in seconds of one call, across all its attempts and pages."""
 
-    def __init__(self, total: float, monotonic: Callable[[], float]) -> None:
+    def __init__(self, total_seconds: float, monotonic: Callable[[], float]) -> None:
         self._monotonic = monotonic
-        self._end = monotonic() + total
+        self._end = monotonic() + total_seconds
 
     def seconds_left(self) -> float:
         return max(0.0, self._end - self._monotonic())

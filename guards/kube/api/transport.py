@@ -1,31 +1,21 @@
 """One HTTP exchange with the API server, limited in time and size.
 
 There are no retries or redirects here. Read timeouts do not limit a server that sends one byte at a time, so a timer
-shuts the socket down at the deadline. A DNS lookup cannot be interrupted, so it is abandoned.
-
-Up to three threads take part in a request:
-
-- The caller's thread runs `_exchange`. If urllib3 needs a new connection, it calls back `_dial` for the socket, and
-  then `_keep_duplicate`.
-- A helper thread runs `_deliver_socket`, while `_dial` waits for its result.
-- At the deadline, the timer's thread runs `_abort`. That wakes the caller, whether it is waiting in `_dial` or reading
-  from the socket, and `_exchange` raises `ConnectionFailed`.
+aborts the request at its deadline.
 """
 
 import json
-import socket
 import ssl
-import threading
-from collections.abc import Callable, Iterator, Mapping
-from concurrent.futures import CancelledError, Future, InvalidStateError
-from contextlib import contextmanager, suppress
+import weakref
+from collections.abc import Iterator, Mapping
+from contextlib import contextmanager
 from dataclasses import dataclass
-from functools import partial
 from typing import Any
 
 from urllib3 import BaseHTTPResponse, Timeout
 from urllib3.exceptions import HTTPError
 
+from guards.kube.api.aborter import RequestAborter
 from guards.kube.api.endpoint import Endpoint
 from guards.kube.api.sockets import create_pool_manager
 from guards.kube.errors import KubeError, Unreachable
@@ -40,14 +30,14 @@ TIMEOUT_FAILURE = TimeoutError.__name__
 class ConnectionFailed(Unreachable):
     """The HTTP exchange failed: no connection, a reset, a truncated body or a timeout. A read may be retried."""
 
-    def __init__(self, text: str, kind: str = TIMEOUT_FAILURE) -> None:
+    def __init__(self, text: str, failure_kind: str = TIMEOUT_FAILURE) -> None:
         super().__init__(text)
-        self.failure_kind = kind
+        self.failure_kind = failure_kind
         """`CERTIFICATE_FAILURE` or the name of the underlying error. Unlike the message, it never quotes a URL."""
 
 
 class ResponseTooLarge(Unreachable):
-    """The response body exceeds `Limits.body`."""
+    """The response body exceeds `Limits.max_body_bytes`."""
 
 
 def describe_failure_kind(error: KubeError) -> str:
@@ -66,14 +56,14 @@ class Limits:
     total_seconds: float = 30
     max_body_bytes: int = 64 * 1024 * 1024
     max_attempts: int = 5
-    """The maximum number of attempts of one read, within the `total` time limit."""
+    """The maximum number of attempts of one read, within `total_seconds`."""
     objects_per_page: int | None = None
     """The number of objects per list page, or with `max_page_bytes` in the first one. None for the default."""
     max_page_bytes: int | None = None
     """The preferred maximum size in bytes of one page of a list response. None if there is no such maximum.
 
     A larger page is requested again with fewer objects. A page with a single object may exceed this size, up to the
-    hard limit in `Limits.body`.
+    hard limit in `Limits.max_body_bytes`.
     """
 
 
@@ -86,24 +76,28 @@ class Response:
     body: bytes
 
 
+@dataclass(frozen=True, slots=True, repr=False)  # the headers hold credentials
+class _Request:
+    method: str
+    url: str
+    headers: dict[str, str]
+    body: Any = None
+
+
 class Transport:
     """Connections of one thread to one API server. Another thread may call `close`."""
 
     def __init__(self, endpoint: Endpoint, limits: Limits) -> None:
         self.endpoint = endpoint
         self._limits = limits
-        self._pools = create_pool_manager(endpoint, self._keep_duplicate, self._dial)
-        self._pending_socket: Future[socket.socket] = Future()
-        """The result of the latest attempt to connect. Cancelling it releases the thread that waits for it."""
-        self._duplicate_socket: socket.socket | None = None
-        """A second file descriptor for the current connection, through which another thread can shut it down."""
-        self._aborted = False
+        self._aborter = RequestAborter()
+        self._pools = create_pool_manager(endpoint, on_open=self._aborter.track_socket, dial=self._aborter.dial)
+        weakref.finalize(self, self._aborter.release_socket)  # if `close` is never called; urllib3 does the same
 
     def send(self, method: str, url: str, headers: dict[str, str], body: Any = None, *, seconds: float) -> Response:
         """Send one request and return its complete response within `seconds`, regardless of the status."""
-        read_timeout = min(self._limits.read_seconds, seconds)
-        request = partial(self._request, method, url, headers, body)
-        with self._exchange(request, read=read_timeout, total=seconds) as response:
+        read_seconds = min(self._limits.read_seconds, seconds)
+        with self._exchange(_Request(method, url, headers, body), read_seconds, total_seconds=seconds) as response:
             content = b"" if method == "HEAD" else self._read_body(response)
             return Response(response.status, response.headers, content)
 
@@ -115,56 +109,47 @@ class Transport:
 
         Yield a pair: the response without its body, and an iterator over the body's chunks.
         """
-        request = partial(self._request, "GET", url, headers, None)
-        with self._exchange(request, read=seconds, total=seconds) as response:
+        with self._exchange(_Request("GET", url, headers), read_seconds=seconds, total_seconds=seconds) as response:
             chunks = iter(lambda: response.read1(_CHUNK_SIZE), b"")
             yield Response(response.status, response.headers, b""), chunks
 
     def close(self) -> None:
         """Close all connections, aborting a request that another thread is waiting for."""
-        self._abort()
+        self._aborter.abort()
         self._pools.clear()
-        if self._duplicate_socket is not None:
-            self._duplicate_socket.close()
+        self._aborter.release_socket()
 
     @contextmanager
-    def _exchange(self, request: Callable[[Timeout], BaseHTTPResponse], *, read: float, total: float) -> Iterator[Any]:
-        """Send a request and yield its response, then clean up. Raise ConnectionFailed for any network error.
-
-        `read` is the timeout of each socket read, and `total` that of the whole exchange, both in seconds.
-        """
-        self._aborted = False
-        timer = threading.Timer(total, self._abort)
-        timer.daemon = True
-        timer.start()
-
-        response: Any = None
+    def _exchange(self, request: _Request, read_seconds: float, total_seconds: float) -> Iterator[Any]:
+        """Send a request and yield its response, then clean up. Raise ConnectionFailed for any network error."""
+        timer = self._aborter.start_timer(total_seconds)
+        response: BaseHTTPResponse | None = None
         try:
-            connect_timeout = min(self._limits.connect_seconds, total)
-            response = request(Timeout(connect=connect_timeout, read=read))
+            connect_seconds = min(self._limits.connect_seconds, total_seconds)
+            response = self._open(request, Timeout(connect=connect_seconds, read=read_seconds))
             yield response
         except (HTTPError, OSError) as error:
-            if not self._aborted:
+            if not self._aborter.is_aborted:
                 kind, detail = _describe_root_cause(error)
                 raise ConnectionFailed(f"{kind}: {detail}{self._proxy_suffix()}", kind) from error
         finally:
             timer.cancel()
             self._release(response)
 
-        if self._aborted:
+        if self._aborter.is_aborted:
             # An abort does not always raise: if it cuts off the headers, http.client reports an empty response.
-            raise ConnectionFailed(f"no complete response within {total:.0f}s{self._proxy_suffix()}")
+            raise ConnectionFailed(f"no complete response within {total_seconds:.0f}s{self._proxy_suffix()}")
 
     def _release(self, response: BaseHTTPResponse | None) -> None:
         """Close a response. Unless it was read to its end, also drop the connection, which cannot be reused."""
-        if response is not None and response.closed:
+        if response is not None and response.closed:  # `closed` means that the body has been consumed
             response.close()
             return
 
-        self._shut_down_socket()
+        self._aborter.disconnect()
         if response is not None:
             response.close()
-        self._close_duplicate()
+        self._aborter.release_socket()
 
     def _proxy_suffix(self) -> str:
         """Return an error suffix that names the proxy, if any. A proxy from the environment is easily overlooked."""
@@ -173,13 +158,15 @@ class Transport:
         url, _login = split_login(self.endpoint.proxy_url)
         return f", through proxy {url}"
 
-    def _request(self, method: str, url: str, headers: dict[str, str], body: Any, timeout: Timeout) -> BaseHTTPResponse:
-        text = None if body is None else json.dumps(body)
+    def _open(self, request: _Request, timeout: Timeout) -> BaseHTTPResponse:
+        text = None if request.body is None else json.dumps(request.body)
         options = {"retries": False, "preload_content": False}  # without retries, redirects are not followed
-        return self._pools.urlopen(method, url, body=text, headers=headers, timeout=timeout, **options)
+        return self._pools.urlopen(
+            request.method, request.url, body=text, headers=request.headers, timeout=timeout, **options
+        )
 
     def _read_body(self, response: Any) -> bytes:
-        """Read the whole body of a response. Raise TooLarge as soon as it exceeds the size limit."""
+        """Read the whole body of a response. Raise ResponseTooLarge as soon as it exceeds the size limit."""
         encoding = response.headers.get("Content-Encoding", "identity")
         if encoding != "identity":
             raise Unreachable(f"the answer is encoded as {encoding!r:.60}, which was not asked for")
@@ -192,72 +179,6 @@ class Transport:
                 raise ResponseTooLarge(f"the answer is longer than {self._limits.max_body_bytes} bytes")
             chunks.append(chunk)
         return b"".join(chunks)
-
-    def _dial(self, connect: Callable[[], socket.socket]) -> socket.socket:
-        """Resolve the host name and connect in another thread, and return the socket.
-
-        Raise TimeoutError if the request's deadline passes first, or if `close` is called.
-        """
-        pending_socket: Future[socket.socket] = Future()
-        self._pending_socket = pending_socket
-        if self._aborted:
-            raise TimeoutError
-        threading.Thread(target=_deliver_socket, args=(connect, pending_socket), daemon=True).start()
-        try:
-            return pending_socket.result()
-        except CancelledError:
-            raise TimeoutError from None
-
-    def _keep_duplicate(self, connection: socket.socket) -> None:
-        """Keep a duplicate of a new socket, so that the connection can be shut down at the deadline.
-
-        The original cannot be used for that, because TLS takes it over. Shutting down the duplicate ends the same
-        connection.
-        """
-        if self._duplicate_socket is not None:
-            self._duplicate_socket.close()
-        self._duplicate_socket = connection.dup()
-        if self._aborted:  # the abort came before there was a socket to shut down
-            self._abort()
-
-    def _abort(self) -> None:
-        """Interrupt the current request, whether it is still connecting or already reading."""
-        self._aborted = True
-        self._pending_socket.cancel()
-        self._shut_down_socket()
-
-    def _close_duplicate(self) -> None:
-        """Close the duplicate of the socket that is kept for aborting the request at its deadline.
-
-        The connection stays open as long as the duplicate does. A server that keeps sending would fill the buffer and
-        never notice that the client has gone.
-        """
-        duplicate, self._duplicate_socket = self._duplicate_socket, None
-        if duplicate is not None:
-            duplicate.close()
-
-    def _shut_down_socket(self) -> None:
-        """Disconnect from the server by shutting the socket down.
-
-        Just closing the socket would not be enough, because this object holds a second file descriptor for it.
-        """
-        if self._duplicate_socket is not None:
-            with suppress(OSError):  # closed already
-                self._duplicate_socket.shutdown(socket.SHUT_RDWR)
-
-
-def _deliver_socket(connect: Callable[[], socket.socket], pending_socket: Future[socket.socket]) -> None:
-    """Open a socket and pass it, or the error, to `pending_socket`. Close the socket after an abort."""
-    try:
-        connection = connect()
-    except Exception as error:
-        with suppress(InvalidStateError):  # the request was aborted, so nobody waits for the error
-            pending_socket.set_exception(error)
-        return
-    try:
-        pending_socket.set_result(connection)
-    except InvalidStateError:
-        connection.close()
 
 
 def _describe_root_cause(error: BaseException) -> tuple[str, str]:

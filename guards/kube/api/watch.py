@@ -18,8 +18,6 @@ from guards.kube.api.strict import parse_strict_json
 from guards.kube.api.transport import Response
 from guards.kube.errors import KubeError
 
-COALESCE_SECONDS = 0.2
-"""The seconds after a first watch event during which further events are batched with it."""
 MAX_BACKOFF_SECONDS = 30.0
 TIMEOUT_RANGE_SECONDS = (300, 600)
 """The range in seconds of a watch's random timeout, so that the watches do not all restart at once."""
@@ -36,37 +34,6 @@ Only BOOKMARK events need to be parsed, and they are shorter. Any longer line re
 
 WatchOpener = Callable[[int | None, int], AbstractContextManager[tuple[Response, Iterator[bytes]]]]
 """A function that starts a watch from a resourceVersion (None for any) for a number of seconds."""
-
-
-class ChangedKinds:
-    """A thread-safe set of the Kubernetes kinds that have changed.
-
-    The watch threads add kinds with `mark`. `wait` waits for a change, then returns the kinds and empties the set.
-    """
-
-    def __init__(self, sleep: Callable[[float], object]) -> None:
-        self._sleep = sleep
-        self._changed: set[Kind] = set()
-        self._has_changes = threading.Event()
-        self._lock = threading.Lock()
-
-    def mark(self, kind: Kind) -> None:
-        with self._lock:
-            self._changed.add(kind)
-            self._has_changes.set()
-
-    def wait(self, seconds: float) -> frozenset[Kind]:
-        """Wait up to `seconds` for a watch event, and return the kinds that changed.
-
-        After the first event, wait a little longer to collect those that follow it closely.
-        """
-        if self._has_changes.wait(seconds):
-            self._sleep(min(COALESCE_SECONDS, seconds))
-        with self._lock:
-            changed = frozenset(self._changed)
-            self._changed.clear()
-            self._has_changes.clear()
-            return changed
 
 
 @dataclass(frozen=True, slots=True)
@@ -90,13 +57,13 @@ class Watcher:
         self,
         target: WatchTarget,
         throttle: Callable[[], object],
-        mark: Callable[[Kind], None],
+        mark_changed: Callable[[Kind], None],
         monotonic: Callable[[], float],
         stop: threading.Event,
     ) -> None:
         self._target = target
         self._throttle = throttle
-        self._mark_changed = mark
+        self._mark_changed = mark_changed
         self._monotonic = monotonic
         self._stop = stop
         self._bookmark_version = 0

@@ -5,8 +5,9 @@ node Running for up to 20 minutes: it looks at the Workflow again only after ano
 """
 
 from guards.exits import RETRIED_IN_A_FAILED_POD
-from guards.kube.argo.nodes import FAILED_PHASES, StepResult
+from guards.kube.argo.nodes import FAILED_PHASES
 from guards.kube.argo.progress import mark_progress_complete
+from guards.kube.argo.step_results import StepResult
 from guards.kube.fields import get_str
 from guards.kube.ports import ManagementCluster
 

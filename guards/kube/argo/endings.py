@@ -16,9 +16,10 @@ from guards.core.verdict import Decision, Result
 from guards.core.workflow_size import WORKFLOW_FULL_KEY
 from guards.exits import RETRIED_EXIT_CODES, Exit
 from guards.kube.argo import suspensions
-from guards.kube.argo.nodes import FAILED_PHASES, StepResult, nodes_by_id, read_steps
+from guards.kube.argo.nodes import FAILED_PHASES, nodes_by_id
 from guards.kube.argo.rounds import read_hook_runs
 from guards.kube.argo.run_status import read_active_deadline, stops_after_machine
+from guards.kube.argo.step_results import StepResult, read_steps
 from guards.kube.fields import get_str, get_time
 from guards.kube.ports import Object
 

@@ -6,7 +6,7 @@ checks its own Workflow before it grants a permit or remediates a machine.
 
 from datetime import timedelta
 
-from guards.kube.argo.nodes import read_steps
+from guards.kube.argo.step_results import read_steps
 from guards.kube.errors import Malformed
 from guards.kube.fields import get_annotation, get_bool, get_duration, get_str
 from guards.kube.ports import Object

@@ -4,7 +4,7 @@ from dataclasses import replace
 
 from guards.core.verdict import Finding, Result
 from guards.exits import Exit
-from guards.kube.argo.nodes import read_steps
+from guards.kube.argo.step_results import read_steps
 from guards.kube.fields import get_str
 from guards.kube.ports import Object
 

@@ -29,16 +29,9 @@ from guards.kube import legacy
 from guards.kube.access import WORKFLOW
 from guards.kube.argo.added_steps import find_failed_added_step
 from guards.kube.argo.event_output import get_output, read_end_event
-from guards.kube.argo.nodes import (
-    FAILED_PHASES,
-    StepResult,
-    find_queue_nodes,
-    list_argo_nodes,
-    nodes_by_id,
-    read_steps,
-    sort_by_start_time,
-)
+from guards.kube.argo.nodes import FAILED_PHASES, find_queue_nodes, list_argo_nodes, nodes_by_id, sort_by_start_time
 from guards.kube.argo.rounds import own_template_name, read_hook_runs
+from guards.kube.argo.step_results import StepResult, read_steps
 from guards.kube.argo.stops import reword_if_stopped
 from guards.kube.argo.unstarted import explain_unstarted_pods, is_failed_hook
 from guards.kube.errors import KubeError, NotFound

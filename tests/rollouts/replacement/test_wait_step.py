@@ -5,7 +5,8 @@ import pytest
 from guards.core.verdict import Decision
 from guards.kube.access import WORKFLOW
 from guards.kube.argo import suspensions, timelines
-from guards.kube.argo.nodes import iter_step_pods, read_steps
+from guards.kube.argo.nodes import iter_step_pods
+from guards.kube.argo.step_results import read_steps
 from guards.shared.naming import triggered_workflow_name
 from guards.simulator import faults
 from tests.support.rollouts.harness import LEASE

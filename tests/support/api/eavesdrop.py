@@ -12,7 +12,7 @@ import pytest
 from google.protobuf.message import Message
 from grpclib.client import Stream
 
-from guards.kube.api.transport import Transport
+from guards.kube.api.transport import Transport, _Request
 from guards.kube.errors import KubeError
 from guards.output.journal import Journal
 from guards.simulator import stored
@@ -36,7 +36,7 @@ class Ears(logging.Handler):
             monkeypatch.setattr(error, "__init__", self._raised)
         for owner, name, told in (
             (Journal, "_print", lambda _self, _now, text: text),
-            (Transport, "_request", self._asked),
+            (Transport, "_open", self._asked),
             (Stream, "send_message", self._sent),
             (stored, "create", lambda *arguments: repr(arguments[-1])),
             (stored, "update", lambda *arguments: repr(arguments[-1])),
@@ -72,9 +72,10 @@ class Ears(logging.Handler):
         return heard
 
     @staticmethod
-    def _asked(_transport: object, method: str, url: str, headers: dict[str, str], body: Any, *_: object) -> str:
+    def _asked(_transport: object, request: _Request, *_: object) -> str:
         """Return the request as text, without the Authorization header, where the credential belongs."""
-        return repr((method, url, {name: headers[name] for name in headers if name != "Authorization"}, body))
+        headers = {name: value for name, value in request.headers.items() if name != "Authorization"}
+        return repr((request.method, request.url, headers, request.body))
 
     @staticmethod
     def _sent(_stream: object, message: Message, **_: object) -> str:

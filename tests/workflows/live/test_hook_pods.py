@@ -4,7 +4,7 @@ from typing import Any
 
 import pytest
 
-from guards.kube.argo.nodes import read_steps
+from guards.kube.argo.step_results import read_steps
 from tests.support.status.world import node, run
 from workflows.live.run import Run, parse_run
 

@@ -98,9 +98,9 @@ def test_a_short_lived_token_is_reused_until_it_expires(tmp_path: Path, monkeypa
     credential = f'{{"apiVersion":"client.authentication.k8s.io/v1","kind":"ExecCredential","status":{status}}}'
     user = plugin(tmp_path / "plugin", f"echo >> {runs}\ncat << END\n{credential}\nEND")
     found = connect(str(kubeconfig(tmp_path / "c", "a", "a", **user)), None, {}, NOWHERE)
-    monkeypatch.setattr("guards.kube.api.kubeconfig.time", Mock(time=lambda: expiry - 30))
+    monkeypatch.setattr("guards.kube.api.official_client.time", Mock(time=lambda: expiry - 30))
     assert {found.get_auth_header() for _ in range(10)} == {"Bearer run-1"}
-    monkeypatch.setattr("guards.kube.api.kubeconfig.time", Mock(time=lambda: expiry - 1))
+    monkeypatch.setattr("guards.kube.api.official_client.time", Mock(time=lambda: expiry - 1))
     assert found.get_auth_header() == "Bearer run-2"
     plugin(tmp_path / "plugin", "echo login first >&2; exit 3")
     with pytest.raises(NotConfigured, match="login first"):

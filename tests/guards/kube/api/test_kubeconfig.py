@@ -7,7 +7,7 @@ import pytest
 from kubernetes.client import Configuration
 
 from guards.kube.api.connect import connect
-from guards.kube.api.kubeconfig import _endpoint
+from guards.kube.api.official_client import _endpoint
 from guards.kube.errors import NotConfigured
 from tests.guards.kube.api.test_connect import NOWHERE, environ, kubeconfig, plugin
 

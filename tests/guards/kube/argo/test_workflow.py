@@ -15,8 +15,9 @@ import pytest
 from guards.core.verdict import Result
 from guards.exits import Exit
 from guards.kube.access import WORKFLOW
-from guards.kube.argo.nodes import count_attempts, read_steps
+from guards.kube.argo.nodes import count_attempts
 from guards.kube.argo.run_status import not_running_reason
+from guards.kube.argo.step_results import read_steps
 from guards.kube.argo.workflow import parse_failure_message, wait_for_run_result
 from guards.kube.errors import KubeError, Malformed, NotFound, Unreachable
 from guards.kube.ports import Clock
