@@ -10,7 +10,7 @@ MAIN = "guards/__main__.py"
 EDGE = "tests/guards/kube/api/test_"
 CERTIFICATE = EDGE + "tls.py::test_no_read_request_is_sent_to_a_server_with_an_invalid_certificate"
 ROTATED = EDGE + "client.py::test_a_rotated_token_is_sent_after_a_minute_and_at_once_after_a_401"
-VERIFY = "ssl.CERT_REQUIRED if endpoint.verify else ssl.CERT_NONE"
+VERIFY = "ssl.CERT_REQUIRED if endpoint.verify_tls else ssl.CERT_NONE"
 
 BUGS = (
     Bug("e-any-authority", POOLS, VERIFY, "ssl.CERT_NONE", CERTIFICATE),
