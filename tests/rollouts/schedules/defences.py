@@ -28,7 +28,7 @@ PATCHES = {
         "guards.core.invariants.LATE_REVOCATION": timedelta(0),
     },
     "freshness": {"guards.runner.permit_writer.MAX_SNAPSHOT_AGE": timedelta.max},
-    "lease-check": {"guards.runner.permit_writer.PermitWriter._require_the_lease": lambda *_: None},
+    "lease-check": {"guards.runner.permit_writer.PermitWriter._require_the_lease": lambda *_, **__: None},
     "no-late-renewal": {"guards.simulator.admission.Admission.validate_permit_status": _ignore_the_old_status},
 }
 
