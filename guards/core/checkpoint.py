@@ -17,7 +17,8 @@ from dataclasses import fields, is_dataclass, replace
 from datetime import datetime, timedelta
 from typing import Any
 
-from guards.core.run_state import LifecycleStage, RunState
+from guards.core.observations import LifecycleStage
+from guards.core.run_state import RunState
 from guards.core.verdict import Wait
 
 MAX_RESTART_GAP = timedelta(minutes=5)

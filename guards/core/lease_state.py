@@ -1,41 +1,18 @@
 """The state stored in the Cluster's Lease: all remediation actions, the last run's result and this run's progress.
 
-The values are immutable. `guards.kube.lease.lock` stores them in the Lease's annotations.
-
-A pod can die at any time, and a later run must know what an earlier one did. So `LeaseState` keeps three things:
-
-- `outcome`, the last run's result (`with_run_result`). If a control-plane run fails and a workers-only run follows, the
-  failure is kept beside the newer result (`find_uncovered_failure`).
-- `progress`, the run state from which the run's next pod continues. A new run inherits only a part (`with_history`).
-- `acts`, the remediation actions: reboots and deletes of stuck machines. `maxRemediations` is their budget.
-
-An action is stored before it is sent, so that a crash cannot make a run repeat it:
-
-1. `with_remediation` adds it as `INTENDED`. If the run then does not send it after all, `without_remediation` takes it back.
-2. `with_remediation_state` records the response, such as `SENT`, and later the observed effect, such as `PROVEN`.
-3. `prune_remediations` drops it once its machine is gone and it no longer counts against the budget.
+A pod can die at any time, and the next pod or run must know what it did. `LeaseState` holds that knowledge, and
+`guards.kube.lease.lock` stores it in the Lease's annotations.
 """
 
-from collections.abc import Collection, Mapping
-from dataclasses import dataclass, field, replace
+from collections.abc import Mapping
+from dataclasses import dataclass, field
 from datetime import datetime, timedelta
 from enum import StrEnum
 from typing import Annotated
 
-from guards.core.model import Snapshot
+from guards.core.last_run import LastRun
 from guards.core.run_state import RunState
-from guards.core.verdict import Finding, Result, shrink_findings
-from guards.exits import Exit
 from guards.shared.stored import stored_as
-from guards.shared.text import all_commands_or_none
-
-BUDGET_PERIOD = timedelta(hours=24)
-"""The minimum time for which a reboot or delete counts against `maxRemediations`."""
-
-# The bytes that the Lease has for a run's status message, the commands that pause the rollout, and its findings.
-MAX_SENTENCE_BYTES = 4_000
-MAX_COMMANDS_BYTES = 8_000
-MAX_CAUSES_BYTES = 6_000
 
 
 class Action(StrEnum):
@@ -110,53 +87,6 @@ class RemediationRecord:
 
 
 @dataclass(frozen=True, slots=True)
-class LastRun:
-    """The recorded result of a run. `exit` is None if the run started but has recorded no result."""
-
-    run_uid: Annotated[str, stored_as("run")]
-    """The Workflow's UID."""
-    workflow_name: Annotated[str, stored_as("workflow")]
-    """The Workflow's name, for messages."""
-    pool_generations: Annotated[Mapping[str, int], stored_as("generations")]
-    """Each pool's `metadata.generation` when the run last observed it, by pool UID.
-
-    Pools that the run did not monitor are left out.
-    """
-    exit: int | None
-    message: Annotated[str, stored_as("sentence")]
-    recorded_at: Annotated[datetime, stored_as("at")]
-    earlier_failed_run: Annotated["LastRun | None", stored_as("earlier")] = None
-    """The result of an older, failed run.
-
-    It is kept until a later run has supervised all the pools of that failed run.
-    """
-    pause_commands: Annotated[tuple[str, ...], stored_as("commands")] = ()
-    """The shell commands for pausing the rollout that the run suggested. They are not part of its status message."""
-    causes: tuple[Finding, ...] = field(default=(), compare=False)
-    """The findings for which the run failed, with their remedies."""
-    failure_label: Annotated[str, stored_as("label")] = field(default="", compare=False)
-    """The kind of failure with which the status message begins, such as `refused`. Often empty."""
-
-    @property
-    def result(self) -> Result:
-        """The stored parts of the run's result. A run that has stored no exit code gets `Exit.BUG`."""
-        code = Exit.BUG if self.exit is None else Exit(self.exit)
-        return Result(code, self.message, commands=self.pause_commands, causes=self.causes, label=self.failure_label)
-
-
-def with_run_result(last: LastRun, result: Result) -> LastRun:
-    """Return the record of a run with as much of its result as the Lease has room for."""
-    return replace(
-        last,
-        exit=int(result.exit),
-        message=result.reason_within(MAX_SENTENCE_BYTES),
-        pause_commands=all_commands_or_none(result.commands, MAX_COMMANDS_BYTES),
-        causes=shrink_findings(result.findings, MAX_CAUSES_BYTES),
-        failure_label=result.label,
-    )
-
-
-@dataclass(frozen=True, slots=True)
 class ReplacementDurations:
     """The typical replacement durations of one pool, in whole seconds. A duration is None if there is no data."""
 
@@ -165,7 +95,7 @@ class ReplacementDurations:
     startup_duration: Annotated[timedelta | None, stored_as("starting")]
     """The time from the creation of a machine until it is Ready."""
     sample_size: Annotated[int, stored_as("machines")]
-    """The sample size: how many of the pool's machines were measured to get these typical durations."""
+    """How many of the pool's machines were measured to get these typical durations."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -180,9 +110,9 @@ class LeaseState:
     last_run: LastRun | None = None
     """The result of the last run."""
     saved_by_run_uid: str = ""
-    """The UID of the Workflow whose run state is saved in the `progress` field."""
+    """The UID of the Workflow that saved `run_state`."""
     saved_by_step: str = ""
-    """The name of the Workflow step, such as `workers`, that saved the run state in the `progress` field.
+    """The name of the Workflow step, such as `workers`, that saved `run_state`.
 
     If a different step loads that state, its progress timeout starts anew.
     """
@@ -190,81 +120,15 @@ class LeaseState:
     durations_by_pool: Mapping[str, ReplacementDurations] = field(default_factory=dict)
     """The replacement durations from each pool's last rollout, keyed by `Kind name`."""
     last_copy_names: frozenset[str] = frozenset()
-    """`RunState.last_copy_names` of the last run. It is also stored outside `progress`, which an operator may discard."""
-
-
-def with_history(run_state: RunState, lease_state: LeaseState) -> RunState:
-    """Return the run state, extended with data that earlier runs stored in the Lease.
-
-    A new run inherits:
-
-    - how long each pool's replacements took, or else the typical duration from watch mode;
-    - the pools whose soak time or health checks an older release left unfinished;
-    - the hooks that are suspected of making a check fail, because their effect outlasts the run;
-    - what is known about the API server's clock, and how long machines were seen down;
-    - the machines that may hold a last copy, and the hosts that are yet to be wiped.
-    """
-    typical_times = {}
-    for pool, pace in lease_state.durations_by_pool.items():
-        if pace.replacement_duration:
-            duration = pace.replacement_duration
-            if pace.startup_duration:
-                duration = max(duration, pace.startup_duration)
-            typical_times[pool] = (duration,)  # a history with a single sample
-
-    if lease_state.run_state:
-        run_state = _inherit_from_earlier_run(run_state, lease_state.run_state)
-    return replace(
-        run_state,
-        replacement_durations={**typical_times, **run_state.replacement_durations},
-        last_copy_names=run_state.last_copy_names.union(lease_state.last_copy_names),
-    )
-
-
-def _inherit_from_earlier_run(run_state: RunState, earlier: RunState) -> RunState:
-    """Return the run state with the fields that a new run takes over from the `earlier` one."""
-    has_polled = run_state.last_polled_at is not None
-    if not has_polled:
-        run_state = replace(run_state, clock_record=earlier.clock_record, downtimes=earlier.downtimes)
-    if not run_state.freed_hosts:
-        run_state = replace(run_state, freed_hosts=earlier.freed_hosts, host_awaited_at=earlier.host_awaited_at)
-    return replace(
-        run_state,
-        replacement_durations={**earlier.replacement_durations, **run_state.replacement_durations},
-        # Pools with an unfinished soak time or health checks. This is unrelated to unconfirmed actions.
-        unconfirmed_pool_uids=run_state.unconfirmed_pool_uids.union(earlier.unconfirmed_pool_uids),
-        # Hooks that are suspected of making a check fail.
-        suspected_hooks_by_wait={**earlier.suspected_hooks_by_wait, **run_state.suspected_hooks_by_wait},
-        last_copy_names=run_state.last_copy_names.union(earlier.last_copy_names),
-    )
-
-
-def find_uncovered_failure(last: LastRun | None, run: str, pools: Collection[str]) -> LastRun | None:
-    """Return the latest failed run that involved a pool outside `pools` (the UIDs of this run's pools), or None.
-
-    This run cannot fix that failure, so the Lease must keep it. `last` is the result stored in the Lease, which may be
-    this run's own.
-    """
-    if last is None:
-        return None
-    if last.run_uid == run:
-        return last.earlier_failed_run
-
-    for outcome in (last, last.earlier_failed_run):
-        if outcome is None:
-            continue
-        has_failed = outcome.exit not in (None, Exit.DONE)
-        if has_failed and any(uid not in pools for uid in outcome.pool_generations):
-            return replace(outcome, earlier_failed_run=None)
-    return None
+    """A copy of `RunState.last_copy_names`, which must survive if an operator discards `run_state`."""
 
 
 def has_run_ended(lease_state: LeaseState, run: str) -> bool:
     """Return whether this run has recorded its result in the Lease."""
-    outcome = lease_state.last_run
-    if outcome is None or outcome.run_uid != run:
+    last_run = lease_state.last_run
+    if last_run is None or last_run.run_uid != run:
         return False
-    return outcome.exit is not None
+    return last_run.exit is not None
 
 
 def is_run_under_way(lease_state: LeaseState, run: str) -> bool:
@@ -275,103 +139,7 @@ def is_run_under_way(lease_state: LeaseState, run: str) -> bool:
 def collect_run_metrics(lease_state: LeaseState, run: str) -> dict[str, int]:
     """Return the run's metrics: machines replaced, most machines down at once, and remediation actions."""
     action_count = sum(record.run_uid == run and not record.is_refused_reboot for record in lease_state.remediations)
-    progress = lease_state.run_state
-    if progress is None or lease_state.saved_by_run_uid != run:
+    run_state = lease_state.run_state
+    if run_state is None or lease_state.saved_by_run_uid != run:
         return {"replaced": 0, "down": 0, "acts": action_count}
-    return {"replaced": progress.replaced_count, "down": progress.peak_not_ready_count, "acts": action_count}
-
-
-def with_remediation(lease_state: LeaseState, record: RemediationRecord) -> LeaseState:
-    """Return the Lease state with a reboot or delete added to it.
-
-    Assert that this machine has not had the same action before.
-    """
-    before = find_remediation(lease_state, record.machine_uid, record.action)
-    assert before is None, f"once-only: second {record}, after {before}"
-    return replace(lease_state, remediations=(*lease_state.remediations, record))
-
-
-def with_remediation_state(lease_state: LeaseState, record: RemediationRecord, state: ActionState) -> LeaseState:
-    """Return the Lease state with this action's state changed."""
-    records = []
-    for stored in lease_state.remediations:
-        if _is_same_action(stored, record):
-            records.append(replace(stored, state=state))
-        else:
-            records.append(stored)
-    return replace(lease_state, remediations=tuple(records))
-
-
-def _is_same_action(one: RemediationRecord, other: RemediationRecord) -> bool:
-    return (one.machine_uid, one.action, one.recorded_at) == (other.machine_uid, other.action, other.recorded_at)
-
-
-def find_remediation(lease_state: LeaseState, uid: str, action: Action) -> RemediationRecord | None:
-    """Return the record of the machine's reboot or delete (`action`), or None.
-
-    Each action is taken at most once per machine, not counting reboots that Talos refused.
-    """
-    for record in lease_state.remediations:
-        if record.machine_uid == uid and record.action is action and not record.is_refused_reboot:
-            return record
-    return None
-
-
-def find_refused_reboots(lease_state: LeaseState, uid: str) -> tuple[RemediationRecord, ...]:
-    """Return the reboots of this machine that Talos refused, oldest first."""
-    return tuple(
-        record for record in lease_state.remediations if record.machine_uid == uid and record.is_refused_reboot
-    )
-
-
-def find_unconfirmed_remediation(lease_state: LeaseState) -> RemediationRecord | None:
-    """Return the reboot or delete whose effect is not confirmed yet, or None."""
-    return next((record for record in lease_state.remediations if record.is_unconfirmed), None)
-
-
-def find_budgeted_remediations(lease_state: LeaseState, snapshot: Snapshot) -> tuple[RemediationRecord, ...]:
-    """Return the remediation actions that count against the remediation budget.
-
-    An action counts if it is less than 24 h old, or if its pool's `metadata.generation` has not changed since.
-    """
-    current_generations = pool_generations(snapshot)
-    period_start = snapshot.taken_at - BUDGET_PERIOD
-
-    budgeted = []
-    for record in lease_state.remediations:
-        if record.is_refused_reboot:
-            continue
-        is_pool_unchanged = current_generations.get(record.pool_uid) == record.pool_generation
-        if record.recorded_at > period_start or is_pool_unchanged:
-            budgeted.append(record)
-    return tuple(budgeted)
-
-
-def prune_remediations(lease_state: LeaseState, snapshot: Snapshot, gone: Collection[str]) -> LeaseState:
-    """Return the Lease state without the records of reboots and deletes that are no longer needed.
-
-    A record is dropped once its machine is gone and it no longer counts against the remediation budget. `gone` holds
-    the UIDs of machines that were absent in several polls in a row. One absence is not enough, because it may only mean
-    that a label was edited.
-    """
-    period_start = snapshot.taken_at - BUDGET_PERIOD
-    budgeted = find_budgeted_remediations(lease_state, snapshot)
-
-    kept = []
-    for record in lease_state.remediations:
-        may_count = record.recorded_at > period_start or record in budgeted
-        if may_count or record.is_unconfirmed or record.machine_uid not in gone:
-            kept.append(record)
-    return replace(lease_state, remediations=tuple(kept))
-
-
-def without_remediation(lease_state: LeaseState, record: RemediationRecord) -> LeaseState:
-    """Return the Lease state without the record of a reboot or delete that was definitely never sent."""
-    assert record.state is ActionState.INTENDED
-    kept = tuple(stored for stored in lease_state.remediations if not _is_same_action(stored, record))
-    return replace(lease_state, remediations=kept)
-
-
-def pool_generations(snapshot: Snapshot) -> dict[str, int]:
-    """Return each pool's `metadata.generation`, by pool UID."""
-    return {pool.uid: pool.generation for pool in snapshot.pools}
+    return {"replaced": run_state.replaced_count, "down": run_state.peak_not_ready_count, "acts": action_count}

@@ -6,11 +6,10 @@ Start at `Snapshot`, near the end. It holds the other classes:
       cluster: ClusterFacts      with a Topology, if the Cluster has a ClusterClass
       pools: Pool                each with a Strategy and, for a MachineDeployment, its MachineSets
       machines: Machine          each with a Teardown while it is deleting
-      machine_health_checks: HealthCheck
+      machine_health_checks: MachineHealthCheck
 
-Many fields that sound like flags, such as `outdated`, `foreign` and `ungated`, hold reasons as text. They are empty if
-the state does not apply, so a rule can both test one and quote it. `Ready` is the status of any condition, not only of
-the Ready condition: TRUE, FALSE or UNKNOWN.
+A reason or message is empty if its state does not apply, so a rule can both test it and quote it. `Ready` is the status
+of any condition: TRUE, FALSE or UNKNOWN.
 """
 
 from collections.abc import Callable, Iterable, Mapping
@@ -57,36 +56,58 @@ class Teardown:
 class MachineFacts:
     """The facts that can be read from a Machine object alone."""
 
+    # identity and spec
     name: str
     uid: str
-    created_at: datetime
-    deleting_since: datetime | None
-    deletion_message: str
-    """Cluster API's reason why the deletion has not finished ("DrainingNode: …").
-
-    Empty if the Machine is not deleting.
-    """
-    node_name: str
-    """The name of the Machine's Node. Empty until one has registered."""
-    infrastructure_ready: bool
-    in_place_update_message: str
-    """The status of the Machine's running in-place update, in Cluster API's words if any. Empty if none is running."""
-    unmet_condition_messages: tuple[str, ...]
-    """A message for each condition in the run parameter `requiredConditions` that is not True on this Machine, such as
-    "StorageSettled is False: …".
-    """
-    paused: bool
     resource_version: str
-    teardown: Teardown | None = None
-    """None if the Machine is not deleting."""
+    created_at: datetime
+    version: str = ""
+    """The Kubernetes version in the Machine's spec. Empty if unset."""
+    certificates_expire_at: datetime | None = None
+    """The Machine's `status.certificatesExpiryDate`, which a kubeadm control plane reports."""
+
+    # provisioning and the host
+    awaits_bootstrap_data: bool = False
+    """Whether the bootstrap provider has yet to generate the Machine's configuration."""
+    infrastructure_ready: bool
+    has_host: bool = True
+    """Whether the Machine has a providerID, an address or provisioned infrastructure, so that a Node may be running."""
+    server_name: str = ""
+    """The name of the Sidero Server in the Machine's providerID. Empty for another provider."""
     addresses: tuple[str, ...] = ()
     """IP addresses, internal ones first, as Cluster API lists them."""
     hostnames: tuple[str, ...] = ()
     """The Machine's addresses of type Hostname."""
+
+    # the Node
+    node_name: str
+    """The name of the Machine's Node. Empty until one has registered."""
     waiting_for_node_message: str = ""
     """Cluster API's message about the Node that it waits for. Empty if there is no message or the Node exists."""
+    node_ready_status: Ready = Ready.UNKNOWN
+    """The Node's own Ready condition, without pressure and readiness gates."""
+    node_ready_since: datetime | None = None
     is_kubelet_unresponsive: bool = False
     """Whether the kubelet does not report (Node Ready is Unknown, or no Node) although the cluster is reachable."""
+    was_node_never_ready: bool = False
+    """Whether the Machine has no Node, or one that has not been Ready since Cluster API found it."""
+
+    # health and remediation
+    not_ready_message: str = ""
+    """Cluster API's message about why the Machine is not Ready yet.
+
+    It comes from the first stage that is incomplete, in this order: bootstrap data, infrastructure, Ready.
+    """
+    unmet_condition_messages: tuple[str, ...]
+    """A message for each condition in the run parameter `requiredConditions` that is not True on this Machine, such as
+    "StorageSettled is False: …".
+    """
+    conditions_changed_at: datetime | None = None
+    """The latest transition of the Paused condition or of a condition in `requiredConditions`."""
+    has_failed_health_condition: bool = False
+    """Whether NodeHealthy or HealthCheckSucceeded is False. A MachineSet deletes such a Machine before healthy ones."""
+    was_never_available: bool = False
+    """Whether the Available condition has been False ever since Cluster API first set it."""
     remediation_blocked_reasons: tuple[str, ...] = ()
     """The reasons not to reboot or delete this Machine.
 
@@ -95,41 +116,9 @@ class MachineFacts:
     """
     skips_remediation: bool = False
     """Whether the Machine has Cluster API's `skip-remediation` annotation, with any value."""
-    version: str = ""
-    """The Kubernetes version in the Machine's spec. Empty if unset."""
-    has_delete_annotation: bool = False
-    """Whether an operator has marked the Machine to be deleted before all others of its pool."""
-    is_leaving_etcd: bool = False
-    """Whether the provider has begun to remove the Machine's etcd member.
 
-    It then counts as unavailable, even if Ready.
-    """
-    has_failed_health_condition: bool = False
-    """Whether NodeHealthy or HealthCheckSucceeded is False. A MachineSet deletes such a Machine before healthy ones."""
-    update_failed: bool = False
-    """Whether the last attempt of the Machine's running in-place update failed."""
-    update_changed_at: datetime | None = None
-    """The time at which an in-place update of the Machine last started or ended. None if it never had one."""
-    outdated_kubelet_version: str = ""
-    """The version that the Node reports after an in-place update, if it is older than `version`. Otherwise empty."""
-    awaits_bootstrap_data: bool = False
-    """Whether the bootstrap provider has yet to generate the Machine's configuration."""
-    not_ready_message: str = ""
-    """Cluster API's message about why the Machine is not Ready yet.
-
-    It comes from the first stage that is incomplete, in this order: bootstrap data, infrastructure, Ready.
-    """
-    node_ready_status: Ready = Ready.UNKNOWN
-    """The Node's own Ready condition, without pressure and readiness gates."""
-    node_ready_since: datetime | None = None
-    has_host: bool = True
-    """Whether the Machine has a providerID, an address or provisioned infrastructure, so that a Node may be running."""
-    server_name: str = ""
-    """The name of the Sidero Server in the Machine's providerID. Empty for another provider."""
-    was_never_available: bool = False
-    """Whether the Available condition has been False ever since Cluster API first set it."""
-    was_node_never_ready: bool = False
-    """Whether the Machine has no Node, or one that has not been Ready since Cluster API found it."""
+    # pauses
+    paused: bool
     was_paused: bool = False
     """Whether the Machine or its Cluster is paused now or was paused earlier.
 
@@ -138,10 +127,33 @@ class MachineFacts:
     """
     has_paused_condition: bool = False
     """Whether the Paused condition is True. After a pause, it stays so until Cluster API reconciles the Machine."""
-    conditions_changed_at: datetime | None = None
-    """The latest transition of the Paused condition or of a condition in `requiredConditions`."""
-    certificates_expire_at: datetime | None = None
-    """The Machine's `status.certificatesExpiryDate`, which a kubeadm control plane reports."""
+
+    # in-place updates
+    in_place_update_message: str
+    """The status of the Machine's running in-place update, in Cluster API's words if any. Empty if none is running."""
+    update_failed: bool = False
+    """Whether the last attempt of the Machine's running in-place update failed."""
+    update_changed_at: datetime | None = None
+    """The time at which an in-place update of the Machine last started or ended. None if it never had one."""
+    outdated_kubelet_version: str = ""
+    """The version that the Node reports after an in-place update, if it is older than `version`. Otherwise empty."""
+
+    # deletion
+    has_delete_annotation: bool = False
+    """Whether an operator has marked the Machine to be deleted before all others of its pool."""
+    is_leaving_etcd: bool = False
+    """Whether the provider has begun to remove the Machine's etcd member.
+
+    It then counts as unavailable, even if Ready.
+    """
+    deleting_since: datetime | None
+    deletion_message: str
+    """Cluster API's reason why the deletion has not finished ("DrainingNode: …").
+
+    Empty if the Machine is not deleting.
+    """
+    teardown: Teardown | None = None
+    """None if the Machine is not deleting."""
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
@@ -265,7 +277,7 @@ class Pool:
     min_ready_duration: timedelta
     """The pool's `minReadySeconds`: how long a Machine must be Ready before it is Available."""
     has_readiness_requirements: bool
-    """Whether the pool sets readiness gates or `minReadySeconds`. This is unrelated to the rollout's gate.
+    """Whether the pool sets readiness gates or `minReadySeconds`.
 
     Its Machines then need more than a Ready Node to be Available.
     """
@@ -342,7 +354,7 @@ class Pool:
     spec_changed_at: datetime | None = field(default=None, compare=False)
     """The latest time at which the spec may have changed. None if unknown."""
     pending_template_fingerprint: str = ""
-    """What `template` becomes with the version of the `pending` upgrade. Empty if none is pending."""
+    """What `template_fingerprint` becomes with the version of the pending upgrade. Empty if none is pending."""
 
     @property
     def kubectl_resource(self) -> str:
@@ -351,7 +363,7 @@ class Pool:
 
     @property
     def reference(self) -> str:
-        """Return "KIND NAME", by which `paused` and the stored waits refer to this pool. The format is stored data."""
+        """Return "KIND NAME", by which pauses and stored waits refer to this pool. The format is stored data."""
         return f"{self.kind} {self.name}"
 
     @property

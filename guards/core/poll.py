@@ -1,12 +1,6 @@
 """The input of every rule: one poll's snapshot, the run state and the parameters, plus basic machine predicates.
 
-The predicates answer three questions about a machine:
-
-- Does it work? `is_ready` looks only at its Ready condition. `is_available_once_ready` looks at everything else, and `is_available`
-  requires both. For example, a Ready machine that is being deleted is not available.
-- If it does not work, could it still be starting? See `is_recently_created` and `may_be_starting`.
-- Is it being updated in place, instead of being replaced? `is_in_update` covers the update itself and the time just
-  after it (`is_settling_after_update`), in which the machine may still reboot.
+Being available takes more than being Ready. For example, a Ready machine that is being deleted is not available.
 
 There are two clocks. `Poll.now` is the pod's, whereas the timestamps of Kubernetes objects are compared with the API
 server's, `Snapshot.server_time`. Use `timestamp_age` for those.
@@ -20,18 +14,6 @@ from typing import Any
 from guards.core.model import Machine, Memoizing, Pool, Ready, Snapshot
 from guards.core.run_state import RunState
 from guards.parameters import SCOPES, Parameters, Scope
-
-UPDATE_SETTLE_TIME = timedelta(seconds=90)
-"""How long to wait after an in-place update reports that it has ended.
-
-The reboot that it causes may show only later.
-"""
-KUBELET_VERSION_TIMEOUT = timedelta(days=1)
-"""The longest wait for a machine's kubelet to report its new version after an in-place update.
-
-During the wait, the machine counts as still updating. The wait is limited because a Talos patch can pin the kubelet to
-an old version.
-"""
 
 
 @dataclass(frozen=True)  # no slots=True: it has cached properties
@@ -83,9 +65,8 @@ class Poll(Memoizing):
         for scope in self.scopes:
             for pool in self.snapshot.pools_in_scope(scope):
                 paused += pool.paused_object_names
-            paused += [
-                f"Machine {machine.name}" for machine in self.snapshot.machines_in_scope(scope) if machine.paused
-            ]
+            machines = self.snapshot.machines_in_scope(scope)
+            paused += [f"Machine {machine.name}" for machine in machines if machine.paused]
         return tuple(paused)
 
     @cached_property
@@ -99,7 +80,8 @@ class Poll(Memoizing):
         blocked_workers = tuple(pool for pool in blocked if pool.scope is Scope.WORKERS)
         unblocked = [pool for pool in self.pools if pool not in blocked]
 
-        if all(_is_finished(self.snapshot, pool) for pool in unblocked):
+        are_others_finished = all(_is_finished(self.snapshot, pool) for pool in unblocked)
+        if are_others_finished:
             return tuple(pool for pool in blocked_workers if _is_finished(self.snapshot, pool))
         return blocked_workers
 
@@ -132,16 +114,6 @@ class Poll(Memoizing):
         return poll
 
 
-def _is_finished(snapshot: Snapshot, pool: Pool) -> bool:
-    """Return whether the pool has the desired number of machines, all up to date and available."""
-    machines = snapshot.machines_in_pool(pool)
-    if len(machines) != pool.replicas:
-        return False
-    if any(machine.outdated_reasons for machine in machines):
-        return False
-    return all(is_available(machine) and is_past_min_ready(machine) for machine in machines)
-
-
 def max_unavailable_in(poll: Poll, *scopes: Scope) -> int:
     """Return how many machines may be down at once in `scopes`: the control plane, the workers or both.
 
@@ -163,13 +135,53 @@ def timestamp_age(instant: datetime, poll: Poll) -> timedelta:
 
     A timestamp in the future has age zero. A controller may write one after the server's clock has jumped backwards.
 
-    `last_clock_jump_at` is the time of the last jump. Without the cap, setting the clock forward by an hour would make a
-    machine that has just been created look an hour old.
+    Without the cap, setting the clock forward by an hour would make a new machine look an hour old.
     """
     elapsed = poll.snapshot.server_time - instant
     if poll.run_state.last_clock_jump_at is not None:
         elapsed = min(elapsed, poll.now - poll.run_state.last_clock_jump_at)
     return max(elapsed, timedelta(0))
+
+
+def is_ready(machine: Machine) -> bool:
+    """Return whether the machine's Ready condition is True and current."""
+    return machine.ready_status is Ready.TRUE and not is_state_unknown(machine)
+
+
+def is_state_unknown(machine: Machine) -> bool:
+    """Return whether the machine's current state is unknown.
+
+    This is the case if its Ready condition is out of date, or if it has only Cluster API's old-format conditions.
+    """
+    return machine.is_status_stale or machine.has_only_legacy_conditions
+
+
+def is_available(machine: Machine) -> bool:
+    """Return whether the machine is Ready, pool-owned, meets the required conditions and is not leaving or updating."""
+    return is_ready(machine) and is_available_once_ready(machine)
+
+
+def is_available_once_ready(machine: Machine) -> bool:
+    """Return whether the machine would count as available if it were Ready.
+
+    It must belong to a pool, meet the required conditions, and not be in the middle of a removal or an in-place update.
+    """
+    is_being_removed = machine.deleting_since is not None or machine.is_leaving_etcd
+    if is_being_removed or machine.in_place_update_message or machine.orphan_reason:
+        return False
+    if is_state_unknown(machine):
+        return True  # its conditions may be out of date, so unmet ones do not count
+    return not machine.unmet_condition_messages
+
+
+def is_past_min_ready(machine: Machine) -> bool:
+    """Return whether a worker has been Ready for `minReadySeconds`. Always True for a control-plane machine."""
+    return machine.scope is not Scope.WORKERS or machine.available_status is Ready.TRUE
+
+
+def may_be_starting(machine: Machine, poll: Poll) -> bool:
+    """Return whether the machine could be a successor on its way up, which an outdated machine is not."""
+    return not machine.outdated_reasons and is_recently_created(machine, poll)
 
 
 def is_recently_created(machine: Machine, poll: Poll) -> bool:
@@ -184,84 +196,6 @@ def is_recently_created(machine: Machine, poll: Poll) -> bool:
     if machine.was_node_never_ready and poll.run_state.host_awaited_at:  # it could not start before it had a host
         began_at = max(began_at, poll.run_state.host_awaited_at)
     return timestamp_age(began_at, poll) < poll.progress_timeout(machine.scope)
-
-
-def may_be_starting(machine: Machine, poll: Poll) -> bool:
-    """Return whether the machine could be a successor on its way up, which an outdated machine is not."""
-    return not machine.outdated_reasons and is_recently_created(machine, poll)
-
-
-def is_state_unknown(machine: Machine) -> bool:
-    """Return whether the machine's current state is unknown.
-
-    This is the case if its Ready condition is out of date, or if it has only Cluster API's old-format conditions.
-    """
-    return machine.is_status_stale or machine.has_only_legacy_conditions
-
-
-def is_ready(machine: Machine) -> bool:
-    """Return whether the machine's Ready condition is True and current."""
-    return machine.ready_status is Ready.TRUE and not is_state_unknown(machine)
-
-
-def is_available(machine: Machine) -> bool:
-    """Return whether the machine is Ready, pool-owned, meets the required conditions and is not leaving or updating."""
-    return is_ready(machine) and is_available_once_ready(machine)
-
-
-def is_past_min_ready(machine: Machine) -> bool:
-    """Return whether a worker has been Ready for `minReadySeconds`. Always True for a control-plane machine."""
-    return machine.scope is not Scope.WORKERS or machine.available_status is Ready.TRUE
-
-
-def update_end_time(machine: Machine) -> datetime | None:
-    """Return when the machine's last in-place update ended; None if one is running or it never had one."""
-    return None if machine.in_place_update_message else machine.update_changed_at
-
-
-def is_settling_after_update(machine: Machine, poll: Poll) -> bool:
-    """Return whether the machine has finished an in-place update but is not yet stable.
-
-    It is stable once it runs its new version and has been Ready for `UPDATE_SETTLE_TIME`. Each change of its Ready
-    condition restarts that time. Changes later than one progress timeout after the update are ignored.
-    """
-    update_ended_at = update_end_time(machine)
-    if update_ended_at is None:
-        return False
-    if machine.outdated_kubelet_version and timestamp_age(update_ended_at, poll) < KUBELET_VERSION_TIMEOUT:
-        return True
-
-    last_change_at = update_ended_at
-    if machine.ready_since:
-        last_change_at = max(last_change_at, machine.ready_since)
-    is_caused_by_update = last_change_at - update_ended_at < poll.progress_timeout(machine.scope)
-    if not is_caused_by_update:
-        return False
-    return machine.ready_status is not Ready.TRUE or timestamp_age(last_change_at, poll) < UPDATE_SETTLE_TIME
-
-
-def is_in_update(machine: Machine, poll: Poll) -> bool:
-    """Return whether the machine is being updated in place, or has not yet recovered from such an update.
-
-    It has recovered once it runs its new version and has been Ready for `UPDATE_SETTLE_TIME`.
-    """
-    return bool(machine.in_place_update_message) or is_settling_after_update(machine, poll)
-
-
-def is_available_once_ready(machine: Machine) -> bool:
-    """Return whether the machine would count as available if it were Ready.
-
-    It must belong to a pool, meet the required conditions, and not be in the middle of a removal or an in-place update.
-
-    `leaving` means that the provider has begun to remove its etcd member, and `foreign` that no pool owns it. `unmet`
-    lists the conditions of the parameter `requiredConditions` that are not True.
-    """
-    is_being_removed = machine.deleting_since is not None or machine.is_leaving_etcd
-    if is_being_removed or machine.in_place_update_message or machine.orphan_reason:
-        return False
-    if is_state_unknown(machine):
-        return True  # its conditions may be out of date, so unmet ones do not count
-    return not machine.unmet_condition_messages
 
 
 def find_available_uids(snapshot: Snapshot) -> frozenset[str]:
@@ -284,3 +218,13 @@ def find_unavailable_machines(snapshot: Snapshot) -> tuple[Machine, ...]:
 def _compute_unavailable_machines(snapshot: Snapshot) -> tuple[Machine, ...]:
     available = find_available_uids(snapshot)
     return tuple(machine for machine in snapshot.machines if machine.uid not in available)
+
+
+def _is_finished(snapshot: Snapshot, pool: Pool) -> bool:
+    """Return whether the pool has the desired number of machines, all up to date and available."""
+    machines = snapshot.machines_in_pool(pool)
+    if len(machines) != pool.replicas:
+        return False
+    if any(machine.outdated_reasons for machine in machines):
+        return False
+    return all(is_available(machine) and is_past_min_ready(machine) for machine in machines)

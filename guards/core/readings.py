@@ -5,6 +5,7 @@ All times are on the step pod's own monotonic clock.
 
 from dataclasses import dataclass, replace
 from datetime import datetime, timedelta
+from typing import NamedTuple
 
 CHECK_INTERVAL = timedelta(seconds=5)
 """The pause between two evaluations of the same health check."""
@@ -13,6 +14,16 @@ MAX_CHECK_AGE = timedelta(seconds=30)
 
 This covers two evaluations that both time out, the pause between them, and a margin.
 """
+
+
+class PassingPeriod(NamedTuple):
+    """An unbroken series of passing evaluations.
+
+    An evaluation may observe its result at any moment while it runs, so only the time between these two is certain.
+    """
+
+    first_finished_at: datetime
+    last_started_at: datetime
 
 
 @dataclass(frozen=True, slots=True)
@@ -30,31 +41,27 @@ class CheckReading:
 
     This affects only the times shown in messages.
     """
-    passed: tuple[datetime, datetime] | None = None
-    """The start and end of the latest period in which the health check passed without interruption.
-
-    It is kept after the check fails. It ends when the last passing evaluation began, because its result may be that
-    old. After a single evaluation, the end therefore precedes the start.
-    """
+    last_passing_period: PassingPeriod | None = None
+    """The latest period in which the health check passed. It is kept after the check fails."""
 
     def is_fresh(self, now: datetime) -> bool:
         return now - self.started_at <= MAX_CHECK_AGE
 
 
 def merge_check_reading(
-    before: CheckReading | None, new: CheckReading, passed: bool, now: datetime, server_ahead: timedelta
+    previous: CheckReading | None, new: CheckReading, passed: bool, now: datetime, server_ahead: timedelta
 ) -> CheckReading:
-    """Return the health check result `new`, with `passing_since` filled in if the check passed.
+    """Return the new reading, completed with how long the check has been passing.
 
-    If the previous result, `before`, also passed and has not expired, its `passing_since` is kept. Otherwise the check
-    has been passing only since `now`.
+    A pass continues the previous reading's period if that also passed and is still fresh. Otherwise it starts one now.
     """
     if not passed:
-        return replace(new, passed=before.passed if before else None)
-    if before and before.passing_since and before.is_fresh(now):
-        return _passing_since(new, before.passing_since, before.server_ahead)
-    return _passing_since(new, now, server_ahead)
+        return replace(new, last_passing_period=previous.last_passing_period if previous else None)
+    if previous and previous.passing_since and previous.is_fresh(now):
+        return _mark_passing(new, previous.passing_since, previous.server_ahead)
+    return _mark_passing(new, now, server_ahead)
 
 
-def _passing_since(reading: CheckReading, since: datetime, server_ahead: timedelta) -> CheckReading:
-    return replace(reading, passing_since=since, server_ahead=server_ahead, passed=(since, reading.started_at))
+def _mark_passing(reading: CheckReading, since: datetime, server_ahead: timedelta) -> CheckReading:
+    period = PassingPeriod(first_finished_at=since, last_started_at=reading.started_at)
+    return replace(reading, passing_since=since, server_ahead=server_ahead, last_passing_period=period)

@@ -2,10 +2,10 @@
 
 A normal replacement fills its record in this order:
 
-1. The old Machine gets its permit (`opened_at`). The inputs of its `afterMachine` hooks are saved in `permitted`.
-2. Its removal begins (`removal_started_at`), and those inputs move to `pending`. Later it is gone (`gone_at`).
-3. The new Machine appears (`successor`) and becomes available (`available_at`).
-4. The hooks, the soak time and the checks pass. Once any `baseline` works again, the record is deleted.
+1. The old Machine gets its permit (`opened_at`). Its `afterMachine` hook inputs are saved in `permitted_departure`.
+2. Its removal begins (`removal_started_at`), and those inputs move to `departures_awaiting_hooks`.
+3. It disappears (`gone_at`). The new Machine appears (`successor_name`) and becomes available (`available_at`).
+4. The hooks, the soak time and the checks pass. Once any `workload_baseline` works again, the record is deleted.
 """
 
 from collections.abc import Mapping

@@ -27,7 +27,7 @@ from guards.core.model import Pool, Snapshot
 from guards.parameters import Scope
 from guards.shared.stored import stored_as
 
-# The notification topics that concern one request. A new request clears them from `RequestRecord.notified`.
+# The notification topics that concern one request. A new request clears them from the record.
 ENDED_TOPIC = "ended"
 RECOVERED_TOPIC = "recovered"
 HELD_TOPIC = "held"

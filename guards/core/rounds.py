@@ -43,7 +43,7 @@ class Round:
     stage_started_at: Annotated[datetime | None, stored_as("since")] = None
     """The time when the machine's replacement entered its current stage, such as the soak, by the API server's clock.
 
-    None after the last stage, when `stages` and `calls` are cleared too.
+    None after the last stage, when `optional_stages` and `hook_calls` are cleared too.
     """
     replacement_name: Annotated[str, stored_as("record")] = ""
     """The name under which the RolloutPermit records this machine's replacement.
@@ -107,7 +107,7 @@ class Preparation:
     """The phases and names of the hooks, for messages."""
     started_at: Annotated[datetime, stored_as("began_at")]
     hold_measured_since: Annotated[datetime, stored_as("counts_from")]
-    """The time from which the next poll measures `held`. It is in the future while the machine is not held."""
+    """The time from which the next poll adds to `held_duration`. In the future while the machine is not held."""
     held_duration: Annotated[timedelta, stored_as("held")] = timedelta(0)
     """The total time for which the machine has been held since these hooks."""
     repeat_count: Annotated[int, stored_as("repeats")] = 0
@@ -142,8 +142,8 @@ class Preparation:
     def exhausted_message(self) -> str:
         """Return what a person is told once the repeats are used up."""
         return (
-            f"the hooks {self.hooks_description} ran {self.repeat_count + 1} times, and each time the machine was then held for more "
-            f"than {format_duration(MAX_HOLD_AFTER_HOOKS)}. A new run repeats them"
+            f"the hooks {self.hooks_description} ran {self.repeat_count + 1} times, and each time the machine was "
+            f"then held for more than {format_duration(MAX_HOLD_AFTER_HOOKS)}. A new run repeats them"
         )
 
 

@@ -4,7 +4,7 @@ Cluster API carries on with a removal that has begun, but nothing runs its hooks
 functions take no `Poll`, so that the `report` step can use them too.
 """
 
-from collections.abc import Iterable, Mapping, Sequence
+from collections.abc import Collection, Iterable, Mapping, Sequence
 from dataclasses import replace
 
 from guards.core.freed import FreedHost, HostStage
@@ -31,22 +31,36 @@ def describe_unfinished_steps(
         if record.removal_started_at is None:
             continue
         steps.append(f"{record} is unfinished, and waits for {record.wait_message}")
-        for host in hosts:
-            is_freed = host.machine_name in (record.removed_machine_name, record.name)
-            if is_freed and host.stage not in (HostStage.REBOOTED, HostStage.WIPING):
-                steps.append(f"{host} still needs a reboot (which erases its disks), unless it has a BMC")
+        steps += _describe_pending_reboots(record, hosts)
+        steps += _describe_pending_hooks(record, parameters, storage_steps)
+    return steps
 
-        for departure in record.departures_awaiting_hooks:
-            for hook in select_hook_names(parameters.hooks, Phase.AFTER_MACHINE, [record.pool_key]):
-                kind = "storage step" if hook in storage_steps else f"{Phase.AFTER_MACHINE} hook"
-                steps.append(f"the {kind} {hook} has yet to succeed for {departure.machine_name}")
+
+def _describe_pending_reboots(record: Replacement, hosts: Sequence[FreedHost]) -> list[str]:
+    freed_hosts = [host for host in hosts if host.machine_name in (record.removed_machine_name, record.name)]
+    return [
+        f"{host} still needs a reboot (which erases its disks), unless it has a BMC"
+        for host in freed_hosts
+        if host.stage not in (HostStage.REBOOTED, HostStage.WIPING)
+    ]
+
+
+def _describe_pending_hooks(record: Replacement, parameters: Parameters, storage_steps: Collection[str]) -> list[str]:
+    steps = []
+    for departure in record.departures_awaiting_hooks:
+        for hook in select_hook_names(parameters.hooks, Phase.AFTER_MACHINE, [record.pool_key]):
+            if hook in storage_steps:
+                steps.append(f"the storage step {hook} has yet to succeed for {departure.machine_name}")
+            else:
+                steps.append(f"the {Phase.AFTER_MACHINE} hook {hook} has yet to succeed for {departure.machine_name}")
     return steps
 
 
 def describe_unused_preparations(preparations: Mapping[str, Preparation]) -> list[str]:
     """Warn of each machine whose before hooks have run, for example to drain it, although it was not removed."""
     return [
-        f"the hooks {preparation.hooks_description} were called for {machine}, and nothing undoes their work while it stays"
+        f"the hooks {preparation.hooks_description} were called for {machine}, "
+        "and nothing undoes their work while it stays"
         for machine, preparation in preparations.items()
     ]
 
@@ -54,6 +68,6 @@ def describe_unused_preparations(preparations: Mapping[str, Preparation]) -> lis
 def with_unfinished_steps(stop: Result, undone: Sequence[str], remedies: Iterable[Remedy]) -> Result:
     """Return the result of a stopped run, with the `undone` steps added to its message and its remedies replaced."""
     cause, *other_findings = stop.findings
-    gist = cause.brief.text
-    cause = replace(cause, text="; ".join((gist, *undone)), gist=gist, remedies=tuple(remedies))
-    return replace(Result.failed(stop.exit, cause, *other_findings), commands=stop.commands)
+    summary = cause.brief.text
+    detailed_cause = replace(cause, text="; ".join((summary, *undone)), gist=summary, remedies=tuple(remedies))
+    return replace(Result.failed(stop.exit, detailed_cause, *other_findings), commands=stop.commands)

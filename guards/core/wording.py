@@ -40,11 +40,19 @@ def with_causes(text: str, machines: Iterable[Machine]) -> str:
     """Return `text` with the reported reasons why these machines are unavailable: at most two distinct ones."""
     names_by_cause: dict[str, list[str]] = {}
     for machine in machines:
-        unmet = join_truncated(unmet_conditions(machine))
-        cause = f"required condition {unmet}" if unmet else machine.not_ready_message
-        if machine.in_place_update_message:
-            cause = f"being updated in place, {machine.in_place_update_message}"
-        if cause and machine.deleting_since is None and not machine.is_status_stale:
+        if machine.deleting_since is not None or machine.is_status_stale:
+            continue
+        cause = _describe_cause(machine)
+        if cause:
             names_by_cause.setdefault(cause, []).append(machine.name)
     details = [f"{join_truncated(affected)}: {cause}" for cause, affected in names_by_cause.items()]
     return "; ".join([text, *details[:2]])
+
+
+def _describe_cause(machine: Machine) -> str:
+    if machine.in_place_update_message:
+        return f"being updated in place, {machine.in_place_update_message}"
+    conditions = join_truncated(unmet_conditions(machine))
+    if conditions:
+        return f"required condition {conditions}"
+    return machine.not_ready_message

@@ -26,8 +26,9 @@ from datetime import datetime
 from pathlib import Path
 from typing import TextIO
 
+from guards.core.findings import shrink_findings
 from guards.core.history import Ended, Event, FindingReported
-from guards.core.verdict import Finding, Result, shrink_findings
+from guards.core.verdict import Finding, Result
 from guards.exits import RETRIED_EXIT_CODES, Exit
 from guards.output import event_log
 from guards.output.timeline import MAX_RETRIED_LOG_BYTES, MAX_RUN_LOG_BYTES, Timeline

@@ -7,8 +7,8 @@ from guards.core.lease_state import (
     LeaseState,
 )
 from guards.core.model import Snapshot
+from guards.core.observations import PollStreak, extend_streak
 from guards.core.poll import Poll
-from guards.core.run_state import PollStreak, extend_streak
 
 GONE_POLLS = 3
 GONE_PERIOD = timedelta(seconds=30)

@@ -7,7 +7,7 @@ repeats an earlier request, and is *declined*. `guards.core.requests` decides, a
 
 from datetime import datetime
 
-from guards.core.lease_state import LastRun
+from guards.core.last_run import LastRun
 from guards.core.poll import Poll
 from guards.core.request_record import ENDED_TOPIC, Ending, RequestRecord, with_ending, with_notification, with_stop
 from guards.core.requests.admission import decline_unrequested_run, record_admitted_run, record_declined_run

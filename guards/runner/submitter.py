@@ -5,7 +5,8 @@ import json
 import re
 from dataclasses import replace
 
-from guards.core.verdict import Decision, Finding, Result, shrink_findings
+from guards.core.findings import shrink_findings
+from guards.core.verdict import Decision, Finding, Result
 from guards.exits import RETRIED_EXIT_CODES, Exit
 from guards.kube.access import WORKFLOW, WORKFLOW_TEMPLATE_KIND
 from guards.kube.argo import mutex

@@ -16,7 +16,7 @@ from functools import partial
 
 from guards.core.lease_state import LeaseState, has_run_ended
 from guards.core.model import Snapshot
-from guards.core.run_state import WorkflowState
+from guards.core.observations import WorkflowState
 from guards.core.verdict import Result
 from guards.kube.access import CLUSTER, READ_VERBS, WORKFLOW, Kind
 from guards.kube.api.permissions import (

@@ -16,7 +16,8 @@ from dataclasses import replace
 from datetime import datetime
 
 from guards.core.checkpoint import restore_run_state
-from guards.core.lease_state import LeaseState, is_run_under_way, with_history
+from guards.core.inheritance import with_history
+from guards.core.lease_state import LeaseState, is_run_under_way
 from guards.core.model import Pool, Snapshot
 from guards.core.poll import is_ready
 from guards.core.rollout.advance import build_poll

@@ -8,6 +8,7 @@ from collections.abc import Iterator
 from guards.core.explain.assessment import MAX_ADVISED_MACHINES, Assessment, checks_pass
 from guards.core.explain.failed_machines import FailedMachine, wipe_remedies
 from guards.core.explain.new_machines import is_starting
+from guards.core.findings import collect_remedies
 from guards.core.gate import commands
 from guards.core.gate.conditions.maintenance import find_maintenance_blockers
 from guards.core.gate.conditions.repairs import find_scale_down_blockers
@@ -16,7 +17,7 @@ from guards.core.gate.plan import plan
 from guards.core.gate.pool_plan import PoolGatePlan
 from guards.core.model import Machine
 from guards.core.poll import Poll, find_unavailable_machines
-from guards.core.verdict import Finding, collect_remedies
+from guards.core.verdict import Finding
 from guards.parameters import Scope
 from guards.shared.remedies import Remedy
 

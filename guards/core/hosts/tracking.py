@@ -37,10 +37,11 @@ from guards.core.gate.machines.worst_case import machines_pending_removal
 from guards.core.gate.plan import plan
 from guards.core.hosts.peers import with_peers, without_permitted_peers
 from guards.core.model import Machine, Snapshot
+from guards.core.observations import Progress
 from guards.core.permits import MACHINE, Permit
 from guards.core.poll import Poll, find_unavailable_machines
 from guards.core.replacements import Cause, Replacement
-from guards.core.run_state import Progress, RunState
+from guards.core.run_state import RunState
 from guards.shared.preconditions import Probe, parse_probes
 
 MAX_TRACKED_HOSTS = 20

@@ -15,13 +15,14 @@ from dataclasses import dataclass
 from datetime import UTC, datetime
 
 from guards.core.evidence import FailedQuery, TalosAnswer, TalosAnswers, TalosTarget
-from guards.core.lease_state import LeaseState, find_budgeted_remediations, find_unconfirmed_remediation
+from guards.core.lease_state import LeaseState
 from guards.core.model import Machine, Ready, Snapshot
 from guards.core.poll import Poll, is_state_unknown, timestamp_age
 from guards.core.remediation.case import RemediationCase, required_healthy_scopes
 from guards.core.remediation.ladder import EscalationStep, choose_escalation_step
 from guards.core.remediation.objections import find_action_objections
 from guards.core.remediation.talos_objections import may_still_be_booting
+from guards.core.remediation_log import find_budgeted_remediations, find_unconfirmed_remediation
 from guards.core.verdict import Finding
 from guards.parameters import Scope
 from guards.shared.durations import format_duration

@@ -22,7 +22,7 @@ In this module, `record` is always the request record, and `pool` is always the 
 from dataclasses import replace
 
 from guards.core.gate import commands
-from guards.core.lease_state import LastRun
+from guards.core.last_run import LastRun
 from guards.core.model import Pool, Snapshot
 from guards.core.poll import Poll
 from guards.core.request_record import (

@@ -5,10 +5,10 @@ A single poll can catch the cluster between two states, so some rules act only o
 
 from datetime import timedelta
 
+from guards.core.observations import PollStreak, extend_streak
 from guards.core.poll import Poll
 from guards.core.rollout.poll_delay import SUSTAINED_CONDITIONS
 from guards.core.rollout.tracking.connectivity import is_cluster_unreachable
-from guards.core.run_state import PollStreak, extend_streak
 
 MAX_STEADY_GAP = timedelta(minutes=2)
 """The longest gap between two polls that counts as continuous.

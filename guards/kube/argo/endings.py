@@ -10,7 +10,7 @@ only then for an accident. An ending that it does not recognize counts as a fail
 import re
 from datetime import datetime
 
-from guards.core.lease_state import LastRun
+from guards.core.last_run import LastRun
 from guards.core.request_record import Ending
 from guards.core.verdict import Decision, Result
 from guards.core.workflow_size import WORKFLOW_FULL_KEY

@@ -21,7 +21,8 @@ from contextlib import suppress
 from dataclasses import dataclass, field, replace
 from datetime import datetime
 
-from guards.core.lease_state import LeaseState, with_history
+from guards.core.inheritance import with_history
+from guards.core.lease_state import LeaseState
 from guards.core.model import Snapshot
 from guards.core.poll import Poll
 from guards.core.request_record import RequestRecord, with_notification

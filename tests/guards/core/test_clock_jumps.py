@@ -8,8 +8,9 @@ import pytest
 
 from guards.core.checkpoint import extract_persisted_state, restore_run_state
 from guards.core.model import Machine, Snapshot
+from guards.core.observations import Handover, LifecycleStage, Milestone, Progress
 from guards.core.rollout.advance import build_poll
-from guards.core.run_state import Handover, LifecycleStage, Milestone, Progress, RunState
+from guards.core.run_state import RunState
 from guards.exits import Exit
 from guards.parameters import Scope
 from tests.support.core.builders import (

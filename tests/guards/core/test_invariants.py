@@ -8,7 +8,7 @@ from datetime import timedelta
 
 import pytest
 
-from guards.core.invariants import find_permit_violations
+from guards.core.invariants.check import find_permit_violations
 from guards.core.permits import MACHINE, MACHINE_SET, Permit
 from guards.shared.check_specs import encode_checks
 from guards.shared.strict import ScaleDownGatedPools

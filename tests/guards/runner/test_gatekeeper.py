@@ -10,9 +10,9 @@ from datetime import timedelta
 import pytest
 
 from guards.core.history import PermitChanged, ReplacementChanged
+from guards.core.observations import WorkflowState
 from guards.core.outcomes import ProbeResults
 from guards.core.rounds import RoundsStatus
-from guards.core.run_state import WorkflowState
 from guards.core.verdict import Finding, Verdict, Wait
 from guards.exits import Exit
 from guards.kube.errors import Conflict, Forbidden, Unreachable

@@ -24,8 +24,8 @@ PATCHES = {
     "compare-and-swap": {"guards.simulator.stored.check_update": _accept_any_version_of_the_permit},
     "grace": {
         "guards.core.gate.machines.accounting.REVOCATION_GRACE": timedelta(0),
-        "guards.core.invariants.LATE_WRITE": timedelta(0),
-        "guards.core.invariants.LATE_REVOCATION": timedelta(0),
+        "guards.core.invariants.usable_permits.LATE_WRITE": timedelta(0),
+        "guards.core.invariants.usable_permits.LATE_REVOCATION": timedelta(0),
     },
     "freshness": {"guards.runner.permit_writer.MAX_SNAPSHOT_AGE": timedelta.max},
     "lease-check": {"guards.runner.permit_writer.PermitWriter._require_the_lease": lambda *_, **__: None},

@@ -4,7 +4,7 @@ from unittest.mock import patch
 
 import pytest
 
-from guards.core.invariants import Violation
+from guards.core.invariants.check import Violation
 from guards.simulator import faults
 from guards.simulator.deployments import machine_sets_of
 from tests.rollouts.schedules.catalogue import WORKERS

@@ -5,7 +5,7 @@ from datetime import UTC, datetime, timedelta
 from functools import cache
 
 from guards.core.model import ClusterFacts, Machine, Pool, Ready, Reference, Snapshot, Strategy
-from guards.core.run_state import Downtime
+from guards.core.observations import Downtime
 from guards.parameters import Parameters, Scope
 
 CP, WORKERS = Scope.CONTROL_PLANE, Scope.WORKERS

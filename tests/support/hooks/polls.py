@@ -2,8 +2,8 @@
 
 import json
 
+from guards.core.observations import WorkflowState
 from guards.core.rounds import HookRun, Round, RoundsStatus
-from guards.core.run_state import WorkflowState
 from guards.shared.hooks import Phase
 from guards.shared.stages import Stage
 from tests.support.gate.builders import WORKERS_KEY

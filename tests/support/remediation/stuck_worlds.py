@@ -8,7 +8,7 @@ from datetime import datetime
 from functools import cache
 
 from guards.core.evidence import EtcdMemberInfo, EtcdView, FailedQuery, TalosAnswer, TalosAnswers
-from guards.core.lease_state import Action, ActionState, LeaseState, RemediationRecord, with_remediation
+from guards.core.lease_state import Action, ActionState, LeaseState, RemediationRecord
 from guards.core.model import Machine, Snapshot
 from guards.core.poll import Poll
 from guards.core.remediation.advice import RemediationOrder, decide_remediation
@@ -17,6 +17,7 @@ from guards.core.remediation.invariants import InvariantViolated, assert_action_
 from guards.core.remediation.ladder import EscalationStep
 from guards.core.remediation.objections import find_action_objections
 from guards.core.remediation.silence import record_unreachable_machines
+from guards.core.remediation_log import with_remediation
 from guards.core.rollout.advance import build_poll
 from guards.core.run_state import RunState
 from guards.core.verdict import Finding

@@ -24,8 +24,9 @@ from guards.core.gate.machines.order import exclude_deleting
 from guards.core.gate.machines.prediction import predict_removals
 from guards.core.gate.machines.removals import Loss, Removal
 from guards.core.gate.machines.worst_case import count_stable_machines, count_worst_case_down
+from guards.core.in_place_updates import is_in_update
 from guards.core.model import Machine, Pool
-from guards.core.poll import Poll, is_available, is_in_update, is_ready, max_unavailable_in
+from guards.core.poll import Poll, is_available, is_ready, max_unavailable_in
 from guards.core.verdict import Finding
 from guards.core.wording import join_machine_names, join_truncated
 from guards.parameters import SCOPES, BudgetScope, Scope

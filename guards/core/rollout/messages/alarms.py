@@ -8,6 +8,7 @@ from collections.abc import Iterator
 
 from guards.core.explain.gate_summary import outline_gate
 from guards.core.explain.remedies import suggest_remedies
+from guards.core.findings import prepend_remedies
 from guards.core.gate import commands
 from guards.core.gate.machines.health import is_down
 from guards.core.gate.machines.order import exclude_deleting
@@ -19,7 +20,7 @@ from guards.core.rollout.rules.budget import find_budget_violations
 from guards.core.rollout.rules.down_machines import check_budget_left
 from guards.core.rollout.rules.spare_workers import spare_worker_uids
 from guards.core.rollout.tracking.attention import REMINDER_INTERVAL, held_duration
-from guards.core.verdict import Finding, prepend_remedies
+from guards.core.verdict import Finding
 from guards.core.wording import with_causes
 from guards.shared.naming import WAIT_OVERDUE_AFTER
 

@@ -16,8 +16,9 @@ from guards.core.gate.machines.retried import is_retried
 from guards.core.gate.machines.roster import is_departing, is_in_service
 from guards.core.gate.plan import permits_to_grant, plan
 from guards.core.gate.pool_plan import PoolGatePlan
+from guards.core.in_place_updates import is_in_update
 from guards.core.model import Machine, Ready
-from guards.core.poll import Poll, is_in_update, is_state_unknown, may_be_starting
+from guards.core.poll import Poll, is_state_unknown, may_be_starting
 from guards.core.rollout.tracking.completion import describe_work_left
 from guards.core.rollout.tracking.debounce import SustainedCondition
 from guards.core.rollout.tracking.rounds import has_running_hooks

@@ -12,10 +12,10 @@ shortfall. With only 2, it does not.
 
 from guards.core.lease_state import LeaseState
 from guards.core.model import Pool
+from guards.core.observations import PinnedPool
 from guards.core.poll import Poll, is_available, is_recently_created, max_unavailable_in
 from guards.core.rollout.tracking.connectivity import is_cluster_unreachable
 from guards.core.rollout.tracking.pools import count_filled_replicas
-from guards.core.run_state import PinnedPool
 from guards.parameters import Scope
 
 

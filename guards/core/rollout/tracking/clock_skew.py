@@ -20,8 +20,9 @@ from dataclasses import replace
 from datetime import datetime, timedelta
 
 from guards.core.model import Machine
+from guards.core.observations import ClockRecord, extend_streak
 from guards.core.poll import Poll, is_ready
-from guards.core.run_state import ClockRecord, RunState, extend_streak
+from guards.core.run_state import RunState
 
 MAX_CLOCK_DRIFT = timedelta(seconds=30)
 """How much the offset between the API server's clock and the pod's may change between polls.

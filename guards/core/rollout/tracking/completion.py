@@ -30,15 +30,9 @@ from guards.core.gate.conditions.upgrade_cycle import count_blocked_replicas
 from guards.core.gate.machines.damage import machines_in_transition
 from guards.core.gate.machines.order import exclude_deleting, pools_in_order
 from guards.core.gate.plan import plan
+from guards.core.in_place_updates import UPDATE_SETTLE_TIME, is_settling_after_update
 from guards.core.model import Machine, Pool, Ready, Snapshot
-from guards.core.poll import (
-    UPDATE_SETTLE_TIME,
-    Poll,
-    find_available_uids,
-    is_available,
-    is_past_min_ready,
-    is_settling_after_update,
-)
+from guards.core.poll import Poll, find_available_uids, is_available, is_past_min_ready
 from guards.core.rollout.tracking.connectivity import is_cluster_unreachable
 from guards.core.rollout.tracking.debounce import SustainedCondition
 from guards.core.wording import join_truncated

@@ -26,6 +26,7 @@ from dataclasses import replace
 from datetime import timedelta
 
 from guards.core.model import Machine, Ready, Snapshot
+from guards.core.observations import extend_streak
 from guards.core.poll import (
     Poll,
     find_available_uids,
@@ -36,7 +37,7 @@ from guards.core.poll import (
     is_recently_created,
     is_state_unknown,
 )
-from guards.core.run_state import RunState, extend_streak
+from guards.core.run_state import RunState
 from guards.parameters import SCOPES
 
 STALE_LIMIT = timedelta(seconds=60)

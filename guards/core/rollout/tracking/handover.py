@@ -14,9 +14,10 @@ from datetime import datetime, timedelta
 
 from guards.core.gate.machines.order import exclude_deleting
 from guards.core.model import Machine
+from guards.core.observations import Handover
 from guards.core.poll import Poll, is_ready, timestamp_age
 from guards.core.rollout.tracking.connectivity import counts_as_down, is_cluster_unreachable
-from guards.core.run_state import Handover, RunState
+from guards.core.run_state import RunState
 from guards.parameters import Scope
 
 _ALREADY_GONE = ""

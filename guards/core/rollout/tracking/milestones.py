@@ -10,10 +10,11 @@ from dataclasses import replace
 from datetime import datetime
 
 from guards.core.model import Machine, Pool, Ready
+from guards.core.observations import LifecycleStage, Milestone, Progress
 from guards.core.poll import Poll
 from guards.core.rollout.tracking.pools import is_replacing
 from guards.core.rollout.tracking.retries import count_backlog, count_lost_machines, is_replacement_loop
-from guards.core.run_state import LifecycleStage, Milestone, Progress, RunState
+from guards.core.run_state import RunState
 from guards.core.wording import join_truncated
 from guards.parameters import SCOPES, Scope
 

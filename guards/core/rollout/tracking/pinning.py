@@ -9,9 +9,10 @@ from dataclasses import replace
 
 from guards.core.gate.machines.order import exclude_deleting
 from guards.core.model import Machine, Pool
+from guards.core.observations import PinnedPool
 from guards.core.poll import Poll, is_recently_created
 from guards.core.rollout.tracking.pools import count_filled_replicas, is_pool_outside_rollout, is_replacing
-from guards.core.run_state import PinnedPool, RunState
+from guards.core.run_state import RunState
 from guards.parameters import Scope
 
 

@@ -4,9 +4,9 @@ The answers rely on the `PinnedPool`: the record that a run keeps of each pool f
 """
 
 from guards.core.model import Pool, Snapshot
+from guards.core.observations import PinnedPool
 from guards.core.poll import Poll
 from guards.core.rollout.tracking.completion import is_outdated
-from guards.core.run_state import PinnedPool
 from guards.parameters import Scope
 
 

@@ -10,8 +10,9 @@ another. If each of those machines counted as progress, the run would never time
 from dataclasses import replace
 
 from guards.core.model import Machine, Pool, Ready
+from guards.core.observations import LifecycleStage, Milestone, ReplacementAttempts
 from guards.core.poll import Poll
-from guards.core.run_state import LifecycleStage, Milestone, ReplacementAttempts, RunState
+from guards.core.run_state import RunState
 
 MAX_LOST_MACHINES = 1
 """How many new machines in a row may fail or be deleted before the pool is considered stuck in a replacement loop.

@@ -13,7 +13,7 @@ from guards.core.gate.conditions.records import current_records
 from guards.core.gate.machines.accounting import outstanding_permits
 from guards.core.gate.plan import permits_to_grant
 from guards.core.gate.transitions import grant_permits
-from guards.core.invariants import Violation, find_permit_violations
+from guards.core.invariants.check import Violation, find_permit_violations
 from guards.core.poll import Poll
 from guards.parameters import Scope
 from guards.shared.strict import ScaleDownGatedPools

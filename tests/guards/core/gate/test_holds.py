@@ -13,7 +13,7 @@ from guards.core.gate.holds.order import template_change_holds
 from guards.core.gate.holds.request import PermitRequest
 from guards.core.gate.machines.prediction import predict_removals
 from guards.core.model import Ready
-from guards.core.run_state import PinnedPool
+from guards.core.observations import PinnedPool
 from guards.shared.strict import ScaleDownGatedPools
 from tests.support.core.builders import WORKERS
 from tests.support.gate.polls import (

@@ -4,11 +4,11 @@ import pytest
 
 from guards.core.gate.plan import all_holds, current_set_names, is_in_step, permits_to_grant, plan
 from guards.core.gate.pool_plan import PoolGatePlan
+from guards.core.observations import WorkflowState
 from guards.core.outcomes import PreconditionOutcome, ProbeResults, Status
 from guards.core.replacements import Departure
 from guards.core.rollout.rules.dead_ends import find_permanent_blocker
 from guards.core.rollout.rules.outlook import has_permits_or_hooks_left, has_repairs
-from guards.core.run_state import WorkflowState
 from guards.core.verdict import Finding
 from guards.shared.preconditions import Probe
 from tests.support.core.builders import CP, WORKERS

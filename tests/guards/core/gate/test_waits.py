@@ -6,9 +6,9 @@ import pytest
 
 from guards.core.gate.machines.removals import Loss
 from guards.core.gate.waits import find_waits, waits_to_close
+from guards.core.observations import WorkflowState
 from guards.core.replacements import Departure
 from guards.core.rounds import Preparation
-from guards.core.run_state import WorkflowState
 from guards.core.verdict import Wait
 from tests.support.gate.builders import (
     CEPH,

@@ -11,6 +11,7 @@ import pytest
 from guards.core.evidence import EtcdView, FailedQuery, NoAnswerReason, TalosAnswer, TalosAnswers
 from guards.core.lease_state import Action, ActionState, LeaseState, RemediationRecord
 from guards.core.model import Snapshot
+from guards.core.observations import LifecycleStage, Milestone
 from guards.core.poll import Poll
 from guards.core.remediation.advice import (
     decide_remediation,
@@ -23,7 +24,7 @@ from guards.core.remediation.case import RemediationCase
 from guards.core.remediation.ladder import EscalationStep
 from guards.core.remediation.proof import determine_action_state
 from guards.core.remediation.silence import record_unreachable_machines
-from guards.core.run_state import LifecycleStage, Milestone, RunState
+from guards.core.run_state import RunState
 from tests.support.core.builders import CP, NOON, WORKERS, after, deleting, down, machine, parameters, snapshot, stale
 from tests.support.messages import says
 from tests.support.remediation.stuck_worlds import stuck

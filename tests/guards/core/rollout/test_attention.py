@@ -6,6 +6,7 @@ import pytest
 
 from guards.core.gate.conditions.checks import ROUTINE_WAIT_KEY
 from guards.core.model import Ready
+from guards.core.observations import WorkflowState
 from guards.core.poll import Poll
 from guards.core.rollout.tracking.attention import (
     compute_held_since,
@@ -15,7 +16,6 @@ from guards.core.rollout.tracking.attention import (
     restarted_waits,
     time_to_next_reminder,
 )
-from guards.core.run_state import WorkflowState
 from guards.core.verdict import Wait
 from tests.support.core.builders import NOON, after, old, starting
 from tests.support.gate.builders import CP_2, CP_3, ago, make_poll, soaking

@@ -8,10 +8,11 @@ from typing import Any
 import pytest
 
 from guards.core.model import Machine
+from guards.core.observations import LifecycleStage, Milestone
 from guards.core.poll import Poll
 from guards.core.rollout.advance import build_poll
 from guards.core.rollout.rules.counts import count_budgets
-from guards.core.run_state import LifecycleStage, Milestone, RunState
+from guards.core.run_state import RunState
 from tests.support.core.builders import NOON, WORKERS, deleting, machine, old, pool, starting
 from tests.support.gate.builders import (
     CP_2,

@@ -5,11 +5,12 @@ from typing import Any
 import pytest
 
 from guards.core.model import Machine
+from guards.core.observations import LifecycleStage
 from guards.core.rollout.advance import build_poll
 from guards.core.rollout.decide import decide
 from guards.core.rollout.rules import counts
 from guards.core.rollout.rules.counts import BudgetCounts, count_budgets
-from guards.core.run_state import LifecycleStage, RunState, record_action_as_progress
+from guards.core.run_state import RunState, record_action_as_progress
 from guards.core.wording import join_machine_names
 from guards.exits import Exit
 from tests.support.core.builders import (

@@ -7,8 +7,9 @@ from datetime import timedelta
 import pytest
 
 from guards.core.model import Machine, Ready, Snapshot
+from guards.core.observations import PollStreak
 from guards.core.rollout.advance import build_poll
-from guards.core.run_state import PollStreak, RunState
+from guards.core.run_state import RunState
 from tests.support.core.builders import (
     CLUSTER,
     CP,

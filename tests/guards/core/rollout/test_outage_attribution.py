@@ -8,6 +8,7 @@ from datetime import datetime
 import pytest
 
 from guards.core.model import Machine, Ready
+from guards.core.observations import Handover, LifecycleStage, Milestone, PollStreak
 from guards.core.poll import Poll, is_available
 from guards.core.rollout.tracking.connectivity import (
     counts_as_down,
@@ -15,7 +16,7 @@ from guards.core.rollout.tracking.connectivity import (
     is_cluster_unreachable,
     is_explained_by_outage,
 )
-from guards.core.run_state import Handover, LifecycleStage, Milestone, PollStreak, RunState
+from guards.core.run_state import RunState
 from tests.guards.core.rollout.test_memory_updates import taught
 from tests.support.core.builders import (
     CLUSTER,

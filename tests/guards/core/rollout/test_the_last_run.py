@@ -5,22 +5,16 @@ from datetime import timedelta
 
 import pytest
 
-from guards.core.lease_state import (
-    Action,
-    ActionState,
-    LastRun,
-    LeaseState,
-    RemediationRecord,
-    collect_run_metrics,
-    find_uncovered_failure,
-)
+from guards.core.last_run import LastRun, find_uncovered_failure
+from guards.core.lease_state import Action, ActionState, LeaseState, RemediationRecord, collect_run_metrics
 from guards.core.model import Snapshot
+from guards.core.observations import PinnedPool
 from guards.core.poll import Poll
 from guards.core.rollout.advance import build_poll
 from guards.core.rollout.preflight import preflight
 from guards.core.rollout.rules.last_run import check_last_run
 from guards.core.rollout.rules.preflight_waits import wait_before_refusing
-from guards.core.run_state import PinnedPool, RunState
+from guards.core.run_state import RunState
 from guards.core.verdict import Decision
 from guards.exits import Exit
 from tests.support.core.builders import (

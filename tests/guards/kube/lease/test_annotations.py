@@ -17,12 +17,14 @@ import pytest
 
 from guards.core.checkpoint import extract_persisted_state, is_same_state, restore_run_state
 from guards.core.freed import HostStage
-from guards.core.lease_state import Action, ActionState, LastRun, LeaseState, RemediationRecord, ReplacementDurations
+from guards.core.last_run import LastRun
+from guards.core.lease_state import Action, ActionState, LeaseState, RemediationRecord, ReplacementDurations
 from guards.core.model import Snapshot
+from guards.core.observations import LifecycleStage
 from guards.core.poll import Poll
 from guards.core.rollout.advance import build_poll
 from guards.core.rollout.decide import decide
-from guards.core.run_state import LifecycleStage, RunState
+from guards.core.run_state import RunState
 from guards.kube.lease.encoding import MAX_STATE_BYTES, encode_lease_state, fits_in_lease
 from guards.kube.lease.parsing import parse_lease_state
 from guards.parameters import Scope

@@ -4,7 +4,8 @@ from typing import Any
 
 import pytest
 
-from guards.core.lease_state import Action, ActionState, LastRun, LeaseState, RemediationRecord
+from guards.core.last_run import LastRun
+from guards.core.lease_state import Action, ActionState, LeaseState, RemediationRecord
 from guards.core.request_record import Ending, with_stop
 from guards.kube.access import LEASE
 from guards.kube.errors import Conflict

@@ -7,9 +7,10 @@ import pytest
 
 from guards.core.evidence import FailedQuery, NoAnswerReason, TalosAnswer, TalosAnswers
 from guards.core.lease_state import Action, ActionState, RemediationRecord
+from guards.core.observations import PollStreak
 from guards.core.poll import Poll
 from guards.core.remediation.proof import determine_action_state
-from guards.core.run_state import PollStreak, RunState
+from guards.core.run_state import RunState
 from guards.simulator import faults
 from guards.simulator.records import RebootFault
 from guards.simulator.scenarios import WORKERS

@@ -8,7 +8,7 @@ import pytest
 from guards.core.gate.conditions.canary import approval_waits, hash_pool_specs, is_canary_for
 from guards.core.gate.machines.prediction import predict_removals
 from guards.core.model import Strategy
-from guards.core.run_state import PinnedPool, WorkflowState
+from guards.core.observations import PinnedPool, WorkflowState
 from tests.support.core.builders import CP, LONG_AGO
 from tests.support.gate.polls import NEW, OLD, cases, make_poll, pool_of, with_machine
 

@@ -149,13 +149,20 @@ def test_slow_evaluation_that_began_before_stable_for_had_ended_does_not_let_a_b
     earlier = replace(passing(2000), started_at=slow.started_at - readings.CHECK_INTERVAL)
     reading = readings.merge_check_reading(earlier, slow, True, due, AHEAD)
     broken, record = failed("w-1", 900), succeeded("w-0", "w-1", gone_at=ago(960))
-    poll = make_poll(broken, W_2, W_3, records=[record], checks={SKIPPABLE: replace(FAILING, passed=reading.passed)})
+    poll = make_poll(
+        broken,
+        W_2,
+        W_3,
+        records=[record],
+        checks={SKIPPABLE: replace(FAILING, last_passing_period=reading.last_passing_period)},
+    )
     reasons = reasons_not_to_skip(replace(poll, run_state=record_check_passes(poll)), SKIPPABLE, broken)
     assert list(reasons) == ["the check did not pass for stableFor after the wipe or update that led to w-1"]
 
 
 def test_run_records_when_a_health_check_last_passed_only_if_the_check_has_skip_for_repair() -> None:
-    passed, earlier = replace(FAILING, passed=(ago(50) - AHEAD, ago(20) - AHEAD)), (ago(900), ago(800))
+    passed = replace(FAILING, last_passing_period=readings.PassingPeriod(ago(50) - AHEAD, ago(20) - AHEAD))
+    earlier = (ago(900), ago(800))
     checks = {SKIPPABLE: passed, check("strict"): passed, check("restarted", skip_for_repair=True): FAILING}
     poll = make_poll(checks=checks, run_state={"check_passing_periods": {"ceph": earlier, "restarted": earlier}})
     assert record_check_passes(poll) == replace(

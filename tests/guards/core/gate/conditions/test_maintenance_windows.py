@@ -17,8 +17,8 @@ from guards.core.gate.conditions.windows import (
     window_waits,
 )
 from guards.core.gate.machines.prediction import predict_removals
+from guards.core.observations import ClockRecord
 from guards.core.rounds import Preparation
-from guards.core.run_state import ClockRecord
 from guards.shared.check_specs import encode_checks
 from guards.shared.remedies import Risk
 from tests.support.core.builders import NOON, after

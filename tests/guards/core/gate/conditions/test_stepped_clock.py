@@ -8,10 +8,10 @@ import pytest
 from guards.core.gate.conditions.permit_periods import time_until_revocation
 from guards.core.gate.machines.health import is_broken
 from guards.core.gate.plan import plan
+from guards.core.observations import Downtime
 from guards.core.poll import Poll
 from guards.core.rollout.advance import build_poll
 from guards.core.rollout.messages.clock import clock_findings
-from guards.core.run_state import Downtime
 from tests.support.core.builders import after
 from tests.support.gate.polls import machine_of, make_poll, override
 

@@ -1,0 +1,1 @@
+"""The second check of each new permit, independent of the gate. Start at `check`."""

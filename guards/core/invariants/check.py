@@ -1,0 +1,176 @@
+"""What must be true of every new permit, checked just before it is written. docs/design/safety.md explains why.
+
+This is a second opinion. It shares no logic with the gate's holds, which are stricter. So a violation is a bug in the
+holds, and never a reason to wait. The checks assume the worst case, in which every usable permit is used.
+
+Each `_check_*` function states its invariant in its docstring, and returns the violation if there is one.
+"""
+
+from collections.abc import Sequence
+from dataclasses import dataclass, replace
+from datetime import timedelta
+
+from guards.core.invariants.open_replacements import count_open_replacements
+from guards.core.invariants.removals import (
+    count_missing_replicas,
+    count_removed_machines,
+    has_permit,
+    is_available,
+    is_permit_for,
+    names_at_risk,
+)
+from guards.core.invariants.usable_permits import find_usable_permits
+from guards.core.model import Pool, Ready, Snapshot
+from guards.core.permits import Gate, Permit
+from guards.core.replacements import Replacement
+from guards.parameters import BudgetScope, Parameters, Scope
+
+MAX_REBOOT_DELAY = timedelta(seconds=90)
+"""How long a Machine can still be Ready after an in-place update that reboots its host."""
+
+
+@dataclass(frozen=True, slots=True)
+class Violation:
+    """The name of an invariant that a permit would violate, and a description of how."""
+
+    invariant: str
+    message: str
+
+
+def find_permit_violations(snapshot: Snapshot, parameters: Parameters, gate: Gate, permit: Permit) -> list[Violation]:
+    """Return what `permit` violates. `gate` is the RolloutPermit as it is about to be written, with that permit."""
+    pool = _find_pool(snapshot, permit)
+    if pool is None:
+        return [Violation("target", "no pool has that Machine, or that generation of the MachineSet")]
+
+    usable = find_usable_permits(snapshot, gate)
+    removed_count = count_removed_machines(snapshot, pool, [permit])
+    lost_replicas = _count_lost_replicas(snapshot, pool, permit, usable)
+    # A retry removes a failed successor out of turn, and while its own replacement is still open.
+    is_retry = removed_count == 1 and _targets_named_successor(snapshot, parameters, gate, pool, permit)
+    worst_case = _assume_reboots(snapshot, parameters)
+
+    violations = []
+    if pool.scope is Scope.CONTROL_PLANE:
+        violations.append(_check_quorum(worst_case, pool, permit, usable))
+    if lost_replicas > 1 or (removed_count > 0 and parameters.repair):
+        violations.append(Violation("cost", f"it takes {removed_count} available machines"))
+    if lost_replicas > 0:
+        violations.append(_check_budget(worst_case, parameters, pool, usable))
+    if lost_replicas > 0 and pool.scope is Scope.WORKERS:
+        violations.append(_check_order(worst_case, usable, is_retry=is_retry))
+    if removed_count > 0 and not is_retry:
+        records = _other_replacements(gate, names_at_risk(snapshot, pool, permit), removed_count)
+        violations.append(_check_replacements(snapshot, parameters, pool, usable, records))
+    return [violation for violation in violations if violation is not None]
+
+
+def _check_quorum(snapshot: Snapshot, pool: Pool, permit: Permit, usable: Sequence[Permit]) -> Violation | None:
+    """A control-plane machine goes only while all the others exist, are available, and have no permit."""
+    machines = snapshot.machines_in_pool(pool)
+    if len(machines) < pool.replicas:
+        return Violation("quorum", f"only {len(machines)} of {pool.replicas} control-plane machines exist")
+
+    for other in snapshot.machines_in_scope(Scope.CONTROL_PLANE):
+        if other.name == permit.name:
+            continue
+        if not is_available(other):
+            return Violation("quorum", f"{other.name} is not available")
+        if has_permit(other, usable):
+            return Violation("quorum", f"{other.name} may go too")
+    return None
+
+
+def _check_budget(snapshot: Snapshot, parameters: Parameters, pool: Pool, usable: Sequence[Permit]) -> Violation | None:
+    """If every usable permit were used, no more replicas would be missing than the budget allows."""
+    budget = parameters.max_concurrent_unavailable
+    missing = 0
+    for peer in snapshot.pools:
+        if peer.scope is pool.scope or parameters.budget_scope is BudgetScope.CLUSTER:
+            missing += count_missing_replicas(snapshot, peer, usable)
+    if missing > budget:
+        return Violation("budget", f"{missing} machines would be unavailable, and the budget is {budget}")
+    return None
+
+
+def _check_order(snapshot: Snapshot, usable: Sequence[Permit], *, is_retry: bool) -> Violation | None:
+    """A worker that the pool needs goes only once the control plane is complete, up to date and at rest."""
+    for pool in snapshot.pools_in_scope(Scope.CONTROL_PLANE):
+        if count_missing_replicas(snapshot, pool, usable) > 0:
+            return Violation("order", f"{pool} lacks an available machine")
+        for machine in snapshot.machines_in_pool(pool):
+            if not is_available(machine) or has_permit(machine, usable):  # a surplus hides it from the count above
+                return Violation("order", f"{machine.name} is not available, or may go")
+            if machine.outdated_reasons and not is_retry:
+                return Violation("order", f"{machine.name} is still outdated")
+    return None
+
+
+def _check_replacements(
+    snapshot: Snapshot, parameters: Parameters, pool: Pool, usable: Sequence[Permit], records: Sequence[Replacement]
+) -> Violation | None:
+    """An available machine goes only if fewer replacements are open than the budget allows.
+
+    Suppose that a successor is Ready, but the check "Ceph is healthy" still fails. No replica is missing, so
+    `_check_budget` passes, yet another removal could lose data.
+    """
+    budget = parameters.max_concurrent_unavailable
+    open_count = count_open_replacements(snapshot, parameters, pool, usable, records)
+    if open_count > budget:
+        return Violation("replacement", f"{open_count} replacements would be open, and the budget is {budget}")
+    return None
+
+
+def _find_pool(snapshot: Snapshot, permit: Permit) -> Pool | None:
+    """Return the pool that has the permit's Machine or MachineSet, or None."""
+    for pool in snapshot.pools:
+        # A permit for a later generation would seem to take nothing now, and become usable afterwards.
+        sets = [machine_set for machine_set in pool.machine_sets if machine_set.generation == permit.generation]
+        targets = snapshot.machines_in_pool(pool) if pool.scope is Scope.CONTROL_PLANE else sets
+        if any(target.uid == permit.uid and is_permit_for(permit, target) for target in targets):
+            return pool
+    return None
+
+
+def _count_lost_replicas(snapshot: Snapshot, pool: Pool, permit: Permit, usable: Sequence[Permit]) -> int:
+    """Count the replicas that the permit could leave without an available machine. A surplus machine is no loss."""
+    lost_alone = count_missing_replicas(snapshot, pool, [permit]) - count_missing_replicas(snapshot, pool, [])
+
+    # Two permits can each remove a surplus machine, and together one that the pool needs.
+    other_permits = [other for other in usable if other != permit]
+    missing_before = count_missing_replicas(snapshot, pool, other_permits)
+    missing_after = count_missing_replicas(snapshot, pool, [*other_permits, permit])
+    return max(lost_alone, missing_after - missing_before)
+
+
+def _targets_named_successor(
+    snapshot: Snapshot, parameters: Parameters, gate: Gate, pool: Pool, permit: Permit
+) -> bool:
+    """Return whether the permit could remove a successor that an operator has asked to replace."""
+    successors = {record.successor_name for record in gate.records.replacements}
+    at_risk = names_at_risk(snapshot, pool, permit)
+    return any(name in successors and name in parameters.repair_machines for name in at_risk)
+
+
+def _other_replacements(gate: Gate, at_risk: Sequence[str], removed_count: int) -> list[Replacement]:
+    """Return the recorded replacements, except those that the permit continues.
+
+    Removing a successor that has not become available continues its replacement, which must not count twice.
+    """
+    records = gate.records.replacements
+    continued = [record for record in records if record.successor_name in at_risk and not record.available_at]
+    return [record for record in records if record not in continued[:removed_count]]
+
+
+def _assume_reboots(snapshot: Snapshot, parameters: Parameters) -> Snapshot:
+    """Return the snapshot as if each machine that has just been updated in place had begun to reboot."""
+    # A run attributes nothing to an update that is older than its timeout.
+    limit = min(MAX_REBOOT_DELAY, parameters.control_plane_timeout, parameters.workers_timeout)
+    machines = []
+    for machine in snapshot.machines:
+        updated_at = machine.update_changed_at
+        if updated_at and abs(snapshot.server_time - updated_at) < limit:
+            machines.append(replace(machine, ready_status=Ready.UNKNOWN))
+        else:
+            machines.append(machine)
+    return replace(snapshot, machines=tuple(machines))
