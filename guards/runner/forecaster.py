@@ -9,7 +9,7 @@ from dataclasses import dataclass, field
 from guards.core.poll import Poll
 from guards.core.rollout.messages.forecast import deadline_warnings, workflow_size_warnings
 from guards.core.rollout.messages.notifications import forecast_message
-from guards.core.rollout.rules.waiting import active_time
+from guards.core.rollout.rules.wait_clock import active_time
 from guards.core.verdict import Finding
 from guards.output.journal import Journal
 from guards.runner.notifier import Notifier

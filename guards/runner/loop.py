@@ -19,7 +19,7 @@ from guards.core.rollout.advance import build_poll
 from guards.core.rollout.agenda import needs_current_preconditions, with_rounds, with_rounds_ended
 from guards.core.rollout.decide import decide
 from guards.core.rollout.messages.needs_attention import attention_messages
-from guards.core.rollout.rules.waiting import with_waits
+from guards.core.rollout.rules.wait_clock import with_waits
 from guards.core.run_state import RunState
 from guards.core.verdict import Result, Verdict
 from guards.exits import Exit

@@ -7,7 +7,7 @@ from datetime import datetime, timedelta
 
 from guards.core.last_run import LastRun, find_uncovered_failure, with_run_result
 from guards.core.poll import Poll
-from guards.core.rollout.rules.spec_changes import supervised_generations
+from guards.core.rollout.rules.supervised_specs import supervised_generations
 from guards.core.verdict import Result
 from guards.exits import Exit
 from guards.kube.errors import Conflict, Forbidden, KubeError, Unreachable

@@ -32,9 +32,9 @@ from guards.core.gate.pool_plan import PoolGatePlan
 from guards.core.poll import Poll
 from guards.core.replacements import Replacement
 from guards.core.rollout.hook_calls import encode_after_call, encode_before_calls
-from guards.core.rollout.rules.waiting import replacements_to_await
-from guards.core.rollout.tracking.completion import describe_work_left
+from guards.core.rollout.rules.step_end import replacements_to_await
 from guards.core.rollout.tracking.obstacles import is_removable_now
+from guards.core.rollout.tracking.work_left import describe_work_left
 from guards.core.rounds import Round
 from guards.parameters import Scope
 from guards.shared.hooks import Phase

@@ -24,7 +24,7 @@ from guards.core.rollout.rules.budget import find_budget_violations, missing_rep
 from guards.core.rollout.rules.counts import BudgetCounts, count_budgets, count_other_scope
 from guards.core.rollout.rules.preflight_waits import wait_before_refusing
 from guards.core.rollout.rules.requirements import check_pools_exist
-from guards.core.rollout.rules.waiting import replacements_to_await
+from guards.core.rollout.rules.step_end import replacements_to_await
 from guards.core.rollout.tracking.completion import describe_unfinished, is_outdated
 from guards.core.rollout.tracking.connectivity import is_cluster_unreachable
 from guards.core.verdict import Decision, Finding, Result

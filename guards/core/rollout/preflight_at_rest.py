@@ -21,7 +21,7 @@ from guards.core.rollout.rules.budget import find_budget_violations
 from guards.core.rollout.rules.counts import count_budgets
 from guards.core.rollout.rules.exemptions import describe_on_delete_pools
 from guards.core.rollout.rules.scaling import is_scaling
-from guards.core.rollout.rules.waiting import replacements_to_await
+from guards.core.rollout.rules.step_end import replacements_to_await
 from guards.core.rollout.tracking.completion import describe_unfinished, newest_transition
 from guards.core.rollout.tracking.connectivity import is_cluster_unreachable
 from guards.core.verdict import Decision, Finding, Result

@@ -7,7 +7,7 @@ All time in this step counts as waiting (`waiting_since`). If the cause is a pro
 from guards.core.gate.plan import permits_to_grant
 from guards.core.poll import Poll
 from guards.core.rollout.rules.resuming import is_temporarily_blocked
-from guards.core.rollout.rules.waiting import with_waits
+from guards.core.rollout.rules.wait_clock import with_waits
 from guards.parameters import Scope
 
 

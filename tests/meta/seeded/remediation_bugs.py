@@ -6,7 +6,6 @@ from tests.meta.seeded.bug import Bug
 
 REMEDIATION = "guards/core/remediation/advice.py"
 PREFLIGHT = "guards/core/rollout/preflight.py"
-REFUSALS = "guards/core/rollout/rules/requirements.py"
 RUN_STATUS = "guards/kube/argo/run_status.py"
 L, F = "tests/guards/runner/remediation/test_ladder.py::", "tests/guards/runner/remediation/test_fence.py::"
 
@@ -69,14 +68,14 @@ BUGS = (
     ),
     Bug(
         "n-health-check",
-        REFUSALS,
+        "guards/core/rollout/rules/remediation_requirements.py",
         "timeout is not None and timeout < stuck_after",
         "False",
         "tests/guards/core/rollout/test_preflight.py::test_preflight_refuses_a_run_if_a_machine_health_check_would_preempt_the_runs_own_remediation",
     ),
     Bug(
         "n-stuck-after",
-        REFUSALS,
+        "guards/core/rollout/rules/remediation_requirements.py",
         "stuck_after >= limit",
         "False",
         "tests/guards/core/rollout/test_preflight.py::test_stuck_after_must_be_shorter_than_the_timeout_when_remediation_is_enabled",

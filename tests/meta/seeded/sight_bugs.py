@@ -22,7 +22,7 @@ BUGS = (
     # etcd members
     # incomplete rollouts
     Bug("n-old-lists", DECIDE, "    if not snapshot.is_full_read:\n", "    if False:\n", N + "test_success_is_reported_only_after_relisting_every_resource_kind"),
-    Bug("n-update-in-place", "guards/core/rollout/tracking/completion.py", "UPDATE_SETTLE_TIME if scope in poll.run_state.in_place_update_scopes else None", "None",
+    Bug("n-update-in-place", "guards/core/rollout/tracking/work_left.py", "UPDATE_SETTLE_TIME if scope in poll.run_state.in_place_update_scopes else None", "None",
         N + "test_run_waits_ninety_seconds_after_an_in_place_update_before_completing"),
     Bug("n-min-ready-is-a-stall", "guards/core/rollout/tracking/stall.py", "poll.progress_timeout(scope) + settle_time", "poll.progress_timeout(scope)",
         N + "test_waiting_for_min_ready_seconds_does_not_time_out"),

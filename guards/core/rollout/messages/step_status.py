@@ -3,8 +3,8 @@
 from guards.core.in_place_updates import UPDATE_SETTLE_TIME
 from guards.core.poll import Poll
 from guards.core.rollout.rules.exemptions import describe_on_delete_pools
-from guards.core.rollout.rules.waiting import end_of_step_waits, replacements_to_await
-from guards.core.rollout.tracking.completion import ROLLOUT_COMPLETE
+from guards.core.rollout.rules.step_end import end_of_step_waits, replacements_to_await
+from guards.core.rollout.tracking.work_left import ROLLOUT_COMPLETE
 from guards.core.wording import join_truncated
 from guards.parameters import Scope
 from guards.shared.durations import format_duration

@@ -27,7 +27,7 @@ from guards.core.gate.machines.removals import Removal
 from guards.core.gate.plan import permits_to_grant, plan
 from guards.core.gate.pool_plan import PoolGatePlan, is_any_unavailable
 from guards.core.poll import Poll
-from guards.core.rollout.rules.repair import operator_needed_finding
+from guards.core.rollout.rules.repair_obstacles import operator_needed_finding
 from guards.core.rollout.rules.retry_requests import find_impossible_retry
 from guards.core.rollout.rules.stopping import completed_stop_finding
 from guards.core.verdict import Finding

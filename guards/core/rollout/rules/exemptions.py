@@ -33,7 +33,7 @@ def _apply_exemption(snapshot: Snapshot, pool: Pool) -> Snapshot:
     exempt, because the workers must still wait for it.
     """
     if pool.scope is Scope.CONTROL_PLANE:
-        # `ungated` says why the admission policy does not cover the pool, which is no problem if it is exempt.
+        # The admission policy need not cover an exempt pool.
         return _with_pool(snapshot, replace(pool, is_exempt=True, ungated_reason=""))
 
     other_pools = [other for other in snapshot.pools if other.uid != pool.uid]
@@ -54,12 +54,10 @@ def _apply_strategy(snapshot: Snapshot, pool: Pool) -> Snapshot:
     if pool.strategy.type == "OnDelete":
         return _mark_up_to_date(snapshot, pool)
 
-    wrong = "; ".join(finding.text for finding in check_pool_strategy(pool))
-    return (
-        snapshot
-        if wrong == pool.unsupported_strategy_reason
-        else _with_pool(snapshot, replace(pool, unsupported_strategy_reason=wrong))
-    )
+    reason = "; ".join(finding.text for finding in check_pool_strategy(pool))
+    if reason == pool.unsupported_strategy_reason:
+        return snapshot
+    return _with_pool(snapshot, replace(pool, unsupported_strategy_reason=reason))
 
 
 def _mark_up_to_date(snapshot: Snapshot, pool: Pool) -> Snapshot:

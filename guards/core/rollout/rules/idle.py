@@ -19,9 +19,9 @@ from guards.core.gate.pool_plan import PoolGatePlan
 from guards.core.in_place_updates import is_in_update
 from guards.core.model import Machine, Ready
 from guards.core.poll import Poll, is_state_unknown, may_be_starting
-from guards.core.rollout.tracking.completion import describe_work_left
 from guards.core.rollout.tracking.debounce import SustainedCondition
 from guards.core.rollout.tracking.rounds import has_running_hooks
+from guards.core.rollout.tracking.work_left import describe_work_left
 from guards.core.verdict import Wait
 
 

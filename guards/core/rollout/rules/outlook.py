@@ -1,6 +1,6 @@
 """Tell from the gate's plan whether a rollout still has work, and in which scopes.
 
-The plan has one `Turn` for each pool with pending removals, in rollout order. Outdated machines are not the only work:
+The plan has one entry for each pool with pending removals, in rollout order. Outdated machines are not the only work:
 after the last one is replaced, its replacement can still be open, and its `afterMachine` hooks can still be due.
 
 `has_repairs` and `has_permits_or_hooks_left` count only the removals that this run may permit. The other functions also
@@ -23,12 +23,12 @@ def has_repairs(poll: Poll) -> bool:
     It can if it may remove a machine that is already unavailable, missing or surplus. It also can if an `afterMachine`
     hook is ready to run, or if an outdated machine is not Ready.
     """
-    for turn in plan(poll):
-        if not poll.parameters.covers(turn.pool.scope):
+    for pool_plan in plan(poll):
+        if not poll.parameters.covers(pool_plan.pool.scope):
             continue
-        if any(removal.keeps_availability for removal in turn.removals):
+        if any(removal.keeps_availability for removal in pool_plan.removals):
             return True
-        machines = exclude_deleting(poll.snapshot.machines_in_pool(turn.pool))
+        machines = exclude_deleting(poll.snapshot.machines_in_pool(pool_plan.pool))
         if any(machine.outdated_reasons and not is_ready(machine) for machine in machines):
             return True
     return _has_due_hooks(poll)
@@ -41,13 +41,13 @@ def has_permits_or_hooks_left(poll: Poll) -> bool:
     """
     if poll.run_state.workflow.is_stopping and completed_stop_finding(poll):
         return True  # a stopped run must not succeed while a removal is still held
-    return _has_due_hooks(poll) or any(poll.parameters.covers(turn.pool.scope) for turn in plan(poll))
+    return _has_due_hooks(poll) or any(poll.parameters.covers(pool_plan.pool.scope) for pool_plan in plan(poll))
 
 
 def scopes_with_work(poll: Poll) -> set[Scope]:
     """Return the scopes in which a machine is still to be replaced or removed, or a replacement is open."""
     scopes: set[Scope] = {pool.scope for pool in poll.pools if is_outdated(poll.snapshot, pool)}
-    scopes.update(turn.pool.scope for turn in plan(poll))
+    scopes.update(pool_plan.pool.scope for pool_plan in plan(poll))
     scopes.update(record.scope for record in open_replacements(poll) if record.removal_started_at)
     return scopes
 
@@ -58,7 +58,7 @@ def has_work_left(poll: Poll) -> bool:
 
 def scope_for_next_run(poll: Poll) -> Scope:
     """Return the smallest scope that covers the work that is left."""
-    scopes = {turn.pool.scope for turn in plan(poll)}
+    scopes = {pool_plan.pool.scope for pool_plan in plan(poll)}
     scopes.update(record.scope for record in open_replacements(poll))
     if scopes == {Scope.WORKERS} or poll.snapshot.control_plane_kind_error:
         return Scope.WORKERS

@@ -4,34 +4,25 @@ A run may start at an unlucky moment: two workers are rebooting, a pool is scali
 unreachable. Too many machines then seem to be down, but that passes by itself, so preflight waits for a limited time.
 
 A cluster is "at rest" if it has nothing to roll out.
-
-The preflight step calls `wait_before_refusing` after each poll that would refuse the run. The first matching case wins:
-
-1. There is a problem that waiting cannot fix, such as an unsupported provider: refuse.
-2. Some machines are hidden, during an outage or early in the run: wait for their status.
-3. It is a repair run, which expects machines to be down: refuse.
-4. The cluster is at rest: wait if no machine has failed, and a pool may be scaling.
-5. The budget is exceeded: wait if a scale-up explains it, or if the machines may only be rebooting.
-
-In all other cases the refusal stands. `lease_state` is what earlier runs have saved, such as the sizes of the pools.
+`lease_state` is what earlier runs have saved, such as the sizes of the pools.
 """
 
 from datetime import datetime, timedelta
 
 from guards.core.explain.remedies import suggest_remedies
-from guards.core.gate.machines.accounting import is_gate_open, usable_permits
 from guards.core.gate.machines.health import ready_condition_age
 from guards.core.gate.machines.order import exclude_deleting
 from guards.core.lease_state import LeaseState
 from guards.core.model import Machine
-from guards.core.poll import Poll, is_state_unknown, max_unavailable_in, may_be_starting
+from guards.core.poll import Poll, is_state_unknown
 from guards.core.rollout.rules.at_rest import has_failed, has_nothing_to_do
-from guards.core.rollout.rules.budget import control_plane_violations, find_budget_violations
-from guards.core.rollout.rules.counts import BudgetCounts, count_budgets
-from guards.core.rollout.rules.down_machines import check_budget_left, may_recover
+from guards.core.rollout.rules.budget import find_budget_violations
+from guards.core.rollout.rules.down_machines import may_recover
 from guards.core.rollout.rules.last_run import check_last_run
-from guards.core.rollout.rules.requirements import check_configuration, check_provider, check_remediation_support
+from guards.core.rollout.rules.remediation_requirements import check_remediation_support
+from guards.core.rollout.rules.requirements import check_configuration, check_provider
 from guards.core.rollout.rules.scaling import may_be_scaling
+from guards.core.rollout.rules.temporary_violations import is_explained_by_reboots, is_explained_by_scale_up
 from guards.core.rollout.tracking.connectivity import (
     STALE_LIMIT,
     WORKLOAD_OUTAGE_LIMIT,
@@ -40,7 +31,7 @@ from guards.core.rollout.tracking.connectivity import (
 )
 from guards.core.verdict import Finding
 from guards.core.wording import join_machine_names
-from guards.parameters import Scope
+from guards.shared.remedies import Remedy
 
 
 def wait_before_refusing(poll: Poll, lease_state: LeaseState) -> Finding | None:
@@ -105,16 +96,11 @@ def _wait_for_budget(poll: Poll, lease_state: LeaseState, down: list[Machine], d
     if poll.now >= deadline or not any(find_budget_violations(poll)):
         return None
 
-    if _is_explained_by_scale_up(poll, lease_state):
+    if is_explained_by_scale_up(poll, lease_state):
         return _wait_finding(poll, f"{join_machine_names(down)} to start after a scale-up", deadline)
-    if all(_may_recover(counts, poll) for counts in count_budgets(poll)):
+    if is_explained_by_reboots(poll):
         return _wait_for_reboots(poll, down, deadline)
     return None
-
-
-def _is_explained_by_scale_up(poll: Poll, lease_state: LeaseState) -> bool:
-    is_growing = all(_is_growing(counts, poll, lease_state) for counts in count_budgets(poll))
-    return is_growing and not any(control_plane_violations(poll)) and not any(check_budget_left(poll))
 
 
 def _wait_for_reboots(poll: Poll, down: list[Machine], deadline: datetime) -> Finding:
@@ -136,54 +122,13 @@ def _wait_finding(poll: Poll, awaited: str, until: datetime) -> Finding:
     gate_note = "; the gate stays closed meanwhile" if poll.parameters.enforce else ""
 
     text = f"waiting for {awaited}, at most until {shown_until:%H:%M} UTC{gate_note}"
+    return Finding(rule="", text=text, remedies=_alternative_to_waiting(poll))
 
+
+def _alternative_to_waiting(poll: Poll) -> tuple[Remedy, ...]:
+    """Suggest at most one run that the operator could start instead, if the budget is exceeded."""
     if any(find_budget_violations(poll)):
         for remedy in suggest_remedies(poll, active=True):
             if remedy.ends_with_a_run and not remedy.is_last_resort:
-                return Finding(rule="", text=text, remedies=(remedy,))
-    return Finding(rule="", text=text)
-
-
-def _may_recover(counts: BudgetCounts, poll: Poll) -> bool:
-    """Return whether preflight can safely wait for machines to recover, instead of failing because too many are down.
-
-    It can if they may just be rebooting, no permit is outstanding, and no more control-plane machines are down than the
-    budget allows.
-    """
-    if not poll.parameters.enforce or usable_permits(poll):
-        return False
-    if any(is_gate_open(poll.snapshot, pool) for pool in poll.pools):
-        return False
-
-    recovering = [machine for machine in exclude_deleting(counts.not_ready_machines) if may_recover(machine, poll)]
-    lost_count = len(counts.not_ready_machines) - len(recovering)
-    members_down = sum(
-        counts_as_down(machine, poll) for machine in poll.snapshot.machines_in_scope(Scope.CONTROL_PLANE)
-    )
-    return lost_count <= counts.max_unavailable and members_down <= max_unavailable_in(poll, Scope.CONTROL_PLANE)
-
-
-def _count_added_replicas(poll: Poll, lease_state: LeaseState) -> int:
-    """Count the replicas that the pools have gained since the last run recorded their sizes."""
-    if lease_state.run_state is None:
-        return 0
-
-    added_count = 0
-    for pool in poll.pools:
-        if recorded_pool := lease_state.run_state.pinned_pools.get(pool.uid):
-            added_count += max(0, pool.replicas - recorded_pool.replicas)
-    return added_count
-
-
-def _is_growing(counts: BudgetCounts, poll: Poll, lease_state: LeaseState) -> bool:
-    """Return whether the unavailability budget is exceeded only because of a scale-up since the last run.
-
-    That is the case if the budget is met once the added machines that are still starting are left out of the count.
-    """
-    added_count = _count_added_replicas(poll, lease_state)
-    starting_count = sum(may_be_starting(machine, poll) for machine in exclude_deleting(counts.not_ready_machines))
-    # In enforce mode the gate stays closed meanwhile, so it is safe to attribute all starting machines to a scale-up.
-    explained_count = starting_count if poll.parameters.enforce else min(added_count, starting_count)
-
-    excess = len(counts.not_ready_machines) - counts.max_unavailable
-    return len(counts.deleting_machines) <= counts.max_unavailable and excess <= explained_count
+                return (remedy,)
+    return ()

@@ -1,64 +1,35 @@
-"""Decide when a repair run fails, and what it tells the operator to do next.
+"""Decide whether a repair run may go on after a machine or a hook has failed.
 
 A repair run starts on a cluster that may be over its budget, so the budget rules do not apply. It tolerates the
-machines that were down when it began, and fails if another one goes down (`repair_run_violations`). Where an ordinary
-run would wait for a person, a repair run ends and prints the remedies (`operator_needed_finding`).
-
-A `PoolGatePlan` is one pool's entry in the gate's plan: its pending removals, and the hold or the waits that delay them.
-
-For example, w-1 and w-2 are down, and the operator names only w-1. If w-3 fails too, the run ends at once. Otherwise it
-replaces w-1, and then ends at the hold that protects w-2's data. A run that meets no such obstacle succeeds, and
-`describe_next_step` says how to continue the rollout.
-
-`look_up_rule` tells how a hold can end: by itself (`awaits_controllers`), not during this run (`ends_run`), or through
-an operator, for whom only an ordinary run waits (`ends_repair_run`).
+machines that were down when it began, and fails if another one goes down. After a failed `afterMachine` hook, it still
+replaces the workers that hold no data.
 """
 
 from collections.abc import Iterator
-from dataclasses import replace
 
-from guards.core.explain.deletions import find_stuck_deletions
-from guards.core.explain.other_runs import simulate_next_run
-from guards.core.explain.over_budget import is_over_budget
-from guards.core.explain.remedies import suggest_remedies
-from guards.core.gate import commands
-from guards.core.gate.conditions.checks import is_failing_check
-from guards.core.gate.conditions.hooks import are_after_hooks_due
-from guards.core.gate.conditions.records import completion_waits, open_replacements
-from guards.core.gate.conditions.upgrade_cycle import count_blocked_replicas
-from guards.core.gate.machines.accounting import usable_permits
+from guards.core.gate.conditions.records import open_replacements
 from guards.core.gate.machines.attribution import find_unpermitted_removals
 from guards.core.gate.machines.damage import damaged_uids, machines_in_transition
-from guards.core.gate.machines.data_holders import down_machines_with_data
 from guards.core.gate.machines.health import is_down
 from guards.core.gate.machines.order import exclude_deleting
 from guards.core.gate.machines.removals import Loss, holds_no_data
-from guards.core.gate.plan import is_in_step, permits_to_grant, plan
-from guards.core.gate.pool_plan import PoolGatePlan
+from guards.core.gate.plan import is_in_step, plan
 from guards.core.model import Machine
-from guards.core.poll import Poll, find_unavailable_machines, is_ready, may_be_starting, timestamp_age
+from guards.core.poll import Poll, find_unavailable_machines, is_ready, may_be_starting
 from guards.core.rollout.rules.counts import count_scope
-from guards.core.rollout.tracking.rounds import has_running_hooks
 from guards.core.rollout.tracking.stall import progress_and_timeout
-from guards.core.verdict import Finding, Wait
-from guards.core.wording import join_machine_names, names_with_verb, with_causes
+from guards.core.verdict import Finding
+from guards.core.wording import join_machine_names, with_causes
 from guards.parameters import Scope
-from guards.shared.remedies import Remedy, Risk, new_run_remedy, suggest_rerun
 from guards.shared.rules import look_up_rule
-
-
-def _outlasts_this_run(hold: Finding) -> bool:
-    rule = look_up_rule(hold.rule)
-    return rule.ends_run or rule.ends_repair_run
 
 
 def repair_run_violations(poll: Poll) -> Iterator[Finding]:
     """Yield what ends a repair run at once, as a budget violation ends an ordinary one."""
     counts = count_scope(poll, Scope.CONTROL_PLANE)
     if counts.unexcused_missing_count > 1:
-        text = (
-            f"control-plane: {counts.missing_count} of {counts.replicas} members are down, and a repair run allows one"
-        )
+        members_down = f"{counts.missing_count} of {counts.replicas}"
+        text = f"control-plane: {members_down} members are down, and a repair run allows one"
         yield Finding("quorum", with_causes(text, counts.not_ready_machines), gist=text)
 
     unavailable = exclude_deleting(find_unavailable_machines(poll.snapshot))
@@ -95,137 +66,12 @@ def removes_empty_workers(poll: Poll, step: Scope) -> bool:
     if any(machine.name in awaiting_hooks for machine in machines_in_transition(poll)):
         return False  # the run waits for that machine first, and it may need its hooks to become available
 
-    for turn in plan(poll):
-        if turn.waits:
+    for pool_plan in plan(poll):
+        if pool_plan.waits:
             continue
-        if turn.blocking_finding and not look_up_rule(turn.blocking_finding.rule).awaits_controllers:
+        if pool_plan.blocking_finding and not look_up_rule(pool_plan.blocking_finding.rule).awaits_controllers:
             continue
-        for removal in turn.removals:
-            if removal.loss is Loss.NOTHING and is_in_step(poll, step, turn.pool, removal):
+        for removal in pool_plan.removals:
+            if removal.loss is Loss.NOTHING and is_in_step(poll, step, pool_plan.pool, removal):
                 return True
     return False
-
-
-def operator_needed_finding(poll: Poll) -> Finding | None:
-    """Return why the repair run can do nothing more by itself, or None. It first completes the current machine.
-
-    The first case that applies decides:
-
-    1. A permit can be granted or used: continue.
-    2. A deadlock has been detected: end.
-    3. Some pool only needs time, as for a soak time or `repairAfter`: continue.
-    4. A deletion is stuck: end. This precedes case 5, which would take the deletion for work in progress.
-    5. Machines or hooks are still at work: continue.
-    6. Otherwise, end at the first obstacle that needs an operator, if there is one.
-    """
-    # The workers' step comes last, so its permits include those of the control plane.
-    if permits_to_grant(poll, Scope.WORKERS) or usable_permits(poll):
-        return None
-    for wait in poll.run_state.waits:
-        if wait.rule == "deadlock":
-            return _with_remedies(poll, Finding(wait.rule, wait.reason))
-
-    turns = [turn for turn in plan(poll) if poll.parameters.covers(turn.pool.scope)]
-    if any(_will_proceed_unaided(poll, turn) for turn in turns):
-        return None
-    if deletion := next(find_stuck_deletions(poll), None):
-        return _with_remedies(poll, deletion)
-    if _is_busy(poll):
-        return None
-
-    cause = next(_lasting_obstacles(poll, turns), None)
-    return _with_remedies(poll, cause) if cause else None
-
-
-def _is_busy(poll: Poll) -> bool:
-    """Return whether a machine is being created, started or removed, or hooks are running or due."""
-    for pool in poll.snapshot.pools:
-        creatable_replicas = pool.replicas - count_blocked_replicas(poll, pool)
-        if len(poll.snapshot.machines_in_pool(pool)) < creatable_replicas:
-            return True
-    if has_running_hooks(poll):
-        return True
-    if any(are_after_hooks_due(poll, record) for record in open_replacements(poll)):
-        return True
-    return bool(machines_in_transition(poll))
-
-
-def _will_proceed_unaided(poll: Poll, turn: PoolGatePlan) -> bool:
-    """Return whether the pool's removals are delayed only by something that ends without an operator."""
-    if turn.waits:
-        return not any(_needs_intervention(poll, wait) for wait in turn.waits)
-    return turn.blocking_finding is not None and turn.blocking_finding.rule == "repair-after"
-
-
-def _lasting_obstacles(poll: Poll, turns: list[PoolGatePlan]) -> Iterator[Finding]:
-    """Yield the obstacles that need an operator: first those of pending removals, then of open replacements."""
-    for turn in turns:
-        yield from (wait.finding for wait in turn.waits if _needs_intervention(poll, wait))
-        if turn.blocking_finding and not turn.waits and _outlasts_this_run(turn.blocking_finding):
-            yield replace(turn.blocking_finding, subject=turn.pool.reference)
-    for record in open_replacements(poll):
-        yield from (wait.finding for wait in completion_waits(poll, record) if _needs_intervention(poll, wait))
-
-
-def _needs_intervention(poll: Poll, wait: Wait) -> bool:
-    """Return whether the wait will not end without an operator.
-
-    For example, a storage health check may keep failing as long as a machine with data is down. But it also fails while
-    storage rebuilds on a successor, so it is first given `repairAfter` from when that successor became available.
-    """
-    if wait.rule == "workload":
-        return False  # a repair run does not wait for it
-
-    arrivals = (record.available_at for record in open_replacements(poll) if record.available_at)
-    may_be_rebuilding = any(timestamp_age(arrival, poll) < poll.parameters.repair_after for arrival in arrivals)
-    if is_failing_check(wait):
-        return bool(down_machines_with_data(poll)) and not may_be_rebuilding
-    return wait.urgent  # such a wait pages an operator
-
-
-def _with_remedies(poll: Poll, cause: Finding) -> Finding:
-    """Return the cause with all remedies. Repeating this run is suggested only for after the cause has been fixed.
-
-    The general remedies for the cluster come first, then those of the cause. A general remedy that only submits this
-    same run again is dropped, because that run would stop at the same obstacle.
-    """
-    repeat_command = commands.submit_named_machines(poll)
-    suggestions = [remedy for remedy in suggest_remedies(poll) if not _consists_of(remedy, repeat_command)]
-    suggestions += _remedies_of_cause(cause)
-    if not _outlasts_this_run(cause):
-        loss = Risk.DATA if poll.parameters.repair_machines else Risk.NOTHING
-        repeat = suggest_rerun(repeat_command, "repeat the repair run once the cause is fixed")
-        suggestions.append(replace(repeat, loss=loss))
-    return replace(cause, remedies=tuple(suggestions))
-
-
-def _consists_of(remedy: Remedy, command: str) -> bool:
-    has_earlier_steps = bool(remedy.first)
-    return remedy.commands == (command,) and not has_earlier_steps
-
-
-def _remedies_of_cause(cause: Finding) -> list[Remedy]:
-    """Return the cause's own remedies. One that merely starts a run is kept only if the cause ends every run."""
-    if look_up_rule(cause.rule).ends_run:
-        return list(cause.remedies)
-    return [remedy for remedy in cause.remedies if not remedy.only_starts_a_run]
-
-
-def describe_next_step(poll: Poll) -> Finding:
-    """Return the state in which a repair run leaves the cluster, and the next step."""
-    unavailable = exclude_deleting(find_unavailable_machines(poll.snapshot))
-    down = [machine for machine in unavailable if machine.uid in damaged_uids(poll)]
-    if down:
-        state = f"{names_with_verb(down)} still down, and no removal is pending"
-        if not all(poll.parameters.covers(machine.scope) for machine in down):
-            state += " in the scope of this run"
-    else:
-        state = "nothing is left to repair"
-
-    ordinary_poll = simulate_next_run(poll)
-    suggestions: tuple[Remedy, ...] = suggest_remedies(poll) if down else ()
-    if plan(ordinary_poll) and not is_over_budget(poll):
-        # A repair run that found nothing to do has not acknowledged an earlier failure.
-        submit = commands.submit(ordinary_poll, acknowledge=bool(down))
-        suggestions += (new_run_remedy(submit, text="continue the rollout"),)
-    return Finding("repair", state, remedies=suggestions)

@@ -12,9 +12,10 @@ from guards.core.poll import Poll
 from guards.core.rollout.rules.budget import find_budget_violations
 from guards.core.rollout.rules.down_machines import check_budget_left
 from guards.core.rollout.rules.hooks import machines_with_due_hooks
-from guards.core.rollout.rules.waiting import replacements_to_await, sole_pending_waits
-from guards.core.rollout.tracking.completion import describe_work_left
+from guards.core.rollout.rules.step_end import replacements_to_await
+from guards.core.rollout.rules.waiting import sole_pending_waits
 from guards.core.rollout.tracking.connectivity import is_cluster_unreachable
+from guards.core.rollout.tracking.work_left import describe_work_left
 from guards.core.verdict import Approval
 from guards.core.wording import join_truncated
 from guards.parameters import Scope

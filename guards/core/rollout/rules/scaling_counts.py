@@ -7,7 +7,7 @@ are unavailable, although nothing was taken down. `find_scaling_machines` return
 One snapshot cannot tell an added machine from a successor, so this uses two things that the run remembers:
 
 - A pool's *pin* has its *established size*: the replicas without those of a scale-up that have had no Ready machine
-  yet. In the example that is 3, and becomes 4 when the first added machine is Ready. A pin is `idle` if the pool has
+  yet. In the example that is 3, and becomes 4 when the first added machine is Ready. A pin is idle if the pool has
   had no machine to replace since the run began.
 - A machine's *milestone* says whether it has been Ready.
 """

@@ -1,36 +1,23 @@
-"""Decide whether a supervising step suspends the run, instead of polling through a long wait.
+"""Decide whether a step suspends the run's Workflow, instead of keeping a pod polling through a long wait.
 
-A run is suspended for an approval, or for a wait with a known end, such as a soak time. It is also suspended if it has
-been blocked for long, for example by a failing check, so that another cluster can use its `maxConcurrentClusters` slot.
-
-`step` is the scope that the current step supervises. `find_suspending_wait` tries these cases in order:
-
-1. The pod stays if anything other than a wait is pending, such as a replacement, a usable permit or a hook.
-2. If the first wait is one that only an operator ends, such as an approval, the run is suspended without an end time.
-3. The pod stays if the run has used up MAX_SUSPENSIONS.
-4. The pod stays for a check until the run has been held for WAIT_OVERDUE_AFTER, at which an operator is alerted.
-5. A wait with a known end suspends the run until then, unless an approval is pending too.
-6. A run that has been blocked for long gives up its slot (`slot_releasing_wait`). For example, after a check has failed
-   for eight hours, the run is suspended for two more.
+A run is suspended for an approval, for a wait with a known end such as a soak time, or if it has been blocked for long.
+`step` is the scope that the current step supervises: the control plane or the workers.
 """
 
-from dataclasses import replace
 from datetime import timedelta
 
-from guards.core.gate.conditions.checks import ROUTINE_WAIT_KEY, is_check_wait, is_failing_check
-from guards.core.gate.conditions.heartbeats import is_blocked_by_heartbeats, is_heartbeat_failure
-from guards.core.gate.conditions.preconditions import is_precondition_wait
-from guards.core.gate.conditions.upgrade_cycle import count_blocked_replicas
-from guards.core.gate.conditions.workloads import is_baseline_unreadable
+from guards.core.gate.conditions.checks import ROUTINE_WAIT_KEY, is_check_wait
+from guards.core.gate.conditions.heartbeats import is_blocked_by_heartbeats
 from guards.core.gate.machines.accounting import usable_permits
 from guards.core.gate.plan import is_in_step, plan
-from guards.core.poll import Poll, is_available
+from guards.core.poll import Poll
 from guards.core.rollout.rules.hooks import machines_with_due_hooks
-from guards.core.rollout.rules.spare_workers import spare_worker_uids
-from guards.core.rollout.rules.waiting import replacements_to_await, sole_pending_waits
-from guards.core.rollout.tracking.attention import held_duration, restarted_waits
-from guards.core.rollout.tracking.completion import describe_work_left
+from guards.core.rollout.rules.slot_release import slot_releasing_wait
+from guards.core.rollout.rules.step_end import replacements_to_await
+from guards.core.rollout.rules.waiting import sole_pending_waits
+from guards.core.rollout.tracking.attention import held_duration
 from guards.core.rollout.tracking.rounds import has_running_hooks
+from guards.core.rollout.tracking.work_left import describe_work_left
 from guards.core.verdict import Wait
 from guards.parameters import Scope
 from guards.shared.naming import WAIT_OVERDUE_AFTER
@@ -43,10 +30,6 @@ MAX_SUSPENSIONS = 50
 After that, the run waits out delays such as a soak time in a running pod. The limit exists because each suspension
 nests the Workflow's templates deeper, and Argo fails a Workflow at a depth of 100.
 """
-RECHECK_FRACTION = 0.25
-"""A blocked run is suspended for this fraction of the time that it has already waited."""
-MAX_RECHECK_INTERVAL = timedelta(hours=12)
-"""The longest time that a run stays suspended before it evaluates a failing health check again."""
 
 
 def find_suspending_wait(poll: Poll, step: Scope) -> Wait | None:
@@ -115,53 +98,10 @@ def _is_about_to_repair(poll: Poll, step: Scope) -> bool:
     Each new pod must observe these again. If the run were suspended now, the `wait` step would see them end and hand
     back to this step, which would start them over.
     """
-    for turn in plan(poll):
-        has_only_routine_waits = bool(turn.waits) and all(wait.key == ROUTINE_WAIT_KEY for wait in turn.waits)
-        if not has_only_routine_waits:
+    for pool_plan in plan(poll):
+        if {wait.key for wait in pool_plan.waits} != {ROUTINE_WAIT_KEY}:
             continue
-        for removal in turn.removals:
-            if removal.takes_only_unavailable and is_in_step(poll, step, turn.pool, removal):
+        for removal in pool_plan.removals:
+            if removal.takes_only_unavailable and is_in_step(poll, step, pool_plan.pool, removal):
                 return True
     return False
-
-
-def slot_releasing_wait(poll: Poll, step: Scope) -> Wait | None:
-    """Return a reason to suspend the run if it has been blocked for a long time, or None otherwise.
-
-    Suspending releases the `maxConcurrentClusters` semaphore, so that another cluster's run can start. A run is blocked
-    by a failing health check or precondition, a missing heartbeat, a machine in maintenance, or a timer that keeps
-    restarting, such as a soak time or a check's `stableFor`.
-    """
-    waits = sole_pending_waits(poll, step)
-    causes = _blocking_waits(poll, waits)
-    if not causes or not poll.run_state.workflow.holds_semaphore:
-        return None
-    if held_duration(poll) < WAIT_OVERDUE_AFTER:
-        return None
-    if _is_any_machine_down_or_missing(poll):
-        return None
-
-    cause = causes[0]
-    recheck_interval = min(held_duration(poll) * RECHECK_FRACTION, MAX_RECHECK_INTERVAL)
-    until = poll.snapshot.server_time + recheck_interval
-    return replace(cause, reason=f"{cause.reason}; the run gives up its slot", until=until, suspends=True)
-
-
-def _is_any_machine_down_or_missing(poll: Poll) -> bool:
-    unavailable = [machine for machine in poll.snapshot.machines if not is_available(machine)]
-    is_any_down = any(machine.uid not in spare_worker_uids(poll) for machine in unavailable)
-    return is_any_down or any(count_blocked_replicas(poll, pool) for pool in poll.snapshot.pools)
-
-
-def _is_urgent_hook_wait(wait: Wait) -> bool:
-    return wait.rule == "hook" and wait.urgent
-
-
-def _blocking_waits(poll: Poll, waits: tuple[Wait, ...]) -> list[Wait]:
-    """Return the waits that may last indefinitely, in the order in which they are preferred as the reported cause."""
-    causes = [wait for wait in waits if is_precondition_wait(wait) or _is_urgent_hook_wait(wait)]
-    causes += [wait for wait in waits if is_failing_check(wait)]
-    causes += restarted_waits(poll, waits)
-    causes += [wait for wait in waits if is_heartbeat_failure(wait)]
-    causes += [wait for wait in waits if wait.rule == "maintenance" or is_baseline_unreadable(wait)]
-    return causes

@@ -17,7 +17,7 @@ from guards.core.explain.unused import controller_may_retry
 from guards.core.gate.commands import inspect_machines_remedy, submit
 from guards.core.observations import Progress
 from guards.core.poll import Poll
-from guards.core.rollout.rules.waiting import active_time
+from guards.core.rollout.rules.wait_clock import active_time
 from guards.core.rollout.tracking.clock_skew import is_clock_catching_up
 from guards.core.rollout.tracking.retries import MAX_LOST_MACHINES, count_lost_machines
 from guards.core.rollout.tracking.stall import progress_and_timeout, scopes_to_await

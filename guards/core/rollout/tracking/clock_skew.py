@@ -5,14 +5,6 @@ last jump. Durations between polls use the pod's monotonic clock and are unaffec
 
 Within a pod, a jump changes the offset between those two clocks. Between pods, it changes the time at which a host
 appears to have booted, which only a later pod on the same host can see.
-
-`note_clock` maintains these fields of the run state:
-
-- `server_clock_offset`: the offset at the pod's first poll or at the latest jump, with which later polls compare theirs.
-- `ages_since`: the time on the pod's clock from which ages count. Each jump moves it to the present.
-- `clock_unstable_since`: when the current series of jumps began, or None while the clock is stable.
-- `calm`: the streak of polls since the latest jump. Once it is long enough, the series is over.
-- `clock`: what a later pod needs, namely the hosts' boot times and the latest jump.
 """
 
 from collections.abc import Mapping
@@ -54,7 +46,6 @@ def note_clock(poll: Poll) -> RunState:
     if run_state.clock_unstable_since is None:
         return run_state
 
-    # The clock has jumped earlier. `calm` counts the polls since the latest jump.
     stable_polls = extend_streak(run_state.stable_clock_streak, poll.now)
     if stable_polls.has_lasted(poll.now, STABLE_CLOCK_POLLS, STABLE_CLOCK_PERIOD):
         return replace(run_state, stable_clock_streak=stable_polls, clock_unstable_since=None)
@@ -112,25 +103,24 @@ def _record_jump(poll: Poll, jump: timedelta) -> RunState:
 def _initialize_clock(poll: Poll) -> RunState:
     """Record the clock's offset at a pod's first poll."""
     run_state = poll.run_state
-    clock = replace(
-        run_state.clock_record, boot_times_by_id=_with_this_boot(poll, run_state.clock_record.boot_times_by_id)
-    )
+    boots = _with_this_boot(poll, run_state.clock_record.boot_times_by_id)
+    clock = replace(run_state.clock_record, boot_times_by_id=boots)
     return replace(
         run_state,
         server_clock_offset=poll.snapshot.server_clock_offset,
-        last_clock_jump_at=_initial_ages_since(poll),
+        last_clock_jump_at=_last_jump_on_pod_clock(poll),
         clock_record=clock,
     )
 
 
-def _initial_ages_since(poll: Poll) -> datetime | None:
+def _last_jump_on_pod_clock(poll: Poll) -> datetime | None:
     """Return the time from which ages count in a new pod: no earlier than a jump that a previous pod saw."""
-    ages_since = poll.run_state.last_clock_jump_at
+    last_jump_at = poll.run_state.last_clock_jump_at
     jumped_at = poll.run_state.clock_record.jumped_at
     if jumped_at is None:
-        return ages_since
+        return last_jump_at
     jump_on_pod_clock = min(jumped_at - poll.snapshot.server_clock_offset, poll.now)
-    return max(ages_since, jump_on_pod_clock) if ages_since else jump_on_pod_clock
+    return max(last_jump_at, jump_on_pod_clock) if last_jump_at else jump_on_pod_clock
 
 
 def future_dated_machines(poll: Poll) -> list[Machine]:

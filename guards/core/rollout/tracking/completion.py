@@ -1,99 +1,21 @@
-"""Decide whether a pool's rollout is finished, and describe what it still waits for.
+"""List the reasons why a pool's rollout is unfinished, such as "2 machines of 3" or "1 outdated (worker-a)".
 
-The decision is based on the Machines, MachineSets and TalosConfigs themselves. A pool's status counters are not used,
-because they can lag behind a change of its spec.
+A pool is finished when there are none. The reasons come from the Machines, MachineSets and TalosConfigs themselves,
+because a pool's status counters can lag behind a change of its spec.
 
-A pool is finished when no reason is left to call it unfinished, so the decision and the status message share their
-code. Each of these functions builds on the one before:
-
-1. `_why_pool_is_unfinished` lists the reasons of one pool, such as "2 machines of 3" and "1 outdated (worker-a)".
-2. `describe_unfinished` joins them into one entry for each pool. It needs only a snapshot.
-3. `describe_work_left` gives the answer for one run. A repair run may end although outdated machines remain.
-4. `done_since` confirms that no work has been left for several polls in a row.
-
-`is_outdated` asks a narrower question. A pool whose last successor is still booting is unfinished, but not outdated.
-
-A `Pool` brings five kinds of text about what its Machines do not show. All but the last keep it unfinished:
-
-- `unfinished`: leftovers of the rollout, such as an old MachineSet that still has a replica.
-- `unknown`: why the machines cannot be compared with the spec, such as a missing permission.
-- `pending`: an upgrade that the topology controller, which applies a ClusterClass, has not passed on to the pool yet.
-- `health_problems`: the failing health conditions for which the control-plane provider waits.
-- `blocked`: the controller's own account of why it cannot create or remove a Machine.
+`is_outdated` asks a narrower question: a pool whose last new machine is still booting is unfinished, but not outdated.
 """
 
-from collections.abc import Iterable, Iterator, Sequence
-from datetime import datetime, timedelta
-from itertools import chain
+from collections.abc import Iterable, Sequence
+from datetime import datetime
 
-from guards.core.gate.conditions.upgrade_cycle import count_blocked_replicas
-from guards.core.gate.machines.damage import machines_in_transition
-from guards.core.gate.machines.order import exclude_deleting, pools_in_order
-from guards.core.gate.plan import plan
-from guards.core.in_place_updates import UPDATE_SETTLE_TIME, is_settling_after_update
-from guards.core.model import Machine, Pool, Ready, Snapshot
-from guards.core.poll import Poll, find_available_uids, is_available, is_past_min_ready
-from guards.core.rollout.tracking.connectivity import is_cluster_unreachable
-from guards.core.rollout.tracking.debounce import SustainedCondition
+from guards.core.gate.machines.order import exclude_deleting
+from guards.core.model import Machine, Pool, Snapshot
+from guards.core.poll import find_available_uids, is_available, is_past_min_ready
+from guards.core.rollout.tracking.machine_descriptions import count_and_list, describe_unavailable
 from guards.core.wording import join_truncated
 from guards.parameters import Scope
 from guards.shared.durations import format_duration
-from guards.shared.text import printable
-
-MAX_NAMED_MACHINES = 4
-"""How many machines a status message names in one list. The rest are only counted."""
-MAX_NAMED_POOLS = 5
-MAX_REASONS_LENGTH = 640
-"""The maximum total length of the per-machine reasons in a status message, split among the machines that it names."""
-
-
-def _finished_scopes(poll: Poll) -> Iterator[str]:
-    """Yield the scopes whose machines are all confirmed up to date and available."""
-    if not is_cluster_unreachable(poll.snapshot):
-        yield from (scope for scope in poll.scopes if not describe_work_left(poll, (scope,)))
-
-
-ROLLOUT_COMPLETE = SustainedCondition("done", _finished_scopes, min_polls=3, min_duration=timedelta(seconds=30))
-"""The condition for completing the control plane or the workers: all their machines are up to date and available.
-
-It must hold for several polls in a row. Machine conditions can flap, and controllers report before they have finished.
-"""
-
-
-def done_since(poll: Poll, scope: Scope) -> datetime | None:
-    """Return since when all machines of `scope` have been up to date and available.
-
-    None if they are not, or if that state is too recent to be confirmed.
-    """
-    if any(is_settling_after_update(machine, poll) for machine in poll.snapshot.machines_in_scope(scope)):
-        return None
-
-    # A machine may still reboot after an in-place update, so that needs a longer period than the default.
-    period = UPDATE_SETTLE_TIME if scope in poll.run_state.in_place_update_scopes else None
-    return ROLLOUT_COMPLETE.confirmed_since(poll, scope, period)
-
-
-def outdated_machines_in(snapshot: Snapshot, pool: Pool) -> tuple[Machine, ...]:
-    """Return the pool's outdated machines that are not deleting yet."""
-    return tuple(machine for machine in exclude_deleting(snapshot.machines_in_pool(pool)) if machine.outdated_reasons)
-
-
-def is_outdated(snapshot: Snapshot, pool: Pool) -> bool:
-    """Return whether the pool has a pending rollout or in-place update. An unknown state counts as outdated."""
-    is_updating = any(machine.in_place_update_message for machine in snapshot.machines_in_pool(pool))
-    return bool(
-        pool.unfinished_reasons or pool.unknown_state_reasons or is_updating or outdated_machines_in(snapshot, pool)
-    )
-
-
-def pending_topology_change(snapshot: Snapshot, pool: Pool) -> str:
-    """Return why the topology controller may still change the pool; empty if it will not."""
-    topology = snapshot.cluster.topology
-    if pool.pending_upgrade_message:
-        return pool.pending_upgrade_message
-    if topology and pool.is_topology_managed:
-        return topology.unapplied_reason
-    return ""
 
 
 def describe_unfinished(snapshot: Snapshot, scopes: Iterable[Scope], order: Sequence[Pool] = ()) -> list[str]:
@@ -106,16 +28,93 @@ def describe_unfinished(snapshot: Snapshot, scopes: Iterable[Scope], order: Sequ
 
     ordered_pools = order or snapshot.pools
     pools_in_scope = [pool for pool in ordered_pools if pool.scope in scopes]
-    unfinished_pools = [pool for pool in pools_in_scope if _unfinished_reasons(snapshot, pool)]
-    for pool in _sort_stuck_first(snapshot, unfinished_pools):
-        details = list(_unfinished_reasons(snapshot, pool))
+    unfinished_pools = [pool for pool in pools_in_scope if why_unfinished(snapshot, pool)]
+    for pool in sort_stuck_first(snapshot, unfinished_pools):
+        details = list(why_unfinished(snapshot, pool))
         if cause := pool_blocked_reason(snapshot, pool):
             details.append(f"blocked: {cause}")
         reasons.append(f"{pool}: {', '.join(details)}")
     return reasons
 
 
-def _sort_stuck_first(snapshot: Snapshot, pools: Iterable[Pool]) -> list[Pool]:
+def why_unfinished(snapshot: Snapshot, pool: Pool) -> list[str]:
+    """Return what keeps the pool's rollout from being finished. Empty if nothing does."""
+    return snapshot.memoize(_reasons_by_pool)[pool.scope, pool.name]
+
+
+def _reasons_by_pool(snapshot: Snapshot) -> dict[tuple[Scope, str], list[str]]:
+    return {(pool.scope, pool.name): _collect_reasons(snapshot, pool) for pool in snapshot.pools}
+
+
+def _collect_reasons(snapshot: Snapshot, pool: Pool) -> list[str]:
+    machines = snapshot.machines_in_pool(pool)
+    unsettled = _unsettled_machines(snapshot, pool)
+    reasons = describe_unavailable(unsettled)
+    has_unavailable = bool(reasons)
+
+    if settling := [machine.name for machine in unsettled if is_available(machine)]:
+        min_ready = format_duration(pool.min_ready_duration)
+        details = f"{join_truncated(settling)}; minReadySeconds {min_ready}"
+        reasons.append(f"{len(settling)} Ready and not Available yet ({details})")
+    if len(machines) != pool.replicas:
+        reasons.append(f"{len(machines)} machines of {pool.replicas}")
+    if to_replace := outdated_machines_in(snapshot, pool):
+        reasons.append(count_and_list("outdated", [machine.name for machine in to_replace]))
+
+    if not has_unavailable:  # otherwise those machines already explain the wait
+        reasons += pool.health_problems  # the failing health conditions that stop the control-plane provider
+    if pending_change := pending_topology_change(snapshot, pool):
+        reasons.append(pending_change)
+    if pool.unknown_state_reasons:
+        reasons.append(f"cannot determine whether it is up to date ({join_truncated(pool.unknown_state_reasons)})")
+    return reasons or list(pool.unfinished_reasons)  # an old MachineSet is only reported if there is no other reason
+
+
+def _unsettled_machines(snapshot: Snapshot, pool: Pool) -> list[Machine]:
+    """Return the pool's machines that are unavailable, or still within minReadySeconds."""
+    machines = snapshot.machines_in_pool(pool)
+    available = find_available_uids(snapshot)
+    return [machine for machine in machines if not (machine.uid in available and is_past_min_ready(machine))]
+
+
+def pool_blocked_reason(snapshot: Snapshot, pool: Pool) -> str:
+    """Return the controller's message about why the pool's rollout is blocked, or "" if there is none.
+
+    Also return "" if no machine is missing and at least one is unavailable: the unavailable machine already explains
+    the delay.
+    """
+    machines = snapshot.machines_in_pool(pool)
+    if not pool.blocked_reason or not why_unfinished(snapshot, pool):
+        return ""
+    if len(machines) < pool.replicas or all(map(is_available, machines)):
+        return pool.blocked_reason
+    return ""
+
+
+def outdated_machines_in(snapshot: Snapshot, pool: Pool) -> tuple[Machine, ...]:
+    """Return the pool's outdated machines that are not deleting yet."""
+    return tuple(machine for machine in exclude_deleting(snapshot.machines_in_pool(pool)) if machine.outdated_reasons)
+
+
+def is_outdated(snapshot: Snapshot, pool: Pool) -> bool:
+    """Return whether the pool has a pending rollout or in-place update. An unknown state counts as outdated."""
+    is_updating = any(machine.in_place_update_message for machine in snapshot.machines_in_pool(pool))
+    if is_updating or pool.unfinished_reasons or pool.unknown_state_reasons:
+        return True
+    return bool(outdated_machines_in(snapshot, pool))
+
+
+def pending_topology_change(snapshot: Snapshot, pool: Pool) -> str:
+    """Return why the topology controller may still change the pool; empty if it will not."""
+    topology = snapshot.cluster.topology
+    if pool.pending_upgrade_message:
+        return pool.pending_upgrade_message
+    if topology and pool.is_topology_managed:
+        return topology.unapplied_reason
+    return ""
+
+
+def sort_stuck_first(snapshot: Snapshot, pools: Iterable[Pool]) -> list[Pool]:
     """Put the pools that lack a machine before those that only await their turn, because long messages are cut.
 
     Among them the control plane leads, since workers wait for it, and then the pool that has stood still the longest.
@@ -136,148 +135,6 @@ def _last_change(snapshot: Snapshot, pool: Pool) -> datetime:
     machines = snapshot.machines_in_pool(pool)
     changes = [machine.deleting_since or machine.ready_since or machine.created_at for machine in machines]
     return max(changes, default=snapshot.server_time)
-
-
-def truncate_pool_list(parts: list[str]) -> list[str]:
-    """Shorten a list with one entry for each pool, so that the rest of its message is not cut off."""
-    if len(parts) <= MAX_NAMED_POOLS + 1:  # "1 more pools" would take the place of the entry that it hides
-        return parts
-    return [*parts[:MAX_NAMED_POOLS], f"{len(parts) - MAX_NAMED_POOLS} more pools"]
-
-
-def describe_work_left(poll: Poll, scopes: Iterable[Scope]) -> list[str]:
-    """Return what this run still has to do in `scopes`. For a repair run, that is only the repairs."""
-    if poll.parameters.repair:
-        return _repairs_left(poll, scopes)
-    skipped_uids = {pool.uid for pool in poll.skipped_pools}
-    order = sorted(pools_in_order(poll), key=lambda pool: pool.uid in skipped_uids)
-    return truncate_pool_list(describe_unfinished(poll.snapshot, scopes, order))
-
-
-def _repairs_left(poll: Poll, scopes: Iterable[Scope]) -> list[str]:
-    """Describe each pool in which a removal is pending, or a machine is missing, leaving or starting."""
-    snapshot = poll.snapshot
-    changing_machines = machines_in_transition(poll)
-    queued = {turn.pool.uid for turn in plan(poll)}
-    reasons = []
-    pools = chain.from_iterable(snapshot.pools_in_scope(scope) for scope in scopes)
-    for pool in _sort_stuck_first(snapshot, pools):
-        machines = snapshot.machines_in_pool(pool)
-        lacks_machines = len(machines) + count_blocked_replicas(poll, pool) < pool.replicas
-        is_changing = any(machine in machines for machine in changing_machines)
-        if pool.uid in queued or lacks_machines or is_changing:
-            details = ", ".join(_unfinished_reasons(snapshot, pool))
-            # Without details, the machines look finished, but the repair does not count as over yet.
-            reasons.append(f"{pool}: {details or 'stability'}")
-    return reasons
-
-
-def _unfinished_reasons(snapshot: Snapshot, pool: Pool) -> list[str]:
-    """Return the result of `_why_pool_is_unfinished`, which is computed once for each snapshot."""
-    return snapshot.memoize(_reasons_by_pool)[pool.scope, pool.name]
-
-
-def _reasons_by_pool(snapshot: Snapshot) -> dict[tuple[Scope, str], list[str]]:
-    return {(pool.scope, pool.name): _why_pool_is_unfinished(snapshot, pool) for pool in snapshot.pools}
-
-
-def _why_pool_is_unfinished(snapshot: Snapshot, pool: Pool) -> list[str]:
-    """Return what keeps the pool's rollout from being finished. Empty if nothing does."""
-    machines = snapshot.machines_in_pool(pool)
-    unsettled = _unsettled_machines(snapshot, pool)
-    reasons = _describe_unavailable(unsettled)
-    has_unavailable = bool(reasons)
-
-    if settling := [machine.name for machine in unsettled if is_available(machine)]:
-        min_ready = format_duration(pool.min_ready_duration)
-        details = f"{join_truncated(settling)}; minReadySeconds {min_ready}"
-        reasons.append(f"{len(settling)} Ready and not Available yet ({details})")
-    if len(machines) != pool.replicas:
-        reasons.append(f"{len(machines)} machines of {pool.replicas}")
-    if to_replace := outdated_machines_in(snapshot, pool):
-        reasons.append(_count_and_list("outdated", [machine.name for machine in to_replace]))
-
-    if not has_unavailable:  # otherwise those machines already explain the wait
-        reasons += pool.health_problems  # the failing health conditions that stop the control-plane provider
-    if pending_change := pending_topology_change(snapshot, pool):
-        reasons.append(pending_change)
-    if pool.unknown_state_reasons:
-        reasons.append(f"cannot determine whether it is up to date ({join_truncated(pool.unknown_state_reasons)})")
-    return reasons or list(pool.unfinished_reasons)  # an old MachineSet is only reported if there is no other reason
-
-
-def _unsettled_machines(snapshot: Snapshot, pool: Pool) -> list[Machine]:
-    """Return the pool's machines that are unavailable, or still within minReadySeconds."""
-    machines = snapshot.machines_in_pool(pool)
-    available = find_available_uids(snapshot)
-    return [machine for machine in machines if not (machine.uid in available and is_past_min_ready(machine))]
-
-
-def _describe_unavailable(machines: list[Machine]) -> list[str]:
-    """Describe those of the machines that are deleting, and then those that are not Ready."""
-    deleting = [machine for machine in machines if machine.deleting_since is not None]
-    down = [machine for machine in machines if machine.deleting_since is None and not is_available(machine)]
-    descriptions = []
-    if deleting:
-        descriptions.append(_count_and_list("deleting", _with_reasons(deleting)))
-    if down:
-        descriptions.append(_count_and_list("not Ready", _with_reasons(down)))
-    return descriptions
-
-
-def pool_blocked_reason(snapshot: Snapshot, pool: Pool) -> str:
-    """Return the controller's message about why the pool's rollout is blocked, or "" if there is none.
-
-    Also return "" if no machine is missing and at least one is unavailable: the unavailable machine already explains
-    the delay.
-    """
-    machines = snapshot.machines_in_pool(pool)
-    if not pool.blocked_reason or not _unfinished_reasons(snapshot, pool):
-        return ""
-    if len(machines) < pool.replicas or all(map(is_available, machines)):
-        return pool.blocked_reason
-    return ""
-
-
-def _count_and_list(state: str, machines: list[str]) -> str:
-    """Format a counted list of machines, such as `5 outdated (a, b, c, d and 1 more)`."""
-    return f"{len(machines)} {state} ({join_truncated(machines, MAX_NAMED_MACHINES)})"
-
-
-def _with_reasons(machines: list[Machine]) -> list[str]:
-    """Return `NAME: REASON` for each machine, or only its name if the reason is unknown."""
-    length_per_machine = MAX_REASONS_LENGTH // min(len(machines), MAX_NAMED_MACHINES)
-    descriptions = []
-    for machine in machines:
-        reason = printable(describe_machine_wait(machine), length_per_machine)
-        descriptions.append(f"{machine.name}: {reason}".removesuffix(": "))
-    return descriptions
-
-
-def describe_machine_wait(machine: Machine) -> str:
-    """Return what a deleting or unavailable machine waits for, mostly as Cluster API reports it. Empty if unknown."""
-    if machine.deleting_since is not None:
-        return machine.deletion_message
-    if machine.in_place_update_message:
-        return f"being updated in place, {machine.in_place_update_message}"
-    if machine.is_leaving_etcd:
-        return "leaving etcd"
-    if machine.has_only_legacy_conditions:
-        return "its conditions are those of an older Cluster API"
-    if machine.is_status_stale and machine.ready_status is Ready.TRUE:
-        return "its status is older than its spec"
-    if machine.ready_status is Ready.TRUE and machine.unmet_condition_messages:
-        return machine.unmet_condition_messages[0]
-
-    cause = f": {machine.not_ready_message}" if machine.not_ready_message else ""
-    if machine.awaits_bootstrap_data:
-        return f"waiting for bootstrap data{cause}"
-    if not machine.infrastructure_ready:
-        return f"waiting for infrastructure{cause}"
-    if not machine.node_name:
-        return f"no node yet: {machine.waiting_for_node_message}" if machine.waiting_for_node_message else "no node yet"
-    reason = machine.ready_reason or "no Ready condition yet"
-    return reason + cause
 
 
 def newest_transition(snapshot: Snapshot, scopes: Iterable[Scope]) -> datetime | None:

@@ -33,17 +33,15 @@ class SustainedCondition:
     If False, only the step that supervises the affected machines does so.
     """
 
-    def confirmed_since(self, poll: Poll, group: str, period: timedelta | None = None) -> datetime | None:
+    def confirmed_since(self, poll: Poll, group: str, min_duration: timedelta | None = None) -> datetime | None:
         """Return when this condition became true for the group. None if it has not lasted long enough to count.
 
-        `period` overrides how long it must last.
+        `min_duration` overrides how long it must last.
         """
         streak = poll.run_state.condition_streaks.get((self.name, group))
-        return (
-            streak.since
-            if streak and streak.has_lasted(poll.now, self.min_polls, period or self.min_duration)
-            else None
-        )
+        if streak and streak.has_lasted(poll.now, self.min_polls, min_duration or self.min_duration):
+            return streak.since
+        return None
 
     def is_being_confirmed(self, poll: Poll, scope: Scope) -> bool:
         """Return whether this condition is true now, but has not lasted long enough to count.

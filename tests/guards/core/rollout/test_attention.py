@@ -8,14 +8,9 @@ from guards.core.gate.conditions.checks import ROUTINE_WAIT_KEY
 from guards.core.model import Ready
 from guards.core.observations import WorkflowState
 from guards.core.poll import Poll
-from guards.core.rollout.tracking.attention import (
-    compute_held_since,
-    estimate_stable_at,
-    held_duration,
-    overdue_waits,
-    restarted_waits,
-    time_to_next_reminder,
-)
+from guards.core.rollout.tracking.alert_timer import compute_held_since, estimate_stable_at
+from guards.core.rollout.tracking.attention import held_duration, overdue_waits, time_to_next_reminder
+from guards.core.rollout.tracking.restarted_timers import restarted_waits
 from guards.core.verdict import Wait
 from tests.support.core.builders import NOON, after, old, starting
 from tests.support.gate.builders import CP_2, CP_3, ago, make_poll, soaking

@@ -2,7 +2,7 @@
 
 import pytest
 
-from guards.core.rollout.tracking.completion import describe_work_left, truncate_pool_list
+from guards.core.rollout.tracking.work_left import describe_work_left, truncate_pool_list
 from guards.parameters import SCOPES
 from tests.support.gate.polls import OLD, make_poll
 

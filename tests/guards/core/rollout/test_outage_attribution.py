@@ -10,12 +10,8 @@ import pytest
 from guards.core.model import Machine, Ready
 from guards.core.observations import Handover, LifecycleStage, Milestone, PollStreak
 from guards.core.poll import Poll, is_available
-from guards.core.rollout.tracking.connectivity import (
-    counts_as_down,
-    counts_as_ready,
-    is_cluster_unreachable,
-    is_explained_by_outage,
-)
+from guards.core.rollout.tracking.connectivity import counts_as_down, counts_as_ready, is_cluster_unreachable
+from guards.core.rollout.tracking.outage_attribution import is_explained_by_outage
 from guards.core.run_state import RunState
 from tests.guards.core.rollout.test_memory_updates import taught
 from tests.support.core.builders import (

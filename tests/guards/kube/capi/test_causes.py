@@ -6,7 +6,8 @@ from typing import Any
 
 import pytest
 
-from guards.core.rollout.tracking.completion import describe_machine_wait, describe_unfinished
+from guards.core.rollout.tracking.completion import describe_unfinished
+from guards.core.rollout.tracking.machine_descriptions import describe_machine_wait
 from guards.kube.capi.assemble import assemble_snapshot
 from guards.kube.capi.causes import MAX_CAUSE_CHARS
 from guards.kube.capi.machines import parse_machine

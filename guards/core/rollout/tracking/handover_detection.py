@@ -1,0 +1,123 @@
+"""Detect a handover: a new control-plane machine is still starting while the next old one is already being deleted.
+
+Normally the Machines show it: one is deleting, and one new machine has a Node but is not Ready. If the deletion has
+interrupted the workload cluster's API, no Machine is Ready, and the handover must be inferred from their ages.
+"""
+
+from dataclasses import replace
+from datetime import datetime
+
+from guards.core.gate.machines.order import exclude_deleting
+from guards.core.model import Machine
+from guards.core.observations import Handover
+from guards.core.poll import Poll, timestamp_age
+from guards.core.rollout.tracking.connectivity import counts_as_down, is_cluster_unreachable
+from guards.core.run_state import RunState
+from guards.parameters import Scope
+
+_ALREADY_GONE = ""
+"""The value of `Handover.deleting_uid` if the old machine was gone before the handover was noticed."""
+
+
+def detect_handover(poll: Poll) -> Handover | None:
+    """Return the handover that this poll shows or implies, if any."""
+    if is_cluster_unreachable(poll.snapshot):  # the conditions do not show which machine is down
+        return _infer_handover(poll) or _observe_handover(poll)
+    return _observe_handover(poll)
+
+
+def _observe_handover(poll: Poll) -> Handover | None:
+    """Return a handover if exactly one machine is deleting, and the only one that is down is starting."""
+    pair = find_deleting_and_down(poll)
+    if pair is None:
+        return None
+    deleting, starting = pair
+    if not _qualifies_for_handover(starting, poll):
+        return None
+
+    recorded = poll.run_state.handover
+    if recorded is not None and recorded.deleting_uid == deleting.uid:
+        return replace(recorded, starting_uid=starting.uid)  # the same deletion keeps its start time
+    return Handover(deleting_uid=deleting.uid, starting_uid=starting.uid, started_at=_deletion_start(deleting, poll))
+
+
+def _infer_handover(poll: Poll) -> Handover | None:
+    """Infer whether one control-plane machine was starting while another was deleted, unobserved during an outage.
+
+    The evidence is that the new machine has a Node and the provider has already begun to replace another machine.
+    Return that overlap, or None.
+    """
+    machines = poll.snapshot.machines_in_scope(Scope.CONTROL_PLANE)
+    recorded = poll.run_state.handover
+    new_machines = [machine for machine in exclude_deleting(machines) if _is_new(machine, poll)]
+    joined = [machine for machine in new_machines if is_starting_member(machine, poll.run_state)]
+    if len(joined) != 1:
+        return None
+    starting = joined[0]
+    if recorded is not None and recorded.starting_uid == starting.uid:
+        return None
+
+    deleting = [machine for machine in machines if machine.deleting_since is not None]
+    if len(deleting) == 1:
+        since = _deletion_start(deleting[0], poll)
+        return Handover(deleting_uid=deleting[0].uid, starting_uid=starting.uid, started_at=since, is_inferred=True)
+
+    # The deleted machine may be gone already, and even have a successor.
+    replicas = sum(pool.replicas for pool in poll.snapshot.pools_in_scope(Scope.CONTROL_PLANE))
+    has_newer_machine = any(machine.created_at > starting.created_at for machine in machines)
+    has_moved_on = len(machines) < replicas or has_newer_machine
+    if has_moved_on and not deleting:
+        return Handover(deleting_uid=_ALREADY_GONE, starting_uid=starting.uid, started_at=poll.now, is_inferred=True)
+    return None
+
+
+def find_deleting_and_down(poll: Poll) -> tuple[Machine, Machine] | None:
+    """Return the pair (deleting machine, down machine) if the control plane has exactly one of each, else None.
+
+    A machine that is still starting counts as down. One that only appears down during a workload API outage does not.
+    """
+    control_plane = poll.snapshot.machines_in_scope(Scope.CONTROL_PLANE)
+    deleting = [machine for machine in control_plane if machine.deleting_since is not None]
+    down = [machine for machine in control_plane if machine.deleting_since is None and counts_as_down(machine, poll)]
+    if len(deleting) == 1 and len(down) == 1:
+        return deleting[0], down[0]
+    return None
+
+
+def _qualifies_for_handover(starting: Machine, poll: Poll) -> bool:
+    """Return whether this not-Ready control-plane machine is new and still starting.
+
+    If so, another machine may be deleted at the same time. New means created recently or during this run;
+    an older machine may have been Ready and then failed.
+
+    The newest machine may qualify even if it is outdated, because a commit may have arrived after its creation.
+    """
+    members = exclude_deleting(poll.snapshot.machines_in_scope(Scope.CONTROL_PLANE))
+    if starting.outdated_reasons and starting.created_at != max(member.created_at for member in members):
+        return False
+    return _is_new(starting, poll) and is_starting_member(starting, poll.run_state)
+
+
+def _is_new(machine: Machine, poll: Poll) -> bool:
+    """Return whether the machine was created during this run, or within the control plane's timeout."""
+    run_duration = poll.now - poll.run_state.started_at
+    max_age = max(poll.parameters.control_plane_timeout, run_duration)
+    return timestamp_age(machine.created_at, poll) < max_age
+
+
+def is_starting_member(machine: Machine, run_state: RunState) -> bool:
+    """Return whether the machine has a Node but has not been Ready in this run.
+
+    A machine that was Ready earlier and is down now has failed, so it does not count as starting.
+    """
+    if machine.in_place_update_message or machine.update_changed_at:
+        return False  # an in-place update is not a first start
+    if machine.orphan_reason:
+        return False  # it belongs to no pool
+    return bool(machine.node_name) and machine.uid not in run_state.ever_ready_uids
+
+
+def _deletion_start(machine: Machine, poll: Poll) -> datetime:
+    """Return when the machine's deletion began, on the pod's clock."""
+    assert machine.deleting_since is not None
+    return poll.now - timestamp_age(machine.deleting_since, poll)
