@@ -22,9 +22,7 @@ from guards.core.hosts.last_copies import (
     data_risks,
     missing_heartbeat_message,
 )
-from guards.core.hosts.tracking import (
-    with_host,
-)
+from guards.core.hosts.tracking import with_host
 from guards.core.model import Snapshot
 from guards.core.poll import Poll
 from guards.core.remediation.credential import unusable_credential_reason

@@ -10,7 +10,8 @@ from datetime import datetime
 from guards.core.last_run import LastRun
 from guards.core.poll import Poll
 from guards.core.request_record import ENDED_TOPIC, Ending, RequestRecord, with_ending, with_notification, with_stop
-from guards.core.requests.admission import decline_unrequested_run, record_admitted_run, record_declined_run
+from guards.core.requests.admission import decline_unrequested_run
+from guards.core.requests.recording import record_admitted_run, record_declined_run
 from guards.core.verdict import Result
 from guards.kube.access import WORKFLOW
 from guards.kube.argo.endings import classify_ending

@@ -33,15 +33,15 @@ def serving_machine_names(poll: Poll) -> list[str]:
 
 
 def _is_up(machine: Machine) -> bool:
-    return (
-        bool(machine.node_name) and machine.node_ready_status is Ready.TRUE and not machine.paused
-    )  # a pause freezes the status
+    if machine.paused:
+        return False  # a pause freezes the status
+    return bool(machine.node_name) and machine.node_ready_status is Ready.TRUE
 
 
 def with_peers(poll: Poll, host: FreedHost) -> FreedHost:
     """Return the host with the names of the Machines that are serving now, and of those that are down.
 
-    `serving` is None if there are too many names to store.
+    `ready_peer_names` is None if there are too many names to store.
     """
     serving = tuple(serving_machine_names(poll))
     may_be_rebooted = bool(host.installation_id)  # a run reboots only a host whose Talos installation it has identified
@@ -54,7 +54,7 @@ def with_peers(poll: Poll, host: FreedHost) -> FreedHost:
 
 
 def without_permitted_peers(poll: Poll, hosts: Mapping[str, FreedHost]) -> dict[str, FreedHost]:
-    """Return the hosts, with the peers that have left in good health and with a permit removed from `serving`.
+    """Return the hosts without those `ready_peer_names` that have left in good health and with a permit.
 
     With a budget above one, a second machine may go before the first host is wiped, and that is not a failure. A peer
     that was removed because it was broken stays listed: its copies were lost before it got its permit.
@@ -69,19 +69,19 @@ def without_permitted_peers(poll: Poll, hosts: Mapping[str, FreedHost]) -> dict[
 
 
 def _safely_removed_names(poll: Poll, hosts: Mapping[str, FreedHost]) -> set[str]:
-    safely_removed = set()
-    for host in hosts.values():
-        was_healthy_at_permit = host.machine_name in (
-            host.ready_peer_names or ()
-        )  # the record covers the host's own Machine too
-        if host.left_with_permit and was_healthy_at_permit:
-            safely_removed.add(host.machine_name)
+    """Return the names of the Machines that were Ready when they left with a permit."""
+    recorded = {host.machine_name for host in hosts.values() if host.ready_peer_names}
+    names = {host.machine_name for host in hosts.values() if host.left_with_permit and _was_up_at_permit(host)}
 
     # A machine for which no peers were recorded is judged by its current state.
-    recorded = {host.machine_name for host in hosts.values() if host.ready_peer_names}
     for machine in poll.snapshot.machines:
-        if machine.name in recorded or not is_departing(machine):
+        if machine.name in recorded:
             continue
-        if _is_up(machine) and has_permit(poll, machine):
-            safely_removed.add(machine.name)
-    return safely_removed
+        if is_departing(machine) and _is_up(machine) and has_permit(poll, machine):
+            names.add(machine.name)
+    return names
+
+
+def _was_up_at_permit(host: FreedHost) -> bool:
+    """Return whether the host's own Machine was Ready. `with_peers` lists every Ready Machine, including that one."""
+    return host.ready_peer_names is not None and host.machine_name in host.ready_peer_names

@@ -3,14 +3,10 @@
 The reboot cannot be undone, so the run must be sure what it reboots. Before the permit, it records the ID of the Talos
 installation on the host, and it later sends the request only if that same installation answers.
 
-Each `why_*` function tests one requirement. It returns the reason against the reboot, or "" if there is none.
-
 A host is *freed* when its Machine is gone. Sidero, which represents it as a Server, wipes it at its next network boot.
 But Sidero cannot power-cycle a host without a BMC, so that host keeps running its old installation.
 
-For each of `hosts_to_contact`, `HostKeeper` first calls `find_old_installation` and `has_booted_again`. It then tests
-`reboots_exhausted_reason`, `manual_reboot_reason`, `etcd_needs_host_reason`, `host_must_stay_up_reason`, `cluster_stopped_reason` and
-`not_released_reason`, in that order. It repeats the last two just before it sends the request.
+Each `*_reason` function tests one requirement. It returns the reason against the reboot, or "" if there is none.
 """
 
 from collections.abc import Collection, Iterable

@@ -1,114 +1,22 @@
-"""Decide whether a PodDisruptionBudget makes a drain impossible, by the rules of the Eviction API.
+"""Find the Nodes that cannot be drained because of a PodDisruptionBudget, by the rules of the Eviction API.
 
 Cluster API drains a Node before it deletes the Machine, and retries a refused eviction. A budget that allows no
-eviction right now is normal while pods restart. This module reports the cases that waiting cannot fix, such as a budget
-that requires all of its pods, or a pod that two budgets select. "Budget" here always means a PodDisruptionBudget.
-
-`guards.probes.disruption_budgets` reads the workload cluster, and calls three functions in this order:
-
-1. `namespaces_to_inspect` decides from the budgets alone whose pods must be listed.
-2. `find_drain_obstacles` matches those pods with the budgets, and returns the Nodes that each obstacle blocks.
-3. `budget_outcomes` reports the machines on those Nodes as unmet preconditions.
-
-For example, take `minAvailable: 2` and two healthy pods. If a third pod is restarting, the drain only has to wait. If
-there is no third pod, neither of the two can ever be evicted, and both of their Nodes are blocked.
+eviction right now is normal while pods restart. This module reports the cases that waiting cannot fix: a budget that
+would never allow an eviction, and a pod that two budgets select.
 """
 
+from collections import defaultdict
 from collections.abc import Iterable, Iterator, Mapping, Sequence
-from dataclasses import dataclass
 from itertools import combinations
 
 from guards.core.model import Machine, Pool, Ready
 from guards.core.outcomes import PreconditionOutcome, Status
+from guards.core.preconditions.eviction_model import FINISHED_PHASES, DisruptionBudget, DrainObstacle, Pod, PodIndex
+from guards.core.preconditions.eviction_refusals import allows_eviction_now, find_permanent_refusal
 from guards.shared.labels import Selector
-from guards.shared.remedies import Remedy, in_workload_cluster, inspection_remedy, safe_remedy
+from guards.shared.remedies import safe_remedy
 
 DRAIN_LABEL = "cluster.x-k8s.io/drain"
-_FINISHED_PHASES = ("Succeeded", "Failed")
-
-
-@dataclass(frozen=True, slots=True, kw_only=True)
-class DisruptionBudget:
-    """A PodDisruptionBudget with the status that the disruption controller has written."""
-
-    namespace: str
-    name: str
-    selector: Selector | None
-    """The label selector of the PodDisruptionBudget. None if it has no selector, and so matches no pods."""
-    has_absolute_min_available: bool
-    """Whether `minAvailable` is an absolute number.
-
-    Kubernetes then computes `status.expectedPods` from the existing pods, and not from their controllers' replica
-    counts.
-    """
-    always_evicts_unhealthy: bool
-    """`unhealthyPodEvictionPolicy` is AlwaysAllow."""
-    is_status_current: bool
-    """Whether the PodDisruptionBudget's status reflects its current spec (`observedGeneration` is up to date)."""
-    sync_failed: bool
-    expected_pods: int
-    """`status.expectedPods`."""
-    desired_healthy: int
-    """`status.desiredHealthy`."""
-    disruptions_allowed: int
-    """`status.disruptionsAllowed`."""
-
-    def selects(self, pod: "Pod") -> bool:
-        return pod.namespace == self.namespace and self.selector is not None and self.selector.matches(pod.labels)
-
-    def __str__(self) -> str:
-        return f"{self.namespace}/{self.name}"
-
-
-@dataclass(frozen=True, slots=True, kw_only=True)
-class Pod:
-    """The properties of a pod that decide whether a drain can evict it."""
-
-    namespace: str
-    node_name: str
-    labels: Mapping[str, str]
-    phase: str
-    is_ready: bool
-    is_terminating: bool
-    is_mirror_pod: bool
-    controller_kind: str
-    """The kind of its controller; empty if it has none."""
-
-
-@dataclass(frozen=True, slots=True)
-class DrainObstacle:
-    """A PodDisruptionBudget that blocks a pod's eviction no matter how long the drain waits."""
-
-    budget_name: str
-    status: Status
-    cause: str
-    remedy: Remedy
-
-
-class _PodIndex:
-    """Looks up pods by namespace and label.
-
-    Longhorn creates a budget for each Node, so testing every budget against every pod would be slow.
-    """
-
-    def __init__(self, pods: Iterable[Pod]) -> None:
-        self._by_namespace: dict[str, list[Pod]] = {}
-        self._by_label: dict[tuple[str, str, str], list[Pod]] = {}
-        for pod in pods:
-            self._by_namespace.setdefault(pod.namespace, []).append(pod)
-            for label, value in pod.labels.items():
-                self._by_label.setdefault((pod.namespace, label, value), []).append(pod)
-
-    def find_by_label(self, namespace: str, label: str, value: str) -> list[Pod]:
-        return self._by_label.get((namespace, label, value), [])
-
-    def find_candidates(self, budget: DisruptionBudget) -> list[Pod]:
-        """Return the pods that the budget may select: those with its rarest label, or else its whole namespace."""
-        if not budget.selector or not budget.selector.match_labels:
-            return self._by_namespace.get(budget.namespace, [])
-        labels = budget.selector.match_labels
-        pods_per_label = [self.find_by_label(budget.namespace, label, value) for label, value in labels.items()]
-        return min(pods_per_label, key=len)
 
 
 def namespaces_to_inspect(budgets: Iterable[DisruptionBudget]) -> list[str]:
@@ -121,7 +29,7 @@ def namespaces_to_inspect(budgets: Iterable[DisruptionBudget]) -> list[str]:
     for budget in budgets:
         if budget.selector is not None:
             selectors.setdefault(budget.namespace, []).append(budget.selector)
-            if not _allows_eviction_now(budget):
+            if not allows_eviction_now(budget):
                 namespaces.add(budget.namespace)
 
     for namespace, in_namespace in selectors.items():
@@ -136,66 +44,23 @@ def find_drain_obstacles(budgets: Sequence[DisruptionBudget], pods: Sequence[Pod
     `pods` must include all pods of the budgets' namespaces, because each budget is evaluated over all the pods that it
     selects.
     """
-    blocked_nodes: dict[DrainObstacle, set[str]] = {}
-    index = _PodIndex(pods)
-    refusals = {}
-
-    budgets_by_pod: dict[int, dict[str, DisruptionBudget]] = {}  # keyed by id(), because a Pod is not hashable
+    index = PodIndex(pods)
+    budgets_by_pod: defaultdict[Pod, list[DisruptionBudget]] = defaultdict(list)
+    refusal_by_pod: dict[Pod, DrainObstacle] = {}
     for budget in sorted(budgets, key=str):
-        selected = [pod for pod in index.find_candidates(budget) if budget.selects(pod)]
-        refusals[str(budget)] = _find_permanent_refusal(budget, selected, index)
+        selected = index.find_selected(budget)
+        refusal = find_permanent_refusal(budget, selected, index)
         for pod in selected:
-            budgets_by_pod.setdefault(id(pod), {})[str(budget)] = budget
+            budgets_by_pod[pod].append(budget)
+            is_exempt = budget.always_evicts_unhealthy and not pod.is_ready
+            if refusal and not is_exempt:
+                refusal_by_pod[pod] = refusal
 
+    blocked_nodes: dict[DrainObstacle, set[str]] = {}
     for pod in filter(_is_subject_to_budgets, pods):
-        pod_budgets = budgets_by_pod.get(id(pod))
-        if not pod_budgets:
-            continue
-        budget, *overlapping = pod_budgets.values()
-        if obstacle := _eviction_obstacle(pod, budget, overlapping, refusals[str(budget)]):
+        if obstacle := _find_overlap(budgets_by_pod[pod]) or refusal_by_pod.get(pod):
             blocked_nodes.setdefault(obstacle, set()).add(pod.node_name)
     return blocked_nodes
-
-
-def _eviction_obstacle(
-    pod: Pod, budget: DisruptionBudget, overlapping: Sequence[DisruptionBudget], refusal: DrainObstacle | None
-) -> DrainObstacle | None:
-    if overlapping:
-        return _overlap_obstacle(budget, overlapping[0])
-    if budget.always_evicts_unhealthy and not pod.is_ready:
-        return None
-    return refusal
-
-
-def _overlap_obstacle(budget: DisruptionBudget, other: DisruptionBudget) -> DrainObstacle:
-    cause = f"selects a pod that {other} selects too, and the Eviction API refuses such a pod"
-    fix = safe_remedy(f"delete {budget} or {other}, or narrow its selector")
-    return DrainObstacle(str(budget), Status.FAILED, cause=cause, remedy=fix)
-
-
-def budget_outcomes(
-    pool: Pool, drained: Sequence[Machine], blocked_nodes: Mapping[DrainObstacle, set[str]]
-) -> Iterator[PreconditionOutcome]:
-    """Yield an unmet precondition for machines that cannot be drained because of a PodDisruptionBudget.
-
-    For each problem with a PodDisruptionBudget, report the first Ready machine that it blocks, and every blocked
-    machine that is not Ready.
-    """
-    for obstacle in sorted(blocked_nodes, key=lambda obstacle: (obstacle.budget_name, obstacle.cause)):
-        blocked = [machine for machine in drained if machine.node_name in blocked_nodes[obstacle]]
-        ready = [machine for machine in blocked if machine.ready_status is Ready.TRUE]
-        not_ready = [machine for machine in blocked if machine.ready_status is not Ready.TRUE]
-        for machine in ready[:1] + not_ready:
-            text = f"PodDisruptionBudget {obstacle.budget_name} {obstacle.cause}, so Node {machine.node_name} cannot be drained"
-            yield PreconditionOutcome(
-                "disruption-budget",
-                obstacle.status,
-                pool_reference=pool.reference,
-                object_name=obstacle.budget_name,
-                message=text,
-                machine_name=machine.name,
-                remedies=(obstacle.remedy,),
-            )
 
 
 def _is_subject_to_budgets(pod: Pod) -> bool:
@@ -207,67 +72,41 @@ def _is_subject_to_budgets(pod: Pod) -> bool:
     opts_out = behavior in ("skip", "wait-completed", "waitcompleted")
     if pod.is_mirror_pod or pod.controller_kind == "DaemonSet" or opts_out:
         return False  # Cluster API does not evict it
-    is_inactive = pod.phase == "Pending" or pod.phase in _FINISHED_PHASES
+    is_inactive = pod.phase == "Pending" or pod.phase in FINISHED_PHASES
     return not (pod.is_terminating or is_inactive)
 
 
-def _allows_eviction_now(budget: DisruptionBudget) -> bool:
-    return budget.is_status_current and budget.disruptions_allowed > 0
+def _find_overlap(pod_budgets: Iterable[DisruptionBudget]) -> DrainObstacle | None:
+    """Return an obstacle if more than one budget selects the pod."""
+    names = sorted({str(budget) for budget in pod_budgets})
+    if len(names) < 2:
+        return None
+    budget, other = names[:2]
+    cause = f"selects a pod that {other} selects too, and the Eviction API refuses such a pod"
+    fix = safe_remedy(f"delete {budget} or {other}, or narrow its selector")
+    return DrainObstacle(budget, Status.FAILED, cause=cause, remedy=fix)
 
 
-def _find_permanent_refusal(
-    budget: DisruptionBudget, selected: Sequence[Pod], index: _PodIndex
-) -> DrainObstacle | None:
-    """Return why the PodDisruptionBudget would allow no eviction even if all its pods were healthy.
+def budget_outcomes(
+    pool: Pool, drained: Sequence[Machine], blocked_nodes: Mapping[DrainObstacle, set[str]]
+) -> Iterator[PreconditionOutcome]:
+    """Yield an unmet precondition for machines that cannot be drained because of a PodDisruptionBudget.
 
-    None if it would allow one.
+    For each problem with a PodDisruptionBudget, report the first Ready machine that it blocks, and every blocked
+    machine that is not Ready.
     """
-    name = str(budget)
-    command = f"kubectl -n {budget.namespace} describe pdb {budget.name}"
-    describe = in_workload_cluster(inspection_remedy(f"check {name}", command))
-    if _allows_eviction_now(budget):
-        return None
-    if budget.sync_failed:  # the controller then leaves observedGeneration as it was
-        cause = "cannot be computed by its controller (SyncFailed)"
-        return DrainObstacle(name, Status.FAILED, cause=cause, remedy=describe)
-    if not budget.is_status_current:
-        return DrainObstacle(name, Status.UNKNOWN, cause="has no status for its current spec yet", remedy=describe)
-    if not budget.expected_pods:
-        fix = safe_remedy(f"set minAvailable of {name} to a number")
-        return DrainObstacle(name, Status.FAILED, cause="expects no pods and allows no eviction", remedy=fix)
-
-    alive = [pod for pod in selected if pod.phase not in _FINISHED_PHASES]
-    unmanaged = sum(not pod.controller_kind for pod in alive)  # replica counts do not include these
-    max_healthy = len(alive) if budget.has_absolute_min_available else budget.expected_pods + unmanaged
-    if max_healthy > budget.desired_healthy:
-        return None
-
-    cause = f"requires {budget.desired_healthy} of {max_healthy} pods to stay healthy"
-    advice = _advice_for_managed_budget(budget, alive, index)
-    if not advice:
-        advice = f"add a replica, or relax the budget {name}"
-    return DrainObstacle(name, Status.FAILED, cause=cause, remedy=safe_remedy(advice))
-
-
-def _advice_for_managed_budget(budget: DisruptionBudget, selected: Sequence[Pod], index: _PodIndex) -> str:
-    """Return the advice for a budget that Longhorn or CloudNativePG manages. Empty for any other."""
-    owners = {pod.controller_kind for pod in selected}
-    waiver = f"disruption-budget/{budget.namespace}"
-    if owners == {"InstanceManager"}:
-        return (
-            "Longhorn's operator lifts it during the drain unless the Node has a last replica, so add a `storage` "
-            f"entry of kind longhorn, or waive {waiver}/instance-manager-* for all Nodes"
-        )
-    if owners == {"Cluster"} and budget.name.endswith("-primary"):
-        database = budget.name.removesuffix("-primary")
-        instances = index.find_by_label(budget.namespace, "cnpg.io/cluster", database)
-        if sum(pod.controller_kind == "Cluster" for pod in instances) < 2:
-            return (
-                f"raise spec.instances of PostgreSQL Cluster {budget.namespace}/{database} to 2, so that it can switch "
-                "over, or accept an outage and set its spec.enablePDB to false"
+    for obstacle in sorted(blocked_nodes, key=lambda obstacle: (obstacle.budget_name, obstacle.cause)):
+        problem = f"PodDisruptionBudget {obstacle.budget_name} {obstacle.cause}"
+        blocked = [machine for machine in drained if machine.node_name in blocked_nodes[obstacle]]
+        ready = [machine for machine in blocked if machine.ready_status is Ready.TRUE]
+        not_ready = [machine for machine in blocked if machine.ready_status is not Ready.TRUE]
+        for machine in ready[:1] + not_ready:
+            yield PreconditionOutcome(
+                "disruption-budget",
+                obstacle.status,
+                pool_reference=pool.reference,
+                object_name=obstacle.budget_name,
+                message=f"{problem}, so Node {machine.node_name} cannot be drained",
+                machine_name=machine.name,
+                remedies=(obstacle.remedy,),
             )
-        return (
-            "CloudNativePG's operator lifts it by a switchover, so add a `storage` entry of kind cloudnativepg, or "
-            f"waive {waiver}/*-primary"
-        )
-    return ""

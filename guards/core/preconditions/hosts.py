@@ -61,6 +61,11 @@ class HostClaim:
     machine_name: str = ""
     """The name of the Machine that is waiting for a host. Empty if it is not in the Cluster's namespace."""
 
+    @property
+    def is_competitor(self) -> bool:
+        """Whether the machine is reported if it could take a host that the checked pool frees."""
+        return bool(self.description)
+
 
 @dataclass(frozen=True, slots=True)
 class TemplateMatch:

@@ -3,29 +3,24 @@
 The decision has three steps: find the stuck machine, choose between reboot and delete, and check that no rule
 forbids the action. If any data is missing, old or ambiguous, the run waits and takes no action.
 
-A machine is *stuck* once it has been down for `stuckAfter` without progress. Its *milestone* is the furthest stage of
-its lifecycle that it has reached. Its *peers* are the other machines that must be healthy before it is touched. The
-*budget* in this module is `maxRemediations`, which limits the number of actions, not of machines that are down.
-
 The Remediator queries the machines that `list_talos_targets` names, and passes their answers to `decide_remediation`.
 """
 
-from collections.abc import Iterator
 from dataclasses import dataclass
-from datetime import UTC, datetime
 
-from guards.core.evidence import FailedQuery, TalosAnswer, TalosAnswers, TalosTarget
+from guards.core.evidence import TalosAnswers, TalosTarget
 from guards.core.lease_state import LeaseState
-from guards.core.model import Machine, Ready, Snapshot
-from guards.core.poll import Poll, is_state_unknown, timestamp_age
+from guards.core.model import Machine
+from guards.core.poll import Poll
 from guards.core.remediation.case import RemediationCase, required_healthy_scopes
 from guards.core.remediation.ladder import EscalationStep, choose_escalation_step
+from guards.core.remediation.messages import describe_evidence, explain_inaction
 from guards.core.remediation.objections import find_action_objections
+from guards.core.remediation.stuck import find_stuck_machine
 from guards.core.remediation.talos_objections import may_still_be_booting
 from guards.core.remediation_log import find_budgeted_remediations, find_unconfirmed_remediation
 from guards.core.verdict import Finding
 from guards.parameters import Scope
-from guards.shared.durations import format_duration
 from guards.shared.remedies import safe_remedy
 
 _MAX_ACTIONS_IN_MESSAGE = 3
@@ -54,73 +49,27 @@ class RemediationAdvice:
 NO_ADVICE = RemediationAdvice()
 
 
-def find_down_machines(snapshot: Snapshot, scope: Scope) -> tuple[Machine, ...]:
-    """Return the scope's machines that are confirmed not Ready and are neither deleting nor updating."""
-    return tuple(machine for machine in snapshot.machines_in_scope(scope) if _is_unexpectedly_down(machine))
-
-
-def _is_unexpectedly_down(machine: Machine) -> bool:
-    if machine.deleting_since is not None or machine.in_place_update_message:
-        return False  # it is expected to be down
-    return machine.ready_status is not Ready.TRUE and not is_state_unknown(machine)
-
-
 def list_talos_targets(poll: Poll, scope: Scope) -> tuple[TalosTarget, ...]:
     """Return the machines whose Talos API must be queried before a remediation action in `scope`."""
     to_query = []
     for peer_scope in required_healthy_scopes(poll, scope):
         for machine in poll.snapshot.machines_in_scope(peer_scope):
-            is_control_plane = machine.scope is Scope.CONTROL_PLANE
             to_query.append(
                 TalosTarget(
                     uid=machine.uid,
                     name=machine.name,
                     node_name=machine.node_name,
                     addresses=machine.addresses,
-                    is_control_plane=is_control_plane,
+                    is_control_plane=machine.scope is Scope.CONTROL_PLANE,
                 )
             )
     return tuple(to_query)
-
-
-def stuck_since(machine: Machine, poll: Poll, lease_state: LeaseState) -> datetime:
-    """Return the time since which a down machine counts as stuck.
-
-    That is the latest of four events: the machine reached a new milestone, the run saw it go down, it was last
-    remediated, or its Ready condition last changed.
-
-    The Ready condition reveals a machine that recovered and failed again between two polls. If the condition has no
-    timestamp, the current time is used.
-    """
-    progressed_at = poll.run_state.milestones[machine.uid].reached_at
-    seen_down_at = poll.run_state.down_since[machine.uid]
-    ready_since = machine.ready_since or poll.snapshot.server_time
-    ready_changed_at = poll.now - timestamp_age(ready_since, poll)  # by the pod's clock, like the other times
-    actions = [record for record in lease_state.remediations if record.machine_uid == machine.uid]
-    remediated_at = [record.recorded_at for record in actions if not record.is_refused_reboot]
-    return max(progressed_at, seen_down_at, ready_changed_at, *remediated_at)
-
-
-def find_stuck_machine(poll: Poll, lease_state: LeaseState, scope: Scope) -> Machine | None:
-    """Return the scope's first machine that has been down for `stuckAfter` without any progress, or None."""
-    for machine in find_down_machines(poll.snapshot, scope):
-        if poll.now - stuck_since(machine, poll, lease_state) >= poll.parameters.stuck_after:
-            return machine
-    return None
 
 
 def decide_remediation(poll: Poll, lease_state: LeaseState, scope: Scope, answers: TalosAnswers) -> RemediationAdvice:
     """Decide whether to reboot or delete a stuck machine, given a poll and the machines' Talos API responses.
 
     The caller must first update the run state with this poll and these responses.
-
-    The first case that applies decides:
-
-    1. An earlier action is not confirmed yet, or no machine is stuck: wait.
-    2. No action is left for this machine, so `choose_escalation_step` returns a Finding: give up (`exhausted`).
-    3. The budget is used up: give up, unless the machine may still be booting and so may come up unaided.
-    4. A safety rule objects, or the budget is used up while the machine boots: wait.
-    5. Otherwise, order the action.
     """
     pending = find_unconfirmed_remediation(lease_state)
     if pending is not None:
@@ -129,23 +78,31 @@ def decide_remediation(poll: Poll, lease_state: LeaseState, scope: Scope, answer
     if stuck is None:
         return NO_ADVICE
 
-    # A machine that was down before the run started does not end the run while the other machines are being replaced.
-    is_tolerated = stuck.uid in poll.run_state.initially_down_uids and _makes_progress(poll, scope)
-    next_action = choose_escalation_step(stuck, poll, lease_state, answers)
-    if isinstance(next_action, Finding):
-        findings = _explain_inaction(stuck, poll, lease_state, [next_action])
-        return RemediationAdvice(findings=findings, is_exhausted=not is_tolerated)
+    step = choose_escalation_step(stuck, poll, lease_state, answers)
+    if isinstance(step, Finding):  # no action is left for this machine
+        return _give_up(stuck, poll, lease_state, step)
 
-    case = RemediationCase(stuck, next_action, poll, lease_state, answers)
-    over_budget = list(_check_remediation_budget(poll, lease_state))
-    if over_budget and not may_still_be_booting(case):
-        findings = _explain_inaction(stuck, poll, lease_state, over_budget)
-        return RemediationAdvice(findings=findings, is_exhausted=not is_tolerated)
+    case = RemediationCase(machine=stuck, step=step, poll=poll, lease_state=lease_state, talos_answers=answers)
+    if limit_reached := _check_action_limit(poll, lease_state):
+        return _advise_at_limit(case, limit_reached)
+    if objections := list(find_action_objections(case)):
+        return RemediationAdvice(findings=explain_inaction(stuck, poll, lease_state, objections))
+    return RemediationAdvice(order=RemediationOrder(step, stuck, describe_evidence(case)))
 
-    reasons_to_wait = list(find_action_objections(case)) or over_budget
-    if reasons_to_wait:
-        return RemediationAdvice(findings=_explain_inaction(stuck, poll, lease_state, reasons_to_wait))
-    return RemediationAdvice(RemediationOrder(next_action, stuck, describe_evidence(case)))
+
+def _advise_at_limit(case: RemediationCase, limit_reached: Finding) -> RemediationAdvice:
+    """Give up, unless the machine is still booting and so may come up unaided."""
+    if may_still_be_booting(case):
+        reasons = list(find_action_objections(case)) or [limit_reached]
+        return RemediationAdvice(findings=explain_inaction(case.machine, case.poll, case.lease_state, reasons))
+    return _give_up(case.machine, case.poll, case.lease_state, limit_reached)
+
+
+def _give_up(machine: Machine, poll: Poll, lease_state: LeaseState, reason: Finding) -> RemediationAdvice:
+    """End the run, unless the machine was down before it started and the other machines are still being replaced."""
+    is_tolerated = machine.uid in poll.run_state.initially_down_uids and _makes_progress(poll, machine.scope)
+    findings = explain_inaction(machine, poll, lease_state, [reason])
+    return RemediationAdvice(findings=findings, is_exhausted=not is_tolerated)
 
 
 def _makes_progress(poll: Poll, scope: Scope) -> bool:
@@ -156,71 +113,12 @@ def _makes_progress(poll: Poll, scope: Scope) -> bool:
     return poll.now - poll.run_state.last_progress_by_scope[scope].at < poll.parameters.stuck_after
 
 
-def _check_remediation_budget(poll: Poll, lease_state: LeaseState) -> Iterator[Finding]:
-    """Yield a finding if `maxRemediations` is used up."""
+def _check_action_limit(poll: Poll, lease_state: LeaseState) -> Finding | None:
+    """Return a finding if `maxRemediations` is used up."""
     done = find_budgeted_remediations(lease_state, poll.snapshot)
     allowed = poll.parameters.max_remediations
     if len(done) >= allowed:
         latest = "; ".join(str(record) for record in done[-_MAX_ACTIONS_IN_MESSAGE:])
         text = f"maxRemediations is {allowed} per generation and in 24 h, {len(done)} done ({latest})"
-        yield Finding("R-budget", text, remedies=(safe_remedy("repair the stuck machine manually"),))
-
-
-def _explain_inaction(
-    machine: Machine, poll: Poll, lease_state: LeaseState, reasons: list[Finding]
-) -> tuple[Finding, ...]:
-    """Return the reasons, each introduced by which machine is stuck and since when."""
-    since = stuck_since(machine, poll, lease_state)
-    milestone = _last_milestone(machine, poll)
-    opening = f"Machine {machine.name} has been stuck since {since:%H:%M:%S} UTC (last: {milestone}), not remediated"
-    return tuple(Finding(reason.rule, f"{opening}: {reason.text}", remedies=reason.remedies) for reason in reasons)
-
-
-def _last_milestone(machine: Machine, poll: Poll) -> str:
-    """Return the name of the latest milestone that the machine has reached in its lifecycle."""
-    return str(poll.run_state.milestones[machine.uid].stage)
-
-
-def describe_evidence(case: RemediationCase) -> str:
-    """Return one line with the evidence that justifies a reboot or delete.
-
-    It gives how long the machine has been stuck, how it and its peers responded, its UID and resourceVersion, and the
-    time of the poll.
-    """
-    machine = case.machine
-    poll = case.poll
-
-    facts = []
-    if case.step.delete_reason:
-        facts.append(case.step.delete_reason)
-    if case.deletion_forecast and case.deletion_forecast.drain_can_block_forever:
-        facts.append("its drain has no timeout (nodeDrainTimeoutSeconds)")
-
-    stuck_for = format_duration(poll.now - stuck_since(machine, poll, case.lease_state))
-    milestone = _last_milestone(machine, poll)
-    facts.append(f"no progress for {stuck_for} (last: {milestone}), Talos: {_describe_talos_status(case)}")
-    facts.append(_describe_peers(case))
-    facts.append(f"UID {machine.uid}, resourceVersion {machine.resource_version}, seen at {poll.now:%H:%M:%S} UTC")
-    return "; ".join(facts)
-
-
-def _describe_talos_status(case: RemediationCase) -> str:
-    if not isinstance(case.target_answer, TalosAnswer):
-        return "no answer"
-    booted_at = datetime.fromtimestamp(case.target_answer.boot_time, UTC)
-    return f"stage {case.target_answer.stage}, booted at {booted_at:%Y-%m-%d %H:%M:%S} UTC"
-
-
-def _describe_peers(case: RemediationCase) -> str:
-    """Say how many other machines and etcd members have answered."""
-    stuck_uid = case.machine.uid
-    peers = sum(
-        isinstance(answer, TalosAnswer) for uid, answer in case.talos_answers.machines.items() if uid != stuck_uid
-    )
-    members = sum(
-        not isinstance(view, FailedQuery) for uid, view in case.talos_answers.etcd.items() if uid != stuck_uid
-    )
-    status = f"{peers} others available and answering"
-    if members:
-        status += f", etcd confirmed by {members} members"
-    return status
+        return Finding("R-budget", text, remedies=(safe_remedy("repair the stuck machine manually"),))
+    return None

@@ -25,7 +25,7 @@ class InvariantViolated(AssertionError):
 
 
 def assert_action_is_safe(order: RemediationOrder, poll: Poll, answers: TalosAnswers, lease_state: LeaseState) -> None:
-    """Raise Violated if the planned reboot or delete (`order`) would break a safety invariant.
+    """Raise InvariantViolated if the planned reboot or delete (`order`) would break a safety invariant.
 
     The action must already be recorded in the Lease as intended.
     """
@@ -35,9 +35,8 @@ def assert_action_is_safe(order: RemediationOrder, poll: Poll, answers: TalosAns
         *_check_order(order, poll, answers),
     ]
     if violated:
-        raise InvariantViolated(
-            f"{order.step.action} of Machine {order.machine.name} would violate {'; '.join(violated)}"
-        )
+        action = f"{order.step.action} of Machine {order.machine.name}"
+        raise InvariantViolated(f"{action} would violate {'; '.join(violated)}")
 
 
 def is_evidence_too_old(snapshot: Snapshot, answers: TalosAnswers, now: datetime, server_ahead: timedelta) -> bool:

@@ -62,25 +62,25 @@ def match_members(
     """
     identities = [_identify(machine, answers.get(machine.uid)) for machine in (target, *other_machines)]
     target_identity, *peers = identities
-    doubts = list(_find_shared_hostnames(identities))
+    ambiguity_reasons = list(_find_shared_hostnames(identities))
 
     members_by_id = {member.id: member for member in members}
     matched: dict[str, EtcdMemberInfo] = {}
     for peer in peers:
         member = members_by_id[reported_ids[peer.machine.uid]]
         matched[peer.machine.uid] = member
-        doubts += _find_contradictions(peer, member, identities)
+        ambiguity_reasons += _find_contradictions(peer, member, identities)
 
     # The target may be unable to report its member, so it gets the one that is left over.
     unclaimed = [member for member in members if member.id not in reported_ids.values()]
     if len(unclaimed) == 1:
         matched[target.uid] = unclaimed[0]
-        doubts += _find_contradictions(target_identity, unclaimed[0], identities)
+        ambiguity_reasons += _find_contradictions(target_identity, unclaimed[0], identities)
     elif unclaimed:
         listed = ", ".join(_describe_member(member) for member in unclaimed)
-        doubts.append(f"{listed} belong to no machine but {target.name}, which has one at most")
-    voters = sum(not member.is_learner for member in members)
-    return MemberMatches(matched, voters, tuple(doubts))
+        ambiguity_reasons.append(f"{listed} belong to no machine but {target.name}, which has one at most")
+    voter_count = sum(not member.is_learner for member in members)
+    return MemberMatches(matched, voter_count, tuple(ambiguity_reasons))
 
 
 def _identify(machine: Machine, answer: TalosAnswer | FailedQuery | None) -> _Identity:

@@ -41,7 +41,7 @@ def find_quorum_risks(
 
     matches = _match_reported_members(target, peers, etcd, answers)
     if matches.ambiguity_reasons:
-        return [Finding("Q-unmatched", f"etcd: {doubt}") for doubt in matches.ambiguity_reasons]
+        return [Finding("Q-unmatched", f"etcd: {reason}") for reason in matches.ambiguity_reasons]
 
     # By now, every member except the target's is known to be healthy.
     voters = matches.voter_count

@@ -31,11 +31,11 @@ def record_unreachable_machines(
     if run_state.talos_queried_at is not None and now - run_state.talos_queried_at > MAX_QUERY_GAP:
         previous_times = {}  # the machines may have been reachable in between
 
-    silent_since = {}
+    unreachable_since = {}
     for machine in watched:
         if _is_silent(machine, answers):
-            silent_since[machine.uid] = previous_times.get(machine.uid, now)
-    return replace(run_state, talos_unreachable_since=silent_since, talos_queried_at=now)
+            unreachable_since[machine.uid] = previous_times.get(machine.uid, now)
+    return replace(run_state, talos_unreachable_since=unreachable_since, talos_queried_at=now)
 
 
 def _is_silent(machine: Machine, answers: TalosAnswers) -> bool:

@@ -61,9 +61,8 @@ def check_target_answer(case: RemediationCase) -> Iterator[Finding]:
         yield from _check_identity(case, answer)
         yield from _check_stage(case, answer)
     elif is_in_maintenance_mode(answer):
-        yield Finding(
-            "R-maintenance", f"{answer.message}: a reboot or delete cannot help; insecure access is never used"
-        )
+        text = f"{answer.message}: a reboot or delete cannot help; insecure access is never used"
+        yield Finding("R-maintenance", text)
     elif not is_unreachable(answer):
         yield Finding("R-silence", f"it is not known to be unreachable: {answer.message}")
     elif case.step.action is Action.REBOOT or not has_stayed_unreachable(case.machine, case.poll):

@@ -8,9 +8,8 @@ The backstop is a periodic Workflow that looks for rollouts which lack a run. It
 
 The backstop never continues after a stop, a failure or a repair run. Each of its executions is called a "pass".
 
-`record` is the Cluster's `RequestRecord`, which its Lease keeps between runs. `record.request` says what the last run
-was asked to do, and `record.ending` how it ended. A pass calls `record_backstop_pass` first. If work is waiting, it
-asks `arguments_of_next_run`, and creates that run under the name from `next_run_name`.
+A pass calls `record_backstop_pass` first. If work is waiting, it asks `arguments_of_next_run`, and creates that run
+under the name from `next_run_name`.
 """
 
 from dataclasses import replace
@@ -107,16 +106,16 @@ def _scope_to_continue(poll: Poll, request: RolloutRequest) -> Scope | None:
     For example, if the workers have changed since a run of the whole cluster, only the control plane continues.
     """
     specs = fingerprint_specs(poll.snapshot)
-    scope = request.scope
-    if scope is not Scope.WORKERS and specs.control_plane != request.spec_fingerprints.control_plane:
-        return None
-    if scope is not Scope.CONTROL_PLANE and specs.workers != request.spec_fingerprints.workers:
-        if scope is Scope.WORKERS:
-            return None
-        scope = Scope.CONTROL_PLANE
+    is_unchanged = {
+        Scope.CONTROL_PLANE: specs.control_plane == request.spec_fingerprints.control_plane,
+        Scope.WORKERS: specs.workers == request.spec_fingerprints.workers,
+    }
+    if request.scope is Scope.ALL and all(is_unchanged.values()):
+        return Scope.ALL
 
-    if scope is Scope.ALL or scope in scopes_with_work(poll):
-        return scope
+    first_scope = Scope.CONTROL_PLANE if request.scope is Scope.ALL else request.scope
+    if is_unchanged[first_scope] and first_scope in scopes_with_work(poll):
+        return first_scope
     return None
 
 
@@ -185,7 +184,7 @@ def count_runs_without_progress(snapshot: Snapshot, record: RequestRecord) -> in
     have_workers_changed = fingerprint_specs(snapshot).workers != request.spec_fingerprints.workers
     if have_workers_changed and request.scope is not Scope.CONTROL_PLANE:
         return 0  # a new commit has changed which machines are outdated, so the counts are not comparable
-    return request.no_progress_run_count + 1  # `fruitless` is this count as it was when the last run began
+    return request.no_progress_run_count + 1
 
 
 def next_run_name(snapshot: Snapshot, record: RequestRecord) -> str:

@@ -26,7 +26,7 @@ from guards.core.lease_state import LeaseState
 from guards.core.model import Snapshot
 from guards.core.poll import Poll
 from guards.core.request_record import RequestRecord, with_notification
-from guards.core.requests import notices
+from guards.core.requests import notices, waiting_work
 from guards.core.requests.continuation import arguments_of_next_run, next_run_name, record_backstop_pass
 from guards.core.requests.notices import BackstopNotice, UnfinishedRun
 from guards.core.rollout.advance import build_poll
@@ -172,7 +172,7 @@ class ClusterPass:
         if may_start and self._start_run(poll, settings, record, lease_state):
             return BackstopReport(f"started {next_run_name(poll.snapshot, record)}", is_noteworthy=True)
 
-        notice = notices.waiting_work_notice(poll, record, lease_state)
+        notice = waiting_work.waiting_work_notice(poll, record, lease_state)
         if notice:
             return self._announce(poll, record, notice)
         return BackstopReport("has just changed")

@@ -1,0 +1,95 @@
+"""Update a Cluster's request record once a run has been admitted or declined.
+
+The record remembers between runs who asked for the last rollout, how it ended, and which generation of the control
+plane has been handled. It keeps a repeated event, or the backstop (the periodic resync), from starting a rollout that
+nobody wants. The parameter `tcp_generation` is the generation whose event triggered the run.
+"""
+
+from dataclasses import replace
+
+from guards.core.poll import Poll
+from guards.core.request_record import (
+    HARMLESS_ENDINGS,
+    Ending,
+    Origin,
+    RequestRecord,
+    RolloutRequest,
+    Submission,
+    fingerprint_specs,
+    is_request_of_run,
+    known_generation,
+    with_generation,
+    with_request,
+)
+from guards.core.requests.continuation import count_outdated, count_runs_without_progress
+from guards.core.rollout.rules.outlook import has_work_left, scopes_with_work
+from guards.parameters import Scope
+
+
+def record_admitted_run(poll: Poll, record: RequestRecord, run: Submission) -> RequestRecord:
+    """Return the record with this run's request."""
+    if is_request_of_run(record, run.uid):
+        return record
+
+    snapshot = poll.snapshot
+    parameters = poll.parameters
+    if run.origin is Origin.TRIGGER and not snapshot.cluster.control_plane_initialized:
+        # A restored Cluster has no status at first. A request would lift its stop, and let the backstop follow.
+        return with_generation(record, snapshot, int(parameters.tcp_generation))
+
+    request = _new_request(poll, record, run)
+    record = with_request(record, snapshot, request)
+
+    if parameters.tcp_generation:
+        # Mark only the event's own generation as handled. A later generation gets a run of its own.
+        return with_generation(record, snapshot, int(parameters.tcp_generation))
+    if request.scope is not Scope.WORKERS and not request.is_repair:
+        # Mark the current generation, or its late event would start a run without the limits that a person has set.
+        return with_generation(record, snapshot)
+    return record
+
+
+def _new_request(poll: Poll, record: RequestRecord, run: Submission) -> RolloutRequest:
+    snapshot = poll.snapshot
+    parameters = poll.parameters
+    if run.origin is Origin.BACKSTOP:
+        # The backstop's run may cover only a part of the scope that a person or the trigger began with. Keep that one.
+        requested_scope = record.request.requested_scope if record.request else Scope.ALL
+        no_progress_run_count = count_runs_without_progress(snapshot, record)
+    else:
+        requested_scope = parameters.scope
+        no_progress_run_count = 0
+
+    return RolloutRequest(
+        submission=run,
+        started_at=snapshot.server_time,
+        scope=parameters.scope,
+        requested_scope=requested_scope,
+        spec_fingerprints=fingerprint_specs(snapshot),
+        is_repair=parameters.repair or bool(parameters.repair_machines),
+        outdated_count=count_outdated(snapshot),
+        no_progress_run_count=no_progress_run_count,
+    )
+
+
+def record_declined_run(poll: Poll, record: RequestRecord, run: Submission) -> RequestRecord:
+    """Return the record with the declined run's event marked as handled. The earlier request is kept."""
+    if run.origin is not Origin.TRIGGER:
+        if record.pending_run_name != run.name:
+            return record
+        # The backstop created this run and nobody has terminated it, so another may follow it.
+        return replace(record, pending_run_name="")
+
+    generation = int(poll.parameters.tcp_generation)
+    is_new = generation > known_generation(record, poll.snapshot)
+    if is_new and not _must_keep_ending(poll, record) and has_work_left(poll):
+        # Record a failure, because `backstop: all` would otherwise start the rollout that was just declined.
+        record = replace(record, run_ending=Ending.FAILED)
+    return with_generation(record, poll.snapshot, generation)
+
+
+def _must_keep_ending(poll: Poll, record: RequestRecord) -> bool:
+    """Return whether the last run was stopped, or has left only workers, which the backstop may still continue."""
+    if record.run_ending is Ending.STOPPED:
+        return True
+    return record.run_ending in HARMLESS_ENDINGS and scopes_with_work(poll) == {Scope.WORKERS}
