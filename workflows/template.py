@@ -17,6 +17,7 @@ from hera.workflows import models
 
 from guards.parameters import Scope
 from guards.shared.durations import parse_duration
+from guards.shared.ending_steps import NOT_TERMINATED_STEP
 from guards.shared.hooks import CALL_PARAMETER
 from guards.shared.naming import (
     DRILL_TEMPLATE,
@@ -24,13 +25,11 @@ from guards.shared.naming import (
     LOCK_NAMESPACE,
     RUN_RETENTION,
     WORKFLOW_TEMPLATE,
-    drill_metadata,
     instance_labels,
-    run_metadata,
 )
 from guards.shared.semaphore import ENFORCED_OUTPUT
-from guards.shared.stages import NOT_TERMINATED_STEP
 from guards.shared.trials import DRILL_STEP, ROWS_OUTPUT, SIDECAR_TRIAL, TRIALS_TEMPLATE
+from guards.shared.workflow_metadata import drill_metadata, run_metadata
 from workflows.manifests import captions, ending, hooks, scopes, steps, talosctl, trials
 from workflows.manifests.arguments import build_run_arguments
 from workflows.manifests.assembly import assemble_manifest

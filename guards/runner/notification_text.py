@@ -10,7 +10,7 @@ The text says what has happened, and then lists the remedies:
 from collections.abc import Callable
 
 from guards.core.rollout.messages.notifications import Message
-from guards.shared import sentences
+from guards.shared import remedy_wording
 from guards.shared.remedies import Remedy
 from guards.shared.text import truncate_bytes
 
@@ -35,7 +35,7 @@ def format_text(
     reserved_for_cause = min(len(cause.encode()), limit // 8)
 
     advice = ""
-    for introduction, remedy in sentences.with_connecting_words(message.advice):
+    for introduction, remedy in remedy_wording.with_connecting_words(message.advice):
         lines = _format_remedy(introduction, remedy, escape, format_command)
         if len((advice + lines).encode()) > limit - reserved_for_cause:
             break
@@ -50,7 +50,7 @@ def _format_remedy(
 ) -> str:
     """Return the remedy's instructions and commands, each after a line break."""
     lines = ""
-    for index, (text, commands) in enumerate(sentences.group_instructions(remedy)):
+    for index, (text, commands) in enumerate(remedy_wording.group_instructions(remedy)):
         instruction = introduction + text if index == 0 else text
         capitalized = instruction[0].upper() + instruction[1:]
         punctuation = ":" if commands else "."

@@ -18,7 +18,7 @@ from guards.kube.argo.stops import reword_if_stopped
 from guards.kube.argo.workflow import find_queue_failure, parse_failure_message, result_from_finished_steps
 from guards.kube.fields import get_str
 from guards.kube.ports import Object
-from guards.shared.stages import HOOKS_ENDED_STEP
+from guards.shared.ending_steps import HOOKS_ENDED_STEP
 
 REPORT_TEMPLATE = "report"
 _FINAL_PHASES = ("Succeeded", "Failed", "Error")

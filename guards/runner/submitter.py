@@ -1,6 +1,5 @@
 """The `submit` step of a user's own Workflow: start one run, and follow it to its end."""
 
-import hashlib
 import json
 import re
 from dataclasses import replace
@@ -8,23 +7,17 @@ from dataclasses import replace
 from guards.core.findings import shrink_findings
 from guards.core.verdict import Decision, Finding, Result
 from guards.exits import RETRIED_EXIT_CODES, Exit
-from guards.kube.access import WORKFLOW, WORKFLOW_TEMPLATE_KIND
-from guards.kube.argo import mutex
+from guards.kube.access import WORKFLOW
 from guards.kube.argo.step_results import read_steps
-from guards.kube.argo.triggered import build_run_workflow, find_undeclared_arguments
-from guards.kube.errors import Conflict, Forbidden, KubeError, NotFound
-from guards.kube.fields import get_label, get_str
+from guards.kube.errors import Forbidden, KubeError, NotFound
+from guards.kube.fields import get_str
 from guards.kube.ports import Clock, ManagementCluster, Object
 from guards.output.journal import Journal
 from guards.runner.follower import UnfinishedResult, WorkflowFollower
+from guards.runner.submitted_run import SubmitRefused, create_run, submitted_run_name
 from guards.shared.cli_hints import cli_hint
 from guards.shared.naming import (
-    INSTANCE_LABEL,
-    SUBMITTED_BY,
     SUBMITTER_ACCOUNT,
-    WORKFLOW_SUBMITTER_PREFIX,
-    WORKFLOW_TEMPLATE,
-    run_name_prefix,
 )
 from guards.shared.remedies import inspection_remedy, remedy_to_json, safe_remedy, sort_by_risk
 from guards.shared.submit_step import EXIT_CODE_OUTPUT, FINDINGS_OUTPUT, RUN_OUTPUT
@@ -32,25 +25,15 @@ from guards.subcommand_parameters import SubmitParameters
 
 MAX_FINDINGS_BYTES = 16_000
 """The most bytes of findings in the step's output. Argo stores outputs in the Workflow."""
-_NAME_HASH_LENGTH = 10  # `run_name_prefix` leaves room for 17 characters
 _UNSAFE_CHARACTER = re.compile(r"['$`]|\{(?=\{)")
 """A single quote, a dollar sign, a backtick, or the first brace of `{{`."""
-_RETRY_NUMBER = re.compile(r"\(\d+\)$")
-"""What Argo appends to a node's name for each pod. The item of a loop is `(INDEX:VALUE)`, and does not match."""
-
-
-class _Refused(Exception):
-    """No run may be started."""
-
-    def __init__(self, code: Exit, cause: Finding) -> None:
-        self.result = Result.failed(code, cause)
 
 
 def run_submit(cluster: ManagementCluster, clock: Clock, journal: Journal, parameters: SubmitParameters) -> Result:
     """Start the run unless an earlier pod of this step has, wait for it, and write the step's outputs."""
     try:
         result = _start_and_follow(cluster, clock, journal, parameters)
-    except _Refused as refused:
+    except SubmitRefused as refused:
         result = refused.result
     except Forbidden as error:
         fix = safe_remedy(
@@ -67,17 +50,6 @@ def run_submit(cluster: ManagementCluster, clock: Clock, journal: Journal, param
     return journal.finish(clock.now(), result)
 
 
-def submitted_run_name(parameters: SubmitParameters) -> str:
-    """Return the name of the step's run. It is the same for each retry of the step, so only one run is created.
-
-    If Argo repeats a whole block that contains the step, the node's name differs, and the step starts a new run.
-    """
-    step = _RETRY_NUMBER.sub("", parameters.node)
-    identity = json.dumps([parameters.workflow_uid, step, dict(parameters.arguments)], sort_keys=True)
-    digest = hashlib.sha256(identity.encode()).hexdigest()
-    return run_name_prefix(parameters.cluster_name) + digest[:_NAME_HASH_LENGTH]
-
-
 def _start_and_follow(
     cluster: ManagementCluster, clock: Clock, journal: Journal, parameters: SubmitParameters
 ) -> Result:
@@ -87,7 +59,7 @@ def _start_and_follow(
         run = cluster.get(WORKFLOW, namespace, name)
         journal.log_line(clock.now(), f"following run {name}, which an earlier attempt started")
     except NotFound:
-        run = _create_run(cluster, parameters, name)
+        run = create_run(cluster, parameters, name)
         journal.log_line(clock.now(), f"started run {name}")
 
     journal.write_outputs({RUN_OUTPUT: name})
@@ -106,49 +78,6 @@ def _start_and_follow(
         watch = inspection_remedy("follow the newer run", command)
         return Result.failed(Exit.REFUSED, Finding("new-run", result.sentence, remedies=(watch,)))
     return result
-
-
-def _create_run(cluster: ManagementCluster, parameters: SubmitParameters, name: str) -> Object:
-    """Create the run's Workflow and return it. If an earlier pod has just created it, return that one."""
-    namespace = parameters.workflow_namespace
-    _require_mutex_free(cluster, parameters)
-    template = _read_template(cluster, parameters)
-    instance_id = get_label(template, INSTANCE_LABEL)
-    body = build_run_workflow({"name": name}, namespace, parameters.arguments, instance_id)
-    body["metadata"]["annotations"][SUBMITTED_BY] = WORKFLOW_SUBMITTER_PREFIX + parameters.workflow_name
-    try:
-        return cluster.create(WORKFLOW, namespace, body)
-    except Conflict:  # an earlier pod of this step was still alive
-        return cluster.get(WORKFLOW, namespace, name)
-
-
-def _require_mutex_free(cluster: ManagementCluster, parameters: SubmitParameters) -> None:
-    """Refuse if the user's Workflow holds the cluster's mutex around this step, which would deadlock the run."""
-    workflow = cluster.get(WORKFLOW, parameters.workflow_namespace, parameters.workflow_name)
-    if mutex.holds_mutex_during_node(workflow, parameters.node, parameters.cluster_namespace, parameters.cluster_name):
-        cause = (
-            f"Workflow {parameters.workflow_name} holds the mutex of {parameters.cluster_namespace}/"
-            f"{parameters.cluster_name}, so the run would wait for it for ever"
-        )
-        fix = safe_remedy("move the mutex to the templates that need it, and keep the rollout outside them")
-        raise _Refused(Exit.USAGE, Finding(rule="", text=cause, remedies=(fix,)))
-
-
-def _read_template(cluster: ManagementCluster, parameters: SubmitParameters) -> Object:
-    """Return the rollout's WorkflowTemplate. Refuse if it is missing, or lacks a parameter that the step passes."""
-    description = f"WorkflowTemplate {parameters.workflow_namespace}/{WORKFLOW_TEMPLATE}"
-    apply_overlay = (safe_remedy("export and apply the overlay", "capi-rollout export"),)
-    try:
-        template = cluster.get(WORKFLOW_TEMPLATE_KIND, parameters.workflow_namespace, WORKFLOW_TEMPLATE)
-    except NotFound as error:
-        finding = Finding(rule="", text=f"there is no {description}", remedies=apply_overlay)
-        raise _Refused(Exit.CONTRACT, finding) from error
-    if undeclared_names := find_undeclared_arguments(template, parameters.arguments):
-        cause = (
-            f"the {description} has no parameter {', '.join(undeclared_names)}: it was exported by a different release"
-        )
-        raise _Refused(Exit.CONTRACT, Finding(rule="", text=cause, remedies=apply_overlay))
-    return template
 
 
 def _was_superseded(workflow: Object) -> bool:

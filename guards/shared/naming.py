@@ -1,7 +1,6 @@
 """The names, labels, annotations and retention times that the exported manifests and the steps must agree on."""
 
 from datetime import timedelta
-from typing import TypedDict
 
 WORKFLOW_TEMPLATE = "capi-rollout-orchestrator"
 ENTRYPOINT = "rollout"
@@ -106,30 +105,9 @@ NUDGE_ANNOTATION = f"{KEY_PREFIX}nudge"
 The value does not matter: a change to any annotation of the pool ends the controller's back-off.
 """
 
-# The admission policy: its opt-out label, and the parts of its reply to a run's test request.
 GATE_LABEL = f"{KEY_PREFIX}gate"
 GATE_DISABLED = "disabled"
 """The value of GATE_LABEL that excludes a Namespace from the admission policy."""
-GATE_LIVE_PREFIX = "capi-rollout gate is live at resourceVersion "
-"""The start of the message by which a run recognizes that the admission policy is active.
-
-The run sends a dry-run write to the RolloutPermit, and an active policy rejects it with this message. The message
-continues with the resourceVersion of the RolloutPermit that the policy sees, and a full stop.
-"""
-GATES_SPEC_MARKER = " It ties each permit to a spec."
-"""Text by which a run recognizes that the installed admission policy supports the RolloutPermit's `status.currentSets`.
-
-The run sends a dry-run write, which an active policy always rejects. A policy that supports the field adds this text to
-its rejection message.
-"""
-GATE_CLOCK_PREFIX = " Its clock reads "
-"""Text by which a run recognizes that permits can expire. The policy's reply to the dry run continues with the time."""
-GATES_DELETE_MARKER = " It gates the DELETE of the control-plane provider."
-"""The sentence by which the admission policy announces that it also blocks Machine deletions without a permit.
-
-It appears in the policy's reply to a dry-run write. Such blocking is needed for a control-plane provider that deletes a
-Machine before it removes the etcd member.
-"""
 
 
 def permit_name(cluster: str) -> str:
@@ -174,44 +152,6 @@ def attention_lease_name(cluster: str) -> str:
 def talosconfig_key(namespace: str, cluster: str) -> str:
     """Return the Secret key of a Cluster's Talos credential, which is also its file name in the pod."""
     return f"{namespace}.{cluster}"
-
-
-class RunMetadata(TypedDict):
-    """The labels and annotations that identify a run in its Workflow's metadata."""
-
-    labels: dict[str, str]
-    annotations: dict[str, str]
-    """The run's title and description for Argo's web interface."""
-
-
-def run_metadata(cluster: str, namespace: str, scope: str) -> RunMetadata:
-    """Return the labels, title and description of a run's Workflow. Each argument is a literal or an Argo template tag.
-
-    Set this metadata when creating the Workflow. The WorkflowTemplate's `workflowMetadata` is not enough, because Argo
-    never applies it to a Workflow that a `parallelism` limit postpones before its first reconcile.
-
-    Cluster and namespace names fit the 63-character limit of label values.
-    """
-    return {
-        "labels": {
-            "capi-rollout/cluster": cluster,
-            "capi-rollout/namespace": namespace,
-            "capi-rollout/scope": scope,
-        },
-        "annotations": {
-            "workflows.argoproj.io/title": f"{namespace}/{cluster}: {scope}",
-            "workflows.argoproj.io/description": "Supervises a rollout within maxConcurrentUnavailable. "
-            "Enforce mode gates each removal; watch mode fails if too many machines are down.",
-        },
-    }
-
-
-def drill_metadata(cluster: str, namespace: str) -> RunMetadata:
-    """Return the labels and title of a drill's Workflow. It has none of the labels by which runs are found."""
-    return {
-        "labels": {"capi-rollout/drill": cluster},
-        "annotations": {"workflows.argoproj.io/title": f"{namespace}/{cluster}: drill"},
-    }
 
 
 def instance_labels(instance_id: str | None) -> dict[str, str]:

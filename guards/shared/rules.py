@@ -41,7 +41,10 @@ RuleId = Literal[
     "missing-secret", "host-match", "host-power", "host-contention", "host-provider", "missing-image",
     "disruption-budget", "unguarded-volume", "local-volume", "last-copy", "storage-setup",
 ]  # fmt: skip
-"""The type of `Finding.rule`: mypy rejects a finding whose rule is not registered below."""
+"""The type of `Finding.rule`: mypy rejects a finding whose rule is not registered below.
+
+The IDs are listed here as well as in the tables, because a `Literal` cannot be computed from the keys of a dict.
+"""
 
 _VALIDATE_AS_STR = GetPydanticSchema(lambda _, schema_of: schema_of(str))
 StoredRuleId = Annotated[RuleId | Literal[""], _VALIDATE_AS_STR]
@@ -100,10 +103,10 @@ BUDGET_RULES = {
 REFUSAL_RULES = {
     "max-surge": RuleTraits(),
     "max-unavailable": RuleTraits(),
-    "strategy": RuleTraits(),
+    "strategy": RuleTraits(),  # a pool has a strategy that the run cannot supervise
     "control-plane-size": RuleTraits(),
-    "provider": RuleTraits(),
-    "has-pools": RuleTraits(),
+    "provider": RuleTraits(),  # the control plane's provider does not fit the settings
+    "has-pools": RuleTraits(),  # the run's scope has no supported pool
     "paused": RuleTraits(
         waits_after_spec_change=True,  # pausing is itself a change of the spec
         is_transient=True,
@@ -119,61 +122,61 @@ REFUSAL_RULES = {
     ),
     "parallel-deployments": RuleTraits(),
     "shared-budget": RuleTraits(),
-    "budget-left": RuleTraits(),
-    "deleting": RuleTraits(),
-    "fence": RuleTraits(),
-    "last-run": RuleTraits(),
+    "budget-left": RuleTraits(),  # machines that are not being replaced use up the budget
+    "deleting": RuleTraits(),  # the Cluster is being deleted
+    "fence": RuleTraits(),  # another run holds the Lease
+    "last-run": RuleTraits(),  # the last run failed or was stopped
     "stopped": RuleTraits(),
-    "not-requested": RuleTraits(),
+    "not-requested": RuleTraits(),  # the trigger's event may be a repeated one
     "health-check": RuleTraits(is_warning=True),
-    "stuck-after": RuleTraits(),
-    "replicas": RuleTraits(),
-    "identity": RuleTraits(),
+    "stuck-after": RuleTraits(),  # the run would time out before it remediates
+    "replicas": RuleTraits(),  # a rolling pool was scaled in watch mode
+    "identity": RuleTraits(),  # an object was deleted or recreated
 }
 """The problems that make a run fail, either in preflight or when they arise later."""
 REMEDIATION_RULES = {
-    "R-budget": RuleTraits(),
-    "R-ladder": RuleTraits(),
-    "R-others": RuleTraits(),
-    "R-updating": RuleTraits(),
-    "R-restored": RuleTraits(),
-    "R-memory": RuleTraits(),
-    "R-refused": RuleTraits(),
+    "R-budget": RuleTraits(),  # `maxRemediations` is used up
+    "R-ladder": RuleTraits(),  # no allowed action is left to try
+    "R-others": RuleTraits(),  # a peer is not known to be available
+    "R-updating": RuleTraits(),  # an in-place update is under way
+    "R-restored": RuleTraits(),  # the management cluster was restored during the run
+    "R-memory": RuleTraits(),  # an earlier pod's state was too large to save
+    "R-refused": RuleTraits(),  # Talos has recently rejected a reboot
     "R-deleting": RuleTraits(),
-    "R-foreign": RuleTraits(),
-    "R-hands-off": RuleTraits(),
+    "R-foreign": RuleTraits(),  # a machine belongs to no pool
+    "R-hands-off": RuleTraits(),  # the machine is exempt, or something else handles it
     "R-paused": RuleTraits(),
     "R-hold": RuleTraits(),
-    "R-before": RuleTraits(),
-    "R-own-node": RuleTraits(),
-    "R-sight": RuleTraits(),
-    "R-silence": RuleTraits(),
-    "R-identity": RuleTraits(),
-    "R-maintenance": RuleTraits(),
-    "R-stage": RuleTraits(),
+    "R-before": RuleTraits(),  # the machine was down before the run started
+    "R-own-node": RuleTraits(),  # the run's pod may be on the machine
+    "R-sight": RuleTraits(),  # the connection or the clocks are unstable, or Talos reports the machine as healthy
+    "R-silence": RuleTraits(),  # a peer does not respond, or the machine is not proven to be unreachable
+    "R-identity": RuleTraits(),  # another host responds at the address
+    "R-maintenance": RuleTraits(),  # the machine's certificate has an unknown CA
+    "R-stage": RuleTraits(),  # a host has just booted, or is installing, upgrading or resetting
     "R-infrastructure": RuleTraits(),
-    "R-hook": RuleTraits(),
-    "R-data": RuleTraits(),
-    "R-successor": RuleTraits(),
-    "R-withheld": RuleTraits(),
+    "R-hook": RuleTraits(),  # the provider's etcd hook is missing or busy
+    "R-data": RuleTraits(),  # the machine may have the last copy of some data
+    "R-successor": RuleTraits(),  # no new machine would be created, or it would not start
+    "R-withheld": RuleTraits(),  # something changed just before the action
 }
 """The conditions that block rebooting or deleting a stuck machine, by rule ID."""
 QUORUM_RULES = {
-    "Q-others": RuleTraits(),
-    "Q-silent": RuleTraits(),
-    "Q-learner": RuleTraits(),
-    "Q-member": RuleTraits(),
-    "Q-leader": RuleTraits(),
-    "Q-alarm": RuleTraits(),
-    "Q-lists": RuleTraits(),
-    "Q-unmatched": RuleTraits(),
-    "Q-voters": RuleTraits(),
+    "Q-others": RuleTraits(),  # there is no other control-plane machine to ask
+    "Q-silent": RuleTraits(),  # another machine's etcd does not respond
+    "Q-learner": RuleTraits(),  # a member is a learner, or has not started
+    "Q-member": RuleTraits(),  # another machine is not a voting member
+    "Q-leader": RuleTraits(),  # the members do not agree on a leader
+    "Q-alarm": RuleTraits(),  # a member reports an alarm or an error
+    "Q-lists": RuleTraits(),  # the members report different member lists
+    "Q-unmatched": RuleTraits(),  # the members and the machines do not match
+    "Q-voters": RuleTraits(),  # etcd would have no quorum without this machine
 }
 """The etcd conditions that block remediating a control-plane machine, by rule ID."""
 INFO_RULES = {
-    "newest-spec": RuleTraits(),
+    "newest-spec": RuleTraits(),  # the run now follows a newer spec
     "window": RuleTraits(waiting_for_phrase="a maintenance window"),
-    "clock": RuleTraits(),
+    "clock": RuleTraits(),  # the API server's clock has jumped
     "required-condition": RuleTraits(is_warning=True),
     "credential": RuleTraits(),
     "in-place": RuleTraits(),
@@ -181,19 +184,19 @@ INFO_RULES = {
     "drain": RuleTraits(),
     "etcd-hook": RuleTraits(),
     "quorum-hold": RuleTraits(),
-    "unserved-hook": RuleTraits(),
+    "unserved-hook": RuleTraits(),  # the provider is not working on its etcd hook
     "stuck-deletion": RuleTraits(),
-    "no-effect": RuleTraits(),
+    "no-effect": RuleTraits(),  # a named machine, pool or waiver matches nothing
     "run-limit": RuleTraits(is_warning=True),
     "expiring": RuleTraits(),
-    "no-run": RuleTraits(),
+    "no-run": RuleTraits(),  # the backstop may not start a run for waiting work
     "stalled-run": RuleTraits(),
-    "note": RuleTraits(),
-    "act": RuleTraits(),
+    "note": RuleTraits(),  # a warning about the objects that the run reads
+    "act": RuleTraits(),  # a reboot or a delete, and its outcome
 }
 """The informational messages, by rule ID."""
 GATE_RULES = {
-    "next": RuleTraits(),
+    "next": RuleTraits(),  # the machine that is removed next
     "permit": RuleTraits(),
     "order": RuleTraits(awaits_controllers=True),
     "quorum": RuleTraits(),
@@ -248,8 +251,9 @@ GATE_RULES = {
         timer_may_restart=True,
         headline="A machine that may have a last copy holds the rollout",
         waiting_for_phrase="confirmation that a machine stays Ready",
-        overdue_advice="if the five minutes keep restarting, check the machine's Ready condition, the lastTransitionTime of "
-        "each required condition, pauses, and Cluster API's connection to the workload cluster",
+        overdue_advice="if the five minutes keep restarting, check the machine's Ready condition, "
+        "the lastTransitionTime of each required condition, pauses, "
+        "and Cluster API's connection to the workload cluster",
         may_be_caused_by_hooks=False,
         has_wait_notice=True,
     ),
@@ -261,7 +265,7 @@ GATE_RULES = {
         has_wait_notice=True,
     ),
     "approval": RuleTraits(triggers_alert=True, waiting_for_phrase="your approval", may_be_caused_by_hooks=False),
-    "back-off": RuleTraits(),
+    "back-off": RuleTraits(),  # the controller has not retried since the gate rejected it
     "unused-permit": RuleTraits(
         is_warning=True,
         headline="A controller does not use its permit",
@@ -270,7 +274,7 @@ GATE_RULES = {
     "manual-delete": RuleTraits(is_warning=True),
     "override": RuleTraits(is_warning=True, may_be_caused_by_hooks=False),
     "unpermitted": RuleTraits(is_warning=True),
-    "gate": RuleTraits(),
+    "gate": RuleTraits(),  # the gate is not known to be in effect
     "new-run": RuleTraits(
         ends_run=True,
         is_warning=True,
@@ -294,7 +298,7 @@ GATE_RULES = {
         ends_run=True,
         is_warning=True,
     ),
-    "repair-after": RuleTraits(),
+    "repair-after": RuleTraits(),  # the machine may only be rebooting
     "retry": RuleTraits(headline="The named successor cannot be replaced next"),
     "scale-down": RuleTraits(
         ends_run=True,
@@ -308,7 +312,7 @@ GATE_RULES = {
         may_be_caused_by_hooks=False,
         has_wait_notice=True,
     ),
-    "invariant": RuleTraits(),
+    "invariant": RuleTraits(),  # a permit would break a safety rule, which is a bug
 }
 """The rules of enforce mode, by rule ID.
 
@@ -354,9 +358,9 @@ PRECONDITION_RULES = {
     ),
     "missing-template": RuleTraits(),
     "missing-secret": RuleTraits(),
-    "host-match": RuleTraits(),
+    "host-match": RuleTraits(),  # no free host fits the new template
     "host-power": RuleTraits(),
-    "host-contention": RuleTraits(),
+    "host-contention": RuleTraits(),  # another machine could take the freed host
     "host-provider": RuleTraits(),
     "missing-image": RuleTraits(),
     "disruption-budget": RuleTraits(),

@@ -6,27 +6,16 @@ is never truncated, because an operator might run the incomplete command.
 A finding with two remedies reads like this:
 
     SUBJECT: CAUSE; next: INSTRUCTION: COMMAND; or as a last resort, INSTRUCTION: COMMAND [RULE]
-
-Three functions build such a line, each adding to the one before:
-
-    format_with_remedies   CAUSE; next: REMEDIES
-    format_findings        SUBJECT: CAUSE; next: REMEDIES [RULE]
-    format_failure         LABEL: SUBJECT: CAUSE; next: REMEDIES [RULE]
-
-Three others keep the commands out of the line:
-
-    format_with_rule       SUBJECT: CAUSE [RULE]
-    format_with_fix        CAUSE; INSTRUCTION, or INSTRUCTION
-    separate_commands      SUBJECT: CAUSE; next: INSTRUCTION: the command below
 """
 
 import sys
-from collections.abc import Callable, Iterable, Iterator, Sequence
-from itertools import chain, groupby
+from collections.abc import Iterable, Sequence
+from itertools import chain
 from typing import Protocol
 
 from guards.shared.naming import PAUSE_CLUSTER_PATCH, PAUSED_ANNOTATION
-from guards.shared.remedies import Purpose, Remedy, Risk, sort_by_risk
+from guards.shared.remedies import Remedy, sort_by_risk
+from guards.shared.remedy_wording import format_remedies
 from guards.shared.text import truncate_bytes
 
 UNLIMITED = sys.maxsize
@@ -47,12 +36,12 @@ class FindingLike(Protocol):
 
 
 def format_with_remedies(cause: str, remedies: Iterable[Remedy], limit: int = UNLIMITED) -> str:
-    """Return the cause and its remedies as one line, the least destructive remedy first."""
+    """Return `CAUSE; next: REMEDIES`, with the least destructive remedy first."""
     return _join_within_limit(cause, [tuple(remedies)], limit)
 
 
 def format_with_fix(cause: str, remedies: Iterable[Remedy]) -> str:
-    """Return the cause and the instructions of its remedies, without `next:` and without commands.
+    """Return `CAUSE; INSTRUCTION, or INSTRUCTION`, without `next:` and without commands.
 
     This is for a mistake in a file, where the caller prints its own next command.
     """
@@ -61,7 +50,7 @@ def format_with_fix(cause: str, remedies: Iterable[Remedy]) -> str:
 
 
 def format_with_rule(finding: FindingLike) -> str:
-    """Return a finding's subject, text and rule, without its remedies."""
+    """Return `SUBJECT: CAUSE [RULE]`, without the finding's remedies."""
     return _subject_and_text(finding) + _rule_tag(finding)
 
 
@@ -108,66 +97,8 @@ def separate_commands(finding: FindingLike) -> tuple[str, tuple[str, ...]]:
             return "the command below"
         return f"command {commands.index(command) + 1} below"
 
-    advice = "".join(_format_remedies([finding.remedies], format_command=reference))
+    advice = "".join(format_remedies([finding.remedies], format_command=reference))
     return _subject_and_text(finding) + advice, commands
-
-
-def group_instructions(remedy: Remedy) -> Iterator[tuple[str, tuple[str, ...]]]:
-    """Yield the text and the commands of each step. Consecutive steps with one text are shown as one."""
-    for index, (text, steps) in enumerate(groupby(remedy.steps, key=lambda step: step.text)):
-        instruction = f"then {text}" if index else text
-        yield instruction, tuple(step.command for step in steps if step.command)
-
-
-def with_connecting_words(remedies_per_finding: Sequence[Sequence[Remedy]]) -> Iterator[tuple[str, Remedy]]:
-    """Yield the remedies in the order of `sort_by_risk`, each after its connecting words, such as `or ` or `then `.
-
-    The remedies of one finding are alternatives to each other.
-    """
-    previous: Remedy | None = None
-    for remedy in sort_by_risk(chain.from_iterable(remedies_per_finding)):
-        conjunction = _conjunction(previous, remedy, remedies_per_finding)
-        warning = _risk_warning(previous, remedy)
-        yield conjunction + warning, remedy
-        previous = remedy
-
-
-def _conjunction(previous: Remedy | None, remedy: Remedy, remedies_per_finding: Sequence[Sequence[Remedy]]) -> str:
-    """Return the word that presents a remedy as the first one, an alternative, a follow-up or an addition."""
-    if previous is None:
-        return "next: "
-    if previous.finishes_a_revert:
-        return "or "
-    if remedy.purpose is Purpose.RERUN:
-        return "then "
-    if remedy.loss is not Risk.NOTHING:
-        return "or "
-    is_for_same_finding = any(previous in group and remedy in group for group in remedies_per_finding)
-    return "or " if is_for_same_finding else "also "
-
-
-def _risk_warning(previous: Remedy | None, remedy: Remedy) -> str:
-    """Return the words that warn of a remedy's risk, or "". Consecutive last resorts share one warning."""
-    if remedy.finishes_a_revert:
-        return f"{revert_introduction(remedy)}, "
-    if not remedy.is_last_resort:
-        return ""
-    if previous is not None and _is_introduced_as_last_resort(previous):
-        return ""
-    return "as a last resort, "
-
-
-def _is_introduced_as_last_resort(remedy: Remedy) -> bool:
-    return remedy.is_last_resort and not remedy.finishes_a_revert
-
-
-def revert_introduction(remedy: Remedy) -> str:
-    """Return the words that introduce a remedy whose run rolls out a revert that was made in git.
-
-    Such a remedy is listed first, where a reader expects the safest one, so the words state its risk.
-    """
-    risk = "can lose data" if remedy.is_last_resort else "skips a safeguard"
-    return f"to finish the revert, which {risk}"
 
 
 def format_pause_commands(commands: Sequence[str], limit: int = UNLIMITED) -> str:
@@ -188,7 +119,7 @@ def format_pause_commands(commands: Sequence[str], limit: int = UNLIMITED) -> st
 
 def _join_within_limit(cause: str, remedies_per_finding: Sequence[Sequence[Remedy]], limit: int) -> str:
     """Join the cause and the remedies within `limit` bytes. Drop remedies from the end, and then shorten the cause."""
-    parts = list(_format_remedies(remedies_per_finding, format_command=str))
+    parts = list(format_remedies(remedies_per_finding, format_command=str))
     # Long remedies must not crowd out the cause, so it keeps up to a third of the space.
     reserved_for_cause = min(_byte_length(cause), limit // 3)
     advice_limit = limit - reserved_for_cause
@@ -202,18 +133,6 @@ def _join_within_limit(cause: str, remedies_per_finding: Sequence[Sequence[Remed
     if advice:
         cause = cause.removesuffix(".")
     return truncate_bytes(cause, limit - _byte_length(advice)) + advice
-
-
-def _format_remedies(
-    remedies_per_finding: Sequence[Sequence[Remedy]], format_command: Callable[[str], str]
-) -> Iterator[str]:
-    """Yield the text of each remedy. `format_command` returns what to print for a command."""
-    for words, remedy in with_connecting_words(remedies_per_finding):
-        steps = []
-        for text, commands in group_instructions(remedy):
-            command_line = "; ".join(format_command(command) for command in commands)
-            steps.append(": ".join(part for part in (text, command_line) if part))
-        yield f"; {words}{'; '.join(steps)}"
 
 
 def _subject_and_text(finding: FindingLike) -> str:

@@ -51,14 +51,6 @@ NO_ROUND = "none"
 
 MACHINE_WEIGHT = 1000
 """The units that one machine adds to Argo's progress column. It dwarfs the one unit that each finished pod adds."""
-CONCLUDE_STEP = "conclude"
-"""The name of the Workflow step that revokes all permits and computes the input of the `afterRollout` hooks."""
-NOT_TERMINATED_STEP = "not-terminated"
-"""The name of the entrypoint's last step."""
-ENDING_TEMPLATE = "ending"
-"""The name of the template of the step `NOT_TERMINATED_STEP`, if there are `afterRollout` hooks."""
-HOOKS_ENDED_STEP = "hooks-not-terminated"
-"""The name of the step in `ENDING_TEMPLATE` that fails if the run was shut down during the `afterRollout` hooks."""
 TEMPLATE_REF_STEP = "referenced"
 """The name of the Argo step that runs a hook defined by `templateRef`."""
 

@@ -63,7 +63,7 @@ class Trial:
     """The definition of one hook's trial, which the WorkflowTemplate passes to the `verdict` step."""
 
     name: str
-    """The name of the trial's Argo task, and its key in the input of `hooks.encode_call`."""
+    """The name of the trial's Argo task, and its key in the input of `hooks.encode_hook_inputs`."""
     title: str
     """The trial's label in the result table, such as `afterMachine hook confirm`."""
     method: TrialMethod

@@ -9,7 +9,7 @@ from guards.kube.errors import KubeError
 from guards.kube.lease.lock import UnreadableLease
 from guards.parameters import SCOPES, Parameters
 from guards.runner.revocation import grants_permits, try_revoke
-from guards.shared.stages import CONCLUDE_STEP
+from guards.shared.ending_steps import CONCLUDE_STEP
 from guards.shared.suspension import WAIT_STEP
 from guards.steps.ending import run_conclude, run_report
 from guards.steps.environment import Environment

@@ -35,7 +35,8 @@ from guards.runner.notifier import Notifier
 from guards.runner.poller import Poller
 from guards.runner.revocation import grants_permits
 from guards.runner.session import LeaseSession, NoOpLeaseSession
-from guards.runner.standby import WaitSession, fetch_own_workflow, run_wait_loop, waiting_scope
+from guards.runner.standby import WaitLoop, WaitSession
+from guards.runner.waiting_workflow import fetch_workflow_and_track_approval, waiting_scope
 from guards.shared.durations import format_duration
 from guards.shared.suspension import WAIT_STEP
 from guards.steps.environment import Environment
@@ -74,7 +75,7 @@ def run_wait(environment: Environment, parameters: Parameters) -> Result:
 
     log_step_header(environment, parameters, "watches while the run waits, grants no permit")
     poller = new_poller(environment, parameters)
-    workflow = fetch_own_workflow(poller)
+    workflow = fetch_workflow_and_track_approval(poller)
     first_snapshot = first_poll(environment, parameters, poller)
     lease_state, _ = peek_lease(environment, parameters, poller)
     earlier_result = poller.call_with_retries(lambda: stored_result(environment, parameters, WAIT_STEP, lease_state))
@@ -87,7 +88,7 @@ def run_wait(environment: Environment, parameters: Parameters) -> Result:
     session.inherit_lease_state(lease_state)
     if under_way:
         poller.call_with_retries(session.reacquire)
-    return run_wait_loop(poller, first_snapshot, session, _new_notifier(environment, session))
+    return WaitLoop(poller, first_snapshot, session, _new_notifier(environment, session)).run()
 
 
 @dataclass(frozen=True)

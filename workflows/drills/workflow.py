@@ -18,8 +18,9 @@ from guards.kube.argo.unstarted import CANNOT_START_PREFIX, explain_unstarted_po
 from guards.kube.fields import get_str
 from guards.kube.ports import Object
 from guards.shared.durations import format_duration
-from guards.shared.naming import DRILL_TEMPLATE, drill_metadata, instance_labels
+from guards.shared.naming import DRILL_TEMPLATE, instance_labels
 from guards.shared.trials import DRILL_STEP, ROWS_OUTPUT, VERDICT_TEMPLATE
+from guards.shared.workflow_metadata import drill_metadata
 from workflows.submission.backend import ArgoBackend
 from workflows.submission.workflow import build_submission, submit
 from workflows.terminal.problem import CommandError

@@ -30,8 +30,8 @@ from guards.kube.argo.workflow import add_after_rollout_failure
 from guards.kube.ports import Object
 from guards.parameters import SCOPES, Parameters
 from guards.shared import sentences
+from guards.shared.ending_steps import CONCLUDE_STEP
 from guards.shared.hooks import CALL_PARAMETER, Phase
-from guards.shared.stages import CONCLUDE_STEP
 from guards.shared.suspension import (
     APPROVAL_TEMPLATE,
     CONTINUE_STEP,

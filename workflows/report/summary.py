@@ -20,7 +20,7 @@ from typing import NamedTuple
 
 from guards.core.history import MachineState
 from guards.core.wording import format_count
-from guards.shared import sentences
+from guards.shared import remedy_wording, sentences
 from guards.shared.cli_hints import cli_hint
 from guards.shared.durations import format_duration
 from guards.shared.hooks import Phase
@@ -119,11 +119,11 @@ def list_advice(report: Report, *, everything: bool) -> Iterator[Advice]:
 
     has_omitted = False
     remedies_by_cause = [cause.remedies for cause in report.causes]
-    for introduction, remedy in sentences.with_connecting_words(remedies_by_cause):
+    for introduction, remedy in remedy_wording.with_connecting_words(remedies_by_cause):
         if remedy.loss is not Risk.NOTHING and not everything:
             has_omitted = True
             continue
-        for index, (text, commands) in enumerate(sentences.group_instructions(remedy)):
+        for index, (text, commands) in enumerate(remedy_wording.group_instructions(remedy)):
             if index == 0:
                 text = introduction + text
             yield Advice(printable(text, MAX_MESSAGE_CHARS), _printable_commands(commands))

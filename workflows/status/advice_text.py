@@ -8,7 +8,7 @@ from collections.abc import Iterable, Iterator, Sequence
 from itertools import takewhile
 from typing import NamedTuple
 
-from guards.shared import sentences
+from guards.shared import remedy_wording, sentences
 from guards.shared.remedies import Purpose, Remedy, Risk
 from guards.shared.text import printable
 from workflows.live.hook_log import format_hook_log
@@ -67,7 +67,7 @@ def revert_lines(remedies: Iterable[Remedy]) -> list[str]:
     """Return the remedies that finish a revert, each below a heading that says what it can lose."""
     lines = []
     for remedy in remedies:
-        heading = sentences.revert_introduction(remedy).capitalize()
+        heading = remedy_wording.revert_introduction(remedy).capitalize()
         lines += format_section(f"{heading}:", remedy_lines([remedy]))
     return lines
 
@@ -77,7 +77,7 @@ def remedy_lines(remedies: Sequence[Remedy]) -> Iterator[str]:
     for position, remedy in enumerate(remedies):
         bullet = "  - "
         prefix = "then " if position > 0 and remedy.purpose is Purpose.RERUN else ""
-        for text, commands in sentences.group_instructions(remedy):
+        for text, commands in remedy_wording.group_instructions(remedy):
             yield from _instruction_lines(bullet, prefix + text, commands)
             bullet = "    "
             prefix = ""

@@ -10,7 +10,8 @@ from guards.kube.argo.nodes import FAILED_PHASES, STEP_NAMES, nodes_by_id, sort_
 from guards.kube.argo.rounds import own_template_name
 from guards.kube.fields import get_str
 from guards.kube.ports import Object
-from guards.shared.stages import ENDING_TEMPLATE, ROUNDS_TEMPLATE
+from guards.shared.ending_steps import ENDING_TEMPLATE
+from guards.shared.stages import ROUNDS_TEMPLATE
 from guards.shared.trials import TRIALS_TEMPLATE
 
 _BUILT_IN_NODE_NAME = re.compile(rf"\]\.({ROUNDS_TEMPLATE}|{TRIALS_TEMPLATE}|talosctl)\[|\.onExit")

@@ -40,9 +40,9 @@ from guards.kube.ports import Clock, ManagementCluster, Object
 from guards.parameters import Parameters
 from guards.shared import sentences
 from guards.shared.cli_hints import cli_hint
+from guards.shared.ending_steps import CONCLUDE_STEP
 from guards.shared.hooks import Phase
 from guards.shared.remedies import Remedy, inspection_remedy, suggest_rerun
-from guards.shared.stages import CONCLUDE_STEP
 from guards.shared.suspension import SUSPEND_OUTPUT, WAIT_STEP
 from guards.shared.trials import TRIALS_TEMPLATE, VERDICT_TEMPLATE
 

@@ -11,7 +11,7 @@ from guards.exits import Exit
 from guards.kube.ports import Clock, ManagementCluster
 from guards.output.journal import Journal
 from guards.runner.backstop.clusters import BackstopServices, ClusterPass
-from guards.runner.backstop.lost_events import start_missed_runs
+from guards.runner.backstop.lost_events import LostEventCheck
 from guards.runner.backstop.reports import BackstopReport
 from guards.subcommand_parameters import MAY_PING_OUTPUT, BackstopParameters
 
@@ -27,9 +27,11 @@ def run_backstop(
 ) -> Result:
     """Make one pass. If anything fails, the result has the exit code of the first failure."""
     services = services or BackstopServices()
+    lost_events = LostEventCheck(cluster, clock, parameters)
+    cluster_pass = ClusterPass(cluster, clock, parameters, services)
     reports = []
     # The lost events come first, so that their Clusters have a run when they are compared.
-    for stage in (start_missed_runs(cluster, clock, parameters), ClusterPass(cluster, clock, parameters, services)):
+    for stage in (lost_events.start_missed_runs(), cluster_pass.visit_all()):
         for report in stage:
             journal.log_line(clock.now(), report.message)
             reports.append(report)

@@ -20,7 +20,7 @@ from guards.kube.permits import MAX_MESSAGE_CHARS
 from guards.runner.gate_probe import gate_inactive_reason
 from guards.runner.gatekeeper import Gatekeeper
 from guards.runner.session import LeaseSession
-from guards.shared.naming import GATES_DELETE_MARKER
+from guards.shared.policy_reply import GATES_DELETE_MARKER
 from guards.shared.preconditions import Probe
 from guards.shared.remedies import safe_remedy
 from tests.guards.runner.api_server import NAME, ApiServer

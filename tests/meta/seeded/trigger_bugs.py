@@ -69,7 +69,7 @@ BUGS = (
     Bug("look-oldest", "guards/kube/fields.py", "return max((time", "return min((time", L + "test_time_of_the_last_spec_change_is_read_from_the_newest_managed_fields_entry"),
     Bug("look-duplicate-fails", LOOK, "    except Conflict:\n", "    except Malformed:\n", L + "test_periodic_resync_succeeds_if_the_sensor_has_just_created_the_same_workflow"),
     Bug("look-error-is-none", LOOK, "    except NotFound:\n", "    except KubeError:\n", L + "test_backstop_command_fails_on_an_api_error_and_names_the_affected_control_plane[look]"),
-    Bug("look-stops-at-the-first", LOOK, "yield error_report(f\"{kind}s in {namespace}\", error)\n        return",
+    Bug("look-stops-at-the-first", LOOK, "yield error_report(f\"{kind}s in {namespace}\", error)\n            return",
         "raise", L + "test_unreadable_namespace_or_control_plane_does_not_block_other_runs"),
     Bug("look-all-is-well", "guards/runner/backstop/__init__.py", "failures[0].exit if failures else Exit.DONE", "Exit.DONE",
         L + "test_unreadable_namespace_or_control_plane_does_not_block_other_runs"),

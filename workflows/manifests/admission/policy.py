@@ -9,7 +9,8 @@ from collections.abc import Iterable, Mapping, Sequence
 from guards.kube.access import CAPI_GROUP, MACHINE, MACHINE_SET, ROLLOUT_PERMIT
 from guards.parameters import Scope
 from guards.shared.cli_hints import cli_hint
-from guards.shared.naming import CLUSTER_LABEL, GATE_DISABLED, GATE_LABEL, GATES_DELETE_MARKER, permit_name, policy_name
+from guards.shared.naming import CLUSTER_LABEL, GATE_DISABLED, GATE_LABEL, permit_name, policy_name
+from guards.shared.policy_reply import GATES_DELETE_MARKER
 from workflows.manifests.admission import by_cluster, validations, variables
 from workflows.manifests.admission.by_cluster import GatedDelete
 from workflows.manifests.metadata import Manifest

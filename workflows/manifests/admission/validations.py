@@ -9,7 +9,7 @@ reads a field that may be absent.
 """
 
 from guards.kube.access import ROLLOUT_PERMIT
-from guards.shared.naming import GATE_CLOCK_PREFIX, GATE_LIVE_PREFIX, GATES_SPEC_MARKER
+from guards.shared.policy_reply import GATE_CLOCK_PREFIX, GATE_LIVE_PREFIX, GATES_SPEC_MARKER
 from workflows.manifests.admission.variables import unexpired_condition
 
 CONTROL_PLANE_NEEDS_PERMIT = """\

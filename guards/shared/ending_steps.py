@@ -1,0 +1,10 @@
+"""The names of the Argo steps that end a run, shared by the WorkflowTemplate and the code that reads Workflows."""
+
+CONCLUDE_STEP = "conclude"
+"""The name of the Workflow step that revokes all permits and computes the input of the `afterRollout` hooks."""
+NOT_TERMINATED_STEP = "not-terminated"
+"""The name of the entrypoint's last step."""
+ENDING_TEMPLATE = "ending"
+"""The name of the template of the step `NOT_TERMINATED_STEP`, if there are `afterRollout` hooks."""
+HOOKS_ENDED_STEP = "hooks-not-terminated"
+"""The name of the step in `ENDING_TEMPLATE` that fails if the run was shut down during the `afterRollout` hooks."""
