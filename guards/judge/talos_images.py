@@ -13,8 +13,9 @@ import re
 from guards.core.preconditions.images import Image, image_from_reference
 from guards.judge.required_image import RequiredImage, is_literal_image
 from guards.judge.successor import ConfigObject, Successor
+from guards.judge.talos.generation import is_generated
 from guards.judge.talos.merging import MAIN_DOCUMENT
-from guards.judge.talos.rendering import RenderedConfig, is_generated, render_config
+from guards.judge.talos.rendering import RenderedConfig, render_config
 from guards.judge.talos_components import (
     COMPONENTS,
     ETCD,

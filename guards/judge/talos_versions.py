@@ -9,7 +9,7 @@ from collections.abc import Iterator
 
 from guards.judge.findings import RuleFinding, RuleLevel
 from guards.judge.successor import Successor
-from guards.judge.talos.rendering import is_generated
+from guards.judge.talos.generation import is_generated
 from guards.judge.talos_images import find_installer_image
 from guards.judge.talos_version_sources import (
     find_boot_talos,

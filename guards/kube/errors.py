@@ -86,12 +86,14 @@ class Malformed(KubeError):
 
     exit = Exit.CONTRACT
 
-    def __init__(self, subject: str, problem: str = "", path: tuple[str, ...] = (), part: object = None) -> None:
-        """Create the error. `subject` is the object or the whole message, `problem` the mismatch, and `path` the field.
+    def __init__(
+        self, subject: str, problem: str = "", field_path: tuple[str, ...] = (), path_root: object = None
+    ) -> None:
+        """Create the error. `subject` is the object or the whole message, and `problem` the mismatch.
 
-        `part` is the JSON object at which the path starts.
+        `field_path` leads to the faulty field, starting at the JSON object `path_root`.
         """
         super().__init__(f"{subject}: {problem}" if problem else subject)
         self.problem = problem
-        self.field_path = path
-        self.path_root = part
+        self.field_path = field_path
+        self.path_root = path_root

@@ -72,6 +72,8 @@ def convert_last_run(last: LastRun, stored: dict[str, Any]) -> LastRun:
 def recover_findings(result: Result) -> Result:
     """Return a failure that was stored only as a message, with the findings that the message cites.
 
+    For example, `refused: no host is free; next: add one [hosts].` cites the finding `no host is free`.
+
     The remedies are not recovered. In plain text, a command that the run suggested looks the same as one that it
     merely quoted from another program's error.
     """
@@ -90,8 +92,8 @@ def recover_findings(result: Result) -> Result:
 def _parse_finding(text: str, rule: str) -> Finding:
     """Build a finding from one cause in a message, without the advice that follows the cause.
 
-    For an unmet precondition, the finding's `key` is the waiver that the advice names. Any other finding gets a `gist`,
-    or short form, from the first clause.
+    For an unmet precondition, the finding's `key` is the waiver that the advice names. Any other finding gets the first
+    clause as its short form, the `gist`.
     """
     clauses = split_clauses(text.removesuffix(".")) or [""]
     first_clause, *later_clauses = clauses

@@ -2,16 +2,8 @@
 
 from functools import partial
 
-from guards.kube.access import (
-    CONTROL_PLANE_GROUP,
-    EVENT,
-    INFRA_GROUP,
-    READ_VERBS,
-    Kind,
-    RbacRule,
-    cluster_rbac_rules,
-    rbac_rules_for,
-)
+from guards.kube.access import CONTROL_PLANE_GROUP, EVENT, INFRA_GROUP, READ_VERBS, Kind
+from guards.kube.rbac import RbacRule, cluster_rbac_rules, rbac_rules_for
 from guards.shared.naming import attention_lease_name, lease_name, permit_name
 from guards.simulator.state import COMMUNITY, KUBEADM
 from guards.simulator.world import World

@@ -18,9 +18,10 @@ from dataclasses import replace
 from datetime import timedelta
 from typing import Any, NamedTuple, TypeVar
 
-from guards.kube.access import RUN_RULES, Kind, RbacRule, pluralize_kind
+from guards.kube.access import Kind, pluralize_kind
 from guards.kube.errors import Conflict, Forbidden, NotFound, NotServed, Unreachable
 from guards.kube.ports import Object
+from guards.kube.rbac import RUN_RULES, RbacRule
 from guards.shared.values import Boot
 from guards.simulator import deletion, gaps, permits, stored, wire_community
 from guards.simulator.records import MachineRecord, ObjectRecord
@@ -56,7 +57,7 @@ class _CachedObject(NamedTuple):
 class Simulation(World):
     """A simulated management cluster and its clock. Its controllers run whenever the caller waits on the clock.
 
-    Any API request that guards.kube.access does not list is rejected. A successful simulated run therefore also shows
+    Any API request that guards.kube.rbac does not list is rejected. A successful simulated run therefore also shows
     that the exported RBAC Role is sufficient.
     """
 
@@ -176,7 +177,7 @@ class Simulation(World):
         version = self._admit_request("update", kind, namespace, name or "")
         name = stored.check_name(kind, name)
         record = self._get_record(kind, namespace, name)
-        assert isinstance(record, StoredObject), f"guards.kube.access lets nobody update a {kind}"
+        assert isinstance(record, StoredObject), f"guards.kube.rbac lets nobody update a {kind}"
         return self._render(stored.update(self, kind, version, record, body))
 
     def update_status(self, kind: Kind, namespace: str, body: Object, *, dry_run: bool = False) -> Object:
@@ -184,13 +185,13 @@ class Simulation(World):
         status_subresource = replace(kind, plural=f"{kind.plural}/status")
         self._admit_request("update", status_subresource, namespace, name or "")
         record = self._get_record(kind, namespace, stored.check_name(kind, name))
-        assert isinstance(record, StoredObject), f"guards.kube.access lets nobody update the status of a {kind}"
+        assert isinstance(record, StoredObject), f"guards.kube.rbac lets nobody update the status of a {kind}"
         return self._render(permits.update_status(self, record, body, dry_run=dry_run))
 
     def delete(self, kind: Kind, namespace: str, name: str, uid: str, resource_version: str) -> None:
         self._admit_request("delete", kind, namespace, name)
         record = self._get_record(kind, namespace, name)
-        assert isinstance(record, MachineRecord), f"guards.kube.access lets nobody delete a {kind}"
+        assert isinstance(record, MachineRecord), f"guards.kube.rbac lets nobody delete a {kind}"
 
         subject = f"{kind} {name}"
         _check_precondition(subject, "UID", expected=uid, actual=record.uid)

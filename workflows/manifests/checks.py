@@ -2,7 +2,7 @@
 
 from collections.abc import Iterator
 
-from guards.kube.access import RbacRule
+from guards.kube.rbac import RbacRule
 from guards.shared.check_specs import Check, ObjectCheck
 from guards.shared.workload_access import KUBECONFIGS_SECRET
 from workflows.site import Site

@@ -14,9 +14,9 @@ from guards.kube.access import (
     SIDERO_GROUP,
     TALOS_PROVIDER,
     TALOS_PROVIDER_NAME,
-    RbacRule,
     pluralize_kind,
 )
+from guards.kube.rbac import RbacRule
 from guards.shared.preconditions import PER_MACHINE_PROBES, parse_probes
 from workflows.site import Site
 from workflows.site.clusters import Cluster

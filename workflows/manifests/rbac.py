@@ -1,4 +1,4 @@
-"""Generation of the ServiceAccounts, Roles and RoleBindings from the API requests declared in guards.kube.access.
+"""Generation of the ServiceAccounts, Roles and RoleBindings from the API requests declared in guards.kube.rbac.
 
 No rule uses a wildcard or grants access to Secrets. There is one Role per namespace that holds Clusters, one in the run
 namespace, and a ClusterRole only for preconditions that list cluster-scoped kinds.
@@ -23,26 +23,24 @@ from collections.abc import Iterator, Sequence
 from itertools import chain
 from typing import NamedTuple
 
-from guards.kube.access import (
+from guards.kube.access import LEASE, ROLLOUT_PERMIT, Kind
+from guards.kube.argo.applied import CONFIG_MAP
+from guards.kube.rbac import (
     BACKSTOP_RUN_RULES,
     DRILL_RULES,
     EVENT_SOURCE_VERBS,
     GUARDS_RULES,
     HOOK_RULES,
-    LEASE,
     POD_EVENT_RULES,
-    ROLLOUT_PERMIT,
     RUN_RULES,
     SENSOR_RULES,
     SUBMITTER_RULES,
-    Kind,
     RbacRule,
     backstop_rbac_rules,
     cluster_rbac_rules,
     rbac_rules_for,
     select_read_only_rules,
 )
-from guards.kube.argo.applied import CONFIG_MAP
 from guards.shared.naming import (
     GUARDS_ACCOUNT,
     SUBMITTER_ACCOUNT,

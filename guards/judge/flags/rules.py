@@ -52,7 +52,8 @@ def removed_flag(successor: Successor) -> Iterator[RuleFinding]:
     if newest > table.NEWEST:
         text = (
             f"which flags and feature gates Kubernetes {format_minor_version(newest)} has removed; "
-            f"this release knows them up to {format_minor_version(table.NEWEST)}, so read the release notes of Kubernetes"
+            f"this release knows them up to {format_minor_version(table.NEWEST)}, "
+            "so read the release notes of Kubernetes"
         )
         yield RuleFinding(RuleLevel.NOT_CHECKED, successor.pool, successor.version, text)
 
@@ -63,14 +64,13 @@ def _make_finding(component: Component, setting: Setting, description: str) -> R
         f"{component.name} {format_minor_version(component.version)} does not start with {description}; "
         f"remove it from {setting.field_path} in git"
     )
-    # The version is uncertain if the image's tag does not show it. `setting.part` is the object that holds the setting.
-    # It is uncertain if the machine may not get it as written, as with a template that a ClusterClass may patch.
+    # The version is uncertain if the image's tag does not show it. The setting's object is uncertain if the machine
+    # may not get it as written, as with a template that a ClusterClass may patch.
     if not (component.is_certain and setting.config_object.is_certain):
         level = RuleLevel.WARNING
         text = f"if a new machine gets this version and this setting, {text}"
-    return RuleFinding(
-        level, setting.config_object, setting.value, text, explicit_waiver_name=f"{component.name}/{setting.name}"
-    )
+    waiver_name = f"{component.name}/{setting.name}"
+    return RuleFinding(level, setting.config_object, setting.value, text, explicit_waiver_name=waiver_name)
 
 
 def _removed_flags(component: Component) -> Iterator[InvalidSetting]:

@@ -13,7 +13,8 @@ from dataclasses import replace
 from guards.judge.findings import RuleFinding, RuleLevel
 from guards.judge.successor import ConfigObject, Successor
 from guards.judge.talos.checks import MACHINE_TYPES
-from guards.judge.talos.rendering import RenderedConfig, is_generated
+from guards.judge.talos.generation import is_generated
+from guards.judge.talos.rendering import RenderedConfig
 from guards.judge.talos.reporting import make_finding, value_finding
 
 
@@ -53,29 +54,30 @@ def _wrong_type_field(successor: Successor, rendering: RenderedConfig, config: C
     if node and node.text():
         if fault := _describe_mismatch(successor, node.text()):
             yield value_finding(successor, rendering, node, f"machine.type {fault}")
-        return
-
-    # The field can be missing only from a configuration that is given in `data`. Talos then starts a worker.
-    if is_generated(config):
-        return
-    if not rendering.is_exact or not rendering.main_document.at("machine"):
-        return
-    if not successor.capabilities.has_live_objects and config.placeholder_pattern.search(config.spec.text("data")):
-        return  # it may be filled in later
-    if fault := _describe_mismatch(successor, machine_type=""):
+    elif _data_lacks_type(successor, rendering, config) and (fault := _describe_mismatch(successor, machine_type="")):
         yield make_finding(RuleLevel.ERROR, config, config.spec, f"data: machine.type {fault}")
 
 
-def _describe_mismatch(successor: Successor, machine_type: str) -> str:
-    """Return the cause and the fix, or an empty string if there is no mismatch."""
+def _data_lacks_type(successor: Successor, rendering: RenderedConfig, config: ConfigObject) -> bool:
+    """Return whether a `machine.type` that was not found is certainly missing. Talos then starts a worker."""
+    if is_generated(config):
+        return False  # only a configuration that is given in `data` can lack it
+    if not rendering.is_exact or rendering.main_document.at("machine") is None:
+        return False
+    has_placeholders = config.placeholder_pattern.search(config.spec.text("data")) is not None
+    return successor.capabilities.has_live_objects or not has_placeholders  # in git, a placeholder may yet supply it
+
+
+def _describe_mismatch(successor: Successor, machine_type: str) -> str | None:
+    """Return the cause and the fix, or None if there is no mismatch."""
     if machine_type not in MACHINE_TYPES:
-        return ""  # other rules report an invalid type
+        return None  # other rules report an invalid type
 
     expected_type = "controlplane" if successor.is_control_plane else "worker"
     if machine_type == "init":
         effect = "starts an etcd cluster of its own"
     elif MACHINE_TYPES[machine_type] == expected_type:
-        return ""
+        return None
     elif successor.is_control_plane:
         effect = "is a worker, and never becomes an etcd member"
     else:

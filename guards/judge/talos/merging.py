@@ -1,15 +1,21 @@
 """Apply Talos patches to the part of a configuration that is known without generating it.
 
-Talos has two forms of patch: a *strategic merge* patch is a partial configuration, and a *JSON6902* patch is a list of
-operations. A `YamlNode` is a YAML value with its file and line. Unchanged values are not copied, so each value of the
-result can be traced to the patch that set it. Patching an absent path is no error here, because Talos may generate it.
+A patch is either a list of JSON6902 operations, or a partial configuration that is merged in. Mappings are merged by
+key, lists are appended, and `$patch: delete` removes a value:
+
+    configuration   {certSANs: [a], install: {disk: /dev/sda}}
+    patch           {certSANs: [b], install: {$patch: delete}}
+    result          {certSANs: [a, b]}
+
+Unchanged values are not copied, so each value of the result can be traced to the patch that set it.
 
 Source: configpatcher and merge in talos/pkg/machinery/config.
 """
 
-from collections.abc import Mapping, Sequence
+from collections.abc import Mapping
 from typing import TypeVar
 
+from guards.judge.talos.json6902 import UnpredictablePatch, apply_operation
 from guards.shared.located import YamlNode
 
 Documents = Mapping[tuple[str, str], YamlNode]
@@ -19,17 +25,7 @@ MAIN_DOCUMENT = "", ""
 UNNAMED = ""
 """The name in the key of a document that has only a kind, such as the HostnameConfig."""
 
-_SECTION_DEPTH = 2
-"""The number of keys in the path of a section, such as `/machine/install`."""
-_KEYS_READ_BY_RULES = ("image", "registries", "files")
-_MAX_INDEX_DIGITS = 9
-"""No real list needs more, and `int` raises an error for a very long number."""
-
 _Key = TypeVar("_Key")
-
-
-class UnpredictablePatch(Exception):
-    """The result of a patch depends on generated values, or the patch is malformed."""
 
 
 def apply_talos_patch(documents: Documents, patch: YamlNode) -> Documents:
@@ -41,7 +37,7 @@ def apply_talos_patch(documents: Documents, patch: YamlNode) -> Documents:
         for operation in patch.items():
             if document is None:
                 document = YamlNode({}, patch.place)
-            document = _apply_operation(document, operation)
+            document = apply_operation(document, operation)
     elif isinstance(patch.value, dict):
         document = _merge(document, patch)
     else:
@@ -93,105 +89,6 @@ def _merge_list(base: YamlNode | None, patch: YamlNode) -> YamlNode:
 
 def _is_deletion(node: YamlNode) -> bool:
     return node.text("$patch") == "delete"
-
-
-def _apply_operation(document: YamlNode, operation: YamlNode) -> YamlNode:
-    """Apply one JSON6902 operation. Raises UnpredictablePatch."""
-    verb = operation.text("op")
-    if verb == "test":
-        return document
-    path = _split_pointer(operation.text("path"))
-    if not path:
-        raise UnpredictablePatch
-
-    if verb in ("add", "replace"):
-        value = operation.entries().get("value") or YamlNode(None, operation.place)
-        return _with_value(document, path, value, operation)
-    if verb == "remove":
-        return _with_value(document, path, None, operation)
-    if verb in ("move", "copy"):
-        return _move_or_copy(document, path, operation)
-    raise UnpredictablePatch
-
-
-def _move_or_copy(document: YamlNode, path: Sequence[str], operation: YamlNode) -> YamlNode:
-    source = _split_pointer(operation.text("from"))
-    value = _value_at(document, source) if source else None
-    if value is None:
-        # The source may be a value that Talos generates. A dummy can take its place, unless the target is a whole
-        # section, or a field whose value a rule examines.
-        is_whole_section = len(path) <= _SECTION_DEPTH
-        if is_whole_section or any(key in _KEYS_READ_BY_RULES for key in path):
-            raise UnpredictablePatch
-        value = YamlNode("generated", operation.place)
-    elif operation.text("op") == "move":
-        document = _with_value(document, source, None, operation)
-    return _with_value(document, path, value, operation)
-
-
-def _split_pointer(pointer: str) -> list[str]:
-    """Return the keys of a JSON pointer such as `/machine/install`, with the escapes of RFC 6901 undone."""
-    escaped_keys = pointer.split("/")[1:]
-    return [key.replace("~1", "/").replace("~0", "~") for key in escaped_keys]
-
-
-def _list_index(key: str, length: int) -> int | None:
-    """Return the list index for one segment of a JSON pointer, or None if it is no index. `-` means the end."""
-    if key == "-":
-        return length
-    if key.isdecimal() and len(key) <= _MAX_INDEX_DIGITS:
-        return int(key)
-    return None
-
-
-def _value_at(node: YamlNode | None, path: Sequence[str]) -> YamlNode | None:
-    for key in path:
-        if node is None:
-            return None
-        index = _list_index(key, len(node.items()))
-        if not isinstance(node.value, list):
-            index = None  # in a mapping, a number is an ordinary key
-        node = node.at(key if index is None else index)
-    return node
-
-
-def _with_value(node: YamlNode | None, path: Sequence[str], value: YamlNode | None, operation: YamlNode) -> YamlNode:
-    """Return `node` with the value at the path, or without it if `value` is None."""
-    key, *child_path = path
-    if not child_path:
-        return _with_child(node, key, value, operation, overwrite=operation.text("op") == "replace")
-
-    child = _value_at(node, [key])
-    is_already_removed = value is None and child is None
-    if node is not None and is_already_removed:
-        return node
-    new_child = _with_value(child, child_path, value, operation)
-    return _with_child(node, key, new_child, operation, overwrite=True)
-
-
-def _with_child(
-    node: YamlNode | None, key: str, value: YamlNode | None, operation: YamlNode, *, overwrite: bool
-) -> YamlNode:
-    """Return `node` with one child set, or removed if `value` is None. A list item is inserted, unless `overwrite`.
-
-    An absent `node` is created: as a list if the key is an index, and otherwise as a mapping.
-    """
-    items = list(node.items()) if node else []
-    index = _list_index(key, len(items))
-    may_be_a_list = node is None or isinstance(node.value, list)
-    if index is None or not may_be_a_list:
-        entries = dict(node.entries()) if node else {}
-        _set_or_delete(entries, key, value)
-        return YamlNode(entries, operation.place)
-
-    # Slices tolerate an index beyond the end, which may be that of a generated item.
-    if value is None:
-        del items[index : index + 1]
-    elif overwrite:
-        items[index : index + 1] = [value]
-    else:
-        items.insert(index, value)
-    return YamlNode(items, operation.place)
 
 
 def _set_or_delete(entries: dict[_Key, YamlNode], key: _Key, value: YamlNode | None) -> None:

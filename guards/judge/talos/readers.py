@@ -10,9 +10,11 @@ from typing import NamedTuple
 
 from guards.judge.findings import RuleFinding, RuleLevel
 from guards.judge.successor import Successor
-from guards.judge.talos.checks import find_installer_node
+from guards.judge.talos.generation import is_generated
+from guards.judge.talos.installer import find_installer_node
+from guards.judge.talos.patch_sources import Patch
 from guards.judge.talos.releases import NEW_KEYS, NEW_KINDS, format_minor_version
-from guards.judge.talos.rendering import Patch, RenderedConfig, is_generated
+from guards.judge.talos.rendering import RenderedConfig
 from guards.judge.talos.reporting import as_warning_unless_metal, patch_finding, value_finding
 from guards.shared.located import YamlNode
 from guards.talos.versions import MinorVersion, parse_minor_version
@@ -50,7 +52,8 @@ def too_new_for_the_provider(successor: Successor, rendering: RenderedConfig) ->
         yield from _report_unknown_features(features, successor.provider_talos_version)
     elif features:
         newest = max(features, key=lambda feature: feature.min_talos_version)
-        text = f"{_PROVIDER_VERSION_TEXT}; for {newest.name} it must be built on {format_minor_version(newest.min_talos_version)}"
+        required_version = format_minor_version(newest.min_talos_version)
+        text = f"{_PROVIDER_VERSION_TEXT}; for {newest.name} it must be built on {required_version}"
         yield RuleFinding(RuleLevel.NOT_CHECKED, config, newest.node, text)
     elif uses_default_version and rendering.target_talos_version is None:  # the version to generate for is unknown
         text = f"{_PROVIDER_VERSION_TEXT}, which is the default of talosVersion"
@@ -61,9 +64,9 @@ def _report_unknown_features(features: list[VersionedFeature], provider: MinorVe
     for feature in features:
         if feature.min_talos_version > provider:
             text = (
-                f"{feature.name} needs Talos {format_minor_version(feature.min_talos_version)}, but the bootstrap provider is built on "
-                f"{format_minor_version(provider)}, so a new machine gets no configuration; "
-                "upgrade the provider first, or remove it"
+                f"{feature.name} needs Talos {format_minor_version(feature.min_talos_version)}, "
+                f"but the bootstrap provider is built on {format_minor_version(provider)}, "
+                "so a new machine gets no configuration; upgrade the provider first, or remove it"
             )
             yield patch_finding(feature.patch, feature.node, text)
 
@@ -82,7 +85,8 @@ def too_new_for_the_installer(successor: Successor, rendering: RenderedConfig) -
             continue
         since = NEW_KINDS.get(kind)
         if since and since > version:
-            text = f"{kind} needs Talos {format_minor_version(since)}, but the installer is of {tag}; upgrade it, or remove that"
+            required_version = format_minor_version(since)
+            text = f"{kind} needs Talos {required_version}, but the installer is of {tag}; upgrade it, or remove that"
             yield as_warning_unless_metal(successor, value_finding(successor, rendering, document, text))
 
 

@@ -1,20 +1,15 @@
 """Build the findings of the Talos checks, and attribute each to the object that the user must correct.
 
 A machine's Talos configuration is patched by its pool, and under Sidero Metal also by the ServerClass and the Server.
-The result is a `RenderedConfig`. Nobody knows in advance which Server the next machine will get, so one pool can have
-several renderings. A `RenderingCheck` examines a single one, and `for_each_server` applies it to all of them.
 """
 
-from collections.abc import Callable, Iterable, Iterator
 from dataclasses import replace
-from functools import wraps
 
 from guards.judge.findings import RuleFinding, RuleLevel
 from guards.judge.successor import ConfigObject, Successor
-from guards.judge.talos.rendering import Patch, RenderedConfig, render_config, render_per_server
+from guards.judge.talos.patch_sources import Patch
+from guards.judge.talos.rendering import RenderedConfig
 from guards.shared.located import YamlNode
-
-RenderingCheck = Callable[[Successor, RenderedConfig], Iterable[RuleFinding]]
 
 SIDERO_TEMPLATE = "MetalMachineTemplate"
 _METAL_TEMPLATES = (SIDERO_TEMPLATE, "DevMachineTemplate")
@@ -30,14 +25,14 @@ def is_metal_mode(successor: Successor) -> bool:
     return successor.infrastructure_kind in _METAL_TEMPLATES
 
 
-def make_finding(level: RuleLevel, part: ConfigObject, node: YamlNode, text: str) -> RuleFinding:
-    """Return a finding about the value `node` in the object `part`.
+def make_finding(level: RuleLevel, config_object: ConfigObject, node: YamlNode, text: str) -> RuleFinding:
+    """Return a finding about the value `node` in `config_object`.
 
     Correcting a ServerClass or a Server triggers no run, so an error in either also says how to start one.
     """
-    if level is RuleLevel.ERROR and part.kind in ("ServerClass", "Server"):
+    if level is RuleLevel.ERROR and config_object.kind in ("ServerClass", "Server"):
         text += ", and if a run has failed, start another with `capi-rollout submit`"
-    return RuleFinding(level, part, node, text)
+    return RuleFinding(level, config_object, node, text)
 
 
 def patch_finding(patch: Patch, node: YamlNode, text: str, level: RuleLevel = RuleLevel.ERROR) -> RuleFinding:
@@ -63,46 +58,3 @@ def as_warning_unless_metal(successor: Successor, finding: RuleFinding) -> RuleF
     if is_metal_mode(successor) or finding.level is not RuleLevel.ERROR:
         return finding
     return replace(finding, level=RuleLevel.WARNING, text=f"if the machines run Talos for bare metal, {finding.text}")
-
-
-def for_each_server(check: RenderingCheck) -> Callable[[Successor], Iterator[RuleFinding]]:
-    """Return a rule that applies the check to the configuration on each Server that the pool may get.
-
-    A fault that appears only with a Server's patches is reported for that Server. A Server's patches can also repair a
-    fault of the pool. So if the pool's Servers are known, a fault is reported only if it remains on one of them.
-    """
-
-    @wraps(check)
-    def rule(successor: Successor) -> Iterator[RuleFinding]:
-        unique: dict[object, RuleFinding] = {}
-        for finding in _check_pool_and_servers(check, successor):
-            unique.setdefault(finding.deduplication_key, finding)
-        return iter(unique.values())
-
-    return rule
-
-
-def _check_pool_and_servers(check: RenderingCheck, successor: Successor) -> Iterator[RuleFinding]:
-    pool_rendering = render_config(successor)
-    pool_findings = {finding.deduplication_key: finding for finding in check(successor, pool_rendering)}
-    has_known_server = any(server.is_certain for server in successor.candidate_servers or ())
-    if not has_known_server:
-        yield from pool_findings.values()
-
-    for rendering in render_per_server(successor):
-        server = rendering.server
-        assert server
-        server_has_patches = len(rendering.patch_steps) > len(pool_rendering.patch_steps)
-        if server_has_patches:
-            for finding in check(successor, rendering):
-                yield finding if finding.deduplication_key in pool_findings else _attribute_to_server(finding, server)
-        else:
-            yield from pool_findings.values()
-
-
-def _attribute_to_server(finding: RuleFinding, server: ConfigObject) -> RuleFinding:
-    """Move a finding to the Server whose patches cause it. Its text still names the object with the faulty value."""
-    if finding.config_object is server:
-        return finding
-    text = f"with its patches, {finding.config_object}: {finding.text}"
-    return make_finding(finding.level, server, server.spec, text)

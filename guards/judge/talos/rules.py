@@ -1,6 +1,6 @@
 """The rules for the Talos configuration.
 
-Each check examines a `RenderedConfig`: the configuration that results from applying the patches of the pool, and then those
+Each check examines a `RenderedConfig`: the result of applying the patches of the pool, and then those
 of Sidero's ServerClass and Server. Most checks are repeated for each Server that the pool's next machine may get.
 
 The built-in checks need no other program, and name the faulty value. talosctl knows every key, so it is asked about the
@@ -11,23 +11,24 @@ from collections.abc import Iterator
 
 from guards.judge.findings import Rule, RuleFinding, RuleLevel
 from guards.judge.successor import Successor
-from guards.judge.talos import checks, readers
+from guards.judge.talos import checks, conflicts, files, installer, readers
 from guards.judge.talos.install_disk import no_install_disk
 from guards.judge.talos.machine_type import wrong_machine_type
+from guards.judge.talos.per_server import RenderingCheck, for_each_server
 from guards.judge.talos.rendering import RenderedConfig
-from guards.judge.talos.reporting import SIDERO_TEMPLATE, RenderingCheck, for_each_server
+from guards.judge.talos.reporting import SIDERO_TEMPLATE
 from guards.judge.talos.validation import validate_with_talosctl
 
 _BUILT_IN_CHECKS: tuple[RenderingCheck, ...] = (
     checks.unusable_spec,
     checks.malformed_patch,
     wrong_machine_type,
-    checks.json6902_on_several_documents,
-    checks.conflicting_documents,
-    checks.hostname_beside_auto,
-    checks.kernel_arguments,
-    checks.unwritable_file,
-    checks.retired_installer,
+    conflicts.json6902_on_several_documents,
+    conflicts.conflicting_documents,
+    conflicts.hostname_beside_auto,
+    installer.kernel_arguments,
+    files.unwritable_file,
+    installer.retired_installer,
     readers.too_new_for_the_provider,
     readers.too_new_for_the_installer,
 )

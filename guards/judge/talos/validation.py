@@ -1,70 +1,23 @@
-"""The check of a rendered configuration by talosctl, which knows every key and value.
+"""Validate the Talos configuration of a pool's next machine with talosctl, which knows every key and value.
 
-talosctl starts from a *base*, which it generates or takes from the TalosConfig's `data`, applies the patches and
-validates the result. A rejection is an error, unless it may be due to an outdated talosctl, or to values that only the
-real provider generates. `placeholders` explains why each patch has an original and a blanked text.
-
-The inputs are:
-
-- A `Successor`, which describes a pool's next machine. Its `capabilities` say what the calling command can do, such as
-  run talosctl.
-- A `RenderedConfig`, which has that machine's patches in order. Its `contract` is the Talos version that the configuration
-  is generated for. A Sidero Server (a host) can add patches, so a pool can have several renderings.
-- Each patch's `part`, which is the object that contains it. An object is `certain` if the machine is sure to get it as
-  written. A patch `is_set_by_provider` if it stands for something that the provider sets itself.
-
-`validate_with_talosctl` first looks for a `_reason_to_skip`, and then gets the `_cached_verdict`. After a rejection,
-`_rejection_finding` decides how serious it is. After a pass, `_note_older_provider` says what may have been missed.
+talosctl applies the patches to a base configuration, which it generates or takes from the TalosConfig's `data`.
+Whatever it cannot judge, such as a value that is still a placeholder, is reported as not checked.
 """
 
-import json
-import re
-from collections.abc import Iterator, Sequence
-from dataclasses import dataclass
-from hashlib import sha256
+from collections.abc import Iterator
 
 from guards.judge.findings import RuleFinding, RuleLevel
 from guards.judge.successor import ConfigObject, Successor
-from guards.judge.talos.checks import MACHINE_TYPES
-from guards.judge.talos.placeholders import blank_placeholders, find_certain_rejection
-from guards.judge.talos.readers import find_new_features
-from guards.judge.talos.releases import TESTED_TALOS, format_minor_version
-from guards.judge.talos.rendering import (
-    DATA_FIELD,
-    NETWORK_PATCH,
-    Patch,
-    RenderedConfig,
-    declared_talos_version,
-    is_generated,
-    render_per_server,
-)
-from guards.judge.talos.reporting import is_metal_mode, make_finding
-from guards.talos.causes import FAILED_TEST, GENERIC_CAUSE, WRONG_TYPE, describe_rejection
-from guards.talos.talosctl import TALOSCTL_ENV_VAR, BaseConfig, Talosctl, TalosctlUnavailable
-from guards.talos.versions import MinorVersion, parse_minor_version
+from guards.judge.talos.generation import is_generated
+from guards.judge.talos.patch_sources import DATA_FIELD, NETWORK_PATCH, Patch
+from guards.judge.talos.placeholders import blank_placeholders
+from guards.judge.talos.rendering import RenderedConfig, render_per_server
+from guards.judge.talos.verdict_findings import note_older_provider, rejection_finding
+from guards.judge.talos.verdicts import BASE_INDEX, build_base, get_verdict
+from guards.talos.talosctl import TalosctlUnavailable
 
 MAX_SERVER_PATCH_SETS = 20
 """For how many different sets of Server patches talosctl runs. Each takes two processes, and a run is waiting."""
-_INSTALLER_TAG = re.compile(r"installer[\w/.-]{0,200}:(v\d+\.\d+)")
-_FULL_VERSION = re.compile(r"v\d+\.\d+\.\d+[-.\w]*")
-_SUBNET_PATH = re.compile(r"/cluster/network/(pod|service)Subnets/")
-_UNKNOWN_VERSION: MinorVersion = (0, 0)
-"""Compares as older than every real version."""
-_BASE_INDEX = -1
-_TALOSCTL_SETTING = f"preconditions.talosctl.tag in runs, otherwise {TALOSCTL_ENV_VAR}"
-
-
-@dataclass(frozen=True, slots=True)
-class _Verdict:
-    """What talosctl says, without secrets and independent of the objects, so that it can be cached."""
-
-    talosctl_version: str
-    patch_index: int = _BASE_INDEX
-    """The index of the rejected patch, or `_BASE_INDEX` for the base."""
-    cause: str = ""
-    """Empty if the configuration is valid."""
-    may_need_newer_talos: bool = False
-    """Whether a newer talosctl might accept what this one has rejected."""
 
 
 def validate_with_talosctl(successor: Successor, rendering: RenderedConfig) -> Iterator[RuleFinding]:
@@ -85,7 +38,7 @@ def validate_with_talosctl(successor: Successor, rendering: RenderedConfig) -> I
 
 def _validate_patches(successor: Successor, config: ConfigObject, rendering: RenderedConfig) -> Iterator[RuleFinding]:
     patches = _patches_to_apply(rendering)
-    base = _build_base(successor, config, rendering)
+    base = build_base(successor, config, rendering)
     base_node = config.spec.at(DATA_FIELD) or config.spec
     base_patch = Patch(config, DATA_FIELD, node=base_node, text=base.config_text)
     inputs = [base_patch, *patches]
@@ -96,15 +49,15 @@ def _validate_patches(successor: Successor, config: ConfigObject, rendering: Ren
         yield RuleFinding(RuleLevel.NOT_CHECKED, config, config.spec, text)
 
     try:
-        verdict = _cached_verdict(successor, base, originals, blanked_texts)
+        verdict = get_verdict(successor, base, originals, blanked_texts)
     except TalosctlUnavailable as error:
         yield RuleFinding(RuleLevel.UNKNOWN, config, config.spec, str(error))
         return
-    if verdict.cause:
-        rejected_patch = base_patch if verdict.patch_index == _BASE_INDEX else patches[verdict.patch_index]
-        yield _rejection_finding(successor, rendering, rejected_patch, verdict)
+    if verdict.is_rejected:
+        rejected_patch = base_patch if verdict.patch_index == BASE_INDEX else patches[verdict.patch_index]
+        yield rejection_finding(successor, rendering, rejected_patch, verdict)
     else:
-        yield from _note_older_provider(successor, config, patches, verdict)
+        yield from note_older_provider(successor, config, patches, verdict)
 
 
 def _blanked_text(successor: Successor, patch: Patch) -> str:
@@ -122,40 +75,8 @@ def _patches_to_apply(rendering: RenderedConfig) -> list[Patch]:
     return [patch for patch in patches if patch.name != NETWORK_PATCH]
 
 
-def _build_base(successor: Successor, config: ConfigObject, rendering: RenderedConfig) -> BaseConfig:
-    version = successor.version.text()
-    return BaseConfig(
-        machine_type=MACHINE_TYPES.get(config.spec.text("generateType"), "worker"),
-        talos_version=format_minor_version(rendering.target_talos_version or TESTED_TALOS),
-        kubernetes_version=version if _FULL_VERSION.fullmatch(version) else "",
-        config_text="" if is_generated(config) else config.spec.text(DATA_FIELD),
-        is_bare_metal=is_metal_mode(successor),
-    )
-
-
-def _note_older_provider(
-    successor: Successor, config: ConfigObject, patches: Sequence[Patch], verdict: _Verdict
-) -> Iterator[RuleFinding]:
-    """Yield a note if talosctl may have accepted keys that the bootstrap provider does not know yet."""
-    provider_version = successor.provider_talos_version
-    if not provider_version:
-        return
-    talosctl_version = parse_minor_version(verdict.talosctl_version)
-    if not talosctl_version or talosctl_version <= provider_version:
-        return
-
-    for patch in patches:
-        if patch.config_object is config and any(document.text("kind") for document in patch.documents):
-            text = (
-                "keys of Talos documents that are newer than the bootstrap provider; "
-                f"use talosctl {format_minor_version(provider_version)} ({_TALOSCTL_SETTING})"
-            )
-            yield RuleFinding(RuleLevel.NOT_CHECKED, config, config.spec, text)
-            return
-
-
-def _reason_to_skip(successor: Successor, config: ConfigObject, rendering: RenderedConfig) -> str:
-    """Return what goes unchecked if talosctl must not run for this rendering, or "" if it should run."""
+def _reason_to_skip(successor: Successor, config: ConfigObject, rendering: RenderedConfig) -> str | None:
+    """Return what goes unchecked if talosctl must not run for this rendering, or None if it should run."""
     if successor.capabilities.get_talosctl is None:
         return "the nested keys and the values of Talos patches, which need talosctl"
     is_unused_template = config is successor.pool  # such a template stands in for its missing pool
@@ -164,7 +85,7 @@ def _reason_to_skip(successor: Successor, config: ConfigObject, rendering: Rende
     server_patches = _server_patches(rendering)
     if server_patches and server_patches not in successor.cached(_patch_sets_to_validate):
         return f"talosctl's verdict on more than {MAX_SERVER_PATCH_SETS} different sets of Server patches"
-    return ""
+    return None
 
 
 def _server_patches(rendering: RenderedConfig) -> tuple[str, ...]:
@@ -176,85 +97,3 @@ def _patch_sets_to_validate(successor: Successor) -> list[tuple[str, ...]]:
     patch_sets = [_server_patches(rendering) for rendering in render_per_server(successor)]
     distinct_sets = dict.fromkeys(patches for patches in patch_sets if patches)
     return list(distinct_sets)[:MAX_SERVER_PATCH_SETS]
-
-
-def _cached_verdict(
-    successor: Successor, base: BaseConfig, originals: Sequence[str], blanked_texts: Sequence[str]
-) -> _Verdict:
-    """Return talosctl's verdict, running it only once for each combination of a base and patches."""
-    content = json.dumps([repr(base), originals, blanked_texts])
-    cache = successor.capabilities.cache
-    key = ("talosctl", sha256(content.encode()).digest())
-    if key not in cache:
-        assert successor.capabilities.get_talosctl
-        cache[key] = _ask_talosctl(successor.capabilities.get_talosctl(), base, originals, blanked_texts)
-    verdict: _Verdict = cache[key]
-    return verdict
-
-
-def _ask_talosctl(
-    talosctl: Talosctl, base: BaseConfig, originals: Sequence[str], blanked_texts: Sequence[str]
-) -> _Verdict:
-    rejection = find_certain_rejection(talosctl, base, originals, blanked_texts)
-    if rejection is None:
-        return _Verdict(talosctl.version)
-    safe_cause = describe_rejection(rejection.message, talosctl.knows_all_keys, originals)
-    return _Verdict(
-        talosctl_version=talosctl.version,
-        patch_index=rejection.patch_index,
-        cause=safe_cause,
-        may_need_newer_talos=rejection.may_need_newer_talos,
-    )
-
-
-def _rejection_finding(successor: Successor, rendering: RenderedConfig, patch: Patch, verdict: _Verdict) -> RuleFinding:
-    """Turn talosctl's rejection of a patch into a finding. It is an error only if a real machine would fail too."""
-    rejection = f"talosctl {verdict.talosctl_version} rejects {patch.name}: {verdict.cause}"
-    talosctl_version = parse_minor_version(verdict.talosctl_version) or _UNKNOWN_VERSION
-
-    needs_unknown_network = successor.cluster_network is None and _SUBNET_PATH.search(patch.text)
-    if verdict.cause == FAILED_TEST or needs_unknown_network:
-        text = f"{rejection}, but it may pass with the values that the provider generates"
-        return RuleFinding(RuleLevel.NOT_CHECKED, patch.config_object, patch.node, text)
-
-    if verdict.may_need_newer_talos and _newest_talos_version(successor, rendering, patch) > talosctl_version:
-        fix = f"correct it in git, or use their talosctl ({_TALOSCTL_SETTING})"
-        text = f"{rejection}, but the machines run a newer Talos; {fix}"
-        return RuleFinding(RuleLevel.UNKNOWN, patch.config_object, patch.node, text)
-
-    text = f"{rejection}; a new machine would not start, so correct it in git"
-    if verdict.may_need_newer_talos:
-        text += f", or use a newer talosctl if that knows it ({_TALOSCTL_SETTING})"
-    elif verdict.cause.startswith(GENERIC_CAUSE) or WRONG_TYPE in verdict.cause:
-        text += _advice_to_reproduce(successor, rendering, talosctl_version)
-    return make_finding(RuleLevel.ERROR, patch.config_object, patch.node, text)
-
-
-def _advice_to_reproduce(successor: Successor, rendering: RenderedConfig, talosctl_version: MinorVersion) -> str:
-    kind = "controlplane" if successor.is_control_plane else "worker"
-    contract = format_minor_version(rendering.target_talos_version or talosctl_version)
-    return (
-        f". Its whole message can quote secrets; to see it, save the patch as patch.yaml and run `talosctl gen "
-        f"config test https://test:6443 --talos-version {contract} -t {kind} -o test.yaml "
-        "--config-patch @patch.yaml && talosctl validate -m metal -c test.yaml`"
-    )
-
-
-def _newest_talos_version(successor: Successor, rendering: RenderedConfig, patch: Patch) -> MinorVersion:
-    """Return the newest Talos version whose keys the patch may use, or `_UNKNOWN_VERSION`."""
-    # talosVersion often stays at the version that the cluster was created with, while the installer is upgraded.
-    versions = []
-    for applied_patch in rendering.patches:
-        versions += [parse_minor_version(tag) for tag in _INSTALLER_TAG.findall(applied_patch.text)]
-    if not versions:
-        versions = [feature.min_talos_version for feature in find_new_features(patch)]
-    versions.append(declared_talos_version(successor))
-    known_versions = [version for version in versions if version]
-    newest = max(known_versions, default=_UNKNOWN_VERSION)
-
-    # The provider rejects a key that it does not know, however new the machine's Talos is.
-    is_strategic = bool(patch.documents) and not patch.is_json6902
-    is_parsed_by_provider = is_strategic and patch.config_object is successor.talos_config
-    if is_parsed_by_provider and successor.provider_talos_version:
-        return min(newest, successor.provider_talos_version)
-    return newest

@@ -9,7 +9,7 @@ import pytest
 
 from guards.core.rollout.messages.notifications import Message, NotificationEvent
 from guards.exits import Exit
-from guards.kube.access import RbacRule
+from guards.kube.rbac import RbacRule
 from guards.simulator import faults
 from guards.simulator.scenarios import WORKERS
 from guards.simulator.simulation import Simulation

@@ -6,7 +6,7 @@ Each would start an extra run, miss a run, or give a ServiceAccount too many per
 from tests.meta.seeded.bug import Bug
 
 TRIGGER, EVENTS, BACKSTOP = "workflows/sensor.py", "workflows/manifests/events.py", "workflows/manifests/backstop.py"
-RBAC, ACCESS, SITE = "workflows/manifests/rbac.py", "guards/kube/access.py", "workflows/site/keys.py"
+RBAC, ACCESS, SITE = "workflows/manifests/rbac.py", "guards/kube/rbac.py", "workflows/site/keys.py"
 UNATTENDED, LOOK, FLAGS = (
     "guards/core/requests/lost_events.py",
     "guards/runner/backstop/lost_events.py",

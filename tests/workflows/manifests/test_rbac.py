@@ -6,19 +6,16 @@ from typing import Any
 
 import pytest
 
-from guards.kube.access import (
+from guards.kube.access import INFRA_GROUP, TALOS_CONFIG, TALOS_CONTROL_PLANE, infrastructure_kind
+from guards.kube.rbac import (
     BACKSTOP_RUN_RULES,
     DRILL_RULES,
     EVENT_SOURCE_RULES,
-    INFRA_GROUP,
     RUN_RULES,
     SENSOR_RULES,
-    TALOS_CONFIG,
-    TALOS_CONTROL_PLANE,
     RbacRule,
     backstop_rbac_rules,
     cluster_rbac_rules,
-    infrastructure_kind,
     select_read_only_rules,
 )
 from workflows.site import Site
