@@ -8,10 +8,11 @@ from dataclasses import dataclass, replace
 from guards.core.poll import Poll
 from guards.core.rounds import RoundsStatus
 from guards.kube.access import WORKFLOW
+from guards.kube.argo.hook_pods import describe_unscheduled_hook, is_failed_hook
 from guards.kube.argo.nodes import nodes_by_id
 from guards.kube.argo.rounds import read_rounds_state
 from guards.kube.argo.run_status import is_suspended, not_rolling_reason, not_running_reason, stops_after_machine
-from guards.kube.argo.unstarted import describe_unscheduled_hook, explain_unstarted_pods, is_failed_hook
+from guards.kube.argo.unstarted import explain_unstarted_pods
 from guards.kube.errors import KubeError
 from guards.kube.ports import ManagementCluster, Object
 from guards.runner.revocation import PermitWithheld

@@ -12,10 +12,12 @@ from typing import Any
 
 from guards.core.verdict import Result
 from guards.exits import Exit
+from guards.kube.argo.built_in_steps import result_from_finished_steps
+from guards.kube.argo.early_failures import find_queue_failure
+from guards.kube.argo.failures import parse_failure_message
 from guards.kube.argo.nodes import list_argo_nodes, sort_by_start_time
 from guards.kube.argo.step_results import read_steps
 from guards.kube.argo.stops import reword_if_stopped
-from guards.kube.argo.workflow import find_queue_failure, parse_failure_message, result_from_finished_steps
 from guards.kube.fields import get_str
 from guards.kube.ports import Object
 from guards.shared.ending_steps import HOOKS_ENDED_STEP

@@ -11,7 +11,7 @@ from guards.core.rollout.tracking.approvals import note_manual_suspension, void_
 from guards.core.run_state import RunState
 from guards.core.verdict import Approval
 from guards.kube.access import WORKFLOW
-from guards.kube.argo import suspensions
+from guards.kube.argo.approvals import find_requested_approval, read_given_approvals
 from guards.kube.argo.event_output import get_output
 from guards.kube.argo.run_status import is_suspended, stops_after_machine
 from guards.kube.argo.step_results import read_steps
@@ -33,7 +33,7 @@ def fetch_workflow_and_track_approval(poller: Poller) -> Object:
     workflow = poller.call_with_retries(
         lambda: cluster.get(WORKFLOW, parameters.workflow_namespace, parameters.workflow_name)
     )
-    approval = suspensions.find_requested_approval(workflow)
+    approval = find_requested_approval(workflow)
     poller.journal.cancel_approval_on_exit(approval.id if approval else NO_APPROVAL_ID)
     return workflow
 
@@ -53,9 +53,9 @@ def waiting_scope(workflow: Object) -> Scope:
 def read_approvals(run_state: RunState, workflow: Object) -> tuple[RunState, Approval | None]:
     """Return the run state updated with the Workflow's approvals and suspension, and any requested approval."""
     suspended = is_suspended(workflow)
-    requested = suspensions.find_requested_approval(workflow)
+    requested = find_requested_approval(workflow)
     run_state = note_manual_suspension(run_state, requested, suspended=suspended)
-    granted_ids = suspensions.read_given_approvals(workflow, without=run_state.suspended_approval_id)
+    granted_ids = read_given_approvals(workflow, without=run_state.suspended_approval_id)
     is_stopping = stops_after_machine(workflow)
     workflow_state = replace(
         run_state.workflow, granted_approval_ids=granted_ids, is_suspended=suspended, is_stopping=is_stopping
@@ -68,7 +68,7 @@ def void_earlier_approval(run_state: RunState, workflow: Object) -> RunState:
 
     After `argo retry`, a node may have ended without any record of whether a person approved it.
     """
-    approval = suspensions.find_requested_approval(workflow)
+    approval = find_requested_approval(workflow)
     if approval and approval.is_resumed:
         return replace(run_state, suspended_approval_id=approval.id)
     return replace(run_state, suspended_approval_id=NO_APPROVAL_ID)
@@ -79,9 +79,9 @@ def has_pending_approval_changed(poller: Poller, old_workflow: Object) -> bool:
 
     The Workflow must be reread, because no watch notices when an operator resumes it.
     """
-    old_approval = suspensions.find_requested_approval(old_workflow)
+    old_approval = find_requested_approval(old_workflow)
     if old_approval is None or not old_approval.is_pending:
         return False
     workflow = fetch_workflow_and_track_approval(poller)
-    approval = suspensions.find_requested_approval(workflow)
+    approval = find_requested_approval(workflow)
     return approval != old_approval or is_suspended(workflow) != is_suspended(old_workflow)

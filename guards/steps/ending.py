@@ -17,8 +17,9 @@ from guards.core.verdict import Decision, Result
 from guards.exits import Exit
 from guards.kube.access import WORKFLOW
 from guards.kube.argo import timelines
+from guards.kube.argo.hook_runs import read_hook_runs
 from guards.kube.argo.nodes import nodes_by_id
-from guards.kube.argo.rounds import pools_with_rounds, read_hook_runs
+from guards.kube.argo.rounds import pools_with_rounds
 from guards.kube.argo.workflow import wait_for_run_result
 from guards.kube.capi.events import emit_end_event
 from guards.kube.errors import KubeError

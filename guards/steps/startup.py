@@ -27,6 +27,7 @@ from guards.kube.api.permissions import (
     used_kinds,
 )
 from guards.kube.argo import suspensions
+from guards.kube.argo.approvals import read_given_approvals
 from guards.kube.argo.nodes import find_queue_nodes, nodes_by_id
 from guards.kube.argo.rounds import read_rounds_state
 from guards.kube.argo.run_status import stops_after_machine
@@ -165,7 +166,7 @@ def read_workflow_state(environment: Environment, parameters: Parameters, poller
     workflow = poller.call_with_retries(lambda: environment.cluster.get(WORKFLOW, namespace, name))
     nodes = nodes_by_id(workflow)
     return WorkflowState(
-        granted_approval_ids=suspensions.read_given_approvals(workflow),
+        granted_approval_ids=read_given_approvals(workflow),
         can_suspend=suspensions.can_suspend(workflow),
         is_stopping=stops_after_machine(workflow),
         holds_semaphore=bool(find_queue_nodes(nodes.values())),

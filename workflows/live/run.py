@@ -19,12 +19,13 @@ from enum import StrEnum
 from guards.core.request_record import Origin
 from guards.core.verdict import Decision, Result
 from guards.kube.argo import suspensions
+from guards.kube.argo.approvals import read_given_approvals
 from guards.kube.argo.attempts import awaits_retry, has_failed_permanently
 from guards.kube.argo.history import count_replaced_machines, count_updated_machines
+from guards.kube.argo.hook_groups import PHASES_BY_TEMPLATE, first_failed_hook
 from guards.kube.argo.mutex import find_blocking_workflow
 from guards.kube.argo.nodes import STEP_NAMES, list_argo_nodes, nodes_by_id
 from guards.kube.argo.queue import in_queue_since
-from guards.kube.argo.rounds import PHASES_BY_TEMPLATE, first_failed_hook
 from guards.kube.argo.run_status import is_suspended, stops_after_machine
 from guards.kube.argo.step_results import StepResult, read_steps
 from guards.kube.argo.submissions import read_origin
@@ -198,7 +199,7 @@ def parse_run(workflow: Object) -> Run:
         stops_after_machine=stops_after_machine(workflow),
         is_no_op=_did_nothing(workflow, steps),
         has_pod_start_failure=bool(blocked_essential_steps),
-        approval_ids=frozenset() if result else suspensions.read_given_approvals(workflow),
+        approval_ids=frozenset() if result else read_given_approvals(workflow),
         last_step_at=_last_activity(steps),
         mutex_holder=find_blocking_workflow(workflow, cluster_namespace, cluster_name),
         failed_hook_and_node_id=first_failed_hook(nodes_by_id(workflow)) if has_failed else None,

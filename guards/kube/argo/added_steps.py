@@ -6,8 +6,8 @@ their failure shows only in the Workflow's Argo nodes.
 
 import re
 
+from guards.kube.argo.node_names import own_template_name
 from guards.kube.argo.nodes import FAILED_PHASES, STEP_NAMES, nodes_by_id, sort_by_start_time
-from guards.kube.argo.rounds import own_template_name
 from guards.kube.fields import get_str
 from guards.kube.ports import Object
 from guards.shared.ending_steps import ENDING_TEMPLATE

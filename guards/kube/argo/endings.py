@@ -15,9 +15,9 @@ from guards.core.request_record import Ending
 from guards.core.verdict import Decision, Result
 from guards.core.workflow_size import WORKFLOW_FULL_KEY
 from guards.exits import RETRIED_EXIT_CODES, Exit
-from guards.kube.argo import suspensions
+from guards.kube.argo.approvals import find_requested_approval
+from guards.kube.argo.hook_runs import read_hook_runs
 from guards.kube.argo.nodes import FAILED_PHASES, nodes_by_id
-from guards.kube.argo.rounds import read_hook_runs
 from guards.kube.argo.run_status import read_active_deadline, stops_after_machine
 from guards.kube.argo.step_results import StepResult, read_steps
 from guards.kube.fields import get_str, get_time
@@ -74,7 +74,7 @@ def _needs_operator(workflow: Object, ended_at: datetime) -> bool:
     if any(hooks.failure_message for hooks in read_hook_runs(nodes_by_id(workflow))):
         return True
 
-    approval = suspensions.find_requested_approval(workflow)
+    approval = find_requested_approval(workflow)
     if approval and approval.is_rejected:
         return True
 

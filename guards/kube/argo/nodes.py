@@ -15,7 +15,7 @@ import zlib
 from collections.abc import Iterable, Iterator
 from typing import NamedTuple
 
-from guards.kube.argo.rounds import is_in_template_ref
+from guards.kube.argo.node_names import is_in_template_ref
 from guards.kube.errors import Malformed
 from guards.kube.fields import describe_object, get_dict, get_str, get_time
 from guards.kube.ports import Object

@@ -23,8 +23,6 @@ Until then it holds the previous estimate, and its next report would overwrite t
 def mark_progress_complete(cluster: ManagementCluster, namespace: str, node_id: str) -> None:
     """Set a finished step's progress in Argo to 1/1, by updating its WorkflowTaskResult.
 
-    A running step reports an estimate of the whole run. If that stayed, Argo would count all of it as done.
-
     Writing to Argo's progress file would not work: Argo's sidecar reports it only once a minute, and not when the step
     ends.
     """

@@ -4,6 +4,7 @@ from collections.abc import Iterable, Iterator
 from dataclasses import dataclass
 from datetime import datetime, timedelta
 
+from guards.kube.argo.node_names import descendant_prefix
 from guards.kube.argo.nodes import find_queue_nodes, list_argo_nodes, sort_by_start_time
 from guards.kube.fields import get_str, get_time
 from guards.kube.ports import Object
@@ -37,19 +38,19 @@ def find_queue_periods(workflow: Object) -> Iterator[QueuePeriod]:
     """
     nodes = list_argo_nodes(workflow)
     for node in sort_by_start_time(find_queue_nodes(nodes)):
-        since = get_time(node, "startedAt")
-        until = _left_queue_at(node, nodes)
-        if since is None:
+        started_at = get_time(node, "startedAt")
+        ended_at = _left_queue_at(node, nodes)
+        if started_at is None:
             continue
-        if until is None:
+        if ended_at is None:
             if get_str(node, "synchronizationStatus", "waiting"):
-                yield QueuePeriod(since, None)
-        elif until - since >= MIN_REPORTED_WAIT:
-            yield QueuePeriod(since, until)
+                yield QueuePeriod(started_at, None)
+        elif ended_at - started_at >= MIN_REPORTED_WAIT:
+            yield QueuePeriod(started_at, ended_at)
 
 
 def _left_queue_at(node: Object, nodes: Iterable[Object]) -> datetime | None:
-    prefix = get_str(node, "name") + "["  # Argo names a child PARENT[INDEX].STEP
+    prefix = descendant_prefix(node)
     children = sort_by_start_time(child for child in nodes if get_str(child, "name").startswith(prefix))
     # The first child starts when the run gets its slot. A run that is stopped in the queue has none.
     return get_time(children[0], "startedAt") if children else get_time(node, "finishedAt")

@@ -64,8 +64,8 @@ def read_log_lines(workflow: Object) -> Iterator[LogLine]:
     created_at = creation_time(workflow)
     for step, pod in iter_step_pods(workflow):
         for stored_line in _stored_lines(pod):
-            at, line = _split_timestamp(stored_line, created_at)
-            yield LogLine(at, step, line)
+            logged_at, text = _split_timestamp(stored_line, created_at)
+            yield LogLine(logged_at, step, text)
 
 
 def _split_timestamp(stored_line: str, created_at: datetime) -> tuple[datetime | None, str]:

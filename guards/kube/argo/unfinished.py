@@ -33,7 +33,7 @@ def _parse_run(workflow: Object) -> tuple[str, UnfinishedRun] | None:
     if phase not in ("Pending", "Running"):
         return None
 
-    last_progress_at = creation_time(workflow)
+    last_activity_at = creation_time(workflow)
     is_queued = False
     with suppress(Malformed):  # one Workflow with unreadable nodes must not hide the runs of the other Clusters
         is_queued = in_queue_since(workflow) is not None
@@ -42,14 +42,14 @@ def _parse_run(workflow: Object) -> tuple[str, UnfinishedRun] | None:
             first_node = sort_by_start_time(nodes)[0]
             started_at = get_time(first_node, "startedAt")
             if started_at:
-                last_progress_at = max(last_progress_at, started_at)
+                last_activity_at = max(last_activity_at, started_at)
 
     run = UnfinishedRun(
         name=require_str(workflow, "metadata", "name"),
         uid=require_str(workflow, "metadata", "uid"),
         is_pending=phase == "Pending",
         is_queued_for_semaphore=is_queued,
-        last_activity_at=last_progress_at,
+        last_activity_at=last_activity_at,
     )
     namespace = get_label(workflow, f"{KEY_PREFIX}namespace")
     cluster = get_label(workflow, f"{KEY_PREFIX}cluster")

@@ -14,20 +14,15 @@ from typing import NamedTuple, Protocol, TypeVar
 
 from guards.kube.access import ANY_LABELS, EVENT, Kind
 from guards.kube.argo.nodes import FAILED_PHASES, nodes_by_id
-from guards.kube.argo.rounds import PHASES_BY_TEMPLATE, is_in_template_ref
 from guards.kube.errors import KubeError
-from guards.kube.fields import get_dict, get_list, get_str, get_time
+from guards.kube.fields import get_str, get_time
 from guards.kube.ports import Object
-from guards.shared.hooks import HOOK_TEMPLATE_PREFIX
 from guards.shared.text import printable
 
 T = TypeVar("T")
-
 CANNOT_START_PREFIX = "its pod cannot start: "
-_MAX_CAUSE_CHARS = 400
+MAX_CAUSE_CHARS = 400
 _TIMED_OUT = re.compile(r"^timeout$|(specified|exceeded its) deadline")
-_HOOK_NODE_NAME = re.compile(rf"\.({'|'.join(PHASES_BY_TEMPLATE)})\[\d+\]\.([a-z0-9-]+)")
-"""Captures the phase and the hook in an Argo node's name, as in `.after-machine[0].smoke-test`."""
 _NORMAL_STARTUP_MESSAGES = ("", "PodInitializing", "ContainerCreating")
 _POD_FAILURES = ("FailedMount", "FailedAttachVolume", "FailedCreatePodSandBox")
 _CONTAINER_FAILURES = ("Failed", "InspectFailed", "ErrImageNeverPull")
@@ -70,7 +65,7 @@ def explain_unstarted_pods(
     for node_id, node in candidates.items():
         cause = _find_cause(node_id, node, events)
         if cause not in _NORMAL_STARTUP_MESSAGES:
-            message = CANNOT_START_PREFIX + printable(cause, _MAX_CAUSE_CHARS)
+            message = CANNOT_START_PREFIX + printable(cause, MAX_CAUSE_CHARS)
             explained_nodes[node_id] = node | {"message": message}
     status = workflow["status"] | {"nodes": explained_nodes}
     return workflow | {"status": status}
@@ -91,45 +86,6 @@ def _find_cause(node_id: str, node: Object, events: list[_Event]) -> str:
     # Once the pod has timed out, Argo's message no longer gives the cause.
     argo_message = get_str(node, "message") if get_str(node, "phase") == "Pending" else ""
     return max(_unresolved_warnings(pod_events), key=len, default=argo_message)
-
-
-def is_hook(node: Object) -> bool:
-    return get_str(node, "templateName").startswith(HOOK_TEMPLATE_PREFIX) or is_in_template_ref(node)
-
-
-def is_failed_hook(node: Object) -> bool:
-    return is_hook(node) and get_str(node, "phase") in FAILED_PHASES
-
-
-def describe_unscheduled_hook(workflow: Object, nodes: Object, now: datetime) -> str:
-    """Describe a hook whose pod is still unscheduled after the hook's timeout. Empty if there is none.
-
-    The kubelet enforces that timeout, so a pod that never gets a Node would not fail by itself.
-    """
-    spec = get_dict(workflow, "status", "storedWorkflowTemplateSpec")
-    templates = {get_str(template, "name"): template for template in get_list(spec, "templates")}
-    for node in nodes.values():
-        if not is_hook(node) or get_str(node, "hostNodeName"):
-            continue
-
-        template = _hook_template(node, spec, templates)
-        timeout_seconds = str(template.get("activeDeadlineSeconds"))
-        name_match = _HOOK_NODE_NAME.search(get_str(node, "name"))
-        if not name_match or not timeout_seconds.isdecimal():
-            continue
-
-        if pending_duration(node, now).total_seconds() > int(timeout_seconds):
-            cause = printable(get_str(node, "message"), _MAX_CAUSE_CHARS) or "it is not scheduled"
-            phase_template, hook_name = name_match.groups()
-            return f"{PHASES_BY_TEMPLATE[phase_template]} hook {hook_name} failed ({CANNOT_START_PREFIX}{cause})"
-    return ""
-
-
-def _hook_template(node: Object, spec: Object, templates: dict[str, Object]) -> Object:
-    """Return the template that sets a hook's timeout. A `templateRef` hook gets it from the spec's defaults."""
-    if is_in_template_ref(node):
-        return get_dict(spec, "templateDefaults")
-    return templates.get(node["templateName"], {})
 
 
 def pending_duration(node: Object, now: datetime) -> timedelta:

@@ -1,7 +1,7 @@
 """Parse a Cluster object of either API version, v1beta1 or v1beta2. An invalid field raises Malformed."""
 
 from guards.core.model import ClusterFacts, Ready
-from guards.kube.capi.causes import flatten_message
+from guards.kube.capi.condition_messages import flatten_message
 from guards.kube.capi.conditions import CONDITIONS_PATH, LEGACY_CONDITIONS_PATH, get_condition
 from guards.kube.capi.paths import status_path
 from guards.kube.capi.references import parse_reference

@@ -12,7 +12,7 @@ _SEVERITY = {Ready.TRUE: 0, Ready.UNKNOWN: 1, Ready.FALSE: 2}
 
 @dataclass(frozen=True, slots=True)
 class Condition:
-    """One status condition. `found` is False if the object does not have the condition."""
+    """One status condition. `is_present` is False if the object does not have the condition."""
 
     status: Ready = Ready.UNKNOWN
     reason: str = ""
@@ -20,7 +20,6 @@ class Condition:
     last_transition_at: datetime | None = None
     is_present: bool = False
     observed_generation: int | None = None
-    """The condition's observedGeneration."""
 
 
 MISSING_CONDITION = Condition()

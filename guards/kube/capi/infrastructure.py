@@ -1,7 +1,7 @@
 """Find the template that each control-plane infrastructure machine was cloned from, for any provider's kind.
 
 The Talos provider replaces a machine if, for example, its MetalMachine was cloned from another MetalMachineTemplate
-than the control plane now names. That template is called the machine's *origin*.
+than the control plane now names.
 
 The kind may not be installed, or RBAC may not allow reading it. The reader then returns the reason instead of raising,
 and the pool's state counts as unknown, never as up to date.
@@ -16,7 +16,7 @@ from guards.kube.capi.rows import parse_infrastructure_machine
 from guards.kube.errors import Forbidden, NotServed
 from guards.shared.values import Reference
 
-Origins = dict[Reference, Reference | None]
+SourceTemplates = dict[Reference, Reference | None]
 """The template that each infrastructure machine was cloned from, or None if the machine does not record it."""
 
 
@@ -43,7 +43,7 @@ class InfrastructureReader:
         """Forget which kinds RBAC did not allow reading, because the Role may have been extended since."""
         self._forbidden_errors.clear()
 
-    def find_source_templates(self, references: Iterable[Reference]) -> tuple[Origins, tuple[str, ...]]:
+    def find_source_templates(self, references: Iterable[Reference]) -> tuple[SourceTemplates, tuple[str, ...]]:
         """Return the template that each infrastructure machine was cloned from, and the reasons for any failed lookups.
 
         Pass a reference without a name to test only whether its kind can be read.
@@ -52,16 +52,16 @@ class InfrastructureReader:
         for reference in references:
             by_kind.setdefault((reference.group, reference.kind), []).append(reference)
 
-        origins: Origins = {}
+        templates: SourceTemplates = {}
         reasons = []
         for machines in by_kind.values():
             try:
-                origins |= self._origins_of_one_kind(machines)
+                templates |= self._templates_of_one_kind(machines)
             except _UnreadableKind as reason:
                 reasons.append(str(reason))
-        return origins, tuple(reasons)
+        return templates, tuple(reasons)
 
-    def _origins_of_one_kind(self, machines: list[Reference]) -> Origins:
+    def _templates_of_one_kind(self, machines: list[Reference]) -> SourceTemplates:
         """Return the templates of machines that share a kind. Retry once if an upgrade has removed the API version."""
         machines_by_name = {machine.name: machine for machine in machines if machine.name}
         sample = machines[0]  # any of them identifies the kind
@@ -76,7 +76,7 @@ class InfrastructureReader:
         except NotServed as error:
             raise _UnreadableKind(_not_served_message(kind, error)) from error
 
-    def _list(self, kind: Kind, machines_by_name: dict[str, Reference]) -> Origins:
+    def _list(self, kind: Kind, machines_by_name: dict[str, Reference]) -> SourceTemplates:
         try:
             return self.cache.list_or_fetch(kind, parse_infrastructure_machine, machines_by_name)
         except Forbidden as error:

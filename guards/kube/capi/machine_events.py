@@ -4,7 +4,7 @@ from collections.abc import Iterable
 from datetime import datetime
 
 from guards.kube.access import ANY_LABELS, EVENT
-from guards.kube.capi.causes import MAX_REASON_CHARS, flatten_message
+from guards.kube.capi.condition_messages import MAX_REASON_CHARS, flatten_message
 from guards.kube.capi.control_planes.adapter import Adapter, MachineEvent
 from guards.kube.capi.machines import ParsedMachine
 from guards.kube.errors import Forbidden, NotServed, Unauthenticated

@@ -6,7 +6,6 @@ Machine's current generation. A stale status does not show whether the machine w
 """
 
 from dataclasses import dataclass, replace
-from datetime import timedelta
 
 from guards.core.model import Ready
 from guards.kube.capi.conditions import (
@@ -16,27 +15,13 @@ from guards.kube.capi.conditions import (
     Condition,
     get_condition,
 )
-from guards.kube.fields import (
-    creation_time,
-    get_int,
-    get_label,
-    get_list,
-    get_str,
-    get_time,
-)
+from guards.kube.fields import get_int, get_label, get_list, get_str
 from guards.kube.ports import Object
 from guards.shared.naming import CONTROL_PLANE_LABEL
 
 UNSEEN_REASONS = {"ConnectionDown", "InternalError", "InspectionFailed"}
 """The reasons of NodeHealthy=Unknown which mean that Cluster API cannot inspect the Node, not that it is unhealthy."""
-
 _HEALTH_CONDITIONS = ("NodeHealthy", "HealthCheckSucceeded")
-
-SAME_MOMENT_TOLERANCE = timedelta(seconds=10)
-"""Two timestamps that are at most this far apart count as the same moment.
-
-The period is too short for a Node to become Ready, receive data and fail again.
-"""
 
 
 @dataclass(frozen=True, slots=True)
@@ -80,9 +65,7 @@ def _build_health(machine: Object, ready: Condition, node_healthy: Condition, av
     if not get_str(machine, "status", "nodeRef", "name"):
         unseen_reasons.discard("InspectionFailed")  # there is no Node to inspect yet
 
-    is_stale = bool(unseen_reasons)
-    if not is_stale:
-        is_stale = _is_unreconciled(machine) and ready.is_present
+    is_stale = bool(unseen_reasons) or (_is_unreconciled(machine) and ready.is_present)
     return MachineHealth(
         ready_condition=ready,
         available_status=available,
@@ -141,26 +124,3 @@ def is_kubelet_silent(node_ready: Condition) -> bool:
 def is_failing(machine: Object, path: tuple[str, ...]) -> bool:
     """Return whether the Machine's Node is unhealthy, or the Machine has failed a MachineHealthCheck."""
     return any(get_condition(machine, path, kind).status is Ready.FALSE for kind in _HEALTH_CONDITIONS)
-
-
-def was_never_available(machine: Object, path: tuple[str, ...]) -> bool:
-    """Return whether Available has been False since the Machine was created.
-
-    Ready cannot show that, because it alternates between False and Unknown while a machine starts.
-    """
-    available = get_condition(machine, path, "Available")
-    if available.status is not Ready.FALSE or available.last_transition_at is None:
-        return False
-    # After a restore from a backup, a condition can be much older than its Machine, which must not count.
-    return abs(available.last_transition_at - creation_time(machine)) <= SAME_MOMENT_TOLERANCE
-
-
-def was_never_ready(machine: Object, node_ready: Condition) -> bool:
-    """Return whether the Node has not been Ready since the Machine was created, or since the Node appeared."""
-    # A Machine enters the phase Running when its Node is found, and `lastUpdated` is when the phase last changed.
-    is_running = get_str(machine, "status", "phase") == "Running"
-    found_at = get_time(machine, "status", "lastUpdated") if is_running else None
-    if node_ready.status is Ready.TRUE or node_ready.last_transition_at is None:
-        return False
-    start_times = (creation_time(machine), found_at)
-    return any(abs(node_ready.last_transition_at - start) <= SAME_MOMENT_TOLERANCE for start in start_times if start)

@@ -1,30 +1,20 @@
-"""Parse a v1beta1 or v1beta2 Machine object into a MachineRow with the fields that the rules need.
+"""Parse a v1beta1 or v1beta2 Machine into the fields that the rules need. `MachineFacts` documents most of them.
 
-A *row* has only what one object says about itself. `assemble_snapshot` later combines the rows of all objects, to find
-each Machine's pool and whether it is outdated. Most fields are inherited from `MachineFacts`, and are documented there.
-
-Cluster API has two formats of conditions: the *legacy* or old one of v1beta1, and the new one of v1beta2. An object can
-carry both at either API version, but in different fields. The argument `version` is the API version at which the
-Machine was read, and selects those fields from `CONDITIONS_PATH` and `LEGACY_CONDITIONS_PATH`. There are three cases:
-
-- The Machine has new conditions. They give its `health`.
-- It has only legacy ones, and was read at v1beta1. They give its `legacy_health`.
-- It has no conditions yet, or only legacy ones at v1beta2, as just after an upgrade of Cluster API. Both are None.
+Cluster API has two formats of conditions: the legacy one of v1beta1, and the new one of v1beta2. A Machine can carry
+both. Where they are stored depends on `version`, the API version at which the Machine was read.
 """
 
-import re
 from collections.abc import Iterator, Mapping
 from dataclasses import dataclass, field
 from datetime import timedelta
-from functools import partial
 
-from guards.core.evidence import is_ip
 from guards.core.model import MachineFacts, Ready
 from guards.kube.capi import causes
-from guards.kube.capi.causes import MAX_REASON_CHARS
+from guards.kube.capi.condition_messages import MAX_REASON_CHARS, describe_condition
 from guards.kube.capi.conditions import (
     CONDITIONS_PATH,
     LEGACY_CONDITIONS_PATH,
+    MISSING_CONDITION,
     Condition,
     conditions_by_type,
     get_condition,
@@ -38,17 +28,23 @@ from guards.kube.capi.machine_health import (
     node_ready_condition,
     read_health,
     read_legacy_health,
-    was_never_available,
-    was_never_ready,
+)
+from guards.kube.capi.machine_history import was_never_available, was_never_ready
+from guards.kube.capi.machine_hosts import (
+    has_host,
+    is_provisioned,
+    read_hostnames,
+    read_ip_addresses,
+    read_sidero_server,
 )
 from guards.kube.capi.references import parse_reference
+from guards.kube.capi.remediation_blockers import find_remediation_blockers
 from guards.kube.capi.teardown import read_teardown
 from guards.kube.capi.updates import outdated_kubelet_version, read_in_place_update
 from guards.kube.fields import (
     Owner,
     creation_time,
     get_annotation,
-    get_bool,
     get_label,
     get_list,
     get_metadata_map,
@@ -60,14 +56,7 @@ from guards.kube.fields import (
 )
 from guards.kube.ports import Object
 from guards.parameters import Role, Scope, required_condition_types
-from guards.shared.naming import (
-    CONTROL_PLANE_LABEL,
-    DELETE_MACHINE,
-    ETCD_LEAVING,
-    PAUSED_ANNOTATION,
-    REMEDIATE_MACHINE,
-    SKIP_REMEDIATION,
-)
+from guards.shared.naming import CONTROL_PLANE_LABEL, DELETE_MACHINE, ETCD_LEAVING, PAUSED_ANNOTATION, SKIP_REMEDIATION
 from guards.shared.values import Reference
 
 FIRST_RECONCILE_GRACE = timedelta(minutes=1)
@@ -76,14 +65,8 @@ FIRST_RECONCILE_GRACE = timedelta(minutes=1)
 A transition within this time is assumed to be the initial value. A later one may be a real change, such as the end of a
 pause.
 """
-
-
 MAX_DELETION_CHARS = 600
 """The maximum number of characters kept from a deletion's message. A drain's message lists pods and budgets."""
-
-_DNS_LABEL = r"[A-Za-z0-9]([-A-Za-z0-9]{0,61}[A-Za-z0-9])?"
-_HOST_NAME = re.compile(rf"(?=.{{1,253}}\Z){_DNS_LABEL}(\.{_DNS_LABEL})*")
-"""A DNS name: at most 253 characters, in labels of at most 63."""
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
@@ -112,31 +95,31 @@ class ParsedMachine(MachineFacts):
 
 
 def parse_machine(machine: Object, version: str, required_conditions: tuple[str, ...] = ()) -> ParsedMachine:
-    """Parse a Machine object into a MachineRow.
+    """Parse a Machine object into a ParsedMachine.
 
     `required_conditions` lists the extra conditions that a machine must meet to count as available. Some may be only
     for control-plane machines or only for workers, and are skipped for a Machine of the other role.
     """
     conditions_path = CONDITIONS_PATH[version]
-    read_condition = partial(get_condition, machine, conditions_path)
     has_new_conditions = bool(get_list(machine, *conditions_path))
     # The legacy conditions stand in only for a Machine that has no v1beta2-style ones.
-    only_old_conditions = bool(get_list(machine, *LEGACY_CONDITIONS_PATH[version])) and not has_new_conditions
-    has_legacy_health = version == "v1beta1" and only_old_conditions
+    has_only_legacy_conditions = bool(get_list(machine, *LEGACY_CONDITIONS_PATH[version])) and not has_new_conditions
+    has_legacy_health = version == "v1beta1" and has_only_legacy_conditions
 
     deleting_since = get_time(machine, "metadata", "deletionTimestamp")
-    node = get_str(machine, "status", "nodeRef", "name")
-    infrastructure_ready = _is_provisioned(machine, version) and not causes.is_infrastructure_unready(machine, version)
+    deleting = get_condition(machine, conditions_path, "Deleting") if deleting_since else MISSING_CONDITION
+    node_name = get_str(machine, "status", "nodeRef", "name")
+    infrastructure_ready = is_provisioned(machine, version) and not causes.is_infrastructure_unready(machine, version)
 
-    control_plane = get_label(machine, CONTROL_PLANE_LABEL) is not None
-    scope: Role = Scope.CONTROL_PLANE if control_plane else Scope.WORKERS
+    is_control_plane = get_label(machine, CONTROL_PLANE_LABEL) is not None
+    scope: Role = Scope.CONTROL_PLANE if is_control_plane else Scope.WORKERS
     required_types = required_condition_types(required_conditions, scope)
-    awaits_bootstrap_data = not node and causes.awaits_bootstrap_data(machine, version)
+    awaits_bootstrap_data = not node_name and causes.awaits_bootstrap_data(machine, version)
 
     update = read_in_place_update(machine, conditions_path)
     node_ready = node_ready_condition(machine, version)
-    pause = read_condition("Paused")
-    requirements = [read_condition(name) for name in required_types]
+    pause = get_condition(machine, conditions_path, "Paused")
+    requirements = [get_condition(machine, conditions_path, name) for name in required_types]
     transition_times = [
         condition.last_transition_at for condition in (pause, *requirements) if condition.last_transition_at
     ]
@@ -147,18 +130,18 @@ def parse_machine(machine: Object, version: str, required_conditions: tuple[str,
         uid=require_str(machine, "metadata", "uid"),
         resource_version=require_str(machine, "metadata", "resourceVersion"),
         cluster_name=get_str(machine, "spec", "clusterName"),
-        is_control_plane=control_plane,
+        is_control_plane=is_control_plane,
         owner=get_owner(machine),
         created_at=creation_time(machine),
         deleting_since=deleting_since,
-        deletion_message=_describe_deletion(read_condition("Deleting")) if deleting_since else "",
-        teardown=read_teardown(machine, read_condition("Deleting")) if deleting_since else None,
+        deletion_message=_describe_deletion(deleting),
+        teardown=read_teardown(machine, deleting) if deleting_since else None,
         # Health and provisioning
         health=read_health(machine, conditions_path) if has_new_conditions else None,
         legacy_health=read_legacy_health(machine) if has_legacy_health else None,
-        has_only_legacy_conditions=only_old_conditions,
-        node_name=node,
-        waiting_for_node_message="" if node else causes.missing_node_cause(machine, version, MAX_REASON_CHARS),
+        has_only_legacy_conditions=has_only_legacy_conditions,
+        node_name=node_name,
+        waiting_for_node_message="" if node_name else causes.missing_node_cause(machine, version, MAX_REASON_CHARS),
         infrastructure_ready=infrastructure_ready,
         awaits_bootstrap_data=awaits_bootstrap_data,
         not_ready_message=_why_not_ready(
@@ -175,13 +158,13 @@ def parse_machine(machine: Object, version: str, required_conditions: tuple[str,
         # Availability, and the state of the host and the Node
         unmet_condition_messages=tuple(_unmet_conditions(machine, conditions_path, required_types)),
         paused=get_annotation(machine, PAUSED_ANNOTATION) is not None,
-        addresses=tuple(_ip_addresses(machine)),
-        hostnames=_hostnames(machine),
+        addresses=tuple(read_ip_addresses(machine)),
+        hostnames=read_hostnames(machine),
         is_kubelet_unresponsive=is_kubelet_silent(node_ready),
         node_ready_status=node_ready.status,
         node_ready_since=node_ready.last_transition_at,
-        has_host=_has_host(machine, version),
-        server_name=_sidero_server(machine),
+        has_host=has_host(machine, version),
+        server_name=read_sidero_server(machine),
         was_never_available=was_never_available(machine, conditions_path),
         was_node_never_ready=_was_node_never_ready(machine, node_ready, was_updated=update.changed_at is not None),
         was_paused=_was_paused(machine, pause),
@@ -189,13 +172,13 @@ def parse_machine(machine: Object, version: str, required_conditions: tuple[str,
         conditions_changed_at=max(transition_times, default=None),
         certificates_expire_at=get_time(machine, "status", "certificatesExpiryDate"),
         # Marks that operators and other controllers have set
-        remediation_blocked_reasons=tuple(_remediation_blockers(machine, version)),
+        remediation_blocked_reasons=tuple(find_remediation_blockers(machine, version)),
         skips_remediation=get_annotation(machine, SKIP_REMEDIATION) is not None,
         has_delete_annotation=get_annotation(machine, DELETE_MACHINE) is not None,
         is_leaving_etcd=get_annotation(machine, ETCD_LEAVING) == "true",
         has_failed_health_condition=is_failing(machine, conditions_path),
         labels=get_metadata_map(machine, "labels"),
-        control_plane_machine=_parse_member(machine, version) if control_plane else None,
+        control_plane_machine=_parse_control_plane_machine(machine, version) if is_control_plane else None,
     )
 
 
@@ -206,33 +189,7 @@ def _was_node_never_ready(machine: Object, node_ready: Condition, *, was_updated
     return not was_updated and was_never_ready(machine, node_ready)
 
 
-def _is_provisioned(machine: Object, version: str) -> bool:
-    if version == "v1beta2":
-        return get_bool(machine, "status", "initialization", "infrastructureProvisioned")
-    return get_bool(machine, "status", "infrastructureReady")
-
-
-def _has_host(machine: Object, version: str) -> bool:
-    """Return whether the infrastructure provider has assigned a host to the Machine."""
-    if get_str(machine, "spec", "providerID") or get_list(machine, "status", "addresses"):
-        return True
-    return _is_provisioned(machine, version)
-
-
-def _hostnames(machine: Object) -> tuple[str, ...]:
-    return tuple(name for name in _addresses_of_type(machine, "Hostname") if _HOST_NAME.fullmatch(name))
-
-
-def _sidero_server(machine: Object) -> str:
-    """Return the name of the Sidero Server in the Machine's providerID, or "".
-
-    Only a valid object name is accepted, because it ends up in commands that an operator will copy.
-    """
-    match = re.fullmatch(r"sidero://([a-z0-9][a-z0-9.-]{0,252})", get_str(machine, "spec", "providerID"))
-    return match[1] if match else ""
-
-
-def _parse_member(machine: Object, version: str) -> ControlPlaneMachine:
+def _parse_control_plane_machine(machine: Object, version: str) -> ControlPlaneMachine:
     """Parse the fields of a control-plane Machine that the provider's adapter needs."""
     return ControlPlaneMachine(
         name=require_str(machine, "metadata", "name"),
@@ -262,7 +219,7 @@ def _describe_deletion(deleting: Condition) -> str:
     """Return the deletion's state, such as `DrainingNode: …`. Empty until the controller has started the deletion."""
     if deleting.status is not Ready.TRUE:
         return ""
-    return causes.describe_condition("Deleting", deleting, MAX_DELETION_CHARS)
+    return describe_condition("Deleting", deleting, MAX_DELETION_CHARS)
 
 
 def _unmet_conditions(
@@ -274,59 +231,14 @@ def _unmet_conditions(
         if not requirement.is_present:
             yield f"{condition_type} is missing"
         elif requirement.status is not Ready.TRUE:
-            why = causes.describe_condition(condition_type, requirement, MAX_REASON_CHARS)
+            why = describe_condition(condition_type, requirement, MAX_REASON_CHARS)
             yield f"{condition_type} is {requirement.status}: {why}".removesuffix(": ")
-
-
-def _ip_addresses(machine: Object) -> Iterator[str]:
-    """Return the Machine's IP addresses, internal ones first.
-
-    Entries that are not IPs are omitted, as they are never queried.
-    """
-    internal = _addresses_of_type(machine, "InternalIP")
-    external = _addresses_of_type(machine, "ExternalIP")
-    return filter(is_ip, internal + external)
-
-
-def _addresses_of_type(machine: Object, address_type: str) -> list[str]:
-    entries = get_list(machine, "status", "addresses")
-    return [get_str(entry, "address") for entry in entries if get_str(entry, "type") == address_type]
 
 
 def _was_paused(machine: Object, paused: Condition) -> bool:
     """Return whether the Machine is paused now, or its Paused condition has changed since its creation."""
     if paused.status is Ready.TRUE:
         return True
-    return (
-        paused.last_transition_at is not None
-        and paused.last_transition_at > creation_time(machine) + FIRST_RECONCILE_GRACE
-    )
-
-
-def _remediation_blockers(machine: Object, version: str) -> Iterator[str]:
-    """Yield the reasons not to reboot or delete the Machine.
-
-    For example, an operator or a MachineHealthCheck has marked it with an annotation or condition. A Ready Node is also
-    a reason, because the problem is then elsewhere, such as a full disk or a readiness gate that waits for storage.
-    """
-    conditions_path = CONDITIONS_PATH[version]
-    for key in (SKIP_REMEDIATION, REMEDIATE_MACHINE, DELETE_MACHINE):
-        if get_annotation(machine, key) is not None:
-            yield f"it carries the annotation {key}"
-
-    condition_types = ["ExternallyRemediated"]
-    if get_owner(machine).kind == "MachineSet":  # a TalosControlPlane ignores these conditions
-        condition_types = ["OwnerRemediated", "HealthCheckSucceeded", *condition_types]
-    for condition_type in condition_types:
-        if get_condition(machine, conditions_path, condition_type).status is Ready.FALSE:
-            yield f"its condition {condition_type} is False: a MachineHealthCheck is remediating it"
-
-    node_ready = node_ready_condition(machine, version)
-    ready = get_condition(machine, conditions_path, "Ready")
-    if ready.status is Ready.TRUE:
-        return
-    if not node_ready.is_present:
-        yield "no condition reports whether its Node is Ready"
-    elif node_ready.status is Ready.TRUE:
-        why = causes.not_ready_cause(machine, version, MAX_REASON_CHARS) or causes.flatten_message(ready.reason)
-        yield f"its Node is Ready, something else is wrong, which a reboot may make worse: {why}"
+    if paused.last_transition_at is None:
+        return False
+    return paused.last_transition_at > creation_time(machine) + FIRST_RECONCILE_GRACE

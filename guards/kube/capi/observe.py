@@ -2,46 +2,29 @@
 
 A watch event only marks a kind for relisting. Machines are listed at every poll and all kinds every five minutes, so a
 stalled watch only delays the reaction by minutes.
-
-`Observer.poll` works in this order:
-
-1. `_invalidate_cache` drops the kinds that must be listed again.
-2. In enforce mode, `read_gate` reads the RolloutPermit.
-3. `_read_scopes` reads the Cluster, its control plane, the Machines, the worker pools and the MachineHealthChecks. Each
-   pool or Machine is parsed into a *row*, which holds the fields of that one object.
-4. `assemble_snapshot` joins the rows into pools with their machines.
-
-A control-plane machine's *origins* are the infrastructure template and the bootstrap config that it was made from. They
-are read only if the adapter needs them to tell whether the machine is outdated.
 """
 
 from collections.abc import Callable, Collection, Iterable, Mapping
 from dataclasses import dataclass, field, replace
 from datetime import datetime, timedelta
 
-from guards.core.model import ClusterFacts, Ready, Reference, Snapshot
+from guards.core.model import ClusterFacts, Ready, Snapshot
 from guards.core.readings import CheckReading
 from guards.core.rollout.rules.exemptions import with_exemptions
-from guards.kube.access import (
-    CLUSTER,
-    MACHINE,
-    MACHINE_DEPLOYMENT,
-    MACHINE_HEALTH_CHECK,
-    MACHINE_SET,
-    Kind,
-)
-from guards.kube.capi import rows
-from guards.kube.capi.assemble import ParsedObjects, assemble_snapshot
+from guards.kube.access import CLUSTER, MACHINE, MACHINE_HEALTH_CHECK, Kind
+from guards.kube.capi.assemble import assemble_snapshot
 from guards.kube.capi.clusters import parse_cluster
+from guards.kube.capi.control_plane_reader import ControlPlaneReader
 from guards.kube.capi.control_planes import registry
-from guards.kube.capi.control_planes.adapter import Adapter, DeleteGate
-from guards.kube.capi.control_planes.served import request_first_served
 from guards.kube.capi.health_checks import ParsedHealthCheck, parse_health_check
 from guards.kube.capi.infrastructure import InfrastructureReader
-from guards.kube.capi.listings import ObjectCache, read_api_version
+from guards.kube.capi.listings import ObjectCache
 from guards.kube.capi.machine_events import read_machine_events
 from guards.kube.capi.machines import ParsedMachine, parse_machine
-from guards.kube.capi.provider import add_provider_limits, is_configured_kind
+from guards.kube.capi.origins import MachineOrigins, read_origins
+from guards.kube.capi.parsed_objects import ParsedObjects
+from guards.kube.capi.provider import add_provider_limits
+from guards.kube.capi.worker_reader import WorkerObjects, WorkerReader
 from guards.kube.errors import Forbidden, NotFound, NotServed, Unauthenticated
 from guards.kube.permits import read_gate
 from guards.kube.ports import Clock, ManagementCluster, Object
@@ -53,72 +36,11 @@ from guards.shared.remedies import inspection_remedy
 from guards.shared.resources import CLUSTERS
 
 FULL_RELIST_INTERVAL = timedelta(minutes=5)
-
 ALWAYS_READ_KINDS = (CLUSTER, *(adapter.kind for adapter in registry.ADAPTERS), MACHINE)
 """The kinds that are read again at every poll, even without a watch event.
 
 Watches select objects by the cluster-name label, so they may miss a Cluster or control plane that lacks it.
 """
-
-
-@dataclass
-class _ControlPlaneReader:
-    """Reads the control plane, and remembers which provider serves it."""
-
-    cluster: ManagementCluster
-    cache: ObjectCache
-    adapter: Adapter | None = None
-    """The adapter for the control-plane provider that was last detected. The next poll tries it first.
-
-    It is reset whenever a poll lists all objects again.
-    """
-    last_generation: int | None = None
-    """The control plane's generation at the last poll."""
-
-    def read(self, reference: Reference, parameters: Parameters) -> rows.ParsedPool | None:
-        """Read the control plane at the first API version that is served, and remember that version's adapter."""
-
-        def read_with(adapter: Adapter) -> rows.ParsedPool | None:
-            return self.cache.get_or_load(
-                adapter.kind, lambda: self._get_control_plane(adapter, reference.name, parameters)
-            )
-
-        adapters = registry.adapters_for_kind(reference.kind)
-        last_used_first = sorted(adapters, key=lambda adapter: adapter is not self.adapter)
-        row = request_first_served(last_used_first, read_with)
-        self.adapter = registry.adapter_for_version(row.kind, row.api_version) if row else None
-        return row
-
-    def may_be_upgraded(self, control_plane: rows.ParsedPool, machines: list[ParsedMachine]) -> bool:
-        """Return whether the control-plane provider may have been upgraded to one that serves a newer API version.
-
-        Reads at the old API version do not show the new fields, so two indirect signs are used: the control plane's
-        generation has changed, or a Machine has the newer provider's pre-terminate hook.
-        """
-        preferred = registry.adapters_for_kind(control_plane.kind)[0]
-        if self.adapter is None or self.adapter.provider == preferred.provider:
-            return False
-
-        hook = preferred.gate.hook if isinstance(preferred.gate, DeleteGate) else None
-        has_newer_hook = any(
-            row.control_plane_machine and hook in row.control_plane_machine.annotation_keys for row in machines
-        )
-        has_spec_changed = self.last_generation not in (None, control_plane.generation)
-        return has_newer_hook or has_spec_changed
-
-    def _get_control_plane(self, adapter: Adapter, name: str, parameters: Parameters) -> rows.ParsedPool | None:
-        try:
-            control_plane = self.cluster.get(adapter.kind, parameters.cluster_namespace, name)
-        except NotFound:
-            return None  # the rules report the missing control plane
-        except Forbidden as error:
-            if isinstance(error, Unauthenticated):
-                raise
-            if is_configured_kind(adapter.kind.name, parameters):
-                raise
-            return None  # the Role was exported for another provider, which the snapshot reports
-        version = read_api_version(control_plane, registry.KINDS[adapter.kind.name])
-        return rows.parse_control_plane(control_plane, version)
 
 
 @dataclass
@@ -151,23 +73,20 @@ class Observer:
     Their pools are read even if the run does not roll them out. For example, a workers-only run also reads the control
     plane once a control-plane machine is down.
     """
-    _worker_uids: frozenset[str] = frozenset()
-    """The UIDs of the worker Machines at the last poll, except those being deleted.
-
-    When one of them starts deleting or disappears, the MachineSets and MachineDeployments are listed again.
-    """
     _access_error: str = ""
     """The API error that prevents reading the pools outside this run's scope, as a note. Empty if there is none."""
     _last_poll_failed: bool = False
     _cache: ObjectCache = field(init=False)
-    _control_plane_reader: _ControlPlaneReader = field(init=False)
+    _control_plane_reader: ControlPlaneReader = field(init=False)
+    _worker_reader: WorkerReader = field(init=False)
     _infrastructure_reader: InfrastructureReader = field(init=False)
 
     def __post_init__(self) -> None:
         self.rate_limiter = RateLimiter(*LIST_RATE, lambda: self.clock.now().timestamp())
         namespace = self.parameters.cluster_namespace
         self._cache = ObjectCache(self.cluster, namespace, self._label_selector, self.rate_limiter)
-        self._control_plane_reader = _ControlPlaneReader(self.cluster, self._cache)
+        self._control_plane_reader = ControlPlaneReader(self.cluster, self._cache)
+        self._worker_reader = WorkerReader(self._cache)
         self._infrastructure_reader = InfrastructureReader(self._cache)
 
     def poll(self, changed: Iterable[Kind] = ()) -> Snapshot:
@@ -177,9 +96,9 @@ class Observer:
         self._last_poll_failed = True  # reset below, unless a request raises
 
         self._invalidate_cache(changed, now)
-        is_full_relist = not self.polled_kinds  # nothing is left in the cache
-        if is_full_relist:
-            self._control_plane_reader.adapter = None
+        is_full_read = not self.polled_kinds  # nothing is left in the cache
+        if is_full_read:
+            self._control_plane_reader.forget_provider()
 
         # Read the gate first, so that the lists show the effect of every permit that it no longer contains.
         gate = None
@@ -197,8 +116,8 @@ class Observer:
         self._last_poll_failed = False
         return replace(
             snapshot,
-            is_full_read=is_full_relist,
-            backup_restore_evidence=self.cluster.went_back(),  # a resourceVersion went backwards, as after a restore from a backup
+            is_full_read=is_full_read,
+            backup_restore_evidence=self.cluster.went_back(),
             gate=gate,
             check_readings=self.get_check_readings(),
         )
@@ -246,40 +165,34 @@ class Observer:
     def _read_scopes(self, scopes: Collection[Scope]) -> ParsedObjects:
         """Read the Cluster, all its Machines and MachineHealthChecks, and the pools of the given scopes."""
         facts = self._cache.get_or_load(CLUSTER, self._get_cluster)
-        control_plane, machines = self._read_control_plane_and_machines(facts.control_plane_ref, scopes)
-        objects = ParsedObjects(
+        reference = facts.control_plane_ref if Scope.CONTROL_PLANE in scopes else None
+        control_plane = self._control_plane_reader.read(reference, self.parameters)
+        machines = self._cache.list_all(MACHINE, self._parse_machine)
+        if self._control_plane_reader.may_be_upgraded(control_plane, machines):
+            self._control_plane_reader.forget_provider()
+            control_plane = self._control_plane_reader.read(reference, self.parameters)
+        self._control_plane_reader.remember_generation(control_plane)
+
+        events = None
+        origins = MachineOrigins()
+        adapter = self._control_plane_reader.adapter
+        if control_plane and adapter:
+            events = read_machine_events(self.cluster, self.parameters.cluster_namespace, adapter, machines)
+            origins = read_origins(self._infrastructure_reader, adapter, control_plane, machines)
+
+        workers = self._worker_reader.read(machines) if Scope.WORKERS in scopes else WorkerObjects()
+        return ParsedObjects(
             cluster=facts,
             control_plane=control_plane,
-            deployments=(),
-            machine_sets=(),
+            deployments=workers.deployments,
+            machine_sets=workers.machine_sets,
             machines=tuple(machines),
-            talos_config_hashes={},
-            source_templates={},
+            talos_config_hashes=origins.config_hashes,
+            source_templates=origins.source_templates,
+            unknown_template_reasons=origins.unknown_reasons,
+            machine_events=events,
+            health_checks=tuple(self._list_health_checks()),
         )
-        if control_plane and self._control_plane_reader.adapter:
-            events = read_machine_events(
-                self.cluster, self.parameters.cluster_namespace, self._control_plane_reader.adapter, machines
-            )
-            objects = replace(objects, machine_events=events)
-            objects = self._with_origins(objects, control_plane, self._control_plane_reader.adapter)
-        if Scope.WORKERS in scopes:
-            objects = self._with_deployments(objects)
-        return replace(objects, health_checks=tuple(self._list_health_checks()))
-
-    def _read_control_plane_and_machines(
-        self, reference: Reference | None, scopes: Collection[Scope]
-    ) -> tuple[rows.ParsedPool | None, list[ParsedMachine]]:
-        """Read both, and the control plane again if they suggest that its provider has been upgraded."""
-        control_plane = None
-        if Scope.CONTROL_PLANE in scopes and reference and registry.adapters_for_kind(reference.kind):
-            control_plane = self._control_plane_reader.read(reference, self.parameters)
-
-        machines = self._cache.list_all(MACHINE, self._parse_machine)
-        if reference and control_plane and self._control_plane_reader.may_be_upgraded(control_plane, machines):
-            self._control_plane_reader.adapter = None  # try the newest API version first again
-            control_plane = self._control_plane_reader.read(reference, self.parameters)
-        self._control_plane_reader.last_generation = control_plane.generation if control_plane else None
-        return control_plane, machines
 
     def _list_health_checks(self) -> list[ParsedHealthCheck]:
         namespace = self.parameters.cluster_namespace
@@ -297,63 +210,6 @@ class Observer:
 
     def _parse_machine(self, machine: Object, version: str) -> ParsedMachine:
         return parse_machine(machine, version, self.parameters.required_conditions)
-
-    def _with_origins(self, objects: ParsedObjects, control_plane: rows.ParsedPool, adapter: Adapter) -> ParsedObjects:
-        """Add each control-plane machine's infrastructure template and bootstrap config to the polled objects.
-
-        Machines that are being deleted are skipped.
-        """
-        if not adapter.compares_origins:
-            return objects
-
-        members = [row for row in objects.machines if row.is_control_plane and row.deleting_since is None]
-
-        # The reference without a name checks that the kind of future machines can be read too.
-        template = control_plane.control_plane_state.infrastructure
-        future_machine = replace(template, kind=template.kind.removesuffix("Template"), name="")
-        references = [member.infrastructure_ref for member in members]
-        origins, unknown_reasons = self._infrastructure_reader.find_source_templates([future_machine, *references])
-
-        objects = replace(objects, source_templates=origins, unknown_template_reasons=unknown_reasons)
-        return self._with_bootstrap_configs(objects, members, adapter)
-
-    def _with_bootstrap_configs(
-        self, objects: ParsedObjects, members: list[ParsedMachine], adapter: Adapter
-    ) -> ParsedObjects:
-        # The cache asks for each object's name and its key in the result. A config's key is its name.
-        config_keys = {
-            member.bootstrap_config_name: member.bootstrap_config_name
-            for member in members
-            if member.bootstrap_config_name
-        }
-        try:
-            configs = self._cache.list_or_fetch(adapter.bootstrap, rows.parse_talos_config, config_keys)
-        except NotServed as error:
-            oldest_adapter = registry.adapters_for_kind(adapter.kind.name)[-1]
-            if adapter is oldest_adapter:
-                raise
-            # Do not fall back to the older API version: it lacks fields, so the configs could not be compared.
-            reason = f"the bootstrap provider is older than the control-plane provider; upgrade it too ({error})"
-            return replace(
-                objects, unknown_template_reasons=(*objects.unknown_template_reasons, reason), talos_config_hashes={}
-            )
-        return replace(objects, talos_config_hashes=configs)
-
-    def _with_deployments(self, objects: ParsedObjects) -> ParsedObjects:
-        """Add the MachineSets and MachineDeployments. List them again if the Machines show that the cache is stale."""
-        workers = [machine for machine in objects.machines if not machine.is_control_plane]
-        worker_uids = frozenset(worker.uid for worker in workers if worker.deleting_since is None)
-        departed_uids = self._worker_uids - worker_uids
-        if departed_uids:
-            # A worker has left, so its MachineSet may have been scaled down before the watch could report that.
-            self._cache.invalidate((MACHINE_SET, MACHINE_DEPLOYMENT))
-        self._worker_uids = worker_uids
-
-        set_uids = {row.owner.uid for row in objects.machines if row.owner.kind == MACHINE_SET.name}
-        sets = self._cache.list_including(MACHINE_SET, rows.parse_machine_set, _uid, set_uids)
-        deployment_uids = {row.owner.uid for row in sets if row.owner.kind == MACHINE_DEPLOYMENT.name}
-        deployments = self._cache.list_including(MACHINE_DEPLOYMENT, rows.parse_deployment, _uid, deployment_uids)
-        return replace(objects, machine_sets=tuple(sets), deployments=tuple(deployments))
 
     @property
     def _label_selector(self) -> str:
@@ -374,7 +230,3 @@ def _is_disrupted(machine: ParsedMachine) -> bool:
         return True
     health = machine.health or machine.legacy_health
     return health is None or health.ready_condition.status is not Ready.TRUE
-
-
-def _uid(row: rows.ParsedPool) -> str:
-    return row.uid

@@ -8,7 +8,6 @@ from dataclasses import dataclass, replace
 from datetime import datetime, timedelta
 
 from guards.core.model import Strategy
-from guards.kube.capi.causes import scaling_blocked_reason
 from guards.kube.capi.control_planes import registry
 from guards.kube.capi.control_planes.adapter import ControlPlaneState
 from guards.kube.capi.fingerprints import Fingerprints, talos_fingerprints
@@ -19,6 +18,7 @@ from guards.kube.capi.paths import (
     rollout_after_path,
     status_path,
 )
+from guards.kube.capi.scaling import scaling_blocked_reason
 from guards.kube.capi.templates import MachineTemplate, parse_machine_template, read_source_template
 from guards.kube.capi.topology import topology_name
 from guards.kube.capi.updates import read_source_machine_set_names

@@ -12,7 +12,7 @@ from guards.core.lease_state import LeaseState
 from guards.core.rollout.messages.notifications import result_message
 from guards.core.verdict import Finding, Result
 from guards.exits import Exit
-from guards.kube.argo.workflow import parse_failure_message
+from guards.kube.argo.failures import parse_failure_message
 from guards.kube.lease.annotations import OUTCOME_KEY
 from guards.kube.lease.encoding import encode_lease_state
 from guards.kube.lease.parsing import parse_lease_state

@@ -10,7 +10,8 @@ import pytest
 from guards.drill.rows import DrillRow, encode_rows, format_table_lines
 from guards.drill.verdict import run_verdict
 from guards.exits import Exit
-from guards.kube.argo.unstarted import CANNOT_START_PREFIX, describe_unscheduled_hook, explain_unstarted_pods
+from guards.kube.argo.hook_pods import describe_unscheduled_hook
+from guards.kube.argo.unstarted import CANNOT_START_PREFIX, explain_unstarted_pods
 from guards.kube.argo.workflow import derive_run_result
 from guards.kube.errors import Forbidden
 from guards.output.journal import Journal

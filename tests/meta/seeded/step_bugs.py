@@ -2,7 +2,6 @@
 
 from tests.meta.seeded.bug import Bug
 
-OUTCOME = "guards/kube/argo/workflow.py"
 TIMELINE = "tests/guards/output/test_timeline.py::"
 
 BUGS = (
@@ -10,14 +9,14 @@ BUGS = (
         '"v1beta1": ("status", "conditions")}', "tests/guards/kube/capi/test_machine_readiness.py::test_machine_with_dead_node_is_not_ready_in_v1beta1_and_v1beta2"),
     Bug("worst-condition", "guards/kube/capi/conditions.py", "return max(candidates,", "return min(candidates,",
         "tests/guards/kube/capi/test_machine_readiness.py::test_machine_with_both_a_true_and_a_false_ready_condition_is_not_ready"),
-    Bug("owner-by-kind-only", "guards/kube/capi/assemble.py",
+    Bug("owner-by-kind-only", "guards/kube/capi/control_plane_pool.py",
         "machine.owner == (control_plane.kind, control_plane.uid)", 'machine.owner[0] == "TalosControlPlane"',
         "tests/guards/kube/capi/test_assemble.py::test_machine_with_control_plane_label_but_no_matching_owner_is_orphaned"),
     Bug("secret-leaves-the-edge", "guards/kube/capi/fingerprints.py", "= hash_json(normalized)",
         "= str(normalized)", "tests/guards/kube/capi/test_rows.py::test_parsed_talos_config_contains_no_secret_values"),
-    Bug("no-decision-is-good", OUTCOME, "step.decision in _NOTHING_TO_DO:", 'step.decision != "roll":',
+    Bug("no-decision-is-good", "guards/kube/argo/built_in_steps.py", "step.decision in _NOTHING_TO_DO:", 'step.decision != "roll":',
         "tests/guards/kube/argo/test_outcome.py::test_no_run_result_can_be_derived_if_the_preflight_step_wrote_an_invalid_decision"),
-    Bug("failed-step-forgotten", OUTCOME, "in steps if step.phase in FAILED_PHASES)", "in steps if False)",
+    Bug("failed-step-forgotten", "guards/kube/argo/built_in_steps.py", "in steps if step.phase in FAILED_PHASES)", "in steps if False)",
         "tests/guards/kube/argo/test_outcome.py::test_run_takes_exit_code_and_message_from_failed_step"),
     Bug("permissions-unasked", "guards/steps/startup.py", "    if missing:\n", "    if False:\n",
         "tests/guards/steps/test_steps.py::test_preflight_fails_with_a_permission_error_if_rbac_denies_reading_its_own_workflow"),

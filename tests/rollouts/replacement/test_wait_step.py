@@ -5,6 +5,7 @@ import pytest
 from guards.core.verdict import Decision
 from guards.kube.access import WORKFLOW
 from guards.kube.argo import suspensions, timelines
+from guards.kube.argo.approvals import read_given_approvals
 from guards.kube.argo.nodes import iter_step_pods
 from guards.kube.argo.step_results import read_steps
 from guards.shared.naming import triggered_workflow_name
@@ -85,7 +86,7 @@ def test_suspended_run_resumes_to_replace_a_failed_worker_and_then_suspends_agai
     run = lab.run(1200, **wait)
     assert (lab.permitted, ends(run), len(run.suspensions)) == (["w-2"], [Decision.ROLL], 2)
     assert 300 + REPAIR <= lab.grants[0].at < 300 + REPAIR + 60
-    assert (len(lab.pages("w-2 is unavailable")), suspensions.read_given_approvals(lab.workflow)) == (1, frozenset())
+    assert (len(lab.pages("w-2 is unavailable")), read_given_approvals(lab.workflow)) == (1, frozenset())
 
 
 @both_waits
@@ -127,7 +128,7 @@ def test_waiting_run_is_superseded_by_newly_triggered_run(wait, pools):
     assert run.report.exit == 0
     assert run.report.decision == Decision.SUPERSEDED
     assert run.waits[0][0] < 345
-    assert (lab.grants, suspensions.read_given_approvals(lab.workflow)) == ([], frozenset())
+    assert (lab.grants, read_given_approvals(lab.workflow)) == ([], frozenset())
     assert [each.event for each in lab.messages if each.event in ("finished", "failed")] == []
 
 
@@ -243,7 +244,7 @@ def test_setting_the_hold_annotation_fails_a_run_that_is_in_its_wait_step(wait):
     lab.at(300, lab.hold)
     run = lab.run(**wait)
     run.refused("hold")
-    assert (run.report.exit, suspensions.read_given_approvals(lab.workflow)) == (3, frozenset())
+    assert (run.report.exit, read_given_approvals(lab.workflow)) == (3, frozenset())
 
 
 def test_deleting_the_cluster_while_a_run_awaits_approval_fails_the_run_without_approving_it():
@@ -251,7 +252,7 @@ def test_deleting_the_cluster_while_a_run_awaits_approval_fails_the_run_without_
     lab.at(300, lambda: lab.remove(lab.cluster))
     run = lab.run(**APPROVAL)
     assert run.exit
-    assert suspensions.read_given_approvals(lab.workflow) == frozenset()
+    assert read_given_approvals(lab.workflow) == frozenset()
 
 
 def test_waiting_run_fails_when_the_argo_suspend_node_for_approval_fails():
@@ -346,7 +347,7 @@ def test_retrying_a_failed_run_in_argo_does_not_approve_its_unanswered_approval_
     run.path = next(node["name"] for node in run.nodes.values() if node["templateName"] == "waiting") + "[0].watch"
     run.step("wait")
     run.publish()
-    assert suspensions.read_given_approvals(lab.get(WORKFLOW, "argo", run.name)) == frozenset()
+    assert read_given_approvals(lab.get(WORKFLOW, "argo", run.name)) == frozenset()
 
 
 @pytest.mark.thorough

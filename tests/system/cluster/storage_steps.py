@@ -7,7 +7,7 @@ from dataclasses import dataclass
 
 from ci.cluster.settings import API_PORT, NODE_IP
 from guards.core.rounds import HookRun
-from guards.kube.argo.rounds import read_hook_runs
+from guards.kube.argo.hook_runs import read_hook_runs
 from guards.shared.hooks import Phase, encode_hook_inputs
 from guards.shared.storage import StorageEntry, encode_storage, storage_step_inputs
 from guards.shared.workload_access import AccessRule

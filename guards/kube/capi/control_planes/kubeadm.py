@@ -11,7 +11,7 @@ from dataclasses import dataclass, replace
 from datetime import timedelta
 
 from guards.kube.access import BOOTSTRAP_GROUP, CONTROL_PLANE_GROUP, Kind
-from guards.kube.capi.causes import MAX_REASON_CHARS, flatten_message, scaling_blocked_reason
+from guards.kube.capi.condition_messages import MAX_REASON_CHARS, flatten_message
 from guards.kube.capi.conditions import CONDITIONS_PATH, MISSING_CONDITION, Condition, conditions_by_type
 from guards.kube.capi.control_planes.adapter import (
     Adapter,
@@ -23,6 +23,7 @@ from guards.kube.capi.control_planes.adapter import (
 )
 from guards.kube.capi.control_planes.kubeadm_removal import is_expendable, predict_removal_order
 from guards.kube.capi.references import parse_reference
+from guards.kube.capi.scaling import scaling_blocked_reason
 from guards.kube.fields import get_dict, get_int, get_time, require_str
 from guards.kube.ports import Object
 from guards.shared.values import Ready

@@ -4,7 +4,7 @@ from collections.abc import Iterator
 from dataclasses import dataclass
 
 from guards.kube.access import TALOS_CONFIG, TALOS_CONFIG_TEMPLATE, TALOS_CONTROL_PLANE
-from guards.kube.capi.causes import MAX_REASON_CHARS, control_plane_blocked_reason
+from guards.kube.capi.condition_messages import MAX_REASON_CHARS
 from guards.kube.capi.conditions import get_condition
 from guards.kube.capi.control_planes.adapter import (
     Adapter,
@@ -16,6 +16,7 @@ from guards.kube.capi.control_planes.adapter import (
 )
 from guards.kube.capi.fingerprints import find_empty_field_mismatches, talos_config_differences, talos_fingerprints
 from guards.kube.capi.references import describe_mismatch, parse_reference
+from guards.kube.capi.scaling import control_plane_blocked_reason
 from guards.kube.fields import get_dict, require_str
 from guards.kube.ports import Object
 from guards.shared.text import printable

@@ -8,13 +8,13 @@ import pytest
 
 from guards.core.replacements import Departure, ReplacementRecords
 from guards.core.rounds import HookRun
+from guards.kube.argo.hook_runs import read_hook_runs
 from guards.kube.argo.progress import MAX_ATTEMPTS, mark_progress_complete
 from guards.kube.argo.rounds import (
     MAX_WORKFLOW_BYTES,
     find_supervisor_node,
     latest_round_number,
     pools_with_rounds,
-    read_hook_runs,
     read_rounds_state,
 )
 from guards.kube.errors import Conflict, Malformed, NotFound

@@ -9,7 +9,7 @@ import pytest
 from guards.core.rollout.tracking.completion import describe_unfinished
 from guards.core.rollout.tracking.machine_descriptions import describe_machine_wait
 from guards.kube.capi.assemble import assemble_snapshot
-from guards.kube.capi.causes import MAX_CAUSE_CHARS
+from guards.kube.capi.condition_messages import MAX_CAUSE_CHARS
 from guards.kube.capi.machines import parse_machine
 from guards.kube.capi.redaction import redact_config
 from guards.kube.capi.rows import parse_control_plane, parse_deployment, parse_machine_set
