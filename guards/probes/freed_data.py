@@ -11,12 +11,14 @@ from guards.core.hosts.last_copies import drop_waived_risks, leaving_nodes, waiv
 from guards.core.hosts.tracking import find_host_replacement
 from guards.core.poll import Poll
 from guards.probes.context import ProbeContext
-from guards.probes.workload_reads import failed_read_remedies, read_workload_cluster
+from guards.probes.workload_reads import FailedRead, failed_read_remedies, read_workload_cluster
 from guards.shared.remedies import in_workload_cluster
 from guards.shared.storage import parse_storage
 from guards.shared.text import printable
 from guards.shared.workload_access import KUBECONFIGS_SECRET
 from guards.storage.copies import HostWipe, find_wipe_losses
+
+_MAX_CAUSE_CHARS = 400
 
 
 def find_storage_risks(context: ProbeContext, poll: Poll, host: FreedHost) -> tuple[DataRisk, ...]:
@@ -31,8 +33,8 @@ def find_storage_risks(context: ProbeContext, poll: Poll, host: FreedHost) -> tu
     risks = []
     for entry in parse_storage(poll.parameters.storage):
         last_copies = read_workload_cluster(context, KUBECONFIGS_SECRET, partial(find_wipe_losses, wipe, entry))
-        if isinstance(last_copies, str):  # the cause of a failed read
-            cause = f"the volumes of {entry.kind} cannot be read: {printable(last_copies, 400)}"
+        if isinstance(last_copies, FailedRead):
+            cause = f"the volumes of {entry.kind} cannot be read: {printable(last_copies.cause, _MAX_CAUSE_CHARS)}"
             risks.append(DataRisk(waiver_name_for_host(poll, host), cause, failed_read_remedies(context, last_copies)))
             continue
 

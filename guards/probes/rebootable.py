@@ -7,6 +7,7 @@ one of its addresses reports the host's own UUID.
 
 from collections.abc import Iterable
 from dataclasses import replace
+from typing import NamedTuple
 
 from guards.core.evidence import FailedQuery, NoAnswerReason
 from guards.core.model import Machine
@@ -19,6 +20,13 @@ from guards.shared.values import TalosInstallation
 from guards.talos.ports import BadCredential, NoCredential, TalosHosts
 
 
+class _Identification(NamedTuple):
+    """The result of contacting hosts. Each host has either an installation or a problem."""
+
+    installations_by_machine: dict[str, TalosInstallation]
+    problems_by_host: dict[str, HostProblem]
+
+
 def allow_rebootable_hosts(context: ProbeContext, inventory: Inventory) -> Inventory:
     """Return the inventory without the power problem of each host that the run can reboot in place of a BMC.
 
@@ -26,17 +34,32 @@ def allow_rebootable_hosts(context: ProbeContext, inventory: Inventory) -> Inven
     problem, because no run reboots it.
     """
     outdated_machines = _outdated_machines_by_name(context, inventory)
-    to_reboot = [
-        host for host in inventory.hosts if host.needs_reboot_to_wipe and host.machine_name in outdated_machines
-    ]
+    to_reboot = [host for host in inventory.hosts if _is_to_be_rebooted(host, outdated_machines)]
     addresses = {}
     for host in to_reboot:
         machine = outdated_machines[host.machine_name]
         addresses[host.name] = (*machine.addresses, *host.addresses)
-    reboot_results = _identify_hosts(context, to_reboot, addresses)
 
-    hosts = tuple(_with_reboot_result(host, reboot_results) for host in inventory.hosts)
-    return replace(inventory, hosts=hosts)
+    talos = context.tools.hosts
+    problems: dict[str, HostProblem] = {}
+    if talos is not None:  # only a pod has the credential; elsewhere, the probe reports the hosts as not checked
+        identification = _identify_hosts(context, talos, to_reboot, addresses)
+        context.talos_installations.update(identification.installations_by_machine)
+        problems = identification.problems_by_host
+
+    hosts = []
+    for host in inventory.hosts:
+        if _is_to_be_rebooted(host, outdated_machines):
+            hosts.append(replace(host, power_problem=problems.get(host.name)))
+        elif host.needs_reboot_to_wipe and host.state is HostState.FREE:
+            hosts.append(replace(host, power_problem=None))  # it reboots by itself until Sidero allocates it
+        else:
+            hosts.append(host)
+    return replace(inventory, hosts=tuple(hosts))
+
+
+def _is_to_be_rebooted(host: Host, outdated_machines: dict[str, Machine]) -> bool:
+    return host.needs_reboot_to_wipe and host.machine_name in outdated_machines
 
 
 def _outdated_machines_by_name(context: ProbeContext, inventory: Inventory) -> dict[str, Machine]:
@@ -48,40 +71,25 @@ def _outdated_machines_by_name(context: ProbeContext, inventory: Inventory) -> d
     return outdated_machines
 
 
-def _with_reboot_result(host: Host, reboot_results: dict[str, HostProblem | None]) -> Host:
-    """Replace the host's power problem with the reason why it cannot be rebooted, or with None if it can."""
-    if host.name in reboot_results:
-        return replace(host, power_problem=reboot_results[host.name])
-    if host.needs_reboot_to_wipe and host.state is HostState.FREE:
-        return replace(host, power_problem=None)  # it reboots by itself until Sidero allocates it
-    return host
-
-
 def _identify_hosts(
-    context: ProbeContext, hosts: list[Host], addresses: dict[str, tuple[str, ...]]
-) -> dict[str, HostProblem | None]:
-    """Contact the hosts, and return for each name why the run could not reboot that host, or None if it could.
-
-    Each installation that is identified is added to `context.installations`.
-    """
-    talos = context.tools.hosts
-    if talos is None:  # only a pod has the credential; elsewhere, the probe reports the hosts as not checked
-        return {host.name: None for host in hosts}
+    context: ProbeContext, talos: TalosHosts, hosts: list[Host], addresses: dict[str, tuple[str, ...]]
+) -> _Identification:
+    """Contact each host at its addresses, unless the run's credential is unusable."""
     if credential_error := _credential_problem(talos, context):
         cause = f"has no power management, and the run cannot reboot it ({credential_error})"
         problem = HostProblem(cause, "store a Talos credential (docs/hosts.md#the-credential)")
-        return {host.name: problem for host in hosts}
+        return _Identification(installations_by_machine={}, problems_by_host={host.name: problem for host in hosts})
 
-    problems: dict[str, HostProblem | None] = {}
+    installations = {}
+    problems = {}
     answers = talos.identify(addresses)
     for host in hosts:
         answer = _find_installation(host, answers[host.name])
         if isinstance(answer, TalosInstallation):
-            context.talos_installations[host.machine_name] = answer
-            problems[host.name] = None
+            installations[host.machine_name] = answer
         else:
             problems[host.name] = answer
-    return problems
+    return _Identification(installations, problems)
 
 
 def _credential_problem(talos: TalosHosts, context: ProbeContext) -> str | None:

@@ -29,6 +29,7 @@ def read_servers(cluster: ManagementCluster, names: Collection[str]) -> dict[str
     states = {}
     for name in servers.keys() & set(names):
         server = servers[name]
+        referring_machines = [machine for machine, server_name in server_references if server_name == name]
         states[name] = ServerState(
             accepted=get_bool(server, "spec", "accepted") and not is_deleting(server),
             has_power_management=has_power_management(server),
@@ -36,9 +37,7 @@ def read_servers(cluster: ManagementCluster, names: Collection[str]) -> dict[str
             in_use=get_bool(server, "status", "inUse"),
             is_clean=get_bool(server, "status", "isClean"),
             is_wiping=_is_wiping(server),
-            referring_metal_machines=tuple(
-                machine for machine, server_name in server_references if server_name == name
-            ),
+            referring_metal_machines=tuple(referring_machines),
         )
     return states
 

@@ -1,6 +1,15 @@
-"""Makes mypy verify the probes, which `prober` loads by name. No step imports this module."""
+"""Makes mypy verify the probes, which `evaluation` loads by name. No step imports this module."""
 
-from guards.probes import disruption_budgets, hosts, images, references, successors, talos_config, volumes
+from guards.probes import (
+    disruption_budgets,
+    hosts,
+    images,
+    last_copies,
+    local_volumes,
+    references,
+    successors,
+    talos_config,
+)
 from guards.probes.context import ProbeFunction
 
 PROBES: list[ProbeFunction] = [
@@ -10,6 +19,6 @@ PROBES: list[ProbeFunction] = [
     references.check_references,
     successors.check_templates,
     talos_config.check_talos_config,
-    volumes.check_last_copies,
-    volumes.check_local_volumes,
+    last_copies.check_last_copies,
+    local_volumes.check_local_volumes,
 ]

@@ -13,7 +13,8 @@ from guards.core.outcomes import PreconditionOutcome, Status
 from guards.judge.successor import Capabilities
 from guards.kube.capi.templates import parse_machine_template
 from guards.probes.context import ProbeContext
-from guards.probes.successors import CONFIGURATION_RULES, evaluate_rules, read_successor
+from guards.probes.successor_reader import read_successor
+from guards.probes.successors import CONFIGURATION_RULES, evaluate_rules
 from guards.shared.remedies import safe_remedy
 from guards.talos.talosctl import Talosctl, TalosctlUnavailable, talosctl_session
 

@@ -1,11 +1,12 @@
 """Read the workload cluster for a probe, within a time limit that all probes of one evaluation share.
 
 An unreachable workload cluster must withhold permits, but must not fail the poll of the management cluster. So a failed
-read does not raise: its cause is returned as a string, which the probe reports with the remedies from this module.
+read does not raise: it returns a `FailedRead`, which the probe reports with the remedies from this module.
 """
 
 import time
 from collections.abc import Callable
+from dataclasses import dataclass
 from typing import TypeVar
 
 from guards.checks.outcome import UnusableCredential
@@ -23,11 +24,15 @@ WORKLOAD_READ_SECONDS = 40.0
 """The time for all reads of the workload cluster in one evaluation. The step cannot renew its Lease meanwhile."""
 
 
-class TimeoutReason(str):
-    """Why a read failed, if it ran out of time. Renewing the access would not help."""
+@dataclass(frozen=True, slots=True)
+class FailedRead:
+    """Why the workload cluster could not be read."""
+
+    cause: str
+    is_timeout: bool = False
 
 
-def read_workload_cluster(context: ProbeContext, secret: str, read: Callable[[Client], T]) -> T | str:
+def read_workload_cluster(context: ProbeContext, secret: str, read: Callable[[Client], T]) -> T | FailedRead:
     """Call `read` with a client for the kubeconfig in `secret`. Return its result, or the cause of a failure."""
     new_workload = WorkloadCluster(context.namespace, context.snapshot.cluster.name, context.tools.secrets)
     workload: WorkloadCluster = context.process_cache.setdefault("workload-cluster", new_workload)
@@ -38,25 +43,25 @@ def read_workload_cluster(context: ProbeContext, secret: str, read: Callable[[Cl
             return read(client)
     except (KubeError, OSError, UnusableCredential, ValueError) as error:
         if time.monotonic() >= deadline:
-            return TimeoutReason(f"the workload cluster gave no result within {WORKLOAD_READ_SECONDS:.0f}s")
-        if isinstance(error, ConnectionFailed) and error.failure_kind == TIMEOUT_FAILURE:
-            return TimeoutReason(error)
-        return str(error)
+            cause = f"the workload cluster gave no result within {WORKLOAD_READ_SECONDS:.0f}s"
+            return FailedRead(cause, is_timeout=True)
+        is_timeout = isinstance(error, ConnectionFailed) and error.failure_kind == TIMEOUT_FAILURE
+        return FailedRead(str(error), is_timeout)
 
 
-def timeout_remedies(cause: str) -> tuple[Remedy, ...]:
-    """Return the remedy if this cause from `read_workload_cluster` is a timeout."""
-    if not isinstance(cause, TimeoutReason):
+def timeout_remedies(failure: FailedRead) -> tuple[Remedy, ...]:
+    """Return the remedy for a read that timed out, and none for any other failure."""
+    if not failure.is_timeout:
         return ()
     suspects = "the load of the workload cluster's API server, the network to it, and the CPU of the run's pod"
     return (safe_remedy(f"check {suspects}; a run repeats the read by itself"),)
 
 
-def failed_read_remedies(context: ProbeContext, cause: str) -> tuple[Remedy, ...]:
+def failed_read_remedies(context: ProbeContext, failure: FailedRead) -> tuple[Remedy, ...]:
     """Return the remedies for a failed read: look for overload after a timeout, and otherwise renew the access."""
-    return timeout_remedies(cause) or (
-        safe_remedy("if access is missing, connect the cluster", connect_command_hint(context)),
-    )
+    if failure.is_timeout:
+        return timeout_remedies(failure)
+    return (safe_remedy("if access is missing, connect the cluster", connect_command_hint(context)),)
 
 
 def connect_command_hint(context: ProbeContext) -> str:

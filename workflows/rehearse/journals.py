@@ -6,7 +6,8 @@ from io import StringIO
 
 from guards.core.history import Event
 from guards.core.verdict import Finding
-from guards.output.journal import LINE_LIMIT, Journal
+from guards.output.formatting import LINE_LIMIT
+from guards.output.journal import Journal
 from guards.shared.text import printable
 from workflows.rehearse.rehearsal import Line
 

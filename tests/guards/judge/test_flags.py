@@ -13,7 +13,8 @@ from guards.kube.access import BOOTSTRAP_GROUP, Kind
 from guards.kube.errors import Forbidden
 from guards.parameters import Scope
 from guards.probes.context import ProbeContext
-from guards.probes.successors import check_templates, read_successor
+from guards.probes.successor_reader import read_successor
+from guards.probes.successors import check_templates
 from tests.guards.judge.kubeadm_pools import arguments, joining, kubeadm, planned, repository
 from tests.guards.judge.pools import found, levels, part, successor, talos
 from tests.support.core.builders import old, parameters, pool, snapshot

@@ -36,7 +36,7 @@ def probed(monkeypatch):
 
     def probed(entry=KEPT, kind="MetalMachine", *, on="w-2", modes=("", ""), health_checks=(), **state) -> Poll:
         monkeypatch.setattr(
-            "guards.probes.volumes.read_storage_reports",
+            "guards.probes.last_copies.read_storage_reports",
             lambda _: [StorageReport(data_node_names=frozenset({f"node-{on}"}))],
         )
         poll = make_poll(**{"w": OLD, "preconditions": "storage", "storage": encode_storage([entry])} | state)

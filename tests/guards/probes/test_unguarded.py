@@ -5,6 +5,7 @@ from dataclasses import replace
 import pytest
 
 from guards.core.explain.unchecked import unchecked_preconditions
+from guards.probes.workload_reads import FailedRead
 from guards.shared.check_specs import Check, PrometheusCheck, encode_checks
 from guards.shared.storage import Disks, StorageEntry, StorageKind, encode_storage
 from guards.shared.volumes import Data, VolumeDeclaration, encode_volumes
@@ -341,7 +342,9 @@ def test_a_failed_read_ends_no_hold_of_an_earlier_config_that_waives_local_volum
     poll = make_poll(preconditions="localVolumes", w=OLD, waive="local-volume/*")
     of_the_pod = prober(poll)
     of_the_pod.with_results(poll.snapshot)
-    monkeypatch.setattr("guards.probes.volumes.read_workload_cluster", lambda *_: "no result within 4s")
+    monkeypatch.setattr(
+        "guards.probes.local_volumes.read_workload_cluster", lambda *_: FailedRead("no result within 4s")
+    )
     assert bool(held(replace(poll, snapshot=of_the_pod.with_results(poll.snapshot, fresh=True)))) == is_held
 
 

@@ -210,7 +210,7 @@ def test_a_blocked_drain_does_not_hold_a_machine_that_does_not_wait_for_it_but_i
 
 def test_a_setup_that_may_not_be_read_is_reported_and_holds_nothing(world, monkeypatch):
     monkeypatch.setattr(
-        "guards.probes.volumes.copies_of", lambda *_: StorageReport(unreadable_objects=(("ns/policy", "why"),))
+        "guards.probes.last_copies.copies_of", lambda *_: StorageReport(unreadable_objects=(("ns/policy", "why"),))
     )
     poll = probed(w=OLD)
     assert permitted(poll)

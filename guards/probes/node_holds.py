@@ -1,0 +1,76 @@
+"""Turn the storage-related reasons to keep a Node (`NodeHold`) into failed preconditions of that Node's machine.
+
+A hold says, for example, that the Node has the last copy of a volume.
+"""
+
+from collections.abc import Iterable, Iterator, Mapping
+
+from guards.core.gate.machines.order import exclude_deleting
+from guards.core.model import Machine, Pool
+from guards.core.outcomes import PreconditionOutcome, Status
+from guards.kube.access import MACHINE
+from guards.kube.capi.drains import read_drain_timeout
+from guards.kube.fields import get_annotation
+from guards.kube.ports import Object
+from guards.probes.circumstances import deletes_nodes_at_once
+from guards.probes.context import ProbeContext
+from guards.shared.naming import CLUSTER_LABEL, SKIP_DRAIN
+from guards.shared.remedies import in_workload_cluster
+from guards.storage.copies import NodeHold
+
+HoldsByNode = Mapping[str, list[NodeHold]]
+
+
+def group_by_node(node_holds: Iterable[NodeHold]) -> HoldsByNode:
+    by_node: dict[str, list[NodeHold]] = {}
+    for hold in node_holds:
+        by_node.setdefault(hold.node_name, []).append(hold)
+    return by_node
+
+
+def hold_outcomes(context: ProbeContext, pool: Pool, by_node: HoldsByNode) -> Iterator[PreconditionOutcome]:
+    """Yield a failed outcome for each hold that applies to one of the pool's machines."""
+    for machine in exclude_deleting(context.snapshot.machines_in_pool(pool)):
+        for hold in by_node.get(machine.node_name, ()):
+            if not _hold_applies(context, pool, machine, hold):
+                continue
+            remedies = []
+            for remedy in hold.remedies:
+                remedies.append(in_workload_cluster(remedy) if remedy.commands else remedy)
+            yield PreconditionOutcome(
+                rule=hold.rule,
+                status=Status.FAILED,
+                pool_reference=pool.reference,
+                object_name=hold.waiver_name,
+                message=hold.text,
+                machine_name=machine.name,
+                remedies=tuple(remedies),
+            )
+
+
+def _hold_applies(context: ProbeContext, pool: Pool, machine: Machine, hold: NodeHold) -> bool:
+    """Return whether a hold applies to this machine. Some holds depend on how the machine would be removed."""
+    if hold.only_blocks_drain:
+        return drains_without_timeout(context, machine)
+    if hold.only_if_node_deleted_early:
+        return deletes_nodes_at_once(pool)
+    if hold.exempting_annotation:
+        machine_object = find_machine_object(context, machine) or {}
+        return get_annotation(machine_object, hold.exempting_annotation) is None
+    return True
+
+
+def drains_without_timeout(context: ProbeContext, machine: Machine) -> bool:
+    """Return whether Cluster API drains this machine with no timeout, so that a blocked drain would never end."""
+    machine_object = find_machine_object(context, machine)
+    if machine_object is None:
+        return False
+    version = context.cluster.served_version(MACHINE)
+    if get_annotation(machine_object, SKIP_DRAIN) is not None:
+        return False
+    return read_drain_timeout(machine_object, version, ("spec",)) is None
+
+
+def find_machine_object(context: ProbeContext, machine: Machine) -> Object | None:
+    selector = f"{CLUSTER_LABEL}={context.snapshot.cluster.name}"
+    return context.list_by_name(MACHINE, context.namespace, selector).get(machine.name)
