@@ -73,7 +73,7 @@ def test_precondition_passes_with_one_list_request_per_kind_when_all_templates_e
 def test_precondition_fails_and_names_the_template_if_a_referenced_template_is_missing(lab, kind, name, pool):
     del lab.templates[kind, name]
     assert lab.results() == [("missing-template", Status.FAILED, pool, name)]
-    assert f"{kind} {name}" in lab.outcomes()[0].text
+    assert f"{kind} {name}" in lab.outcomes()[0].message
     assert permitted(lab.probed()) == []
 
 
@@ -112,9 +112,9 @@ def test_template_kind_denied_by_rbac_is_reported_as_not_checked_and_withholds_p
     lab.denied.add(kind)
     poll = lab.probed()
     assert ({each.status for each in lab.outcomes()}, permitted(poll)) == ({Status.UNKNOWN}, [])
-    assert any("not checked" in each.text and f"{kind.lower()}s" in each.text for each in report_gate_state(poll)), [
-        *report_gate_state(poll)
-    ]
+    assert any(
+        "not checked" in each.message and f"{kind.lower()}s" in each.message for each in report_gate_state(poll)
+    ), [*report_gate_state(poll)]
 
 
 @pytest.mark.thorough
@@ -123,7 +123,10 @@ def test_template_references_precondition_has_an_unknown_result_if_the_api_is_un
         raise Unreachable("connection refused")
 
     monkeypatch.setattr(lab, "_count", refuse)
-    assert [(each.status, each.pool) for each in lab.outcomes()] == [(Status.UNKNOWN, CP), (Status.UNKNOWN, WORKERS)]
+    assert [(each.status, each.pool_reference) for each in lab.outcomes()] == [
+        (Status.UNKNOWN, CP),
+        (Status.UNKNOWN, WORKERS),
+    ]
 
 
 def from_secret(key: str = "value") -> dict:
@@ -170,7 +173,7 @@ DATA_KEYS = dict.fromkeys(("value", "userData", "metaData", "networkData"), PASS
 def test_precondition_fails_if_a_referenced_secret_does_not_exist(lab, pool, refer):
     refer(lab)
     assert lab.results() == [("missing-secret", Status.FAILED, pool, "vault")]
-    assert "vault" in lab.outcomes()[0].text
+    assert "vault" in lab.outcomes()[0].message
     assert permitted(lab.probed()) == []
     lab.secrets[lab.home, "vault"] = DATA_KEYS
     assert lab.results() == []
@@ -183,7 +186,7 @@ def test_missing_secret_key_fails_the_precondition_without_revealing_secret_valu
     lab.secrets[lab.home, "vault"] = {"other": PASSWORD}
     poll = lab.probed()
     assert lab.results() == [("missing-secret", Status.FAILED, pool, "vault")]
-    assert "value" in lab.outcomes()[0].text
+    assert "value" in lab.outcomes()[0].message
     reported = repr(
         [poll.snapshot, *reasons_not_to_start(poll), *report_gate_state(poll), *unchecked_preconditions(poll)]
     )
