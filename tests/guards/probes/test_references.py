@@ -112,9 +112,9 @@ def test_template_kind_denied_by_rbac_is_reported_as_not_checked_and_withholds_p
     lab.denied.add(kind)
     poll = lab.probed()
     assert ({each.status for each in lab.outcomes()}, permitted(poll)) == ({Status.UNKNOWN}, [])
-    assert any(
-        "not checked" in each.message and f"{kind.lower()}s" in each.message for each in report_gate_state(poll)
-    ), [*report_gate_state(poll)]
+    assert any("not checked" in each.text and f"{kind.lower()}s" in each.text for each in report_gate_state(poll)), [
+        *report_gate_state(poll)
+    ]
 
 
 @pytest.mark.thorough
