@@ -7,7 +7,7 @@ operator knows what they are bypassing, this module evaluates the same rules as 
 from collections.abc import Iterator, Sequence
 from dataclasses import replace
 
-from guards.core.gate.conditions.data_safety import find_blocking_replacements
+from guards.core.gate.conditions.replacement_limit import find_blocking_replacements
 from guards.core.gate.machines.accounting import is_gate_open, outstanding_permits, usable_permits
 from guards.core.gate.machines.removals import Loss, Removal
 from guards.core.gate.machines.worst_case import count_stable_machines, count_worst_case_down

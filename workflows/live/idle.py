@@ -14,8 +14,8 @@ The notice about the last run's failure is in `failed_run`.
 from collections.abc import Iterable, Iterator
 
 from guards.core.explain.remedies import suggest_remedies
+from guards.core.gate.conditions.completion import needs_run_to_complete
 from guards.core.gate.conditions.hooks import find_successor
-from guards.core.gate.conditions.records import needs_run_to_complete
 from guards.core.gate.plan import plan
 from guards.core.gate.pool_plan import PoolGatePlan
 from guards.core.poll import Poll, is_available

@@ -19,7 +19,7 @@ from guards.core.gate.conditions.comparisons import (
     needs_workload_comparison,
     skip_workloads_remedy,
 )
-from guards.core.gate.conditions.records import needs_run_to_complete
+from guards.core.gate.conditions.completion import needs_run_to_complete
 from guards.core.hosts.tracking import can_read_servers, is_any_host_awaited
 from guards.core.replacements import Replacement
 from guards.core.verdict import Wait

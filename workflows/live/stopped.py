@@ -13,7 +13,7 @@ from collections.abc import Iterator
 from datetime import datetime
 
 from guards.core.explain.assessment import offered_repair_runs
-from guards.core.gate.conditions.records import awaits_control_plane
+from guards.core.gate.conditions.completion import awaits_control_plane
 from guards.core.gate.machines.roster import is_departing
 from guards.core.replacements import Replacement
 from guards.core.request_record import Ending

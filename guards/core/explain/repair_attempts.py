@@ -10,7 +10,7 @@ combination of these steps, and `simulate_attempt` applies it to a copy of the p
 from dataclasses import dataclass, replace
 
 from guards.core.explain.new_machines import is_starting
-from guards.core.gate.conditions.repairs import name_required_reason
+from guards.core.gate.conditions.repair_choice import name_required_reason
 from guards.core.gate.machines.health import never_had_a_node
 from guards.core.gate.machines.order import exclude_deleting
 from guards.core.gate.machines.removals import holds_no_data

@@ -9,7 +9,7 @@ from dataclasses import replace
 
 from guards.core.explain.other_runs import simulate_next_run
 from guards.core.explain.repair_attempts import RepairAttempt, count_surplus, machines_awaiting_host
-from guards.core.gate.conditions.data_safety import max_open_replacements
+from guards.core.gate.conditions.replacement_limit import max_open_replacements
 from guards.core.gate.machines.accounting import scale_down_needs_permit
 from guards.core.gate.machines.removals import holds_no_data
 from guards.core.model import Machine, Pool

@@ -11,9 +11,11 @@ from guards.core.explain.new_machines import was_seen_ready
 from guards.core.explain.retry_offers import retry_as_remedy
 from guards.core.explain.retry_preparation import prepare_retry
 from guards.core.gate import commands
-from guards.core.gate.conditions.checks import describe_other_outages, is_failing_check
+from guards.core.gate.conditions.check_skips import describe_other_outages
+from guards.core.gate.conditions.checks import is_failing_check
+from guards.core.gate.conditions.completion import completion_waits
 from guards.core.gate.conditions.hooks import find_successor
-from guards.core.gate.conditions.records import completion_waits, open_replacements
+from guards.core.gate.conditions.records import open_replacements
 from guards.core.gate.conditions.upgrade_cycle import count_blocked_replicas
 from guards.core.gate.machines.accounting import gate_of
 from guards.core.gate.machines.health import spec_applied_at

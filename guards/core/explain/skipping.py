@@ -10,8 +10,8 @@ from guards.core.explain.new_machines import may_come_up
 from guards.core.gate import commands
 from guards.core.gate.conditions.checks import checks_for_pools
 from guards.core.gate.conditions.comparisons import needs_workload_comparison, skip_workloads_remedy
+from guards.core.gate.conditions.completion import has_data_safeguards
 from guards.core.gate.conditions.hooks import find_open_round, find_successor
-from guards.core.gate.conditions.records import has_data_safeguards
 from guards.core.gate.machines.accounting import gate_of
 from guards.core.gate.machines.data_holders import down_machines_with_data
 from guards.core.gate.machines.emptiness import never_ready_workers

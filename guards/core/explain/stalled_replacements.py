@@ -6,9 +6,10 @@ can close the record, or start a retry: a run that names the successor to have i
 
 from guards.core.explain.assessment import checks_pass
 from guards.core.explain.new_machines import may_come_up
-from guards.core.gate.conditions.data_safety import find_blocking_replacements
-from guards.core.gate.conditions.hooks import are_after_hooks_due, find_successor
+from guards.core.gate.conditions.after_hooks import are_after_hooks_due
+from guards.core.gate.conditions.hooks import find_successor
 from guards.core.gate.conditions.records import open_replacements
+from guards.core.gate.conditions.replacement_limit import find_blocking_replacements
 from guards.core.gate.machines.health import is_down
 from guards.core.gate.machines.retried import is_retried
 from guards.core.gate.plan import plan

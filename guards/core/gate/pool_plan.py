@@ -6,7 +6,7 @@ A hold is a rule against a removal, such as an exhausted budget. A wait is a del
 from collections.abc import Sequence
 from dataclasses import dataclass, replace
 
-from guards.core.gate.conditions.preconditions import precondition_holds, precondition_waits
+from guards.core.gate.conditions.removal_preconditions import precondition_holds, precondition_waits
 from guards.core.gate.conditions.upgrade_cycle import count_blocked_replicas
 from guards.core.gate.holds import find_holds
 from guards.core.gate.holds.request import PermitRequest

@@ -8,9 +8,10 @@ from dataclasses import replace
 
 from guards.core.gate.conditions.data_loss import find_wipe_blockers
 from guards.core.gate.conditions.last_copy_rules import describe_last_copy
-from guards.core.gate.conditions.preconditions import find_successor_obstacles, outcome_to_finding
+from guards.core.gate.conditions.precondition_findings import outcome_to_finding
 from guards.core.gate.conditions.records import other_replacements
 from guards.core.gate.conditions.removal_checks import check_waits_for_machines
+from guards.core.gate.conditions.removal_preconditions import find_successor_obstacles
 from guards.core.gate.conditions.successors import find_creation_blockers
 from guards.core.gate.machines.damage import recorded_last_copies
 from guards.core.gate.machines.removals import Loss, classify_loss

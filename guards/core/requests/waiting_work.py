@@ -9,7 +9,7 @@ from typing import NamedTuple
 
 from guards.core.explain.certificates import describe_due_expiry
 from guards.core.gate import commands
-from guards.core.gate.conditions.records import needs_run_to_complete
+from guards.core.gate.conditions.completion import needs_run_to_complete
 from guards.core.lease_state import LeaseState
 from guards.core.poll import Poll, is_available
 from guards.core.request_record import (

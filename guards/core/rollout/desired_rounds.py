@@ -18,12 +18,11 @@ The argument `step` says which step is supervising: that of the control plane, o
 
 from collections.abc import Iterator
 
-from guards.core.gate.conditions.data_safety import machines_with_data
-from guards.core.gate.conditions.hooks import (
-    are_after_hooks_due,
-    find_open_round,
-)
-from guards.core.gate.conditions.records import awaits_control_plane, open_replacements
+from guards.core.gate.conditions.after_hooks import are_after_hooks_due
+from guards.core.gate.conditions.completion import awaits_control_plane
+from guards.core.gate.conditions.hooks import find_open_round
+from guards.core.gate.conditions.records import open_replacements
+from guards.core.gate.conditions.replacement_limit import machines_with_data
 from guards.core.gate.conditions.soak import replacement_soak_waits
 from guards.core.gate.machines.removals import Removal
 from guards.core.gate.machines.roster import pool_key_of

@@ -8,8 +8,8 @@ from dataclasses import replace
 from datetime import timedelta
 
 from guards.core.gate import commands
+from guards.core.gate.conditions.completion import has_data_safeguards
 from guards.core.gate.conditions.heartbeats import is_blocked_by_heartbeats
-from guards.core.gate.conditions.records import has_data_safeguards
 from guards.core.in_place_updates import is_settling_after_update
 from guards.core.lease_state import LeaseState
 from guards.core.poll import Poll, timestamp_age

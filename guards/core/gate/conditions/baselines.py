@@ -19,14 +19,14 @@ from guards.core.workloads import MAX_READING_AGE, WorkloadBaseline
 
 def find_stored_baseline(poll: Poll, machine_name: str) -> WorkloadBaseline | None:
     """Return the baseline that was stored with the machine's permit, or before its hooks, which may drain the Node."""
-    stored = _stored_record(poll, machine_name)
+    previous = _find_previous_record(poll, machine_name)
     # A stopped run leaves the record of an unused permit behind. Its baseline can be of any age, so it counts only
     # if this poll still tracks the record.
     is_tracked = any(record.name == machine_name for record in tracked_records(poll).replacements)
-    if stored and stored.workload_baseline:
-        is_permit_unused = stored.removal_started_at is None
+    if previous and previous.workload_baseline:
+        is_permit_unused = previous.removal_started_at is None
         if is_permit_unused and is_tracked:
-            return stored.workload_baseline
+            return previous.workload_baseline
 
     preparation = poll.run_state.preparations.get(machine_name)
     return preparation.workload_baseline if preparation else None
@@ -56,12 +56,13 @@ def with_baseline(poll: Poll, record: Replacement) -> Replacement:
     if record.removal_started_at is not None:
         # After the removal has begun, only a new record may still get a baseline. A record is opened this late if
         # the controller has picked another machine than the expected one.
-        is_new = _stored_record(poll, record.name) is None and record.removed_machine_name == record.name
+        is_new = _find_previous_record(poll, record.name) is None and record.removed_machine_name == record.name
         if not is_new:
             return record
     return replace(record, workload_baseline=find_baseline(poll, record.name))
 
 
-def _stored_record(poll: Poll, name: str) -> Replacement | None:
+def _find_previous_record(poll: Poll, name: str) -> Replacement | None:
+    """Return the record as an earlier poll wrote it to the RolloutPermit."""
     stored_records = gate_of(poll.snapshot).records.replacements
     return next((record for record in stored_records if record.name == name), None)

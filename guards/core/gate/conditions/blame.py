@@ -18,7 +18,7 @@ from guards.shared.rules import look_up_rule
 def with_suspected_hooks(poll: Poll, wait: Wait, machines: Iterable[Machine] = ()) -> Wait:
     """Return the wait, with a remark that names the before hooks which may have caused it.
 
-    If an earlier poll has already suspected some hooks (`RunState.blamed`), they are named again. Otherwise the
+    If an earlier poll has already suspected some hooks, they are named again. Otherwise the
     suspects are the hooks that have just run for one of `machines`.
     """
     key = blame_key(wait)
@@ -31,7 +31,7 @@ def with_suspected_hooks(poll: Poll, wait: Wait, machines: Iterable[Machine] = (
 
 
 def blame_key(wait: Wait) -> str:
-    """Return the key of this wait in `RunState.blamed`, or "" if no hook can be its cause."""
+    """Return the key of this wait in `RunState.suspected_hooks_by_wait`, or "" if no hook can be its cause."""
     if wait.rule == "check":
         # A failing check's wait has the key "CHECK OCCASION". Use only the check, so the key is the same for every
         # removal that the check delays.

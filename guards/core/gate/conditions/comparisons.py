@@ -68,9 +68,8 @@ def comparison_waits(poll: Poll, record: Replacement) -> Iterator[Wait]:
     subject = f"the workloads of Node {record.workload_baseline.node_name}"
     reading = _latest_reading(poll, record)
     if reading is None:
-        yield Wait(
-            "workload", f"{subject} have not been compared yet", key=ROUTINE_WAIT_KEY, awaited_description=subject
-        )
+        reason = f"{subject} have not been compared yet"
+        yield Wait("workload", reason, key=ROUTINE_WAIT_KEY, awaited_description=subject)
     elif not reading.is_passing:
         yield _failed_comparison_wait(poll, record, reading, subject)
     elif poll.now - reading.read_at > MAX_READING_AGE:

@@ -3,8 +3,8 @@
 from collections.abc import Mapping
 from datetime import timedelta
 
-from guards.core.gate.conditions.data_safety import max_open_replacements
-from guards.core.gate.conditions.records import has_data_safeguards
+from guards.core.gate.conditions.completion import has_data_safeguards
+from guards.core.gate.conditions.replacement_limit import max_open_replacements
 from guards.core.gate.machines.order import pools_in_order
 from guards.core.gate.machines.roster import pool_key_of
 from guards.core.model import Pool

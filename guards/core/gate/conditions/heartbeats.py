@@ -60,7 +60,7 @@ def final_heartbeat_waits(poll: Poll) -> tuple[Wait, ...]:
     if poll.parameters.repair:
         return ()
     if poll.run_state.is_read_only:  # a read-only CLI command repeats what the run has stored
-        # `before` names the removal that a wait delays. A wait at the end of the step has none.
+        # A wait that delays no machine delays the end of the step.
         final_waits = [wait for wait in poll.run_state.waits if not wait.delayed_machines_text]
         return tuple(wait for wait in final_waits if wait.rule == "heartbeat")
     return tuple(_check_heartbeats(poll, exempt=None))

@@ -4,12 +4,8 @@ The operator marks its Machine with Cluster API's `skip-remediation` or `paused`
 every permit that could remove the machine, or that relies on it staying up. A marked machine that is down still counts
 against the budget.
 
-Here, *marked* always refers to these two annotations. A third one, `delete-machine` (`has_delete_annotation`), tells Cluster API
-which machine to remove next. Suppose that w-1 is next, and w-2 of the same MachineSet is marked. If the operator
-switches w-2 off, the MachineSet may use the permit for w-2 instead. So w-1 is held, unless it alone goes first.
-
-A *retry* replaces a faulty successor once more, at the operator's request. `Loss` ranks what a removal takes away, from
-nothing, through a broken and a degraded machine, up to a healthy one.
+Suppose that w-1 is next, and w-2 of the same MachineSet is marked. If the operator switches w-2 off, the MachineSet may
+use the permit for w-2 instead. So w-1 is held, unless the `delete-machine` annotation makes it go first.
 """
 
 from collections.abc import Iterable, Iterator, Sequence
@@ -31,19 +27,20 @@ MAX_REMEDIES = 3
 """How many machines of one finding get a command, which keeps a message within Argo's limit."""
 
 
-def machines_in_maintenance(machines: Iterable[Machine]) -> list[Machine]:
-    """Return the machines under maintenance. A mark cannot stop a removal that has begun."""
-    return [
-        machine
-        for machine in exclude_deleting(machines)
-        if machine.maintenance_annotations and not machine.is_leaving_etcd
-    ]
+def maintenance_holds(poll: Poll, pool: Pool, removal: Removal) -> Iterator[Finding]:
+    """Withhold a permit that could take a marked machine, whatever the state of that machine and the kind of run."""
+    if blockers := find_maintenance_blockers(poll, pool, removal):
+        finding = maintenance_finding(poll, blockers)
+        if _can_reorder(poll, pool, removal, blockers):
+            yield _with_reorder_remedy(poll, finding, removal, blockers)
+        else:
+            yield finding
 
-
-def maintenance_finding(poll: Poll, machines: Sequence[Machine]) -> Finding:
-    """Return the finding that names these marked machines, with the commands that end their maintenance."""
-    remedies = tuple(commands.end_maintenance_remedy(poll, machine) for machine in machines[:MAX_REMEDIES])
-    return Finding("maintenance", f"{names_with_verb(machines)} marked for maintenance", remedies=remedies)
+    for machine in removal_candidates(poll, pool, removal):
+        # Just after a pause, the conditions can still show an outage although the host is back.
+        is_just_unpaused = machine.has_paused_condition and not machine.paused
+        if is_just_unpaused and not is_available(machine):
+            yield Finding("paused", f"Cluster API has not updated the status of {machine.name} since it was paused")
 
 
 def find_maintenance_blockers(poll: Poll, pool: Pool, removal: Removal) -> list[Machine]:
@@ -53,6 +50,18 @@ def find_maintenance_blockers(poll: Poll, pool: Pool, removal: Removal) -> list[
 
     marked = machines_in_maintenance(poll.snapshot.machines)
     return [machine for machine in marked if _blocks_removal(poll, pool, removal, machine)]
+
+
+def machines_in_maintenance(machines: Iterable[Machine]) -> list[Machine]:
+    """Return the machines under maintenance. A mark cannot stop a removal that has begun."""
+    marked = [machine for machine in exclude_deleting(machines) if machine.maintenance_annotations]
+    return [machine for machine in marked if not machine.is_leaving_etcd]
+
+
+def maintenance_finding(poll: Poll, machines: Sequence[Machine]) -> Finding:
+    """Return the finding that names these marked machines, with the commands that end their maintenance."""
+    remedies = tuple(commands.end_maintenance_remedy(poll, machine) for machine in machines[:MAX_REMEDIES])
+    return Finding("maintenance", f"{names_with_verb(machines)} marked for maintenance", remedies=remedies)
 
 
 def _blocks_removal(poll: Poll, pool: Pool, removal: Removal, marked: Machine) -> bool:
@@ -77,7 +86,7 @@ def _could_remove(removal: Removal, machine: Machine) -> bool:
         return True
     if removal.permit.kind != MACHINE_SET or machine.machine_set_uid != removal.permit.uid:
         return False
-    # The `delete-machine` annotation (`has_delete_annotation`) takes precedence over health.
+    # The `delete-machine` annotation takes precedence over health.
     if machine.has_delete_annotation:
         return True
     return not all(expected.has_delete_annotation for expected in removal.machines)
@@ -97,30 +106,17 @@ def _relies_on_paused_machine(poll: Poll, pool: Pool, machine: Machine) -> bool:
     return pool.scope is Scope.WORKERS or poll.parameters.budget_scope is BudgetScope.CLUSTER
 
 
-def maintenance_holds(poll: Poll, pool: Pool, removal: Removal) -> Iterator[Finding]:
-    """Withhold a permit that could take a marked machine, whatever the state of that machine and the kind of run."""
-    if blockers := find_maintenance_blockers(poll, pool, removal):
-        finding = maintenance_finding(poll, blockers)
-        # If the only danger is that the MachineSet picks a marked machine, the operator can change its order.
-        is_order_problem = not any(machine.paused or machine in removal.machines for machine in blockers)
-        if pool.scope is Scope.WORKERS and is_order_problem and not is_named_retry(poll, pool, removal):
-            finding = _with_reorder_remedy(poll, finding, removal, blockers)
-        yield finding
-
-    for machine in removal_candidates(poll, pool, removal):
-        # Just after a pause, the conditions can still show an outage although the host is back.
-        is_just_unpaused = machine.has_paused_condition and not machine.paused
-        if is_just_unpaused and not is_available(machine):
-            yield Finding("paused", f"Cluster API has not updated the status of {machine.name} since it was paused")
+def _can_reorder(poll: Poll, pool: Pool, removal: Removal, blockers: Sequence[Machine]) -> bool:
+    """Return whether the only danger is that the MachineSet picks a marked machine, which the operator can prevent."""
+    if any(machine.paused or machine in removal.machines for machine in blockers):
+        return False
+    return pool.scope is Scope.WORKERS and not is_named_retry(poll, pool, removal)
 
 
 def _with_reorder_remedy(poll: Poll, finding: Finding, removal: Removal, blockers: Sequence[Machine]) -> Finding:
     """Add the remedy that makes the controller pick the expected machines instead of the marked `blockers`."""
-    steps = [
-        commands.mark_for_deletion(poll, machine.name)
-        for machine in removal.machines
-        if not machine.has_delete_annotation
-    ]
+    unannotated = [machine for machine in removal.machines if not machine.has_delete_annotation]
+    steps = [commands.mark_for_deletion(poll, machine.name) for machine in unannotated]
     steps += [commands.unmark_for_deletion(poll, blocker.name) for blocker in blockers if blocker.has_delete_annotation]
     text = f"{finding.text}, and the controller could remove {join_machine_names(blockers)} instead"
     reorder = multi_command_remedy(f"make {removal} go first", steps)

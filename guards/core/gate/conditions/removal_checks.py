@@ -14,10 +14,11 @@ exceptions:
 
 from collections.abc import Collection, Iterator
 from dataclasses import replace
-from datetime import datetime
 
 from guards.core.gate import commands
-from guards.core.gate.conditions.checks import checks_for_pools, find_check_wait, is_failing_check, reasons_not_to_skip
+from guards.core.gate.conditions.check_skips import reasons_not_to_skip
+from guards.core.gate.conditions.checks import checks_for_pools, find_check_wait, is_failing_check
+from guards.core.gate.conditions.disturbances import last_disturbance_time
 from guards.core.gate.conditions.records import (
     open_replacements,
     other_replacements,
@@ -28,8 +29,7 @@ from guards.core.gate.machines.removals import Loss, Removal
 from guards.core.gate.machines.retried import is_named_retry
 from guards.core.gate.machines.roster import pool_key_of
 from guards.core.model import Machine, Pool
-from guards.core.poll import Poll, is_recently_created
-from guards.core.replacements import Replacement
+from guards.core.poll import Poll
 from guards.core.verdict import Wait
 from guards.core.wording import join_truncated
 from guards.shared.check_specs import Check
@@ -53,11 +53,10 @@ def health_check_waits(poll: Poll, pool: Pool, removal: Removal) -> Iterator[Wai
 
 
 def _deferred_checks(poll: Poll, pool: Pool, removal: Removal) -> list[Check]:
-    # In a retry, the failed successor may be why a check fails. Such a check is deferred to the next successor.
-    deferred: list[Check] = []
+    """Return the checks that a retry leaves to the next successor, because the current one may be why they fail."""
     if is_named_retry(poll, pool, removal) and not _has_passed_its_checks(poll, removal):
-        deferred = checks_for_pools(poll, [record.pool_key for record in retried_records(poll)])
-    return deferred
+        return checks_for_pools(poll, [record.pool_key for record in retried_records(poll)])
+    return []
 
 
 def _has_passed_its_checks(poll: Poll, removal: Removal) -> bool:
@@ -86,7 +85,7 @@ def check_waits_for_machines(
     started = [
         record for record in open_replacements(poll) if record.removal_started_at and not record.awaits_only_workloads
     ]
-    disturbed_at = _last_disturbance_time(poll, pool, started)
+    disturbed_at = last_disturbance_time(poll, pool, started)
     removal_name = f"{pool.reference} {join_truncated(machine.name for machine in machines)}"
     pool_keys = [pool_key_of(pool)] + [record.pool_key for record in started]
     for check in checks_for_pools(poll, pool_keys):
@@ -97,12 +96,12 @@ def check_waits_for_machines(
         if is_failing and check in deferred:
             continue
         if is_failing and broken:
-            yield from _broken_machine_check_waits(poll, check, wait, machines)
+            yield from _wait_unless_skippable(poll, check, wait, machines)
         else:
             yield wait
 
 
-def _broken_machine_check_waits(poll: Poll, check: Check, wait: Wait, machines: Collection[Machine]) -> Iterator[Wait]:
+def _wait_unless_skippable(poll: Poll, check: Check, wait: Wait, machines: Collection[Machine]) -> Iterator[Wait]:
     """Yield the wait for a failing check, with the reasons why a repair cannot skip it. Nothing if it can."""
     reasons: list[str] = []
     for machine in machines:
@@ -127,34 +126,3 @@ def _broken_machine_remedies(poll: Poll, machine: Machine) -> tuple[Remedy, ...]
         return commands.repair_remedy(poll, machine), commands.explain_remedy(poll)
     text = f"override the gate, which may destroy data: it skips the checks and hooks of {machine.name}"
     return commands.repair_remedy(poll, machine), commands.override_remedy(poll, machine, text)
-
-
-def _last_disturbance_time(poll: Poll, pool: Pool, started: list[Replacement]) -> datetime | None:
-    """Return the last time that a machine joined, failed or recovered, or that an open replacement advanced.
-
-    Health checks must pass for `stableFor` after that time, because they may be slow to notice the change.
-    """
-    times = []
-    for record in started:
-        latest_stage_at = record.available_at or record.gone_at or record.removal_started_at
-        times.append(latest_stage_at)
-    for machine in poll.snapshot.machines:
-        if machine.node_name and not _is_scale_up(poll, machine):
-            times.append(machine.ready_since)
-
-    # In the pool itself, even a machine from a scale-up counts.
-    times += [machine.ready_since for machine in poll.snapshot.machines_in_pool(pool) if machine.node_name]
-    return max(filter(None, times), default=None)
-
-
-def _is_scale_up(poll: Poll, machine: Machine) -> bool:
-    """Return whether the machine was recently added, during this run, to a pool that is not being rolled out.
-
-    A machine that becomes Ready normally restarts the `stableFor` period of every pool's health checks. A machine from
-    a scale-up does not restart it for other pools, because an autoscaler could then delay their rollout forever.
-    """
-    run_start_on_server = poll.run_state.started_at + poll.snapshot.server_clock_offset
-    if machine.created_at < run_start_on_server or not is_recently_created(machine, poll):
-        return False
-    rolling_pools = [pool for pool in poll.run_state.pinned_pools.values() if not pool.is_idle]
-    return not any(pool.scope == machine.scope and pool.name == machine.pool for pool in rolling_pools)

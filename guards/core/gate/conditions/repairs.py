@@ -4,38 +4,25 @@ An operator starts a repair run (`submit --repair`) when too many machines are d
 machines that were unavailable when it began, one at a time: a control-plane member, then the empty workers, then the
 workers that may hold data. A worker is "empty" if its Node has never been Ready.
 
-A machine that may hold a last copy "needs a name": it goes only if the operator passes `--machine NAME`.
-
-The first argument of a `Finding` is its rule. With `order` and `repair-after`, the run only has to wait. With `repair`
-and `delete-machine`, an operator must act.
-
-A `Removal` is a proposed permit with the machines that it is expected to take. A worker's permit only lowers a
-MachineSet's replicas, and the controller picks the Machine. The holds therefore compare three lists:
-
-- `repair_candidates`: the unavailable machines that the run could repair with this permit.
-- `choose_machines_to_repair`: those of them that should go next.
-- `removal_candidates`: the machines that the controller could pick.
-
-For example, w-1 and w-2 are down together, and the operator names w-1. If the controller could pick w-2 instead, the
-permit is withheld until the operator gives w-1 the `delete-machine` annotation.
+A finding of the rule `order` only makes the run wait. With the rule `repair`, an operator must act.
 """
 
-from collections.abc import Iterator
+from collections.abc import Iterable, Iterator
 
-from guards.core.gate.conditions.data_safety import machines_with_data
-from guards.core.gate.conditions.last_copy_rules import describe_last_copy
 from guards.core.gate.conditions.priority import removal_queue
+from guards.core.gate.conditions.repair_choice import (
+    choose_machines_to_repair,
+    machine_choice_holds,
+)
+from guards.core.gate.conditions.replacement_limit import machines_with_data
 from guards.core.gate.machines.accounting import find_permitted_set
 from guards.core.gate.machines.damage import (
     damaged_uids,
     machines_in_transition,
-    recorded_last_copies,
-    repair_candidates,
 )
-from guards.core.gate.machines.data_holders import down_machines_with_data, may_hold_data_reason
-from guards.core.gate.machines.last_copies import last_copy_names
-from guards.core.gate.machines.order import count_deleted_first, exclude_deleting
-from guards.core.gate.machines.removals import Loss, Removal, classify_loss, holds_no_data, removal_candidates
+from guards.core.gate.machines.data_holders import down_machines_with_data
+from guards.core.gate.machines.order import exclude_deleting
+from guards.core.gate.machines.removals import Loss, Removal, holds_no_data
 from guards.core.gate.machines.requests import predict_scale_downs
 from guards.core.gate.machines.versions import waits_for_control_plane
 from guards.core.model import Machine, Pool
@@ -63,7 +50,7 @@ def repair_holds(poll: Poll, pool: Pool, removal: Removal) -> Iterator[Finding]:
         listed = join_machine_names(to_wipe)
         text = f"Cluster API would remove {listed} in one write, and a repair run allows one machine at a time"
         yield Finding("scale-down", text)
-    yield from _check_deletion_order(poll, pool, removal)
+    yield from machine_choice_holds(poll, pool, removal)
     if pool.scope is Scope.WORKERS and removal.loss is not Loss.NOTHING:
         yield from _check_repair_order(poll)
 
@@ -71,9 +58,8 @@ def repair_holds(poll: Poll, pool: Pool, removal: Removal) -> Iterator[Finding]:
 def _check_one_at_a_time(poll: Poll, pool: Pool) -> Iterator[Finding]:
     """Yield a hold while another machine is leaving, starting or missing, or the Node Leases have yet to be read."""
     awaited = machines_in_transition(poll)
-    if pool.scope is Scope.CONTROL_PLANE:  # a worker's deletion may never end, and etcd must not wait for that
-        down_at_start = damaged_uids(poll)
-        awaited = [machine for machine in awaited if machine.scope is pool.scope or machine.uid not in down_at_start]
+    if pool.scope is Scope.CONTROL_PLANE:  # a damaged worker's deletion may never end, and etcd must not wait for that
+        awaited = _exclude_damaged_workers(poll, awaited)
     if awaited:
         yield Finding("order", f"waiting for {join_machine_names(awaited)}")
 
@@ -84,6 +70,11 @@ def _check_one_at_a_time(poll: Poll, pool: Pool) -> Iterator[Finding]:
     heartbeats = poll.snapshot.heartbeats
     if heartbeats and heartbeats.read_at is None and not heartbeats.error:
         yield Finding("order", "waiting for the Node Leases")  # `name_required_reason` needs them
+
+
+def _exclude_damaged_workers(poll: Poll, machines: Iterable[Machine]) -> list[Machine]:
+    down_at_start = damaged_uids(poll)
+    return [machine for machine in machines if machine.scope is Scope.CONTROL_PLANE or machine.uid not in down_at_start]
 
 
 def _check_successor_is_created(poll: Poll, pool: Pool, removal: Removal) -> Iterator[Finding]:
@@ -125,116 +116,9 @@ def find_scale_down_blockers(poll: Poll, pool: Pool, removal: Removal) -> list[M
 
     machines = exclude_deleting(poll.snapshot.machines_in_pool(pool))
     in_other_sets = [machine for machine in machines if machine.machine_set_uid != machine_set.uid]
-    down = [machine for machine in in_other_sets if not is_available(machine)]
-    up_to_date = [machine for machine in down if not machine.outdated_reasons]
-    return up_to_date or down
-
-
-def _check_deletion_order(poll: Poll, pool: Pool, removal: Removal) -> Iterator[Finding]:
-    """Yield a hold unless every machine that the controller could pick may go now."""
-    repairable = repair_candidates(poll, pool, removal)
-    if not repairable:
-        yield Finding("repair", "a repair run removes no available machine")
-        return
-
-    chosen = choose_machines_to_repair(poll, pool, removal)
-    if not chosen:
-        pronoun = "it" if len(repairable) == 1 else "them"
-        reason = name_required_reason(poll, repairable[0])
-        yield Finding("repair", f"{join_machine_names(repairable)} may go only if you name {pronoun}: {reason}")
-        return
-
-    too_recent = [machine for machine in chosen if _may_come_back(poll, machine)]
-    if too_recent:
-        yield Finding("repair-after", f"{join_machine_names(too_recent)} may still come back")
-        return
-
-    yield from _check_controller_choice(poll, pool, removal, chosen=chosen, repairable=repairable)
-
-
-def _check_controller_choice(
-    poll: Poll, pool: Pool, removal: Removal, *, chosen: list[Machine], repairable: list[Machine]
-) -> Iterator[Finding]:
-    """Yield a hold if the controller could use the permit for a machine that is not in `chosen`."""
-    alternatives = [machine for machine in removal_candidates(poll, pool, removal) if machine not in chosen]
-    chosen_names = join_machine_names(chosen)
-    if not alternatives:
-        if removal.takes_only_unavailable and _precede_available_machines(poll, pool, chosen):
-            return
-        yield Finding("delete-machine", f"the controller could remove an available machine instead of {chosen_names}")
-        return
-
-    all_go_soon = all(_awaits_only_repair_after(poll, machine, repairable) for machine in alternatives)
-    other_names = join_machine_names(alternatives)
-    if all_go_soon and not holds_no_data(poll, chosen[0]):  # it then does not matter which one goes first
-        yield Finding("repair-after", f"{other_names} may still come back")
-    else:
-        yield Finding("delete-machine", f"the controller could remove {other_names} instead of {chosen_names}")
-
-
-def _awaits_only_repair_after(poll: Poll, machine: Machine, repairable: list[Machine]) -> bool:
-    """Return whether the operator has named this machine, and it may go once it has been down for long enough."""
-    is_named = machine.name in poll.parameters.repair_machines
-    return machine in repairable and is_named and _may_come_back(poll, machine)
-
-
-def _may_come_back(poll: Poll, machine: Machine) -> bool:
-    """Return whether an unavailable machine has not been down for long enough to be repaired.
-
-    `Loss` ranks removals by their impact. A machine that may only be rebooting ranks above DEGRADED, like a healthy
-    one.
-    """
-    return classify_loss(poll, machine) > Loss.DEGRADED
-
-
-def _precede_available_machines(poll: Poll, pool: Pool, chosen: list[Machine]) -> bool:
-    """Return whether the controller is certain to pick one of `chosen` before any available machine.
-
-    A MachineSet prefers machines that report a failure. It gives no such priority to a machine whose kubelet has merely
-    stopped reporting.
-    """
-    if pool.scope is Scope.CONTROL_PLANE:
-        return True
-    machines = exclude_deleting(poll.snapshot.machines_in_pool(pool))
-    available = [peer for peer in machines if peer.machine_set_uid == chosen[0].machine_set_uid and is_available(peer)]
-    chosen_uids = {machine.uid for machine in chosen}
-    return count_deleted_first(poll.snapshot, pool, chosen + available, chosen_uids) > 0
-
-
-def choose_machines_to_repair(poll: Poll, pool: Pool, removal: Removal) -> list[Machine]:
-    """Return the machines from which this removal may take one.
-
-    Empty machines are preferred to those with data. Among the preferred machines, those that have been down for
-    long enough are preferred to those that may still come back.
-    """
-    allowed = []
-    for machine in repair_candidates(poll, pool, removal):
-        if machine.maintenance_annotations:
-            continue
-        if machine.name in poll.parameters.repair_machines or not name_required_reason(poll, machine):
-            allowed.append(machine)
-
-    empty = [machine for machine in allowed if holds_no_data(poll, machine)]
-    preferred = empty or allowed
-    due = [machine for machine in preferred if not _may_come_back(poll, machine)]
-    return due or preferred
-
-
-def name_required_reason(poll: Poll, machine: Machine) -> str:
-    """Return why the machine goes only if the operator names it, or "" if it needs no name."""
-    if holds_no_data(poll, machine):
-        if reason := may_hold_data_reason(poll, machine):
-            return reason
-        if machine in recorded_last_copies(poll):
-            return describe_last_copy(machine)
-        return ""
-
-    down = down_machines_with_data(poll)
-    if len(down) > 1:
-        return f"{names_with_verb(down)} down together, so one of them may hold the last copy of some data"
-    if machine.name in last_copy_names(poll):
-        return describe_last_copy(machine)
-    return ""
+    unavailable = [machine for machine in in_other_sets if not is_available(machine)]
+    up_to_date = [machine for machine in unavailable if not machine.outdated_reasons]
+    return up_to_date or unavailable
 
 
 def _check_repair_order(poll: Poll) -> Iterator[Finding]:

@@ -6,7 +6,7 @@ other machine must be available, and no other removal may be under way.
 
 from collections.abc import Iterator, Sequence
 
-from guards.core.gate.conditions.checks import describe_other_outages
+from guards.core.gate.conditions.check_skips import describe_other_outages
 from guards.core.gate.conditions.priority import skips_the_queue
 from guards.core.gate.conditions.records import retried_records
 from guards.core.gate.machines.accounting import find_other_member_permit
@@ -28,9 +28,8 @@ def retry_holds(poll: Poll, pool: Pool, removal: Removal, allowed: Sequence[Remo
     if not is_named_retry(poll, pool, removal):
         records = retried_records(poll)
         if records and not skips_the_queue(poll, removal):
-            yield Finding(
-                "retry", f"the retry of {join_truncated(record.successor_name for record in records)} goes first"
-            )
+            successor_names = join_truncated(record.successor_name for record in records)
+            yield Finding("retry", f"the retry of {successor_names} goes first")
         return
 
     for reason in describe_other_outages(poll, removal.machines[0]):

@@ -9,11 +9,12 @@ from collections.abc import Iterator, Mapping
 
 from guards.core.gate.conditions.last_copy_rules import last_copy_holds
 from guards.core.gate.conditions.maintenance import maintenance_holds
-from guards.core.gate.conditions.preconditions import precondition_holds
 from guards.core.gate.conditions.priority import skips_the_queue
+from guards.core.gate.conditions.removal_preconditions import precondition_holds
 from guards.core.gate.conditions.repairs import repair_holds
 from guards.core.gate.conditions.retries import retry_holds
-from guards.core.gate.conditions.successors import successor_holds, unfilled_replica_holds
+from guards.core.gate.conditions.successors import successor_holds
+from guards.core.gate.conditions.unfilled_replicas import unfilled_replica_holds
 from guards.core.gate.conditions.windows import window_holds
 from guards.core.gate.holds.authority import operator_stop_holds, out_of_scope_holds, unknown_health_holds
 from guards.core.gate.holds.budget import availability_loss_holds, budget_holds, one_machine_per_pool_holds

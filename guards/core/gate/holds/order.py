@@ -9,8 +9,8 @@ does not help, because the work belongs to another run.
 from collections.abc import Iterator
 
 from guards.core.gate import commands
-from guards.core.gate.conditions.data_safety import machines_with_data
 from guards.core.gate.conditions.priority import precedes_control_plane, skips_the_queue
+from guards.core.gate.conditions.replacement_limit import machines_with_data
 from guards.core.gate.conditions.successors import unfinished_control_plane_holds
 from guards.core.gate.holds.request import PermitRequest
 from guards.core.gate.machines.accounting import is_gate_open

@@ -11,14 +11,15 @@ budget, or one if there are per-machine hooks or this is a repair run.
 from collections.abc import Iterator
 
 from guards.core.gate import commands
-from guards.core.gate.conditions.data_safety import (
+from guards.core.gate.conditions.completion import has_data_safeguards
+from guards.core.gate.conditions.overrides import overrides_unless_last_copy
+from guards.core.gate.conditions.records import open_replacements, other_replacements
+from guards.core.gate.conditions.replacement_limit import (
     find_blocking_replacements,
     find_competing_replacements,
     machines_with_data,
     max_open_replacements,
 )
-from guards.core.gate.conditions.overrides import overrides_unless_last_copy
-from guards.core.gate.conditions.records import has_data_safeguards, open_replacements, other_replacements
 from guards.core.gate.conditions.upgrade_cycle import count_blocked_replicas, find_stranded_workers, upgrade_cycle_holds
 from guards.core.gate.holds.request import PermitRequest
 from guards.core.gate.machines.accounting import is_gate_open

@@ -7,8 +7,9 @@ from collections.abc import Iterator
 from datetime import timedelta
 
 from guards.core.explain.unused import controller_may_retry
-from guards.core.gate.conditions.hooks import are_after_hooks_due
-from guards.core.gate.conditions.records import completion_waits, open_replacements
+from guards.core.gate.conditions.after_hooks import are_after_hooks_due
+from guards.core.gate.conditions.completion import completion_waits
+from guards.core.gate.conditions.records import open_replacements
 from guards.core.gate.machines.accounting import usable_permits
 from guards.core.gate.machines.health import is_down
 from guards.core.gate.machines.removals import Loss, classify_loss

@@ -7,7 +7,7 @@ after the last one is replaced, its replacement can still be open, and its `afte
 count those outside its scope, which are left to another run.
 """
 
-from guards.core.gate.conditions.hooks import are_after_hooks_due
+from guards.core.gate.conditions.after_hooks import are_after_hooks_due
 from guards.core.gate.conditions.records import open_replacements
 from guards.core.gate.machines.order import exclude_deleting
 from guards.core.gate.plan import plan

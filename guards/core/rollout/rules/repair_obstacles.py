@@ -8,9 +8,10 @@ from collections.abc import Iterator
 from dataclasses import replace
 
 from guards.core.explain.deletions import find_stuck_deletions
+from guards.core.gate.conditions.after_hooks import are_after_hooks_due
 from guards.core.gate.conditions.checks import is_failing_check
-from guards.core.gate.conditions.hooks import are_after_hooks_due
-from guards.core.gate.conditions.records import completion_waits, open_replacements
+from guards.core.gate.conditions.completion import completion_waits
+from guards.core.gate.conditions.records import open_replacements
 from guards.core.gate.conditions.upgrade_cycle import count_blocked_replicas
 from guards.core.gate.machines.accounting import usable_permits
 from guards.core.gate.machines.damage import machines_in_transition

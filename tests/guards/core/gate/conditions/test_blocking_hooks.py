@@ -5,10 +5,11 @@ from datetime import timedelta
 
 import pytest
 
+from guards.core.gate.conditions.after_hooks import needs_new_hook_round
+from guards.core.gate.conditions.before_hooks import find_missing_hooks
 from guards.core.gate.conditions.blame import with_suspected_hooks
 from guards.core.gate.conditions.checks import ROUTINE_WAIT_KEY
 from guards.core.gate.conditions.data_safety import preparation_waits
-from guards.core.gate.conditions.hooks import find_missing_hooks, needs_new_hook_round
 from guards.core.replacements import Departure
 from guards.core.rounds import Preparation, describe_suspected_hooks
 from guards.core.verdict import Wait

@@ -7,14 +7,13 @@ from typing import Any
 import pytest
 
 from guards.core import readings
+from guards.core.gate.conditions.check_skips import reasons_not_to_skip, record_check_passes
 from guards.core.gate.conditions.checks import (
     ROUTINE_WAIT_KEY,
     checks_for_pools,
     find_check_wait,
     is_failing_check,
     longest_stable_for,
-    reasons_not_to_skip,
-    record_check_passes,
 )
 from guards.core.model import Machine, Ready
 from guards.core.readings import CheckReading

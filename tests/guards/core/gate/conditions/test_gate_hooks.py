@@ -4,16 +4,13 @@ from dataclasses import replace
 
 import pytest
 
+from guards.core.gate.conditions.after_hooks import after_hook_waits, are_after_hooks_due
+from guards.core.gate.conditions.before_hooks import find_missing_hooks
 from guards.core.gate.conditions.checks import ROUTINE_WAIT_KEY
-from guards.core.gate.conditions.data_safety import max_open_replacements
-from guards.core.gate.conditions.departures import build_departure, with_pending_hooks
-from guards.core.gate.conditions.hooks import (
-    after_hook_waits,
-    are_after_hooks_due,
-    find_missing_hooks,
-    has_machine_hooks,
-    pending_hook_waits,
-)
+from guards.core.gate.conditions.departures import with_pending_hooks
+from guards.core.gate.conditions.hook_inputs import build_departure
+from guards.core.gate.conditions.hooks import has_machine_hooks, pending_hook_waits
+from guards.core.gate.conditions.replacement_limit import max_open_replacements
 from guards.core.replacements import Departure
 from guards.core.rollout.tracking.rounds import has_running_hooks, is_in_hook_stage
 from guards.core.rounds import HookRun, Preparation

@@ -6,11 +6,9 @@ from typing import Any
 
 import pytest
 
+from guards.core.gate.conditions.completion import awaits_control_plane, completion_waits, has_data_safeguards
 from guards.core.gate.conditions.records import (
-    awaits_control_plane,
-    completion_waits,
     current_records,
-    has_data_safeguards,
     open_replacements,
     other_replacements,
     unproven_successors,

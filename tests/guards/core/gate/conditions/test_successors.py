@@ -5,9 +5,9 @@ import pytest
 from guards.core.gate.conditions.successors import (
     find_creation_blockers,
     successor_holds,
-    unfilled_replica_holds,
     unfinished_control_plane_holds,
 )
+from guards.core.gate.conditions.unfilled_replicas import unfilled_replica_holds
 from guards.core.gate.machines.prediction import predict_removals
 from guards.core.gate.machines.removals import Loss, Removal
 from tests.support.core.builders import after

@@ -4,7 +4,7 @@ from dataclasses import replace
 
 import pytest
 
-from guards.core.gate.conditions.hooks import are_after_hooks_due
+from guards.core.gate.conditions.after_hooks import are_after_hooks_due
 from guards.core.gate.conditions.records import open_replacements
 from guards.core.model import Ready
 from guards.core.replacements import Departure

@@ -8,12 +8,8 @@ from guards.core.gate import commands
 from guards.core.gate.conditions.baselines import find_baseline, find_stored_baseline, with_baseline
 from guards.core.gate.conditions.checks import ROUTINE_WAIT_KEY
 from guards.core.gate.conditions.comparisons import REVERT_COMMIT_REMEDY, build_comparison, comparison_waits
-from guards.core.gate.conditions.records import (
-    completion_waits,
-    needs_run_to_complete,
-    open_replacements,
-    other_replacements,
-)
+from guards.core.gate.conditions.completion import completion_waits, needs_run_to_complete
+from guards.core.gate.conditions.records import open_replacements, other_replacements
 from guards.core.gate.conditions.workloads import baseline_waits, is_baseline_unreadable, needs_baseline, workload_waits
 from guards.core.gate.machines.removals import Loss
 from guards.core.gate.pool_plan import PoolGatePlan
