@@ -67,7 +67,7 @@ def test_controller_in_back_off_does_not_use_a_new_permit_until_a_watch_event_or
 
 @pytest.mark.thorough
 def test_revoked_permit_still_admits_a_removal_while_the_admission_cache_lags(world):
-    world.admission.lag = 30
+    world.admission.cache_lag_seconds = 30
     permit_edits.patch(world, permits=[{"kind": "Machine", "name": "cp-1", "uid": world.machine("cp-1").uid}])
     assert removed(world, 20) == []
     permit_edits.patch(world, permits=[])
@@ -92,7 +92,7 @@ def test_simulator_picks_the_worker_to_delete_by_readiness_annotation_and_delete
 
 @pytest.mark.thorough
 def test_scale_down_during_a_rollout_removes_no_worker_until_the_permit_allows_two_removals(world):
-    world.change("w", replicas=2)
+    world.change_pool_spec("w", replicas=2)
     permit_worker(world)
     assert removed(world) == []
     permit_worker(world, floor=1)

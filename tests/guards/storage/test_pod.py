@@ -233,7 +233,7 @@ def test_step_that_changes_something_before_the_machine_goes_reviews_both_accoun
 def test_value_that_the_run_did_not_pass_is_empty(offline):
     offline.outputs.mkdir(parents=True)
     offline.run("afterMachine")
-    assert offline.sequence.call_args.args[1].values["successor"] == ""
+    assert offline.sequence.call_args.args[1].hook_values["successor"] == ""
 
 
 def test_long_refusal_is_cut_for_the_message_and_for_the_log(offline, capsys):

@@ -36,7 +36,7 @@ def test_run_succeeds_even_if_a_controller_backs_off_for_longer_than_the_configu
 
 
 def test_run_times_out_if_the_controller_never_uses_its_permit(cluster):
-    cluster.pool("a").retry_at = NEVER
+    cluster.pool("a").retry_at_second = NEVER
     assert cluster.run(scope="workers", workersTimeout="2m").exit == 4
     (grant,) = cluster.grants
     assert 17 * 60 <= grant.ended - grant.at <= 20 * 60
@@ -48,7 +48,7 @@ REASONS = {
     "control-plane-commit": lambda c: c.commit("cp"),
     "hold": Cluster.hold,
     "pause": lambda c: faults.pause(c, "MachineDeployment", "a"),
-    "revert": lambda c: c.change("a", config="a-1"),
+    "revert": lambda c: c.change_pool_spec("a", config="a-1"),
     "no-connection-probe": lambda c: gaps.lose(c, c.cluster, "RemoteConnectionProbe"),
 }
 
@@ -107,7 +107,7 @@ def test_rollout_stays_within_the_budget_if_a_controller_uses_a_permit_just_afte
 
 
 def test_step_that_times_out_revokes_its_permit_itself_before_the_exit_handler_runs(cluster):
-    cluster.pool("a").retry_at = NEVER
+    cluster.pool("a").retry_at_second = NEVER
     assert Run(cluster, scope="workers").step("workers").exit == 4
     assert (len(cluster.grants), cluster.unrevoked) == (1, [])
 
@@ -143,7 +143,7 @@ def test_next_run_takes_over_the_rollout_safely_after_the_running_workflow_is_de
     run = cluster.run(scope="workers", workerOrder=order, acknowledge="true")
     run.succeeded()
     assert (
-        min(r.seconds for r in cluster.admission.permit_revisions if r.status.get("run") == "argo/run-2") >= died + 60
+        min(r.written_at_second for r in cluster.admission.permit_revisions if r.status.get("run") == "argo/run-2") >= died + 60
     )
     assert (cluster.judge.peak, run.logged("unpermitted")) == (1, "")
 
@@ -160,8 +160,8 @@ def test_next_run_revokes_a_leftover_worker_permit_if_the_control_plane_must_go_
 def test_run_that_ends_in_preflight_revokes_a_permit_left_by_an_earlier_run(cluster, outcome):
     cluster.drop_workflow(cluster.run(10, scope="workers").name)
     if outcome == "converged":
-        cluster.change("a", config="a-1")
-        cluster.change("b", config="b-1")
+        cluster.change_pool_spec("a", config="a-1")
+        cluster.change_pool_spec("b", config="b-1")
     else:
         faults.not_ready(cluster, "c-1")
     cluster.advance(120)
@@ -195,7 +195,7 @@ def test_waiting_run_makes_at_most_15_api_requests_a_minute_and_4_more_to_renew_
         cluster.after(5, faults.not_ready, cluster, "c-1")
     counts = []
     for seconds in (90, 570):
-        cluster.after(seconds, lambda: counts.append(cluster.requests))
+        cluster.after(seconds, lambda: counts.append(cluster.request_count))
     cluster.run(571, scope="workers", workersTimeout="60m")
     assert (counts[1] - counts[0]) / 8 <= (19 if waiting_for == "controller" else 15)
 
@@ -236,7 +236,7 @@ def test_pod_restart_does_not_extend_how_long_the_run_waits_for_a_controller_to_
     def kill():
         raise Killed
 
-    cluster.pool("a").retry_at = NEVER
+    cluster.pool("a").retry_at_second = NEVER
     cluster.after(900, kill)
     assert cluster.run(21 * 60, scope="workers", workersTimeout="2m").exit == 4
 

@@ -82,7 +82,7 @@ def test_stalled_pod_does_not_take_cached_results_for_new_ones(monkeypatch):
 
     def stalling(prober, snapshot, **options):
         snapshot = with_results(prober, snapshot, **options)
-        if snapshot.probed.at != snapshot.taken_at:
+        if snapshot.probe_results.evaluated_at != snapshot.taken_at:
             cached.append(snapshot)
             lab.advance(5)
         return snapshot
@@ -97,7 +97,7 @@ def test_stalled_pod_does_not_take_cached_results_for_new_ones(monkeypatch):
     monkeypatch.setattr(Poller, "poll", recording)
     lab.stall("w")
     run_slowly(lab, monkeypatch, 0, until=lambda: polled)
-    assert polled[0].probe_results.evaluated_at == cached[0].probed.at
+    assert polled[0].probe_results.evaluated_at == cached[0].probe_results.evaluated_at
 
 
 @pytest.mark.parametrize("seconds", [12, 40])

@@ -127,7 +127,7 @@ def test_successor_that_would_lose_its_host_to_a_waiting_machine_refuses_before_
 
 def test_successor_that_cannot_be_created_holds_the_removal():
     world = two_down()
-    world.cluster.change("cp", version="v1.35.1")
+    world.cluster.change_pool_spec("cp", version="v1.35.1")
     assert world.repair(*BOTH, seconds=900).exit != 0
     assert world.permitted == []
 

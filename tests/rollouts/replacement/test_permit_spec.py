@@ -46,7 +46,7 @@ def approved_worker_rollout() -> Lab:
 COMMITS = {
     "new template": lambda lab: lab.commit("w"),
     "upgrade in two waves": upgrade_in_two_waves,
-    "existing MachineSet": lambda lab: lab.change("w", config="w-2"),
+    "existing MachineSet": lambda lab: lab.change_pool_spec("w", config="w-2"),
 }
 each_commit = pytest.mark.parametrize("commit", COMMITS)
 

@@ -27,7 +27,7 @@ def paused_machine_set(lab: Lab) -> None:
 
 OBSTACLES = {
     "control-plane upgrade": upgrade_pending,
-    "version skew": lambda lab: lab.change("w", version=TOO_NEW),
+    "version skew": lambda lab: lab.change_pool_spec("w", version=TOO_NEW),
     "paused MachineSet": paused_machine_set,
 }
 

@@ -28,7 +28,7 @@ def assert_stopped(lab, *removed: str) -> None:
     lab.runs[-1].refused("stopped")
     assert lab.removed == list(removed)
     assert (lab.unrevoked, permit_edits.status(lab).get("replacements") or {}) == ([], {})
-    assert lab.request_record.ending is Ending.STOPPED
+    assert lab.request_record.run_ending is Ending.STOPPED
 
 
 @both_pools
@@ -214,7 +214,7 @@ def test_image_that_would_ignore_the_annotation_is_refused(is_active, change):
 
 def test_it_is_refused_without_the_gate():
     lab = in_the_first_machine()
-    lab.admission.bound = False
+    lab.admission.has_binding = False
     assert (lab.cli(AFTER_MACHINE).exit, lab.asked_to_stop) == (3, [])
 
 

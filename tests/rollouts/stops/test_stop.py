@@ -60,7 +60,7 @@ def test_record_comes_first_then_the_automatic_runs_then_the_active_one(command)
     )
     assert [lab.shutdown_of(name) for name in ("triggered", "continued", "manual")] == ["Terminate", "Terminate", None]
     assert "argo terminate -n argo manual" in text
-    assert lab.request_record.ending is Ending.STOPPED
+    assert lab.request_record.run_ending is Ending.STOPPED
     rows = {line.split()[0]: line for line in lab.cli("runs").stdout.splitlines()}
     for name, starter in {"triggered": "a change", "continued": "the backstop", "manual": "alice"}.items():
         assert starter in rows[name]
@@ -95,7 +95,7 @@ def test_lost_pod_is_no_stop_until_a_person_says_so():
     assert [verb for verb in ("status", "explain", "runs", "report") if "stopped" in lab.cli(verb).text] == []
     lab.commit("cp")
     assert lab.cli("stop").exit == 3
-    assert (lab.request_record.ending, lab.request_record.generation) == (Ending.STOPPED, lab.control_plane.generation)
+    assert (lab.request_record.run_ending, lab.request_record.handled_generation) == (Ending.STOPPED, lab.control_plane.generation)
 
 
 @pytest.mark.parametrize("strategy", ["Stop", "Terminate", "Delete"])
@@ -136,7 +136,7 @@ def test_notification_and_event_say_what_is_undone():
     lab = in_the_first_machine()
     shut_down(lab, "Stop")
     message = lab.urgent[-1]
-    (note,) = (event.body["note"] for event in lab.all("Event") if event.body["reason"] == "RolloutEnded")
+    (note,) = (event.body["note"] for event in lab.records_of_kind("Event") if event.body["reason"] == "RolloutEnded")
     for text in (message.text, note, lab.last.report.sentence):
         assert all(part in text for part in ("[stopped]", "hook purge", "--after-machine")), text
     last = result_message(lab.last.parameters, lab.last.report, lab.now())

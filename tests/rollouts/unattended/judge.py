@@ -125,7 +125,7 @@ class RequestJudge:
             assert allowed.get(name) == self.specs()[name] or follows_commit, f"nobody asked for {grant.machines}"
 
     def check(self) -> None:
-        machines = [(machine.name, machine.ready()) for machine in self.site.machines()]
+        machines = [(machine.name, machine.is_reported_ready()) for machine in self.site.machines()]
         if machines != self._machines:
             self._machines, self.last_change = machines, self.site.seconds
         if self.site.converged:

@@ -251,6 +251,6 @@ def test_a_stop_outlives_the_ttl_and_a_restart_of_the_event_source(install, star
     site.push("cp", "w")
     site.until_removed().stop()
     site.idle(8 * DAY, stride=2 * DAY)
-    assert not site.all("Workflow")
+    assert not site.records_of_kind("Workflow")
     site.send_event()
     needs_a_submit(site)

@@ -78,9 +78,9 @@ def planned(one):
     """Return what `plan --git` finds in a repository whose last commit is the edit."""
     earlier = _sources(one.lab)
     files = InMemory([one.after if each is one.before else each for each in objects(one.lab)])
-    later = DocumentCache(files, earlier, lambda path: files.read_text(path) == earlier.files.read_text(path))
+    later = DocumentCache(files, earlier, lambda path: files.read_text(path) == earlier.file_reader.read_text(path))
     after, before = (load_tree(each, ".", None, set(), None) for each in (later, earlier))
-    changed = {path: path for path, text in files.texts.items() if text != earlier.files.read_text(path)}
+    changed = {path: path for path, text in files.texts.items() if text != earlier.file_reader.read_text(path)}
     return analyze_range(GitRange(after, before, changed), "HEAD")
 
 
@@ -90,7 +90,7 @@ def answer(one):
     objections = {each.level for each in found.notices if each.rule in REJECTIONS}
     if Level.ERROR in objections:
         return "rejected"
-    if objections or any(found.unevaluated.values()):
+    if objections or any(found.unevaluated_by_cluster.values()):
         return "cannot tell"
     if found.rollouts_by_cluster:
         return "replaces"

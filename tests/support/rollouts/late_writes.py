@@ -83,9 +83,9 @@ class LateRemovals(Concurrent):
         seconds, self.next_removal_delay = self.next_removal_delay, 0.0
         if not seconds:
             return True
-        pool, version = self._reconciling, record.version
+        pool, version = self._reconciling, record.resource_version
         self.in_flight[pool] = record
         self.advance(seconds)
         del self.in_flight[pool]
         self.schedule_reconcile(pool)
-        return record.version == version
+        return record.resource_version == version

@@ -20,7 +20,7 @@ def unhook_one_member(cluster):
 
 def remove_policy(cluster):
     cluster.remove("ValidatingAdmissionPolicy", "capi-rollout-gate")
-    cluster.simulation.admission.bound = False  # the simulator does not read the stored policy
+    cluster.simulation.admission.has_binding = False  # the simulator does not read the stored policy
 
 
 CAUSES = {

@@ -61,7 +61,7 @@ def policy_for(**keys):
 
 
 def without_hooks(cluster):
-    for machine in cluster.simulation.all("Machine"):
+    for machine in cluster.simulation.records_of_kind("Machine"):
         machine.annotations = {}
         cluster.simulation.touch(machine)
 
@@ -102,7 +102,7 @@ def test_fault_is_reported_before_anything_changes(run, installed, case):
 def test_every_command_reports_a_wrong_account(run, installed, monkeypatch):
     world = installed("kubeadm", **KUBEADM).simulation
     for pool in ("homelab-cp", "homelab-workers"):
-        world.change(pool, config="2")
+        world.change_pool_spec(pool, config="2")
     world.advance(300)
     monkeypatch.setattr("workflows.drills.workflow.submit_and_await_drill", lambda *_: ("drill", []))
     for command in ("status", "explain", "plan", "doctor", "drill", "gate close", "install --no-apply --no-connect"):
@@ -257,7 +257,7 @@ def test_corrected_config_file_only_needs_an_export(run, folder):
 def test_install_does_not_release_a_held_control_plane(run, installed, folder, before, after, is_pending, is_refused):
     world = installed("kubeadm", **before).simulation
     if is_pending:
-        world.change("homelab-cp", config="2")
+        world.change_pool_spec("homelab-cp", config="2")
         world.advance(300)
     (folder / "rollout.yaml").write_text(yaml.safe_dump(config(**after)))
     result = run("install", "--no-apply", "--no-connect", "--no-sync-period", "--yes")

@@ -21,7 +21,7 @@ def world(install, cluster, monkeypatch):
 @pytest.mark.thorough
 def test_explain_omits_the_volumes_that_the_rollout_does_not_reach(run, world):
     assert printed_lines(run("explain").stdout)
-    world.change("homelab-cp", config="2")
+    world.change_pool_spec("homelab-cp", config="2")
     world.advance(300)
     assert not printed_lines(run("explain").stdout)
 
@@ -30,7 +30,7 @@ def test_explain_omits_the_volumes_that_the_rollout_does_not_reach(run, world):
 @pytest.mark.parametrize("is_pending", [True, False])
 def test_every_command_prints_the_same_choices_on_separate_lines(run, world, is_pending):
     if is_pending:
-        world.change("homelab-workers", config="2")
+        world.change_pool_spec("homelab-workers", config="2")
     world.advance(300)
     outputs = {command: run(command).stdout for command in ("status", "plan", "explain", "doctor")}
     choices = printed_lines(outputs["doctor"])

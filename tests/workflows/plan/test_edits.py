@@ -59,7 +59,7 @@ def test_migration_replaces_the_control_plane_only_if_the_arguments_are_not_in_a
     assert all(
         "sort them by name" in why for changes in found.rollouts_by_cluster.values() for why in changes[0].reasons
     )
-    assert not any(found.unevaluated.values())
+    assert not any(found.unevaluated_by_cluster.values())
     assert said(found, Level.ERROR) == []
 
 
@@ -122,7 +122,7 @@ def test_field_that_a_later_release_or_a_client_side_apply_may_admit_is_a_warnin
     after["KubeadmControlPlane"]["spec"]["kubeadmConfigSpec"] |= fields
     found = plan(tmp_path, lab(), after)
     assert rules(found) == ["malformed"]
-    assert any(found.unevaluated.values())
+    assert any(found.unevaluated_by_cluster.values())
     assert said(found, Level.ERROR) == []
 
 
@@ -142,7 +142,7 @@ def test_variable_and_earlier_mistake_are_not_held_against_a_commit(tmp_path):
     ],
 )
 def test_end_of_a_pause_may_start_a_pending_rollout(kind, path, value, tmp_path):
-    assert any(plan(tmp_path, edit(lab(), kind, path, value), lab()).unevaluated.values())
+    assert any(plan(tmp_path, edit(lab(), kind, path, value), lab()).unevaluated_by_cluster.values())
 
 
 def test_changed_argument_is_named_and_its_value_is_not(tmp_path):
@@ -165,7 +165,7 @@ def test_migrated_template_with_unsorted_arguments_needs_sorting_and_no_new_name
 
 def test_remediation_mark_in_a_template_may_replace_every_machine(tmp_path):
     path = ("spec", "template", "metadata", "annotations", "cluster.x-k8s.io/remediate-machine")
-    assert any(plan(tmp_path, lab(), edit(lab(), "MachineDeployment", path, "")).unevaluated.values())
+    assert any(plan(tmp_path, lab(), edit(lab(), "MachineDeployment", path, "")).unevaluated_by_cluster.values())
 
 
 def test_upgrade_of_a_paused_pool_says_that_it_waits(tmp_path):

@@ -14,9 +14,9 @@ pytestmark = pytest.mark.thorough
 
 
 MISTAKES = {
-    "minor-skip": lambda lab: lab.change("cp", version="v1.37.0"),
-    "downgrade": lambda lab: [lab.change(pool, version="v1.34.0") for pool in ("cp", "w")],
-    "version-skew": lambda lab: lab.change("w", version="v1.38.0"),
+    "minor-skip": lambda lab: lab.change_pool_spec("cp", version="v1.37.0"),
+    "downgrade": lambda lab: [lab.change_pool_spec(pool, version="v1.34.0") for pool in ("cp", "w")],
+    "version-skew": lambda lab: lab.change_pool_spec("w", version="v1.38.0"),
     "control-plane template": lambda lab: lab.misspell("cp"),
     "worker template": lambda lab: lab.misspell("w", METAL),
     "bootstrap template": lambda lab: lab.misspell("w", TALOS),

@@ -37,9 +37,9 @@ def parted(tmp_path: Path) -> Path:
 
 @pytest.mark.thorough
 def test_later_commits_on_the_base_branch_do_not_count_as_changes(parted: Path) -> None:
-    assert said(parted, since="main") == set()
+    assert said(parted, base_revision="main") == set()
     written(parted, {"lab/all.yaml": newer("storage", newer("workers"))})
-    assert said(parted, since="main") == {("parallel-deployments", "error")}
+    assert said(parted, base_revision="main") == {("parallel-deployments", "error")}
 
 
 @pytest.mark.thorough
@@ -61,10 +61,10 @@ def test_verify_compares_a_merge_commit_with_the_base_branch_even_in_a_shallow_c
     git(tmp_path, "clone", "-q", "--depth", "1", "--branch", "merged", f"file://{parted}", "ci")
     clone = tmp_path / "ci"
     git(clone, "fetch", "-q", "--depth", "1", "origin", "main:refs/remotes/origin/main")
-    found = report(clone, since="origin/main")
+    found = report(clone, base_revision="origin/main")
     assert (found.comparison_error, found.findings) == ("", ())
     written(clone, {"lab/all.yaml": OTHER_DISK})
-    assert ("immutable", "error") in said(clone, since="origin/main")
+    assert ("immutable", "error") in said(clone, base_revision="origin/main")
 
 
 @pytest.mark.thorough
@@ -201,7 +201,7 @@ def test_suggested_diff_command_shows_the_offending_change(parted: Path, monkeyp
     """The suggested `git diff` must not include changes made on the base branch."""
     written(parted, {"lab/all.yaml": OTHER_DISK})
     monkeypatch.chdir(parted)
-    (found,) = report(Path("."), since="main").findings
+    (found,) = report(Path("."), base_revision="main").findings
     shown = subprocess.run(["bash", "-c", found.next_command], capture_output=True, text=True, check=True).stdout
     assert [line for line in shown.splitlines() if line.startswith("+ ")] == [
         "+          machine: {install: {disk: /dev/sdb}}"
@@ -215,8 +215,8 @@ def test_suggested_fetch_brings_base_commit_into_single_branch_clone(since: str,
     git(origin, "switch", "-qc", "change")
     committed(written(origin, {"more.yaml": "a: 1\n"}))
     git(tmp_path, "clone", "-q", "--depth=1", f"file://{origin}", "clone")
-    git(tmp_path / "clone", *report(tmp_path / "clone", since=since).fetch_command.split()[1:])
-    assert report(tmp_path / "clone", since=since).comparison_error == ""
+    git(tmp_path / "clone", *report(tmp_path / "clone", base_revision=since).fetch_command.split()[1:])
+    assert report(tmp_path / "clone", base_revision=since).comparison_error == ""
 
 
 @pytest.mark.thorough

@@ -52,7 +52,7 @@ def test_report_counts_files_objects_and_unapplied_objects(tmp_path: Path) -> No
 @pytest.mark.thorough
 def test_verify_report_gives_the_reason_if_it_could_not_compare_the_files_with_a_git_commit(tmp_path: Path) -> None:
     def compared(since: str = "HEAD") -> tuple[str, str, bool]:
-        found = report(tmp_path, since=since)
+        found = report(tmp_path, base_revision=since)
         return found.comparison_error, found.fetch_command, found.is_unchanged
 
     written(tmp_path, KUSTOMIZED)
@@ -85,7 +85,7 @@ def test_verify_renders_a_helm_chart_only_once_if_there_are_no_uncommitted_chang
     helm.chmod(0o755)
     old = application(source="path: chart", more="    helm: {parameters: [{name: disk, value: sda}]}\n")
     tree = committed(written(tmp_path / "tree", {"chart/Chart.yaml": "name: x\n", "by.yaml": old}))
-    assert said(tree, helm=str(helm)) == set()
+    assert said(tree, helm_path=str(helm)) == set()
     assert (tmp_path / "helm.runs").read_text().count("run") == 1
     written(tree, {"by.yaml": old.replace("sda", "sdb")})
-    assert said(tree, helm=str(helm)) == {("immutable", "error")}
+    assert said(tree, helm_path=str(helm)) == {("immutable", "error")}

@@ -147,4 +147,4 @@ def test_verify_detects_an_immutable_field_changed_in_a_helm_chart_template_sinc
     helm = written(tmp_path, files | {"helm": '#!/bin/sh\ncat "$5/templates/all.yaml"\n'}) / "helm"
     helm.chmod(0o755)
     written(committed(tmp_path), {"chart/templates/all.yaml": CLUSTER.replace("/dev/sda", "/dev/sdb")})
-    assert "immutable" in {each.rule for each in report(tmp_path, helm=str(helm)).findings}
+    assert "immutable" in {each.rule for each in report(tmp_path, helm_path=str(helm)).findings}

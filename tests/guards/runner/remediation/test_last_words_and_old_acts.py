@@ -46,7 +46,7 @@ class Flaky(Interposed):
 
     def _failing(self, update: Callable[..., Any]) -> Callable[..., Any]:
         def updated(kind: Any, namespace: str, body: Any) -> Any:
-            since = self._door.engine.seconds - FAILS_AT
+            since = self._door.engine.elapsed_seconds - FAILS_AT
             if kind is LEASE and -1 <= since <= self.seconds:
                 raise Unreachable("the management API did not answer: connection reset")
             return update(kind, namespace, body)
