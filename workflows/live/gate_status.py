@@ -4,7 +4,9 @@ from datetime import datetime
 
 from guards.core.gate.plan import plan
 from guards.core.gate.pool_plan import PoolGatePlan
+from guards.core.permits import Override
 from guards.core.poll import Poll
+from guards.core.replacements import Replacement
 from workflows.holding.gaps import GateGap
 from workflows.live.base_document import Document
 from workflows.live.gate import Admission, active_overrides, admission_state, is_gate_active
@@ -120,8 +122,34 @@ def build_gate_status(situation: Situation, poll: Poll) -> GateStatus | None:
         reason=reason,
         ungated=tuple(_ungated_pool(gap) for gap in situation.gate_gaps),
         pending=tuple(_next_removal(poll, turn) for turn in turns),
-        overrides=tuple(OverrideStatus.model_validate(override, from_attributes=True) for override in overrides),
-        replacements=tuple(ReplacementStatus.model_validate(record, from_attributes=True) for record in records),
+        overrides=tuple(_override_status(override) for override in overrides),
+        replacements=tuple(_replacement_status(record) for record in records),
+    )
+
+
+def _override_status(override: Override) -> OverrideStatus:
+    return OverrideStatus(
+        kind=override.kind,
+        name=override.name,
+        by=override.created_by,
+        reason=override.reason,
+        at=override.created_at,
+        expires_at=override.expires_at,
+    )
+
+
+def _replacement_status(record: Replacement) -> ReplacementStatus:
+    return ReplacementStatus(
+        name=record.name,
+        pool=record.pool_key,
+        cause=record.cause,
+        opened_at=record.opened_at,
+        departed_at=record.removal_started_at,
+        successor=record.successor_name,
+        in_place=record.is_in_place,
+        scale_down=record.is_scale_down,
+        available_at=record.available_at,
+        waiting_for=record.wait_message,
     )
 
 
