@@ -193,13 +193,13 @@ import hashlib, json
 from guards.kube.access import MACHINE, MACHINE_SET, TALOS_CONTROL_PLANE
 from guards.simulator import Simulation
 simulation = Simulation(seed=7)
-simulation.change("homelab-cp", version="v1.35.1")
-simulation.change("homelab-workers", version="v1.35.1")
+simulation.change_pool_spec("homelab-cp", version="v1.35.1")
+simulation.change_pool_spec("homelab-workers", version="v1.35.1")
 simulation.watch([MACHINE, MACHINE_SET, TALOS_CONTROL_PLANE], "default", "")
 trace = hashlib.sha256()
-while simulation.engine.seconds < 4000:
+while simulation.engine.elapsed_seconds < 4000:
     woken = sorted(str(kind) for kind in simulation.wait(30))
-    trace.update(json.dumps([simulation.engine.seconds, woken]).encode())
+    trace.update(json.dumps([simulation.engine.elapsed_seconds, woken]).encode())
     for kind in (MACHINE, MACHINE_SET, TALOS_CONTROL_PLANE):
         simulation.list(kind, "default", "", lambda item: trace.update(json.dumps(item).encode()))
 print(trace.hexdigest())

@@ -113,7 +113,12 @@ def test_host_in_maintenance_mode_is_not_identified(lab: Lab, client: HostClient
 
 @pytest.mark.parametrize(
     "change",
-    [{"host_uuid": OTHER_UUID}, {"node_identity": "successor"}, {"node_identity": ""}, {"boot_time": OLD.boot_time + 60}],
+    [
+        {"host_uuid": OTHER_UUID},
+        {"node_identity": "successor"},
+        {"node_identity": ""},
+        {"boot_time": OLD.boot_time + 60},
+    ],
     ids=["host", "installation", "no installation ID", "boot"],
 )
 @pytest.mark.thorough

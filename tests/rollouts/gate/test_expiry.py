@@ -24,7 +24,7 @@ def expiry(entry: dict) -> datetime:
     return datetime.fromisoformat(entry["expiresAt"])
 
 
-@pytest.mark.parametrize(("is_expiry_enforced", "removed"), [(True, []), (False, ["w-1"])])
+@pytest.mark.parametrize(("has_clock", "removed"), [(True, []), (False, ["w-1"])])
 def test_permit_of_a_lost_pod_removes_nothing_after_90_seconds(cluster: Cluster, has_clock: bool, removed) -> None:
     cluster.admission.is_expiry_enforced = has_clock
     run = cluster.run(70, scope="workers")

@@ -61,7 +61,7 @@ def test_run_succeeds_even_if_the_admission_policy_sees_changes_to_the_rollout_p
 def test_run_grants_no_permit_while_the_admission_policy_sees_an_outdated_copy_of_the_rollout_permit():
     cluster = Cluster("cp")
     cluster.on_removal("cp-1", freeze, cluster)
-    cluster.at(150, lambda: setattr(cluster.admission, "frozen", None))
+    cluster.at(150, lambda: setattr(cluster.admission, "frozen_revision", None))
     run = cluster.run()
     run.succeeded()
     assert run.logged("gate")

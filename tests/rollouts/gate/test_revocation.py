@@ -96,7 +96,7 @@ def test_revoked_permit_counts_against_the_budget_during_the_grace_period(cluste
 
 
 def test_rollout_stays_within_the_budget_if_a_controller_uses_a_permit_just_after_its_revocation(cluster):
-    cluster.after(59, setattr, cluster.admission, "lag", 20)
+    cluster.after(59, setattr, cluster.admission, "cache_lag_seconds", 20)
     cluster.after(60, faults.not_ready, cluster, "c-1")
     cluster.after(63, extra_faults.recover, cluster, "c-1")
     cluster.after(70, cluster.trigger_reconcile, "a")
@@ -143,7 +143,8 @@ def test_next_run_takes_over_the_rollout_safely_after_the_running_workflow_is_de
     run = cluster.run(scope="workers", workerOrder=order, acknowledge="true")
     run.succeeded()
     assert (
-        min(r.written_at_second for r in cluster.admission.permit_revisions if r.status.get("run") == "argo/run-2") >= died + 60
+        min(r.written_at_second for r in cluster.admission.permit_revisions if r.status.get("run") == "argo/run-2")
+        >= died + 60
     )
     assert (cluster.judge.peak, run.logged("unpermitted")) == (1, "")
 
@@ -190,7 +191,7 @@ def test_waiting_run_makes_at_most_15_api_requests_a_minute_and_4_more_to_renew_
     if waiting_for == "node":
         cluster.plan("a-3", boot=NEVER)
     if waiting_for == "admission-cache":
-        cluster.after(1, lambda: setattr(cluster.admission, "frozen", cluster.admission.cached_revision))
+        cluster.after(1, lambda: setattr(cluster.admission, "frozen_revision", cluster.admission.cached_revision))
     if waiting_for == "bystander":
         cluster.after(5, faults.not_ready, cluster, "c-1")
     counts = []

@@ -155,7 +155,9 @@ def test_run_relists_objects_before_granting_a_permit_and_sees_changes_that_watc
 @pytest.mark.thorough
 def test_no_permit_is_granted_after_a_management_cluster_restore():
     cluster = Cluster("cp")
-    cluster.on_removal("cp-1", setattr, cluster, "restored", "Machines went back to resourceVersion 7")
+    cluster.on_removal(
+        "cp-1", setattr, cluster, "simulated_restore_evidence", "Machines went back to resourceVersion 7"
+    )
     cluster.run(120)
     assert len(cluster.grants) == 1
 

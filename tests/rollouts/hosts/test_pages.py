@@ -31,7 +31,7 @@ def fault(name: str, value: object = True) -> Callable[[Scene], object]:
 
 
 def lose_credential(lab: Scene) -> None:
-    lab.when_released(lambda: setattr(lab.host_client, "unusable", NoCredential("no talosconfig")))
+    lab.when_released(lambda: setattr(lab.host_client, "credential_error", NoCredential("no talosconfig")))
 
 
 CASES = {

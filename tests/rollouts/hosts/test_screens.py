@@ -40,7 +40,7 @@ class Waiting(Scene, WithAnOperator):
         self.find("Workflow", self.runs[-1].name).labels = run_metadata("homelab", "default", "all")["labels"]
         terminal = Terminal(self)
         terminal.client.list, terminal.client.discovered = self._list_as_a_person, self.discovered
-        terminal.client.connection = SimpleNamespace(endpoint=SimpleNamespace(certificate=None))
+        terminal.client.connection = SimpleNamespace(endpoint=SimpleNamespace(cert_file=None))
         return terminal.run(f"capi-rollout {verb} --cluster homelab").text
 
 

@@ -106,7 +106,7 @@ def test_permit_left_by_a_lost_pod_cannot_be_used_to_roll_out_a_newer_commit(com
 
 def test_newer_commit_cannot_use_a_revoked_permit_even_if_the_admission_cache_is_stale():
     lab = approved_worker_rollout()
-    lab.on_grant(setattr, lab.admission, "lag", 20, delay=25)
+    lab.on_grant(setattr, lab.admission, "cache_lag_seconds", 20, delay=25)
     lab.on_grant(lab.commit, "w", delay=30)
     lab.runs[0].resume(200)
     lab.advance(700)

@@ -137,7 +137,7 @@ def test_replacement_is_tracked_even_if_the_machine_is_removed_just_after_its_pe
     lab = Lab("w")
     lab.stall("w")
     lab.check(lambda: not lab.grants or bool(lab.removed))
-    lab.on_grant(setattr, lab.admission, "lag", 20, delay=1)
+    lab.on_grant(setattr, lab.admission, "cache_lag_seconds", 20, delay=1)
     lab.schedule_when(lambda: lab.grants and not lab.unrevoked, lambda: lab.after(10, lab.trigger_reconcile, "w"))
     lab.run(300, **LONG_SOAK)
     assert lab.removed_at("w-1") > lab.grants[0].ended

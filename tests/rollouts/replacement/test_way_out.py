@@ -123,7 +123,9 @@ def test_deadlock_pages_again_if_it_outlasts_the_replacement_of_a_machine():
     assert [("by w-5" in each, "by w-6" in each) for each in pages] == [(True, False), (False, True)]
 
 
-@pytest.mark.parametrize("remedy", [lambda lab: lab.change_pool_spec("w", replicas=1), Lab.close_records], ids=["scale", "close"])
+@pytest.mark.parametrize(
+    "remedy", [lambda lab: lab.change_pool_spec("w", replicas=1), Lab.close_records], ids=["scale", "close"]
+)
 def test_each_remedy_for_a_lost_worker_releases_the_control_plane(remedy):
     lab = held_by_a_lost_worker()
     assert "gate skip" in lab.run(scope="control-plane", **SETTINGS).sentence

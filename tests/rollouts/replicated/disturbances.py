@@ -203,7 +203,9 @@ class Disturber:
     def failed_wipe(self, random: Random) -> str | None:
         """Let the server of an outdated machine work until the machine is deleted, and never return."""
         if machine := self._machine(random, lambda m: not m.up_to_date):
-            self.cluster.schedule_when(lambda: machine.deleted is not None, lambda: setattr(machine, "server", ""))
+            self.cluster.schedule_when(
+                lambda: machine.deleted is not None, lambda: setattr(machine, "server_address", "")
+            )
         return machine and f"the host of {machine.name} will not return"
 
     def _remediate(self, machine: MachineRecord, seconds: float) -> None:

@@ -45,7 +45,7 @@ class Output:
 class Client:
     """An administrator's API client of the simulated cluster. Its requests take no time."""
 
-    read_limiter = SimpleNamespace(reset=lambda: None, allow=lambda *_: None)
+    read_limiter = SimpleNamespace(reset=lambda: None, set_rate=lambda *_: None)
 
     def __init__(self, cluster: SlowCluster) -> None:
         self._cluster = cluster

@@ -34,7 +34,7 @@ Hold = tuple[str, str, str]
 
 
 class Administrator(Client):
-    connection = SimpleNamespace(endpoint=SimpleNamespace(certificate=None))
+    connection = SimpleNamespace(endpoint=SimpleNamespace(cert_file=None))
     hidden: tuple[str, ...] = ("Node",)
 
     def list(self, kind, namespace, labels, read):

@@ -42,7 +42,7 @@ class Stoppable(WithAnOperator):
         listed = client.list
         client.list = lambda kind, *rest: [] if kind.name in ("Node", "Deployment") else listed(kind, *rest)
         client.update, client.discovered = client.__getattr__("update"), self.discovered
-        client.connection = SimpleNamespace(endpoint=SimpleNamespace(certificate=None))
+        client.connection = SimpleNamespace(endpoint=SimpleNamespace(cert_file=None))
         return client
 
     def cli(self, words: str, client=None) -> Output:

@@ -95,7 +95,10 @@ def test_lost_pod_is_no_stop_until_a_person_says_so():
     assert [verb for verb in ("status", "explain", "runs", "report") if "stopped" in lab.cli(verb).text] == []
     lab.commit("cp")
     assert lab.cli("stop").exit == 3
-    assert (lab.request_record.run_ending, lab.request_record.handled_generation) == (Ending.STOPPED, lab.control_plane.generation)
+    assert (lab.request_record.run_ending, lab.request_record.handled_generation) == (
+        Ending.STOPPED,
+        lab.control_plane.generation,
+    )
 
 
 @pytest.mark.parametrize("strategy", ["Stop", "Terminate", "Delete"])

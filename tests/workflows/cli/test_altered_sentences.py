@@ -37,11 +37,11 @@ pytestmark = pytest.mark.thorough
 
 PROSE = {
     Finding: ("text", "gist"),
-    Wait: ("reason", "seen", "about"),
-    PreconditionOutcome: ("text",),
+    Wait: ("reason", "detail", "awaited_description"),
+    PreconditionOutcome: ("message",),
     Remedy: ("text",),
     Step: ("text",),
-    Verdict: ("sentence",),
+    Verdict: ("message",),
     Result: ("sentence",),
     Insight: ("what", "impact", "headline"),
 }

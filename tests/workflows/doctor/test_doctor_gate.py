@@ -69,7 +69,11 @@ CASES: dict[str, tuple[str, Change, int]] = {
     "RolloutPermit default/capi-rollout-homelab": ("admission-gate", lambda c: permit_edits.delete(c.simulation), 3),
     "Policy capi-rollout-gate.default": ("admission-gate", lambda c: c.remove("ValidatingAdmissionPolicy", ""), 3),
     "Binding capi-rollout-gate.default.homelab": ("admission-gate", lambda c: c.remove(BINDING, ""), 3),
-    "default/homelab is not live": ("admission-gate", lambda c: setattr(c.simulation.admission, "bound", False), 3),
+    "default/homelab is not live": (
+        "admission-gate",
+        lambda c: setattr(c.simulation.admission, "has_binding", False),
+        3,
+    ),
     "kubectl label namespace default capi-rollout/gate-": ("admission-gate", disabled, 3),
     "default/homelab in watch mode": ("admission-gate", watching_template, 3),
     "CRD is from an earlier release": ("admission-gate", OLD_CRD, 3),

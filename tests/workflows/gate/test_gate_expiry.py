@@ -60,7 +60,7 @@ def test_opening_again_without_a_duration_removes_the_expiry(lab: Enforced) -> N
     ("policy", "pool", "why"),
     [
         ("is_expiry_enforced", FIRST, "earlier release"),
-        ("bound", FIRST, "no admission policy"),
+        ("has_binding", FIRST, "no admission policy"),
         ("gates_delete", CP, "DELETE"),
     ],
 )

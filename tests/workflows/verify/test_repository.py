@@ -214,7 +214,7 @@ def test_paths_in_a_forged_commit_cannot_escape_the_extraction_folder(
     tree = written(committed(written(tmp_path / "tree", {"a": "old"})), {"a": "new"})
     with closing(Repository(str(tree))) as repository:
         forged = dict.fromkeys(("a", "../up", f"{tmp_path}/absolute"), repository.read_tree("HEAD")["a"])
-        monkeypatch.setattr(repository, "tree", lambda commit: forged)
+        monkeypatch.setattr(repository, "read_tree", lambda commit: forged)
         monkeypatch.chdir(tree)
         Commit(repository, "HEAD").materialize(".", f"{tmp_path}/to")
     assert sorted(os.listdir(tmp_path)) == ["to", "tree"]

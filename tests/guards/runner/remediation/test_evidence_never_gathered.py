@@ -157,8 +157,8 @@ def test_time_without_a_talos_credential_does_not_count_toward_how_long_a_machin
     hang_at_birth(bench, NEW["workers"], heals=False)
     unreachable(bench, NEW["workers"])
     gone = NoCredential("no key default.homelab")
-    bench.simulation.at(10 * MINUTE, lambda: setattr(bench.talos, "unusable", gone))
-    bench.simulation.at(17 * MINUTE, lambda: setattr(bench.talos, "unusable", None))
+    bench.simulation.at(10 * MINUTE, lambda: setattr(bench.talos, "credential_error", gone))
+    bench.simulation.at(17 * MINUTE, lambda: setattr(bench.talos, "credential_error", None))
     minutes = deleted_at(bench)
     bench.run()
     assert bench.reboots == 0

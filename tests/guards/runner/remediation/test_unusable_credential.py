@@ -19,7 +19,7 @@ NEW = f"{WORKERS}-4"
 SPOIL: dict[str, Callable[[Bench], None]] = {
     "expired": lambda bench: setattr(bench.talos, "not_after", bench.simulation.now()),
     "expiring": lambda bench: setattr(bench.talos, "not_after", bench.simulation.now() + timedelta(minutes=9)),
-    "unreadable": lambda bench: setattr(bench.talos, "unusable", BadCredential("not PEM")),
+    "unreadable": lambda bench: setattr(bench.talos, "credential_error", BadCredential("not PEM")),
     "admin": lambda bench: setattr(bench.talos, "roles", ("os:admin",)),
     "reader": lambda bench: setattr(bench.talos, "roles", ("os:reader",)),
 }
@@ -64,7 +64,7 @@ def test_a_renewed_credential_enables_remediation_again() -> None:
     bench = Bench().roll()
     hang_at_birth(bench, NEW, heals=True)
     SPOIL["unreadable"](bench)
-    bench.simulation.at(20 * MINUTE, lambda: setattr(bench.talos, "unusable", None))
+    bench.simulation.at(20 * MINUTE, lambda: setattr(bench.talos, "credential_error", None))
     result = bench.run()
     assert (result.exit, bench.reboots) == (Exit.DONE, 1), bench.text
     assert "[credential]" not in result.sentence
